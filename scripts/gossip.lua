@@ -593,6 +593,12 @@ local frames = {
     local of = printed(f.starter.value, f.incarnation.value, f.number.value)
     return ("%s %s %s, round %d"):format(steps[f.step.value], aggregates[f.aggregate.value], of, f.round.value)
   end, check_share),
+  [21] = frame("timestamp", { { "clock_us", u32 } }, function()
+    return "times the answer"
+  end),
+  [22] = frame("echo", { { "clock_us", u32 } }, function()
+    return "echoes a timestamp"
+  end),
 }
 
 --------------------------------------------------------------------------------------------------

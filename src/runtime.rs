@@ -22,6 +22,7 @@ use std::thread;
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender, bounded};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::net::{RecvFlags, SendFlags};
 use serde::{Deserialize, Serialize};
 
@@ -57,8 +58,8 @@ const COMMANDS_PER_TURN: usize = 16;
 const COMMANDS_MAX: usize = 256;
 /// The longest wait, where nothing is due.
 const WAIT_MAX: Duration = Duration::from_secs(60);
-/// The least read timeout: what is due sooner is not worth an exact timer.
-const LEAST_TIMEOUT: Duration = Duration::from_millis(1);
+/// What is due sooner is worth an exact timer.
+const SOON: Duration = Duration::from_millis(100);
 /// How long to let a socket rest that does nothing but fail.
 const REST_AFTER_ERROR: Duration = Duration::from_millis(1);
 
@@ -168,7 +169,6 @@ impl Runtime {
         ));
         let control = server::spawn(listener, token, Arc::clone(&queue) as _)
             .map_err(io("start the control thread"))?;
-        socket.set_read_timeout(Some(WAIT_MAX)).map_err(io("set a read timeout"))?;
         let now = clock::now();
         let mut faults = Faults::new(&options.config);
         faults.set(&options.faults);
@@ -185,7 +185,7 @@ impl Runtime {
             admission: Admission::default(),
             replies: Vec::new(),
             confirm_by: options.confirm_within.map(|within| now.monotonic + within),
-            read_timeout: WAIT_MAX,
+            read_timeout: Duration::MAX,
             timed_out: false,
             lone: 0,
             fanned_out: false,
@@ -286,9 +286,10 @@ impl Runtime {
                 return now;
             }
         }
-        let flags = self.arm(before.monotonic);
+        let waited = self.wait(before.monotonic);
+        let flags = waited.unwrap_or(RecvFlags::DONTWAIT);
         // What need not be waited for shares datagrams with whatever else this turn has to send.
-        let came = self.take_in(flags, buffer, flags.is_empty().then_some(out));
+        let came = self.take_in(flags, buffer, waited.map(|_| out));
         self.timed_out = came.is_none() && flags.is_empty();
         self.lone = if came.is_none() { 0 } else { (self.lone + 1) % LONE_MAX };
         came.unwrap_or_else(clock::now)
@@ -351,27 +352,29 @@ impl Runtime {
         self.node.count_socket_errors(refused, 0);
     }
 
-    /// Sets the read timeout, if the one that is set would end too late, or ended for nothing.
-    ///
-    /// Setting it is a system call, so a wait may end late by a tenth of itself.
-    fn arm(&mut self, now: Monotonic) -> RecvFlags {
-        if self.queue.has_waiting() {
-            return RecvFlags::DONTWAIT;
-        }
+    /// Has the next datagram waited for until something is due, unless something is: then `None`. Gives the flags to take it in
+    /// with: without any, that call waits, and ends with the socket's read timeout. That is as coarse as the ticks of the kernel, and one of a millisecond takes up to twelve. So what is due soon, as
+    /// where a copy may be lost, is waited for here; that takes another system call, which a node at rest does without.
+    fn wait(&mut self, now: Monotonic) -> Option<RecvFlags> {
         let others = [self.faults.deadline(), self.confirm_by, self.admission.deadline()];
         let due = others.into_iter().chain([self.node.deadline()]).flatten().min();
-        let wait = due.map_or(WAIT_MAX, |due| due.since(now)).min(WAIT_MAX);
-        if wait.is_zero() {
-            return RecvFlags::DONTWAIT;
+        let time = due.map_or(WAIT_MAX, |due| due.since(now)).min(WAIT_MAX);
+        if time.is_zero() || self.queue.has_waiting() {
+            return None;
         }
-        let too_late = self.read_timeout > (wait + wait / 10).max(LEAST_TIMEOUT);
-        if too_late || self.timed_out {
-            let timeout = wait.max(LEAST_TIMEOUT);
-            if self.socket.set_read_timeout(Some(timeout)).is_ok() {
-                self.read_timeout = timeout;
-            }
+        if time < SOON {
+            let time = Timespec::try_from(time).ok();
+            // Whatever ends it, the socket is asked next.
+            let _ = poll(&mut [PollFd::new(&self.socket, PollFlags::IN)], time.as_ref());
+            return Some(RecvFlags::DONTWAIT);
         }
-        RecvFlags::empty()
+        // Set only where the one before would end too late, or ended for nothing: it is a system call, too.
+        if (self.read_timeout > time + time / 10 || self.timed_out)
+            && self.socket.set_read_timeout(Some(time)).is_ok()
+        {
+            self.read_timeout = time;
+        }
+        Some(RecvFlags::empty())
     }
 
     /// Serves commands that wait, up to a number, so that the socket is not kept waiting; says

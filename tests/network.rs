@@ -324,7 +324,13 @@ fn peers_are_those_of_the_topology() {
         json!({ "node": node, "addr": format!("127.0.0.1:{}", origin + node),
         "state": "alive" })
     };
-    assert_eq!(said, json!({ "node": 1, "peers": [peer(2), peer(5)] }));
+    for (said, peer) in said["peers"].as_array().unwrap().iter().zip([peer(2), peer(5)]) {
+        let told = ["node", "addr", "state"].map(|field| (&said[field], &peer[field]));
+        assert!(told.iter().all(|(said, peer)| said == peer), "{said}");
+        // Nothing was sent yet.
+        assert_eq!((&said["ack_time_us"], &said["asked_in_vain"]), (&json!(null), &json!(0)));
+    }
+    assert_eq!(said["peers"].as_array().unwrap().len(), 2);
     assert!(lab.ok("list-peers 1").starts_with("node  address "));
 }
 

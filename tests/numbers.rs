@@ -20,6 +20,8 @@ const STATED: &[(&str, &[(&str, &str)])] = &[
     (
         "docs/architecture.md",
         &[
+            ("four times the variation, or {} more", "ack-timeout-min"),
+            ("The next {} copies are watched so", "WATCHED_AFTER_LOSS"),
             ("It halves the window | {} are over since", "BACK_PRESSURE_FOR"),
             ("no frame tells others | {} are over", "BACK_PRESSURE_FOR"),
             ("a small window: {} messages of {}, by default", "FIRST, in-flight-max"),

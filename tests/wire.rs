@@ -178,8 +178,10 @@ const SIGNAL: &str = "13 04 01 08 01 01 02";
 const START: &str = "14 08 01 01 02 00 64 1e 03 00 00 0000000000000000 0000000000000000";
 const HALF: &str = "14 08 01 01 02 00 64 1e 03 01 03 000000000000e03f 000000000000d03f";
 const ANSWERED: &str = "14 08 01 01 02 00 64 1e 03 02 03 000000000000e03f 0000000000000000";
+const TIMESTAMP: &str = "15 00";
+const ECHO: &str = "16 00";
 
-const ALL: [&str; 32] = [
+const ALL: [&str; 34] = [
     RUMOR,
     RELAYED,
     REPAIRED,
@@ -212,6 +214,8 @@ const ALL: [&str; 32] = [
     START,
     HALF,
     ANSWERED,
+    TIMESTAMP,
+    ECHO,
 ];
 
 #[path = "wire/examples_shown.rs"]
@@ -282,7 +286,8 @@ mod golden {
         assert_eq!(bench.feed(10, HAVE), [(addr(10), hex(GOT))]);
         // 8.1 to 8.5, of which only the first is here.
         let sent = bench.feed(10, "01 01 08 01 01 04");
-        assert_eq!(sent, [(addr(10), hex(GOT)), (addr(10), hex(WANT))]);
+        assert_eq!(sent, [(addr(10), hex(GOT)), (addr(10), hex(TIMESTAMP)), (addr(10), hex(WANT))]);
+        assert_eq!(bench.feed(10, TIMESTAMP), [(addr(10), hex(ECHO))]);
     }
 
     #[test]
@@ -345,7 +350,7 @@ mod golden {
         let mut bench = Bench::new().joined();
         bench.feed(8, RUMOR);
         let sent = bench.feed(10, "06 00 00 00 00 00 00 00 00 01 08 01 02 03");
-        assert_eq!(sent, [(addr(10), hex(WANT))]);
+        assert_eq!(sent, [(addr(10), hex(TIMESTAMP)), (addr(10), hex(WANT))]);
     }
 
     #[test]

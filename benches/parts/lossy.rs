@@ -16,8 +16,13 @@ use crate::ours::Ours;
 use crate::site::{REST, Site};
 
 /// The networks: what they are called, their topology, nodes, and the percentage that is lost.
-const NETWORKS: [(&str, Kind, u32, u8); 3] =
-    [("random", RANDOM, 32, 20), ("random", RANDOM, 32, 40), ("ring", Kind::Circular, 32, 20)];
+const NETWORKS: [(&str, Kind, u32, u8); 5] = [
+    ("random", RANDOM, 32, 20),
+    ("random", RANDOM, 32, 40),
+    ("ring", Kind::Circular, 32, 20),
+    ("random-6", Kind::Random { degree: Some(6) }, 16, 20),
+    ("random", RANDOM, 128, 20),
+];
 /// The messages of a round, one from each node in turn.
 const MESSAGES: u32 = 200;
 /// From one message to the next, and up to 9 ms more.

@@ -125,7 +125,6 @@ impl Broadcast {
         }
         if is_due {
             self.ask_again(fx);
-            self.send_replies(fx);
             self.note_end_of_back_pressure(fx.now);
         }
         self.act_by_itself(fx);

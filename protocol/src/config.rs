@@ -366,24 +366,19 @@ table! {
     /// under way does not look like one that is missing. A longer window makes summaries longer, a
     /// shorter one gives false alarms. A few times the time of a flood is sane.
     recent_window = Duration::from_millis(500);
-    /// The least time a message may stay in flight on a link before it is asked about. A shorter
-    /// time repairs losses sooner, and asks in vain after every hiccup of a processor. 5 ms to 1 s
-    /// is sane; TCP has 1 s (RFC 6298), since it sends the data again, while here an id is sent.
-    ack_timeout_min = Duration::from_millis(20);
-    /// The most, however long copies take to come back. On a large ring that is once round. If too
-    /// short, messages are asked about that are still on their way; if too long, losses are noticed
-    /// late. 1 s to 1 minute is sane.
+    /// A message in flight on a link is asked about when its acknowledgement is late: four times the variation later than
+    /// these take on the link (RFC 6298), and at least this much later. A shorter time asks in vain after hiccups of a processor;
+    /// a longer one repairs losses later. 1 ms, about the precision of timers, to 100 ms is sane.
+    ack_timeout_min = Duration::from_millis(1);
+    /// The longest that a message stays in flight before it is asked about, however long acknowledgements take. On a
+    /// large ring that is once round. If too short, messages are asked about that are still on their way; if too long, losses
+    /// are noticed late. 1 s to 1 minute is sane.
     ack_timeout_max = Duration::from_secs(10);
-    /// How long a copy is assumed to take to come back over a link until that was measured. Each
-    /// message that turns out to be lost lowers it meanwhile. If too short, the first messages are
-    /// asked about in vain; if too long, their losses are noticed late. One or two round trips are
-    /// sane.
-    ack_time_initial = Duration::from_millis(25);
-    /// The least time before a message in flight is asked about again; grows after a few times. A
-    /// shorter one asks again before the answer can be here. Two round trips or more are sane.
-    ack_retry_min = Duration::from_millis(40);
-    /// The most. A longer one spares a dead link; a shorter one finds sooner that it is back. 500
-    /// ms to 10 s is sane.
+    /// How long a message stays in flight before it is asked about where nothing was measured yet. If too short, the first messages are asked about in vain; if too
+    /// long, their losses are noticed late. Some round trips are sane.
+    ack_timeout_initial = Duration::from_millis(100);
+    /// The longest time between two questions about a message. The first comes as soon as an answer is late, and after some the
+    /// waits grow. A longer one spares a dead link; a shorter one finds sooner that it is back. 500 ms to 10 s is sane.
     ack_retry_max = Duration::from_secs(1);
     /// The time between two answers of [`Limits::repair_reply_bytes_max`] each. Both together are
     /// the highest rate of repair: 64 KiB in 5 ms are 13 MB/s. 1 to 100 ms is sane.
@@ -391,10 +386,6 @@ table! {
     /// How long to wait for the answer to a listing before listing again. A listing takes some 10
     /// KB, so a repeated one is dear; a lost one delays repair this long. 100 ms to 5 s is sane.
     listing_timeout = Duration::from_millis(500);
-    /// How long to wait at least for a message asked for, before asking again or elsewhere. A
-    /// shorter one repairs sooner, and gets some messages twice. Three round trips or more are
-    /// sane.
-    want_timeout = Duration::from_millis(60);
     /// A neighbour silent for this long is suspected, and probed. A shorter time finds the dead
     /// sooner, and probes the living more often. Longer than `summary_interval_max`, the heartbeat,
     /// or idle neighbours are always suspects; up to 1 minute is sane.
@@ -503,18 +494,15 @@ mod tests {
         assert_eq!(refused(|c| c.limits_mut().retained_bytes_max = 9), retained);
         assert!(refused(|c| c.limits_mut().messages_max = 15).contains("at least 16"));
         assert_eq!(validated(|c| c.limits_mut().messages_max = 16), Ok(()));
-        assert_eq!(
-            refused(|c| c.timing_mut().want_timeout = Duration::ZERO),
-            "want_timeout is zero"
-        );
-        assert!(refused(|c| c.timing_mut().want_timeout = Duration::MAX).contains("is the most"));
+        assert_eq!(refused(|c| c.timing_mut().late_tick = Duration::ZERO), "late_tick is zero");
+        assert!(refused(|c| c.timing_mut().late_tick = Duration::MAX).contains("is the most"));
         let short = "probe_interval is 999µs, and 1ms is the least";
         assert_eq!(refused(|c| c.timing_mut().probe_interval = Duration::from_micros(999)), short);
         let peer = |node| PeerAddr { node: NodeId(node), addr: ([127, 0, 0, 1], 1).into() };
         let (own, zero) = (peer(1), peer(0));
         assert!(validated(|c| c.neighbours.push(own)).is_err());
         assert!(validated(|c| c.sample.push(zero)).is_err());
-        let order = "ack_retry_min is 40ms, longer than ack_retry_max, 1ms";
-        assert_eq!(refused(|c| c.timing_mut().ack_retry_max = Duration::from_millis(1)), order);
+        let order = "ack_timeout_min is 11s, longer than ack_timeout_max, 10s";
+        assert_eq!(refused(|c| c.timing_mut().ack_timeout_min = Duration::from_secs(11)), order);
     }
 }

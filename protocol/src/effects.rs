@@ -11,9 +11,9 @@ use crate::datagram::outbox::{Encoded, FRAME_BYTES_MAX, Outbox, Outputs, Packing
 use crate::datagram::sessions::Sessions;
 use crate::datagram::wire::{Frame, Rumor};
 use crate::ids::set::{self, IdRange};
-use crate::ids::{NodeId, Origin, PeerAddr};
+use crate::ids::{MessageId, NodeId, Origin, PeerAddr};
 use crate::report::{Counters, Event};
-use crate::time::{Monotonic, Now, Wall};
+use crate::time::{Monotonic, Now, Wall, round_trip};
 
 /// The bytes of a frame of ids beside these: its kind and their number.
 const IDS_OVERHEAD_BYTES: usize = 4;
@@ -137,6 +137,17 @@ impl Effects {
             self.send(to, &kind(ids));
             ids = rest;
         }
+    }
+
+    /// Asks a peer about ids, or for them, with a timestamp that times the answer.
+    pub(crate) fn ask(
+        &mut self,
+        to: NodeId,
+        kind: fn(Vec<IdRange>) -> Frame<'static>,
+        ids: Vec<MessageId>,
+    ) {
+        self.send(to, &Frame::Timestamp(round_trip::timestamp(self.now)));
+        self.send_ids(to, kind, set::to_ranges(ids));
     }
 
     /// Sends a control frame to the address that another frame named, whatever membership knows.

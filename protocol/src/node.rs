@@ -78,8 +78,7 @@ impl Node {
 
     fn take_in(&mut self, now: Now, from: SocketAddr, bytes: &[u8], at_once: Option<AtOnce<'_>>) {
         self.fx.set_time(now);
-        // First of all: a node that was stopped must not take its own absence for the silence of
-        // others.
+        // First of all: a node that was stopped must not take its own absence for others' silence.
         self.membership.notice_own_absence(&self.fx);
         self.exchange_news();
         self.fx.counters.datagrams_received += 1;
@@ -89,12 +88,14 @@ impl Node {
             return;
         }
         let Effects { sessions, config, counters, .. } = &mut self.fx;
+        let before = counters.datagrams_lost;
         let datagram = match sessions.open(config, now.monotonic, from, bytes, counters) {
             Ok(Some(datagram)) => datagram,
             // Of no concern to membership and broadcast.
             Ok(None) => return,
             Err(reason) => return self.drop_for(reason, from),
         };
+        self.broadcast.note_losses(now.monotonic, self.fx.counters.datagrams_lost - before);
         // It came in a session, so it shows that this incarnation of the sender lives, and where.
         let sender = datagram.sender;
         if datagram.is_newest && !self.membership.hear(&mut self.fx, sender, datagram.incarnation) {
@@ -155,6 +156,8 @@ impl Node {
             Frame::Got(ids) => broadcast.on_got(fx, sender, ids),
             Frame::Want(ids) => broadcast.on_want(fx, sender, ids),
             Frame::Lacks(ids) => broadcast.on_lacks(fx, sender, ids),
+            Frame::Timestamp(stamp) => fx.send(from, &Frame::Echo(*stamp)),
+            Frame::Echo(stamp) => broadcast.links.on_echo(fx.now, sender.link, *stamp),
             Frame::Summary(summary) => broadcast.on_summary(fx, sender, summary),
             Frame::Ranges(ranges) => broadcast.on_ranges(fx, sender, ranges),
             Frame::Offer(offer) => broadcast.on_offer(fx, sender, offer),
@@ -424,16 +427,21 @@ impl Node {
     /// The neighbours, past ones included.
     #[must_use]
     pub fn peers(&self) -> Vec<PeerInfo> {
+        let (links, timing) = (&self.broadcast.links, &self.fx.config.timing);
         let info = |peer: &Peer| {
-            let link = self.broadcast.links.to(peer.addr.node);
+            let link = links.to(peer.addr.node);
             let micros = |time: Duration| u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
+            let returns = link.map(|link| link.in_flight.paces.returns).unwrap_or_default();
             Some(PeerInfo {
                 node: peer.addr.node,
                 addr: peer.addr.addr,
                 state: peer.state()?,
                 neighbours: peer.neighbours.to_vec(),
                 in_flight: link.map_or(0, |link| link.in_flight.messages),
-                ack_time_us: link.and_then(|link| link.in_flight.measured()).map(micros),
+                ack_time_us: returns.smoothed().map(micros),
+                ack_variation_us: returns.smoothed().map(|_| micros(returns.variation())),
+                ack_timeout_us: link.map_or(0, |link| micros(links.ack_timeout(link, timing))),
+                asked_in_vain: link.map_or(0, |link| link.in_flight.asked_in_vain.into()),
             })
         };
         self.membership.peers.iter().filter_map(info).collect()

@@ -171,8 +171,14 @@ pub struct PeerInfo {
     pub neighbours: Vec<PeerAddr>,
     /// Messages sent to it that it is not known to have.
     pub in_flight: u32,
-    /// Smoothed time for a copy to come back, in microseconds; `None` until measured.
+    /// Smoothed time from a copy to its acknowledgement, in microseconds; `None` until measured.
     pub ack_time_us: Option<u64>,
+    /// How much that varies, likewise.
+    pub ack_variation_us: Option<u64>,
+    /// How long a message may be in flight now before the neighbour is asked about it, in microseconds; 0 without a link.
+    pub ack_timeout_us: u64,
+    /// Questions about messages in flight that the neighbour had already.
+    pub asked_in_vain: u64,
 }
 
 /// A node's account of itself.
@@ -246,6 +252,9 @@ counters! {
     datagrams_received,
     /// Their bytes.
     bytes_received,
+    /// Datagrams of other nodes that got lost on the way here, as the gaps in their numbers show. The first few that a path
+    /// reorders count, too.
+    datagrams_lost,
     /// Flood copies sent.
     rumors_sent,
     /// Their bytes, as frames.
@@ -282,6 +291,8 @@ counters! {
     ranges_sent,
     /// Questions about messages in flight sent.
     haves_sent,
+    /// Those of them that were about messages which the neighbour had already.
+    haves_in_vain,
     /// Requests for messages sent.
     wants_sent,
     /// Requests to take in no new texts for a moment, started here or passed on.

@@ -53,18 +53,16 @@ const LIMITS: [&str; 17] = [
 ];
 
 /// Each interval: its field, and what it is.
-const TIMING: [&str; 22] = [
+const TIMING: [&str; 20] = [
     "summary_interval_min the shortest time between two heartbeats",
     "summary_interval_max the longest: the heartbeat of an idle network",
     "recent_window messages are listed by id in heartbeats for this long",
-    "ack_timeout_min the least time after which a neighbour is asked about a message in flight",
-    "ack_timeout_max the most",
-    "ack_time_initial the time an acknowledgement is taken to need, until it was measured",
-    "ack_retry_min the least time before the neighbour is asked again",
-    "ack_retry_max the most",
+    "ack_timeout_min how late an acknowledgement is at least before the neighbour is asked",
+    "ack_timeout_max the longest that a message is in flight before the neighbour is asked",
+    "ack_timeout_initial the same, until the time of acknowledgements was measured",
+    "ack_retry_max the longest before the neighbour is asked again",
     "repair_reply_interval the time between two answers with missing messages",
     "listing_timeout the wait for a list of ids, before it is asked for again",
-    "want_timeout the least wait for a missing message that was asked for",
     "suspect_after a neighbour that is silent this long is suspected, and probed",
     "probe_interval the time between two probes of a suspect",
     "first_contact_timeout the wait for a neighbour that was never heard from",
@@ -322,7 +320,6 @@ mod tests {
             ("summary-interval-min=1251ms", "1251ms and summary-interval-max 1250ms"),
             ("summary-interval-max=99500us", "100ms and summary-interval-max 99500us"),
             ("ack-timeout-min=11s", "11s and ack-timeout-max 10s"),
-            ("ack-retry-max=1ms", "40ms and ack-retry-max 1ms"),
             ("dead-probe-interval-max=1ms", "1s and dead-probe-interval-max 1ms"),
         ] {
             let error = timing(change).unwrap_err().to_string();
@@ -334,7 +331,7 @@ mod tests {
         let pairs = names.keys().filter(|name| {
             name.strip_suffix("_min").is_some_and(|stem| names.contains_key(&format!("{stem}_max")))
         });
-        assert_eq!(pairs.count(), 4, "the protocol checks as many, and each is tried above");
+        assert_eq!(pairs.count(), 3, "the protocol checks as many, and each is tried above");
     }
 
     #[test]

@@ -19,6 +19,9 @@ pub(crate) fn said(node: u32, holding: Option<Holding>, peers: &[u32]) -> Said {
         neighbours: vec![],
         in_flight: 0,
         ack_time_us: None,
+        ack_variation_us: None,
+        ack_timeout_us: 0,
+        asked_in_vain: 0,
     };
     let peers = peers.iter().map(peer).collect();
     Said { node: NodeId(node), state: NodeState::Up, holding, peers }

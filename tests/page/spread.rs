@@ -92,5 +92,8 @@ fn peer(node: u32) -> PeerInfo {
         neighbours: vec![],
         in_flight: 0,
         ack_time_us: None,
+        ack_variation_us: None,
+        ack_timeout_us: 0,
+        asked_in_vain: 0,
     }
 }

@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
-use gossip::protocol::Counters;
+use gossip::protocol::{Counters, Effect};
+use gossip::sim::experiment::Experiment;
 use gossip::sim::{Checks, Simulation};
 
 use super::harness::{
-    RANDOM_3, RING, all_have, arrive, is_a_ring, links, loss, millis, partition, secs, send_paced,
-    started, started_with,
+    RANDOM_3, RING, all_have, arrive, everywhere, graph, is_a_ring, links, loss, millis, partition,
+    secs, send_paced, started, started_with,
 };
 
 /// Sends 50 messages from different nodes of 32 while `share` of all datagrams is lost.
@@ -119,7 +120,7 @@ fn a_newcomer_fetches_each_message_from_one_neighbour_and_floods_none() {
 }
 
 fn newcomers_options() -> gossip::sim::Options {
-    let graph = super::harness::graph(RANDOM_3, 8, 1);
+    let graph = graph(RANDOM_3, 8, 1);
     let mut options = gossip::sim::Options::new(&graph, 1);
     options.checks = Checks::Deliveries;
     options
@@ -202,5 +203,35 @@ fn messages_that_come_late_to_a_node_are_passed_on_at_once() {
         let ids = send_paced(&mut simulation, 1_200, millis(1));
         let took = arrive(&mut simulation, &ids, secs(8));
         println!("seed {seed}: all have all after {took:?}");
+    }
+}
+
+/// Datagrams that were overtaken were taken for lost, and answers to repeated questions for quick: each copy was sent three times.
+#[test]
+fn far_links_that_reorder_and_lose_nothing_have_no_copy_sent_again() {
+    for (kind, delay, strategy) in
+        [(RING, 50, "flood"), (RING, 150, "flood"), (RANDOM_3, 150, "tree")]
+    {
+        let mut simulation = started_with(kind, 32, 1, |options| {
+            options.checks = Checks::Deliveries;
+            options.spreading.strategy = strategy.parse().unwrap();
+        });
+        let (delay, jitter) = (millis(delay), millis(20));
+        simulation.set_faults(everywhere(Effect { delay, jitter, ..Effect::default() }));
+        let ids = send_paced(&mut simulation, 300, millis(10));
+        arrive(&mut simulation, &ids, secs(10));
+        assert_eq!(simulation.counters().repairs_sent, 0, "{kind}, {delay:?}, {strategy}");
+    }
+}
+
+#[test]
+fn a_thousand_nodes_repair_their_losses_in_some_round_trips() {
+    // A hop takes a millisecond, and a message 13 without loss.
+    for (loss, mean_max) in [(0.2, 45), (0.4, 150)] {
+        let effect = Effect { loss, ..Effect::default() };
+        let experiment = Experiment { messages: 10, effect, ..Experiment::default() };
+        let outcome = experiment.run(&graph(RANDOM_3, 1_000, 1)).unwrap();
+        let all: Duration = outcome.messages.iter().map(|course| course.time_to[3].unwrap()).sum();
+        assert!(all / 10 <= millis(mean_max), "{loss} lost: {:?}", all / 10);
     }
 }

@@ -143,3 +143,16 @@ fn silent_nodes_hold_the_senders_up_only_until_they_are_suspected() {
     let all = |s: &Simulation| ids.iter().all(|id| s.reached(*id) >= up);
     assert!(simulation.run_until(secs(10), millis(100), all).unwrap().is_some());
 }
+
+#[test]
+fn the_window_grows_though_some_datagrams_get_lost() {
+    let took = |share| {
+        let mut simulation = started_with(RANDOM_3, 4, 1, |options| options.latency = millis(10));
+        simulation.set_faults(loss(share));
+        let began = simulation.elapsed();
+        send_all_at_once(&mut simulation, 500);
+        simulation.elapsed() - began
+    };
+    let (sound, lossy) = (took(0.0), took(0.02));
+    assert!(lossy < sound * 2, "{sound:?} without loss, {lossy:?} with");
+}

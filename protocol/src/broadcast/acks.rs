@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use super::Broadcast;
 use super::links::copies::LinkCopies;
-use super::repair::{GRAIN, IDS_PER_FRAME_MAX};
+use super::repair::IDS_PER_FRAME_MAX;
 use super::store::{Found, Record, Slot};
 use crate::config::Timing;
 use crate::datagram::wire::Frame;
@@ -21,15 +21,13 @@ use crate::ids::set::{self, IdRange};
 use crate::ids::{MessageId, NodeId};
 use crate::report::Event;
 use crate::time::Monotonic;
-use crate::time::timers::{Due, back_off};
+use crate::time::timers::Due;
 
-/// A repeated question covers all messages that are due within this time: few frames about many
-/// messages each, instead of one for each message.
-const ASK_AHEAD: Duration = Duration::from_millis(20);
-/// A question is repeated this often before the waits get longer as [`back_off`] has it: for a second
-/// or so. Where most datagrams get lost, a few questions would leave it open for long whether a message
-/// arrived, and senders wait for that.
-const STEADY_QUESTIONS: u8 = 20;
+/// Messages that are due within this time are asked about together.
+const GRAIN: Duration = Duration::from_micros(250);
+
+/// After a loss, so many copies are asked about after one round trip.
+const WATCHED_AFTER_LOSS: u8 = 250;
 
 impl Broadcast {
     /// Notes that first copies of a message that is held went out over some links; says whether
@@ -54,11 +52,10 @@ impl Broadcast {
     }
 
     /// Notes that the node at the other end of `link` has a message of this many bytes that was
-    /// sent to it. Only a copy that the flood alone brought back tells how long that takes.
-    pub(super) fn acknowledge(&mut self, link: LinkId, bytes: u64, after: Option<Duration>) {
-        let Some(record) = self.links.acknowledged(link, bytes) else { return };
-        if let Some(sample) = after {
-            record.in_flight.measure(sample);
+    /// sent to it.
+    pub(super) fn acknowledge(&mut self, link: LinkId, bytes: u64) {
+        if self.links.acknowledged(link, bytes).is_none() {
+            return;
         }
         // With nothing in flight on any link no timer needs to run.
         if self.links.in_flight == 0 {
@@ -89,6 +86,10 @@ impl Broadcast {
 
     /// Sends the acknowledgements that are owed, and what the strategy has to tell. Due before each flush.
     pub(crate) fn send_owed(&mut self, fx: &mut Effects) {
+        // These acknowledgements open windows, so a neighbour that lags behind has to be noticed first.
+        if !self.owed.is_empty() {
+            self.hold_back(fx);
+        }
         // Sorted, so that those to one neighbour stand together.
         self.owed.sort_unstable();
         for owed in self.owed.chunk_by(|a, b| a.0 == b.0) {
@@ -96,8 +97,10 @@ impl Broadcast {
                 let ids = part.iter().map(|(_, id)| *id).collect();
                 fx.send_ids(owed[0].0, Frame::Got, set::to_ranges(ids));
             }
+            self.repeat_back_pressure(fx, owed[0].0);
         }
         self.owed.clear();
+        self.send_replies(fx);
         self.asked_bytes = 0;
         if !self.told.is_empty() {
             self.send_told(fx);
@@ -124,12 +127,19 @@ impl Broadcast {
     /// asked: it is probed, and asked once it is heard of.
     pub(super) fn ask_about_in_flight(&mut self, fx: &mut Effects) {
         self.links.forget_evicted(|slot| self.store.at(slot).is_none());
-        let alive: Vec<Link> = self.links.alive().collect();
-        for link in alive {
+        // Where datagrams get lost, a neighbour that is still joining may only have lost its first heartbeat.
+        let is_asked = |link: &Link| match link.state {
+            LinkState::Alive => true,
+            LinkState::Joining => self.links.watched > 0,
+            LinkState::Suspected => false,
+        };
+        let asked: Vec<Link> =
+            self.links.iter().map(|record| record.link).filter(is_asked).collect();
+        for link in asked {
             let ids = self.overdue(&fx.config.timing, fx.now, link);
             if !ids.is_empty() {
                 fx.counters.haves_sent += 1;
-                fx.send_ids(link.node, Frame::Have, set::to_ranges(ids));
+                fx.ask(link.node, Frame::Have, ids);
             }
         }
         // The same tick sees how far the slowest neighbour lags behind.
@@ -138,9 +148,8 @@ impl Broadcast {
 
     /// Takes out the messages that the neighbour at the other end of a link is to be asked about now.
     fn overdue(&mut self, timing: &Timing, now: Monotonic, link: Link) -> Vec<MessageId> {
-        let Self { links, store, exchanges, ack_due, strategy, .. } = self;
-        let peer = exchanges.get(&link.node);
-        let answer_time = peer.map_or(Duration::ZERO, |peer| peer.answer_time);
+        let Self { links, store, ack_due, .. } = self;
+        let (all, some_got_lost) = (links.paces, links.watched > 0);
         let Some(record) = links.get_mut(link.id) else { return Vec::new() };
         let (link, sent) = (link.id, &mut record.in_flight);
         // Queues are not searched when a message is acknowledged or evicted: its entry is found
@@ -149,48 +158,44 @@ impl Broadcast {
             let record = record?;
             record.copies.get(link).is_some_and(LinkCopies::is_in_flight).then_some(record.id)
         };
+        let timeout = sent.timeout(&all, some_got_lost, timing);
+        // A question goes out in any case then, so repeated ones that are due soon join it.
+        let retry_timeout = sent.retry_timeout(timeout, timing);
+        let soon = now + timing.ack_timeout_min;
         let (mut ids, mut retries, mut again_until) = (Vec::new(), Vec::new(), now);
         let mut repeats = false;
         while ids.len() < IDS_PER_FRAME_MAX {
             // First repeated questions: their messages have waited for longest. Then first
             // questions, in the order in which the messages were sent.
-            let again = sent.retries.first_key_value().filter(|((at, _), _)| *at <= again_until);
-            let (overdue, attempts) = if let Some((&(at, id), &attempts)) = again {
+            let again = sent.retries.first().filter(|(at, _)| *at <= again_until);
+            let (overdue, is_repeated) = if let Some(&(at, id)) = again {
                 sent.retries.remove(&(at, id));
-                (in_flight(store.get(id)), attempts)
-            } else if sent.pending.front().is_some_and(|(at, _)| *at <= now) {
+                (in_flight(store.get(id)), true)
+            } else if sent.pending.front().is_some_and(|(at, _)| *at + timeout <= now) {
                 let Some((_, slot)) = sent.pending.pop_front() else { break };
-                let overdue = in_flight(store.at(slot));
-                if overdue.is_some() && !strategy.copies_come_back() {
-                    sent.stop_timing(slot, timing);
-                }
-                (overdue, 0)
+                (in_flight(store.at(slot)), false)
             } else {
                 break;
             };
             if let Some(id) = overdue {
                 ids.push(id);
-                repeats |= attempts > 0;
-                // A question goes out in any case, so repeated ones that are due soon join it.
-                again_until = now + ASK_AHEAD;
-                // Longer than the neighbour takes to send what it is asked for.
-                let first = timing.ack_retry_min.max(answer_time * 3 / 2);
-                let wait = back_off(first, attempts.saturating_sub(STEADY_QUESTIONS));
-                let wait = wait.min(timing.ack_retry_max);
-                retries.push(((now + wait, id), attempts.saturating_add(1)));
+                repeats |= is_repeated;
+                again_until = soon;
+                retries.push((now + retry_timeout, id));
             }
         }
-        sent.note_question(repeats);
-        // Not within the loop: a short wait may end within `ASK_AHEAD`, and the loop would ask
-        // twice.
+        if !ids.is_empty() {
+            sent.note_question(now, repeats, now - timeout, retry_timeout);
+        }
+        // Not within the loop, which would ask twice.
         sent.retries.extend(retries);
         // Messages acknowledged meanwhile leave the front of the queue: they need not wake the
         // node.
         while sent.pending.front().is_some_and(|(_, slot)| in_flight(store.at(*slot)).is_none()) {
             sent.pending.pop_front();
         }
-        let first = sent.pending.front().map(|(at, _)| *at);
-        let again = sent.retries.first_key_value().map(|((at, _), _)| *at);
+        let first = sent.pending.front().map(|(at, _)| *at + timeout);
+        let again = sent.retries.first().map(|(at, _)| *at);
         for at in first.into_iter().chain(again) {
             ack_due.at(at.max(now) + GRAIN);
         }
@@ -210,9 +215,11 @@ impl Broadcast {
             known.common_with(*range).chain(missing.filter(refused))
         });
         let got: Vec<IdRange> = got.take(IDS_PER_FRAME_MAX).collect();
-        self.take_offer(fx, from.node, ranges);
+        let lacks_any = self.take_offer(fx, from.node, ranges);
+        self.note_losses(fx.now, lacks_any.into());
         let knows_any = !got.is_empty();
         fx.send_ids(from.node, Frame::Got, got);
+        self.repeat_back_pressure(fx, from.node);
         let asks = self.pump(fx, from.node);
         if !knows_any && !asks {
             // All is asked for already. An answer tells a slow node from a broken link.
@@ -222,45 +229,54 @@ impl Broadcast {
 
     /// A peer says that it has these.
     pub(crate) fn on_got(&mut self, fx: &mut Effects, from: Sender, ranges: &[IdRange]) {
-        self.note_answer(from.link);
-        self.take_acknowledged(fx, from, ranges);
-    }
-
-    /// A question about messages in flight was answered.
-    pub(super) fn note_answer(&mut self, link: LinkId) {
-        let record = self.links.get_mut(link);
-        if record.is_some_and(|record| record.in_flight.note_answer()) {
-            // Senders wait for its messages again.
-            self.store.look_again();
+        let was_asked = self.note_answer(from.link);
+        let had_some = self.take_acknowledged(fx, from, ranges);
+        if let Some(record) = self.links.get_mut(from.link).filter(|_| was_asked && had_some) {
+            record.in_flight.asked_in_vain += 1;
+            fx.counters.haves_in_vain += 1;
         }
     }
 
-    /// Acknowledges all of these on the link to a peer.
-    fn take_acknowledged(&mut self, fx: &mut Effects, from: Sender, ranges: &[IdRange]) {
+    /// A neighbour tells which messages it has or lacks. Says whether that answers a question.
+    pub(super) fn note_answer(&mut self, id: LinkId) -> bool {
+        let Some(record) = self.links.get_mut(id) else { return false };
+        let was_asked = std::mem::take(&mut record.in_flight.is_asked);
+        if record.in_flight.note_answer() {
+            // Senders wait for its messages again.
+            self.store.look_again();
+        }
+        was_asked
+    }
+
+    /// Acknowledges all of these on the link to a peer. Says whether it got some of them without repair.
+    fn take_acknowledged(&mut self, fx: &mut Effects, from: Sender, ranges: &[IdRange]) -> bool {
         let held = self.store.held();
         // Bounded by messages held: a forged range may name 2⁶⁴ − 1 ids.
         let ids: Vec<MessageId> =
             ranges.iter().flat_map(|range| held.known_in(*range)).take(IDS_PER_FRAME_MAX).collect();
         let is_up = self.links.get(from.link).is_some();
-        // A flood brings copies back, which say more about its pace.
-        let is_timed = !self.strategy.copies_come_back();
+        let mut had_some = false;
         for id in ids {
-            if is_timed {
-                self.time(fx.now, from.link, id);
-            }
+            had_some |= self.time(fx.now, from.link, id);
             self.wait_no_longer(from.link, is_up, id);
         }
         // The notes take memory.
         self.evict(fx);
+        had_some
     }
 
-    /// A neighbour acknowledges a message by its id, which says how long that takes, unless the message had to be sent again.
-    fn time(&mut self, now: Monotonic, link: LinkId, id: MessageId) {
-        let Found::Held(slot) = self.store.find(id) else { return };
-        let is_repaired = self.store.at(slot).is_none_or(|record| record.repairs_sent > 0);
-        if let Some(record) = self.links.get_mut(link).filter(|_| !is_repaired) {
-            record.in_flight.measure_timed(now, slot);
+    /// A neighbour acknowledges a message by its id, which says how long that takes, unless the message had to be sent again:
+    /// then false.
+    fn time(&mut self, now: Monotonic, link: LinkId, id: MessageId) -> bool {
+        let Found::Held(slot) = self.store.find(id) else { return false };
+        let is_timed = |record: &Record| record.acknowledges(link) && record.repairs_sent == 0;
+        let is_timed = self.store.at(slot).is_some_and(is_timed);
+        // Watched copies are acknowledged before the flood brings one back.
+        let is_early = self.strategy.copies_come_back() && self.links.watched > 0;
+        if is_timed && !is_early {
+            self.links.stop_timing(link, now, slot);
         }
+        is_timed
     }
 
     /// Waits for no acknowledgement of a message on a link, which may be up.
@@ -277,8 +293,7 @@ impl Broadcast {
             was_in_flight.then(|| record.in_flight_bytes())
         });
         if let Some(Some(bytes)) = acknowledged {
-            // No sample: an answer says nothing about how fast the flood comes back.
-            self.acknowledge(link, bytes, None);
+            self.acknowledge(link, bytes);
             self.owe(slot);
         }
     }
@@ -293,20 +308,23 @@ impl Broadcast {
         }
     }
 
-    /// A neighbour lacks what was sent to it. Where loss leaves nothing to measure the link by,
-    /// waiting that long was in vain: assume less.
-    pub(super) fn learn_from_loss(&mut self, timing: &Timing, from: Sender, ranges: &[IdRange]) {
-        // One id is enough: a request lowers the assumed time once, however many messages it
-        // names.
-        let id = ranges.first().map(IdRange::first_id);
-        let copies = id.and_then(|id| self.store.get(id)?.copies.get(from.link));
-        let was_sent = copies.is_some_and(|copies| copies.sent > 0);
-        let Some(record) = self.links.get_mut(from.link).filter(|_| was_sent) else { return };
-        // A measured time beats a guess.
-        let in_flight = &mut record.in_flight;
-        if !in_flight.is_measured {
-            let assumed = in_flight.ack_time.unwrap_or(timing.ack_time_initial);
-            in_flight.ack_time = Some(assumed * 3 / 4);
+    /// Whether the copy of a message got lost that a neighbour lacks; false while it may still arrive, `None` if it got none.
+    pub(super) fn is_lost(&self, now: Monotonic, link: LinkId, id: MessageId) -> Option<bool> {
+        let record = self.store.get(id)?;
+        record.copies.get(link).filter(|copies| copies.sent > 0)?;
+        let age = now.since(record.copied);
+        Some(!self.links.get(link)?.in_flight.may_be_under_way(&self.links.paces, age))
+    }
+
+    /// Notes how many datagrams just turned out to be lost that were sent here, or from here.
+    pub(crate) fn note_losses(&mut self, now: Monotonic, lost: u64) {
+        if lost == 0 {
+            return;
+        }
+        self.links.watched = WATCHED_AFTER_LOSS;
+        // What waits for its acknowledgement is asked about sooner now.
+        if self.links.in_flight > 0 {
+            self.ack_due.at(now + GRAIN);
         }
     }
 }

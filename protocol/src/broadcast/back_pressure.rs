@@ -77,6 +77,14 @@ impl Broadcast {
         }
     }
 
+    /// Repeats the request in force beside an acknowledgement, which would open the neighbour's window. The request may have
+    /// been lost: on a ring that loses two datagrams of five it gets no further than two hops by itself.
+    pub(super) fn repeat_back_pressure(&self, fx: &mut Effects, to: NodeId) {
+        if self.back_pressure.holds(fx.now) {
+            self.send_back_pressure(fx, to);
+        }
+    }
+
     fn send_back_pressure(&self, fx: &mut Effects, to: NodeId) {
         fx.counters.back_pressure_sent += 1;
         fx.send(to, &Frame::BackPressure(BackPressure { wave: self.back_pressure.wave }));

@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
+use crate::config::Timing;
 use crate::ids::set::{Account, IdSet};
 use crate::time::Monotonic;
+use crate::time::round_trip::RoundTrip;
 
 /// The state of comparing notes with one peer. Made when there is something to note.
 #[derive(Debug, Default)]
@@ -27,9 +29,15 @@ pub(crate) struct Exchange {
 
 impl Exchange {
     /// How long the peer is given to send what it is asked for: twice what it took of late, so that a
-    /// busy one is not asked twice for the same message.
-    pub(crate) fn want_wait(&self, least: Duration) -> Duration {
-        least.max(self.answer_time * 2)
+    /// busy one is not asked twice for the same message, and at least what an answer to a question takes.
+    pub(crate) fn want_wait(&self, round_trip: RoundTrip, timing: &Timing) -> Duration {
+        let least = round_trip.timeout(timing.ack_timeout_min);
+        // Many messages may have to wait there for the next interval of replies.
+        let are_many = self.offers_many(MANY.saturating_sub(self.asked));
+        let pause = if are_many { timing.repair_reply_interval } else { Duration::ZERO };
+        (least.unwrap_or(timing.ack_timeout_initial) + pause)
+            .max(self.answer_time * 2)
+            .min(WANT_WAIT_MAX)
     }
 
     /// Whether at least so many messages are on offer. Takes no more steps than that.
@@ -40,6 +48,12 @@ impl Exchange {
         offered >= messages as u64
     }
 }
+
+/// The longest that a request waits for its answer before the message is asked for again.
+pub(super) const WANT_WAIT_MAX: Duration = Duration::from_secs(2);
+
+/// From so many messages on, a request may exceed what a peer sends at once.
+const MANY: usize = 16;
 
 /// At least so much is asked for at a time: a path that loses two of five packets, however few it carries, would else
 /// carry next to nothing.

@@ -1,6 +1,5 @@
 //! The links that messages are pushed over, and what is in flight on each.
 
-use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,10 +7,16 @@ use super::store::Slot;
 use super::strategy::Partners;
 use crate::config::Timing;
 use crate::ids::link::{Link, LinkId, LinkState, Sender, place};
-use crate::ids::{MessageId, NodeId, PeerAddr};
+use crate::ids::{NodeId, PeerAddr};
 use crate::time::Monotonic;
+use crate::time::round_trip::{self, RoundTrip};
+use in_flight::{InFlight, Paces};
 
 pub(crate) mod copies;
+pub(crate) mod in_flight;
+
+/// No answer takes longer: an older timestamp was held back, or made up.
+const ANSWER_TIME_MAX: Duration = Duration::from_secs(4);
 
 /// All links up, in the order of their ids: each copy of each message looks for a link by its id.
 #[derive(Debug, Default)]
@@ -21,6 +26,10 @@ pub(crate) struct Links {
     pub(crate) in_flight: u64,
     /// The newest link id met so far.
     pub(crate) newest: LinkId,
+    /// What all of them measured.
+    pub(crate) paces: Paces,
+    /// So many of the next copies are watched: neighbours are asked about them as soon as they could have answered.
+    pub(crate) watched: u8,
     /// Everybody, where copies go to anybody: see [`LinkId::unwatched`]. Shared, where one process has many nodes; so
     /// this node is in it, at that place.
     directory: Arc<[PeerAddr]>,
@@ -38,7 +47,7 @@ impl LinkRecord {
     /// Whether senders wait for what is in flight here. They do not wait for a suspected node, nor on a
     /// link that loses most of what it carries.
     pub(crate) fn is_awaited(&self) -> bool {
-        self.link.state != LinkState::Suspected && self.in_flight.unanswered < UNANSWERED_MAX
+        self.link.state != LinkState::Suspected && self.in_flight.is_answered()
     }
 }
 
@@ -100,10 +109,51 @@ impl Links {
         (slot, bytes): (Slot, u64),
         timing: &Timing,
     ) -> Option<(Link, Monotonic)> {
-        let record = self.get_mut(id)?;
-        let expected = (record.link, record.in_flight.expect(now, slot, bytes, timing));
+        self.get_mut(id)?.in_flight.expect(now, slot, bytes);
+        let record = self.get(id)?;
+        let expected = (record.link, now + self.ack_timeout(record, timing));
         self.in_flight += 1;
+        self.watched = self.watched.saturating_sub(1);
         Some(expected)
+    }
+
+    /// How long a message may be in flight on this link before the neighbour is asked about it.
+    pub(crate) fn ack_timeout(&self, record: &LinkRecord, timing: &Timing) -> Duration {
+        record.in_flight.timeout(&self.paces, self.watched > 0, timing)
+    }
+
+    /// Notes how long a copy took that went over a link to be acknowledged there.
+    pub(crate) fn note_return(&mut self, id: LinkId, now: Monotonic, took: Duration) {
+        let Some(record) = self.get_mut(id) else { return };
+        if let Some(slowest) = record.in_flight.note_return(now, took) {
+            self.paces.returns.measure(slowest);
+        }
+    }
+
+    /// The node at the other end said that it has a message. Measures how long that took, if the message is timed.
+    pub(crate) fn stop_timing(&mut self, id: LinkId, now: Monotonic, slot: Slot) {
+        let took = self.get_mut(id).and_then(|record| record.in_flight.stop_timing(now, slot));
+        if let Some(took) = took {
+            self.note_return(id, now, took);
+        }
+    }
+
+    /// How long a neighbour takes to answer questions, or how long others take, if it was never asked.
+    pub(crate) fn round_trip(&self, node: NodeId) -> RoundTrip {
+        let own = self.to(node).map(|record| record.in_flight.paces.answers);
+        let is_measured = |own: &RoundTrip| own.smoothed().is_some();
+        own.map_or_else(RoundTrip::default, |own| {
+            if is_measured(&own) { own } else { self.paces.answers }
+        })
+    }
+
+    /// A timestamp of this node came back over a link.
+    pub(crate) fn on_echo(&mut self, now: Monotonic, id: LinkId, stamp: u32) {
+        let took = round_trip::since_timestamp(now, stamp);
+        let Some(record) = self.get_mut(id).filter(|_| took <= ANSWER_TIME_MAX) else { return };
+        record.in_flight.last_answer = Some(took);
+        record.in_flight.paces.answers.measure_afresh(took);
+        self.paces.answers.measure_afresh(took);
     }
 
     /// A message of `bytes` that was in flight on a link is acknowledged there, or gone. Gives the
@@ -196,104 +246,5 @@ impl Links {
                 pending.pop_front();
             }
         }
-    }
-}
-
-/// With as many questions unanswered nobody waits for the neighbour: about as many as go to a silent one
-/// until it is suspected. An answer makes up for several: with half of all datagrams lost, one question in
-/// four is answered; with four fifths lost, one in 25.
-const UNANSWERED_MAX: u8 = 48;
-const ANSWER_COUNTS: u8 = 6;
-
-/// For so long a message is timed.
-const TIMED_FOR: Duration = Duration::from_secs(2);
-
-/// What was sent over a link and is not acknowledged yet.
-#[derive(Debug, Default)]
-pub(crate) struct InFlight {
-    /// How long copies take to come back, smoothed; or how long they are assumed to take until that was
-    /// measured, which each loss lowers.
-    pub(crate) ack_time: Option<Duration>,
-    pub(crate) is_measured: bool,
-    /// The message that is timed, and when it went out. One at a time, as TCP does it (RFC 6298, section 4).
-    timed: Option<(Slot, Monotonic)>,
-    /// Questions that had to be repeated, less what answers made up for.
-    unanswered: u8,
-    /// Messages sent, in order, and when to ask about them. Acknowledged ones are skipped lazily.
-    pub(crate) pending: VecDeque<(Monotonic, Slot)>,
-    /// Messages asked about already, when to ask again, and how often that was done.
-    pub(crate) retries: BTreeMap<(Monotonic, MessageId), u8>,
-    /// How many messages are in flight.
-    pub(crate) messages: u32,
-    /// Their bytes, about.
-    pub(crate) bytes: u64,
-}
-
-impl InFlight {
-    /// Notes that a first copy of a message of `bytes` went out. Says when to ask about it.
-    fn expect(&mut self, now: Monotonic, slot: Slot, bytes: u64, timing: &Timing) -> Monotonic {
-        let ack_time = self.ack_time.unwrap_or(timing.ack_time_initial);
-        // Not `clamp`, which panics where the least is above the most.
-        let wait =
-            ack_time.saturating_mul(4).min(timing.ack_timeout_max).max(timing.ack_timeout_min);
-        let at = now + wait;
-        // Mostly one message is in flight at a time, so memory is taken for one.
-        self.pending.reserve_exact(usize::from(self.pending.capacity() == 0));
-        self.pending.push_back((at, slot));
-        self.messages += 1;
-        self.bytes += bytes;
-        // Some are never acknowledged.
-        if self.timed.is_none_or(|(_, since)| now.since(since) > TIMED_FOR) {
-            self.timed = Some((slot, now));
-        }
-        at
-    }
-
-    /// One message of `bytes` is acknowledged, or gone.
-    fn acknowledged(&mut self, bytes: u64) {
-        self.messages = self.messages.saturating_sub(1);
-        self.bytes = self.bytes.saturating_sub(bytes);
-    }
-
-    /// The other end said that it has a message: measures how long that took, if the message is timed.
-    pub(crate) fn measure_timed(&mut self, now: Monotonic, slot: Slot) {
-        if let Some((_, since)) = self.timed.take_if(|(timed, _)| *timed == slot) {
-            self.measure(now.since(since));
-        }
-    }
-
-    /// The other end is asked about a message. If that one is timed, nobody will know what its acknowledgement took; as long
-    /// as none was measured, the next is given more time, as by TCP.
-    pub(crate) fn stop_timing(&mut self, asked: Slot, timing: &Timing) {
-        if self.timed.take_if(|(timed, _)| *timed == asked).is_some() && !self.is_measured {
-            let assumed = self.ack_time.unwrap_or(timing.ack_time_initial);
-            self.ack_time = Some((assumed * 2).min(timing.ack_timeout_max));
-        }
-    }
-
-    /// Notes how long a copy took to come back.
-    pub(crate) fn measure(&mut self, sample: Duration) {
-        let smoothed = self.measured().unwrap_or(sample);
-        // As TCP does with round trips (RFC 6298): one eighth of what is new.
-        (self.ack_time, self.is_measured) = (Some((smoothed * 7 + sample) / 8), true);
-    }
-
-    /// How long copies take to come back, once that was measured.
-    pub(crate) fn measured(&self) -> Option<Duration> {
-        self.ack_time.filter(|_| self.is_measured)
-    }
-
-    /// The neighbour is asked about some messages, perhaps not for the first time.
-    pub(crate) fn note_question(&mut self, repeats: bool) {
-        // Three answers in a row have senders wait again.
-        let most = UNANSWERED_MAX + 2 * ANSWER_COUNTS;
-        self.unanswered = (self.unanswered + u8::from(repeats)).min(most);
-    }
-
-    /// The neighbour answered. Says whether senders wait for it again because of that.
-    pub(crate) fn note_answer(&mut self) -> bool {
-        let before = self.unanswered;
-        self.unanswered = before.saturating_sub(ANSWER_COUNTS);
-        before >= UNANSWERED_MAX && self.unanswered < UNANSWERED_MAX
     }
 }

@@ -29,6 +29,8 @@ const RANGES_PER_FRAME_MAX: usize = 1_000;
 /// The most bytes of each such list to another host. Two of them, two accounts and a page fit one packet
 /// of any path: where fragments are dropped, nothing that is missing would else be found.
 const FAR_LIST_BYTES_MAX: usize = (FRAME_BYTES_MAX - 80) / 2;
+/// A message that is on its way for longer is looked for in any case.
+pub(super) const RECENT_WINDOW_MAX: Duration = Duration::from_secs(5);
 /// The most known ids that the recent ones of a summary may be compared with.
 const RECENT_IDS_MAX: usize = 65_536;
 /// Where the first page begins.
@@ -49,7 +51,12 @@ impl Broadcast {
 
     /// For how long a message may be on its way, as far as nobody looks for it.
     fn recent_window(&self, fx: &Effects) -> Duration {
-        fx.config.timing.recent_window + self.strategy.pauses()
+        // On a large ring with far neighbours a message needs seconds to all, and as long to come back. Where some got lost, that
+        // says nothing.
+        let returns = self.links.paces.returns.timeout(Duration::ZERO).unwrap_or_default();
+        let returns = if self.links.watched > 0 { Duration::ZERO } else { returns };
+        let least = fx.config.timing.recent_window + self.strategy.pauses();
+        least.max(returns.min(RECENT_WINDOW_MAX))
     }
 
     fn forget_recent(&mut self, fx: &Effects) {

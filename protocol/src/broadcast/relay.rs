@@ -20,6 +20,9 @@ use copier::Copier;
 
 pub(super) mod copier;
 
+/// After a message that was repaired elsewhere, so many copies are watched: its own, and a few more.
+const WATCHED_AFTER_REPAIR: u8 = 16;
+
 /// Sends the copies that wait in the outbox, before anything else is done.
 pub(crate) type SendNow<'a> = &'a mut dyn FnMut(&mut Effects);
 
@@ -81,7 +84,10 @@ impl Broadcast {
         match self.store.find(rumor.id) {
             Found::Held(slot) => {
                 fx.counters.rumors_duplicate += 1;
-                if rumor.repaired {
+                // Other copies of a repaired message are marked, too, but come without the payload, or over other links.
+                let copies = || self.store.at(slot)?.copies.get(link);
+                let is_answer = rumor.repaired && !rumor.payload.is_empty();
+                if is_answer && copies().is_some_and(|copies| copies.received > 0) {
                     self.note_needless_answer(from.node);
                 }
                 self.pass_on_again(fx, rumor, slot, link);
@@ -97,6 +103,14 @@ impl Broadcast {
         }
         if rumor.payload.is_empty() {
             return self.fetch_payload(fx, from.node, rumor.id);
+        }
+        // It was lost once on its way here, so its copies from here are watched, too.
+        if rumor.repaired {
+            self.links.watched = self.links.watched.max(WATCHED_AFTER_REPAIR);
+        }
+        // Where copies get lost, the one that is to come back would leave the sender in doubt for long.
+        if is_awaited && self.strategy.copies_come_back() && self.links.watched > 0 {
+            self.owed.push((from.node, rumor.id));
         }
         // A new message, whether it was asked for or not.
         let (catching_up, asked) = self.arrived(fx, from.node, rumor);
@@ -221,7 +235,8 @@ impl Broadcast {
         let Self { store, links, strategy, told, .. } = self;
         let mut first: SmallVec<[LinkId; 4]> = SmallVec::new();
         let outcome = store.update_at(slot, |record| {
-            let acknowledged = record.acknowledges(from, rumor.repaired);
+            let acknowledged = record.acknowledges(from);
+            let since = record.is_timed_by(from, rumor.repaired).then_some(record.arrived);
             // The limit of the first copy holds: a later copy may claim another.
             let relays = record.relays;
             let counts = record.copies.on(from).take_in(relays);
@@ -257,14 +272,16 @@ impl Broadcast {
             record.bytes_sent += bytes;
             let paths_max = fx.config.limits.paths_max;
             let kept = record.note_copy(counts, rumor.hops, rumor.path, paths_max);
-            (kept, acknowledged, record.in_flight_bytes())
+            (kept, acknowledged.then(|| record.in_flight_bytes()), since)
         });
-        let Some((kept, acknowledged, bytes)) = outcome else { return };
+        let Some((kept, acknowledged, since)) = outcome else { return };
         fx.counters.limit_paths_dropped += u64::from(!kept);
-        if let Some(since) = acknowledged {
-            // Other strategies send copies at times of their own.
-            let since = since.filter(|_| self.strategy.copies_come_back());
-            self.acknowledge(from, bytes, since.map(|since| fx.now.since(since)));
+        // Other strategies send copies at times of their own.
+        if let Some(since) = since.filter(|_| self.strategy.copies_come_back()) {
+            self.links.note_return(from, fx.now, fx.now.since(since));
+        }
+        if let Some(bytes) = acknowledged {
+            self.acknowledge(from, bytes);
         }
         if !first.is_empty() {
             first.sort_unstable();

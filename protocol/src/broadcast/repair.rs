@@ -10,12 +10,12 @@ use std::time::Duration;
 use smallvec::SmallVec;
 
 use super::Broadcast;
-use super::exchange::Exchange;
+use super::exchange::{Exchange, WANT_WAIT_MAX};
 use super::long_texts::LongTexts;
 use crate::datagram::wire::{Frame, Rumor};
 use crate::effects::Effects;
 use crate::ids::link::Sender;
-use crate::ids::set::{self, IdRange};
+use crate::ids::set::IdRange;
 use crate::ids::{MessageId, NodeId};
 use crate::time::Monotonic;
 use crate::time::timers::back_off;
@@ -25,18 +25,16 @@ mod replies;
 /// The most ids asked about, or looked at for one frame, in one go.
 pub(super) const IDS_PER_FRAME_MAX: usize = 1_024;
 /// How many times a message is asked for before the next summary has to bring it up again.
-const WANT_ATTEMPTS_MAX: u8 = 10;
-/// The longest that a request waits for its answer before the message is asked for again, and the
-/// longest time that a peer is assumed to take. Both grow while requests and answers get lost, and
-/// must not outlast that by much.
-const WANT_WAIT_MAX: Duration = Duration::from_secs(2);
+const WANT_ATTEMPTS_MAX: u8 = 20;
+/// The longest time that a peer is assumed to take. It grows while requests and answers get lost, and must not outlast that
+/// by much.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(1);
 /// The most messages wanted that are looked at for one frame of those that a peer lacks.
 const LOOKS_PER_LACKS_MAX: usize = 65_536;
 /// Stands where no node is asked for a message: none has this number.
 const NOBODY: NodeId = NodeId(0);
 /// Timers of single messages are kept this coarse, so that a busy node ticks seldom.
-pub(super) const GRAIN: Duration = Duration::from_millis(5);
+const GRAIN: Duration = Duration::from_millis(1);
 /// With as many messages missing, a node is catching up, and does not pass on what it gets. Not with fewer: where many
 /// datagrams get lost, some hundred that are under way may be missing, and each hop would wait for a summary.
 const CATCHING_UP_FROM: usize = 256;
@@ -51,8 +49,9 @@ pub(crate) struct Repair {
     pub(crate) replies: VecDeque<(NodeId, VecDeque<MessageId>)>,
     /// The same, each once.
     pub(crate) queued: BTreeSet<(NodeId, MessageId)>,
-    /// No further reply before this time.
-    replies_from: Monotonic,
+    /// The bytes of replies sent in the interval that ends then.
+    reply_bytes: usize,
+    replies_until: Monotonic,
     pub(super) long_texts: LongTexts,
     /// So much was missing that nothing of it is passed on until all of it is here.
     catching_up: bool,
@@ -112,16 +111,19 @@ impl Broadcast {
     /// Asks a peer for as many of the messages it has to offer as may be under way at a time. Says whether it
     /// asked for any.
     pub(super) fn pump(&mut self, fx: &mut Effects, from: NodeId) -> bool {
-        let Self { exchanges, repair, store, due, .. } = self;
+        let Self { exchanges, repair, store, due, links, .. } = self;
         let limits = &fx.config.limits;
-        let want_timeout = fx.config.timing.want_timeout;
         let Some(peer) = exchanges.get_mut(&from) else { return false };
         let wanted_max = peer.window.messages(limits.wanted_per_peer_max);
         // Ask in batches: not one request for each message that comes in.
         if peer.offers.is_empty() || peer.asked > wanted_max * 3 / 4 {
             return false;
         }
-        let wait = peer.want_wait(want_timeout);
+        let round_trip = links.round_trip(from);
+        let wait = peer.want_wait(round_trip, &fx.config.timing);
+        // Where datagrams get lost, a second offer more likely shows a loss than a long way.
+        let unknown = if links.watched > 0 { Duration::ZERO } else { wait / 2 };
+        let round_trip = round_trip.smoothed().unwrap_or(unknown).max(peer.answer_time);
         let (at, until) = (fx.now, fx.now + wait);
         let mut ask = Vec::new();
         // Peers may be forgotten faster than what they were asked for is given up.
@@ -134,9 +136,8 @@ impl Broadcast {
             }
             if let Some(wanted) = repair.wanted.get_mut(&id) {
                 // A message is asked of one peer at a time. If that peer offers it again, the
-                // request or its answer was lost, unless request and offer crossed on the way:
-                // so a request younger than half of its time-out still stands.
-                if wanted.asked == from && at.since(wanted.at) * 2 >= wait {
+                // request or its answer was lost, unless request and offer crossed on the way.
+                if wanted.asked == from && at.since(wanted.at) > round_trip * 9 / 8 {
                     (wanted.at, wanted.until) = (at, until);
                     ask.push(id);
                 } else if wanted.asked != from && !wanted.others.contains(&from) {
@@ -184,9 +185,11 @@ impl Broadcast {
             peer.window.note_arrival(fx.now, wanted.at, rumor.payload.len());
             // As with Karn's algorithm, only what was asked for once shows which request was answered. Else
             // lost ones would seem to take long, and the next ones wait for that. Until there is such
-            // an answer, the time runs from the first request.
+            // an answer, the time runs from the first request, unless questions showed how far the peer is.
             let was_asked_once = wanted.since == wanted.at;
-            if was_asked_once || peer.answered == Monotonic::default() {
+            let is_first = peer.answered == Monotonic::default()
+                && self.links.round_trip(from).smoothed().is_none();
+            if was_asked_once || is_first {
                 // A shorter time counts at once, and a longer one by an eighth.
                 let (sample, time) = (fx.now.since(wanted.since), peer.answer_time);
                 let time = if sample < time { sample } else { time + (sample - time) / 8 };
@@ -196,7 +199,8 @@ impl Broadcast {
             // is asked for again soon: a datagram that was overtaken has some time to come in.
             if was_asked_once && peer.answered < wanted.at {
                 peer.answered = wanted.at;
-                let until = fx.now + GRAIN;
+                // An eighth of a round trip (RFC 9002, section 6.1.2).
+                let until = fx.now + (peer.answer_time / 8).max(GRAIN);
                 let is_lost = |other: &&mut Wanted| {
                     other.asked == wanted.asked && other.at < wanted.at && other.until > until
                 };
@@ -214,11 +218,11 @@ impl Broadcast {
         (catching_up, Some(wanted.asked))
     }
 
-    /// A peer sent a message that is here already: perhaps it was asked again while its answer was on
+    /// A peer sent a message twice: perhaps it was asked again while its answer was on
     /// the way. It is given more time, until an answer to a single question shows what it takes.
     pub(super) fn note_needless_answer(&mut self, from: NodeId) {
         if let Some(peer) = self.exchanges.get_mut(&from) {
-            peer.answer_time = (peer.answer_time + GRAIN).min(ANSWER_TIME_MAX);
+            peer.answer_time = (peer.answer_time * 5 / 4 + GRAIN).min(ANSWER_TIME_MAX);
         }
     }
 
@@ -226,7 +230,7 @@ impl Broadcast {
     pub(super) fn ask_again(&mut self, fx: &mut Effects) {
         let mut ask: BTreeMap<NodeId, Vec<MessageId>> = BTreeMap::new();
         let mut given_up = Vec::new();
-        let Self { repair, exchanges, due, .. } = self;
+        let Self { repair, exchanges, due, links, .. } = self;
         for (id, wanted) in &mut repair.wanted {
             if wanted.until <= fx.now {
                 wanted.attempts += 1;
@@ -246,10 +250,9 @@ impl Broadcast {
                 let peer = exchanges.entry(wanted.asked).or_default();
                 peer.asked += 1;
                 // Each peer is given the time that it needs; several attempts make it longer.
-                let wait = peer.want_wait(fx.config.timing.want_timeout);
+                let wait = peer.want_wait(links.round_trip(wanted.asked), &fx.config.timing);
                 wanted.at = fx.now;
-                wanted.until =
-                    fx.now + back_off(wait, wanted.attempts).min(wait.max(WANT_WAIT_MAX));
+                wanted.until = fx.now + back_off(wait, wanted.attempts).min(WANT_WAIT_MAX);
                 ask.entry(wanted.asked).or_default().push(*id);
             }
             // Requests whose time is over within one grain share a tick.
@@ -334,7 +337,7 @@ fn next_to_ask(
 fn want(fx: &mut Effects, to: NodeId, ids: Vec<MessageId>) {
     if !ids.is_empty() {
         fx.counters.wants_sent += 1;
-        fx.send_ids(to, Frame::Want, set::to_ranges(ids));
+        fx.ask(to, Frame::Want, ids);
     }
 }
 
@@ -467,7 +470,7 @@ mod tests {
         table.run(Duration::from_millis(50));
         assert_eq!(table.node(1).status().counters.wants_sent, 1);
         // Neither answers: it goes round, and gives up in the end.
-        table.run(SECOND * 20);
+        table.run(SECOND * 60);
         let wants = table.node(1).status().counters.wants_sent;
         assert_eq!(wants, 1 + u64::from(WANT_ATTEMPTS_MAX));
         assert_eq!(table.node(1).status().missing, 0);

@@ -144,6 +144,9 @@ impl Broadcast {
             let Copier { sent, bytes, .. } = copier;
             record.copies_sent = record.copies_sent.saturating_add(sent);
             record.bytes_sent += bytes;
+            if !first.is_empty() {
+                record.copied = fx.now;
+            }
         });
         if !first.is_empty() {
             first.sort_unstable();

@@ -210,6 +210,10 @@ pub(crate) enum Frame<'a> {
     Signal { signal: Signal, about: Vec<About> },
     /// 20: mass of an aggregation.
     Share(Share),
+    /// 21: my clock, in microseconds that wrap around. Goes before a question, to time its answer.
+    Timestamp(u32),
+    /// 22: your timestamp, sent back at once.
+    Echo(u32),
 }
 
 /// All ids known to the sender from `page.first` on, as far as one frame goes.
@@ -293,6 +297,8 @@ impl Frame<'_> {
                 | Self::Got(_)
                 | Self::Want(_)
                 | Self::Lacks(_)
+                | Self::Timestamp(_)
+                | Self::Echo(_)
                 | Self::Summary(_)
                 | Self::Ranges(_)
                 | Self::Offer(_)
@@ -323,6 +329,7 @@ impl Frame<'_> {
             Self::Signal { about, .. } => about.len() <= ABOUT_MAX,
             Self::Share(share) => share.is_sound(),
             Self::Beat(_) | Self::Unlink | Self::Leave | Self::BackPressure(_) => true,
+            Self::Timestamp(_) | Self::Echo(_) => true,
         }
     }
 }
@@ -461,6 +468,8 @@ mod tests {
             ids().prop_map(Frame::Got),
             ids().prop_map(Frame::Want),
             ids().prop_map(Frame::Lacks),
+            any::<u32>().prop_map(Frame::Timestamp),
+            any::<u32>().prop_map(Frame::Echo),
             summary().prop_map(Frame::Summary),
             (summary(), ids(), ids()).prop_map(move |(summary, held, gone)| {
                 Frame::Ranges(Box::new(Ranges { summary, page, held, gone }))

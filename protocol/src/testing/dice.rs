@@ -184,7 +184,7 @@ pub(super) fn put_frames(dice: &mut Dice<'_>, sender: u32, to: &mut Vec<u8>) {
 /// Appends one frame, as the dice say.
 fn put_frame(dice: &mut Dice<'_>, sender: u32, to: &mut Vec<u8>) {
     let ranges = |dice: &mut Dice<'_>| dice.several(6, Dice::range);
-    let frame = match dice.below(22) {
+    let frame = match dice.below(24) {
         1 => Frame::Have(ranges(dice)),
         2 => Frame::Got(ranges(dice)),
         3 => Frame::Want(ranges(dice)),
@@ -236,6 +236,8 @@ fn put_frame(dice: &mut Dice<'_>, sender: u32, to: &mut Vec<u8>) {
             about: dice.several(6, |dice| About { id: dice.message(), value: dice.odd_u32() }),
         },
         20 => Frame::Share(dice.share()),
+        21 => Frame::Timestamp(dice.odd_u32()),
+        22 => Frame::Echo(dice.odd_u32()),
         15 => Frame::Shuffle { nodes: dice.several(6, Dice::peer), answer: dice.flag() },
         _ => return put_rumor(dice, sender, to),
     };

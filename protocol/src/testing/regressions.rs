@@ -278,20 +278,6 @@ fn a_ring_is_the_same_after_a_node_was_added_and_removed() {
     assert_eq!(all, vec![vec![2, 5], vec![1, 3], vec![2, 4], vec![3, 5], vec![1, 4]]);
 }
 
-/// `clamp` panics where the least is above the most.
-#[test]
-fn the_least_time_to_acknowledge_wins_over_a_shorter_most() {
-    let mut table =
-        Table::with(2, &[(1, 2)], |c| c.timing_mut().ack_timeout_max = Duration::from_millis(10));
-    table.run(SECOND);
-    table.passes = Box::new(|from, _, _| from == 1);
-    table.send(1, "x");
-    table.run(Duration::from_millis(19));
-    assert_eq!(table.count(|c| c.haves_sent), 0, "the least is 20 ms");
-    table.run(Duration::from_millis(11));
-    assert_eq!(table.count(|c| c.haves_sent), 1);
-}
-
 /// It acknowledged as many bytes as the later copy's text has, and the rest stayed for ever.
 #[test]
 fn a_copy_with_another_text_acknowledges_the_bytes_of_the_one_that_is_held() {

@@ -53,9 +53,18 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     search.show(global, args.depth)
 }
 
-/// A peer as JSON, however it was found.
-fn peer_json(peer: &PeerInfo) -> Value {
-    json!({ "node": peer.node, "addr": peer.addr, "state": peer.state })
+/// A peer as JSON, as the node tells of it that is linked to it.
+pub(super) fn peer_json(peer: &PeerInfo) -> Value {
+    json!({
+        "node": peer.node,
+        "addr": peer.addr,
+        "state": peer.state,
+        "in_flight": peer.in_flight,
+        "ack_time_us": peer.ack_time_us,
+        "ack_variation_us": peer.ack_variation_us,
+        "ack_timeout_us": peer.ack_timeout_us,
+        "asked_in_vain": peer.asked_in_vain,
+    })
 }
 
 /// A node found by following links, and how.
@@ -182,6 +191,9 @@ mod tests {
             neighbours: Vec::new(),
             in_flight: 0,
             ack_time_us: None,
+            ack_variation_us: None,
+            ack_timeout_us: 0,
+            asked_in_vain: 0,
         }
     }
 

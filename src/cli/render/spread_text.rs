@@ -280,6 +280,9 @@ pub(crate) mod tests {
             neighbours: vec![],
             in_flight: 0,
             ack_time_us: None,
+            ack_variation_us: None,
+            ack_timeout_us: 0,
+            asked_in_vain: 0,
         };
         let peers = peers.iter().map(peer).collect();
         Said { node: NodeId(node), state: NodeState::Up, holding: Some(Holding::Unknown), peers }

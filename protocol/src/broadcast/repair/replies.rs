@@ -4,31 +4,47 @@ use std::collections::VecDeque;
 
 use super::{IDS_PER_FRAME_MAX, Repair};
 use crate::broadcast::Broadcast;
+use crate::broadcast::links::in_flight::Paces;
+use crate::broadcast::reconcile::RECENT_WINDOW_MAX;
 use crate::datagram::outbox::FRAME_BYTES_MAX;
 use crate::datagram::wire::{Frame, Rumor};
 use crate::effects::Effects;
 use crate::ids::link::Sender;
-use crate::ids::set::IdRange;
+use crate::ids::set::{self, IdRange};
 use crate::ids::{MessageId, NodeId};
+
+/// A message is given this many round trips of a link to get to any node, which are 64 hops; and to a neighbour.
+const ROUND_TRIPS_TO_STRANGER: u32 = 32;
+const ROUND_TRIPS_TO_NEIGHBOUR: u32 = 8;
 
 impl Broadcast {
     /// A peer asks for these.
     pub(crate) fn on_want(&mut self, fx: &mut Effects, from: Sender, ranges: &[IdRange]) {
         self.note_answer(from.link);
-        self.learn_from_loss(&fx.config.timing, from, ranges);
         // Evicted messages cannot be sent, so only ids held count.
         let held = self.store.held();
         let lacks = ranges.iter().flat_map(|range| held.missing_in(*range));
         // Nobody asks for more at a time.
         let lacks: Vec<IdRange> = lacks.take(fx.config.limits.wanted_per_peer_max).collect();
         fx.send_ids(from.node, Frame::Lacks, lacks);
-        let ids = ranges.iter().flat_map(|range| held.known_in(*range));
+        let ids = ranges.iter().flat_map(|range| held.known_in(*range)).take(IDS_PER_FRAME_MAX);
+        let mut lost = 0;
+        let is_needed = |id: &MessageId| {
+            let is_lost = self.is_lost(fx.now, from.link, *id);
+            lost += u64::from(is_lost == Some(true));
+            is_lost != Some(false)
+        };
+        let is_early = |id: &MessageId| self.may_come_otherwise(fx, from, *id);
+        let (early, ids): (Vec<MessageId>, Vec<MessageId>) =
+            ids.filter(is_needed).partition(is_early);
+        fx.send_ids(from.node, Frame::Lacks, set::to_ranges(early));
+        self.note_losses(fx.now, lost);
         let Repair { replies, queued, long_texts, .. } = &mut self.repair;
         let at = replies.iter().position(|(to, _)| *to == from.node).unwrap_or_else(|| {
             replies.push_back((from.node, VecDeque::new()));
             replies.len() - 1
         });
-        for id in ids.take(IDS_PER_FRAME_MAX) {
+        for id in ids {
             if queued.len() >= fx.config.limits.repair_replies_max {
                 fx.counters.limit_repair_replies_cut += 1;
                 break;
@@ -38,39 +54,54 @@ impl Broadcast {
                 replies[at].1.push_back(id);
             }
         }
-        self.send_replies(fx);
+    }
+
+    /// Whether a message is so young that it may reach a peer by another way: a stranger met in a shuffle, many hops away, or a
+    /// neighbour that the strategy passed over.
+    fn may_come_otherwise(&self, fx: &Effects, peer: Sender, id: MessageId) -> bool {
+        let Some(record) = self.store.get(id) else { return false };
+        let Paces { answers, returns } = self.links.paces;
+        let round_trip = answers.smoothed().or(returns.smoothed()).unwrap_or_default();
+        let way = if self.links.get(peer.link).is_none() {
+            (round_trip * ROUND_TRIPS_TO_STRANGER).max(fx.config.timing.recent_window)
+        } else if !self.strategy.copies_come_back() && record.copies.get(peer.link).is_none() {
+            round_trip * ROUND_TRIPS_TO_NEIGHBOUR
+        } else {
+            return false;
+        };
+        fx.now.since(record.arrived) < way.min(RECENT_WINDOW_MAX)
+    }
+
+    /// Whether the bytes of this interval are not spent. The last message may exceed them, so that a long one is sent, too.
+    fn may_reply(&mut self, fx: &Effects) -> bool {
+        if self.repair.replies_until <= fx.now {
+            self.repair.replies_until = fx.now + fx.config.timing.repair_reply_interval;
+            self.repair.reply_bytes = 0;
+        }
+        self.repair.reply_bytes < fx.config.limits.repair_reply_bytes_max
     }
 
     /// Sends what was asked for, a fixed number of bytes at a time. Peers take turns, so that none waits
-    /// until another has caught up.
+    /// until another has caught up. Due before each flush, so that requests that came together are answered once.
     pub(in crate::broadcast) fn send_replies(&mut self, fx: &mut Effects) {
         if self.repair.replies.is_empty() {
             return;
         }
-        // The bytes of this interval are spent.
-        if self.repair.replies_from > fx.now {
-            self.due.at(self.repair.replies_from);
-            return;
-        }
-        let mut bytes = 0;
-        while let Some((to, mut ids)) = self.repair.replies.pop_front() {
+        while self.may_reply(fx)
+            && let Some((to, mut ids)) = self.repair.replies.pop_front()
+        {
             let Some(id) = ids.pop_front() else { continue };
             self.repair.replies.push_back((to, ids));
             self.repair.queued.remove(&(to, id));
-            // Counted afterwards, so that a message larger than the budget is sent, too.
-            bytes += self.reply(fx, to, id);
-            if bytes >= fx.config.limits.repair_reply_bytes_max {
-                break;
-            }
+            self.reply(fx, to, id);
         }
-        self.repair.replies_from = fx.now + fx.config.timing.repair_reply_interval;
         if !self.repair.replies.is_empty() {
-            self.due.at(self.repair.replies_from);
+            self.due.at(self.repair.replies_until);
         }
     }
 
-    /// Sends one message that was asked for; says how many bytes that took.
-    fn reply(&mut self, fx: &mut Effects, to: NodeId, id: MessageId) -> usize {
+    /// Sends one message that was asked for.
+    fn reply(&mut self, fx: &mut Effects, to: NodeId, id: MessageId) {
         let encoded = self.store.update(id, |record| {
             let (rumor, _) = record.first_copy();
             let frame = fx.encode_onward(&Rumor { repaired: true, ..rumor });
@@ -80,9 +111,10 @@ impl Broadcast {
             (frame, was_sent)
         });
         // Evicted since it was asked for.
-        let Some((frame, was_sent)) = encoded else { return 0 };
+        let Some((frame, was_sent)) = encoded else { return };
         // Not `Effects::send`, which bounds control frames: replies have a budget of their own.
         fx.outbox.put(to, frame);
+        self.repair.reply_bytes += frame.len();
         fx.counters.repairs_sent += 1;
         fx.counters.repair_bytes_sent += frame.len() as u64;
         // Mostly the first one arrives, and nothing needs to be noted.
@@ -90,7 +122,6 @@ impl Broadcast {
         if may_be_stuck && self.repair.long_texts.note(fx.now, to, id) {
             self.on_stuck(fx, to, id);
         }
-        frame.len()
     }
 }
 
@@ -98,7 +129,6 @@ impl Broadcast {
 mod tests {
     use std::time::Duration;
 
-    use super::super::GRAIN;
     use super::*;
     use crate::testing::table::Table;
 
@@ -134,7 +164,7 @@ mod tests {
         let last = queue.back().map(|id| id.sequence);
         assert_eq!((*to, last, queue.len() > 100), (NodeId(2), Some(10), true));
         table.feed(1, 3, &[Frame::Want(vec![IdRange::one(ids.first_id())])]);
-        table.run(GRAIN * 3);
+        table.run(SECOND / 100);
         assert_eq!(table.held(3), 1);
         assert!(table.held(2) < 20, "{}", table.held(2));
     }

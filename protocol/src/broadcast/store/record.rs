@@ -23,6 +23,8 @@ pub(crate) struct Record {
     pub(crate) sent_at: Wall,
     pub(crate) received_at: Wall,
     pub(crate) arrived: Monotonic,
+    /// When a neighbour last got its first copy: later than that, where a strategy has rounds or is asked.
+    pub(crate) copied: Monotonic,
     pub(crate) copies: Copies,
     /// The newest link that may get a copy; none once all got as many as they may. At first the
     /// newest link there was when it came. Later ones hear of it by summaries: late copies
@@ -101,6 +103,7 @@ impl Record {
             sent_at,
             received_at: arrival.received_at,
             arrived: arrival.arrived,
+            copied: arrival.arrived,
             copies: flooded.copies,
             newest_link: arrival.newest_link,
             settled: 0,
@@ -131,13 +134,17 @@ impl Record {
         (Rumor { id, sent_at, relays, repaired, hops, path, payload }, &mut self.copies)
     }
 
-    /// Whether a copy that comes in over this link acknowledges the message there. If so: since
-    /// when the copy that was sent was under way, unless repair had a hand in it.
-    pub(crate) fn acknowledges(&self, from: LinkId, repaired: bool) -> Option<Option<Monotonic>> {
-        let copies = self.copies.get(from)?;
-        // The time to come back measures the link only if nobody asked for either copy.
-        let flooded = !repaired && !self.repaired;
-        copies.is_in_flight().then_some(flooded.then_some(self.arrived))
+    /// Whether a copy that comes in over this link acknowledges the message there.
+    pub(crate) fn acknowledges(&self, from: LinkId) -> bool {
+        self.copies.get(from).is_some_and(LinkCopies::is_in_flight)
+    }
+
+    /// Whether a copy that comes in over this link, perhaps by repair, shows how long the flood takes to bring one back: it is
+    /// the first, and repair had no hand in it. The neighbour may have been asked meanwhile; that changes nothing.
+    pub(crate) fn is_timed_by(&self, from: LinkId, repaired: bool) -> bool {
+        let is_first = |copies: &LinkCopies| copies.sent > 0 && copies.received == 0;
+        let was_repaired = repaired || self.repaired || self.repairs_sent > 0;
+        !was_repaired && self.copies.get(from).is_some_and(is_first)
     }
 
     /// Whether some neighbour that got a copy, and that is waited for, has yet to acknowledge it.

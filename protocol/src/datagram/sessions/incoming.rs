@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 
 use super::handshake::same_place;
+use super::replay_window::Noted;
 use super::session::Session;
 use super::{Datagram, Entry, HELLO_INTERVAL, REPLIES_MAX, Sessions, handshake, me};
 use crate::config::Config;
@@ -38,7 +39,7 @@ impl<'a> Incoming<'a, '_> {
         let session = entry.session(id).ok_or(Dropped::Session)?;
         let incarnation = session.incarnation;
         match session.take(self.now, self.from, counter, &self.datagram) {
-            Ok(is_newest) => {
+            Ok(noted) => {
                 // The peer uses the other session, and may never have got the first datagram of the newest.
                 if entry
                     .newest
@@ -47,7 +48,7 @@ impl<'a> Incoming<'a, '_> {
                 {
                     entry.swap();
                 }
-                self.frames(Origin { node, incarnation }, is_newest)
+                self.frames(Origin { node, incarnation }, noted)
             }
             Err(reason) => {
                 if reason == Dropped::Elsewhere {
@@ -97,8 +98,8 @@ impl<'a> Incoming<'a, '_> {
             return Err(Dropped::Session);
         }
         let mut session = Session::new(secret, sender.incarnation, from, None, now);
-        let is_newest = session.take(now, from, counter, &self.datagram)?;
-        let datagram = self.frames(sender, is_newest)?;
+        let noted = session.take(now, from, counter, &self.datagram)?;
+        let datagram = self.frames(sender, noted)?;
         self.make(sender, session)?;
         Ok(datagram)
     }
@@ -227,7 +228,9 @@ impl<'a> Incoming<'a, '_> {
         Ok(())
     }
 
-    fn frames(&self, sender: Origin, is_newest: bool) -> Result<Datagram<'a>, Dropped> {
+    fn frames(&mut self, sender: Origin, noted: Noted) -> Result<Datagram<'a>, Dropped> {
+        let Noted { is_newest, lost } = noted;
+        self.counters.datagrams_lost += lost;
         let frames = wire::parse(sender.node, self.datagram.frames).ok_or(Dropped::Malformed)?;
         let Origin { node, incarnation } = sender;
         Ok(Datagram { sender: PeerAddr { node, addr: self.from }, incarnation, is_newest, frames })

@@ -18,11 +18,27 @@ const COUNTERS: u64 = (WORDS - 1) * 64;
 /// A bit for each of the latest counters.
 type Ring = [u64; WORDS as usize];
 
+/// A datagram that was overtaken has later gaps wait for this many times as many datagrams.
+const REORDERING_FACTOR: u64 = 4;
+
+/// What a counter shows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Noted {
+    /// It is the highest so far.
+    pub(super) is_newest: bool,
+    /// How many datagrams before it were lost, as is known since it is here.
+    pub(super) lost: u64,
+}
+
 /// The counters seen in one session.
 #[derive(Debug)]
 pub(super) struct ReplayWindow {
     /// One more than the highest counter seen; 0 before the first.
     top: u64,
+    /// Gaps below this counter were judged. Those before the first one seen are nobody's loss: this node may not have been there.
+    judged: u64,
+    /// A gap is a loss once more later datagrams than this are here: none, until the path reorders (RFC 8985, section 6.2).
+    reordering: u16,
     /// No counter below counts.
     floor: u64,
     /// The next floor, and the time at which it was the top.
@@ -35,7 +51,7 @@ pub(super) struct ReplayWindow {
 impl ReplayWindow {
     /// Nothing was seen.
     pub(super) fn new(now: Monotonic) -> Self {
-        Self { top: 0, floor: 0, mark: 0, marked: now, ring: None }
+        Self { top: 0, judged: 0, reordering: 0, floor: 0, mark: 0, marked: now, ring: None }
     }
 
     /// Whether nothing was seen yet.
@@ -63,15 +79,15 @@ impl ReplayWindow {
         }
     }
 
-    /// Notes a counter that is admitted. Says whether it is the highest so far.
-    pub(super) fn note(&mut self, counter: u64, now: Monotonic) -> bool {
+    /// Notes a counter that is admitted.
+    pub(super) fn note(&mut self, counter: u64, now: Monotonic) -> Noted {
         let is_newest = counter >= self.top;
         if now.since(self.marked) >= OVERTAKEN_MAX {
             (self.floor, self.mark, self.marked) = (self.floor_at(now), self.top, now);
         }
         if self.ring.is_none() && counter == self.top {
             self.top += 1;
-            return true;
+            return Noted { is_newest: true, lost: 0 };
         }
         let top = self.top;
         let bits = self.ring.get_or_insert_with(|| Self::all_below(top));
@@ -85,7 +101,17 @@ impl ReplayWindow {
             self.top = counter + 1;
         }
         bits[Self::word(counter)] |= Self::bit(counter);
-        is_newest
+        if top == 0 {
+            self.judged = counter;
+        }
+        if !is_newest {
+            let reordering = ((top - counter) * REORDERING_FACTOR).min(COUNTERS / 2);
+            self.reordering = self.reordering.max(reordering as u16);
+        }
+        let from = self.judged.max(self.top.saturating_sub(COUNTERS));
+        self.judged = from.max((self.top - 1).saturating_sub(self.reordering.into()));
+        let is_missing = |counter: &u64| bits[Self::word(*counter)] & Self::bit(*counter) == 0;
+        Noted { is_newest, lost: (from..self.judged).filter(is_missing).count() as u64 }
     }
 
     /// A ring in which all counters below this one were seen.
@@ -133,6 +159,20 @@ mod tests {
         for counter in [0, 5, 900, 899] {
             assert!(!arrives(&mut window, counter, 0), "{counter}");
         }
+    }
+
+    #[test]
+    fn a_gap_is_a_loss_at_once_until_the_path_reorders() {
+        let mut window = ReplayWindow::new(START);
+        let mut lost = |counter| window.note(counter, START).lost;
+        // What was sent before the first that came is nobody's loss.
+        assert_eq!([7, 8, 9].map(&mut lost), [0; 3]);
+        assert_eq!([12, 14].map(&mut lost), [2, 1]);
+        // 13 was only late. So is 15, and 17 never comes.
+        assert_eq!([13, 16, 18, 19, 15].map(&mut lost), [0; 5]);
+        assert_eq!((20..=37).map(&mut lost).sum::<u64>(), 0);
+        assert_eq!([38, 39].map(&mut lost), [1, 0]);
+        assert!(lost(1_000_020) <= COUNTERS, "no more than the ring has room for");
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use super::handshake::{Secret, same_place};
-use super::replay_window::ReplayWindow;
+use super::replay_window::{Noted, ReplayWindow};
 use crate::config::Config;
 use crate::datagram::header::{Dropped, Header, Nonces, Sealed, SessionId};
 use crate::ids::{Incarnation, Origin};
@@ -54,14 +54,14 @@ impl Session {
         self.nonces.is_some()
     }
 
-    /// Takes a datagram, if it counts: once, from where the peer is. Says whether none had overtaken it.
+    /// Takes a datagram, if it counts: once, from where the peer is.
     pub(super) fn take(
         &mut self,
         now: Monotonic,
         from: SocketAddr,
         counter: u64,
         datagram: &Sealed<'_>,
-    ) -> Result<bool, Dropped> {
+    ) -> Result<Noted, Dropped> {
         if !self.window.admits(counter, now) {
             return Err(Dropped::Replayed);
         }
@@ -72,13 +72,13 @@ impl Session {
         if !same_place(from, self.addr) {
             return Err(Dropped::Elsewhere);
         }
-        let is_newest = self.window.note(counter, now);
+        let noted = self.window.note(counter, now);
         // One that was overtaken may have been held back, so it is no sign of life.
-        if is_newest {
+        if noted.is_newest {
             self.heard = now;
         }
         self.nonces = None;
-        Ok(is_newest)
+        Ok(noted)
     }
 
     /// Begins a datagram.

@@ -1,0 +1,130 @@
+//! What is lost is repaired in a few round trips, and nothing is sent in vain where nothing is lost.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::MessageId;
+use crate::report::Event;
+use crate::testing::table::Table;
+use crate::time::Monotonic;
+use rand::rngs::Xoshiro256PlusPlus;
+use rand::seq::SliceRandom;
+use rand::{RngExt, SeedableRng};
+
+const MS: Duration = Duration::from_millis(1);
+
+/// A ring, with another link from each node to one drawn at random.
+fn random_links(nodes: u32, seed: u64) -> Vec<(u32, u32)> {
+    let mut all: Vec<u32> = (1..=nodes).collect();
+    all.shuffle(&mut Xoshiro256PlusPlus::seed_from_u64(seed));
+    let chords = all.chunks_exact(2).map(|pair| (pair[0].min(pair[1]), pair[0].max(pair[1])));
+    let is_new = |&(a, b): &(u32, u32)| b - a > 1 && (a, b) != (1, nodes);
+    chords.filter(is_new).chain((1..=nodes).map(|node| (node, node % nodes + 1))).collect()
+}
+
+/// How many milliseconds messages took to all nodes, in order, where this share of all datagrams is lost. Each takes a
+/// millisecond.
+fn times_to_all(table: &mut Table, lost: f64, messages: u32) -> Vec<u128> {
+    let nodes = u32::try_from(table.nodes.len()).unwrap();
+    let mut dice = Xoshiro256PlusPlus::seed_from_u64(1);
+    table.passes = Box::new(move |_, _, _| !dice.random_bool(lost));
+    let mut spreads: BTreeMap<MessageId, (Monotonic, u32, Monotonic)> = BTreeMap::new();
+    for count in 0..messages {
+        let id = table.send(count * 7 % nodes + 1, "banana");
+        spreads.insert(id, (table.now, 1, table.now));
+        for _ in 0..if count + 1 < messages { 100 } else { 2_000 } {
+            table.run(MS);
+            for (_, event) in table.events.drain(..) {
+                if let Event::Delivered { id, .. } = event {
+                    let (_, reached, last) = spreads.get_mut(&id).unwrap();
+                    (*reached, *last) = (*reached + 1, table.now);
+                }
+            }
+        }
+    }
+    assert!(spreads.values().all(|(_, reached, _)| *reached == nodes), "{lost} lost");
+    let times = spreads.values().map(|(sent, _, last)| last.since(*sent).as_millis());
+    let mut times: Vec<u128> = times.collect();
+    times.sort_unstable();
+    times
+}
+
+/// It took 50 to 400 ms: no node asked about a message before 20 to 60 ms had passed, however near its neighbours were.
+#[test]
+fn lost_copies_cost_some_round_trips() {
+    // Without loss all nodes have a message after 8 ms.
+    for (lost, median_max, most) in [(0.2, 20, 100), (0.4, 40, 400)] {
+        let mut table = Table::with_links(100, &random_links(100, 1));
+        let times = times_to_all(&mut table, lost, 60);
+        assert!(times[30] <= median_max && times[59] <= most, "{lost} lost: {times:?} ms");
+    }
+}
+
+#[test]
+fn hardly_anybody_is_asked_where_nothing_is_lost() {
+    let mut table = Table::with_links(100, &random_links(100, 1));
+    times_to_all(&mut table, 0.0, 60);
+    let [asked, copies] = [table.count(|c| c.haves_sent), table.count(|c| c.rumors_sent)];
+    assert!(asked * 500 < copies, "{asked} questions about {copies} copies");
+    assert_eq!(table.count(|c| c.repairs_sent + c.datagrams_lost), 0);
+}
+
+/// Each new question repeated those of half a round trip ago, with their texts: 394 of 400 messages were asked about twice.
+#[test]
+fn one_loss_in_a_steady_stream_has_hardly_anything_sent_again() {
+    let mut table = Table::ring(8);
+    table.latency = MS * 10;
+    let stream = |table: &mut Table, messages: u32| {
+        for _ in 0..messages {
+            table.send(1, "banana");
+            table.run(MS * 5);
+        }
+    };
+    stream(&mut table, 200);
+    let mut left = 1;
+    table.passes = Box::new(move |from, to, _| {
+        let passes = (from, to) != (1, 2) || left == 0;
+        left -= u32::from(!passes);
+        passes
+    });
+    stream(&mut table, 400);
+    table.run(MS * 2_000);
+    assert_eq!((1..=8).map(|node| table.held(node)).collect::<Vec<_>>(), [600; 8]);
+    let repairs = table.count(|c| c.repairs_sent);
+    assert!(repairs < 10, "{repairs} sent again");
+}
+
+#[test]
+fn questions_follow_a_round_trip_that_grows() {
+    let mut table = Table::ring(3);
+    let mut dice = Xoshiro256PlusPlus::seed_from_u64(1);
+    table.passes = Box::new(move |_, _, _| !dice.random_bool(0.05));
+    let mut repeats = Vec::new();
+    for latency in [5, 25, 25] {
+        table.latency = MS * latency;
+        let before = table.count(|c| c.haves_sent + c.repairs_sent);
+        for _ in 0..200 {
+            table.send(1, "banana");
+            table.run(MS * 100);
+        }
+        repeats.push(table.count(|c| c.haves_sent + c.repairs_sent) - before);
+    }
+    // As many as before, once the timers have followed.
+    assert!(repeats[2] <= repeats[0] * 3 / 2 + 20, "{repeats:?}");
+}
+
+#[test]
+fn a_node_that_does_not_answer_for_a_second_is_asked_a_bounded_number_of_times() {
+    let mut table = Table::ring(3);
+    table.run(MS * 1_000);
+    times_to_all(&mut table, 0.2, 20);
+    let before = table.sent.len();
+    // It gets everything, and says nothing.
+    table.passes = Box::new(|from, _, _| from != 2);
+    for _ in 0..100 {
+        table.send(1, "banana");
+        table.run(MS * 10);
+    }
+    let to_it = table.sent[before..].iter().filter(|(from, to, _)| (*from, *to) == (1, 2)).count();
+    assert!(to_it < 600, "{to_it} datagrams about 100 messages");
+}
