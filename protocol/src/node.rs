@@ -441,7 +441,7 @@ impl Node {
                 ack_time_us: returns.smoothed().map(micros),
                 ack_variation_us: returns.smoothed().map(|_| micros(returns.variation())),
                 ack_timeout_us: link.map_or(0, |link| micros(links.ack_timeout(link, timing))),
-                asked_in_vain: link.map_or(0, |link| link.in_flight.asked_in_vain.into()),
+                asked_in_vain: link.map_or(0, |link| link.in_flight.asked_in_vain()),
             })
         };
         self.membership.peers.iter().filter_map(info).collect()

@@ -160,16 +160,13 @@ impl Broadcast {
         };
         let timeout = sent.timeout(&all, some_got_lost, timing);
         // A question goes out in any case then, so repeated ones that are due soon join it.
-        let retry_timeout = sent.retry_timeout(timeout, timing);
         let soon = now + timing.ack_timeout_min;
-        let (mut ids, mut retries, mut again_until) = (Vec::new(), Vec::new(), now);
+        let (mut ids, mut again_until) = (Vec::new(), now);
         let mut repeats = false;
         while ids.len() < IDS_PER_FRAME_MAX {
             // First repeated questions: their messages have waited for longest. Then first
             // questions, in the order in which the messages were sent.
-            let again = sent.retries.first().filter(|(at, _)| *at <= again_until);
-            let (overdue, is_repeated) = if let Some(&(at, id)) = again {
-                sent.retries.remove(&(at, id));
+            let (overdue, is_repeated) = if let Some(id) = sent.take_retry(again_until) {
                 (in_flight(store.get(id)), true)
             } else if sent.pending.front().is_some_and(|(at, _)| *at + timeout <= now) {
                 let Some((_, slot)) = sent.pending.pop_front() else { break };
@@ -181,22 +178,18 @@ impl Broadcast {
                 ids.push(id);
                 repeats |= is_repeated;
                 again_until = soon;
-                retries.push((now + retry_timeout, id));
             }
         }
         if !ids.is_empty() {
-            sent.note_question(now, repeats, now - timeout, retry_timeout);
+            sent.note_question(now, &ids, repeats, timeout, timing);
         }
-        // Not within the loop, which would ask twice.
-        sent.retries.extend(retries);
         // Messages acknowledged meanwhile leave the front of the queue: they need not wake the
         // node.
         while sent.pending.front().is_some_and(|(_, slot)| in_flight(store.at(*slot)).is_none()) {
             sent.pending.pop_front();
         }
         let first = sent.pending.front().map(|(at, _)| *at + timeout);
-        let again = sent.retries.first().map(|(at, _)| *at);
-        for at in first.into_iter().chain(again) {
+        for at in first.into_iter().chain(sent.next_retry()) {
             ack_due.at(at.max(now) + GRAIN);
         }
         ids
@@ -231,17 +224,17 @@ impl Broadcast {
     pub(crate) fn on_got(&mut self, fx: &mut Effects, from: Sender, ranges: &[IdRange]) {
         let was_asked = self.note_answer(from.link);
         let had_some = self.take_acknowledged(fx, from, ranges);
-        if let Some(record) = self.links.get_mut(from.link).filter(|_| was_asked && had_some) {
-            record.in_flight.asked_in_vain += 1;
+        if let Some(questions) = self.links.questions(from.link).filter(|_| was_asked && had_some) {
+            questions.in_vain += 1;
             fx.counters.haves_in_vain += 1;
         }
     }
 
     /// A neighbour tells which messages it has or lacks. Says whether that answers a question.
     pub(super) fn note_answer(&mut self, id: LinkId) -> bool {
-        let Some(record) = self.links.get_mut(id) else { return false };
-        let was_asked = std::mem::take(&mut record.in_flight.is_asked);
-        if record.in_flight.note_answer() {
+        let Some(questions) = self.links.questions(id) else { return false };
+        let was_asked = questions.is_open;
+        if questions.note_answer() {
             // Senders wait for its messages again.
             self.store.look_again();
         }
@@ -311,7 +304,12 @@ impl Broadcast {
     /// Whether the copy of a message got lost that a neighbour lacks; false while it may still arrive, `None` if it got none.
     pub(super) fn is_lost(&self, now: Monotonic, link: LinkId, id: MessageId) -> Option<bool> {
         let record = self.store.get(id)?;
-        record.copies.get(link).filter(|copies| copies.sent > 0)?;
+        let copies =
+            record.copies.get(link).filter(|copies| copies.sent > 0 || copies.received > 0)?;
+        // Its own copy overtook its request.
+        if copies.received > 0 {
+            return Some(false);
+        }
         let age = now.since(record.copied);
         Some(!self.links.get(link)?.in_flight.may_be_under_way(&self.links.paces, age))
     }

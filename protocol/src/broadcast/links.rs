@@ -11,9 +11,11 @@ use crate::ids::{NodeId, PeerAddr};
 use crate::time::Monotonic;
 use crate::time::round_trip::{self, RoundTrip};
 use in_flight::{InFlight, Paces};
+use questions::Questions;
 
 pub(crate) mod copies;
 pub(crate) mod in_flight;
+mod questions;
 
 /// No answer takes longer: an older timestamp was held back, or made up.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(4);
@@ -147,11 +149,16 @@ impl Links {
         })
     }
 
+    /// The questions over a link, if there were any.
+    pub(crate) fn questions(&mut self, id: LinkId) -> Option<&mut Questions> {
+        self.get_mut(id)?.in_flight.questions.as_deref_mut()
+    }
+
     /// A timestamp of this node came back over a link.
     pub(crate) fn on_echo(&mut self, now: Monotonic, id: LinkId, stamp: u32) {
         let took = round_trip::since_timestamp(now, stamp);
         let Some(record) = self.get_mut(id).filter(|_| took <= ANSWER_TIME_MAX) else { return };
-        record.in_flight.last_answer = Some(took);
+        record.in_flight.questions.get_or_insert_default().last_answer = Some(took);
         record.in_flight.paces.answers.measure_afresh(took);
         self.paces.answers.measure_afresh(took);
     }

@@ -1,24 +1,14 @@
 //! What was sent over one link and is not acknowledged yet, and when to ask about it.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
 
+use super::questions::Questions;
 use crate::broadcast::store::Slot;
 use crate::config::Timing;
 use crate::ids::MessageId;
 use crate::time::Monotonic;
 use crate::time::round_trip::RoundTrip;
-use crate::time::timers::back_off;
-
-/// Nobody waits for a neighbour that answered no question for so long: about as long as it takes to suspect a silent one. An
-/// answer makes up for some of it, on far links for some round trips: with half of all datagrams lost, one question in four is
-/// answered; with four fifths lost, one in 25.
-const UNANSWERED_MAX: Duration = Duration::from_secs(2);
-const ANSWER_COUNTS: Duration = Duration::from_millis(100);
-const ANSWER_ROUND_TRIPS: u32 = 8;
-
-/// Two questions to a neighbour that answers none are at least this part of its silence apart.
-const SILENCE_PART: u32 = 16;
 
 /// Where datagrams get lost and no answer was timed yet, a neighbour is given this part of `ack_timeout_initial`. A question
 /// that comes too early costs no copy: see [`InFlight::may_be_under_way`].
@@ -54,21 +44,9 @@ pub(crate) struct InFlight {
     /// The longest time to an acknowledgement of late, and when it counts.
     slowest: Duration,
     counts_from: Monotonic,
-    /// When the neighbour was last asked, and whether the answer is still to come.
-    asked_at: Monotonic,
-    pub(crate) is_asked: bool,
-    /// How long the last answer took.
-    pub(super) last_answer: Option<Duration>,
-    /// How often a question was repeated since the last answer.
-    repeated: u8,
-    /// For how long questions had to be repeated, less what answers made up for.
-    unanswered: Duration,
-    /// Questions about messages that the neighbour had already.
-    pub(crate) asked_in_vain: u32,
+    pub(crate) questions: Option<Box<Questions>>,
     /// Messages sent, in order, and when that was. Acknowledged ones are skipped lazily.
     pub(crate) pending: VecDeque<(Monotonic, Slot)>,
-    /// Messages asked about already, and when to ask again.
-    pub(crate) retries: BTreeSet<(Monotonic, MessageId)>,
     /// How many messages are in flight.
     pub(crate) messages: u32,
     /// Their bytes, about.
@@ -124,13 +102,6 @@ impl InFlight {
         measured.unwrap_or((timing.ack_timeout_initial / FIRST_ANSWER_PART).max(least))
     }
 
-    /// How long to wait for the answer to a question, if a message may be in flight for `timeout`: where nothing gets lost, an
-    /// answer that is late shows a neighbour that has much to do. One that answers nothing is asked ever more rarely.
-    pub(crate) fn retry_timeout(&self, timeout: Duration, timing: &Timing) -> Duration {
-        let wait = back_off(timeout, self.repeated).min(timeout * 3);
-        wait.max(self.unanswered / SILENCE_PART).min(timing.ack_retry_max)
-    }
-
     /// Notes how long a copy took to be acknowledged. Of all that come in within the time that one takes, the longest counts: a
     /// busy link would else forget within a moment how much the time varies (RFC 7323, appendix G).
     pub(super) fn note_return(&mut self, now: Monotonic, took: Duration) -> Option<Duration> {
@@ -156,45 +127,46 @@ impl InFlight {
         Some(took)
     }
 
-    /// The neighbour is asked about some messages now, all sent at `until` or before, and perhaps not for the first time. The
-    /// question before stood for `wait` at least.
+    /// The neighbour is asked about these messages now, which were in flight for `timeout` or longer.
     pub(crate) fn note_question(
         &mut self,
         now: Monotonic,
+        ids: &[MessageId],
         is_repeated: bool,
-        until: Monotonic,
-        wait: Duration,
+        timeout: Duration,
+        timing: &Timing,
     ) {
-        if let Some(timed) = self.timed.as_mut().filter(|timed| timed.since <= until) {
+        if let Some(timed) = self.timed.as_mut().filter(|timed| timed.since + timeout <= now) {
             timed.was_asked = true;
         }
-        if is_repeated {
-            // Not more than planned: it may be this node that had a pause. Three answers in a row have senders wait again.
-            let silent = now.since(self.asked_at).min(wait * 2);
-            self.unanswered = (self.unanswered + silent).min(UNANSWERED_MAX + 2 * ANSWER_COUNTS);
-            self.repeated = self.repeated.saturating_add(1);
-        }
-        (self.asked_at, self.is_asked) = (now, true);
+        self.questions.get_or_insert_default().note(now, ids, is_repeated, timeout, timing);
     }
 
-    /// The neighbour told which messages it has or lacks. Says whether senders wait for it again.
-    pub(crate) fn note_answer(&mut self) -> bool {
-        self.repeated = 0;
-        let was_answered = self.is_answered();
-        let round_trip = self.paces.answers.smoothed().unwrap_or_default();
-        let counts = ANSWER_COUNTS.max(round_trip * ANSWER_ROUND_TRIPS);
-        self.unanswered = self.unanswered.saturating_sub(counts);
-        !was_answered && self.is_answered()
+    /// When the next question is to be repeated.
+    pub(crate) fn next_retry(&self) -> Option<Monotonic> {
+        self.questions.as_ref()?.retries.first().map(|(at, _)| *at)
+    }
+
+    /// Takes out a message that is to be asked about again by then.
+    pub(crate) fn take_retry(&mut self, until: Monotonic) -> Option<MessageId> {
+        self.next_retry().filter(|at| *at <= until)?;
+        self.questions.as_mut()?.retries.pop_first().map(|(_, id)| id)
+    }
+
+    /// How many questions were about messages that the neighbour had already.
+    pub(crate) fn asked_in_vain(&self) -> u64 {
+        self.questions.as_ref().map_or(0, |questions| questions.in_vain)
     }
 
     /// Whether a copy of this age may still arrive, though the neighbour says that it lacks the message. A question that left
     /// within a round trip of the copy may have overtaken it (the reordering window of RFC 8985), and the answer took another.
     pub(crate) fn may_be_under_way(&self, all: &Paces, age: Duration) -> bool {
-        self.last_answer.or(all.answers.smoothed()).is_some_and(|round_trip| age < round_trip * 2)
+        let last_answer = self.questions.as_ref().and_then(|questions| questions.last_answer);
+        last_answer.or(all.answers.smoothed()).is_some_and(|round_trip| age < round_trip * 2)
     }
 
     /// Whether the neighbour answers enough questions to be waited for.
     pub(super) fn is_answered(&self) -> bool {
-        self.unanswered < UNANSWERED_MAX
+        self.questions.as_deref().is_none_or(Questions::are_answered)
     }
 }
