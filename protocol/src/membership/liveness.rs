@@ -257,14 +257,16 @@ impl Membership {
         self.probe_through_another(fx, target);
     }
 
-    /// SWIM's indirect probe, through one random neighbour each time: the direct path may be broken
+    /// SWIM's indirect probe, through one neighbour after the other: the direct path may be broken
     /// while the peer lives.
-    fn probe_through_another(&self, fx: &mut Effects, target: PeerAddr) {
+    fn probe_through_another(&mut self, fx: &mut Effects, target: PeerAddr) {
         let works = |peer: &&Peer| peer.link_state() == Some(LinkState::Alive);
         let alive = self.peers.iter().filter(works);
         let helpers: Vec<NodeId> = alive.map(|peer| peer.addr.node).collect();
-        if !helpers.is_empty() {
-            let helper = helpers[timers::below(&mut fx.rng, helpers.len())];
+        if let Some(peer) = self.peers.get_mut(target.node).filter(|_| !helpers.is_empty()) {
+            // Not at random: the dead are asked about seldom, and the same helper may fail for a minute.
+            peer.helpers_asked = peer.helpers_asked.wrapping_add(1);
+            let helper = helpers[usize::from(peer.helpers_asked) % helpers.len()];
             fx.send(helper, &Frame::ProbeFor { target });
             fx.counters.probes_sent += 1;
         }

@@ -46,6 +46,8 @@ pub(crate) struct Peer {
     pub(crate) spoke: Option<Monotonic>,
     /// When another node last said that it had just heard from it.
     pub(crate) vouched: Option<Monotonic>,
+    /// How often others were asked to probe it, which says whose turn it is.
+    pub(crate) helpers_asked: u8,
     /// Since when it is not known that what this node sends gets there; `None`: it does.
     pub(crate) unproven: Option<Monotonic>,
     /// Senders wait for it: what they send gets there, or it is too early to tell.
@@ -86,6 +88,7 @@ impl Peer {
             heard: now,
             spoke: None,
             vouched: None,
+            helpers_asked: 0,
             unproven: Some(now),
             awaited: true,
             original: false,
