@@ -161,7 +161,8 @@ impl Membership {
             partition.adopt(theirs.root, theirs.beat, fx.now);
         } else if !late && precedes(theirs.root, partition.root) {
             partition.adopt(theirs.root, theirs.beat, fx.now);
-            partition.owed = true;
+            // With both guarantees off, a node sends nothing out of turn.
+            partition.owed = fx.config.spreading.healing || fx.config.spreading.repair;
             self.pass_component_on(fx, Some(from));
         }
     }
