@@ -133,11 +133,11 @@ pub enum ConfigError {
         /// The largest that is accepted.
         most: u64,
     },
-    /// Less would be retained than may be in flight: messages would be evicted before all have them.
-    #[error(
-        "{limit} is at least {least}, or messages get lost that are still under way; it is {value}"
-    )]
+    /// A limit is so small that a promise would not hold.
+    #[error("{limit} is at least {least}, or {harm}; it is {value}")]
     TooSmall {
+        /// What would go wrong.
+        harm: &'static str,
         /// The limit.
         limit: &'static str,
         /// Its value.
@@ -299,10 +299,19 @@ const TEXTS_MIN: usize = 16;
 /// What a message takes beside its text, about.
 const MESSAGE_OVERHEAD_BYTES: usize = 1_000;
 
+/// The least sample, and the fewest messages in one request, with which the plans of `tests/sim/hazards.rs` come to rest.
+const SAMPLE_MIN: usize = 8;
+const REQUEST_MIN: usize = 16;
+
 /// No other limit is beyond this, so that two may be multiplied.
 const LIMIT_MAX: usize = u32::MAX as usize;
 
 impl Limits {
+    /// The most messages to ask a peer for at a time: no more than it queues, if it has the same limits.
+    pub(crate) fn request_max(&self) -> usize {
+        self.wanted_per_peer_max.min(self.repair_replies_max)
+    }
+
     /// Whether a node can work with these.
     ///
     /// # Errors
@@ -335,13 +344,17 @@ impl Limits {
         // The defaults are for networks of any size: seldom do all of very many nodes begin at once.
         let bytes = bytes.min(defaults.retained_bytes_max);
         let messages = messages.min(defaults.messages_max);
-        for (limit, value, least) in [
-            ("messages_max", self.messages_max, messages),
-            ("retained_bytes_max", self.retained_bytes_max, bytes),
+        let (lost, slow) = ("messages get lost that are still under way", "repair takes minutes");
+        for (limit, value, least, harm) in [
+            ("messages_max", self.messages_max, messages, lost),
+            ("retained_bytes_max", self.retained_bytes_max, bytes, lost),
+            ("sample_max", self.sample_max, SAMPLE_MIN, "nodes whose neighbours die stay alone"),
+            ("wanted_per_peer_max", self.wanted_per_peer_max, REQUEST_MIN, slow),
+            ("repair_replies_max", self.repair_replies_max, REQUEST_MIN, slow),
         ] {
             if value < least {
                 let (value, least) = (value as u64, least as u64);
-                return Err(ConfigError::TooSmall { limit, value, least });
+                return Err(ConfigError::TooSmall { harm, limit, value, least });
             }
         }
         Ok(())

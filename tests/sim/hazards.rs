@@ -35,14 +35,10 @@ const ALL: [Hazard; 8] = [
     Hazard { name: "fed-senders", one_in: 4, draw: feed },
 ];
 
-/// It breaks a promise that is not kept yet, so it is drawn only where it is named. Where one reply may wait, a request for
-/// many messages gets one or two of them, and the rest is asked for again only when its time is over: 35 s are not enough.
-const NOT_YET: &str = "least-limits";
-
-/// The hazards that are drawn: those that `GOSSIP_HAZARDS` names, or all whose promises are kept.
+/// The hazards that are drawn: those that `GOSSIP_HAZARDS` names, or all.
 pub(crate) fn drawn() -> Vec<Hazard> {
     let Ok(names) = std::env::var("GOSSIP_HAZARDS") else {
-        return ALL.into_iter().filter(|hazard| hazard.name != NOT_YET).collect();
+        return ALL.to_vec();
     };
     let named = |name: &str| {
         let found = ALL.into_iter().find(|hazard| hazard.name == name);

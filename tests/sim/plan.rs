@@ -141,13 +141,13 @@ impl Plan {
         simulation.run_for(self.faulty_for)?;
         let everywhere_after = Self::get_everywhere(simulation)?;
         let rest_after = everywhere_after + Self::come_to_rest(simulation)?;
-        let before = simulation.traffic().datagrams;
-        simulation.run_for(QUIET_FOR)?;
-        self.check_quiet(simulation, simulation.traffic().datagrams - before)?;
+        let datagrams = Self::datagrams_at_rest(simulation)?;
+        self.check_quiet(simulation, datagrams)?;
         simulation.check_paths()?;
-        // Nodes that retain little wait for each other all the time: nothing need be broken.
-        let retains_enough = self.options.limits.messages_max >= 1_000;
-        if retains_enough && simulation.held_up() > HELD_UP_FOR {
+        // Nodes that retain little, or may have next to nothing in flight, wait for each other all the time: nothing need be broken.
+        let limits = &self.options.limits;
+        let has_room = limits.messages_max >= 1_000 && limits.in_flight_max >= 8;
+        if has_room && simulation.held_up() > HELD_UP_FOR {
             return Err(format!("a sender was held up for {:?}", simulation.held_up()).into());
         }
         Ok(Outcome {
@@ -193,6 +193,21 @@ impl Plan {
         }
     }
 
+    /// The datagrams of a time in which nothing is delivered. Where little is retained, a shuffle may still bring messages
+    /// that all neighbours have evicted.
+    fn datagrams_at_rest(simulation: &mut Simulation) -> Result<u64, Box<dyn Error>> {
+        let mut calm_since = simulation.counters().delivered;
+        for _ in 0..REST_WITHIN.as_secs() / QUIET_FOR.as_secs() {
+            let before = simulation.traffic().datagrams;
+            simulation.run_for(QUIET_FOR)?;
+            let delivered = simulation.counters().delivered;
+            if std::mem::replace(&mut calm_since, delivered) == delivered {
+                return Ok(simulation.traffic().datagrams - before);
+            }
+        }
+        Err("at rest, and messages are still delivered".into())
+    }
+
     /// At rest, a network sends a few datagrams per link and second: heartbeats from each end,
     /// four in a shuffle, and probes of the dead.
     fn check_quiet(&self, simulation: &Simulation, datagrams: u64) -> Result<(), String> {
@@ -203,9 +218,9 @@ impl Plan {
         // Strategies in which everybody calls somebody do so ten times a second, and are answered.
         let calls = if self.options.spreading.strategy.calls_at_rest() { 20.0 } else { 0.0 };
         let nodes = living.len() as f64 * (1.5 + calls);
-        // A heartbeat and its summary are two datagrams where no two frames fit into one.
-        let is_packed = self.options.limits.packed_datagram_bytes_max >= 100;
-        let frames = if is_packed { 1.0 } else { 2.0 };
+        // A heartbeat, the name of the component and the summary are three datagrams where they do not fit into one.
+        let is_packed = self.options.limits.packed_datagram_bytes_max >= 128;
+        let frames = if is_packed { 1.0 } else { 3.0 };
         let most = (links as f64 * IDLE_DATAGRAMS_PER_END + nodes) * frames;
         let rate = datagrams as f64 / QUIET_FOR.as_secs_f64();
         if rate > most {

@@ -114,7 +114,7 @@ impl Broadcast {
         let Self { exchanges, repair, store, due, links, .. } = self;
         let limits = &fx.config.limits;
         let Some(peer) = exchanges.get_mut(&from) else { return false };
-        let wanted_max = peer.window.messages(limits.wanted_per_peer_max);
+        let wanted_max = peer.window.messages(limits.request_max());
         // Ask in batches: not one request for each message that comes in.
         if peer.offers.is_empty() || peer.asked > wanted_max * 3 / 4 {
             return false;
@@ -239,7 +239,7 @@ impl Broadcast {
                     peer.window.assume_length();
                 }
                 // In turns: the peer asked last goes to the end of the queue.
-                let next = next_to_ask(wanted, exchanges, fx.config.limits.wanted_per_peer_max);
+                let next = next_to_ask(wanted, exchanges, fx.config.limits.request_max());
                 // Given up if this was the last attempt, or if no peer that has it may be asked
                 // now.
                 let Some(next) = next.filter(|_| wanted.attempts <= WANT_ATTEMPTS_MAX) else {
