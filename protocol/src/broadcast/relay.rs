@@ -82,18 +82,7 @@ impl Broadcast {
             self.owed.push((from.node, rumor.id));
         }
         match self.store.find(rumor.id) {
-            Found::Held(slot) => {
-                fx.counters.rumors_duplicate += 1;
-                // Other copies of a repaired message are marked, too, but come without the payload, or over other links.
-                let copies = || self.store.at(slot)?.copies.get(link);
-                let is_answer = rumor.repaired && !rumor.payload.is_empty();
-                if is_answer && copies().is_some_and(|copies| copies.received > 0) {
-                    self.note_needless_answer(from.node);
-                }
-                self.pass_on_again(fx, rumor, slot, link);
-                self.evict(fx);
-                return;
-            }
+            Found::Held(slot) => return self.on_duplicate(fx, (from.node, link), rumor, slot),
             // An evicted or refused message neither returns nor is passed on.
             Found::Gone => {
                 fx.counters.rumors_duplicate += 1;
@@ -126,6 +115,25 @@ impl Broadcast {
         if let Some(asked) = asked {
             self.pump(fx, asked);
         }
+    }
+
+    /// Takes in a later copy of a message that is held.
+    fn on_duplicate(
+        &mut self,
+        fx: &mut Effects,
+        (from, link): (NodeId, LinkId),
+        rumor: &Rumor<'_>,
+        slot: Slot,
+    ) {
+        fx.counters.rumors_duplicate += 1;
+        // Other copies of a repaired message are marked, too, but come without the payload, or over other links.
+        let copies = || self.store.at(slot)?.copies.get(link);
+        let is_answer = rumor.repaired && !rumor.payload.is_empty();
+        if is_answer && copies().is_some_and(|copies| copies.received > 0) {
+            self.note_needless_answer(from);
+        }
+        self.pass_on_again(fx, rumor, slot, link);
+        self.evict(fx);
     }
 
     /// Asks for a message that a neighbour takes for known here: this node had it before it started anew.

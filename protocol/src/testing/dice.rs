@@ -181,9 +181,12 @@ pub(super) fn put_frames(dice: &mut Dice<'_>, sender: u32, to: &mut Vec<u8>) {
     }
 }
 
+fn ranges(dice: &mut Dice<'_>) -> Vec<IdRange> {
+    dice.several(6, Dice::range)
+}
+
 /// Appends one frame, as the dice say.
 fn put_frame(dice: &mut Dice<'_>, sender: u32, to: &mut Vec<u8>) {
-    let ranges = |dice: &mut Dice<'_>| dice.several(6, Dice::range);
     let frame = match dice.below(24) {
         1 => Frame::Have(ranges(dice)),
         2 => Frame::Got(ranges(dice)),
