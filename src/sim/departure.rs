@@ -22,7 +22,7 @@ impl Simulation {
                 ears.hear((from.0 - 1, to.0 - 1, bytes.into()));
             }
             checker.on_send(*time, members, (at, to), bytes);
-            let decided = network.carry(from, to, bytes);
+            let decided = network.carry(*time, from, to, bytes);
             if let Some(capture) = &mut self.capture {
                 capture.add(member::wall(*time), (from, to), bytes, decided.is_none());
             }

@@ -45,6 +45,8 @@ pub(super) struct Network {
     pub(super) latency: Duration,
     /// The times that one is drawn from instead, if there are any.
     pub(super) hop_times: Arc<[Duration]>,
+    /// When the last datagram with such a time gets to each node, in nanoseconds.
+    last_arrivals: BTreeMap<NodeId, u64>,
     /// The links that have traits, each from its lower to its higher number.
     links: BTreeMap<(u32, u32), LinkTraits>,
     /// The partitions, each by the nodes that are cut off from all others: sorted ranges.
@@ -77,6 +79,7 @@ impl Network {
         Self {
             latency,
             hop_times: Arc::default(),
+            last_arrivals: BTreeMap::new(),
             links: links.iter().copied().collect(),
             partitions: Vec::new(),
             rules: Vec::new(),
@@ -106,8 +109,28 @@ impl Network {
         self.partitions.iter().any(|nodes| is_in(nodes, from) != is_in(nodes, to))
     }
 
+    /// How long a datagram takes to a node, where its link says nothing else.
+    ///
+    /// A measured time is mostly that which the receiver waited for a processor, and there no datagram overtakes another. Else
+    /// each node would get the shortest of several times, and messages be faster than those that were measured.
+    fn hop_time(&mut self, now: u64, to: NodeId) -> Duration {
+        if self.hop_times.is_empty() {
+            return self.latency;
+        }
+        let drawn = self.hop_times[self.rng.random_range(0..self.hop_times.len())];
+        let last = self.last_arrivals.entry(to).or_default();
+        *last = (*last).max(now + super::nanos(drawn));
+        Duration::from_nanos(*last - now)
+    }
+
     /// Decides the copies, delay and changes of one datagram; `None` if it is lost.
-    pub(super) fn carry(&mut self, from: NodeId, to: NodeId, bytes: &[u8]) -> Option<Decision> {
+    pub(super) fn carry(
+        &mut self,
+        now: u64,
+        from: NodeId,
+        to: NodeId,
+        bytes: &[u8],
+    ) -> Option<Decision> {
         self.traffic.datagrams += 1;
         self.traffic.bytes += bytes.len() as u64;
         if self.broken.contains(&(from, to)) || self.is_parted(from, to) {
@@ -122,12 +145,8 @@ impl Network {
         });
         let effects = self.rules.iter().filter(concerns).map(|rule| rule.effect).chain(of_link);
         let decided = decide(effects, bytes, &mut self.rng)?;
-        let drawn = |rng: &mut Xoshiro256PlusPlus| match self.hop_times.len() {
-            0 => self.latency,
-            times => self.hop_times[rng.random_range(0..times)],
-        };
         let of_link = traits.and_then(|traits| traits.latency);
-        let latency = of_link.unwrap_or_else(|| drawn(&mut self.rng));
+        let latency = of_link.unwrap_or_else(|| self.hop_time(now, to));
         let delay = decided.delay + latency;
         self.slowest = self.slowest.max(delay);
         Some(Decision { delay, ..decided })
@@ -159,7 +178,7 @@ mod tests {
         let rng = Xoshiro256PlusPlus::seed_from_u64(1);
         let mut network = Network::new(Duration::from_millis(1), &links, rng);
         let mut delay = |from, to| {
-            let decided = network.carry(NodeId(from), NodeId(to), b"x");
+            let decided = network.carry(0, NodeId(from), NodeId(to), b"x");
             decided.map(|decided| decided.delay.as_millis())
         };
         assert_eq!([delay(1, 2), delay(2, 1), delay(1, 3)], [Some(20), Some(20), Some(1)]);
@@ -174,11 +193,11 @@ mod tests {
         };
         let mut network = Network::new(Duration::ZERO, &[], Xoshiro256PlusPlus::seed_from_u64(1));
         network.rules = vec![cut((1, 2), (3, 4)), cut((3, 4), (1, 2))];
-        let mut passes = |from, to| network.carry(NodeId(from), NodeId(to), b"x").is_some();
+        let mut passes = |from, to| network.carry(0, NodeId(from), NodeId(to), b"x").is_some();
         assert!(passes(1, 2) && passes(4, 3) && passes(5, 1));
         assert!(!passes(1, 3) && !passes(4, 2));
         network.rules = vec![cut((1, 1), (2, 2))];
-        let mut passes = |from, to| network.carry(NodeId(from), NodeId(to), b"x").is_some();
+        let mut passes = |from, to| network.carry(0, NodeId(from), NodeId(to), b"x").is_some();
         assert!(!passes(1, 2) && passes(2, 1));
         assert_eq!(network.traffic, Traffic { datagrams: 7, bytes: 7 });
     }
@@ -187,7 +206,7 @@ mod tests {
     fn a_partition_cuts_nodes_off_from_all_others_until_it_heals() {
         let mut network = Network::new(Duration::ZERO, &[], Xoshiro256PlusPlus::seed_from_u64(1));
         let passes = |network: &mut Network, from, to| {
-            network.carry(NodeId(from), NodeId(to), b"x").is_some()
+            network.carry(0, NodeId(from), NodeId(to), b"x").is_some()
         };
         network.part(&vec![(2, 3), (7, 9)]);
         assert!(passes(&mut network, 3, 8) && passes(&mut network, 1, 5));
@@ -196,5 +215,15 @@ mod tests {
         assert!(!passes(&mut network, 3, 8) && passes(&mut network, 8, 9));
         network.heal();
         assert!(passes(&mut network, 3, 4));
+    }
+
+    #[test]
+    fn datagrams_with_measured_times_get_to_a_node_in_order() {
+        let rng = rand::SeedableRng::seed_from_u64(1);
+        let mut network = Network::new(Duration::ZERO, &[], rng);
+        network.hop_times = (1..=100).map(Duration::from_micros).collect();
+        let mut delay = |from, to| network.carry(0, NodeId(from), NodeId(to), &[]).unwrap().delay;
+        assert!((2..20).map(|from| delay(from, 1)).is_sorted());
+        assert!(!(2..20).map(|to| delay(1, to)).is_sorted());
     }
 }

@@ -286,12 +286,13 @@ fn leads_elsewhere(overlay: &Overlay, receipts: &BTreeMap<NodeId, &Receipt>) -> 
 }
 
 impl Trace {
-    /// The time of each hop along deliveries, as far as known, in microseconds and in ascending order.
+    /// The time of each hop along deliveries, as far as known, in microseconds and in ascending order. Copies that were
+    /// repaired are left out: they waited for a timer.
     #[must_use]
     pub fn hop_times_us(&self) -> Vec<f64> {
         let receipts =
             self.nodes.iter().filter_map(|node| Some((node.node, node.receipt.as_ref()?)));
-        hop_latencies_us(&receipts.collect())
+        hop_latencies_us(&receipts.filter(|(_, receipt)| !receipt.repaired).collect())
     }
 }
 
