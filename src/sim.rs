@@ -126,6 +126,8 @@ pub struct Simulation {
     /// How many of them are yet to be done.
     to_do: usize,
     members: Vec<Member>,
+    /// How many of them there were before any was added.
+    first_nodes: u32,
     network: Network,
     /// The part that the configurations of all nodes share.
     config: Config,
@@ -178,6 +180,7 @@ impl Simulation {
             actions: Vec::new(),
             to_do: 0,
             members: members.collect(),
+            first_nodes: nodes,
             network,
             config: Config {
                 directory: match options.spreading.partners {

@@ -205,6 +205,21 @@ fn the_same_runs_on_processes() {
 }
 
 #[test]
+fn nodes_that_are_added_get_earlier_and_later_messages_in_both_worlds() {
+    let lab = Lab::new();
+    let text = "topology = \"circular\"\nnum-nodes = 4\nmessages = 2\ninterval = \"200ms\"\nseeds = 1\n\
+                world = \"both\"\n[[events]]\nat = \"100ms\"\nadd = 2\n";
+    write(&lab, "grows.toml", text);
+    lab.json(&format!("run-experiment grows.toml --ports-origin {}", lab.ports_origin()));
+    let messages = fs::read_to_string(lab.directory().join("grows-results/messages.csv")).unwrap();
+    assert_eq!(messages.lines().filter(|line| line.contains(",6,6,")).count(), 4, "{messages}");
+    lab.until_empty();
+
+    let run = lab.run("simulate circular --partition 1-4 --add 1 --at 1s");
+    assert!(run.code == Some(2) && run.stderr.contains("on neither side"), "{run:?}");
+}
+
+#[test]
 fn ctrl_c_stops_the_processes_and_shows_what_there_is() {
     let lab = Lab::new();
     let ports = lab.ports_origin();

@@ -9,6 +9,7 @@ use std::time::Duration;
 use rand::Rng;
 
 use super::eavesdropper::Recorded;
+use super::member::Member;
 use super::{Event, Life, Simulation, nanos, note, virtual_network};
 use crate::protocol::{
     Config, FaultRule, Incarnation, Node, NodeId, NodeRanges, Now, Start, StrategyChoice,
@@ -58,6 +59,8 @@ pub enum Action {
     Heal,
     /// A datagram takes so long from now on, without faults.
     Latency(Duration),
+    /// A node with the next number starts, and links up with these.
+    Add(Vec<u32>),
     /// A link breaks for good.
     Break {
         /// The node whose datagrams do not arrive any more.
@@ -126,6 +129,7 @@ impl Simulation {
                 }
             }
             Action::Start(node) => self.start(*node),
+            Action::Add(neighbours) => self.add(neighbours),
             Action::Run { node, number } => self.run_node(*node, NodeId(*number)),
             Action::Crash(node) => self.crash(*node),
             Action::Pause(node) => self.pause(*node),
@@ -167,6 +171,15 @@ impl Simulation {
         self.start_as(node, NodeId(node), incarnation);
     }
 
+    /// Starts a node with the next number.
+    fn add(&mut self, neighbours: &[u32]) {
+        let node = self.nodes() + 1;
+        let member = Member::new(NodeId(node), neighbours.to_vec(), &mut self.rng);
+        self.members.push(member);
+        self.checker.added();
+        self.start(node);
+    }
+
     /// Starts a node that does not run, with the incarnation of its clock and a number that may be another node's.
     fn run_node(&mut self, node: u32, number: NodeId) {
         let incarnation = incarnation_at(self.members[node as usize - 1].now(self.at).wall);
@@ -193,7 +206,7 @@ impl Simulation {
         let nonce = (u128::from(seed) << 64 | u128::from(self.at)).to_le_bytes();
         let start = Start { incarnation, nonce };
         // Those that start at once are launched together, as all that they are told of.
-        let is_launched = self.at == 0 && incarnation == 1;
+        let is_launched = self.at == 0 && incarnation == 1 && node <= self.first_nodes;
         let config = Config {
             node: number,
             start,

@@ -128,6 +128,11 @@ impl Checker {
         }
     }
 
+    /// Notes that there is one more member.
+    pub(super) fn added(&mut self) {
+        self.sent.values_mut().for_each(|sent| sent.receipts.push(Receipt::default()));
+    }
+
     /// Notes that a member is gone, with all messages that it had.
     pub(super) fn ended(&mut self, member: &Member) {
         self.held -= self.sent.values().filter(|sent| sent.is_at(member)).count() as u64;

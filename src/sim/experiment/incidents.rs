@@ -14,6 +14,9 @@ use crate::protocol::{Effect, FaultRule, NodeRanges, StrategyChoice};
 use crate::sim::{Action, Life};
 use crate::topology::Bounds;
 
+/// The links of a node that is added: the fewest with which random graphs hold together.
+const LINKS_OF_ADDED: usize = 3;
+
 /// Something that happens to the network.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Incident {
@@ -21,6 +24,8 @@ pub enum Incident {
     Kill(Chosen),
     /// Dead nodes start again, with empty stores.
     Start(Chosen),
+    /// So many new nodes start, with the next numbers. Each links up with three that run, drawn at random.
+    Add(u32),
     /// Nodes are stopped where they are.
     Pause(Chosen),
     /// Paused nodes go on.
@@ -55,7 +60,11 @@ impl Incident {
             | Self::Resume(nodes)
             | Self::Remove(nodes)
             | Self::Partition(nodes) => Some(nodes),
-            Self::Heal | Self::Links { .. } | Self::Rewire(_) | Self::SetStrategy(_) => None,
+            Self::Add(_)
+            | Self::Heal
+            | Self::Links { .. }
+            | Self::Rewire(_)
+            | Self::SetStrategy(_) => None,
         }
     }
 }
@@ -146,6 +155,10 @@ impl Plan {
             Incident::Start(chosen) => {
                 Incident::Start(self.turn(after, &chosen, (&[Crashed], Up), Action::Start))
             }
+            Incident::Add(count) => {
+                self.add(after, count);
+                Incident::Add(count)
+            }
             Incident::Pause(chosen) => {
                 Incident::Pause(self.turn(after, &chosen, (&[Up], Paused), Action::Pause))
             }
@@ -180,6 +193,17 @@ impl Plan {
             }
         };
         self.incidents.push((after, incident));
+    }
+
+    /// Adds nodes one after another, so that later ones may link up with earlier ones.
+    fn add(&mut self, after: Duration, count: u32) {
+        let mut up = self.choose(&Chosen::Nodes(vec![(1, u32::MAX)]), &[Life::Up]);
+        for _ in 0..count {
+            let drawn = seq::index::sample(&mut self.rng, up.len(), LINKS_OF_ADDED.min(up.len()));
+            self.actions.push((after, Action::Add(drawn.into_iter().map(|at| up[at]).collect())));
+            self.lives.push(Life::Up);
+            up.push(self.lives.len() as u32);
+        }
     }
 
     /// Has something happen to each of the nodes chosen that it can happen to. Gives those.

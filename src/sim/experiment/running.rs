@@ -74,7 +74,7 @@ impl Running {
     ///
     /// As [`Experiment::run`].
     pub fn go_on(&mut self) -> Result<Option<Ending>, Violation> {
-        if self.started < self.simulation.nodes() {
+        if self.started < self.simulation.first_nodes {
             self.start_some();
             return Ok(None);
         }
@@ -127,7 +127,7 @@ impl Running {
 
     /// Starts the next nodes.
     fn start_some(&mut self) {
-        let last = self.simulation.nodes().min(self.started + STARTS_AT_ONCE);
+        let last = self.simulation.first_nodes.min(self.started + STARTS_AT_ONCE);
         (self.started + 1..=last).for_each(|node| self.simulation.start(node));
         self.started = last;
     }
@@ -169,7 +169,7 @@ impl Running {
     /// The network itself, its nodes started and all incidents planned, for those who drive it on.
     #[must_use]
     pub fn into_simulation(mut self) -> Simulation {
-        while self.started < self.simulation.nodes() {
+        while self.started < self.simulation.first_nodes {
             self.start_some();
         }
         self.simulation

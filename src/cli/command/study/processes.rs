@@ -234,6 +234,10 @@ impl<'a> Running<'a> {
             Action::Start(node) => {
                 self.state.start_node(name, NodeId(*node), &launched::this_program()?)?;
             }
+            Action::Add(neighbours) => {
+                let peers: Vec<NodeId> = neighbours.iter().copied().map(NodeId).collect();
+                self.state.add_node(name, Some(&peers), &launched::this_program()?)?;
+            }
             Action::Pause(node) => {
                 self.remember(NodeId(*node));
                 self.state.pause_node(name, NodeId(*node))?;

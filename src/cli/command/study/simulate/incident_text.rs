@@ -24,6 +24,7 @@ fn one(incident: &Incident) -> String {
     match incident {
         Incident::Kill(nodes) => format!("{} die", who(nodes)),
         Incident::Start(nodes) => format!("{} start again", who(nodes)),
+        Incident::Add(added) => format!("the network grows by {}", count(*added, "node")),
         Incident::Pause(nodes) => format!("{} pause", who(nodes)),
         Incident::Resume(nodes) => format!("{} go on", who(nodes)),
         Incident::Remove(nodes) => format!("{} leave", who(nodes)),
@@ -64,6 +65,9 @@ pub(super) fn json(incidents: &[(Duration, Incident)]) -> Value {
         let (kind, nodes) = match incident {
             Incident::Kill(chosen) => ("kill", nodes(chosen)),
             Incident::Start(chosen) => ("start", nodes(chosen)),
+            Incident::Add(added) => {
+                return json!({ "after_us": micros(*after), "kind": "add", "added": added });
+            }
             Incident::Pause(chosen) => ("pause", nodes(chosen)),
             Incident::Resume(chosen) => ("resume", nodes(chosen)),
             Incident::Remove(chosen) => ("remove", nodes(chosen)),

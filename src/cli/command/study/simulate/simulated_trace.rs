@@ -1,5 +1,7 @@
 //! How messages spread through a simulated network, told as real nodes tell it: the same pictures are drawn of both.
 
+use std::time::Duration;
+
 use super::super::processes::others;
 use crate::protocol::{MessageId, NodeId, Spreading, Wall};
 use crate::sim::experiment::{Chosen, Incident, Outcome};
@@ -44,6 +46,12 @@ fn said(simulation: &Simulation, node: u32, id: MessageId) -> Said {
 /// The troubles of the network, with their times.
 fn faults(simulation: &Simulation, outcome: &Outcome) -> Faults {
     let mut past = Past::default();
+    let added = |(_, incident): &(_, Incident)| {
+        if let Incident::Add(added) = incident { *added } else { 0 }
+    };
+    let mut last = simulation.nodes().saturating_sub(
+        outcome.incidents.iter().filter(|(after, _)| *after <= outcome.elapsed).map(added).sum(),
+    );
     for (after, incident) in &outcome.incidents {
         let now = simulation.wall(outcome.warm_up + *after);
         let lasts = Period { from: now, until: None };
@@ -59,6 +67,12 @@ fn faults(simulation: &Simulation, outcome: &Outcome) -> Faults {
             Incident::Pause(nodes) => away(nodes, Some(NodeState::Paused)),
             Incident::Remove(nodes) => away(nodes, Some(NodeState::Removed)),
             Incident::Start(nodes) | Incident::Resume(nodes) => away(nodes, None),
+            Incident::Add(added) => {
+                let before = Period { from: simulation.wall(Duration::ZERO), until: Some(now) };
+                let nodes = (last + 1..=last + added).map(NodeId);
+                past.away.extend(nodes.map(|node| (before, node, NodeState::Down)));
+                last += added;
+            }
             Incident::Partition(Chosen::Nodes(nodes)) => {
                 let groups = vec![nodes.clone(), others(nodes, simulation.nodes())];
                 past.faults.push((lasts, Faults { partitions: vec![groups], ..Faults::default() }));

@@ -18,6 +18,9 @@ use crate::topology::{self, Bounds};
 /// How long a datagram takes where nothing else is said.
 const LATENCY: Duration = Duration::from_millis(1);
 
+/// The most nodes that one option adds: some 100 MB.
+const ADDED_MAX: u32 = 10_000;
+
 /// These options, as they were given.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Timeline(Vec<Given>);
@@ -38,7 +41,7 @@ enum Given {
 /// An option: its name, its value, what it does, and how it is read.
 type Known = (&'static str, &'static str, &'static str, fn(&str) -> Result<Given, String>);
 
-const OPTIONS: [Known; 16] = [
+const OPTIONS: [Known; 17] = [
     ("loss", "SHARE", "The share of datagrams that is lost [default: 0]", |text| {
         args::share(text).map(Given::Loss)
     }),
@@ -68,6 +71,11 @@ const OPTIONS: [Known; 16] = [
     }),
     ("start", "NODES", "Dead nodes, or a share of them, start again with an empty store", |text| {
         chosen(text).map(Incident::Start).map(Given::Incident)
+    }),
+    ("add", "COUNT", "So many new nodes start, each linked to three that run", |text| {
+        let count = text.parse().ok().filter(|count| (1..=ADDED_MAX).contains(count));
+        let count = count.ok_or(format!("a number of nodes from 1 to {ADDED_MAX} is expected"))?;
+        Ok(Given::Incident(Incident::Add(count)))
     }),
     ("pause", "NODES", "Nodes, or a share of all, are stopped where they are", |text| {
         chosen(text).map(Incident::Pause).map(Given::Incident)
@@ -176,7 +184,7 @@ impl Timeline {
     }
 
     /// Puts it in order of time.
-    pub(crate) fn in_order(&self, nodes: u32) -> Result<Course, Error> {
+    pub(crate) fn in_order(&self, mut nodes: u32) -> Result<Course, Error> {
         let (latency, effect) = (LATENCY, Effect::default());
         let mut course = Course { latency, effect, incidents: Vec::new() };
         let (mut latency, mut effect) = (latency, effect);
@@ -191,6 +199,10 @@ impl Timeline {
                 Given::Incident(incident) => {
                     if *incident == Incident::Heal {
                         effect = Effect::default();
+                    }
+                    if let Incident::Add(added) = incident {
+                        check_whole(&course.incidents, after)?;
+                        nodes += added;
                     }
                     check(incident, nodes)?;
                     course.incidents.push((after, incident.clone()));
@@ -244,6 +256,19 @@ fn check(incident: &Incident, nodes: u32) -> Result<(), Error> {
         )),
         _ => Ok(()),
     }
+}
+
+/// Fails where nodes are to be added during a partition.
+fn check_whole(before: &[(Duration, Incident)], at: Duration) -> Result<(), Error> {
+    let mut since_heal = before.iter().rev().take_while(|(_, it)| *it != Incident::Heal);
+    if !since_heal.any(|(_, it)| matches!(it, Incident::Partition(_))) {
+        return Ok(());
+    }
+    Err(Error::misused(
+        format!("cannot add nodes at {}", exact(at)),
+        "the network is partitioned then, and they would be on neither side",
+        "add them before --partition, or after --heal",
+    ))
 }
 
 fn misplaced(at: Duration) -> Error {
