@@ -36,8 +36,7 @@ use command::{
 pub use error::Error;
 pub use help::completions::answer_shell;
 use help::{completions, man_pages, next_steps};
-
-use crate::network::StateDir;
+pub use render::document::json_schema;
 
 const ABOUT: &str = "Start, watch, break and measure gossip networks on real UDP sockets";
 
@@ -312,8 +311,8 @@ fn carry_out(command: &Command, global: &Global) -> Result<(), Error> {
         Command::RemoveNode(args) => several::remove(global, args),
         Command::AddNode(args) => nodes::add(global, args),
         Command::StartNode(args) => several::start(global, args),
-        Command::KillNode(args) => several::act(global, args, StateDir::kill_node, "killed"),
-        Command::PauseNode(args) => several::act(global, args, StateDir::pause_node, "paused"),
+        Command::KillNode(args) => several::kill(global, args),
+        Command::PauseNode(args) => several::pause(global, args),
         Command::ResumeNode(args) => several::resume(global, args),
         Command::SetValue(args) => nodes::set_value(global, args),
         Command::AggregateNetwork(args) => aggregate_network::run(global, args),

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use rand::TryRng;
 use rand::rngs::SysRng;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::control::Token;
@@ -132,7 +133,7 @@ pub struct Record {
 }
 
 /// How the links of a network were chosen anew.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Rewiring {
     /// The fewest neighbours of a node.
     pub min_peers: u32,

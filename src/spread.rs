@@ -8,6 +8,7 @@
 
 use std::collections::BTreeMap;
 
+use schemars::JsonSchema;
 use serde::{Serialize, Serializer};
 
 use crate::protocol::{
@@ -46,22 +47,25 @@ pub struct Said {
 }
 
 /// How one message spread, as far as the nodes that answered can tell.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct Trace {
     /// The network's name.
     pub network: String,
     /// The message's name.
     #[serde(serialize_with = "as_text")]
+    #[schemars(with = "String")]
     pub id: MessageId,
     /// Its text.
     pub text: String,
     /// The node where it started.
     pub origin: NodeId,
     /// When, by the origin's wall clock: nanoseconds since the Unix epoch.
+    #[serde(skip)] // writing it takes a calendar, which `cli` has
     pub sent_at: Wall,
     /// The copies a node may send on each link.
     pub relays: u8,
     /// How it spread, if that is known.
+    #[schemars(with = "Option<String>")]
     pub strategy: Option<StrategyChoice>,
     /// Whether lost copies are sent again, and nodes that were passed over fetch what they lack, if that is known.
     pub repair: Option<bool>,
@@ -81,7 +85,8 @@ pub struct Trace {
 }
 
 /// A link between two nodes.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
+#[serde(into = "WrittenLink")]
 pub struct TraceLink {
     /// The end with the lower number.
     pub u: NodeId,
@@ -93,8 +98,24 @@ pub struct TraceLink {
     pub cut: Vec<Span>,
 }
 
+/// A link, with its ends as all documents have them.
+#[derive(Serialize, JsonSchema)]
+#[schemars(inline)]
+struct WrittenLink {
+    nodes: [NodeId; 2],
+    state: LinkState,
+    /// When faults let nothing through, since the message was sent.
+    cuts: Vec<Span>,
+}
+
+impl From<TraceLink> for WrittenLink {
+    fn from(TraceLink { u, v, state, cut }: TraceLink) -> Self {
+        Self { nodes: [u, v], state, cuts: cut }
+    }
+}
+
 /// Something that a node sent to another one about a message.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct TraceSent {
     /// The sender.
     pub from: NodeId,

@@ -159,7 +159,7 @@ fn no_networks_is_an_answer_too() {
     let run = lab.run("list-networks");
     assert_eq!((run.code, run.stdout.as_str()), (Some(0), ""));
     assert!(run.stderr.contains("gossip start-network"), "{run:?}");
-    assert_eq!(lab.ok("list-networks --json"), "{\"networks\":[]}\n");
+    assert_eq!(lab.ok("list-networks --json"), "{\"format\":1,\"networks\":[]}\n");
 }
 
 #[test]
@@ -203,7 +203,7 @@ fn a_key_is_private_and_never_overwritten() {
     let error = lab.fails("new-key my.key");
     assert!(error.contains("the file exists"), "{error}");
     assert_eq!(fs::read_to_string(&path).unwrap(), key);
-    assert_eq!(lab.ok("new-key other.key --json"), "{\"file\":\"other.key\"}\n");
+    assert_eq!(lab.ok("new-key other.key --json"), "{\"format\":1,\"file\":\"other.key\"}\n");
     assert_ne!(fs::read_to_string(lab.directory().join("other.key")).unwrap(), key);
     lab.fails("new-key nowhere/my.key");
 }

@@ -157,7 +157,7 @@ fn a_paused_node_goes_on_where_it_was() {
     let pid = node(&lab.json("show-network"), 3)["pid"].clone();
     assert_eq!(
         lab.json("pause-node 3"),
-        json!({ "network": "default", "node": 3, "paused": true })
+        json!({ "format": 1, "network": "default", "node": 3, "paused": true })
     );
     let shown = lab.json("show-network");
     assert_eq!(node(&shown, 3)["state"], "paused");
@@ -227,12 +227,12 @@ fn rewiring_loses_no_message() {
     let line = "rewire-network --min-peers 2 --max-peers 5 --seed 7";
     let said = lab.json(line);
     lab.ok("send-message 2 during");
-    assert_eq!((&said["nodes"], &said["seed"]), (&json!(12), &json!(7)));
+    assert_eq!((&said["node_count"], &said["seed"]), (&json!(12), &json!(7)));
     assert_eq!(said["unreached"], json!([]));
     let shown = lab.until("show-network", is_as_told);
     let made = links(&shown);
     let ends: usize = made.iter().map(|(_, peers)| peers.len()).sum();
-    assert_eq!(json!(ends / 2), said["links"]);
+    assert_eq!(json!(ends / 2), said["link_count"]);
     assert!(made.iter().all(|(_, peers)| (2..=5).contains(&peers.len())), "{made:?}");
     assert_eq!(shown["rewired"], json!({ "min_peers": 2, "max_peers": 5, "seed": 7 }));
     assert!(lab.ok("show-network").contains("rewired   2 to 5 peers given to each, seed 7\n"));
@@ -371,7 +371,7 @@ fn faults_add_up_and_are_shown() {
         "from 1-2 to 3-4: 20% lost, 50ms later, up to 200us jitter\n"
     );
     let effect = json!({
-        "kind": "effect", "from": [[1, 2]], "to": [[3, 4]], "loss": 0.2, "delay_us": 50_000,
+        "kind": "effect", "senders": [[1, 2]], "receivers": [[3, 4]], "loss": 0.2, "delay_us": 50_000,
         "jitter_us": 200, "duplicate": 0.0, "reorder": 0.0, "corrupt": 0.0
     });
     let cut = json!({ "kind": "partition", "groups": [[[1, 1]], [[2, 2], [4, 4]]] });

@@ -63,7 +63,7 @@ fn a_start_says_its_seed_and_how_it_adapted_the_degree() {
     let run = lab.run(&line);
     assert!(run.stderr.contains("one link more"), "{run:?}");
     let said: Value = serde_json::from_str(&run.ok(&line)).unwrap();
-    assert_eq!((&said["nodes"], &said["links"]), (&json!(5), &json!(8)));
+    assert_eq!((&said["node_count"], &said["link_count"]), (&json!(5), &json!(8)));
     assert!(said["seed"].is_u64() && said["plot"].is_null(), "{said}");
     lab.ok("stop-network");
     let run = lab.run(&line.replace("-n 5", "-n 2"));
@@ -230,7 +230,7 @@ fn the_foreground_ends_when_another_command_stops_the_network() {
     let mut child = lab.command(&line).spawn().unwrap();
     let mut lines = Lines::of(child.stdout.take().unwrap());
     let started: Value = serde_json::from_str(&lines.next("the network")).unwrap();
-    assert_eq!(started["nodes"], 3);
+    assert_eq!(started["node_count"], 3);
     let mut notes = Lines::of(child.stderr.take().unwrap());
     assert_eq!(notes.next("the first note"), "Ctrl-C stops the network");
     lab.ok("stop-network");

@@ -53,7 +53,7 @@ fn each_line_is_a_message() {
     let said: serde_json::Value = serde_json::from_str(&run.stdout).unwrap();
     assert_eq!((&said["node"], &said["count"]), (&json!(3), &json!(2)));
     assert_eq!((&said["first"], &said["last"]), (&json!("3.1"), &json!("3.2")));
-    assert!(said["seconds"].as_f64().unwrap() > 0.0 && said["rate"].as_f64().unwrap() > 0.0);
+    assert!(said["elapsed_us"].as_f64().unwrap() > 0.0 && said["rate"].as_f64().unwrap() > 0.0);
     let run = feed(&lab, "send-message 3 -", b"\n\n");
     assert_eq!((run.code, run.stdout.as_str()), (Some(0), ""));
     assert!(run.stderr.starts_with("0 messages accepted"), "{}", run.stderr);
@@ -195,7 +195,7 @@ fn a_sender_is_slowed_to_what_the_network_carries_and_all_messages_arrive() {
     assert_eq!(run.stdout.lines().count(), 2_000);
     let said = lab.until("show-network", |said| {
         let nodes = said["nodes"].as_array().unwrap();
-        nodes.iter().all(|node| node["messages"].as_u64() == Some(2_000))
+        nodes.iter().all(|node| node["message_count"].as_u64() == Some(2_000))
     });
     let counter = |name: &str| said["totals"]["counters"][name].as_u64().unwrap();
     assert!(counter("limit_in_flight_held_up") > 0);

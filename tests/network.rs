@@ -80,8 +80,8 @@ fn without_repair_a_push_costs_as_many_copies_as_its_fanout_says_for_each_node_r
     assert_eq!(
         said["spreading"],
         json!({
-            "strategy": "push:fanout=2", "repair": "off", "overlay": "healing",
-            "partners": "neighbours", "rounds": "random",
+            "strategy": "push:fanout=2", "repair": false, "overlay": "healing",
+            "partners": "neighbours", "round_phase": "random",
         })
     );
 }
@@ -90,12 +90,12 @@ fn without_repair_a_push_costs_as_many_copies_as_its_fanout_says_for_each_node_r
 fn a_ring_of_32_carries_each_message_exactly_r_times_over_each_link_each_way() {
     let lab = Lab::new();
     lab.start("circular -n 32");
-    assert_eq!(lab.json("send-message 8 banana --relays=3"), json!({ "id": "8.1" }));
+    assert_eq!(lab.json("send-message 8 banana --relays=3"), json!({ "format": 1, "id": "8.1" }));
     let said = lab.until("show-network", |said| total(said, "rumors_received") >= 192);
     assert_eq!(total(&said, "rumors_sent"), 192);
     assert_eq!(total(&said, "rumors_received"), 192);
     assert_eq!(total(&said, "delivered"), 32);
-    assert_eq!(said["totals"]["messages"], 32);
+    assert_eq!(said["totals"]["message_count"], 32);
 
     let shortest = lab.json("get-messages 24 -p");
     let paths: BTreeSet<Vec<u64>> =
@@ -137,7 +137,7 @@ fn messages_are_unread_until_they_are_shown() {
     lab.start("circular -n 3");
     lab.ok("send-message 1 one");
     lab.ok("send-message 1 two");
-    lab.until("show-network", |said| said["nodes"][1]["unread"] == 2);
+    lab.until("show-network", |said| said["nodes"][1]["unread_count"] == 2);
 
     let texts = |line: &str| -> Vec<String> {
         let said = lab.json(line);
@@ -151,7 +151,7 @@ fn messages_are_unread_until_they_are_shown() {
     assert_eq!(texts("get-messages 2 unread"), [""; 0]);
     assert_eq!(texts("get-messages 2 read"), ["one", "two"]);
     lab.ok("send-message 3 three");
-    lab.until("show-network", |said| said["nodes"][1]["unread"] == 1);
+    lab.until("show-network", |said| said["nodes"][1]["unread_count"] == 1);
     assert_eq!(texts("get-messages 2 all"), ["one", "two", "three"]);
     assert_eq!(texts("get-messages 2 unread"), [""; 0], "`all` marks as read, too");
     assert_eq!(texts("get-messages 2 --last 1"), ["three"]);
@@ -260,7 +260,7 @@ fn a_removed_node_is_gone_and_the_others_go_on() {
     let pid = pid_of(&lab, 2);
     assert_eq!(
         lab.json("remove-node 2"),
-        json!({ "network": "default", "node": 2, "removed": true, "killed": false })
+        json!({ "format": 1, "network": "default", "node": 2, "removed": true, "killed": false })
     );
     assert!(!lab.processes().contains(&pid));
     for line in ["send-message 2 apple", "get-messages 2", "list-peers 2", "remove-node 2"] {

@@ -337,8 +337,9 @@ fn no_document_states_a_time_or_a_size_that_nothing_holds_to_the_program() {
         fs::read_dir(root().join("docs")).unwrap().map(|entry| entry.unwrap().file_name());
     let in_docs = in_docs.map(|name| format!("docs/{}", name.to_str().unwrap()));
     let in_docs = in_docs.filter(|name| {
-        // These two are all measurements.
-        name.ends_with(".md") && !["docs/bench.md", "docs/papers.md"].contains(&name.as_str())
+        // Two are all measurements, and one is made from the sources.
+        name.ends_with(".md")
+            && !["docs/bench.md", "docs/papers.md", "docs/json.md"].contains(&name.as_str())
     });
     let others = ["README.md", "CHANGELOG.md", "CONTRIBUTING.md", "protocol/README.md"];
     let mut unheld = Vec::new();

@@ -228,7 +228,7 @@ fn messages_that_nobody_can_see_are_not_marked_as_read() {
     let lab = Lab::new();
     lab.start("circular -n 2");
     lab.ok("send-message 1 apple");
-    lab.until("show-network", |said| said["nodes"][1]["unread"] == 1);
+    lab.until("show-network", |said| said["nodes"][1]["unread_count"] == 1);
     let shell = |redirected: &str| {
         let mut shell = lab.tool("sh");
         let script = format!("\"$GOSSIP\" get-messages 2 unread {redirected}");
@@ -244,7 +244,7 @@ fn messages_that_nobody_can_see_are_not_marked_as_read() {
         let error = shell(closed).fails(closed);
         assert!(error.contains("stdout is closed"), "{error}");
     }
-    let unread = || lab.json("show-network")["nodes"][1]["unread"].as_u64();
+    let unread = || lab.json("show-network")["nodes"][1]["unread_count"].as_u64();
     assert_eq!(unread(), Some(1));
     // Whoever types this knows that nothing is shown.
     assert_eq!(shell("> /dev/null").code, Some(0));

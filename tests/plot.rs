@@ -32,7 +32,7 @@ fn the_overlay_is_drawn_as_it_is_now() {
     lab.ok("pause-node 7");
     let said =
         lab.until("plot-network now.svg", |said| links(said, "made_by_nodes") == [(2, 4), (6, 8)]);
-    assert_eq!((&said["format"], &said["components"]), (&"svg".into(), &1.into()));
+    assert_eq!((&said["file_format"], &said["components"]), (&"svg".into(), &1.into()));
     assert_eq!(said["nodes"][2]["state"], "down");
     assert_eq!(said["nodes"][6]["state"], "paused");
     assert!(!links(&said, "in_use").contains(&(2, 3)));

@@ -156,11 +156,9 @@ fn await_acknowledgements(lab: &Lab) {
     lab.until("show-network", |said| {
         let totals = &said["totals"];
         let counters = &totals["counters"];
-        let everywhere = said["nodes"]
-            .as_array()
-            .unwrap()
-            .iter()
-            .all(|node| node["messages"].is_null() || node["messages"] == counters["accepted"]);
+        let everywhere = said["nodes"].as_array().unwrap().iter().all(|node| {
+            node["message_count"].is_null() || node["message_count"] == counters["accepted"]
+        });
         everywhere && counters["rumors_sent"] == counters["rumors_received"]
     });
 }

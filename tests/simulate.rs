@@ -35,7 +35,7 @@ fn one_seed_gives_one_run_and_each_kind_of_chance_has_a_seed_of_its_own() {
     };
     for other in ["--graph-seed 8", "--noise-seed 8"] {
         let changed = measured(&lab, &format!("{line} {other}"));
-        assert_ne!(changed["latency_us"], said["latency_us"], "{other}");
+        assert_ne!(changed["latency_percentiles_us"], said["latency_percentiles_us"], "{other}");
         assert_eq!(origins(&changed), origins(&said), "{other}");
     }
     let text = lab.ok(&format!("{line} --graph-seed 8"));
@@ -102,7 +102,7 @@ fn several_seeds_are_run_as_each_by_itself_and_told_together() {
     let told = &said["figures"]["coverage"];
     let mean = coverages.sum::<f64>() / 5.0;
     assert!((told["mean"].as_f64().unwrap() - mean).abs() < 1e-12, "{told}");
-    assert!(told["margin_95"].as_f64().unwrap() > 0.0 && told["runs"] == 5, "{told}");
+    assert!(told["margin_95"].as_f64().unwrap() > 0.0 && told["run_count"] == 5, "{told}");
     let text = lab.ok(&format!("{line} --seed 3 --seeds 5"));
     assert!(text.contains(", seeds 3 to 7\n") && text.contains(" of 5 runs\n"), "{text}");
     let run = lab.run("simulate -n 20 --loss 100% --time-limit 100ms --seeds 2 --seed 8");
@@ -123,7 +123,7 @@ fn things_happen_at_their_time() {
     let incidents = said["incidents"].as_array().unwrap();
     let kinds: Vec<&Value> = incidents.iter().map(|incident| &incident["kind"]).collect();
     assert_eq!(kinds, ["partition", "heal", "kill"]);
-    let killed = incidents[2]["nodes"].as_array().unwrap().iter();
+    let killed = incidents[2]["ranges"].as_array().unwrap().iter();
     let killed = killed.map(|ends| 1 + ends[1].as_u64().unwrap() - ends[0].as_u64().unwrap());
     assert_eq!(killed.sum::<u64>(), 5, "{incidents:?}");
     assert!(lab.ok(line).contains("\nafter 500.0 ms: nodes 11-20 are cut off from all others\n"));
@@ -183,7 +183,7 @@ fn on_a_full_topology_copies_go_to_everybody() {
     let lab = Lab::new();
     for (nodes, links) in [(8, 28), (400, 1_600)] {
         let said = lab.json(&format!("simulate full -n {nodes} --partners everybody --seed 1"));
-        assert_eq!(said["graph"]["links"], links);
+        assert_eq!(said["graph"]["link_count"], links);
         // The flood: a copy from each to each.
         assert_eq!(
             (&said["copies"], &said["last_delivery_hop"]),

@@ -182,7 +182,7 @@ kill = ["5%", "8,14"]
     let coverage = &cases[1]["figures"]["coverage"]["mean"];
     assert!(coverage.as_f64().unwrap() < 1.0, "{said}");
     let said = lab.json("run-experiment events.toml --check");
-    assert_eq!((&said["cases"], &said["runs"]), (&4.into(), &4.into()));
+    assert_eq!((&said["case_count"], &said["run_count"]), (&4.into(), &4.into()));
 }
 
 /// Both worlds have the same copies, coverage and depth of a flood on the same graph.

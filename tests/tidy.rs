@@ -23,8 +23,8 @@ const PURE: [&str; 8] =
 const PROTOCOL: &str = "protocol/src";
 
 /// What that package may depend on: nothing that reads a clock, opens a socket, starts a thread.
-const PROTOCOL_DEPENDENCIES: [&str; 6] =
-    ["bincode", "blake3", "rand", "serde", "smallvec", "thiserror"];
+const PROTOCOL_DEPENDENCIES: [&str; 7] =
+    ["bincode", "blake3", "rand", "schemars", "serde", "smallvec", "thiserror"];
 
 /// The modules of ours that each may use; the map in `docs/architecture.md`.
 const ARROWS: [(&str, &[&str]); 12] = [

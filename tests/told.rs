@@ -27,7 +27,7 @@ fn assert_told_alike(lab: &Lab, id: &str, coverage: [u64; 3]) {
             return Err("the figures still change".into());
         }
         let covered = &trace["figures"]["coverage"];
-        let covered = ["have", "nodes", "unknown"].map(|name| covered[name].as_u64().unwrap());
+        let covered = ["have", "node_count", "unknown"].map(|name| covered[name].as_u64().unwrap());
         if covered != coverage || copies(&network) != before {
             return Err(format!("{covered:?}: {network}"));
         }
@@ -81,7 +81,7 @@ fn assert_node_agrees(traced: &Value, shown: &Value, held: &Value) {
     }
     let message = &held[0];
     assert_eq!((&message["hops"], &message["paths"][0]), (&receipt["hops"], &receipt["path"]));
-    assert_eq!(list(&message["paths"]).len() as u64, receipt["paths"]);
+    assert_eq!(list(&message["paths"]).len() as u64, receipt["path_count"]);
     assert_eq!(message["latency_us"], receipt["after_us"].as_f64().unwrap().floor() as u64);
     let counters = &shown["status"]["counters"];
     let bytes = ["rumor_bytes_sent", "repair_bytes_sent"].map(|name| counters[name].as_u64());
@@ -150,7 +150,7 @@ fn assert_text_agrees(trace: &Value, text: &str) {
         }
     }
     let coverage = &figures["coverage"];
-    let counted = format!("{} of {}", coverage["have"], coverage["nodes"]);
+    let counted = format!("{} of {}", coverage["have"], coverage["node_count"]);
     let rest = match (&coverage["unknown"], coverage["value"].as_f64()) {
         (unknown, None) => format!(", {unknown} unknown"),
         (_, Some(1.0)) => ", 100 %".into(),

@@ -62,7 +62,10 @@ fn what_was_read_is_told_and_a_message_reaches_all_simulated_nodes() {
             assert!(run.stderr.contains(told), "{told}: {run:?}");
         }
         let said: serde_json::Value = serde_json::from_str(&run.ok(&line)).unwrap();
-        assert_eq!((&said["nodes"], &said["graph"]["links"]), (&nodes.into(), &links.into()));
+        assert_eq!(
+            (&said["node_count"], &said["graph"]["link_count"]),
+            (&nodes.into(), &links.into())
+        );
         assert_eq!(said["topology"]["file"], name);
         assert_eq!(said["coverage"], 1.0, "{name}");
     }
@@ -106,7 +109,7 @@ fn nodes_keep_their_names_wherever_they_are_shown() {
     }
     // Pictures are topologies again.
     let again = lab.json("simulate file:topology.dot");
-    assert_eq!((&again["nodes"], &again["graph"]["links"]), (&6.into(), &7.into()));
+    assert_eq!((&again["node_count"], &again["graph"]["link_count"]), (&6.into(), &7.into()));
 }
 
 #[test]
@@ -165,7 +168,7 @@ fn a_topology_may_come_from_another_program() {
     std::io::Write::write_all(&mut stdin, b"a b\nb c\nc a\n").unwrap();
     drop(stdin);
     let said: serde_json::Value = serde_json::from_str(&finish(child).ok("stdin")).unwrap();
-    assert_eq!((&said["nodes"], &said["coverage"]), (&3.into(), &1.0.into()));
+    assert_eq!((&said["node_count"], &said["coverage"]), (&3.into(), &1.0.into()));
 }
 
 mod reading {

@@ -252,8 +252,8 @@ fn what_happens_later_is_not_drawn_over_a_message() {
     let node = |said: &Value, node: u64| said["nodes"][node as usize - 1].clone();
     let cut_from = |said: &Value| {
         let mut links = said["links"].as_array().unwrap().iter();
-        let link = links.find(|link| (&link["u"], &link["v"]) == (&json!(4), &json!(5))).unwrap();
-        link["cut"][0]["from_us"].as_f64().unwrap()
+        let link = links.find(|link| link["nodes"] == json!([4, 5])).unwrap();
+        link["cuts"][0]["from_us"].as_f64().unwrap()
     };
     let said = trace(&id);
     assert_eq!(said["figures"]["coverage"]["have"], 8, "{said}");

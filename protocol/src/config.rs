@@ -192,6 +192,7 @@ macro_rules! table {
     ) => {
         $(#[$about])+
         #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+        #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
         pub struct $table {
             $($(#[$doc])+ pub $name: $kind,)*
             $($(#[$other_doc])+ pub $other: $other_kind,)*

@@ -19,6 +19,7 @@ pub(crate) mod set;
 /// A node's number, from 1. The number 0 is never a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct NodeId(pub u32);
 
 impl fmt::Display for NodeId {
@@ -116,6 +117,7 @@ impl FromStr for MessageId {
 
 /// A peer and where it receives datagrams.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct PeerAddr {
     /// Its number.
     pub node: NodeId,

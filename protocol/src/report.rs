@@ -143,6 +143,7 @@ pub struct PathInfo {
 /// How a peer is seen from here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum PeerState {
     /// A link to it is wanted and not yet confirmed.
     Joining,
@@ -160,6 +161,7 @@ pub enum PeerState {
 
 /// A neighbour, past ones that died or left included.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct PeerInfo {
     /// Its number.
     pub node: NodeId,
@@ -183,6 +185,7 @@ pub struct PeerInfo {
 
 /// A node's account of itself.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Status {
     /// Its number.
     pub node: NodeId,
@@ -197,8 +200,10 @@ pub struct Status {
     /// The value that it brings into aggregations.
     pub value: f64,
     /// Messages held.
+    #[serde(rename = "message_count")]
     pub messages: u64,
     /// Messages held and not yet shown.
+    #[serde(rename = "unread_count")]
     pub unread: u64,
     /// Bytes retained for them.
     pub retained_bytes: u64,
@@ -219,6 +224,7 @@ macro_rules! counters {
     ($($(#[$doc:meta])* $name:ident,)*) => {
         /// What a node counts from its start on. All are totals.
         #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+        #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
         pub struct Counters {
             $($(#[$doc])* pub $name: u64,)*
         }

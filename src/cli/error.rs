@@ -7,10 +7,9 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::process::ExitCode;
 
-use serde_json::json;
-
 use super::args::network_choice;
 use super::{output, render};
+use crate::cli::render::document;
 use crate::control::client;
 use crate::protocol::{NodeId, Refused};
 use crate::runtime;
@@ -69,12 +68,12 @@ impl Error {
     pub fn print(&self, is_for_program: bool) {
         match self.kind {
             Kind::ReaderLeft => {}
-            _ if is_for_program => output::error_document(&json!({
-                "error": self.what,
-                "why": self.why,
-                "next": self.next,
-                "exit_code": self.kind as u8,
-            })),
+            _ if is_for_program => output::error_document(&document::Failure {
+                error: self.what.clone(),
+                why: self.why.clone(),
+                next: self.next.clone(),
+                exit_code: self.kind as u8,
+            }),
             _ => output::error(&self.to_string()),
         }
     }

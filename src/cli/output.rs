@@ -8,9 +8,9 @@ use crossbeam_channel::Receiver;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{self, OFlags};
 use rustix::io::Errno;
-use serde_json::Value;
 
 use crate::cli::interrupt::{self, Interrupt};
+use crate::cli::render::document::Document;
 use crate::cli::render::{Style, count, escape};
 use crate::cli::{Error, Global};
 
@@ -113,12 +113,12 @@ pub(crate) fn bytes(bytes: &[u8]) -> Result<(), Error> {
 }
 
 /// Writes a JSON document and a line end to stdout.
-pub(crate) fn json(value: &Value) -> Result<(), Error> {
-    result(&escape::json(value))
+pub(crate) fn json(document: &impl Document) -> Result<(), Error> {
+    result(&escape::json(&document.written()))
 }
 
 /// Writes a result: as a document where programs read it, and else as text.
-pub(crate) fn answer(global: &Global, document: &Value, text: &str) -> Result<(), Error> {
+pub(crate) fn answer(global: &Global, document: &impl Document, text: &str) -> Result<(), Error> {
     if global.json { json(document) } else { result(text) }
 }
 
@@ -175,9 +175,9 @@ pub(crate) fn hint(text: &str) {
 }
 
 /// Writes an error to stderr, for a program.
-pub(crate) fn error_document(document: &Value) {
+pub(crate) fn error_document(document: &impl Document) {
     // Nobody is left to be told if this cannot be written.
-    let _ = write!(io::stderr().lock(), "{}", escape::json(document));
+    let _ = write!(io::stderr().lock(), "{}", escape::json(&document.written()));
 }
 
 /// Writes an error to stderr, its first word in red where that is wanted.

@@ -1,7 +1,6 @@
 //! What commands print: plain functions from data to text or JSON. No side effects.
 
 use serde::Serialize;
-use serde_json::{Value, json};
 
 use crate::network::Record;
 use crate::protocol::NodeId;
@@ -9,6 +8,7 @@ use crate::topology::Kind;
 use crate::topology::file::Particulars;
 
 pub(crate) mod columns;
+pub(crate) mod document;
 pub(crate) mod escape;
 pub(crate) mod event_text;
 pub(crate) mod fault_text;
@@ -60,16 +60,13 @@ pub(crate) fn links_text(record: &Record) -> String {
 }
 
 /// The same for programs; null where nodes were started by hand.
-pub(crate) fn kind_json(record: &Record) -> Value {
-    kind(record).map_or(Value::Null, |kind| topology_json(kind, &record.particulars))
+pub(crate) fn kind_json(record: &Record) -> Option<document::Topology> {
+    kind(record).map(|kind| topology_json(kind, &record.particulars))
 }
 
 /// `{"kind": "random", "degree": 3}`, `{"kind": "file", "file": "geant.gml"}`.
-pub(crate) fn topology_json(kind: Kind, particulars: &Particulars) -> Value {
-    match kind {
-        Kind::FromFile => json!({ "kind": "file", "file": particulars.file }),
-        kind => json!(kind),
-    }
+pub(crate) fn topology_json(kind: Kind, particulars: &Particulars) -> document::Topology {
+    document::Topology { kind, file: (kind == Kind::FromFile).then(|| particulars.file.clone()) }
 }
 
 /// The kind of a network, with the degree that was chosen where none was given.

@@ -8,6 +8,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use schemars::JsonSchema;
 use serde::{Serialize, Serializer};
 
 use super::{Away, Has, Lacks, LinkState, NodeState, Overlay, Receipt, Trace, TraceNode, expect};
@@ -18,7 +19,7 @@ use crate::protocol::{MessageId, NodeId, Path};
 const POINTS: u32 = 101;
 
 /// Something measured, and what it can be compared with.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct Figure {
     /// What was measured.
     #[serde(serialize_with = "plain")]
@@ -40,11 +41,12 @@ pub struct Figure {
 
 /// How many nodes got the message, of those that this machine has a record of. Each counts once, also one that was
 /// started again since.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct Coverage {
     /// The nodes known to have got it, the origin included.
     pub have: u64,
     /// These, and the nodes of which it is known that they live and never got it.
+    #[serde(rename = "node_count")]
     pub nodes: u64,
     /// Those that cannot be asked (any more): they may have got it or not.
     pub unknown: u64,
@@ -58,7 +60,7 @@ pub struct Coverage {
 /// where they do not yet, or it is not known when.
 /// The floor: the hops to the farthest node of that share, each as short as the shortest. The estimate:
 /// each as long as the median hop.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct Times {
     /// Half of them.
     pub p50: Option<Figure>,
@@ -71,7 +73,7 @@ pub struct Times {
 }
 
 /// One point of a curve.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct Point {
     /// Microseconds after the sending.
     pub after_us: f64,
@@ -80,7 +82,7 @@ pub struct Point {
 }
 
 /// All figures of one message.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct Figures {
     /// How many nodes have it.
     pub coverage: Coverage,
@@ -109,6 +111,7 @@ pub struct Figures {
     /// floor: for each node but the origin one frame, as short as a path of one hop makes it.
     pub bytes: Figure,
     /// The links in use over which the origin can be reached.
+    #[serde(rename = "link_count")]
     pub links: u64,
     /// The share of nodes that had it after each change; of many changes, some. Those of which nobody knows when they
     /// got it come last.

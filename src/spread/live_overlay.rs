@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use petgraph::unionfind::UnionFind;
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::{Past, Said};
@@ -10,7 +11,7 @@ use crate::protocol::{FaultRule, NodeId, NodeRanges, Path, PeerState};
 use crate::topology::measure::hops;
 
 /// How a node is seen from outside.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum NodeState {
     /// It answers.
@@ -33,7 +34,7 @@ impl NodeState {
 }
 
 /// How a link is seen.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum LinkState {
     /// In use.

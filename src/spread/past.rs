@@ -3,6 +3,7 @@
 //! Pictures of a message show links that were cut, and nodes that were paused or gone, at the time at which they
 //! were. What no record tells of is not drawn, or shown as unknown.
 
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::{Faults, NodeState};
@@ -29,7 +30,7 @@ pub struct Period {
 }
 
 /// A period, in microseconds after a message was sent. What began earlier has a negative beginning.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct Span {
     /// Its beginning.
     pub from_us: f64,
@@ -38,7 +39,7 @@ pub struct Span {
 }
 
 /// When a node was paused or gone.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct Away {
     /// What it was: paused, down or removed.
     pub state: NodeState,

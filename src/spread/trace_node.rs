@@ -1,12 +1,13 @@
 //! One node in a trace: whether it got the message, how, and why it does not tell.
 
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::{Away, NodeState, Said};
 use crate::protocol::{Holding, MessageInfo, NodeId, Path, Wall};
 
 /// One node, and the fate of the message there.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct TraceNode {
     /// Its number.
     pub node: NodeId,
@@ -29,7 +30,7 @@ pub struct TraceNode {
 }
 
 /// Whether a node got a message.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Has {
     /// It did not: it says so, or was paused or gone from before the sending until now.
@@ -41,7 +42,7 @@ pub enum Has {
 }
 
 /// Others' account of a node that passed the message on.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct PassedOn {
     /// When it had the message at the latest, in microseconds after the sending: another node had it from
     /// there by then. `None` where that was no first copy: nobody notes when others come.
@@ -53,7 +54,7 @@ pub struct PassedOn {
 }
 
 /// How a node got the message.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct Receipt {
     /// How long after the sending, in microseconds, by the wall clocks of both ends; 0 if they
     /// disagree, and at the origin.
@@ -65,6 +66,7 @@ pub struct Receipt {
     /// The nodes it passed, from the origin to this one; `None` where a long path was cut.
     pub path: Path,
     /// How many copies' paths the node kept.
+    #[serde(rename = "path_count")]
     pub paths: u32,
     /// The hops of the longest of these.
     pub hops_max: u32,
@@ -83,7 +85,7 @@ pub struct Receipt {
 }
 
 /// Why a node is not known to have a message.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Lacks {
     /// It knows of it and holds it no more, or never took it: a limit stood in the way.

@@ -6,7 +6,10 @@
 mod harness;
 
 mod context;
+mod generated;
 mod help;
+mod json;
+mod json_page;
 mod mistakes;
 mod package;
 mod recipes;

@@ -84,7 +84,7 @@ fn a_newcomer_is_told_what_may_come_next_and_nobody_else_is() {
     assert_eq!(in_terminal("send-message 1 a"), format!("1.1\r\n\x1b[2m{hint}\x1b[0m\r\n"));
     assert_eq!(in_terminal("send-message 1 b --color never"), format!("1.2\r\n{hint}\r\n"));
     assert_eq!(in_terminal("send-message 1 c -q"), "1.3\r\n");
-    assert_eq!(in_terminal("send-message 1 d --json"), "{\"id\":\"1.4\"}\r\n");
+    assert_eq!(in_terminal("send-message 1 d --json"), "{\"format\":1,\"id\":\"1.4\"}\r\n");
     assert_eq!(lab.run("send-message 1 e").stderr, "");
     // Colours where they are asked for, and remarks where they are not unwanted.
     assert!(lab.ok("get-messages 1 --color always").contains("\x1b[1m1.1\x1b[0m"));

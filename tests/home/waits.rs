@@ -26,7 +26,7 @@ fn a_script_waits_until_a_message_is_everywhere_and_is_told_who_lacks_it() {
 
     lab.ok("heal-network");
     let said = lab.json("wait-message 1.2 --timeout 1min");
-    assert_eq!(said["coverage"]["have"], 6);
+    assert_eq!(said["have"], 6);
     assert!(lab.fails("wait-message 2.1 --timeout 1ms").contains("there is no message 2.1"));
 }
 
@@ -40,7 +40,10 @@ fn a_script_waits_for_nodes_and_for_quiet() {
         "network default: 4 nodes up, and quiet\n"
     );
     let said = lab.json("show-network");
-    assert!(said["nodes"].as_array().unwrap().iter().all(|node| node["messages"] == 500), "{said}");
+    assert!(
+        said["nodes"].as_array().unwrap().iter().all(|node| node["message_count"] == 500),
+        "{said}"
+    );
     lab.ok("pause-node 4");
     assert_eq!(lab.json("wait-network --nodes 3")["up"], 3);
     let error = lab.fails("wait-network --nodes 4 --timeout 1ms");
@@ -83,7 +86,7 @@ fn status_shows_each_network_in_three_lines() {
 fn links_are_shown_by_node() {
     let lab = Lab::new();
     lab.start("star -n 5");
-    lab.until("show-network", |said| said["nodes"][0]["peers"] == 4);
+    lab.until("show-network", |said| said["nodes"][0]["peer_count"] == 4);
     let shown = lab.ok("show-network --links");
     assert!(
         shown.contains("node  state  linked to\n   1  up     2-5\n   2  up     1\n"),

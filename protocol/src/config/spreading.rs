@@ -21,6 +21,7 @@ pub struct Spreading {
 /// Among whom a strategy chooses.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum PartnerChoice {
     /// The neighbours of a node.
     #[default]
@@ -32,6 +33,7 @@ pub enum PartnerChoice {
 /// When the rounds of a strategy begin.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum RoundPhase {
     /// At each node at a time of its own.
     #[default]

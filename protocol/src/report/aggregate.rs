@@ -9,6 +9,7 @@ use crate::ids::Origin;
 /// The figure that is computed over the values of all nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum Aggregate {
     /// Their mean.
     Average,
@@ -39,6 +40,7 @@ impl Aggregate {
 /// How nodes mix what they hold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum Mixing {
     /// In each round every node calls one partner, at a time of its own, and both go on with the mean of what they held
     /// (Jelasity, Montresor, Babaoglu 2005).
@@ -101,6 +103,7 @@ pub struct AggregationId {
 
 /// Nodes hold mass, and pass it on; none is made or lost. A node's estimate is its value for each unit of weight.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Mass {
     /// A share of the values of all nodes.
     pub value: f64,

@@ -16,6 +16,7 @@ pub struct Sent {
 /// Something that a strategy has a node send. Copies that others asked for by repair are none of these.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum What {
     /// A copy with the text.
     Text,

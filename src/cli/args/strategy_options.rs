@@ -1,8 +1,7 @@
 //! `--strategy`, `--repair`, `--overlay`, `--partners` and `--round-phase`: how nodes spread messages, and which of their guarantees are on.
 
-use serde_json::{Value, json};
-
 use crate::cli::output;
+use crate::cli::render::document;
 use crate::network::Record;
 use crate::protocol::{PartnerChoice, RoundPhase, Spreading, StrategyChoice, StrategyError};
 use crate::topology::Kind;
@@ -180,17 +179,17 @@ pub(crate) fn switches_text(spreading: &Spreading) -> String {
 }
 
 /// How the nodes of a network spread messages, for programs; null where each was started by hand.
-pub(crate) fn of_record(record: &Record) -> Value {
-    record.kind.map_or(Value::Null, |_| json(&record.settings.spreading))
+pub(crate) fn of_record(record: &Record) -> Option<document::Spreading> {
+    record.kind.map(|_| json(&record.settings.spreading))
 }
 
 /// For programs.
-pub(crate) fn json(spreading: &Spreading) -> Value {
-    json!({
-        "strategy": spreading.strategy.to_string(),
-        "repair": if spreading.repair { "on" } else { "off" },
-        "overlay": if spreading.healing { "healing" } else { "fixed" },
-        "partners": spreading.partners,
-        "rounds": spreading.rounds,
-    })
+pub(crate) fn json(spreading: &Spreading) -> document::Spreading {
+    document::Spreading {
+        strategy: spreading.strategy.to_string(),
+        repair: spreading.repair,
+        overlay: if spreading.healing { "healing" } else { "fixed" },
+        partners: spreading.partners,
+        round_phase: spreading.rounds,
+    }
 }

@@ -4,10 +4,8 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
-use serde_json::Value;
-
 use super::strategy_options;
-use crate::cli::render::{count, topology_json, topology_text};
+use crate::cli::render::{count, document, topology_json, topology_text};
 use crate::cli::{Error, output};
 use crate::picture::{self, Picture, Scene};
 use crate::protocol::PartnerChoice;
@@ -184,7 +182,7 @@ impl Chosen {
     }
 
     /// The same for programs.
-    pub(crate) fn json(&self) -> Value {
+    pub(crate) fn json(&self) -> document::Topology {
         topology_json(self.kind, &self.particulars)
     }
 

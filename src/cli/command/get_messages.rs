@@ -1,10 +1,9 @@
 //! `get-messages`.
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
-use serde_json::{Value, json};
 
 use crate::cli::render::time_text::{self, Detail, TimeZone};
-use crate::cli::render::{Style, count, escape};
+use crate::cli::render::{Style, count, document, escape};
 use crate::cli::survey::{self, Said};
 use crate::cli::{Error, Global, args, output};
 use crate::control::client::Client;
@@ -180,22 +179,20 @@ fn path_text(path: &PathInfo) -> String {
 }
 
 /// The same for programs: the node, and its messages with the chosen paths.
-fn json(node: NodeId, messages: &[MessageInfo], paths: Paths) -> Value {
-    let message = |info: &MessageInfo| {
-        json!({
-            "id": info.id.to_string(),
-            "text": info.text(),
-            "origin": info.id.origin.node,
-            "sent_at": time_text::rfc3339(info.sent_at),
-            "received_at": time_text::rfc3339(info.received_at),
-            "latency_us": time_text::micros(info.received_at.since(info.sent_at)),
-            "unread": info.unread,
-            "hops": info.hops,
-            "paths_dropped": paths_dropped(info),
-            "paths": paths.of_those(&info.paths).iter().map(|path| &path.path).collect::<Vec<_>>(),
-        })
+fn json(node: NodeId, messages: &[MessageInfo], paths: Paths) -> document::MessageList {
+    let message = |info: &MessageInfo| document::Message {
+        id: info.id.to_string(),
+        text: info.text().into(),
+        origin: info.id.origin.node,
+        sent_at: time_text::rfc3339(info.sent_at),
+        received_at: time_text::rfc3339(info.received_at),
+        latency_us: time_text::micros(info.received_at.since(info.sent_at)),
+        unread: info.unread,
+        hops: info.hops,
+        paths_dropped: paths_dropped(info),
+        paths: paths.of_those(&info.paths).iter().map(|path| path.path.clone()).collect(),
     };
-    json!({ "node": node, "messages": messages.iter().map(message).collect::<Vec<_>>() })
+    document::MessageList { node, messages: messages.iter().map(message).collect() }
 }
 
 /// Fetches all pages, one after the other.
@@ -225,6 +222,8 @@ fn none(which: Which, node: NodeId) -> String {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use clap::Parser;
 
     use super::*;
@@ -346,7 +345,7 @@ mod tests {
 
     #[test]
     fn json_is_what_was_promised() {
-        let document = json(NodeId(10), &[banana()], Paths::Longest);
+        let document = json!(json(NodeId(10), &[banana()], Paths::Longest));
         let promised = json!({ "node": 10, "messages": [{
             "id": "8.1", "text": "banana\n", "origin": 8,
             "sent_at": "2026-07-31T12:03:22.000000000Z",

@@ -2,10 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::{Value, json};
-
 use crate::cli::render::columns::table;
-use crate::cli::render::{nodes_text, word};
+use crate::cli::render::{document, nodes_text, word};
 use crate::cli::{Error, Global, args, output, survey};
 use crate::network::{Record, StateDir};
 use crate::protocol::{NodeId, PeerInfo, PeerState};
@@ -19,8 +17,7 @@ Examples:
 With a depth of 2 or more it asks the neighbours, too, and their neighbours, and shows a tree:
 each node under the one that told of it, at its fewest hops from here. Nodes that died or left
 are shown where they were last seen, and not followed. With --json each comes with its hops and
-with whom it was found by: {\"node\": 5, \"depth\": 2, \"peers\": [{\"node\": 3, \"addr\":
-\"127.0.0.1:7003\", \"state\": \"alive\", \"hops\": 2, \"via\": 4}], \"unreached\": []}.";
+the node that told of it.";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
@@ -45,26 +42,14 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         let peer =
             |peer: &PeerInfo| [peer.node.to_string(), peer.addr.to_string(), word(&peer.state)];
         let text = table([">node", "address", "state"], peers.iter().map(peer).collect());
-        let peers: Vec<Value> = peers.iter().map(peer_json).collect();
-        return output::answer(global, &json!({ "node": args.node, "peers": peers }), &text);
+        let peers =
+            peers.into_iter().map(|info| document::Peer { info, hops: None, via: None }).collect();
+        let document = document::PeerList { node: args.node, depth: None, peers, unreached: None };
+        return output::answer(global, &document, &text);
     }
     let mut search = Search::new(args.node);
     search.follow(&record, peers, args.depth);
     search.show(global, args.depth)
-}
-
-/// A peer as JSON, as the node tells of it that is linked to it.
-pub(super) fn peer_json(peer: &PeerInfo) -> Value {
-    json!({
-        "node": peer.node,
-        "addr": peer.addr,
-        "state": peer.state,
-        "in_flight": peer.in_flight,
-        "ack_time_us": peer.ack_time_us,
-        "ack_variation_us": peer.ack_variation_us,
-        "ack_timeout_us": peer.ack_timeout_us,
-        "asked_in_vain": peer.asked_in_vain,
-    })
 }
 
 /// A node found by following links, and how.
@@ -78,11 +63,8 @@ struct Reached {
 }
 
 impl Reached {
-    fn json(&self) -> Value {
-        let mut document = peer_json(&self.peer);
-        document["hops"] = self.hops.into();
-        document["via"] = self.via.0.into();
-        document
+    fn json(&self) -> document::Peer {
+        document::Peer { info: self.peer.clone(), hops: Some(self.hops), via: Some(self.via) }
     }
 }
 
@@ -150,9 +132,13 @@ impl Search {
             let nodes = nodes_text(&unreached);
             output::note(&format!("{nodes} did not answer, and the nodes behind are not shown"));
         }
-        let peers: Vec<Value> = reached.iter().map(Reached::json).collect();
-        let document =
-            json!({ "node": from, "depth": depth, "peers": peers, "unreached": unreached });
+        let peers = reached.iter().map(Reached::json).collect();
+        let document = document::PeerList {
+            node: from,
+            depth: Some(depth),
+            peers,
+            unreached: Some(unreached),
+        };
         output::answer(global, &document, &tree_text(from, &reached))
     }
 }
@@ -181,6 +167,8 @@ fn branch(from: NodeId, indent: &str, told: &BTreeMap<NodeId, Vec<&Reached>>, te
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     fn peer(node: u32, state: PeerState) -> PeerInfo {
@@ -232,7 +220,7 @@ mod tests {
              │  └─ 5  127.0.0.1:7000  removed\n\
              └─ 3  127.0.0.1:7000  alive\n"
         );
-        let document = reached[2].json();
+        let document = json!(reached[2].json());
         assert_eq!((&document["node"], &document["via"]), (&json!(4), &json!(2)));
     }
 }

@@ -3,14 +3,12 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::{Value, json};
-
 use crate::cli::args::{self, strategy_options};
 use crate::cli::progress::Progress;
 use crate::cli::render::columns::table;
 use crate::cli::render::time_text::{self, Detail, TimeZone};
 use crate::cli::render::{
-    count, escape, fault_text, kind_json, kind_text, links_text, nodes_text, word,
+    count, document, escape, fault_text, kind_json, kind_text, links_text, nodes_text, word,
 };
 use crate::cli::survey::{self, Asked};
 use crate::cli::{Error, Global, output};
@@ -44,13 +42,13 @@ Examples:
 /// Stops the network, and says what could not be stopped.
 pub(crate) fn stop(global: &Global) -> Result<(), Error> {
     let report = stopped(&global.network)?;
-    let document = json!({
-        "network": global.network,
-        "asked": report.asked,
-        "signalled": report.signalled,
-        "gone": report.gone,
-        "left": report.left,
-    });
+    let document = document::NetworkStopped {
+        network: global.network.clone(),
+        asked: report.asked.clone(),
+        signalled: report.signalled.clone(),
+        gone: report.gone.clone(),
+        left: report.left.clone(),
+    };
     output::answer(global, &document, &stopped_text(&global.network, &report))?;
     left_error(&global.network, &report)
 }
@@ -233,43 +231,43 @@ fn sum(nodes: &[Asked<Status>], of: fn(&Status) -> u64) -> u64 {
 }
 
 /// The same for programs, with everything that the nodes count.
-fn show_json(record: &Record, nodes: &[Asked<Status>]) -> Value {
+fn show_json(record: &Record, nodes: &[Asked<Status>]) -> document::NetworkShown {
     let mut counters = Counters::default();
     nodes.iter().flat_map(|node| &node.answer).for_each(|status| counters.add(&status.counters));
     let node_json = |node: &Asked<Status>| {
         let status = node.answer.as_ref();
-        json!({
-            "node": node.record.node,
-            "name": record.particulars.labels.of(node.record.node.0),
-            "addr": node.record.addr,
-            "pid": pid(node),
-            "incarnation": status.map_or(node.record.incarnation, |status| status.incarnation),
-            "state": node.state,
-            "started_with": node.record.peers,
-            "peers": status.map(links),
-            "messages": status.map(|status| status.messages),
-            "unread": status.map(|status| status.unread),
-            "status": status,
-        })
+        document::NodeShown {
+            node: node.record.node,
+            name: record.particulars.labels.of(node.record.node.0).map(Into::into),
+            addr: node.record.addr,
+            pid: pid(node),
+            incarnation: status.map_or(node.record.incarnation, |status| status.incarnation),
+            state: node.state,
+            started_with: node.record.peers.clone(),
+            peer_count: status.map(links),
+            message_count: status.map(|status| status.messages),
+            unread_count: status.map(|status| status.unread),
+            status: status.cloned(),
+        }
     };
-    json!({
-        "network": record.name,
-        "topology": kind_json(record),
-        "spreading": strategy_options::of_record(record),
-        "seed": seed(record),
-        "rewired": record.rewired,
-        "faults": fault_text::json(&record.faults),
-        "ports_origin": record.ports_origin,
-        "started_at": time_text::rfc3339(Wall(record.started_at)),
-        "totals": {
-            "nodes": nodes.len(),
-            "up": nodes.iter().filter(|node| node.state == NodeState::Up).count(),
-            "messages": sum(nodes, |status| status.messages),
-            "unread": sum(nodes, |status| status.unread),
-            "counters": counters,
+    document::NetworkShown {
+        network: record.name.clone(),
+        topology: kind_json(record),
+        spreading: strategy_options::of_record(record),
+        seed: seed(record),
+        rewired: record.rewired,
+        faults: fault_text::json(&record.faults),
+        ports_origin: record.ports_origin,
+        started_at: time_text::rfc3339(Wall(record.started_at)),
+        totals: document::Totals {
+            node_count: nodes.len(),
+            up: nodes.iter().filter(|node| node.state == NodeState::Up).count(),
+            message_count: sum(nodes, |status| status.messages),
+            unread_count: sum(nodes, |status| status.unread),
+            counters,
         },
-        "nodes": nodes.iter().map(node_json).collect::<Vec<_>>(),
-    })
+        nodes: nodes.iter().map(node_json).collect(),
+    }
 }
 
 /// Shows every network that this machine's user has, broken ones included.
@@ -288,32 +286,32 @@ pub(crate) fn list(global: &Global) -> Result<(), Error> {
         return Ok(());
     }
     let listed = networks.into_iter().map(|(name, record)| listed(&name, record));
-    let (rows, documents): (Vec<_>, Vec<Value>) = listed.unzip();
+    let (rows, documents): (Vec<_>, Vec<_>) = listed.unzip();
     let text = table(["network", "topology", "nodes", "ports"], rows);
-    output::answer(global, &json!({ "networks": documents }), &text)
+    output::answer(global, &document::NetworkList { networks: documents }, &text)
 }
 
 /// A network's row, and the same for programs; for a broken one, the reason.
-fn listed(name: &str, record: Result<Record, network::Error>) -> ([String; 4], Value) {
+fn listed(name: &str, record: Result<Record, network::Error>) -> ([String; 4], document::Listed) {
     match record {
         Ok(record) => {
             let all = record.nodes.len();
             let up = record.nodes.iter().filter(|node| record.is_running(node)).count();
             let up_text = format!("{up} of {all} up");
-            let document = json!({
-                "network": name,
-                "topology": kind_json(&record),
-                "rewired": record.rewired,
-                "nodes": all,
-                "up": up,
-                "ports": ports(&record),
-            });
+            let document = document::Listed::Running {
+                network: name.into(),
+                topology: kind_json(&record),
+                rewired: record.rewired,
+                node_count: all,
+                up,
+                ports: ports(&record),
+            };
             ([name.into(), links_text(&record), up_text, ports_text(&record)], document)
         }
         Err(error) => {
             let reason = Error::from(error).on_one_line();
             let row = [name.into(), format!("broken: {reason}"), String::new(), String::new()];
-            (row, json!({ "network": name, "broken": reason }))
+            (row, document::Listed::Broken { network: name.into(), broken: reason })
         }
     }
 }
@@ -335,6 +333,8 @@ pub(crate) fn ports_text(record: &Record) -> String {
 
 #[cfg(test)]
 pub(crate) mod tests {
+    use serde_json::{Value, json};
+
     use super::*;
     use crate::network::{Fault, NodeRecord, ProcessId, Rewiring, Settings};
     use crate::protocol::Key;
@@ -400,8 +400,8 @@ pub(crate) mod tests {
              2  127.0.0.1:7002    -  down        -         -       -\n \
              all                                   0         0       0\n"
         );
-        let document = show_json(&record, &nodes);
-        assert_eq!(document["totals"]["nodes"], 2);
+        let document = json!(show_json(&record, &nodes));
+        assert_eq!(document["totals"]["node_count"], 2);
         assert_eq!(document["nodes"][0]["state"], "silent");
         assert_eq!(document["nodes"][0]["status"], Value::Null);
         assert_eq!(document["nodes"][0]["pid"], 101);
@@ -430,7 +430,7 @@ pub(crate) mod tests {
             "strategy  flood\nrewired   2 to 4 peers given to each, seed 7\nfaults    partition: 1 | 2\n          \
              partition: 1 | 2\n"
         );
-        let document = show_json(&record, &[]);
+        let document = json!(show_json(&record, &[]));
         assert_eq!(document["faults"][1]["groups"], json!([[[1, 1]], [[2, 2]]]));
         assert_eq!(document["rewired"]["max_peers"], 4);
     }
@@ -439,14 +439,17 @@ pub(crate) mod tests {
     fn a_broken_network_is_listed_with_the_reason() {
         let broken = network::Error::StateBroken("/x/network.json".into(), "cut short".into());
         let (row, document) = listed("old", Err(broken));
+        let document = json!(document);
         let reason = "cannot read /x/network.json: it is cut short";
         assert_eq!(row, ["old", &format!("broken: {reason}"), "", ""]);
         assert_eq!(document, json!({ "network": "old", "broken": reason }));
         let (row, document) = listed("default", Ok(record()));
+        let document = json!(document);
         assert_eq!(row, ["default", "circular", "0 of 2 up", "7001 to 7002"]);
         assert_eq!(document["ports"], json!([7001, 7002]));
         let rewired = Some(Rewiring { min_peers: 2, max_peers: 4, seed: 7 });
         let (row, document) = listed("default", Ok(Record { rewired, ..record() }));
+        let document = json!(document);
         assert_eq!((&*row[1], &document["rewired"]["seed"]), ("circular, rewired", &json!(7)));
     }
 
@@ -454,7 +457,7 @@ pub(crate) mod tests {
     fn no_secret_is_ever_shown() {
         let record = record();
         let nodes = [Asked { record: &record.nodes[0], state: NodeState::Up, answer: None }];
-        let documents = [show_json(&record, &nodes).to_string(), show_text(&record, &nodes)];
+        let documents = [json!(show_json(&record, &nodes)).to_string(), show_text(&record, &nodes)];
         for document in documents {
             assert!(!document.contains("key") && !document.contains("7,7"), "{document}");
         }

@@ -1,8 +1,7 @@
 //! Commands about nodes: `add-node` and `set-value`; those that may be about several at once are in `several`.
 
-use serde_json::{Value, json};
-
 use super::study::aggregate_network::{self, node_values};
+use crate::cli::render::document::{Change, NodeChanged};
 use crate::cli::render::{fault_text, nodes_text};
 use crate::cli::{Error, Global, args, launched, output};
 use crate::network::{Fault, NodeRecord, StateDir};
@@ -90,7 +89,11 @@ pub(crate) fn add(global: &Global, args: &AddArgs) -> Result<(), Error> {
     let program = launched::this_program()?;
     let state = StateDir::from_env()?;
     let added = state.add_node(&global.network, peers, &program)?;
-    output::answer(global, &started_json(global, &added), &started_text(&added))?;
+    output::answer(
+        global,
+        &changed(global, added.node, started_json(&added)),
+        &started_text(&added),
+    )?;
     // The node runs, whether its network's record can be read again or not.
     if let Ok(record) = state.load(&global.network) {
         open_partitions(&record.faults, added.node).iter().for_each(|note| output::note(note));
@@ -111,16 +114,13 @@ fn open_partitions(faults: &[Fault], node: NodeId) -> Vec<String> {
     partitions.map(note).collect()
 }
 
-fn started_json(global: &Global, started: &NodeRecord) -> Value {
-    let NodeRecord { node, addr, incarnation, process, peers, .. } = started;
-    json!({
-        "network": global.network,
-        "node": node,
-        "addr": addr,
-        "pid": process.pid,
-        "incarnation": incarnation,
-        "peers": peers,
-    })
+fn changed(global: &Global, node: NodeId, change: Change) -> NodeChanged {
+    NodeChanged { network: global.network.clone(), node, change }
+}
+
+fn started_json(started: &NodeRecord) -> Change {
+    let NodeRecord { addr, incarnation, process, peers, .. } = started.clone();
+    Change::Started { addr, pid: process.pid, incarnation, peers }
 }
 
 fn started_text(started: &NodeRecord) -> String {
@@ -134,7 +134,7 @@ pub(crate) fn set_value(global: &Global, args: &ValueArgs) -> Result<(), Error> 
     let ValueArgs { node, value } = args;
     let record = StateDir::from_env()?.load(&global.network)?;
     node_values::set(&record, *node, *value)?;
-    let document = json!({ "network": global.network, "node": node, "value": value });
+    let document = changed(global, *node, Change::Valued { value: *value });
     output::answer(global, &document, &format!("node {node} has the value {value}\n"))
 }
 

@@ -4,9 +4,8 @@ use std::path::{Path, PathBuf};
 
 use clap::ValueEnum;
 use serde::Serialize;
-use serde_json::{Value, json};
 
-use crate::cli::render::{escape, fault_text, kind_json, links_text, word};
+use crate::cli::render::{document, escape, fault_text, kind_json, links_text, word};
 use crate::cli::{Error, Global, output, survey};
 use crate::network::{NodeRecord, Record, StateDir};
 use crate::picture::{self, Picture, Scene, dot};
@@ -181,28 +180,31 @@ fn text(record: &Record, overlay: &Overlay, file: &str) -> String {
 }
 
 /// The same for programs, link by link.
-fn document(record: &Record, overlay: &Overlay, file: &str, format: Format) -> Value {
-    let node_json = |(node, state): &(NodeId, NodeState)| json!({ "node": node, "state": state });
-    let link_json = |link: &Link| {
-        json!({
-            "nodes": [link.u, link.v],
-            "in_use": link.is_in_use(),
-            "made_by_nodes": link.is_made(),
-            "suspected": link.suspected,
-            "faulty": link.faulty,
-            "cut": link.state == LinkState::Cut,
-        })
+fn document(
+    record: &Record,
+    overlay: &Overlay,
+    file: &str,
+    format: Format,
+) -> document::NetworkDrawn {
+    let node_json = |&(node, state): &(NodeId, NodeState)| document::NodeDrawn { node, state };
+    let link_json = |link: &Link| document::LinkDrawn {
+        nodes: [link.u, link.v],
+        in_use: link.is_in_use(),
+        made_by_nodes: link.is_made(),
+        suspected: link.suspected,
+        faulty: link.faulty,
+        cut: link.state == LinkState::Cut,
     };
-    json!({
-        "network": record.name,
-        "topology": kind_json(record),
-        "file": file,
-        "format": format,
-        "components": overlay.components(),
-        "faults": fault_text::json(&record.faults),
-        "nodes": overlay.nodes.iter().map(node_json).collect::<Vec<_>>(),
-        "links": overlay.shown().map(link_json).collect::<Vec<_>>(),
-    })
+    document::NetworkDrawn {
+        network: record.name.clone(),
+        topology: kind_json(record),
+        file: file.into(),
+        file_format: word(&format),
+        components: overlay.components(),
+        faults: fault_text::json(&record.faults),
+        nodes: overlay.nodes.iter().map(node_json).collect(),
+        links: overlay.shown().map(link_json).collect(),
+    }
 }
 
 #[cfg(test)]

@@ -2,10 +2,9 @@
 
 use std::ffi::OsString;
 
-use serde_json::json;
-
 mod stdin_lines;
 
+use crate::cli::render::document;
 use crate::cli::{Error, Global, args, output, survey};
 use crate::control::{Request, Response};
 use crate::network::StateDir;
@@ -63,5 +62,5 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         _ => Ok(None),
     })?;
     let id = sent.map_err(|refused| Error::refused(args.node, &refused))?;
-    output::answer(global, &json!({ "id": id.to_string() }), &format!("{id}\n"))
+    output::answer(global, &document::MessageSent { id: id.to_string() }, &format!("{id}\n"))
 }

@@ -2,15 +2,13 @@
 
 use std::path::{Path, PathBuf};
 
-use serde_json::{Value, json};
-
 use super::plot_network::{self, Format, PlotFile};
 use super::{networks, watch_network};
 use crate::cli::args::strategy_options::{self, FULL_WATCHED_MAX};
 use crate::cli::args::topology_choice;
 use crate::cli::interrupt::{self, Interrupt};
 use crate::cli::progress::Progress;
-use crate::cli::render::{count, escape, figures_text, kind_json, kind_text};
+use crate::cli::render::{count, document, escape, figures_text, kind_json, kind_text};
 use crate::cli::{Error, Global, args, launched, limit_options, output};
 use crate::network::{self, Record, StartSpec, StateDir};
 use crate::picture::Picture;
@@ -197,18 +195,22 @@ fn started_text(record: &Record, figures: &Figures, plot: Option<&str>) -> Strin
 }
 
 /// The same for programs.
-fn started_json(record: &Record, figures: &Figures, plot: Option<&str>) -> Value {
-    json!({
-        "network": record.name,
-        "topology": kind_json(record),
-        "nodes": record.nodes.len(),
-        "links": figures.links,
-        "graph": figures_text::document(figures),
-        "ports": networks::ports(record),
-        "spreading": strategy_options::of_record(record),
-        "seed": record.seed,
-        "plot": plot,
-    })
+fn started_json(
+    record: &Record,
+    figures: &Figures,
+    plot: Option<&str>,
+) -> document::NetworkStarted {
+    document::NetworkStarted {
+        network: record.name.clone(),
+        topology: kind_json(record),
+        node_count: record.nodes.len(),
+        link_count: figures.links,
+        graph: figures_text::document(figures),
+        ports: networks::ports(record),
+        spreading: strategy_options::of_record(record),
+        seed: record.seed,
+        plot: plot.map(Into::into),
+    }
 }
 
 /// The topology that the loose words of the command line name, and the file that it is drawn in.
@@ -226,6 +228,8 @@ fn wanted(network: &str, args: &Args) -> (topology_choice::TopologyWords, Option
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use clap::Parser;
 
     use super::networks::tests::record;
@@ -327,7 +331,7 @@ mod tests {
 
     #[test]
     fn no_secret_is_ever_shown() {
-        let document = started_json(&record(), &pair(), None).to_string();
+        let document = json!(started_json(&record(), &pair(), None)).to_string();
         assert!(!document.contains("key") && !document.contains("7,7"), "{document}");
     }
 }

@@ -8,10 +8,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender, after, bounded, select};
-use serde_json::json;
 
 use crate::cli::follow::{self, Told};
 use crate::cli::interrupt::{self, Interrupt};
+use crate::cli::render::document::Happened;
 use crate::cli::render::time_text::TimeZone;
 use crate::cli::render::{count, event_text};
 use crate::cli::{Error, Global, output, survey};
@@ -244,20 +244,22 @@ pub(super) fn line(json: bool, zone: &TimeZone, node: NodeId, told: &Told) -> St
     let (name, words) = match told {
         Told::Event { at, event } if json => return event_text::json(*at, node, event),
         Told::Event { at, event } => return event_text::text(zone, *at, node, event),
-        Told::Followed => ("joined", "joined".into()),
-        Told::Lost(Some(lost)) => {
-            ("lost", format!("was too fast: {} not shown", count(*lost, "event")))
-        }
-        Told::Lost(None) => {
-            ("lost", "was too fast for too long: nobody counted what is not shown".into())
-        }
-        Told::Gone(_) => ("gone", "is gone".into()),
+        Told::Followed => (Happened::Joined, "joined".into()),
+        Told::Lost(Some(lost)) => (
+            Happened::Lost { count: Some(*lost) },
+            format!("was too fast: {} not shown", count(*lost, "event")),
+        ),
+        Told::Lost(None) => (
+            Happened::Lost { count: None },
+            "was too fast for too long: nobody counted what is not shown".into(),
+        ),
+        Told::Gone(_) => (Happened::Gone, "is gone".into()),
     };
     let now = clock::now().wall;
-    match told {
-        _ if !json => event_text::line(zone, now, node, &words),
-        Told::Lost(lost) => event_text::document(now, node, name, json!({ "count": lost })),
-        _ => event_text::document(now, node, name, json!({})),
+    if json {
+        event_text::document(now, node, name)
+    } else {
+        event_text::line(zone, now, node, &words)
     }
 }
 

@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 use clap::Command;
 use clap_mangen::Man;
 use clap_mangen::roff::{Roff, roman};
-use serde_json::json;
 
 use crate::cli::render::count;
+use crate::cli::render::document;
 use crate::cli::{Error, Global, output};
 
 pub(crate) const EXAMPLES: &str = "\
@@ -36,7 +36,10 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         write(directory, command)?;
     }
     let pages = count(commands.len() as u64, "page");
-    let document = json!({ "directory": directory, "pages": commands.len() });
+    let document = document::PagesWritten {
+        directory: directory.display().to_string(),
+        page_count: commands.len(),
+    };
     output::answer(global, &document, &format!("{pages} written to {}\n", directory.display()))
 }
 

@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use serde_json::{Value, json};
-
+use super::document::{self, Document, Happened};
 use super::time_text::{self, Detail, TimeZone};
 use super::{count, escape};
 use crate::protocol::{Event, NodeId, Wall};
@@ -55,46 +54,45 @@ fn shown(payload: &[u8]) -> String {
 
 /// The same for programs: one JSON document per line.
 pub(crate) fn json(at: Wall, node: NodeId, event: &Event) -> String {
-    let (name, fields) = match event {
-        Event::Accepted { id, payload } => {
-            ("accepted", json!({ "id": id.to_string(), "text": String::from_utf8_lossy(payload) }))
+    document(at, node, happened(event))
+}
+
+/// An event in the words of documents.
+pub(crate) fn happened(event: &Event) -> Happened {
+    let text = String::from_utf8_lossy(event.payload()).into_owned();
+    match *event {
+        Event::Accepted { id, .. } => Happened::Accepted { id: id.to_string(), text },
+        Event::Delivered { id, from, hops, latency_us, .. } => {
+            Happened::Delivered { id: id.to_string(), text, from, hops, latency_us }
         }
-        Event::Delivered { id, payload, from, hops, latency_us } => (
-            "delivered",
-            json!({ "id": id.to_string(), "text": String::from_utf8_lossy(payload), "from": from, "hops": hops,
-                "latency_us": latency_us }),
-        ),
-        Event::PeerSuspected { node } => ("peer_suspected", json!({ "peer": node })),
-        Event::PeerDead { node } => ("peer_dead", json!({ "peer": node })),
-        Event::PeerLeft { node } => ("peer_left", json!({ "peer": node })),
-        Event::PeerAlive { node } => ("peer_alive", json!({ "peer": node })),
-        Event::LinkMade { node } => ("link_made", json!({ "peer": node })),
-        Event::LinkDropped { node } => ("link_dropped", json!({ "peer": node })),
-        Event::LinkBroken { node } => ("link_broken", json!({ "peer": node })),
+        Event::PeerSuspected { node } => Happened::PeerSuspected { peer: node },
+        Event::PeerDead { node } => Happened::PeerDead { peer: node },
+        Event::PeerLeft { node } => Happened::PeerLeft { peer: node },
+        Event::PeerAlive { node } => Happened::PeerAlive { peer: node },
+        Event::LinkMade { node } => Happened::LinkMade { peer: node },
+        Event::LinkDropped { node } => Happened::LinkDropped { peer: node },
+        Event::LinkBroken { node } => Happened::LinkBroken { peer: node },
         Event::MessageStuck { id, node } => {
-            ("message_stuck", json!({ "id": id.to_string(), "peer": node }))
+            Happened::MessageStuck { id: id.to_string(), peer: node }
         }
-        Event::LimitHit { limit } => ("limit_hit", json!({ "limit": limit })),
+        Event::LimitHit { ref limit } => Happened::LimitHit { limit: limit.clone() },
         Event::IncarnationRaised { before, known, now } => {
-            ("incarnation_raised", json!({ "before": before, "known": known, "now": now }))
+            Happened::IncarnationRaised { before, known, now }
         }
-        Event::NumberTaken { addr } => ("number_taken", json!({ "addr": addr })),
-        Event::OtherKey { addr } => ("other_key", json!({ "addr": addr })),
-    };
-    document(at, node, name, fields)
+        Event::NumberTaken { addr } => Happened::NumberTaken { addr },
+        Event::OtherKey { addr } => Happened::OtherKey { addr },
+    }
 }
 
 /// A document about a node, on a line.
-pub(crate) fn document(at: Wall, node: NodeId, name: &str, fields: Value) -> String {
-    let mut document = json!({ "at": time_text::rfc3339(at), "node": node, "event": name });
-    if let (Value::Object(document), Value::Object(fields)) = (&mut document, fields) {
-        document.extend(fields);
-    }
-    escape::json(&document)
+pub(crate) fn document(at: Wall, node: NodeId, what: Happened) -> String {
+    escape::json(&document::Event { at: time_text::rfc3339(at), node, what }.written())
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::{Value, json};
+
     use super::*;
     use crate::protocol::MessageId;
 

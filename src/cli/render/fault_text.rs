@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use serde_json::{Value, json};
-
+use super::document;
 use super::time_text::{exact, micros};
 use crate::network::Fault;
 use crate::protocol::{Effect, FaultRule};
@@ -70,27 +69,28 @@ pub(crate) fn ranges_or(ranges: &[(u32, u32)], none: &str) -> String {
 
 /// The same for programs: shares as fractions, times in microseconds, nodes as ranges with both
 /// ends, null for all nodes.
-pub(crate) fn json(faults: &[Fault]) -> Value {
+pub(crate) fn json(faults: &[Fault]) -> Vec<document::Fault> {
     let some = |ranges: &Vec<(u32, u32)>| (!ranges.is_empty()).then(|| ranges.clone());
     let one = |fault: &Fault| match fault {
-        Fault::Effect(FaultRule { from, to, effect }) => json!({
-            "kind": "effect",
-            "from": some(from),
-            "to": some(to),
-            "loss": effect.loss,
-            "delay_us": micros(effect.delay),
-            "jitter_us": micros(effect.jitter),
-            "duplicate": effect.duplicate,
-            "reorder": effect.reorder,
-            "corrupt": effect.corrupt,
-        }),
-        Fault::Partition(groups) => json!({ "kind": "partition", "groups": groups }),
+        Fault::Effect(FaultRule { from, to, effect }) => document::Fault::Effect {
+            senders: some(from),
+            receivers: some(to),
+            loss: effect.loss,
+            delay_us: micros(effect.delay),
+            jitter_us: micros(effect.jitter),
+            duplicate: effect.duplicate,
+            reorder: effect.reorder,
+            corrupt: effect.corrupt,
+        },
+        Fault::Partition(groups) => document::Fault::Partition { groups: groups.clone() },
     };
     faults.iter().map(one).collect()
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::{Value, json};
+
     use super::*;
 
     #[test]
@@ -118,10 +118,10 @@ mod tests {
              2  from all to all: 30% lost\n\
              3  partition: 1-4,9 | 5-8\n"
         );
-        let document = json(&faults);
+        let document = json!(json(&faults));
         assert_eq!(document[0]["delay_us"], 50_000);
-        assert_eq!(document[0]["to"], json!([[9, 16], [20, 20]]));
-        assert_eq!(document[1]["from"], Value::Null);
+        assert_eq!(document[0]["receivers"], json!([[9, 16], [20, 20]]));
+        assert_eq!(document[1]["senders"], Value::Null);
         assert_eq!(document[1]["loss"], 0.3);
         assert_eq!(
             document[2],

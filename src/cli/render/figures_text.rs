@@ -1,8 +1,7 @@
 //! What a graph is like, in one line and as JSON: the degrees of its nodes, and how far these are apart.
 
-use serde_json::{Value, json};
-
 use crate::cli::render::count;
+use crate::cli::render::document;
 use crate::topology::measure::Figures;
 
 /// `degrees 2 to 4 (mean 3.27), diameter 9, mean path 3.67`. Estimates are called so.
@@ -23,16 +22,16 @@ pub(crate) fn line(figures: &Figures) -> String {
 }
 
 /// The same for programs.
-pub(crate) fn document(figures: &Figures) -> Value {
-    json!({
-        "links": figures.links,
-        "degree_min": figures.degree_min,
-        "degree_mean": figures.degree_mean(),
-        "degree_max": figures.degree_max,
-        "diameter": figures.diameter,
-        "mean_path": figures.mean_path,
-        "measured_from": figures.sample.unwrap_or(figures.nodes),
-    })
+pub(crate) fn document(figures: &Figures) -> document::Graph {
+    document::Graph {
+        link_count: figures.links,
+        degree_min: figures.degree_min,
+        degree_mean: figures.degree_mean(),
+        degree_max: figures.degree_max,
+        diameter: figures.diameter,
+        mean_path: figures.mean_path,
+        measured_from: figures.sample.unwrap_or(figures.nodes),
+    }
 }
 
 /// A text with the number of links and that line below its first.

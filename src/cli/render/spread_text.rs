@@ -1,8 +1,7 @@
 //! How messages spread, as `trace-message` shows it.
 
-use serde_json::{Value, json};
-
 use super::columns::table;
+use super::document::{Traced, Traces};
 use super::time_text::{self, Detail, span_of_us};
 use super::tree_text::{self, View};
 use super::{count, escape, fault_text, listing, percent};
@@ -23,15 +22,10 @@ pub(crate) fn text(traces: &[Trace], view: &View) -> String {
 }
 
 /// For programs: `{"network": …, "traces": […]}`, whatever the number of messages.
-pub(crate) fn document(network: &str, traces: &[Trace]) -> Value {
-    json!({ "network": network, "traces": traces.iter().map(trace_json).collect::<Vec<_>>() })
-}
-
-/// A trace as its types describe it, but for the time, which is written as everywhere.
-fn trace_json(trace: &Trace) -> Value {
-    let mut document = serde_json::to_value(trace).unwrap_or_default();
-    document["sent_at"] = time_text::rfc3339(trace.sent_at).into();
-    document
+pub(crate) fn document(network: &str, traces: &[Trace]) -> Traces {
+    let traced =
+        |trace: &Trace| Traced { trace: trace.clone(), sent_at: time_text::rfc3339(trace.sent_at) };
+    Traces { network: network.into(), traces: traces.iter().map(traced).collect() }
 }
 
 fn one(trace: &Trace, view: &View) -> String {
@@ -237,6 +231,8 @@ fn hundredths(value: f64) -> String {
 
 #[cfg(test)]
 pub(crate) mod tests {
+    use serde_json::json;
+
     use super::super::Style;
     use super::super::time_text::TimeZone;
     use super::*;
@@ -390,12 +386,12 @@ pub(crate) mod tests {
 
     #[test]
     fn programs_get_everything() {
-        let document = document("default", &[trace(ring(8))]);
+        let document = json!(document("default", &[trace(ring(8))]));
         let trace = &document["traces"][0];
         assert_eq!((&trace["id"], &trace["origin"]), (&json!("1.1"), &json!(1)));
         assert_eq!(trace["sent_at"], "2026-07-31T12:03:22.000000000Z");
         assert_eq!(trace["nodes"][4]["receipt"]["path"], json!([1, 2, 3, 4, 5]));
         assert_eq!(trace["figures"]["copies"]["value"], 16);
-        assert_eq!(trace["links"][0], json!({ "u": 1, "v": 2, "state": "alive", "cut": [] }));
+        assert_eq!(trace["links"][0], json!({ "nodes": [1, 2], "state": "alive", "cuts": [] }));
     }
 }

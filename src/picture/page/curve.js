@@ -95,7 +95,7 @@ class Curve {
     const y = this.y(coverage);
     make("line", { class: "axis", x1: this.left, x2: this.right, y1: y, y2: y }, this.svg);
     const place = { x: this.left - 0.4 * em, y: y + 0.28 * em, "text-anchor": "end" };
-    const { nodes, value } = this.spread.message.figures.coverage;
+    const { node_count: nodes, value } = this.spread.message.figures.coverage;
     const label = value === null ? plain(coverage * nodes) : `${coverage * 100} %`;
     make("text", place, this.svg).textContent = label;
   }

@@ -47,7 +47,7 @@ class Spread {
   }
 
   coverage(count) {
-    return this.have(count) / Math.max(1, this.message.figures.coverage.nodes);
+    return this.have(count) / Math.max(1, this.message.figures.coverage.node_count);
   }
 
   /** The time of the next delivery, or of the one before. */

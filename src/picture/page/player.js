@@ -49,7 +49,7 @@ function seek(to) {
   const have = spread.have(count);
   graph.at(time, playing !== null);
   curve.at(time);
-  const { nodes, value } = spread.message.figures.coverage;
+  const { node_count: nodes, value } = spread.message.figures.coverage;
   element("time").textContent = span(time);
   element("coverage").textContent = value === null ? "unknown" : percent(spread.coverage(count));
   element("have").textContent = `${have} of ${nodes}`;

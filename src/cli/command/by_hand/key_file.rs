@@ -9,8 +9,8 @@ use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use blake3::Hash; // 32 bytes, and their digits
-use serde_json::json;
 
+use crate::cli::render::document;
 use crate::cli::{Error, Global, args, output};
 use crate::protocol::Key;
 
@@ -47,7 +47,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         ),
         _ => Error::file("write a key to", &args.file, &error),
     })?;
-    let document = json!({ "file": args.file.to_string_lossy() });
+    let document = document::KeyMade { file: args.file.to_string_lossy().into() };
     output::answer(global, &document, &format!("{}\n", args.file.display()))
 }
 

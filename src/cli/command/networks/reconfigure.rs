@@ -1,9 +1,8 @@
 //! Commands that change how a whole network works: `rewire-network` and `set-strategy`.
 
-use serde_json::json;
-
 use crate::cli::args::strategy_options;
 use crate::cli::render::count;
+use crate::cli::render::document;
 use crate::cli::{Error, Global, args, output};
 use crate::network::{Rewiring, StateDir};
 use crate::protocol::StrategyChoice;
@@ -50,15 +49,13 @@ pub(crate) fn rewire(global: &Global, args: &RewireArgs) -> Result<(), Error> {
     let seed = args::seed(args.seed)?;
     let bounds = (args.min_peers, args.max_peers);
     let rewired = StateDir::from_env()?.rewire(&global.network, bounds, seed)?;
-    let document = json!({
-        "network": global.network,
-        "nodes": rewired.nodes,
-        "links": rewired.links,
-        "min_peers": rewired.rewiring.min_peers,
-        "max_peers": rewired.rewiring.max_peers,
-        "seed": rewired.rewiring.seed,
-        "unreached": rewired.deaf,
-    });
+    let document = document::NetworkRewired {
+        network: global.network.clone(),
+        node_count: rewired.nodes,
+        link_count: rewired.links,
+        rewiring: rewired.rewiring,
+        unreached: rewired.deaf.clone(),
+    };
     let (nodes, links) = (count(rewired.nodes, "node"), count(rewired.links, "link"));
     let how = rewiring_text(&rewired.rewiring);
     let text = format!("network {} rewired: {nodes}, {links}, {how}\n", global.network);
@@ -69,11 +66,11 @@ pub(crate) fn rewire(global: &Global, args: &RewireArgs) -> Result<(), Error> {
 /// Has every node spread messages in another way.
 pub(crate) fn set_strategy(global: &Global, args: &StrategyArgs) -> Result<(), Error> {
     let deaf = StateDir::from_env()?.set_strategy(&global.network, args.strategy)?;
-    let document = json!({
-        "network": global.network,
-        "strategy": args.strategy.to_string(),
-        "unreached": deaf,
-    });
+    let document = document::StrategySet {
+        network: global.network.clone(),
+        strategy: args.strategy.to_string(),
+        unreached: deaf.clone(),
+    };
     let text = format!("network {} spreads messages by {}\n", global.network, args.strategy);
     output::answer(global, &document, &text)?;
     Error::unless_all_heard(&deaf)

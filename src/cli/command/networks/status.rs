@@ -1,11 +1,9 @@
 //! `status`: how all networks are, in three lines each.
 
-use serde_json::{Value, json};
-
 use super::{ports_text, states_text};
 use crate::cli::command::trace_message;
 use crate::cli::render::spread_text::covered;
-use crate::cli::render::{escape, fault_text, links_text};
+use crate::cli::render::{document, escape, fault_text, links_text};
 use crate::cli::survey;
 use crate::cli::{Error, Global, output};
 use crate::control::Request;
@@ -40,18 +38,18 @@ pub(crate) fn run(global: &Global) -> Result<(), Error> {
                 let reason = Error::from(error).on_one_line();
                 (
                     format!("{name}  broken: {reason}\n"),
-                    json!({ "network": name, "broken": reason }),
+                    document::Health::Broken { network: name, broken: reason },
                 )
             }
         };
         texts.push(text);
         documents.push(document);
     }
-    output::answer(global, &json!({ "networks": documents }), &texts.join("\n"))
+    output::answer(global, &document::Overview { networks: documents }, &texts.join("\n"))
 }
 
 /// A network's three lines, and the same for programs.
-fn one(record: &Record) -> (String, Value) {
+fn one(record: &Record) -> (String, document::Health) {
     let nodes = survey::all(record, |client| client.ask(&Request::Status).map(Some));
     // A network that does not answer is shown by its first line.
     let last = trace_message::last(record).ok().flatten();
@@ -64,13 +62,13 @@ fn one(record: &Record) -> (String, Value) {
         faults_text(record),
         last.as_ref().map_or("none".into(), last_text),
     );
-    let document = json!({
-        "network": record.name,
-        "nodes": nodes.len(),
-        "up": nodes.iter().filter(|node| node.state == NodeState::Up).count(),
-        "faults": fault_text::json(&record.faults),
-        "last": last.map(|trace| json!({ "id": trace.id.to_string(), "coverage": trace.figures.coverage })),
-    });
+    let document = document::Health::Running {
+        network: record.name.clone(),
+        node_count: nodes.len(),
+        up: nodes.iter().filter(|node| node.state == NodeState::Up).count(),
+        faults: fault_text::json(&record.faults),
+        last_message: last.as_ref().map(document::Reach::of),
+    };
     (text, document)
 }
 

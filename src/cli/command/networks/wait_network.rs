@@ -3,10 +3,9 @@
 use std::time::Duration;
 
 use clap::ArgGroup;
-use serde_json::json;
 
 use crate::cli::args::patience;
-use crate::cli::render::{count, nodes_text};
+use crate::cli::render::{count, document, nodes_text};
 use crate::cli::survey::{self, Asked};
 use crate::cli::{Error, Global, output};
 use crate::control::{Request, Response};
@@ -61,8 +60,11 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         count(up as u64, "node"),
         if args.idle { ", and quiet" } else { "" }
     );
-    let document =
-        json!({ "network": global.network, "up": up, "quiet": args.idle.then_some(true) });
+    let document = document::NetworkAwaited {
+        network: global.network.clone(),
+        up,
+        quiet: args.idle.then_some(true),
+    };
     output::answer(global, &document, &text)
 }
 

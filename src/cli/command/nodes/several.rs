@@ -1,12 +1,11 @@
 //! Commands that do the same with one node or several: `start-node`, `remove-node`, `kill-node`, `pause-node` and
 //! `resume-node`.
 
-use serde_json::{Value, json};
-
-use super::{started_json, started_text};
+use super::{changed, started_json, started_text};
 use crate::cli::args::{self, Nodes};
+use crate::cli::render::document::{self, Change};
 use crate::cli::{Error, Global, launched, output};
-use crate::network::{self, StateDir};
+use crate::network::StateDir;
 use crate::protocol::NodeId;
 
 #[derive(Debug, clap::Args)]
@@ -40,14 +39,14 @@ impl NodesArgs {
 fn each(
     global: &Global,
     args: &NodesArgs,
-    act: impl Fn(&StateDir, NodeId) -> Result<(Value, String), Error>,
+    act: impl Fn(&StateDir, NodeId) -> Result<(Change, String), Error>,
 ) -> Result<(), Error> {
     let state = StateDir::from_env()?;
     let nodes = args.meant(&state, &global.network)?;
     let (mut documents, mut failure) = (Vec::new(), None);
     for node in &nodes {
         match act(&state, *node) {
-            Ok((document, _)) if global.json => documents.push(document),
+            Ok((change, _)) if global.json => documents.push(changed(global, *node, change)),
             Ok((_, text)) => output::result(&text)?,
             Err(error) if failure.is_none() => failure = Some(error),
             Err(error) => output::note(&error.on_one_line()),
@@ -57,7 +56,10 @@ fn each(
         Some(only) if nodes.len() == 1 => output::json(&only)?,
         Some(last) => {
             documents.push(last);
-            output::json(&json!({ "network": global.network, "nodes": documents }))?;
+            output::json(&document::NodesChanged {
+                network: global.network.clone(),
+                nodes: documents,
+            })?;
         }
         None => {}
     }
@@ -69,7 +71,7 @@ pub(crate) fn start(global: &Global, args: &NodesArgs) -> Result<(), Error> {
     let program = launched::this_program()?;
     each(global, args, |state, node| {
         let started = state.start_node(&global.network, node, &program)?;
-        Ok((started_json(global, &started), started_text(&started)))
+        Ok((started_json(&started), started_text(&started)))
     })
 }
 
@@ -83,20 +85,23 @@ pub(crate) fn remove(global: &Global, args: &NodesArgs) -> Result<(), Error> {
         } else {
             format!("node {node} left network {network}\n")
         };
-        Ok((json!({ "network": network, "node": node, "removed": true, "killed": killed }), text))
+        Ok((Change::Removed { removed: true, killed }, text))
     })
 }
 
-/// An act on a node's process.
-type Act = fn(&StateDir, &str, NodeId) -> Result<(), network::Error>;
-
-/// Does it, and says in one word what was done.
-pub(crate) fn act(global: &Global, args: &NodesArgs, act: Act, word: &str) -> Result<(), Error> {
-    let network = &global.network;
+/// Ends nodes at once.
+pub(crate) fn kill(global: &Global, args: &NodesArgs) -> Result<(), Error> {
     each(global, args, |state, node| {
-        act(state, network, node)?;
-        let document = json!({ "network": network, "node": node, word: true });
-        Ok((document, format!("node {node} {word}\n")))
+        state.kill_node(&global.network, node)?;
+        Ok((Change::Killed { killed: true }, format!("node {node} killed\n")))
+    })
+}
+
+/// Stops nodes where they are.
+pub(crate) fn pause(global: &Global, args: &NodesArgs) -> Result<(), Error> {
+    each(global, args, |state, node| {
+        state.pause_node(&global.network, node)?;
+        Ok((Change::Paused { paused: true }, format!("node {node} paused\n")))
     })
 }
 
@@ -105,7 +110,7 @@ pub(crate) fn resume(global: &Global, args: &NodesArgs) -> Result<(), Error> {
     let network = &global.network;
     each(global, args, |state, node| {
         let was_paused = state.resume_node(network, node)?;
-        let document = json!({ "network": network, "node": node, "resumed": was_paused });
+        let document = Change::Resumed { resumed: was_paused };
         let text = if was_paused { "resumed" } else { "was not paused" };
         Ok((document, format!("node {node} {text}\n")))
     })

@@ -8,12 +8,11 @@ use std::thread;
 use std::time::Duration;
 
 use crossbeam_channel::{self as channel, Receiver};
-use serde_json::json;
 
 use crate::cli::error::reason;
 use crate::cli::interrupt::{self, Interrupt};
 use crate::cli::progress::Progress;
-use crate::cli::render::{self, time_text};
+use crate::cli::render::{self, document, time_text};
 use crate::cli::{Error, Global, output};
 use crate::control::client::{self, Client};
 use crate::control::{Request, Response};
@@ -90,14 +89,14 @@ pub(super) fn run(global: &Global, node: NodeId, relays: u8) -> Result<(), Error
     if result.as_ref().is_err_and(Error::is_reader_left) {
         output::note("nobody reads their ids any more: the rest of stdin was not sent");
     } else if global.json {
-        output::json(&json!({
-            "node": node,
-            "count": count,
-            "first": first.map(|id| id.to_string()),
-            "last": last.map(|id| id.to_string()),
-            "seconds": seconds,
-            "rate": rate,
-        }))?;
+        output::json(&document::LinesSent {
+            node,
+            count,
+            first: first.map(|id| id.to_string()),
+            last: last.map(|id| id.to_string()),
+            elapsed_us: time_text::micros(took),
+            rate,
+        })?;
     }
     result
 }

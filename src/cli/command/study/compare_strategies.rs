@@ -12,6 +12,7 @@ use super::simulate::outcome_text::Setting;
 use crate::cli::args::strategy_options;
 use crate::cli::command::plot_network::{PlotFile, false_name};
 use crate::cli::interrupt;
+use crate::cli::render::document;
 use crate::cli::{Error, Global, args, output};
 use crate::picture::results_page::{Part, Report};
 use crate::protocol::StrategyChoice;
@@ -211,8 +212,7 @@ fn show(
     if [&args.html, &args.csv].into_iter().flatten().any(|path| output::is_stdout(path)) {
         return Ok(());
     }
-    let mut document = setting.json();
-    document["cases"] = comparison.json();
+    let document = document::Comparison { conditions: setting.json(), cases: comparison.json() };
     output::answer(global, &document, &format!("{headline}\n\n{}", comparison.text()))
 }
 

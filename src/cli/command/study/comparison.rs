@@ -1,11 +1,10 @@
 //! Cases beside each other: a row for each, as a table, as a page, and for programs.
 
-use serde_json::{Map, Value, json};
-
 use super::case::{Case, Run};
 use super::figure_text;
 use crate::cli::Error;
 use crate::cli::render::columns;
+use crate::cli::render::document::{self, Mean};
 use crate::measurement::theory::{Law, Shape, laws};
 use crate::measurement::{FIGURES, Figure, Measured, estimate, estimate_of_all, place};
 use crate::metrics::Estimate;
@@ -223,30 +222,21 @@ impl<'a> Comparison<'a> {
     }
 
     /// For programs: each case with all figures.
-    pub(super) fn json(&self) -> Value {
+    pub(super) fn json(&self) -> Vec<document::Case> {
         let case = |(at, case): (usize, &Case)| {
             let runs = self.measured(at);
             let figure = |figure: &Figure| {
                 let told = estimate(runs.iter().copied(), figure.name);
-                let told = told.map(|Estimate { runs, mean, margin, .. }| {
-                    let law =
-                        self.held.iter().find(|held| held.case == at && held.figure == *figure);
-                    json!({
-                        "mean": mean,
-                        "margin_95": margin,
-                        "runs": runs,
-                        "theory": law.map(|held| held.law.value),
-                    })
-                });
-                (figure.name.to_owned(), told.into())
+                let law = self.held.iter().find(|held| held.case == at && held.figure == *figure);
+                let theory = law.map(|held| held.law.value);
+                (figure.name, told.map(|told| Mean { theory, ..Mean::of(told) }))
             };
-            let values =
-                self.axes.iter().cloned().zip(case.values.iter().cloned().map(Value::from));
-            json!({
-                "values": Map::from_iter(values),
-                "runs": runs.len(),
-                "figures": Map::from_iter(FIGURES.iter().map(figure)),
-            })
+            let values = self.axes.iter().cloned().zip(case.values.iter().cloned());
+            document::Case {
+                values: values.collect(),
+                run_count: runs.len(),
+                figures: FIGURES.iter().map(figure).collect(),
+            }
         };
         self.cases.iter().enumerate().map(case).collect()
     }

@@ -4,12 +4,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use serde_json::{Value, json};
-
 use super::case::{Case, Planned, Run, World, interrupted};
 use super::comparison::Comparison;
 use super::many_runs::{run_all, tell_notes};
 use crate::cli::interrupt::{self, Interrupt};
+use crate::cli::render::document::{self, Document};
 use crate::cli::render::{count, time_text};
 use crate::cli::{Error, Global, output};
 use crate::runtime::clock;
@@ -255,7 +254,7 @@ fn leave_part(
     runs.sort_by_key(|run| run.planned.number);
     folder.write_all(&file.cases, &runs)?;
     let (part, parts) = (shard.at + 1, shard.of);
-    let document = json!({ "part": part, "parts": parts, "runs": runs.len() });
+    let document = document::Part { part, part_count: parts, run_count: runs.len() };
     let runs = count(runs.len() as u64, "run");
     let text = format!("part {part} of {parts}: {runs} in {}\n", out.display());
     output::answer(global, &document, &text)
@@ -276,7 +275,7 @@ fn finish(
     let expected = file.expect.iter().filter(|_| is_whole);
     let judged: Vec<Judged> = expected.flat_map(|one| one.judge(&comparison)).collect();
     let document = document(file, &comparison, &judged);
-    folder.put("results.json", format!("{document:#}\n").as_bytes())?;
+    folder.put("results.json", format!("{:#}\n", document.written()).as_bytes())?;
     let report = experiment_report::report(file, &comparison, &judged)?;
     folder.put("report.html", report.html().as_bytes())?;
     folder.put("report.md", experiment_report::markdown(file, &comparison, &judged)?.as_bytes())?;
@@ -294,27 +293,29 @@ fn finish(
 }
 
 /// For programs, and for the folder.
-fn document(file: &ExperimentFile, comparison: &Comparison, judged: &[Judged]) -> Value {
-    let expectation = |judged: &Judged| {
-        json!({
-            "case": judged.case,
-            "figure": judged.figure.name,
-            "of": judged.of,
-            "measured": judged.measured,
-            "wanted": judged.wanted,
-            "printed": judged.printed,
-            "holds": judged.holds,
-        })
+fn document(
+    file: &ExperimentFile,
+    comparison: &Comparison,
+    judged: &[Judged],
+) -> document::Results {
+    let expectation = |judged: &Judged| document::Expectation {
+        case: judged.case,
+        figure: judged.figure.name,
+        of: judged.of.clone(),
+        measured: judged.measured,
+        wanted: judged.wanted.clone(),
+        printed: judged.printed,
+        holds: judged.holds,
     };
-    json!({
-        "title": file.title,
-        "program": env!("CARGO_PKG_VERSION"),
-        "seeds": file.seeds,
-        "seed": file.seed,
-        "runs": comparison.runs(),
-        "cases": comparison.json(),
-        "expectations": judged.iter().map(expectation).collect::<Vec<_>>(),
-    })
+    document::Results {
+        title: file.title.clone(),
+        program: env!("CARGO_PKG_VERSION"),
+        seed_count: file.seeds,
+        seed: file.seed,
+        run_count: comparison.runs(),
+        cases: comparison.json(),
+        expectations: judged.iter().map(expectation).collect(),
+    }
 }
 
 /// How long to run some of the runs, to see how long all take.
@@ -345,12 +346,12 @@ fn check(
         }
         all += taken().mul_f64(runs.len() as f64 / f64::from(tried.max(1)) / at_once as f64);
     }
-    let document = json!({
-        "title": file.title,
-        "cases": file.cases.len(),
-        "runs": runs.len(),
-        "seconds": all.as_secs_f64().round(),
-    });
+    let document = document::Plan {
+        title: file.title.clone(),
+        case_count: file.cases.len(),
+        run_count: runs.len(),
+        estimated_us: time_text::micros(all),
+    };
     let text = format!(
         "{}: {} of {}, about {}\n",
         file.title,

@@ -10,6 +10,7 @@ use crate::cli::args::topology_choice::Chosen;
 use crate::cli::command::plot_network::{Pictures, PlotFile};
 use crate::cli::interrupt::{self, Interrupt};
 use crate::cli::progress::Progress;
+use crate::cli::render::document::Simulation;
 use crate::cli::render::{count, figures_text, time_text};
 use crate::cli::{Error, Global, args, output};
 use crate::sim::experiment::{Ending, Experiment, Outcome};
@@ -186,8 +187,11 @@ fn one(
     let setting = Setting { chosen, seeds, experiment };
     if !args.pictures.to_stdout() && !args.capture.as_deref().is_some_and(output::is_stdout) {
         let figures = Figures::of(&chosen.graph);
-        let mut document = outcome_text::json(&setting, seed, &outcome);
-        document["graph"] = figures_text::document(&figures);
+        let document = Simulation {
+            conditions: setting.json(),
+            run: outcome_text::json(&setting, seed, &outcome),
+            graph: figures_text::document(&figures),
+        };
         let text = outcome_text::text(&setting, &outcome);
         output::answer(global, &document, &figures_text::below_headline(&text, &figures))?;
     }

@@ -2,10 +2,9 @@
 
 use std::time::Duration;
 
-use serde_json::json;
-
 use super::{Wanted, traces, wanted};
 use crate::cli::args::{self, patience};
+use crate::cli::render::document;
 use crate::cli::render::percent;
 use crate::cli::render::spread_text::{covered, lacking_line};
 use crate::cli::{Error, Global, output};
@@ -46,11 +45,10 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         check(&trace, args.coverage).map(|()| trace)
     })?;
     let coverage = trace.figures.coverage;
-    let document = json!({
-        "network": global.network,
-        "id": trace.id.to_string(),
-        "coverage": coverage,
-    });
+    let document = document::MessageAwaited {
+        network: global.network.clone(),
+        reach: document::Reach::of(&trace),
+    };
     output::answer(global, &document, &format!("{}  {}\n", trace.id, covered(coverage)))
 }
 

@@ -1,12 +1,10 @@
 //! How an aggregation went: for people, for programs, and for the exit code.
 
-use serde_json::{Value, json};
-
 use super::{Nodes, interrupted};
 use crate::cli::Error;
 use crate::cli::render::columns::table;
 use crate::cli::render::time_text::{exact, micros};
-use crate::cli::render::{count, nodes_text, word};
+use crate::cli::render::{count, document, nodes_text, word};
 use crate::metrics::convergence::{Estimates, Held, PUSH_PULL, push_sum};
 use crate::protocol::{
     Aggregate, AggregationId, AggregationInfo, AggregationTask, Mass, Mixing, NodeId,
@@ -27,7 +25,7 @@ const NAMED_MAX: usize = 12;
 #[derive(Clone, Debug)]
 pub(super) struct Setting {
     pub(super) text: String,
-    pub(super) json: Value,
+    pub(super) json: document::World,
     /// Nodes choose partners among all, and there are no faults: then the laws hold.
     pub(super) among_all: bool,
     /// No other nodes may take part, on other hosts for instance.
@@ -231,38 +229,31 @@ impl Course {
     }
 
     /// For programs.
-    pub(super) fn json(&self) -> Value {
-        let round = |(round, estimates): (usize, &Estimates)| {
-            json!({
-                "round": round,
-                "lowest": estimates.lowest,
-                "highest": estimates.highest,
-                "variance": self.variance(round),
-                "law": self.law(round),
-            })
+    pub(super) fn json(&self) -> document::Aggregation {
+        let round = |(round, estimates): (usize, &Estimates)| document::Round {
+            round,
+            lowest: estimates.lowest,
+            highest: estimates.highest,
+            variance: self.variance(round),
+            law: self.law(round),
         };
-        let mut document = json!({
-            "figure": self.task.aggregate,
-            "answer": self.answer(),
-            "exact": self.exact,
-            "lowest": self.now.lowest,
-            "highest": self.now.highest,
-            "mixing": self.task.mixing,
-            "round_us": micros(self.task.round()),
-            "rounds_taken": self.rounds_taken(),
-            "nodes": self.told.len(),
-            "silent": self.silent,
-            "left_out": self.left_out,
-            "whole": self.whole,
-            "missing": (self.knows_missing() && !self.is_under_way()).then_some(self.missing),
-            "rounds": self.rounds.iter().enumerate().map(round).collect::<Vec<_>>(),
-        });
-        if let (Value::Object(document), Value::Object(setting)) =
-            (&mut document, &self.setting.json)
-        {
-            document.extend(setting.clone());
+        document::Aggregation {
+            figure: self.task.aggregate,
+            answer: self.answer(),
+            exact: self.exact,
+            lowest: self.now.lowest,
+            highest: self.now.highest,
+            mixing: self.task.mixing,
+            round_us: micros(self.task.round()),
+            rounds_taken: self.rounds_taken(),
+            node_count: self.told.len(),
+            silent: self.silent.clone(),
+            left_out: self.left_out.clone(),
+            whole: self.whole,
+            missing_mass: (self.knows_missing() && !self.is_under_way()).then_some(self.missing),
+            rounds: self.rounds.iter().enumerate().map(round).collect(),
+            world: self.setting.json.clone(),
         }
-        document
     }
 
     /// Fails where there is no answer.

@@ -3,10 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use serde_json::json;
-
 use super::{Nodes, Setting};
 use crate::cli::interrupt::Interrupt;
+use crate::cli::render::document;
 use crate::cli::{Error, survey};
 use crate::control::{Request, Response};
 use crate::network::{Record, StateDir};
@@ -100,7 +99,7 @@ impl Nodes for Processes<'_> {
         let everybody = settings.spreading.partners == PartnerChoice::Everybody;
         Setting {
             text: format!("network {name}"),
-            json: json!({ "network": name }),
+            json: document::World::Processes { network: name.clone() },
             among_all: (everybody || *kind == Some(Kind::Full) && rewired.is_none())
                 && faults.is_empty(),
             // Nodes that were started by hand may have others elsewhere.

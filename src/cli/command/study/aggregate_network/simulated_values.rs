@@ -5,14 +5,13 @@ use std::time::Duration;
 
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
-use serde_json::json;
 
 use super::{Conditions, Nodes, Setting};
 use crate::cli::Error;
 use crate::cli::args::{self, strategy_options};
 use crate::cli::command::study::simulate::timeline::Course;
 use crate::cli::render::fault_text::effect_text;
-use crate::cli::render::{count, time_text};
+use crate::cli::render::{count, document, time_text};
 use crate::protocol::{
     AggregationId, AggregationInfo, AggregationTask, Effect, NodeId, PartnerChoice, StrategyChoice,
 };
@@ -56,7 +55,7 @@ impl Simulated {
                 count(chosen.nodes(), "simulated node"),
                 time_text::span(latency),
             ),
-            json: json!({ "topology": chosen.json(), "seed": seed }),
+            json: document::World::Simulated { topology: chosen.json(), seed },
             among_all: among_all && faults.is_empty() && incidents.is_empty(),
             is_whole: true,
         };

@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
-use serde_json::{Value, json};
-
 use crate::cli::render::count;
+use crate::cli::render::document::{self, Detail};
 use crate::cli::render::fault_text::{effect_text, ranges};
 use crate::cli::render::time_text::{self, micros};
 use crate::sim::experiment::{Chosen, Incident};
@@ -56,52 +55,40 @@ fn who(nodes: &Chosen) -> String {
 }
 
 /// For programs: nodes as ranges with both ends, as everywhere.
-pub(super) fn json(incidents: &[(Duration, Incident)]) -> Value {
+pub(super) fn json(incidents: &[(Duration, Incident)]) -> Vec<document::Incident> {
     let nodes = |chosen: &Chosen| match chosen {
-        Chosen::Share(share) => json!({ "share": share }),
-        Chosen::Nodes(nodes) => json!(nodes),
+        Chosen::Share(share) => Detail::Share { share: *share },
+        Chosen::Nodes(nodes) => Detail::Nodes { ranges: nodes.clone() },
     };
     let one = |(after, incident): &(Duration, Incident)| {
-        let (kind, nodes) = match incident {
+        let (kind, detail) = match incident {
             Incident::Kill(chosen) => ("kill", nodes(chosen)),
             Incident::Start(chosen) => ("start", nodes(chosen)),
-            Incident::Add(added) => {
-                return json!({ "after_us": micros(*after), "kind": "add", "added": added });
-            }
+            Incident::Add(added) => ("add", Detail::Add { added: *added }),
             Incident::Pause(chosen) => ("pause", nodes(chosen)),
             Incident::Resume(chosen) => ("resume", nodes(chosen)),
             Incident::Remove(chosen) => ("remove", nodes(chosen)),
             Incident::Rewire(bounds) => {
-                return json!({
-                    "after_us": micros(*after),
-                    "kind": "rewire",
-                    "min_peers": bounds.min,
-                    "max_peers": bounds.max,
-                });
+                ("rewire", Detail::Rewire { min_peers: bounds.min, max_peers: bounds.max })
             }
             Incident::SetStrategy(strategy) => {
-                return json!({
-                    "after_us": micros(*after),
-                    "kind": "set_strategy",
-                    "strategy": strategy.to_string(),
-                });
+                ("set_strategy", Detail::Strategy { strategy: strategy.to_string() })
             }
             Incident::Partition(chosen) => ("partition", nodes(chosen)),
-            Incident::Heal => ("heal", Value::Null),
-            Incident::Links { latency, effect } => {
-                return json!({
-                    "after_us": micros(*after),
-                    "kind": "links",
-                    "delay_us": micros(*latency),
-                    "jitter_us": micros(effect.jitter),
-                    "loss": effect.loss,
-                    "duplicate": effect.duplicate,
-                    "reorder": effect.reorder,
-                    "corrupt": effect.corrupt,
-                });
-            }
+            Incident::Heal => ("heal", Detail::Heal {}),
+            Incident::Links { latency, effect } => (
+                "links",
+                Detail::Links {
+                    delay_us: micros(*latency),
+                    jitter_us: micros(effect.jitter),
+                    loss: effect.loss,
+                    duplicate: effect.duplicate,
+                    reorder: effect.reorder,
+                    corrupt: effect.corrupt,
+                },
+            ),
         };
-        json!({ "after_us": micros(*after), "kind": kind, "nodes": nodes })
+        document::Incident { after_us: micros(*after), kind, detail }
     };
     incidents.iter().map(one).collect()
 }

@@ -2,15 +2,13 @@
 
 use std::time::Duration;
 
-use serde_json::{Map, Value, json};
-
 use super::incident_text;
 use crate::cli::args::strategy_options;
 use crate::cli::args::topology_choice::Chosen;
 use crate::cli::render::columns::table;
 use crate::cli::render::fault_text::effect_text;
 use crate::cli::render::time_text::{self, micros};
-use crate::cli::render::{count, percent};
+use crate::cli::render::{count, document, percent};
 use crate::protocol::{Counters, StrategyChoice};
 use crate::sim::experiment::{Course, Ending, Experiment, Outcome, REACHED, Until};
 
@@ -69,23 +67,23 @@ impl Setting<'_> {
     }
 
     /// For programs.
-    pub(crate) fn json(&self) -> Value {
+    pub(crate) fn json(&self) -> document::Conditions {
         let Self { chosen, experiment, .. } = self;
-        json!({
-            "topology": chosen.json(),
-            "nodes": chosen.nodes(),
-            "messages": experiment.messages,
-            "warm_up": experiment.warm_up,
-            "from": experiment.from,
-            "interval_us": micros(experiment.interval),
-            "relays": experiment.relays,
-            "spreading": strategy_options::json(&experiment.spreading),
-            "delay_us": micros(experiment.latency),
-            "jitter_us": micros(experiment.effect.jitter),
-            "loss": experiment.effect.loss,
-            "until": if experiment.until == Until::Covered { "covered" } else { "quiet" },
-            "time_limit_us": micros(experiment.within),
-        })
+        document::Conditions {
+            topology: chosen.json(),
+            node_count: chosen.nodes(),
+            message_count: experiment.messages,
+            warm_up: experiment.warm_up,
+            from: experiment.from,
+            interval_us: micros(experiment.interval),
+            relays: experiment.relays,
+            spreading: strategy_options::json(&experiment.spreading),
+            delay_us: micros(experiment.latency),
+            jitter_us: micros(experiment.effect.jitter),
+            loss: experiment.effect.loss,
+            until: if experiment.until == Until::Covered { "covered" } else { "quiet" },
+            time_limit_us: micros(experiment.within),
+        }
     }
 }
 
@@ -121,65 +119,59 @@ pub(super) fn text(setting: &Setting, outcome: &Outcome) -> String {
     format!("{}\n{incidents}\n{courses}{unsent}\n{rows}{ending}\n", setting.headline())
 }
 
-/// For programs: the conditions, what was measured of all messages, and the curve of each.
-pub(super) fn json(setting: &Setting, seed: u64, outcome: &Outcome) -> Value {
+/// For programs: what was measured of all messages, and the curve of each.
+pub(super) fn json(setting: &Setting, seed: u64, outcome: &Outcome) -> document::Simulated {
     let Outcome { spread, counters, .. } = outcome;
-    let latency =
-        SHARES.map(|(name, share)| (name.to_owned(), spread.latency(share).map(micros).into()));
-    let mut document = setting.json();
-    let measured = json!({
-        "seed": seed,
-        "graph_seed": setting.experiment.seeds.graph,
-        "noise_seed": setting.experiment.seeds.noise,
-        "incidents": incident_text::json(&outcome.incidents),
-        "everywhere_after_us": outcome.everywhere_after.map(micros),
-        "ended": match outcome.ending {
+    let latency = SHARES.map(|(name, share)| (name.to_owned(), spread.latency(share).map(micros)));
+    document::Simulated {
+        seed,
+        graph_seed: setting.experiment.seeds.graph,
+        noise_seed: setting.experiment.seeds.noise,
+        incidents: incident_text::json(&outcome.incidents),
+        everywhere_after_us: outcome.everywhere_after.map(micros),
+        ended: match outcome.ending {
             Ending::Quiet => "quiet",
             Ending::Covered => "covered",
             Ending::TimeLimit => "time_limit",
             Ending::Interrupted => "interrupted",
         },
-        "quiet": outcome.is_quiet,
-        "last_copy_us": outcome.last_copy_after.map(micros),
-        "unsent": outcome.unsent,
-        "elapsed_us": micros(outcome.elapsed),
-        "coverage": coverage(outcome),
-        "latency_us": Map::from_iter(latency),
-        "last_delivery_hop": spread.last_delivery_hop(),
-        "relative_message_redundancy": spread.relative_message_redundancy(payloads(counters)),
-        "copies": copies(counters),
-        "repairs": counters.repairs_sent,
-        "with_text": payloads(counters),
-        "bytes": copy_bytes(counters),
-        "control": {
-            "datagrams": counters.control_datagrams_sent,
-            "bytes": counters.control_bytes_sent,
+        quiet: outcome.is_quiet,
+        last_copy_us: outcome.last_copy_after.map(micros),
+        unsent: outcome.unsent,
+        elapsed_us: micros(outcome.elapsed),
+        coverage: coverage(outcome),
+        latency_percentiles_us: latency.into(),
+        last_delivery_hop: spread.last_delivery_hop(),
+        relative_message_redundancy: spread.relative_message_redundancy(payloads(counters)),
+        copies: copies(counters),
+        repairs: counters.repairs_sent,
+        with_text: payloads(counters),
+        bytes: copy_bytes(counters),
+        control: document::Traffic {
+            datagrams: counters.control_datagrams_sent,
+            bytes: counters.control_bytes_sent,
         },
-        "spreads": outcome.messages.iter().map(course_json).collect::<Vec<_>>(),
-    });
-    if let (Value::Object(document), Value::Object(measured)) = (&mut document, measured) {
-        document.extend(measured);
+        spreads: outcome.messages.iter().map(course_json).collect(),
     }
-    document
 }
 
-fn course_json(course: &Course) -> Value {
+fn course_json(course: &Course) -> document::Spread {
     let point =
-        |(at, share): &(Duration, f64)| json!({ "after_us": micros(*at), "coverage": share });
+        |(at, share): &(Duration, f64)| document::Step { after_us: micros(*at), coverage: *share };
     let time_to = REACHED.iter().zip(course.time_to).map(|(share, time)| {
         let name = format!("p{:.0}", share * 100.0);
-        (name, time.map(micros).into())
+        (name, time.map(micros))
     });
-    json!({
-        "id": course.id.to_string(),
-        "origin": course.id.origin.node,
-        "sent_after_us": micros(course.sent_after),
-        "reached": course.reached,
-        "nodes": course.nodes,
-        "time_to_us": Map::from_iter(time_to),
-        "last_delivery_hop": course.last_delivery_hop,
-        "coverage_over_time": course.coverage_over_time.iter().map(point).collect::<Vec<_>>(),
-    })
+    document::Spread {
+        id: course.id.to_string(),
+        origin: course.id.origin.node,
+        sent_after_us: micros(course.sent_after),
+        reached: course.reached,
+        node_count: course.nodes,
+        time_to_us: time_to.collect(),
+        last_delivery_hop: course.last_delivery_hop,
+        coverage_over_time: course.coverage_over_time.iter().map(point).collect(),
+    }
 }
 
 /// The curve of a single message, a line for each change; of several, a line for each message. All times
@@ -267,6 +259,8 @@ pub(super) fn copy_bytes(counters: &Counters) -> u64 {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::{Value, json};
+
     use super::*;
     use crate::protocol::{Effect, PartnerChoice, Spreading};
     use crate::topology::file::Particulars;
@@ -286,6 +280,12 @@ mod tests {
         };
         let setting = Setting { chosen, seeds: "seed 1".into(), experiment: experiment.clone() };
         (text(&setting, &outcome), json(&setting, 1, &outcome))
+    }
+
+    /// The conditions and the run, as they stand in one document.
+    fn json(setting: &Setting, seed: u64, outcome: &Outcome) -> Value {
+        let parts = [json!(setting.json()), json!(super::json(setting, seed, outcome))];
+        parts.iter().flat_map(|part| part.as_object().unwrap().clone()).collect()
     }
 
     #[test]

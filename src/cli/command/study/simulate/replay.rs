@@ -11,14 +11,13 @@ use std::path::Path;
 use std::time::Duration;
 
 use serde::Deserialize;
-use serde_json::{Map, Value, json};
 
 use super::super::case::watched;
 use super::super::comparison_page::curves;
 use super::super::figure_text;
 use crate::cli::interrupt::Interrupt;
 use crate::cli::render::columns::table;
-use crate::cli::render::{count, percent};
+use crate::cli::render::{count, document, percent};
 use crate::cli::{Error, output};
 use crate::measurement::{Account, FIGURES, Measured, Message, estimate_of_all, place};
 use crate::metrics::{Delivery, Spread};
@@ -63,8 +62,7 @@ struct ToldNode {
 
 #[derive(Debug, Deserialize)]
 struct ToldLink {
-    u: u32,
-    v: u32,
+    nodes: [u32; 2],
     state: String,
 }
 
@@ -82,7 +80,7 @@ struct Receipt {
 #[derive(Debug)]
 pub(super) struct Replayed {
     pub(super) text: String,
-    pub(super) document: Value,
+    pub(super) document: document::Replay,
     pub(super) page: Report,
 }
 
@@ -125,20 +123,19 @@ pub(super) fn run(path: &Path, seed: u64, interrupt: &Interrupt) -> Result<Repla
         ])
     };
     let rows = COMPARED.iter().filter_map(row).collect();
-    let figure = |name: &&str| {
-        let simulated = estimate_of_all(&runs, name);
-        let simulated = simulated.map(|it| json!({ "mean": it.mean, "margin_95": it.margin }));
-        ((*name).to_owned(), json!({ "measured": real.value(name), "simulated": simulated }))
+    let figure = |name: &'static str| {
+        let simulated = estimate_of_all(&runs, name).map(document::Mean::of);
+        (name, document::Replayed { measured: real.value(name), simulated })
     };
     Ok(Replayed {
         text: format!("{headline}\n\n{}", table(["", ">measured", ">simulated", ""], rows)),
-        document: json!({
-            "id": told.id,
-            "seed": seed,
-            "runs": RUNS,
-            "loss": experiment.effect.loss,
-            "figures": Map::from_iter(COMPARED.iter().map(figure)),
-        }),
+        document: document::Replay {
+            id: told.id,
+            seed,
+            run_count: RUNS,
+            loss: experiment.effect.loss,
+            figures: COMPARED.map(figure).into(),
+        },
         page: page(&headline, &real, &runs),
     })
 }
@@ -186,7 +183,7 @@ impl Told {
         let places: Vec<_> = numbers.values().map(|number| graph.add_node(*number)).collect();
         let mut linked = BTreeSet::new();
         for link in self.links.iter().filter(|link| link.state != "down") {
-            if let (Some(u), Some(v)) = (numbers.get(&link.u), numbers.get(&link.v)) {
+            if let [Some(u), Some(v)] = link.nodes.map(|node| numbers.get(&node)) {
                 linked.insert((*u.min(v), *u.max(v)));
                 graph.add_edge(places[*u as usize - 1], places[*v as usize - 1], ());
             }

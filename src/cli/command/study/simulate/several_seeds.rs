@@ -1,6 +1,6 @@
 //! `simulate --seeds K`: the same experiment from several seeds, and the means of their figures.
 
-use serde_json::{Map, Value, json};
+use serde_json::Number;
 
 use super::super::case::{Case, Planned, Run, interrupted, not_everywhere};
 use super::super::figure_text;
@@ -11,6 +11,7 @@ use super::outcome_text::Setting;
 use crate::cli::interrupt::Interrupt;
 use crate::cli::render::columns::table;
 use crate::cli::render::count;
+use crate::cli::render::document::{self, Mean};
 use crate::cli::{Error, Global, output};
 use crate::measurement::{FIGURES, Figure, estimate, place};
 use crate::metrics::Estimate;
@@ -87,30 +88,26 @@ fn text(setting: &Setting, runs: &[Run]) -> String {
 }
 
 /// Counts are whole numbers, as everywhere.
-fn number(value: f64) -> Value {
-    if value.fract() == 0.0 { (value as u64).into() } else { value.into() }
+fn number(value: f64) -> Option<Number> {
+    if value.fract() == 0.0 { Some((value as u64).into()) } else { Number::from_f64(value) }
 }
 
 /// For programs: the conditions, each figure over all runs, and each run.
-fn json(setting: &Setting, runs: &[Run]) -> Value {
-    let figure = |figure: &Figure| {
-        let told = estimated(runs, figure).map(|Estimate { runs, mean, margin, .. }| {
-            json!({ "mean": mean, "margin_95": margin, "runs": runs })
-        });
-        (figure.name.to_owned(), told.into())
-    };
+fn json(setting: &Setting, runs: &[Run]) -> document::Simulations {
     let run = |run: &Run| {
-        let value = |name: &str| run.measured.value(name).map(number);
-        let mut told = Map::from_iter([("seed".to_owned(), run.planned.seed.into())]);
-        told.extend(shown().map(|figure| (figure.name.to_owned(), value(figure.name).into())));
-        Value::from(told)
+        let value =
+            |figure: &Figure| (figure.name, run.measured.value(figure.name).and_then(number));
+        document::Run { seed: run.planned.seed, values: shown().map(value).collect() }
     };
-    let mut document = setting.json();
-    document["incidents"] = incident_text::json(&setting.experiment.incidents);
-    document["everywhere"] = runs.iter().filter(|run| run.lacking.is_none()).count().into();
-    document["figures"] = Map::from_iter(shown().map(figure)).into();
-    document["runs"] = runs.iter().map(run).collect();
-    document
+    document::Simulations {
+        conditions: setting.json(),
+        incidents: incident_text::json(&setting.experiment.incidents),
+        everywhere: runs.iter().filter(|run| run.lacking.is_none()).count(),
+        figures: shown()
+            .map(|figure| (figure.name, estimated(runs, figure).map(Mean::of)))
+            .collect(),
+        runs: runs.iter().map(run).collect(),
+    }
 }
 
 /// Fails where runs are missing, or where a promise was made and some node lacks a message.
