@@ -50,7 +50,7 @@ use state::place;
 pub const CONTROL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The answer of a spawned `gossip run-node --launched` on its standard output (bincode, whole),
-/// before it closes it. On its standard input it reads `runtime::Options`.
+/// before it closes it. On its standard input it reads `runtime::Options`, and the address for its metrics, if any.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Started {
     /// Both sockets are bound and the loop runs.
@@ -59,6 +59,8 @@ pub enum Started {
     PortTaken(SocketAddr),
     /// Anything else, in words.
     Failed(String),
+    /// It cannot serve metrics, for this reason.
+    NoMetrics(String),
 }
 
 /// What `start-network` was asked for.
@@ -91,6 +93,15 @@ pub struct Settings {
     pub timing: Timing,
     /// How they spread messages.
     pub spreading: Spreading,
+    /// Node N serves metrics at this address, N ports further on.
+    #[serde(default)]
+    pub metrics: Option<SocketAddr>,
+}
+
+/// Where a node serves metrics; `None` where there is no such port.
+#[must_use]
+pub fn metrics_addr(origin: SocketAddr, node: NodeId) -> Option<SocketAddr> {
+    Some(SocketAddr::new(origin.ip(), origin.port().checked_add(node.0.try_into().ok()?)?))
 }
 
 /// A network as the state directory remembers it: `<state>/<name>/network.json`.
@@ -241,8 +252,14 @@ impl StateDir {
         let nodes =
             node_config::configs(&spec.graph, &addrs, (key, launch), spec.seed, &spec.settings);
         let (program, faults) = (&spec.program, fault_record::link_rules(&spec.particulars));
-        let mut launcher =
-            launcher::Launcher { dir: &dir, program, faults: &faults, interrupted, progress };
+        let mut launcher = launcher::Launcher {
+            dir: &dir,
+            program,
+            faults: &faults,
+            metrics: spec.settings.metrics,
+            interrupted,
+            progress,
+        };
         let free = addrs.iter().try_for_each(|addr| ports::check_free(*addr));
         let started = free.and_then(|()| {
             let (nodes, children) = launcher.launch(&nodes)?;

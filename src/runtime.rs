@@ -35,6 +35,8 @@ mod addresses;
 mod admission;
 pub mod clock;
 mod command_queue;
+mod exporter;
+mod series;
 mod subscribers;
 
 pub use addresses::canonical;

@@ -38,6 +38,13 @@ const STATED: &[(&str, &[(&str, &str)])] = &[
         ],
     ),
     (
+        "docs/metrics.md",
+        &[
+            ("serves {} connections", "exporter.rs:CONNECTIONS_MAX"),
+            ("may have {} and take {}.", "exporter.rs:REQUEST_BYTES_MAX, exporter.rs:TIMEOUT"),
+        ],
+    ),
+    (
         "docs/hosts.md",
         &[
             ("is asked again, for {}.", "first-contact-timeout"),

@@ -221,15 +221,18 @@ pub struct Status {
 
 /// Declares the counters once: the struct, their sum, their list by name.
 macro_rules! counters {
-    ($($(#[$doc:meta])* $name:ident,)*) => {
+    ($($(#[doc = $doc:literal])* $name:ident,)*) => {
         /// What a node counts from its start on. All are totals.
         #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
         #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
         pub struct Counters {
-            $($(#[$doc])* pub $name: u64,)*
+            $($(#[doc = $doc])* pub $name: u64,)*
         }
 
         impl Counters {
+            /// What each counts, in the order of [`Counters::list`].
+            pub const ABOUT: &[&str] = &[$(concat!($($doc),*),)*];
+
             /// Adds another node's counts to these.
             pub fn add(&mut self, other: &Self) {
                 $(self.$name += other.$name;)*
@@ -252,20 +255,20 @@ macro_rules! counters {
 counters! {
     /// Datagrams handed to the socket.
     datagrams_sent,
-    /// Their bytes.
+    /// Bytes of the datagrams sent.
     bytes_sent,
     /// Datagrams that came in, whatever they held.
     datagrams_received,
-    /// Their bytes.
+    /// Bytes of the datagrams that came in.
     bytes_received,
     /// Datagrams of other nodes that got lost on the way here, as the gaps in their numbers show. The first few that a path
     /// reorders count, too.
     datagrams_lost,
     /// Flood copies sent.
     rumors_sent,
-    /// Their bytes, as frames.
+    /// Bytes of the flood copies sent, as frames.
     rumor_bytes_sent,
-    /// Those of them that held the payload. The others went to neighbours that had sent it here.
+    /// Flood copies sent that held the payload. The others went to neighbours that had sent it here.
     rumor_payloads_sent,
     /// Datagrams sent that held at least one rumor.
     rumor_datagrams_sent,
@@ -279,7 +282,7 @@ counters! {
     accepted,
     /// Rumors sent because they were asked for.
     repairs_sent,
-    /// Their bytes, as frames.
+    /// Bytes of the repairs sent, as frames.
     repair_bytes_sent,
     /// Rumors received because they were asked for.
     repairs_received,
@@ -287,7 +290,7 @@ counters! {
     messages_stuck,
     /// Datagrams sent that held only control frames.
     control_datagrams_sent,
-    /// Their bytes.
+    /// Bytes of the datagrams sent that held only control frames.
     control_bytes_sent,
     /// Summaries sent.
     summaries_sent,
@@ -297,7 +300,7 @@ counters! {
     ranges_sent,
     /// Questions about messages in flight sent.
     haves_sent,
-    /// Those of them that were about messages which the neighbour had already.
+    /// Questions sent about messages that the neighbour had already.
     haves_in_vain,
     /// Requests for messages sent.
     wants_sent,

@@ -1,5 +1,6 @@
 //! What several commands read from their arguments.
 
+use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use clap::builder::RangedI64ValueParser;
@@ -52,6 +53,13 @@ pub(crate) fn peer(text: &str) -> Result<PeerAddr, String> {
     let (number, addr) = text.split_once('@').ok_or(shape)?;
     let addr = canonical(addr.parse().map_err(|_| shape)?);
     Ok(PeerAddr { node: node(number)?, addr })
+}
+
+/// Where to serve metrics: a port on loopback, or an address.
+pub(crate) fn metrics(text: &str) -> Result<SocketAddr, String> {
+    let on_loopback = text.parse().map(|port: u16| SocketAddr::from((Ipv4Addr::LOCALHOST, port)));
+    let addr = on_loopback.or_else(|_| text.parse()).ok().filter(|addr| addr.port() > 0);
+    addr.ok_or("it is a port on loopback, as 9100, or an address, as 0.0.0.0:9100".into())
 }
 
 /// A set of nodes, as `1-8,12`: ranges in ascending order that neither meet nor overlap.

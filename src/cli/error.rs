@@ -260,6 +260,11 @@ pub(super) fn advice_on(advice: &str, network: &str) -> String {
     parts.collect::<Vec<_>>().join("`")
 }
 
+/// Why a node cannot listen at an address.
+pub(super) fn not_listening(addr: SocketAddr, error: &io::Error) -> String {
+    format!("the system refuses {addr}: {}", reason(error))
+}
+
 /// Whether the system has no way to this very machine.
 fn is_loopback_down(addr: &SocketAddr, error: &io::Error) -> bool {
     addr.ip().is_loopback() && error.kind() == io::ErrorKind::NetworkUnreachable

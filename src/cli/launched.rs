@@ -8,6 +8,7 @@ use std::env;
 use std::ffi::OsString;
 use std::fs::{self, OpenOptions};
 use std::io::{self, Read, Write};
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
@@ -15,6 +16,7 @@ use nix::sys::signal::{SigSet, Signal};
 use nix::unistd::close;
 use rustix::stdio::{dup2_stdin, dup2_stdout};
 
+use crate::cli::error::not_listening;
 use crate::cli::render::event_text;
 use crate::cli::render::time_text::TimeZone;
 use crate::cli::{Error, output};
@@ -79,11 +81,18 @@ fn prepare() -> Result<(NodeId, Runtime), Started> {
     let mut bytes = Vec::new();
     let read = io::stdin().lock().take(SPEC_BYTES_MAX).read_to_end(&mut bytes);
     read.map_err(|error| Started::Failed(format!("cannot read what to be: {error}")))?;
-    let options: Options = codec::decode(&bytes)
+    let (options, metrics): (Options, Option<SocketAddr>) = codec::decode(&bytes)
         .map_err(|error| Started::Failed(format!("cannot understand what to be: {error}")))?;
     let node = options.config.node;
     match Runtime::bind(options) {
-        Ok(runtime) => Ok((node, runtime)),
+        Ok(runtime) => {
+            if let Some(addr) = metrics {
+                runtime
+                    .serve_metrics(addr)
+                    .map_err(|error| Started::NoMetrics(not_listening(addr, &error)))?;
+            }
+            Ok((node, runtime))
+        }
         Err(runtime::Error::PortTaken(addr) | runtime::Error::ControlPortTaken(addr)) => {
             Err(Started::PortTaken(addr))
         }

@@ -80,7 +80,7 @@ impl Changes {
     /// The settings asked for, for a network of this many nodes; defaults where nothing was.
     pub(crate) fn settings(&self, nodes: u32, partners: PartnerChoice) -> Result<Settings, Error> {
         let (limits, timing) = (self.limits(nodes)?, self.timing()?);
-        Ok(Settings { limits, timing, spreading: self.spreading.given(partners) })
+        Ok(Settings { limits, timing, spreading: self.spreading.given(partners), metrics: None })
     }
 
     fn limits(&self, nodes: u32) -> Result<Limits, Error> {

@@ -122,6 +122,9 @@ pub enum Error {
     /// A node could not start, and said why.
     #[error("node {0} could not start")]
     NodeFailed(NodeId, String),
+    /// A node cannot have the address for its metrics, and said why.
+    #[error("node {0} cannot serve metrics")]
+    NoMetrics(NodeId, String),
     /// A node did not say within this time that it runs; its log ends so.
     #[error("node {0} could not start")]
     NotReady(NodeId, Duration, String),

@@ -23,8 +23,8 @@ use rustix::process::Signal;
 
 use super::state::NetworkDir;
 use super::{
-    Error, NodeRecord, ProcessId, Progress, Started, allowance, asking, fault_record, node_log,
-    ports,
+    Error, NodeRecord, ProcessId, Progress, Started, allowance, asking, fault_record, metrics_addr,
+    node_log, ports,
 };
 use crate::codec;
 use crate::control::{Request, Response};
@@ -61,6 +61,8 @@ pub(super) struct Launcher<'a> {
     pub(super) program: &'a Path,
     /// The rules for what its nodes send.
     pub(super) faults: &'a [FaultRule],
+    /// See [`super::Settings::metrics`].
+    pub(super) metrics: Option<SocketAddr>,
     pub(super) interrupted: &'a AtomicBool,
     pub(super) progress: &'a mut dyn FnMut(Progress),
 }
@@ -159,12 +161,16 @@ impl Launcher<'_> {
         total: usize,
     ) -> Result<(Child, ChildStdout), Error> {
         let log = self.dir.open_log(config.node)?;
-        let spec = codec::encode(&Options {
+        let options = Options {
             config: config.clone(),
             faults: fault_record::of_sender(self.faults, config.node),
             listen: *addr,
             confirm_within: Some(confirm_within(total)),
-        });
+        };
+        let no_port = || Error::NoMetrics(config.node, "its port would be above 65535".into());
+        let metrics =
+            self.metrics.map(|origin| metrics_addr(origin, config.node).ok_or_else(no_port));
+        let spec = codec::encode(&(options, metrics.transpose()?));
         let spec = in_memory(&spec).map_err(|error| self.not_spawned(error, total))?;
         // No `pre_exec`: without it std starts processes without copying this one's memory. A group
         // of its own keeps Ctrl-C and the terminal's hangup from the node; the session is shared, or
@@ -201,6 +207,7 @@ impl Launcher<'_> {
         match codec::decode::<Started>(&one.answer) {
             Ok(Started::Ready) => {}
             Ok(Started::PortTaken(addr)) => return Err(ports::taken(addr)),
+            Ok(Started::NoMetrics(reason)) => return Err(Error::NoMetrics(node, reason)),
             Ok(Started::Failed(reason)) => return Err(Error::NodeFailed(node, reason)),
             Err(_) => return Err(self.died(node, child)),
         }
@@ -335,6 +342,7 @@ mod tests {
             dir: &dir,
             program: &program,
             faults: &[],
+            metrics: None,
             interrupted: &interrupted,
             progress: &mut progress,
         };
@@ -438,6 +446,7 @@ mod tests {
             dir: &dir,
             program: &program,
             faults: &[],
+            metrics: None,
             interrupted: &interrupted,
             progress: &mut |_| {},
         };

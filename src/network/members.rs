@@ -149,7 +149,14 @@ fn start_one(
     let config = node_config::config(node, start, key, seed, peers, sample, settings);
     let interrupted = AtomicBool::new(false);
     let (faults, progress) = (&*record.sending_rules(), &mut |_| {});
-    let mut launcher = Launcher { dir, program, faults, interrupted: &interrupted, progress };
+    let mut launcher = Launcher {
+        dir,
+        program,
+        faults,
+        metrics: settings.metrics,
+        interrupted: &interrupted,
+        progress,
+    };
     let (mut nodes, children) = launcher.launch(&[(config, addr)])?;
     let before = record.clone();
     let started = nodes.remove(0);

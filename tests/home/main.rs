@@ -10,6 +10,7 @@ mod generated;
 mod help;
 mod json;
 mod json_page;
+mod metrics;
 mod mistakes;
 mod package;
 mod recipes;

@@ -2,6 +2,7 @@
 //! and those that change it are in `reconfigure`.
 
 use std::collections::BTreeSet;
+use std::net::SocketAddr;
 
 use crate::cli::args::{self, strategy_options};
 use crate::cli::progress::Progress;
@@ -142,6 +143,9 @@ fn remarks(record: &Record) -> String {
             "links     {links} with a latency, jitter or packet loss of their own\n"
         ));
     }
+    if let Some(urls) = metrics_text(record) {
+        text.push_str(&format!("metrics   {urls}\n"));
+    }
     if let Some(rewiring) = &record.rewired {
         text.push_str(&format!("rewired   {}\n", rewiring_text(rewiring)));
     }
@@ -150,6 +154,16 @@ fn remarks(record: &Record) -> String {
         text.push_str(&format!("{heading:<10}{}\n", fault_text::one(fault)));
     }
     text
+}
+
+fn metrics_addr(record: &Record, node: NodeId) -> Option<SocketAddr> {
+    network::metrics_addr(record.settings.metrics?, node)
+}
+
+/// Where the nodes serve metrics, if they do.
+pub(crate) fn metrics_text(record: &Record) -> Option<String> {
+    let first = metrics_addr(record, NodeId(1))?;
+    Some(format!("http://{first}/metrics for node 1, a port further for each next node"))
 }
 
 /// The neighbours over links that a status tells of as being in use.
@@ -240,6 +254,7 @@ fn show_json(record: &Record, nodes: &[Asked<Status>]) -> document::NetworkShown
             node: node.record.node,
             name: record.particulars.labels.of(node.record.node.0).map(Into::into),
             addr: node.record.addr,
+            metrics_addr: metrics_addr(record, node.record.node),
             pid: pid(node),
             incarnation: status.map_or(node.record.incarnation, |status| status.incarnation),
             state: node.state,

@@ -1,5 +1,6 @@
 //! `start-network`.
 
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use super::plot_network::{self, Format, PlotFile};
@@ -47,6 +48,10 @@ pub(crate) struct Args {
     /// Reproduce a graph and the protocol's randomness; drawn and shown when not given
     #[arg(long, value_name = "S")]
     seed: Option<u64>,
+    /// Node N serves /metrics, /health and /ready over HTTP on port P+N: P on loopback, or IP:P
+    #[arg(long, value_name = "ADDR", value_parser = args::metrics)]
+    metrics: Option<SocketAddr>,
+
     /// Stay, show what happens at every node, and stop the network on Ctrl-C
     #[arg(long)]
     foreground: bool,
@@ -87,7 +92,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         ports_origin: args.ports_origin.unwrap_or(PORTS_ORIGIN),
         seed,
         program: launched::this_program()?,
-        settings,
+        settings: network::Settings { metrics: args.metrics, ..settings },
     };
     let interrupt = interrupt::watch()?;
     let record = started(&mut spec, args.ports_origin.is_none(), &interrupt)?;
@@ -188,6 +193,9 @@ fn started_text(record: &Record, figures: &Figures, plot: Option<&str>) -> Strin
         record.seed,
         figures_text::line(figures),
     );
+    if let Some(urls) = networks::metrics_text(record) {
+        text.push_str(&format!("metrics are at {urls}\n"));
+    }
     if let Some(plot) = plot {
         text.push_str(&format!("its topology is drawn in {}\n", escape::lines(plot)));
     }

@@ -59,7 +59,7 @@ fn why(error: &E) -> String {
         E::NodeDied(_, status, said) => {
             format!("its process ended{}{}", after(": ", status), log_end(said))
         }
-        E::NodeFailed(_, reason) => reason.clone(),
+        E::NodeFailed(_, reason) | E::NoMetrics(_, reason) => reason.clone(),
         E::NotReady(_, within, said) => {
             format!("it was not ready within {}{}", time_text::span(*within), log_end(said))
         }
@@ -102,6 +102,14 @@ fn not_running(hosts: &[String], running: &[String]) -> String {
 /// The advice where a start failed and cleaned up.
 const NOTHING_LEFT: &str = "nothing was left running; try again";
 
+/// The advice where others may write to the state.
+fn close_state(path: &Path) -> String {
+    format!(
+        "see who made it; `chmod go-w {}` if you did, or set XDG_STATE_HOME to a directory of yours",
+        path.display()
+    )
+}
+
 fn next(error: &E) -> String {
     let nodes = "`gossip show-network` shows all nodes";
     match error {
@@ -129,10 +137,7 @@ fn next(error: &E) -> String {
         E::NotSignalled(_, pid) | E::NotEnded(_, pid) => format!("see whose it is: `ps -fp {pid}`"),
         E::Impostor(..) => format!("see which program has that port (`ss -ltnp`); {nodes}"),
         E::StateBroken(path, _) => remove_state(path),
-        E::StateOpen(path, _) => format!(
-            "see who made it; `chmod go-w {}` if you did, or set XDG_STATE_HOME to a directory of yours",
-            path.display()
-        ),
+        E::StateOpen(path, _) => close_state(path),
         E::StateVersion(path, _) => {
             format!("stop that network with the gossip that started it; or {}", remove_state(path))
         }
@@ -148,15 +153,18 @@ fn next(error: &E) -> String {
         E::Control(node, error) => Error::no_answer(*node, error).next,
         E::Ports(..) => "start it with a lower --ports-origin, or with fewer nodes".into(),
         E::PortTaken { .. } => {
-            "stop that program, or start the network with another --ports-origin; `gossip list-networks` \
-             shows our own"
+            "stop that program, or start the network with another --ports-origin; \
+                                `gossip list-networks` shows our own"
                 .into()
         }
-        E::PortRefused(..) => "choose others with --ports-origin: those below 1024 are privileged".into(),
+        E::PortRefused(..) => {
+            "choose others with --ports-origin: those below 1024 are privileged".into()
+        }
         E::TooManyProcesses(..) => "lower --num-nodes, or raise that limit".into(),
         E::TooFewFiles(files) => format!("`ulimit -n {}` raises that limit", files.needed),
         E::Spawn(..) => "see whether the program is still there, and may be run".into(),
         E::NodeDied(..) | E::NodeFailed(..) | E::Interrupted => NOTHING_LEFT.into(),
+        E::NoMetrics(..) => "choose another --metrics; `ss -ltn` shows ports in use".into(),
         E::NotReady(..) => format!("{NOTHING_LEFT}, with fewer nodes if this machine is too busy"),
         E::TooManyWatches(limit) => format!("end one of them, or raise it (`sysctl {limit}`)"),
         E::System(..) => "see what the system is short of, and try again".into(),
@@ -248,6 +256,7 @@ mod tests {
             E::Spawn("gossip".into(), source()),
             E::NodeDied(node, None, said()),
             E::NodeFailed(node, "no socket".into()),
+            E::NoMetrics(node, "no port".into()),
             E::NotReady(node, Duration::from_secs(20), String::new()),
             E::Control(node, crate::control::client::Error::Busy(addr)),
             E::Impostor(node, addr),

@@ -10,11 +10,12 @@ use std::time::Duration;
 use super::key_file;
 use crate::cli::args::strategy_options;
 use crate::cli::command::watch_network;
+use crate::cli::error::not_listening;
 use crate::cli::follow::Told;
 use crate::cli::render::event_text;
 use crate::cli::render::time_text::TimeZone;
 use crate::cli::{Error, Global, args, interrupt, limit_options, output};
-use crate::network::{NodeRecord, ProcessId, StateDir};
+use crate::network::{self, NodeRecord, ProcessId, StateDir};
 use crate::protocol::{
     Config, Event, Incarnation, NodeId, PartnerChoice, PeerAddr, Start, incarnation_at,
 };
@@ -52,6 +53,10 @@ pub(crate) struct Args {
     /// Which start of this node it is; it must be higher each time [default: microseconds since 1970]
     #[arg(long, value_name = "I", value_parser = clap::value_parser!(u64).range(1..=INCARNATION_MAX))]
     incarnation: Option<Incarnation>,
+    /// Serve /metrics, /health and /ready over HTTP: PORT on loopback, or IP:PORT
+    #[arg(long, value_name = "ADDR", value_parser = args::metrics)]
+    metrics: Option<SocketAddr>,
+
     #[command(flatten)]
     changes: limit_options::Changes,
 }
@@ -69,6 +74,10 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         confirm_within: None,
     };
     let runtime = Runtime::bind(options)?;
+    if let Some(addr) = args.metrics {
+        let refused = |error| network::Error::NoMetrics(args.node, not_listening(addr, &error));
+        runtime.serve_metrics(addr).map_err(refused)?;
+    }
     let record = NodeRecord {
         node: args.node,
         addr: runtime.local_addr(),

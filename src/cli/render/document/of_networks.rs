@@ -113,6 +113,8 @@ pub(crate) struct NodeShown {
     /// Its label in the file of the topology.
     pub(crate) name: Option<String>,
     pub(crate) addr: SocketAddr,
+    /// Where it serves metrics, after `start-network --metrics`.
+    pub(crate) metrics_addr: Option<SocketAddr>,
     pub(crate) pid: Option<u32>,
     pub(crate) incarnation: u64,
     pub(crate) state: NodeState,

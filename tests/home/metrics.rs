@@ -1,0 +1,119 @@
+//! `--metrics`: what Prometheus and probes get, and what other clients cannot do.
+
+use std::fs::{self, File};
+use std::io::{Read, Write};
+use std::net::{TcpListener, TcpStream};
+
+use rustix::process::Signal;
+
+use crate::generated;
+use crate::harness::{Lab, PATIENCE, finish, path_to_program, signal, wait_for};
+
+/// The code and the body of the answer; 0 where there is none.
+fn get(port: u16, path: &str) -> (u16, String) {
+    let answer = minreq::get(format!("http://127.0.0.1:{port}{path}"))
+        .with_timeout(PATIENCE.as_secs())
+        .send();
+    answer.map(|it| (it.status_code, it.as_str().unwrap().to_owned())).unwrap_or_default()
+}
+
+/// Starts a network, and gives the port of node 1's metrics.
+fn start(lab: &Lab, nodes: u32) -> u16 {
+    let origin = lab.ports_origin() + 40;
+    let said = lab.start(&format!("circular -n {nodes} --metrics {origin}"));
+    assert!(said.contains(&format!("http://127.0.0.1:{}/metrics", origin + 1)), "{said}");
+    origin + 1
+}
+
+#[test]
+fn each_node_serves_its_counters_and_promtool_finds_nothing() {
+    let lab = Lab::new();
+    let port = start(&lab, 3);
+    for line in ["send-message 1 apple", "add-node", "wait-message last --timeout 60s"] {
+        lab.ok(line);
+    }
+    assert!(get(port + 3, "/metrics").1.contains("\ngossip_delivered_total{node=\"4\"} 1\n"));
+    assert_eq!(lab.json("show-network")["nodes"][0]["metrics_addr"], format!("127.0.0.1:{port}"));
+    assert!(TcpStream::connect(("127.0.0.2", port)).is_err(), "it listens on all addresses");
+
+    let (text, file) = (get(port, "/metrics").1, lab.directory().join("scraped"));
+    assert!(text.contains("\ngossip_accepted_total{node=\"1\"} 1\n"), "{text}");
+    fs::write(&file, text).unwrap();
+    let mut promtool = lab.tool("promtool");
+    promtool
+        .env("PATH", format!("{}:{}/target/tools", path_to_program(), env!("CARGO_MANIFEST_DIR")));
+    let run = finish(
+        promtool.args(["check", "metrics"]).stdin(File::open(file).unwrap()).spawn().unwrap(),
+    );
+    assert_eq!((run.code, run.stderr.trim()), (Some(0), ""), "scripts/test installs promtool");
+}
+
+#[test]
+fn the_list_of_series_is_up_to_date() {
+    let lab = Lab::new();
+    let (_, text) = get(start(&lab, 1), "/metrics");
+    let helps = text.lines().filter_map(|line| line.strip_prefix("# HELP ")?.split_once(' '));
+    let rows: String = helps.map(|(name, help)| format!("| `{name}` | {help} |\n")).collect();
+    generated::holds("docs/metrics.md", &format!("\n| Series | Meaning |\n|---|---|\n{rows}"));
+}
+
+#[test]
+fn a_node_by_hand_is_healthy_at_once_and_ready_with_a_neighbour() {
+    let lab = Lab::new();
+    lab.ok("new-key my.key");
+    let [one, two, port] = [1, 2, 3].map(|offset| lab.ports_origin() + offset);
+    let run =
+        |line: String| lab.command(&format!("run-node {line} --key-file my.key")).spawn().unwrap();
+    let first =
+        run(format!("1 --listen 127.0.0.1:{one} --peer 2@127.0.0.1:{two} --metrics {port}"));
+    wait_for("node 1 to be healthy", || get(port, "/health").0 == 200);
+    assert_eq!(get(port, "/ready"), (503, "no neighbour is alive\n".into()));
+    let taken = finish(run(format!("2 --listen 127.0.0.1:{two} --metrics {port}")));
+    assert!(taken.fails("a port that is taken").contains("node 2 cannot serve metrics"));
+    let second = run(format!("2 --listen 127.0.0.1:{two}"));
+    wait_for("node 1 to be ready", || get(port, "/ready").0 == 200);
+    for node in [first, second] {
+        signal(node.id().try_into().unwrap(), Signal::INT);
+        finish(node).ok("run-node");
+    }
+}
+
+#[test]
+fn odd_and_idle_clients_harm_nobody() {
+    let lab = Lab::new();
+    let port = start(&lab, 1);
+    let connect = || TcpStream::connect(("127.0.0.1", port)).unwrap();
+    let answer = |request: &[u8]| {
+        let (mut stream, mut answer) = (connect(), String::new());
+        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        // The node may hang up first.
+        let _ = stream.write_all(request).and_then(|()| stream.read_to_string(&mut answer));
+        answer
+    };
+    assert_eq!([get(port, "/").0, get(port, "/ready?verbose").0], [404, 200]);
+    assert!(answer(b"POST /metrics HTTP/1.1\r\n\r\n").starts_with("HTTP/1.1 501 "));
+    assert!(answer(b"HEAD /metrics HTTP/1.1\r\n\r\n").ends_with("close\r\n\r\n"));
+    assert_eq!([answer(&[b'x'; 20_000]), answer(b"\xff\r\n\r\n")], ["", ""]);
+
+    let _idle: Vec<TcpStream> = (0..64).map(|_| connect()).collect();
+    lab.ok("send-message 1 apple");
+    let threads = fs::read_dir(format!("/proc/{}/task", lab.record().nodes[0].process.pid));
+    assert!(threads.unwrap().count() < 32);
+    wait_for("idle clients to be sent away", || get(port, "/health").0 == 200);
+}
+
+#[test]
+fn an_address_that_cannot_be_had_starts_nothing() {
+    let lab = Lab::new();
+    let origin = lab.ports_origin();
+    let run = |addr: &str| {
+        lab.run(&format!("start-network circular -n 3 --ports-origin {origin} --metrics {addr}"))
+    };
+    let _taken = TcpListener::bind(("127.0.0.1", origin + 42)).unwrap();
+    assert!(run(&(origin + 40).to_string()).fails("taken").contains("node 2 cannot serve metrics"));
+    assert!(run("65535").fails("too high").contains("above 65535"));
+    for wrong in ["0", "localhost", ":9100"] {
+        assert!(run(wrong).misuses(wrong).contains("0.0.0.0:9100"));
+    }
+    lab.until_empty();
+}
