@@ -191,6 +191,11 @@ pub(crate) fn error(text: &str) {
     let _ = writeln!(io::stderr().lock(), "{shown}");
 }
 
+/// How results may stand out.
+pub(crate) fn style() -> Style {
+    Style { colour: wants_colour(&io::stdout()) }
+}
+
 /// Whether a stream wants colour: a terminal that understands it, and nobody said no.
 pub(crate) fn wants_colour(stream: &impl IsTerminal) -> bool {
     match MANNERS.get() {

@@ -3,7 +3,9 @@
 use serde::Serialize;
 
 use crate::network::Record;
+use crate::picture::look::terminal_colour;
 use crate::protocol::NodeId;
+use crate::spread::NodeState;
 use crate::topology::Kind;
 use crate::topology::file::Particulars;
 
@@ -33,6 +35,21 @@ impl Style {
     /// For what may be passed over.
     pub(crate) fn dim(self, text: &str) -> String {
         self.wrap("2", text)
+    }
+
+    /// A node's number, in the colour that it has in pictures and pages, too.
+    pub(crate) fn node(self, node: NodeId) -> String {
+        self.wrap(&format!("1;38;5;{}", terminal_colour(node.0)), &node.to_string())
+    }
+
+    /// Words on a node's state: red where it is down, yellow where it may come back by itself.
+    pub(crate) fn state(self, state: NodeState, text: &str) -> String {
+        match state {
+            NodeState::Up => text.into(),
+            NodeState::Silent | NodeState::Paused => self.wrap("33", text),
+            NodeState::Down => self.wrap("31", text),
+            NodeState::Removed => self.dim(text),
+        }
     }
 
     fn wrap(self, code: &str, text: &str) -> String {

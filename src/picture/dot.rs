@@ -82,7 +82,7 @@ impl<'a> Drawing<'a> {
   pad=0.2;
   size="{PICTURE_INCHES_MAX}";
   node [shape=circle, style=filled, fixedsize=true, width={inches}];
-  node [color="{rim}", fillcolor="{fill}", fontname="Helvetica", fontsize={NUMBER_POINTS}];
+  node [penwidth=1.6, color="{rim}", fillcolor="{fill}", fontname="Helvetica", fontsize={NUMBER_POINTS}];
   edge [color="{colour}", penwidth={width}];
 "#,
             label = if is_titled_only { title() } else { self.html_label() },
@@ -98,7 +98,7 @@ impl<'a> Drawing<'a> {
 
     /// `7 [pos="1,2!"];`, with what sets this node apart from others.
     fn node(&self, index: usize, node: &Node) -> String {
-        let (style, plain) = (node.look.style(), NodeLook::Plain.style());
+        let (style, plain) = (node.look.style_of(node.number), NodeLook::Plain.style());
         let (x, y) = self.arrangement.places[index];
         // The exclamation mark pins the node there. Up is up in Graphviz.
         let place = format!("pos=\"{},{}!\"", decimal(x * self.inches), decimal(-y * self.inches));
@@ -264,9 +264,9 @@ mod tests {
         assert_eq!(
             rest,
             [
-                "1 [pos=\"0,0.725!\"];",
-                "2 [pos=\"0.628,-0.362!\"];",
-                "3 [pos=\"-0.628,-0.363!\"];",
+                "1 [pos=\"0,0.725!\", color=\"#0087d7\"];",
+                "2 [pos=\"0.628,-0.362!\", color=\"#d75f00\"];",
+                "3 [pos=\"-0.628,-0.363!\", color=\"#008700\"];",
                 "1 -- 2;",
                 "1 -- 3;",
                 "2 -- 3;",
@@ -279,8 +279,8 @@ mod tests {
         let (pair, _) = build(Kind::Line, 2, 0).unwrap();
         let labels = Labels(vec!["Köln".into(), "\"B\"".into()]);
         let dot = to_dot(&topology(&pair, &Scene { labels, ..Kind::Line.into() }, "demo"));
-        assert!(dot.contains("!\", xlabel=\"Köln\"];"), "{dot}");
-        assert!(dot.contains(r#"xlabel="\"B\""];"#), "{dot}");
+        assert!(dot.contains("!\", xlabel=\"Köln\", "), "{dot}");
+        assert!(dot.contains(r#"xlabel="\"B\"", "#), "{dot}");
     }
 
     #[test]

@@ -132,7 +132,27 @@ const SHADES: [u32; 11] = [
     0xbddf26, 0xfde725,
 ];
 
+/// The colours of nodes, by their numbers among a terminal's 256. All can be read on black and on white, and those that follow
+/// each other are far apart.
+const OF_NODES: [u8; 32] = [
+    32, 166, 28, 164, 136, 63, 30, 197, 64, 135, 130, 33, 168, 29, 99, 100, 162, 31, 202, 97, 65,
+    199, 67, 167, 62, 137, 133, 66, 161, 69, 101, 165,
+];
+
+/// A node's own colour, as a terminal numbers it. After 32 nodes the colours begin anew.
+#[must_use]
+pub fn terminal_colour(node: u32) -> u8 {
+    OF_NODES[node.saturating_sub(1) as usize % OF_NODES.len()]
+}
+
 impl Colour {
+    /// A node's own colour, exactly as terminals show it: theirs from 16 on are a cube of six levels.
+    pub(super) fn of_node(node: u32) -> Self {
+        let place = usize::from(terminal_colour(node) - 16);
+        let level = |step: usize| [0, 95, 135, 175, 215, 255][place / step % 6];
+        Self(level(36) << 16 | level(6) << 8 | level(1))
+    }
+
     /// `#0a1b2c`.
     pub(super) fn hex(self) -> String {
         format!("#{:06x}", self.0)
@@ -174,6 +194,13 @@ impl Colour {
 }
 
 impl NodeLook {
+    /// How to draw this node: its rim has its own colour, unless the rim tells that something is out of order.
+    pub(super) fn style_of(self, node: u32) -> NodeStyle {
+        let style = self.style();
+        let is_well = style.line == Line::Solid && self != Self::Out(NodeState::Down);
+        if is_well { NodeStyle { rim: Colour::of_node(node), ..style } } else { style }
+    }
+
     /// How to draw it.
     pub(super) fn style(self) -> NodeStyle {
         const BLUE: u32 = 0x2b5d9b;
@@ -257,6 +284,16 @@ mod tests {
         fn contrast(self, other: Self) -> f64 {
             let (a, b) = (self.luminance(), other.luminance());
             (a.max(b) + 0.05) / (a.min(b) + 0.05)
+        }
+    }
+
+    #[test]
+    fn the_colours_of_nodes_differ_and_can_be_read_on_black_and_white() {
+        for node in 1..=32 {
+            let colour = Colour::of_node(node);
+            // A contrast of 3 to 1 with both.
+            assert!((0.1..=0.3).contains(&colour.luminance()), "{node}");
+            assert!((1..node).all(|other| Colour::of_node(other) != colour), "{node}");
         }
     }
 

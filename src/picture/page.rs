@@ -74,7 +74,8 @@ fn data(first: &Trace, traces: &[Trace], scene: &Scene) -> Value {
     let node = |at: usize| {
         let (x, y) = arrangement.places[at];
         let [x, y, d] = [x, y, arrangement.diameters[at]].map(|value| (value * 1e3).round() / 1e3);
-        json!({ "n": numbers[at], "x": x, "y": y, "d": d, "label": scene.labels.of(numbers[at]) })
+        let (label, colour) = (scene.labels.of(numbers[at]), Colour::of_node(numbers[at]).hex());
+        json!({ "n": numbers[at], "x": x, "y": y, "d": d, "label": label, "colour": colour })
     };
     let bend = |(a, b, bend): (usize, usize, f64)| (a, b, (bend * 1e3).round() / 1e3);
     let shade = |step| {

@@ -15,4 +15,5 @@ mod mistakes;
 mod package;
 mod recipes;
 mod shells;
+mod terminal;
 mod waits;

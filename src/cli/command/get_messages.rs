@@ -133,7 +133,7 @@ fn show(global: &Global, args: &Args, messages: &[MessageInfo]) -> Result<(), Er
         output::note(&none(args.which, args.node));
     }
     let (detail, zone) = (Detail::from_count(args.time), TimeZone::system());
-    let style = Style { colour: output::wants_colour(&std::io::stdout()) };
+    let style = output::style();
     let shown = messages.iter().map(|message| text(message, paths, detail, &zone, style));
     output::result(&shown.collect::<String>())
 }
@@ -156,7 +156,7 @@ fn text(info: &MessageInfo, paths: Paths, detail: Detail, zone: &TimeZone, style
     let mut text = parts.join("  ") + "\n";
     for path in paths.of_those(&info.paths) {
         let hops = style.dim(&format!("({})", count(path.hops, "hop")));
-        text.push_str(&format!("    {}  {hops}\n", path_text(path)));
+        text.push_str(&format!("    {}  {hops}\n", path_text(path, style)));
     }
     let dropped = paths_dropped(info);
     if dropped > 0 {
@@ -173,8 +173,8 @@ fn paths_dropped(info: &MessageInfo) -> u64 {
 }
 
 /// `8 ➜ 9 ➜ 10`; `…` stands where a long path was cut.
-fn path_text(path: &PathInfo) -> String {
-    let hop = |node: &Option<NodeId>| node.map_or("…".into(), |node| node.to_string());
+fn path_text(path: &PathInfo, style: Style) -> String {
+    let hop = |node: &Option<NodeId>| node.map_or("…".into(), |node| style.node(node));
     path.path.iter().map(hop).collect::<Vec<_>>().join(" ➜ ")
 }
 

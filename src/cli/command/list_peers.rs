@@ -39,8 +39,9 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         return Ok(());
     }
     if args.depth == 1 {
-        let peer =
-            |peer: &PeerInfo| [peer.node.to_string(), peer.addr.to_string(), word(&peer.state)];
+        let peer = |peer: &PeerInfo| {
+            [output::style().node(peer.node), peer.addr.to_string(), word(&peer.state)]
+        };
         let text = table([">node", "address", "state"], peers.iter().map(peer).collect());
         let peers =
             peers.into_iter().map(|info| document::Peer { info, hops: None, via: None }).collect();

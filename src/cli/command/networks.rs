@@ -9,7 +9,7 @@ use crate::cli::progress::Progress;
 use crate::cli::render::columns::table;
 use crate::cli::render::time_text::{self, Detail, TimeZone};
 use crate::cli::render::{
-    count, document, escape, fault_text, kind_json, kind_text, links_text, nodes_text, word,
+    Style, count, document, escape, fault_text, kind_json, kind_text, links_text, nodes_text, word,
 };
 use crate::cli::survey::{self, Asked};
 use crate::cli::{Error, Global, output};
@@ -109,7 +109,9 @@ pub(crate) fn show(global: &Global, args: &ShowArgs) -> Result<(), Error> {
         Response::Status(status) => Ok(Some(*status)),
         _ => Ok(None),
     });
-    let nodes_table = if args.links { links_table(&nodes) } else { nodes_table(&record, &nodes) };
+    let style = output::style();
+    let nodes_table =
+        if args.links { links_table(&nodes, style) } else { nodes_table(&record, &nodes, style) };
     let text = facts(&record, &nodes, &TimeZone::system()) + &nodes_table;
     output::answer(global, &show_json(&record, &nodes), &text)
 }
@@ -201,19 +203,23 @@ fn facts(record: &Record, nodes: &[Asked<Status>], zone: &TimeZone) -> String {
 }
 
 /// Each node, and the nodes that it is linked to.
-fn links_table(nodes: &[Asked<Status>]) -> String {
+fn links_table(nodes: &[Asked<Status>], style: Style) -> String {
     let row = |node: &Asked<Status>| {
         let linked = node.answer.as_ref().map(|status| {
             let numbers: BTreeSet<u32> = linked(status).map(|node| node.0).collect();
             fault_text::ranges_or(&args::joined(numbers.into_iter().map(|one| (one, one))), "none")
         });
-        [node.record.node.to_string(), word(&node.state), linked.unwrap_or("-".into())]
+        [
+            style.node(node.record.node),
+            style.state(node.state, &word(&node.state)),
+            linked.unwrap_or("-".into()),
+        ]
     };
     table([">node", "state", "linked to"], nodes.iter().map(row).collect())
 }
 
 /// A table of the nodes, then the sums.
-fn nodes_table(record: &Record, nodes: &[Asked<Status>]) -> String {
+fn nodes_table(record: &Record, nodes: &[Asked<Status>], style: Style) -> String {
     let labels = &record.particulars.labels;
     let name = if labels.0.is_empty() { "" } else { "name" };
     let headings = [">node", "address", ">pid", "state", ">peers", ">messages", ">unread", name];
@@ -221,10 +227,10 @@ fn nodes_table(record: &Record, nodes: &[Asked<Status>]) -> String {
     let row = |node: &Asked<Status>| {
         let status = node.answer.as_ref();
         [
-            node.record.node.to_string(),
+            style.node(node.record.node),
             node.record.addr.to_string(),
             shown(pid(node).map(u64::from)),
-            word(&node.state),
+            style.state(node.state, &word(&node.state)),
             shown(status.map(links)),
             shown(status.map(|status| status.messages)),
             shown(status.map(|status| status.unread)),
@@ -366,7 +372,7 @@ pub(crate) mod tests {
     }
 
     fn show_text(record: &Record, nodes: &[Asked<Status>]) -> String {
-        facts(record, nodes, &TimeZone::UTC) + &nodes_table(record, nodes)
+        facts(record, nodes, &TimeZone::UTC) + &nodes_table(record, nodes, Style::default())
     }
 
     /// Two nodes of a ring.

@@ -12,10 +12,10 @@ pub(crate) fn table<const N: usize>(headings: [&str; N], rows: Vec<[String; N]>)
 pub(crate) fn lines(headings: &[&str], mut rows: Vec<Vec<String>>) -> String {
     let name = |heading: &&str| heading.trim_start_matches('>').to_owned();
     rows.insert(0, headings.iter().map(name).collect());
-    let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max();
+    let width = |column: usize| rows.iter().map(|row| visible(&row[column])).max();
     let widths: Vec<usize> = (0..headings.len()).filter_map(width).collect();
     let cell = |(column, cell): (usize, &String)| {
-        let width = widths[column];
+        let width = widths[column] + cell.chars().count() - visible(cell);
         match headings[column].starts_with('>') {
             true => format!("{cell:>width$}"),
             false => format!("{cell:<width$}"),
@@ -26,6 +26,12 @@ pub(crate) fn lines(headings: &[&str], mut rows: Vec<Vec<String>>) -> String {
         format!("{}\n", cells.join("  ").trim_end())
     };
     rows.iter().map(line).collect()
+}
+
+/// How many columns a text takes: its colours take none.
+pub(crate) fn visible(text: &str) -> usize {
+    let codes = text.split('\x1b').skip(1).filter_map(|rest| Some(rest.find('m')? + 2));
+    text.chars().count().saturating_sub(codes.sum())
 }
 
 #[cfg(test)]

@@ -190,7 +190,7 @@ impl<'a> Drawn<'a> {
 /// `12 +412 µs`, `12 Vienna +412 µs`; the root has no time.
 fn node(branch: &Branch, labels: &Labels, style: Style) -> String {
     let label = labels.of(branch.node.0).map(|label| format!(" {}", escape::text(label)));
-    let number = style.bold(&branch.node.to_string()) + &label.unwrap_or_default();
+    let number = style.node(branch.node) + &label.unwrap_or_default();
     match branch.after_us {
         Some(_) if branch.hops == 0 => number,
         None => format!("{number} {}", style.dim("(does not tell)")),

@@ -68,6 +68,7 @@ class Graph {
       class: "node", role: "button", tabindex: "-1", "data-node": node.n,
       transform: `translate(${node.x} ${node.y})`,
     }, parent);
+    group.style.setProperty("--own", node.colour);
     make("circle", { class: "rim", r: node.d / 2 + 0.12 }, group);
     make("circle", { class: "disc", r: node.d / 2 }, group);
     const number = make("text", {}, group);
