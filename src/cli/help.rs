@@ -2,6 +2,7 @@
 
 use clap::{Arg, Command, CommandFactory, FromArgMatches};
 
+use super::render::columns::folded;
 use super::{Cli, Error, output};
 use pages::PAGES;
 
@@ -82,6 +83,9 @@ const EXAMPLE_LINES: usize = 7;
 /// Columns for the names of options and commands.
 const NAME_COLUMNS: usize = 20;
 
+/// On a narrower terminal, descriptions stand below their names.
+const BESIDE_MIN: usize = 60;
+
 /// No line of help is longer, however wide the terminal is.
 const WIDTH_MAX: usize = 100;
 
@@ -119,8 +123,9 @@ pub(super) fn command() -> Command {
         command.after_long_help(wrapped(&text, width)).after_help(examples)
     };
     let all = Cli::command().mut_subcommands(explained);
-    let (short, long) = (short(width), long(&all));
-    all.override_usage("gossip COMMAND [OPTIONS]")
+    let (short, long) = (short(width), long(&all, width));
+    all.term_width(width)
+        .override_usage("gossip COMMAND [OPTIONS]")
         .help_template("{about}\n\n{usage-heading} {usage}{after-help}")
         .after_help(short)
         .after_long_help(long)
@@ -148,9 +153,13 @@ fn short(width: usize) -> String {
 }
 
 /// A line for each command and option.
-fn long(all: &Command) -> String {
+fn long(all: &Command, width: usize) -> String {
     let row = |name: &str, about: Option<&clap::builder::StyledStr>| {
-        format!("  {name:<NAME_COLUMNS$}{}\n", about.map(ToString::to_string).unwrap_or_default())
+        let about = about.map(ToString::to_string).unwrap_or_default();
+        if width < BESIDE_MIN || name.len() >= NAME_COLUMNS {
+            return format!("  {name}\n{}\n", wrapped(&format!("{DESCRIPTION}{about}"), width));
+        }
+        folded(&format!("  {name:<NAME_COLUMNS$}{about}"), width, 2 + NAME_COLUMNS) + "\n"
     };
     let command = |name: &&str| row(name, all.find_subcommand(name).and_then(Command::get_about));
     let group = |(name, commands): &(&str, &[&str])| {
@@ -210,10 +219,8 @@ fn wrapped(text: &str, width: usize) -> String {
 pub(crate) fn run(args: &Args) -> Result<(), Error> {
     let topic = args.topic.as_deref();
     if let Some(page) = PAGES.iter().find(|page| Some(page.name) == topic) {
-        return output::result(&format!(
-            "{}\n",
-            wrapped(&(page.text)(), output::width().min(WIDTH_MAX)).trim_end()
-        ));
+        let text = wrapped(&(page.text)(), output::width().min(WIDTH_MAX));
+        return output::result(&(output::fitted(text.trim_end()) + "\n"));
     }
     let words = ["gossip"].into_iter().chain(topic).chain(["--help"]);
     match parse(words) {

@@ -11,7 +11,7 @@ use rustix::io::Errno;
 
 use crate::cli::interrupt::{self, Interrupt};
 use crate::cli::render::document::Document;
-use crate::cli::render::{Style, count, escape};
+use crate::cli::render::{Style, columns, count, escape};
 use crate::cli::{Error, Global};
 
 /// The width of what is written to a file or a pipe.
@@ -36,6 +36,9 @@ static MANNERS: OnceLock<(bool, Colour)> = OnceLock::new();
 pub(crate) fn behave(quiet: bool, colour: Colour) {
     // A process has one command line.
     let _ = MANNERS.set((quiet, colour));
+    if let Some(width) = terminal_width() {
+        columns::fit(width);
+    }
 }
 
 /// Whether nothing is wanted but answers and errors.
@@ -119,7 +122,13 @@ pub(crate) fn json(document: &impl Document) -> Result<(), Error> {
 
 /// Writes a result: as a document where programs read it, and else as text.
 pub(crate) fn answer(global: &Global, document: &impl Document, text: &str) -> Result<(), Error> {
-    if global.json { json(document) } else { result(text) }
+    if global.json { json(document) } else { result(&fitted(text)) }
+}
+
+/// Text of ours, with lines broken between words where the terminal would break them anywhere.
+pub(crate) fn fitted(text: &str) -> String {
+    let lines = text.split('\n').map(|line| columns::folded(line, columns::room(), 4));
+    lines.collect::<Vec<_>>().join("\n")
 }
 
 /// Whether this name means stdout, as it does everywhere.
@@ -210,8 +219,12 @@ pub(crate) fn wants_colour(stream: &impl IsTerminal) -> bool {
 
 /// How many characters fit a line of the terminal; where there is none, as many as read well.
 pub(crate) fn width() -> usize {
-    let columns = rustix::termios::tcgetwinsize(io::stdout()).map_or(0, |size| size.ws_col);
-    if columns == 0 { WIDTH_ELSEWHERE } else { usize::from(columns).max(WIDTH_MIN) }
+    terminal_width().unwrap_or(WIDTH_ELSEWHERE)
+}
+
+fn terminal_width() -> Option<usize> {
+    let columns = rustix::termios::tcgetwinsize(io::stdout()).ok()?.ws_col;
+    (columns > 0).then(|| usize::from(columns).max(WIDTH_MIN))
 }
 
 /// Tells when nobody reads stdout any more, as after `| head`: a program that has nothing to write for

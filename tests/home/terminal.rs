@@ -1,6 +1,51 @@
 //! What a person sees on a terminal: colours, and lines that fit.
 
-use crate::harness::Lab;
+use crate::harness::{Lab, finish, path_to_program};
+use crate::help::commands;
+
+/// The lines that a script writes to a terminal of this width, and that do not fit it.
+fn too_long(lab: &Lab, width: usize, script: &str) -> Vec<String> {
+    let mut terminal = lab.tool("script");
+    terminal.args(["-qec", &format!("set -e; stty cols {width}; {script}"), "/dev/null"]);
+    terminal.env("PATH", path_to_program()).env("NO_COLOR", "1");
+    let shown = finish(terminal.spawn().unwrap()).ok(script);
+    shown.lines().filter(|line| line.chars().count() > width).map(str::to_owned).collect()
+}
+
+#[test]
+fn all_help_fits_40_and_80_columns() {
+    let lab = Lab::new();
+    let topics = commands(&lab).join(" ") + " topologies strategies limits experiments ''";
+    for width in [40, 80] {
+        let mut long = too_long(
+            &lab,
+            width,
+            &format!("gossip -h; for it in {topics}; do gossip help $it; done"),
+        );
+        // Neither a single word nor clap's line of usage can be broken.
+        long.retain(|line| line.trim().contains(' ') && !line.starts_with("Usage: "));
+        assert!(long.is_empty(), "{width}: {long:#?}");
+    }
+}
+
+#[test]
+fn results_fit_40_columns() {
+    let lab = Lab::new();
+    lab.start("-n 8");
+    let lines = [
+        "send-message 1 apple",
+        "wait-message last",
+        "status",
+        "list-networks",
+        "show-network",
+        "list-peers 1",
+        "trace-message last",
+        "simulate -n 50",
+        "compare-strategies -n 20 --strategies flood,tree --runs 2",
+    ];
+    let long = too_long(&lab, 40, &lines.map(|line| format!("gossip -q {line}")).join("; "));
+    assert!(long.is_empty(), "{long:#?}");
+}
 
 #[test]
 fn a_node_has_one_colour_in_terminal_picture_and_page() {

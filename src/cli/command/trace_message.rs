@@ -115,7 +115,7 @@ fn show(global: &Global, args: &Args, record: &Record, traces: &[Trace]) -> Resu
         full: args.full,
         labels: record.particulars.labels.clone(),
     };
-    output::result(&render::text(traces, &view))
+    output::result(&output::fitted(&render::text(traces, &view)))
 }
 
 /// What a node says: its links, what it has of each message, and messages that may be meant by the

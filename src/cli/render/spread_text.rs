@@ -9,7 +9,7 @@ use crate::cli::args;
 use crate::protocol::{NodeId, StrategyChoice, What};
 use crate::spread::{Coverage, Figure, Has, Lacks, Point, Trace};
 
-/// The curve's height in lines, and its width at most.
+/// The curve's height in lines, and its usual width. It takes three fifths of a wider terminal.
 const CURVE_LINES: usize = 5;
 const CURVE_COLUMNS: usize = 60;
 /// Bars, by the eighths of a line that they fill.
@@ -67,7 +67,7 @@ fn headline(trace: &Trace, view: &View) -> String {
 /// Coverage over time, drawn with blocks.
 fn curve(trace: &Trace, view: &View) -> String {
     let points = &trace.figures.coverage_over_time;
-    let columns = view.width.saturating_sub(10).clamp(10, CURVE_COLUMNS);
+    let columns = view.width.saturating_sub(10).clamp(10, CURVE_COLUMNS.max(view.width * 3 / 5));
     let levels: Vec<usize> = (0..columns).map(|at| level(points, at, columns)).collect();
     let coverage = trace.figures.coverage;
     // No share can be told where it is not known of all nodes.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::incident_text;
 use crate::cli::args::strategy_options;
 use crate::cli::args::topology_choice::Chosen;
-use crate::cli::render::columns::table;
+use crate::cli::render::columns::{self, table};
 use crate::cli::render::fault_text::effect_text;
 use crate::cli::render::time_text::{self, micros};
 use crate::cli::render::{count, document, percent};
@@ -178,8 +178,10 @@ fn course_json(course: &Course) -> document::Spread {
 /// count from the sending of that message.
 fn courses(outcome: &Outcome) -> String {
     if outcome.messages.len() <= 1 {
+        // The two columns before it take up to 20.
+        let bar = BAR.min(columns::room().saturating_sub(20) as f64);
         let point = |(after, coverage): (Duration, f64)| {
-            [time_text::span(after), percent(coverage), "█".repeat((coverage * BAR) as usize)]
+            [time_text::span(after), percent(coverage), "█".repeat((coverage * bar) as usize)]
         };
         let points = outcome.spread.coverage_over_time(LINES_MAX);
         return table([">after", ">coverage", ""], points.into_iter().map(point).collect());
