@@ -159,6 +159,45 @@ fn people_see_one_line_for_each_event() {
     assert_eq!(finish(child).code, Some(0));
 }
 
+#[test]
+fn what_commands_do_is_shown() {
+    let lab = Lab::new();
+    lab.start("circular -n 4");
+    let mut watcher = Watcher::new(&lab, "--kind process,fault");
+    for (line, name) in [
+        ("partition-network 1-2 3-4", "fault_injected"),
+        ("heal-network", "fault_healed"),
+        ("pause-node 2", "paused"),
+        ("resume-node 2", "resumed"),
+        ("pause-node 2", "paused"),
+        ("kill-node 2", "killed"),
+        ("start-node 2", "started"),
+        ("add-node", "started"),
+        ("remove-node 3", "removed"),
+    ] {
+        lab.ok(line);
+        let next = || serde_json::from_str::<Value>(&watcher.lines.next(name)).unwrap();
+        let act = std::iter::repeat_with(next)
+            .find(|it| it["event"] != "joined" && it["event"] != "gone");
+        assert_eq!(act.unwrap()["event"], name, "{line}");
+    }
+    watcher.signal(Signal::INT);
+    watcher.ends();
+}
+
+#[test]
+fn filters_choose_nodes_and_a_message() {
+    let lab = Lab::new();
+    lab.start("circular -n 4");
+    let mut watcher = Watcher::new(&lab, "--node 2-3 --message 1.2 --count 2");
+    lab.send_many(1, 3);
+    for node in [2, 3] {
+        assert_eq!(watcher.event(node, "delivered")["id"], "1.2");
+    }
+    assert_eq!(watcher.ends(), [""; 0]);
+    lab.run("watch-network --kind bananas").misuses("no such kind");
+}
+
 fn subscribe(lab: &Lab, node: u32) -> Subscription {
     lab.record().connect(NodeId(node)).unwrap().subscribe().unwrap()
 }

@@ -13,6 +13,7 @@ use crate::cli::Error;
 use crate::control::Response;
 use crate::network::{NodeRecord, ProcessId, Record};
 use crate::protocol::{Event, NodeId, Wall};
+use crate::runtime::clock;
 
 /// A follower does little: small stacks let a thousand of them be.
 const STACK_BYTES: usize = 128 << 10;
@@ -20,8 +21,8 @@ const STACK_BYTES: usize = 128 << 10;
 /// What is told of one node.
 #[derive(Debug)]
 pub(crate) enum Told {
-    /// Its events are pushed to us from now on.
-    Followed,
+    /// Its events are pushed to us from then on.
+    Followed(Wall),
     Event {
         at: Wall,
         event: Event,
@@ -30,7 +31,7 @@ pub(crate) enum Told {
     /// knows how many, since we were stopped for long.
     Lost(Option<u64>),
     /// The node hung up, or did not answer at all. Its process tells its lives apart.
-    Gone(ProcessId),
+    Gone(ProcessId, Wall),
 }
 
 /// Follows a node in a thread of its own until it is gone.
@@ -44,7 +45,7 @@ pub(crate) fn start(
     let named = thread::Builder::new().name(format!("node-{number}")).stack_size(STACK_BYTES);
     let followed = named.spawn(move || {
         follow(&record, number, &tell);
-        let _ = tell.send((number, Told::Gone(process)));
+        let _ = tell.send((number, Told::Gone(process, clock::now().wall)));
     });
     followed.map(drop).map_err(|error| {
         Error::failed(
@@ -60,7 +61,7 @@ fn follow(record: &Record, node: NodeId, tell: &Sender<(NodeId, Told)>) -> Optio
     let mut teller = Teller { node, tell, lost: 0 };
     let subscribe = || record.connect(node).ok()?.subscribe().ok();
     let mut events = subscribe()?;
-    tell.send((node, Told::Followed)).ok()?;
+    tell.send((node, Told::Followed(clock::now().wall))).ok()?;
     yield_to_nodes();
     loop {
         match events.wait() {

@@ -12,6 +12,7 @@ use crate::topology::file::Particulars;
 pub(crate) mod columns;
 pub(crate) mod document;
 pub(crate) mod escape;
+pub(crate) mod event_line;
 pub(crate) mod event_text;
 pub(crate) mod fault_text;
 pub(crate) mod figures_text;

@@ -117,7 +117,8 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     }
     interrupt::wait_for_children();
     let ready = |_| "Ctrl-C stops the network".to_owned();
-    let shown = said.and_then(|()| watch_network::watch(global, &interrupt, u64::MAX, &ready));
+    let shown =
+        said.and_then(|()| watch_network::watch(global, &interrupt, &Default::default(), &ready));
     // Whatever ended it: a network in the foreground does not outlive its command.
     let stopped = networks::stop_if_running(&global.network);
     shown.and(stopped)

@@ -7,28 +7,34 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crossbeam_channel::{Receiver, Sender, after, bounded, select};
+use crossbeam_channel::{Receiver, Sender, after, bounded, never, select};
 
+use crate::cli::args::{self, Nodes};
 use crate::cli::follow::{self, Told};
 use crate::cli::interrupt::{self, Interrupt};
+use crate::cli::render::count;
 use crate::cli::render::document::Happened;
+use crate::cli::render::event_line::{Form, Kind, Line};
 use crate::cli::render::time_text::TimeZone;
-use crate::cli::render::{count, event_text};
 use crate::cli::{Error, Global, output, survey};
-use crate::network::{self, ProcessId, Record, StateDir, TooFewFiles};
-use crate::protocol::{Event, NodeId, Wall};
+use crate::network::{self, ProcessId, Record, StateDir, TooFewFiles, Trouble};
+use crate::protocol::{Event, MessageId, NodeId, Wall};
 use crate::runtime::clock;
+
+mod acts;
+mod window;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
   gossip watch-network
-  gossip watch-network --count 100
+  gossip watch-network --node 1-4 --kind peer,link
+  gossip watch-network --message 8.1 --count 16
   gossip watch-network --json | jq -c 'select(.event == \"delivered\") | [.node, .id, .hops]'
 
 One line for each event: a message accepted or delivered (with its hops, and the time since its
 sending), a peer suspected, dead, heard from (again) or gone, a link made or given up, a limit hit
-for the first time. Nodes that are added or started later are watched, too. With --json each line
-is a document: {\"at\": …, \"node\": 9, \"event\": \"delivered\", \"id\": \"8.1\", …}, with all of a long text.
+for the first time; and what commands do: faults, heals, pauses, kills and starts. Nodes that are
+added or started later are watched, too. With --json each line is a document, with all of a long text.
 
 Nodes push what happens, and never wait for subscribers: on a busy machine watching comes last.
 Events that come too fast are not shown, and a line says how many they were. Ctrl-C ends it.";
@@ -42,12 +48,45 @@ const LINE_BYTES: usize = 60;
 /// How long to let lines gather before the next are written.
 const PAUSE: Duration = Duration::from_millis(100);
 
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Default, clap::Args)]
 pub(crate) struct Args {
     /// End after this many events
     #[arg(short = 'n', long, value_name = "COUNT")]
     #[arg(value_parser = clap::value_parser!(u64).range(1..))]
     count: Option<u64>,
+
+    /// Only what happens at these nodes: 4, 4-6 or 1,3
+    #[arg(long, value_name = "NODES", value_parser = args::nodes)]
+    node: Option<Nodes>,
+
+    /// Only what happens to this message
+    #[arg(long, value_name = "ID")]
+    message: Option<MessageId>,
+
+    /// Only events of these kinds, with commas between them
+    #[arg(long, value_name = "KIND", value_delimiter = ',')]
+    kind: Vec<Kind>,
+}
+
+impl Args {
+    /// Whether a line passes all filters. Faults concern every node, and lost events may have been of any kind.
+    fn shows(&self, line: &Line) -> bool {
+        let is_there = self.node.as_ref().zip(line.node).is_none_or(|(Nodes(ranges), node)| {
+            ranges.iter().any(|(first, last)| (*first..=*last).contains(&node.0))
+        });
+        let id = match &line.what {
+            Happened::Lost { .. } => return is_there,
+            Happened::Accepted { id, .. }
+            | Happened::Delivered { id, .. }
+            | Happened::MessageStuck { id, .. } => id,
+            _ => "",
+        };
+        // `8.1` stands for `8.1@2`, too: nobody knows the incarnation of a node that is run by hand.
+        let is_meant = |wanted: String| id == wanted || id.starts_with(&(wanted + "@"));
+        is_there
+            && self.message.is_none_or(|wanted| is_meant(wanted.to_string()))
+            && (self.kind.is_empty() || self.kind.contains(&line.kind()))
+    }
 }
 
 /// Shows events until Ctrl-C, or until there were enough of them.
@@ -58,7 +97,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         let nodes = count(followed, "node");
         format!("watching {nodes} of network {}; Ctrl-C ends it", global.network)
     };
-    watch(global, &interrupt::watch()?, args.count.unwrap_or(u64::MAX), &ready)
+    watch(global, &interrupt::watch()?, args, &ready)
 }
 
 /// Shows events until a signal comes, until there were enough of them, until nobody reads any
@@ -67,7 +106,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
 pub(crate) fn watch(
     global: &Global,
     interrupt: &Interrupt,
-    enough: u64,
+    args: &Args,
     ready: &dyn Fn(u64) -> String,
 ) -> Result<(), Error> {
     let state = StateDir::from_env()?;
@@ -86,82 +125,35 @@ pub(crate) fn watch(
     let mut watch = Watch {
         global,
         ready,
-        zone: TimeZone::system(),
+        args,
+        form: Form {
+            json: global.json,
+            zone: TimeZone::system(),
+            style: output::style(),
+            digits: 1,
+        },
+        waiting: Vec::new(),
+        troubles: record.history.troubles.clone(),
         tell,
         followed: BTreeMap::new(),
-        left: enough,
+        left: args.count.unwrap_or(u64::MAX),
         expected,
         joined: 0,
         stranger: false,
     };
     watch.follow(record)?;
-    loop {
-        select! {
-            recv(interrupt.signals) -> _ => return Ok(()),
-            recv(reader_left) -> _ => return Ok(()),
-            recv(changes) -> _ => watch.look_for_nodes(&state)?,
-            recv(told) -> first => {
-                let Ok(first) = first else { return Ok(()) };
-                watch.show(gathered(first, &told, &interrupt.signals, &after(PAUSE)), interrupt)?;
-                if interrupt.seen() || watch.left == 0 {
-                    return Ok(());
-                }
-                if watch.stranger {
-                    watch.look_for_nodes(&state)?;
-                }
-                if watch.followed.is_empty() {
-                    output::note("no node is left");
-                    return Ok(());
-                }
-            }
-        }
-    }
-}
-
-/// All that is told until the pause is over, or a signal comes. Each node is heard over a connection of its own: news
-/// of what led to an event may come after the event. And few large writes do.
-fn gathered<T>(
-    first: (NodeId, Told),
-    told: &Receiver<(NodeId, Told)>,
-    signals: &Receiver<()>,
-    pause: &Receiver<T>,
-) -> Vec<(NodeId, Told)> {
-    select! {
-        recv(signals) -> _ => {}
-        recv(pause) -> _ => {}
-    }
-    batch(first, told)
-}
-
-/// All that waits behind the first, up to about a batch's size. Events come in the order of their
-/// time: the nodes share a clock.
-fn batch(first: (NodeId, Told), told: &Receiver<(NodeId, Told)>) -> Vec<(NodeId, Told)> {
-    let mut waiting = vec![first];
-    let mut bytes = 0;
-    while bytes < BATCH_BYTES
-        && let Ok((node, told)) = told.try_recv()
-    {
-        bytes += LINE_BYTES;
-        if let Told::Event { event, .. } = &told {
-            bytes += event.payload().len();
-        }
-        waiting.push((node, told));
-    }
-    // News of nodes stay where they are between the events.
-    let mut at = Wall(0);
-    waiting.sort_by_cached_key(|(_, told)| {
-        if let Told::Event { at: time, .. } = told {
-            at = *time;
-        }
-        at
-    });
-    waiting
+    watch.until_over(&state, &told, [&changes, &reader_left], interrupt)
 }
 
 struct Watch<'a> {
     global: &'a Global,
     ready: &'a dyn Fn(u64) -> String,
-    zone: TimeZone,
+    args: &'a Args,
+    form: Form,
+    /// Lines that are not shown yet: a few batches at most.
+    waiting: Vec<Line>,
+    /// The network's history, as it was last seen.
+    troubles: Vec<Trouble>,
     /// The channel that each follower tells into.
     tell: Sender<(NodeId, Told)>,
     /// The nodes that are followed.
@@ -177,8 +169,48 @@ struct Watch<'a> {
 }
 
 impl Watch<'_> {
+    fn until_over(
+        &mut self,
+        state: &StateDir,
+        told: &Receiver<(NodeId, Told)>,
+        [changes, reader_left]: [&Receiver<()>; 2],
+        interrupt: &Interrupt,
+    ) -> Result<(), Error> {
+        // While a pause runs, all that is told gathers: few large writes do.
+        let (mut pause, no_pause, nothing) = (None, never(), never());
+        loop {
+            select! {
+                recv(interrupt.signals) -> _ => {}
+                recv(reader_left) -> _ => return Ok(()),
+                recv(changes) -> _ => self.look_for_nodes(state)?,
+                recv(if pause.is_none() { told } else { &nothing }) -> first => self.take(first),
+                recv(pause.as_ref().unwrap_or(&no_pause)) -> _ => {
+                    pause = None;
+                    self.take(told.try_iter());
+                    self.show(clock::now().wall, interrupt)?;
+                }
+            }
+            if self.stranger {
+                self.look_for_nodes(state)?;
+            }
+            if interrupt.seen() || self.left == 0 || self.followed.is_empty() {
+                break;
+            }
+            if pause.is_none() && !self.waiting.is_empty() {
+                pause = Some(after(PAUSE));
+            }
+        }
+        self.take(told.try_iter());
+        self.show(Wall(u64::MAX), interrupt)?;
+        if self.followed.is_empty() {
+            output::note("no node is left");
+        }
+        Ok(())
+    }
+
     /// Follows each node of this record that runs and is not followed yet.
     fn follow(&mut self, record: Record) -> Result<(), Error> {
+        self.form.digits = record.nodes.last().map_or(1, |last| last.node.to_string().len());
         let record = Arc::new(record);
         for node in record.nodes.iter().filter(|node| record.is_running(node)) {
             if self.followed.get(&node.node) != Some(&node.process) {
@@ -189,77 +221,74 @@ impl Watch<'_> {
         Ok(())
     }
 
-    /// Writes what was told.
-    fn show(&mut self, told: Vec<(NodeId, Told)>, interrupt: &Interrupt) -> Result<(), Error> {
-        let begins = self.expected > 0;
-        let text: String =
-            told.into_iter().filter_map(|(node, told)| self.line(node, &told)).collect();
-        if !text.is_empty() {
-            output::result_until(&text, interrupt)?;
+    /// Takes in what was told, up to about a batch's size.
+    fn take(&mut self, told: impl IntoIterator<Item = (NodeId, Told)>) {
+        let (begins, mut bytes) = (self.expected > 0, 0);
+        for (node, told) in told {
+            bytes += LINE_BYTES;
+            if let Told::Event { event, .. } = &told {
+                bytes += event.payload().len();
+            }
+            let line = self.line(node, &told);
+            self.waiting.extend(line);
+            if bytes >= BATCH_BYTES {
+                break;
+            }
         }
         if begins && self.expected == 0 && self.joined > 0 {
             output::note(&(self.ready)(self.joined));
         }
-        Ok(())
+    }
+
+    /// Writes the lines that are due at this time.
+    fn show(&mut self, now: Wall, interrupt: &Interrupt) -> Result<(), Error> {
+        let mut text = String::new();
+        for line in window::ripe(&mut self.waiting, now) {
+            if self.left > 0 && self.args.shows(&line) {
+                let is_remark =
+                    matches!(line.what, Happened::Joined | Happened::Gone | Happened::Lost { .. });
+                self.left -= u64::from(!is_remark);
+                text.push_str(&self.form.text(line));
+            }
+        }
+        output::result_until(&text, interrupt)
     }
 
     /// Takes note of what was told, and gives the line that shows it.
-    fn line(&mut self, node: NodeId, told: &Told) -> Option<String> {
-        match told {
-            Told::Followed if self.expected > 0 => {
+    fn line(&mut self, node: NodeId, told: &Told) -> Option<Line> {
+        Some(match told {
+            Told::Followed(_) if self.expected > 0 => {
                 self.expected -= 1;
                 self.joined += 1;
                 return None;
             }
-            Told::Gone(process) => {
+            Told::Followed(at) => Line::new(*at, node, Happened::Joined, "joined"),
+            Told::Gone(process, at) => {
                 self.expected = self.expected.saturating_sub(1);
                 // It may have been started again, and be followed anew.
                 self.followed.retain(|other, life| *other != node || life != process);
+                Line::new(*at, node, Happened::Gone, "is gone")
             }
-            // A node that was paused as we began, for instance.
-            Told::Event { event: Event::PeerAlive { node } | Event::LinkMade { node }, .. } => {
-                self.stranger |= !self.followed.contains_key(node);
+            Told::Lost(lost) => Line::lost(clock::now().wall, node, *lost),
+            Told::Event { at, event } => {
+                // A node that was paused as we began, for instance.
+                if let Event::PeerAlive { node } | Event::LinkMade { node } = event {
+                    self.stranger |= !self.followed.contains_key(node);
+                }
+                Line::of(*at, node, event)
             }
-            _ => {}
-        }
-        if self.left == 0 {
-            return None;
-        }
-        self.left -= u64::from(matches!(told, Told::Event { .. }));
-        Some(line(self.global.json, &self.zone, node, told))
+        })
     }
 
-    /// Follows nodes that came, or came back.
+    /// Follows nodes that came, or came back, and notes what commands did.
     fn look_for_nodes(&mut self, state: &StateDir) -> Result<(), Error> {
         self.stranger = false;
         // Where it cannot be read, or is gone, those that are followed say the rest.
         let Ok(record) = state.load(&self.global.network) else { return Ok(()) };
+        self.waiting.extend(acts::between(&self.troubles, &record.history.troubles));
+        self.troubles.clone_from(&record.history.troubles);
         allow(&record)?;
         self.follow(record)
-    }
-}
-
-/// One event or remark, as a line.
-pub(super) fn line(json: bool, zone: &TimeZone, node: NodeId, told: &Told) -> String {
-    let (name, words) = match told {
-        Told::Event { at, event } if json => return event_text::json(*at, node, event),
-        Told::Event { at, event } => return event_text::text(zone, *at, node, event),
-        Told::Followed => (Happened::Joined, "joined".into()),
-        Told::Lost(Some(lost)) => (
-            Happened::Lost { count: Some(*lost) },
-            format!("was too fast: {} not shown", count(*lost, "event")),
-        ),
-        Told::Lost(None) => (
-            Happened::Lost { count: None },
-            "was too fast for too long: nobody counted what is not shown".into(),
-        ),
-        Told::Gone(_) => (Happened::Gone, "is gone".into()),
-    };
-    let now = clock::now().wall;
-    if json {
-        event_text::document(now, node, name)
-    } else {
-        event_text::line(zone, now, node, &words)
     }
 }
 
@@ -273,30 +302,4 @@ fn allow(record: &Record) -> Result<(), Error> {
             format!("`ulimit -n {needed}` raises that limit"),
         )
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use std::thread;
-
-    use crossbeam_channel::never;
-
-    use super::*;
-
-    #[test]
-    fn what_led_to_an_event_is_shown_before_it_though_it_is_told_later() {
-        let event = |node, at| {
-            (NodeId(node), Told::Event { at: Wall(at), event: Event::LinkMade { node: NodeId(9) } })
-        };
-        let (tell, told) = bounded(9);
-        let (end, pause) = bounded(0);
-        let teller = thread::Builder::new().spawn(move || {
-            tell.send(event(2, 100)).unwrap();
-            end.send(()).unwrap();
-        });
-        let gathered = gathered(event(1, 200), &told, &never(), &pause);
-        teller.unwrap().join().unwrap();
-        let order: Vec<u32> = gathered.iter().map(|(node, _)| node.0).collect();
-        assert_eq!(order, [2, 1]);
-    }
 }

@@ -1,20 +1,15 @@
-//! What happens at nodes, a line each, as `--foreground` and `run-node` show it.
+//! What happens at nodes, in words and for programs.
 
 use std::time::Duration;
 
-use super::document::{self, Document, Happened};
+use super::document::Happened;
 use super::time_text::{self, Detail, TimeZone};
 use super::{count, escape};
 use crate::protocol::{Event, NodeId, Wall};
 
-/// `14:03:22  node 9  got 8.1 from 8, 1 hop, 412 µs: banana`
+/// A line of a log: `14:03:22  node 9  got 8.1 from 8, 1 hop, 412 µs: banana`
 pub(crate) fn text(zone: &TimeZone, at: Wall, node: NodeId, event: &Event) -> String {
-    line(zone, at, node, &words(event))
-}
-
-/// One line about a node, in our own words.
-pub(crate) fn line(zone: &TimeZone, at: Wall, node: NodeId, words: &str) -> String {
-    format!("{}  node {node}  {words}\n", time_text::local(at, zone, Detail::Time))
+    format!("{}  node {node}  {}\n", time_text::local(at, zone, Detail::Time), words(event))
 }
 
 /// What happened, to be said after the number of the node.
@@ -52,11 +47,6 @@ fn shown(payload: &[u8]) -> String {
     escape::excerpt(&String::from_utf8_lossy(payload))
 }
 
-/// The same for programs: one JSON document per line.
-pub(crate) fn json(at: Wall, node: NodeId, event: &Event) -> String {
-    document(at, node, happened(event))
-}
-
 /// An event in the words of documents.
 pub(crate) fn happened(event: &Event) -> Happened {
     let text = String::from_utf8_lossy(event.payload()).into_owned();
@@ -84,14 +74,9 @@ pub(crate) fn happened(event: &Event) -> Happened {
     }
 }
 
-/// A document about a node, on a line.
-pub(crate) fn document(at: Wall, node: NodeId, what: Happened) -> String {
-    escape::json(&document::Event { at: time_text::rfc3339(at), node, what }.written())
-}
-
 #[cfg(test)]
 mod tests {
-    use serde_json::{Value, json};
+    use serde_json::json;
 
     use super::*;
     use crate::protocol::MessageId;
@@ -111,7 +96,7 @@ mod tests {
             text(&TimeZone::UTC, AT, NodeId(9), &event),
             "12:03:22  node 9  got 8.1 from 8, 1 hop, 412 µs: ba\\nna\\u{1b}na\n"
         );
-        let document: Value = serde_json::from_str(&json(AT, NodeId(9), &event)).unwrap();
+        let document = json!(happened(&event));
         assert_eq!(document["event"], "delivered");
         assert_eq!(document["text"], "ba\nna\x1bna");
     }
@@ -123,7 +108,7 @@ mod tests {
             text(&TimeZone::UTC, AT, NodeId(2), &event),
             "12:03:22  node 2  takes node 3 for dead\n"
         );
-        let document: Value = serde_json::from_str(&json(AT, NodeId(2), &event)).unwrap();
-        assert_eq!((&document["node"], &document["peer"]), (&json!(2), &json!(3)));
+        let document = json!(happened(&event));
+        assert_eq!(document["peer"], 3);
     }
 }

@@ -70,8 +70,13 @@ pub(crate) fn ranges_or(ranges: &[(u32, u32)], none: &str) -> String {
 /// The same for programs: shares as fractions, times in microseconds, nodes as ranges with both
 /// ends, null for all nodes.
 pub(crate) fn json(faults: &[Fault]) -> Vec<document::Fault> {
+    faults.iter().map(one_json).collect()
+}
+
+/// One of them.
+pub(crate) fn one_json(fault: &Fault) -> document::Fault {
     let some = |ranges: &Vec<(u32, u32)>| (!ranges.is_empty()).then(|| ranges.clone());
-    let one = |fault: &Fault| match fault {
+    match fault {
         Fault::Effect(FaultRule { from, to, effect }) => document::Fault::Effect {
             senders: some(from),
             receivers: some(to),
@@ -83,8 +88,7 @@ pub(crate) fn json(faults: &[Fault]) -> Vec<document::Fault> {
             corrupt: effect.corrupt,
         },
         Fault::Partition(groups) => document::Fault::Partition { groups: groups.clone() },
-    };
-    faults.iter().map(one).collect()
+    }
 }
 
 #[cfg(test)]

@@ -42,6 +42,11 @@ pub(crate) fn local(at: Wall, zone: &TimeZone, detail: Detail) -> String {
     moment(at).to_zoned(zone.clone()).strftime(form).to_string()
 }
 
+/// `14:03:22.041273`.
+pub(crate) fn precise(at: Wall, zone: &TimeZone) -> String {
+    moment(at).to_zoned(zone.clone()).strftime("%H:%M:%S%.6f").to_string()
+}
+
 /// RFC 3339 in UTC, with nanoseconds.
 pub(crate) fn rfc3339(at: Wall) -> String {
     format!("{:.9}", moment(at))

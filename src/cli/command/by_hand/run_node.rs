@@ -9,9 +9,8 @@ use std::time::Duration;
 
 use super::key_file;
 use crate::cli::args::strategy_options;
-use crate::cli::command::watch_network;
 use crate::cli::error::not_listening;
-use crate::cli::follow::Told;
+use crate::cli::render::event_line::{Form, Line};
 use crate::cli::render::event_text;
 use crate::cli::render::time_text::TimeZone;
 use crate::cli::{Error, Global, args, interrupt, limit_options, output};
@@ -148,17 +147,17 @@ fn config(args: &Args) -> Result<Config, Error> {
 /// the disk is full, lines are lost and counted, and the node goes on.
 fn print(json: bool, node: NodeId, events: Events) -> Result<JoinHandle<()>, Error> {
     let write = move || {
-        let (zone, mut out) = (TimeZone::system(), output::Lossy::default());
+        let form = Form { json, zone: TimeZone::system(), style: output::style(), digits: 1 };
+        let mut out = output::Lossy::default();
         let lines = |told: runtime::Told| {
             if let Some(event @ (Event::IncarnationRaised { .. } | Event::OtherKey { .. })) =
                 &told.event
             {
                 output::note(&format!("warning: node {node} {}", event_text::words(event)));
             }
-            let lost = (told.lost > 0).then_some(Told::Lost(Some(told.lost)));
-            let event = told.event.map(|event| Told::Event { at: told.at, event });
-            let told = lost.into_iter().chain(event);
-            told.map(|told| watch_network::line(json, &zone, node, &told)).collect::<String>()
+            let lost = (told.lost > 0).then(|| Line::lost(told.at, node, Some(told.lost)));
+            let event = told.event.map(|event| Line::of(told.at, node, &event));
+            lost.into_iter().chain(event).map(|line| form.text(line)).collect::<String>()
         };
         while let Ok(first) = events.wait(Duration::MAX) {
             // All that wait are written at once: a call to the system for each would take too long.

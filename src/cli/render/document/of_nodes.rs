@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use schemars::JsonSchema;
 use serde::Serialize;
 
+use super::of_networks::Fault;
 use crate::protocol::{NodeId, PeerInfo};
 
 /// What a command did with a node.
@@ -70,7 +71,8 @@ pub(crate) struct Peer {
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct Event {
     pub(crate) at: String,
-    pub(crate) node: NodeId,
+    /// Null for faults, which are of the whole network.
+    pub(crate) node: Option<NodeId>,
     #[serde(flatten)]
     pub(crate) what: Happened,
 }
@@ -107,6 +109,20 @@ pub(crate) enum Happened {
     NumberTaken { addr: SocketAddr },
     /// A node with another key called.
     OtherKey { addr: SocketAddr },
+    /// By `add-node` or `start-node`.
+    Started,
+    /// By `kill-node`.
+    Killed,
+    /// By `remove-node`.
+    Removed,
+    /// By `pause-node`.
+    Paused,
+    /// By `resume-node`.
+    Resumed,
+    /// By `inject-faults` or `partition-network`.
+    FaultInjected { fault: Fault },
+    /// By `heal-network`.
+    FaultHealed { fault: Fault },
     /// The node is watched from now on.
     Joined,
     /// The node hung up.

@@ -1,0 +1,33 @@
+//! Lines wait a moment, to be shown in the order of their times: nodes tell in batches, each over a connection of its own.
+
+use std::time::Duration;
+
+use crate::cli::render::event_line::Line;
+use crate::protocol::Wall;
+
+/// A node lets its events gather for 100 ms; the rest is for their way here.
+const HELD: Duration = Duration::from_millis(150);
+
+/// Takes out the lines that have waited long enough, oldest first. The nodes share a clock.
+pub(super) fn ripe(waiting: &mut Vec<Line>, now: Wall) -> Vec<Line> {
+    waiting.sort_by_key(|line| line.at);
+    // A line from the future shows that the clock was set back, and would wait for long.
+    waiting.extract_if(.., |line| line.at > now || now.since(line.at) >= HELD).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::protocol::NodeId;
+
+    #[test]
+    fn what_led_to_an_event_is_shown_before_it_though_it_is_told_later() {
+        let ms = |ms: u64| Wall(ms * 1_000_000);
+        let line = |at| Line::lost(ms(at), NodeId(1), None);
+        let mut waiting = vec![line(20)];
+        assert!(ripe(&mut waiting, ms(100)).is_empty());
+        waiting.extend([line(10), line(190), line(9_000)]);
+        let shown: Vec<Wall> = ripe(&mut waiting, ms(200)).iter().map(|line| line.at).collect();
+        assert_eq!(shown, [10, 20, 9_000].map(ms));
+    }
+}

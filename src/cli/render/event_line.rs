@@ -1,0 +1,133 @@
+//! The lines of `watch-network` and `run-node`: time, kind, node and words in columns, or a document.
+
+use clap::ValueEnum;
+use serde::Serialize;
+
+use super::document::{self, Document, Happened};
+use super::time_text::{self, TimeZone};
+use super::{Style, columns, count, escape, event_text, word};
+use crate::protocol::{Event, NodeId, Wall};
+
+/// On a narrower terminal, the words stand below the columns.
+const BESIDE_MIN: usize = 72;
+
+/// What a line is about.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ValueEnum)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Kind {
+    Message,
+    Peer,
+    Link,
+    Process,
+    Fault,
+    Warning,
+}
+
+/// Something that happened.
+#[derive(Debug)]
+pub(crate) struct Line {
+    pub(crate) at: Wall,
+    /// `None` where it is about the whole network.
+    pub(crate) node: Option<NodeId>,
+    pub(crate) what: Happened,
+    pub(crate) words: String,
+}
+
+impl Line {
+    pub(crate) fn of(at: Wall, node: NodeId, event: &Event) -> Self {
+        Self::new(at, node, event_text::happened(event), &event_text::words(event))
+    }
+
+    pub(crate) fn new(at: Wall, node: NodeId, what: Happened, words: &str) -> Self {
+        Self { at, node: Some(node), what, words: words.into() }
+    }
+
+    /// Tells of events that came too fast.
+    pub(crate) fn lost(at: Wall, node: NodeId, lost: Option<u64>) -> Self {
+        let words = match lost {
+            Some(lost) => format!("was too fast: {} not shown", count(lost, "event")),
+            None => "was too fast for too long: nobody counted what is not shown".into(),
+        };
+        Self::new(at, node, Happened::Lost { count: lost }, &words)
+    }
+
+    pub(crate) fn kind(&self) -> Kind {
+        use Happened as H;
+        match self.what {
+            H::Accepted { .. } | H::Delivered { .. } => Kind::Message,
+            H::PeerSuspected { .. }
+            | H::PeerDead { .. }
+            | H::PeerLeft { .. }
+            | H::PeerAlive { .. } => Kind::Peer,
+            H::LinkMade { .. } | H::LinkDropped { .. } | H::LinkBroken { .. } => Kind::Link,
+            H::Started | H::Killed | H::Removed | H::Paused | H::Resumed | H::Joined | H::Gone => {
+                Kind::Process
+            }
+            H::FaultInjected { .. } | H::FaultHealed { .. } => Kind::Fault,
+            H::MessageStuck { .. }
+            | H::LimitHit { .. }
+            | H::IncarnationRaised { .. }
+            | H::NumberTaken { .. }
+            | H::OtherKey { .. }
+            | H::Lost { .. } => Kind::Warning,
+        }
+    }
+}
+
+/// How lines are written.
+#[derive(Debug)]
+pub(crate) struct Form {
+    pub(crate) json: bool,
+    pub(crate) zone: TimeZone,
+    pub(crate) style: Style,
+    /// The digits of the highest number of a node.
+    pub(crate) digits: usize,
+}
+
+impl Form {
+    /// `14:03:22.041273  message  node  9  got 8.1 from 8, 1 hop, 412 µs: banana`
+    pub(crate) fn text(&self, line: Line) -> String {
+        let (kind, Line { at, node, what, words }) = (line.kind(), line);
+        if self.json {
+            return escape::json(
+                &document::Event { at: time_text::rfc3339(at), node, what }.written(),
+            );
+        }
+        let Self { style, digits, .. } = *self;
+        let colour = match kind {
+            Kind::Message => "32",
+            Kind::Peer => "36",
+            Kind::Link => "34",
+            Kind::Process => "35",
+            Kind::Fault => "31",
+            Kind::Warning => "33",
+        };
+        let kind = style.wrap(colour, &format!("{:<7}", word(&kind)));
+        let node = node.map_or(format!("     {:digits$}", ""), |node| {
+            let gap = digits.saturating_sub(node.to_string().len());
+            format!("node {:gap$}{}", "", style.node(node))
+        });
+        let head = format!("{}  {kind}  {node}", style.dim(&time_text::precise(at, &self.zone)));
+        match columns::room() {
+            room @ ..BESIDE_MIN => {
+                format!("{head}\n{}\n", columns::folded(&format!("  {words}"), room, 2))
+            }
+            room => {
+                columns::folded(&format!("{head}  {words}"), room, columns::visible(&head) + 2)
+                    + "\n"
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numbers_line_up_and_times_have_microseconds() {
+        let form = Form { json: false, zone: TimeZone::UTC, style: Style::default(), digits: 2 };
+        let line = Line::of(Wall(41_200_000), NodeId(2), &Event::PeerDead { node: NodeId(3) });
+        assert_eq!(form.text(line), "00:00:00.041200  peer     node  2  takes node 3 for dead\n");
+    }
+}
