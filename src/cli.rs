@@ -38,6 +38,9 @@ pub use help::completions::answer_shell;
 use help::{completions, man_pages, next_steps};
 pub use render::document::json_schema;
 
+use crate::network::StateDir;
+use crate::runtime::clock;
+
 const ABOUT: &str = "Start, watch, break and measure gossip networks on real UDP sockets";
 
 /// The whole command line.
@@ -64,6 +67,10 @@ struct GlobalOptions {
     /// Say nothing but the answer, and errors
     #[arg(short, global = true)]
     quiet: bool,
+
+    /// Say on stderr which nodes are asked, and how long it takes
+    #[arg(short, global = true)]
+    verbose: bool,
     /// Whether to use colours: on terminals, always or never
     #[arg(long, global = true, value_name = "auto|always|never", default_value = "auto")]
     color: output::Colour,
@@ -267,13 +274,22 @@ pub fn version() -> String {
 /// [`Error`], ready to be printed. It tells of changes that the command made before it failed.
 pub fn run(cli: &Cli) -> Result<(), Error> {
     interrupt::keep_ignored();
-    let GlobalOptions { network, json, quiet, color } = &cli.global;
-    output::behave(*quiet, *color);
+    let GlobalOptions { network, json, quiet, verbose, color } = &cli.global;
+    output::behave(output::Manners { quiet: *quiet, verbose: *verbose, colour: *color });
+    let began = clock::monotonic();
     let is_named = network.is_some() || network_choice::is_in_environment();
     let choose =
         if cli.command.needs_a_network() { network_choice::running } else { network_choice::named };
     let global = Global { network: choose(network.as_deref())?, is_named, json: *json };
-    carry_out(&cli.command, &global).map_err(|error| error.advising_on(&global.network))?;
+    if *verbose && cli.command.needs_a_network() {
+        let directory = StateDir::from_env()?.directory(&global.network)?;
+        output::detail(|| {
+            format!("network {} is remembered in {}", global.network, directory.display())
+        });
+    }
+    let done = carry_out(&cli.command, &global);
+    output::detail(|| format!("the command took {}", survey::since(began)));
+    done.map_err(|error| error.advising_on(&global.network))?;
     if let Some(next) = next_steps::after(&cli.command).filter(|_| !global.json) {
         output::hint(&error::advice_on(next, &global.network));
     }

@@ -29,13 +29,20 @@ pub(crate) enum Colour {
     Never,
 }
 
-/// Whether the command line leaves out remarks, and when it asks for colours. Set once.
-static MANNERS: OnceLock<(bool, Colour)> = OnceLock::new();
+/// How much the command line wants to be told, and when in colours.
+pub(crate) struct Manners {
+    pub(crate) quiet: bool,
+    pub(crate) verbose: bool,
+    pub(crate) colour: Colour,
+}
+
+/// Set once.
+static MANNERS: OnceLock<Manners> = OnceLock::new();
 
 /// Has all output keep to the command line.
-pub(crate) fn behave(quiet: bool, colour: Colour) {
+pub(crate) fn behave(manners: Manners) {
     // A process has one command line.
-    let _ = MANNERS.set((quiet, colour));
+    let _ = MANNERS.set(manners);
     if let Some(width) = terminal_width() {
         columns::fit(width);
     }
@@ -43,7 +50,7 @@ pub(crate) fn behave(quiet: bool, colour: Colour) {
 
 /// Whether nothing is wanted but answers and errors.
 pub(crate) fn is_quiet() -> bool {
-    MANNERS.get().is_some_and(|(quiet, _)| *quiet)
+    MANNERS.get().is_some_and(|manners| manners.quiet)
 }
 
 /// Writes a result, whole, to stdout.
@@ -173,6 +180,13 @@ pub(crate) fn note(text: &str) {
     let _ = writeln!(io::stderr().lock(), "{}", escape::lines(text));
 }
 
+/// Writes a remark that only `-v` asks for.
+pub(crate) fn detail(text: impl FnOnce() -> String) {
+    if MANNERS.get().is_some_and(|manners| manners.verbose) {
+        note(&text());
+    }
+}
+
 /// Writes a word on what may come next to stderr, where a person reads all of it.
 pub(crate) fn hint(text: &str) {
     let stderr = io::stderr();
@@ -207,9 +221,9 @@ pub(crate) fn style() -> Style {
 
 /// Whether a stream wants colour: a terminal that understands it, and nobody said no.
 pub(crate) fn wants_colour(stream: &impl IsTerminal) -> bool {
-    match MANNERS.get() {
-        Some((_, Colour::Always)) => return true,
-        Some((_, Colour::Never)) => return false,
+    match MANNERS.get().map(|manners| manners.colour) {
+        Some(Colour::Always) => return true,
+        Some(Colour::Never) => return false,
         _ => {}
     }
     let said_no = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());

@@ -1,11 +1,12 @@
 //! Questions to nodes: one, or all of a network at once.
 
-use super::Error;
-use super::render::count;
+use super::render::{count, time_text, word};
+use super::{Error, output};
 use crate::control::client::{self, Client};
 use crate::control::{Request, Response};
 use crate::network::{Fault, Matter, NodeRecord, Record, Trouble};
-use crate::protocol::{NodeId, PeerInfo};
+use crate::protocol::{Monotonic, NodeId, PeerInfo};
+use crate::runtime::clock;
 use crate::spread::{Faults, NodeState, Period};
 
 /// What a conversation with a node gave; `None` where the node answered something else than it
@@ -27,7 +28,9 @@ pub(crate) fn one<T>(
     node: NodeId,
     say: impl FnOnce(&mut Client) -> Said<T>,
 ) -> Result<T, Error> {
+    let began = clock::monotonic();
     let said = say(&mut record.connect(node)?).map_err(|error| Error::no_answer(node, &error))?;
+    output::detail(|| format!("node {node} answered in {}", since(began)));
     said.ok_or_else(|| Error::other_answer(node))
 }
 
@@ -38,7 +41,11 @@ pub(crate) fn all<T: Send + 'static>(
     say: impl Fn(&mut Client) -> Said<T> + Clone + Send + 'static,
 ) -> Vec<Asked<'_, T>> {
     let running = record.nodes.iter().filter(|node| record.is_running(node));
+    let began = clock::monotonic();
     let mut answers = record.ask_each(running, say);
+    output::detail(|| {
+        format!("{} answered in {}", count(answers.len() as u64, "node"), since(began))
+    });
     let asked = record.nodes.iter().map(|node| {
         let answer = answers.remove(&node.node);
         let state = match answer {
@@ -49,9 +56,17 @@ pub(crate) fn all<T: Send + 'static>(
             None if record.is_up(node) => NodeState::Silent,
             None => NodeState::Down,
         };
+        if answer.is_none() {
+            output::detail(|| format!("node {} at {} is {}", node.node, node.addr, word(&state)));
+        }
         Asked { record: node, state, answer }
     });
     asked.collect()
+}
+
+/// The time since then, in words.
+pub(crate) fn since(began: Monotonic) -> String {
+    time_text::span(clock::monotonic().since(began))
 }
 
 /// Asks a node for its neighbours, sorted by number.

@@ -64,3 +64,19 @@ fn one_command_is_for_several_nodes() {
     assert_eq!(started["nodes"].as_array().unwrap().len(), 3);
     assert_eq!(started["nodes"][2]["node"], 8);
 }
+
+#[test]
+fn verbose_says_on_stderr_who_was_asked() {
+    let lab = Lab::new();
+    lab.start("circular -n 3");
+    lab.ok("pause-node 3");
+    let run = lab.run("show-network -v");
+    for part in
+        ["network default is remembered in /", "2 nodes answered in ", " is paused", "took "]
+    {
+        assert!(run.stderr.contains(part) && !run.stdout.contains(part), "{part}: {run:?}");
+    }
+    assert!(lab.run("-v list-peers 1").stderr.contains("node 1 answered in "));
+    assert_eq!(lab.run("show-network").stderr, "");
+    assert!(lab.run("-v").misuses("no command").contains("`gossip -V` shows the version"));
+}

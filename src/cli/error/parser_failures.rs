@@ -37,6 +37,11 @@ impl Error {
                 return None;
             }
             K::InvalidSubcommand => mistake.no_command(all),
+            K::MissingSubcommand => (
+                "no command was given".into(),
+                "options alone do nothing".into(),
+                "`gossip --help` lists all commands; `gossip -V` shows the version".into(),
+            ),
             K::UnknownArgument => mistake.too_much(),
             K::InvalidValue | K::ValueValidation => mistake.no_value(),
             K::MissingRequiredArgument | K::TooFewValues | K::WrongNumberOfValues => {
