@@ -48,7 +48,9 @@ fn help_names_every_command_and_each_has_an_example() {
         for flag in ["-h", "--help"] {
             let help = lab.ok(&format!("{command} {flag}"));
             assert!(help.contains(&format!("  gossip {command}")), "{command}: {help}");
-            assert!(help.contains("--network <NAME>") && help.contains("--json"), "{command}");
+            let is_about_one = !["list-networks", "simulate", "new-key"].contains(&command);
+            assert_eq!(help.contains("--network <NAME>"), is_about_one, "{command}");
+            assert!(help.contains("--json"), "{command}");
         }
         assert_eq!(lab.ok(&format!("help {command}")), lab.ok(&format!("{command} --help")));
     }

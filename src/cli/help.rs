@@ -122,13 +122,27 @@ pub(super) fn command() -> Command {
         let examples = examples.take(EXAMPLE_LINES).collect::<Vec<_>>().join("\n");
         command.after_long_help(wrapped(&text, width)).after_help(examples)
     };
-    let all = Cli::command().mut_subcommands(explained);
+    let all = Cli::command().mut_args(option);
+    let globals: Vec<Arg> = all.get_arguments().cloned().collect();
+    let all = all.mut_subcommands(|command| without_idle(explained(command), &globals));
     let (short, long) = (short(width), long(&all, width));
     all.term_width(width)
         .override_usage("gossip COMMAND [OPTIONS]")
         .help_template("{about}\n\n{usage-heading} {usage}{after-help}")
         .after_help(short)
         .after_long_help(long)
+}
+
+/// Hides the global options that mean nothing to a command. It still takes them: a script may give the same to all.
+fn without_idle(command: Command, globals: &[Arg]) -> Command {
+    let idle: &[&str] = match command.get_name() {
+        "completions" | "help" => &["network", "json", "quiet", "verbose", "color"],
+        "list-networks" | "simulate" | "compare-strategies" | "run-experiment"
+        | "merge-results" | "new-key" | "man" => &["network"],
+        _ => &[],
+    };
+    let idle = globals.iter().filter(|option| idle.contains(&option.get_id().as_str()));
+    command.args(idle.map(|option| option.clone().hide(true)))
 }
 
 /// Parses a command line.

@@ -58,3 +58,12 @@ fn pages_hold_what_several_commands_share() {
     let error = lab.run("help bananas").misuses("no such page");
     assert!(error.contains("there is no help on bananas"), "{error}");
 }
+
+#[test]
+fn options_that_mean_nothing_to_a_command_are_not_offered() {
+    let lab = Lab::new();
+    assert!(lab.ok("help kill-node").contains("--network"));
+    assert!(!lab.ok("help simulate").contains("--network"));
+    assert!(!lab.ok("help completions").contains("--json"));
+    lab.ok("list-networks --network ring");
+}
