@@ -93,3 +93,13 @@ fn links_are_shown_by_node() {
         "{shown}"
     );
 }
+
+#[test]
+fn status_counts_the_pieces_of_a_network() {
+    let lab = Lab::new();
+    lab.start("circular -n 4");
+    lab.until("status", |said| said["networks"][0]["components"] == 1);
+    lab.ok("partition-network 1-2 3-4");
+    lab.until("status", |said| said["networks"][0]["components"] == 2);
+    assert!(lab.ok("status").contains("4 of 4 up, in 2 pieces, "));
+}

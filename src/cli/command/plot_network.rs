@@ -9,7 +9,7 @@ use crate::cli::render::{document, escape, fault_text, kind_json, links_text, wo
 use crate::cli::{Error, Global, output, survey};
 use crate::network::{NodeRecord, Record, StateDir};
 use crate::picture::{self, Picture, Scene, dot};
-use crate::protocol::NodeId;
+use crate::protocol::{NodeId, PeerInfo};
 use crate::spread::{Link, LinkState, NodeState, Overlay, Said};
 use crate::topology::Kind;
 
@@ -124,7 +124,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let record = StateDir::from_env()?.load(&global.network)?;
     let file = PlotFile::open(&path, "the overlay")?;
     let (scene, faults) = (scene(&record), survey::faults(&record));
-    let overlay = Overlay::of(&said(&record), &scene.planned, &faults);
+    let overlay = Overlay::of(&said(survey::all(&record, survey::peers)), &scene.planned, &faults);
     let remarks = record.faults.iter().map(|fault| format!("in force: {}", fault_text::one(fault)));
     let picture = picture::overlay(&record.name, &scene, &overlay, &faults, remarks.collect());
     file.write(&format.draw(&picture)?)?;
@@ -137,14 +137,14 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
 }
 
 /// What the nodes say of their links.
-fn said(record: &Record) -> Vec<Said> {
+pub(crate) fn said(nodes: Vec<survey::Asked<'_, Vec<PeerInfo>>>) -> Vec<Said> {
     let said = |node: survey::Asked<'_, _>| Said {
         node: node.record.node,
         state: node.state,
         holding: None,
         peers: node.answer.unwrap_or_default(),
     };
-    survey::all(record, survey::peers).into_iter().map(said).collect()
+    nodes.into_iter().map(said).collect()
 }
 
 /// What every picture of a network needs to know of it.

@@ -1,21 +1,20 @@
 //! `status`: how all networks are, in three lines each.
 
 use super::{ports_text, states_text};
-use crate::cli::command::trace_message;
+use crate::cli::command::{plot_network, trace_message};
 use crate::cli::render::spread_text::covered;
 use crate::cli::render::{document, escape, fault_text, links_text};
 use crate::cli::survey;
 use crate::cli::{Error, Global, output};
-use crate::control::Request;
 use crate::network::{Record, StateDir};
-use crate::spread::{NodeState, Trace};
+use crate::spread::{NodeState, Overlay, Trace};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
   gossip status
   gossip status --network ring
 
-Shows all of your networks, or the one that is named: which nodes are up, the faults in force, and how many nodes
+Shows all of your networks, or the one that is named: which nodes are up, whether they fell into pieces, the faults in force, and how many nodes
 have the newest message.";
 
 /// Shows each network, or the one that somebody named.
@@ -50,14 +49,17 @@ pub(crate) fn run(global: &Global) -> Result<(), Error> {
 
 /// A network's three lines, and the same for programs.
 fn one(record: &Record) -> (String, document::Health) {
-    let nodes = survey::all(record, |client| client.ask(&Request::Status).map(Some));
+    let nodes = survey::all(record, survey::peers);
+    let components =
+        Overlay::of(&plot_network::said(nodes.clone()), &[], &survey::faults(record)).components();
+    let pieces = if components > 1 { format!(", in {components} pieces") } else { String::new() };
     // A network that does not answer is shown by its first line.
     let last = trace_message::last(record).ok().flatten();
     let text = format!(
         "{}  {}, {}, ports {}\n  faults        {}\n  last message  {}\n",
         record.name,
         links_text(record),
-        states_text(&nodes),
+        states_text(&nodes) + &pieces,
         ports_text(record),
         faults_text(record),
         last.as_ref().map_or("none".into(), last_text),
@@ -66,6 +68,7 @@ fn one(record: &Record) -> (String, document::Health) {
         network: record.name.clone(),
         node_count: nodes.len(),
         up: nodes.iter().filter(|node| node.state == NodeState::Up).count(),
+        components,
         faults: fault_text::json(&record.faults),
         last_message: last.as_ref().map(document::Reach::of),
     };

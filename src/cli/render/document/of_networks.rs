@@ -165,6 +165,7 @@ pub(crate) enum Health {
         network: String,
         node_count: usize,
         up: usize,
+        components: usize,
         faults: Vec<Fault>,
         last_message: Option<Reach>,
     },
