@@ -37,7 +37,14 @@ fn what_is_installed_works_and_can_be_removed() {
     let dpkg = format!("dpkg --root={} --force-not-root --force-depends", root.display());
     run(&format!("{dpkg} --install {}", ending(".deb").display()));
     let installed = files(&root.join("usr"));
-    for file in ["bin/gossip", "man1/gossip.1.gz", "completions/gossip", "_gossip", "gossip.lua"] {
+    for file in [
+        "bin/gossip",
+        "man1/gossip.1.gz",
+        "completions/gossip",
+        "_gossip",
+        "gossip.lua",
+        "systemd/user/gossip-node@.service",
+    ] {
         assert!(installed.iter().any(|path| path.ends_with(file)), "{file}: {installed:?}");
     }
     let program = format!("{}/usr/bin/gossip", root.display());
@@ -51,4 +58,8 @@ fn what_is_installed_works_and_can_be_removed() {
     run(&format!("tar -C {} -xzf {}", unpacked.display(), ending(".tar.gz").display()));
     let program = unpacked.join("bin/gossip");
     assert!(run(&format!("{} simulate -n 100", program.display())).contains("coverage"));
+    for file in run(&format!("tar -tzf {}", ending(".tar.gz").display())).lines() {
+        fs::remove_file(unpacked.join(file)).unwrap();
+    }
+    assert_eq!(files(&unpacked), Vec::<PathBuf>::new());
 }
