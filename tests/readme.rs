@@ -246,6 +246,11 @@ fn the_page_on_aggregation_runs_as_written() {
 }
 
 #[test]
+fn the_exercises_run_as_written() {
+    runs_as_written("docs/exercises.md", 18);
+}
+
+#[test]
 fn every_command_is_shown() {
     let help = Lab::new().ok("--help");
     let (commands, _) = help.split_once("Pages:\n").unwrap();
