@@ -97,10 +97,6 @@ impl Broadcast {
         if rumor.repaired {
             self.links.watched = self.links.watched.max(WATCHED_AFTER_REPAIR);
         }
-        // Where copies get lost, the one that is to come back would leave the sender in doubt for long.
-        if is_awaited && self.strategy.copies_come_back() && self.links.watched > 0 {
-            self.owed.push((from.node, rumor.id));
-        }
         // A new message, whether it was asked for or not.
         let (catching_up, asked) = self.arrived(fx, from.node, rumor);
         if self.may_keep(fx, rumor) {
