@@ -67,8 +67,8 @@ pub struct Options {
     pub spreading: Spreading,
     /// How long a datagram takes without faults.
     pub latency: Duration,
-    /// The times that datagrams take instead, one of which is drawn for each; none: all take `latency`.
-    pub hop_times: Arc<[Duration]>,
+    /// The times that datagrams take instead: see [`experiment::Experiment::hop_times`].
+    pub hop_times: Arc<[Vec<Duration>]>,
     /// The links that treat what they carry in a way of their own, each from its lower to its higher number.
     pub links: Vec<((u32, u32), LinkTraits)>,
     /// How long a datagram waits until its node takes it in, together with those that came
@@ -396,6 +396,7 @@ impl Simulation {
             relays,
         )?;
         self.checker.accepted(self.at, &self.members[at], (id, text, relays), self.members.len());
+        self.network.draw_hop_times();
         self.drive(at, |_, _, _| ());
         Ok(id)
     }

@@ -42,9 +42,9 @@ pub struct Experiment {
     pub spreading: Spreading,
     /// How long a datagram takes without faults.
     pub latency: Duration,
-    /// The times that datagrams take instead, each as likely as the others, such as those measured on real nodes. None:
-    /// all take `latency`.
-    pub hop_times: Arc<[Duration]>,
+    /// The times that datagrams take instead, as measured on real nodes: a list for each message, in ascending order. Each
+    /// message draws a list, and datagrams draw from that. None: all take `latency`.
+    pub hop_times: Arc<[Vec<Duration>]>,
     /// The links that treat what they carry in a way of their own, each from its lower to its higher number.
     pub links: Vec<((u32, u32), LinkTraits)>,
     /// The faults that meet every datagram.

@@ -8,6 +8,7 @@ use std::time::Duration;
 use rand::RngExt;
 use rand::rngs::Xoshiro256PlusPlus;
 
+use super::nanos;
 use crate::protocol::{Decision, Effect, FaultRule, NodeId, NodeRanges, PeerAddr, decide};
 use crate::topology::file::link_traits::LinkTraits;
 
@@ -43,8 +44,9 @@ pub(super) fn node_at(addr: SocketAddr) -> Option<NodeId> {
 pub(super) struct Network {
     /// How long a datagram takes at least, where its link says nothing else.
     pub(super) latency: Duration,
-    /// The times that one is drawn from instead, if there are any.
-    pub(super) hop_times: Arc<[Duration]>,
+    /// The times that one is drawn from instead, if there are any: lists in ascending order, and the one in use.
+    pub(super) hop_times: Arc<[Vec<Duration>]>,
+    hop_list: usize,
     /// When the last datagram with such a time gets to each node, in nanoseconds.
     last_arrivals: BTreeMap<NodeId, u64>,
     /// The links that have traits, each from its lower to its higher number.
@@ -79,6 +81,7 @@ impl Network {
         Self {
             latency,
             hop_times: Arc::default(),
+            hop_list: 0,
             last_arrivals: BTreeMap::new(),
             links: links.iter().copied().collect(),
             partitions: Vec::new(),
@@ -109,17 +112,24 @@ impl Network {
         self.partitions.iter().any(|nodes| is_in(nodes, from) != is_in(nodes, to))
     }
 
+    /// Goes by the times of another real message. A machine that stalls delays many hops of one message, not one hop of many.
+    pub(super) fn draw_hop_times(&mut self) {
+        if self.hop_times.len() > 1 {
+            self.hop_list = self.rng.random_range(0..self.hop_times.len());
+        }
+    }
+
     /// How long a datagram takes to a node, where its link says nothing else.
     ///
-    /// A measured time is mostly that which the receiver waited for a processor, and there no datagram overtakes another. Else
-    /// each node would get the shortest of several times, and messages be faster than those that were measured.
+    /// Beyond the shortest, a measured time is that which the receiver waited for a processor. Once it has one, it takes in all that
+    /// came meanwhile. With a time for each datagram a node would get the shortest of several, and be faster than was measured.
     fn hop_time(&mut self, now: u64, to: NodeId) -> Duration {
-        if self.hop_times.is_empty() {
-            return self.latency;
-        }
-        let drawn = self.hop_times[self.rng.random_range(0..self.hop_times.len())];
+        let times = self.hop_times.get(self.hop_list).map_or(&[][..], Vec::as_slice);
+        let Some(shortest) = times.first() else { return self.latency };
         let last = self.last_arrivals.entry(to).or_default();
-        *last = (*last).max(now + super::nanos(drawn));
+        if *last <= now + nanos(*shortest) {
+            *last = now + nanos(times[self.rng.random_range(0..times.len())]);
+        }
         Duration::from_nanos(*last - now)
     }
 
@@ -221,7 +231,7 @@ mod tests {
     fn datagrams_with_measured_times_get_to_a_node_in_order() {
         let rng = rand::SeedableRng::seed_from_u64(1);
         let mut network = Network::new(Duration::ZERO, &[], rng);
-        network.hop_times = (1..=100).map(Duration::from_micros).collect();
+        network.hop_times = [(1..=100).map(Duration::from_micros).collect()].into();
         let mut delay = |from, to| network.carry(0, NodeId(from), NodeId(to), &[]).unwrap().delay;
         assert!((2..20).map(|from| delay(from, 1)).is_sorted());
         assert!(!(2..20).map(|to| delay(1, to)).is_sorted());

@@ -26,7 +26,7 @@ pub(super) struct Case {
     pub(super) chosen: Arc<Chosen>,
     pub(super) world: World,
     /// The times that datagrams took on processes, where the simulation is to draw from them.
-    pub(super) hop_times: Arc<[Duration]>,
+    pub(super) hop_times: Arc<[Vec<Duration>]>,
 }
 
 /// Where runs take place.
@@ -64,8 +64,8 @@ pub(super) struct Run {
     pub(super) measured: Measured,
     /// The first thing that some node lacks.
     pub(super) lacking: Option<String>,
-    /// The time of each hop, in microseconds; of processes only.
-    pub(super) hop_times_us: Vec<f64>,
+    /// The time of each hop of each message, in microseconds; of processes only.
+    pub(super) hop_times_us: Vec<Vec<f64>>,
 }
 
 impl Case {

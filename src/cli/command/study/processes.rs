@@ -91,7 +91,7 @@ fn one(case: &Case, planned: Planned, means: (&Interrupt, Option<u16>)) -> Resul
     network.wait_until_quiet(&experiment)?;
     let traces = network.traces()?;
     let measured = Measured::of(network.account(&traces), &experiment.spreading);
-    let hop_times_us = traces.iter().flat_map(Trace::hop_times_us).collect();
+    let hop_times_us = traces.iter().map(Trace::hop_times_us).collect();
     let short = measured.messages.iter().find(|message| message.reached < message.nodes);
     let lacking = short.map(|it| format!("{} was at {} of {} nodes", it.id, it.reached, it.nodes));
     Ok(Run { planned, measured, lacking, hop_times_us })

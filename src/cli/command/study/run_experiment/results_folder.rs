@@ -86,21 +86,34 @@ impl ResultsFolder {
         if run.hop_times_us.is_empty() {
             return Ok(());
         }
-        let hop = |us: &f64| vec![run.planned.case.to_string(), us.to_string()];
-        self.append(HOPS, &lines(run.hop_times_us.iter().map(hop)))
+        let hop = |message: usize, us: &f64| {
+            let Planned { case, number, .. } = run.planned;
+            vec![case.to_string(), format!("{number}/{message}"), us.to_string()]
+        };
+        let messages = run.hop_times_us.iter().enumerate();
+        self.append(
+            HOPS,
+            &lines(messages.flat_map(|(at, all)| all.iter().map(move |us| hop(at, us)))),
+        )
     }
 
-    /// How long datagrams took on processes, by the place of the case.
-    pub(crate) fn hop_times(&self) -> Result<BTreeMap<usize, Vec<Duration>>, Error> {
+    /// How long datagrams took on processes, by the place of the case: a list for each message, in ascending order.
+    pub(crate) fn hop_times(&self) -> Result<BTreeMap<usize, Vec<Vec<Duration>>>, Error> {
         let path = self.path.join(HOPS);
         let text = fs::read_to_string(&path).map_err(|error| Error::file("read", &path, &error))?;
-        let mut times: BTreeMap<usize, Vec<Duration>> = BTreeMap::new();
-        let hop = |line: &str| {
-            let (case, us) = line.split_once(',')?;
-            Some((case.parse::<usize>().ok()?, us.parse::<f64>().ok()?))
-        };
-        for (case, us) in text.lines().filter_map(hop) {
-            times.entry(case).or_default().push(Duration::from_nanos((us * 1e3) as u64));
+        let mut messages: BTreeMap<(usize, &str), Vec<Duration>> = BTreeMap::new();
+        for line in text.lines() {
+            if let [case, message, us] = line.split(',').collect::<Vec<_>>()[..]
+                && let (Ok(case), Ok(us)) = (case.parse(), us.parse::<f64>())
+            {
+                let took = Duration::from_nanos((us * 1e3) as u64);
+                messages.entry((case, message)).or_default().push(took);
+            }
+        }
+        let mut times: BTreeMap<usize, Vec<Vec<Duration>>> = BTreeMap::new();
+        for ((case, _), mut hops) in messages {
+            hops.sort_unstable();
+            times.entry(case).or_default().push(hops);
         }
         Ok(times)
     }

@@ -201,6 +201,8 @@ impl Told {
         let sent = sum(|one| one.copies_sent + one.repairs_sent);
         let lost = sent.saturating_sub(sum(|one| one.copies_received));
         let traits = |latency| LinkTraits { latency: Some(latency), ..LinkTraits::default() };
+        let mut times: Vec<Duration> = hops.iter().map(|(_, took)| *took).collect();
+        times.sort_unstable();
         let experiment = Experiment {
             from: numbers.get(&self.origin).copied(),
             relays: self.relays,
@@ -214,7 +216,7 @@ impl Told {
                 },
                 ..Spreading::default()
             },
-            hop_times: hops.iter().map(|(_, took)| *took).collect(),
+            hop_times: [times].into(),
             links: hops.iter().map(|(link, took)| (*link, traits(*took))).collect(),
             effect: Effect { loss: lost as f64 / sent.max(1) as f64, ..Effect::default() },
             ..Experiment::default()
