@@ -119,6 +119,8 @@ impl Broadcast {
 
     /// Does what is due. `membership_ticked` says that membership just did.
     pub(crate) fn tick(&mut self, fx: &mut Effects, membership_ticked: bool) {
+        // Without messages, too, a loss is forgotten: in half a minute of heartbeats.
+        self.links.watched = self.links.watched.saturating_sub(membership_ticked.into());
         let is_due = self.due.take_if_over(fx.now);
         if self.ack_due.take_if_over(fx.now) || is_due || membership_ticked {
             self.ask_about_in_flight(fx);

@@ -85,14 +85,17 @@ impl Node {
             return;
         }
         let Effects { sessions, config, counters, .. } = &mut self.fx;
-        let before = counters.datagrams_lost;
+        let (lost, late) = (counters.datagrams_lost, counters.datagrams_late);
         let datagram = match sessions.open(config, now.monotonic, from, bytes, counters) {
             Ok(Some(datagram)) => datagram,
             // Of no concern to membership and broadcast.
             Ok(None) => return,
             Err(reason) => return self.drop_for(reason, from),
         };
-        self.broadcast.note_losses(now.monotonic, self.fx.counters.datagrams_lost - before);
+        self.broadcast.note_losses(now.monotonic, self.fx.counters.datagrams_lost - lost);
+        if self.fx.counters.datagrams_late > late {
+            self.broadcast.note_reordering();
+        }
         // It came in a session, so it shows that this incarnation of the sender lives, and where.
         let sender = datagram.sender;
         if datagram.is_newest && !self.membership.hear(&mut self.fx, sender, datagram.incarnation) {

@@ -261,9 +261,10 @@ counters! {
     datagrams_received,
     /// Bytes of the datagrams that came in.
     bytes_received,
-    /// Datagrams of other nodes that got lost on the way here, as the gaps in their numbers show. The first few that a path
-    /// reorders count, too.
+    /// Datagrams of other nodes that got lost on the way here, as the gaps in their numbers show.
     datagrams_lost,
+    /// Those of them that came after all: the path had reordered them.
+    datagrams_late,
     /// Flood copies sent.
     rumors_sent,
     /// Bytes of the flood copies sent, as frames.

@@ -235,3 +235,18 @@ fn a_thousand_nodes_repair_their_losses_in_some_round_trips() {
         assert!(all / 10 <= millis(mean_max), "{loss} lost: {:?}", all / 10);
     }
 }
+
+/// A pause of 1.8 s had losses noticed after half a second, for the next dozens of messages.
+#[test]
+fn a_pause_of_a_neighbour_leaves_the_timeouts_short() {
+    let mut simulation = started(RING, 8, 1);
+    send_paced(&mut simulation, 16, millis(100));
+    simulation.pause(3);
+    send_paced(&mut simulation, 1, millis(500));
+    simulation.resume(3);
+    simulation.run_for(millis(100)).unwrap();
+    let peers = (1..=8).flat_map(|node| simulation.node(node).unwrap().peers());
+    let longest = peers.map(|peer| peer.ack_timeout_us).max().unwrap();
+    assert!(longest < 200_000, "{longest} µs");
+    assert!(simulation.counters().haves_in_vain > 0);
+}

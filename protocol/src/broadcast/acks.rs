@@ -26,8 +26,8 @@ use crate::time::timers::Due;
 /// Messages that are due within this time are asked about together.
 const GRAIN: Duration = Duration::from_micros(250);
 
-/// After a loss, so many copies are asked about after one round trip.
-const WATCHED_AFTER_LOSS: u8 = 250;
+/// With each loss, so many more copies are asked about after one round trip.
+const WATCHED_AFTER_LOSS: u8 = 64;
 
 impl Broadcast {
     /// Notes that first copies of a message that is held went out over some links; says whether
@@ -314,12 +314,17 @@ impl Broadcast {
         Some(!self.links.get(link)?.in_flight.may_be_under_way(&self.links.paces, age))
     }
 
+    /// A datagram came that was taken for lost: the path reorders, and so the other signs of loss mean little.
+    pub(crate) fn note_reordering(&mut self) {
+        self.links.watched = 0;
+    }
+
     /// Notes how many datagrams just turned out to be lost that were sent here, or from here.
     pub(crate) fn note_losses(&mut self, now: Monotonic, lost: u64) {
         if lost == 0 {
             return;
         }
-        self.links.watched = WATCHED_AFTER_LOSS;
+        self.links.watched = self.links.watched.saturating_add(WATCHED_AFTER_LOSS);
         // What waits for its acknowledgement is asked about sooner now.
         if self.links.in_flight > 0 {
             self.ack_due.at(now + GRAIN);

@@ -272,6 +272,9 @@ impl Broadcast {
             if counts && sent == 0 && record.copies.get(from).is_some_and(is_full) {
                 record.newest_link = LinkId::NONE;
             }
+            if !first.is_empty() {
+                record.copied = fx.now;
+            }
             record.copies_sent += sent;
             record.bytes_sent += bytes;
             let paths_max = fx.config.limits.paths_max;

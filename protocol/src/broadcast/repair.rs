@@ -174,7 +174,7 @@ impl Broadcast {
         rumor: &Rumor<'_>,
     ) -> (bool, Option<NodeId>) {
         let Some(wanted) = self.repair.wanted.remove(&rumor.id) else { return (false, None) };
-        fx.counters.repairs_received += 1;
+        fx.counters.repairs_received += u64::from(rumor.repaired);
         // A copy that came by another way says nothing about the peer that was asked.
         let is_answer = rumor.repaired && from == wanted.asked;
         if let Some(peer) = self.exchanges.get_mut(&wanted.asked) {
@@ -288,8 +288,8 @@ impl Broadcast {
         self.due.at(now);
     }
 
-    /// A peer does not hold these, which it was asked for: others are asked at once, if they have
-    /// them. A message on offer may be evicted there before it is asked for.
+    /// A peer does not send these, which it was asked for: others are asked at once, if they have
+    /// them. A message on offer may be evicted there before it is asked for, or so new that it may come another way.
     pub(crate) fn on_lacks(&mut self, fx: &mut Effects, from: Sender, ranges: &[IdRange]) {
         let Self { repair, exchanges, .. } = self;
         let Some(peer) = exchanges.get_mut(&from.node) else { return };

@@ -118,4 +118,20 @@ mod tests {
         }
         assert!(trip.timeout(MS).unwrap() > Duration::from_secs(3_600));
     }
+
+    #[test]
+    fn a_quick_answer_after_a_pause_counts_by_itself() {
+        let mut trip = RoundTrip::default();
+        trip.measure_afresh(MS * 800);
+        trip.measure_afresh(MS * 400);
+        assert_eq!(trip.smoothed(), Some(MS * 750));
+        trip.measure_afresh(MS * 2);
+        assert_eq!(trip.timeout(MS), Some(MS * 6));
+    }
+
+    #[test]
+    fn timestamps_wrap_around() {
+        let before = Monotonic(u64::from(u32::MAX) * 1_000);
+        assert_eq!(since_timestamp(before + MS, timestamp(before)), MS);
+    }
 }

@@ -14,6 +14,11 @@ use crate::time::round_trip::RoundTrip;
 /// that comes too early costs no copy: see [`InFlight::may_be_under_way`].
 const FIRST_ANSWER_PART: u32 = 32;
 
+/// An acknowledgement counts as taking at most this many timeouts, of at least this length. One pause of a node would else
+/// have the next dozens of losses noticed late.
+const OUTLIER_TIMEOUTS: u32 = 4;
+const OUTLIER_FROM: Duration = Duration::from_millis(10);
+
 /// For so long a message is timed.
 const TIMED_FOR: Duration = Duration::from_secs(2);
 
@@ -109,7 +114,12 @@ impl InFlight {
         if now < self.counts_from {
             return None;
         }
-        let slowest = std::mem::take(&mut self.slowest);
+        let most = self
+            .paces
+            .returns
+            .timeout(OUTLIER_FROM)
+            .map_or(Duration::MAX, |timeout| timeout * OUTLIER_TIMEOUTS);
+        let slowest = std::mem::take(&mut self.slowest).min(most);
         self.paces.returns.measure(slowest);
         self.counts_from = now + self.paces.returns.smoothed().unwrap_or_default();
         Some(slowest)

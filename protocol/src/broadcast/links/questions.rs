@@ -47,7 +47,9 @@ impl Questions {
         timing: &Timing,
     ) {
         // A neighbour that answers nothing is asked ever more rarely.
-        let wait = back_off(timeout, self.repeated).min(timeout * 3);
+        let wait = back_off(timeout, self.repeated);
+        // Where the round trip is known, silence is loss, and waiting does not help against that.
+        let wait = if self.last_answer.is_some() { wait.min(timeout * 3) } else { wait };
         let wait = wait.max(self.unanswered / SILENCE_PART).min(timing.ack_retry_max);
         self.retries.extend(ids.iter().map(|id| (now + wait, *id)));
         if is_repeated {
@@ -56,7 +58,10 @@ impl Questions {
             self.unanswered = (self.unanswered + silent).min(UNANSWERED_MAX + 2 * ANSWER_COUNTS);
             self.repeated = self.repeated.saturating_add(1);
         }
-        (self.asked_at, self.is_open) = (now, true);
+        // A question about other messages does not end the silence.
+        if is_repeated || !self.is_open {
+            (self.asked_at, self.is_open) = (now, true);
+        }
     }
 
     /// The neighbour told which messages it has or lacks. Says whether senders wait for it again.

@@ -60,11 +60,14 @@ impl Broadcast {
     /// neighbour that the strategy passed over.
     fn may_come_otherwise(&self, fx: &Effects, peer: Sender, id: MessageId) -> bool {
         let Some(record) = self.store.get(id) else { return false };
+        if record.copies.get(self.links.way_to(peer)).is_some() {
+            return false;
+        }
         let Paces { answers, returns } = self.links.paces;
         let round_trip = answers.smoothed().or(returns.smoothed()).unwrap_or_default();
         let way = if self.links.get(peer.link).is_none() {
             (round_trip * ROUND_TRIPS_TO_STRANGER).max(fx.config.timing.recent_window)
-        } else if !self.strategy.copies_come_back() && record.copies.get(peer.link).is_none() {
+        } else if !self.strategy.copies_come_back() {
             round_trip * ROUND_TRIPS_TO_NEIGHBOUR
         } else {
             return false;

@@ -229,7 +229,8 @@ impl<'a> Incoming<'a, '_> {
     }
 
     fn frames(&mut self, sender: Origin, noted: Noted) -> Result<Datagram<'a>, Dropped> {
-        let Noted { is_newest, lost } = noted;
+        let Noted { is_newest, lost, was_lost } = noted;
+        self.counters.datagrams_late += u64::from(was_lost);
         self.counters.datagrams_lost += lost;
         let frames = wire::parse(sender.node, self.datagram.frames).ok_or(Dropped::Malformed)?;
         let Origin { node, incarnation } = sender;

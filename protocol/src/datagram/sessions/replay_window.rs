@@ -28,6 +28,8 @@ pub(super) struct Noted {
     pub(super) is_newest: bool,
     /// How many datagrams before it were lost, as is known since it is here.
     pub(super) lost: u64,
+    /// It was taken for lost itself.
+    pub(super) was_lost: bool,
 }
 
 /// The counters seen in one session.
@@ -84,10 +86,11 @@ impl ReplayWindow {
         let is_newest = counter >= self.top;
         if now.since(self.marked) >= OVERTAKEN_MAX {
             (self.floor, self.mark, self.marked) = (self.floor_at(now), self.top, now);
+            self.reordering -= self.reordering / 8;
         }
         if self.ring.is_none() && counter == self.top {
             self.top += 1;
-            return Noted { is_newest: true, lost: 0 };
+            return Noted { is_newest: true, lost: 0, was_lost: false };
         }
         let top = self.top;
         let bits = self.ring.get_or_insert_with(|| Self::all_below(top));
@@ -108,10 +111,11 @@ impl ReplayWindow {
             let reordering = ((top - counter) * REORDERING_FACTOR).min(COUNTERS / 2);
             self.reordering = self.reordering.max(reordering as u16);
         }
+        let was_lost = counter < self.judged;
         let from = self.judged.max(self.top.saturating_sub(COUNTERS));
         self.judged = from.max((self.top - 1).saturating_sub(self.reordering.into()));
         let is_missing = |counter: &u64| bits[Self::word(*counter)] & Self::bit(*counter) == 0;
-        Noted { is_newest, lost: (from..self.judged).filter(is_missing).count() as u64 }
+        Noted { is_newest, lost: (from..self.judged).filter(is_missing).count() as u64, was_lost }
     }
 
     /// A ring in which all counters below this one were seen.
