@@ -200,7 +200,11 @@ impl Watch<'_> {
                 pause = Some(after(PAUSE));
             }
         }
-        self.take(told.try_iter());
+        // What has come by now, in as many batches as that takes.
+        let mut rest = told.try_iter().take(told.len()).peekable();
+        while rest.peek().is_some() {
+            self.take(&mut rest);
+        }
         self.show(Wall(u64::MAX), interrupt)?;
         if self.followed.is_empty() {
             output::note("no node is left");
