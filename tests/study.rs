@@ -217,6 +217,8 @@ fn nodes_that_are_added_get_earlier_and_later_messages_in_both_worlds() {
 
     let run = lab.run("simulate circular --partition 1-4 --add 1 --at 1s");
     assert!(run.code == Some(2) && run.stderr.contains("on neither side"), "{run:?}");
+    let run = lab.run("simulate circular --partners everybody --add 1");
+    assert!(run.code == Some(2) && run.stderr.contains("--partners neighbours"), "{run:?}");
 }
 
 #[test]

@@ -232,8 +232,11 @@ mod tests {
         let rng = rand::SeedableRng::seed_from_u64(1);
         let mut network = Network::new(Duration::ZERO, &[], rng);
         network.hop_times = [(1..=100).map(Duration::from_micros).collect()].into();
-        let mut delay = |from, to| network.carry(0, NodeId(from), NodeId(to), &[]).unwrap().delay;
-        assert!((2..20).map(|from| delay(from, 1)).is_sorted());
-        assert!(!(2..20).map(|to| delay(1, to)).is_sorted());
+        let mut arrival = |micros: u32, to| {
+            let now = u64::from(micros) * 1_000;
+            now + nanos(network.carry(now, NodeId(1), NodeId(to), &[]).unwrap().delay)
+        };
+        assert!((0..1_000).map(|micros| arrival(micros, 2)).is_sorted());
+        assert!(!(1_000..2_000).map(|micros| arrival(micros, micros)).is_sorted());
     }
 }

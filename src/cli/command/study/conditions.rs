@@ -12,7 +12,7 @@ use crate::cli::args::topology_choice::{Chosen, TopologyWords};
 use crate::cli::render::{count, time_text};
 use crate::cli::{Error, args};
 use crate::protocol::{PartnerChoice, StrategyChoice};
-use crate::sim::experiment::{Experiment, Seeds, Until};
+use crate::sim::experiment::{Experiment, Incident, Seeds, Until};
 
 /// How many nodes where that is not said.
 const NODES_DEFAULT: u32 = 1_000;
@@ -116,6 +116,14 @@ impl Conditions {
                 format!("nothing can happen at {}", time_text::exact(*after)),
                 format!("the run ends after {}", time_text::exact(self.time_limit)),
                 "raise --time-limit",
+            ));
+        }
+        let adds = incidents.iter().any(|(_, incident)| matches!(incident, Incident::Add(_)));
+        if adds && chosen.partners == PartnerChoice::Everybody {
+            return Err(Error::misused(
+                "cannot add nodes where copies go to any node",
+                "partners are drawn from the nodes of the start, so new ones would get no copy",
+                "add --partners neighbours",
             ));
         }
         Ok(Experiment {
