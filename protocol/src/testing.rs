@@ -15,11 +15,11 @@ mod recordings;
 #[cfg(test)]
 mod regressions;
 #[cfg(test)]
+mod rules;
+#[cfg(test)]
 mod seventh_strategy;
 #[cfg(test)]
 pub(crate) mod table;
-#[cfg(test)]
-mod ways_back;
 
 use crate::ids::{Incarnation, Start};
 

@@ -302,4 +302,14 @@ mod tests {
             others.partition(|peer| peer.seen_version == membership.overlay.version);
         assert_eq!((seen.len(), unseen.len()), (359, 0));
     }
+
+    #[test]
+    fn links_are_told_up_to_a_number_of_bytes_and_once_at_least() {
+        let told = |lists: [usize; 4]| {
+            let mut overlay = super::Overlay::default();
+            lists.map(|kib| overlay.may_tell(kib << 10))
+        };
+        assert_eq!(told([30, 30, 30, 1]), [true, true, false, false]);
+        assert_eq!(told([70, 1, 1, 1]), [true, false, false, false]);
+    }
 }

@@ -1,0 +1,50 @@
+//! Copies that come in, and what they lead to.
+
+use super::*;
+
+#[test]
+fn copies_are_acknowledged_by_id_only_where_repair_is_on() {
+    for (strategy, neighbours) in [("tree", &[2, 3][..]), ("flood", &[2])] {
+        for repair in [true, false] {
+            let mut lone = Lone::with(neighbours, |config| {
+                spread_by(strategy)(config);
+                std::sync::Arc::make_mut(&mut config.spreading).repair = repair;
+            });
+            let acknowledged = receivers!(lone.copy(2, 1, false, "banana"), Frame::Got(_));
+            assert_eq!(acknowledged.len(), usize::from(repair), "{strategy}");
+        }
+    }
+}
+
+#[test]
+fn a_bare_copy_of_a_message_that_was_fetched_sends_its_text_to_those_who_may_lack_it() {
+    let mut lone = Lone::new(&[2, 3, 4]);
+    lone.hear(2, offer(ids(1..=300)));
+    lone.copy(2, 1, true, "banana");
+    lone.learn_round_trip(4, 10);
+    lone.wait(30);
+    let said = lone.copy(3, 1, false, "");
+    assert_eq!(receivers!(said, Frame::Rumor(Rumor { payload: b"banana", .. })), [4]);
+    assert_eq!(receivers!(said, Frame::Rumor(Rumor { payload: b"", .. })), [2]);
+    assert_eq!(lone.node().in_flight(), 1);
+    assert_eq!(lone.node().message(id(1)).unwrap().copies_sent, 2);
+    assert_eq!(lone.hear(4, Frame::Want(ids(1..=1))), [], "that copy is under way");
+}
+
+#[test]
+fn messages_and_copies_beyond_limits_are_counted() {
+    let mut lone = Lone::with(&[2, 3, 4, 5, 6], |config| {
+        let limits = config.limits_mut();
+        (limits.text_bytes_max, limits.paths_max) = (6, 4);
+    });
+    lone.table.send(1, "apple");
+    for from in 2..=6 {
+        lone.copy(from, 1, false, "banana");
+        lone.copy(from, 2, false, "pineapple");
+    }
+    let c = lone.counters();
+    assert_eq!(
+        (c.accepted, c.dropped_oversize, c.rumors_duplicate, c.limit_paths_dropped),
+        (1, 1, 8, 1)
+    );
+}

@@ -1,0 +1,104 @@
+//! The send window in bytes, and back-pressure.
+
+use super::*;
+use crate::Refused;
+use crate::datagram::wire::BackPressure;
+
+/// A link takes 128 KiB, and the first of 256 messages' window 4 KiB.
+fn retaining_2_mib(in_flight_max: usize) -> Lone {
+    let mut lone = Lone::with(&[2], |config| {
+        let limits = config.limits_mut();
+        (limits.retained_bytes_max, limits.in_flight_max) = (2 << 20, in_flight_max);
+    });
+    window(&mut lone);
+    lone
+}
+
+/// What is left of the window, and its size.
+fn window(lone: &mut Lone) -> (usize, usize) {
+    let now = lone.table.now();
+    (lone.node().send_window(now), lone.node().send_window_size())
+}
+
+/// Sends a text, and gives its acknowledgement.
+fn send(lone: &mut Lone, bytes: usize) -> Frame<'static> {
+    Frame::Got(vec![IdRange::one(lone.table.send(1, &"x".repeat(bytes)))])
+}
+
+#[test]
+fn a_long_text_uses_a_small_window_up_until_a_second_is_over() {
+    let mut lone = retaining_2_mib(256);
+    send(&mut lone, 5_000);
+    let now = lone.table.now();
+    for _ in 0..3 {
+        assert_eq!(lone.node().send(now, b"banana", 1), Err(Refused::Full));
+    }
+    assert_eq!(lone.counters().limit_in_flight_held_up, 1);
+    for (after, left) in [(1_000, 0), (1, 8)] {
+        lone.wait(after);
+        assert_eq!(window(&mut lone), (left, 8));
+    }
+}
+
+#[test]
+fn a_window_doubles_once_half_of_its_bytes_are_acknowledged() {
+    let mut lone = retaining_2_mib(256);
+    let got = send(&mut lone, 2_100);
+    assert_eq!(window(&mut lone), (7, 8));
+    lone.hear(2, got);
+    assert_eq!(window(&mut lone), (16, 16));
+}
+
+#[test]
+fn a_window_keeps_its_size_while_others_send_much() {
+    let mut lone = Lone::with(&[2], |config| config.limits_mut().messages_max = 256);
+    window(&mut lone);
+    let got = [6; 4].map(|bytes| send(&mut lone, bytes));
+    window(&mut lone);
+    (1..=35).for_each(|number| drop(lone.copy(2, number, false, "banana")));
+    lone.table.feed(1, 2, &got);
+    assert_eq!(window(&mut lone), (8, 8));
+}
+
+#[test]
+fn the_largest_window_is_bounded_by_the_bytes_in_flight_alone() {
+    let mut lone = retaining_2_mib(8);
+    let got = [50_000; 3].map(|bytes| send(&mut lone, bytes));
+    assert_eq!(window(&mut lone).0, 0);
+    lone.table.feed(1, 2, &got[..1]);
+    assert_eq!(window(&mut lone).0, 6);
+}
+
+#[test]
+fn a_neighbour_that_lags_by_a_quarter_of_the_bytes_brings_back_pressure() {
+    let mut lone = retaining_2_mib(256);
+    send(&mut lone, 6);
+    let asks = |number: &u64| {
+        let said = lone.copy(2, *number, false, &"x".repeat(50_000));
+        !receivers!(said, Frame::BackPressure(_)).is_empty()
+    };
+    assert_eq!((1..20).find(asks), Some(11));
+}
+
+#[test]
+fn a_neighbour_that_has_not_joined_lags_behind_nobody() {
+    let mut lone = Lone::started(&[2], |config| config.limits_mut().messages_max = 16);
+    lone.hear(3, beat(true, Some(0)));
+    for number in 1..=8 {
+        lone.copy(3, number, false, "banana");
+    }
+    assert_eq!(lone.counters().back_pressure_sent, 0);
+}
+
+#[test]
+fn a_spell_of_back_pressure_halves_the_window_once_and_goes_with_each_acknowledgement() {
+    let mut lone = retaining_2_mib(16);
+    for wave in 1..=3 {
+        lone.hear(2, Frame::BackPressure(BackPressure { wave }));
+    }
+    assert_eq!(window(&mut lone), (0, 4));
+    assert_eq!(receivers!(lone.copy(2, 1, false, "banana"), Frame::BackPressure(_)), [2]);
+    assert_eq!(receivers!(lone.hear(2, Frame::Have(ids(1..=1))), Frame::BackPressure(_)), [2]);
+    lone.wait(100);
+    assert_eq!(receivers!(lone.copy(2, 2, false, "banana"), Frame::BackPressure(_)), NOBODY);
+}
