@@ -5,7 +5,7 @@ use crate::cli::render::document::{Change, NodeChanged};
 use crate::cli::render::{fault_text, nodes_text};
 use crate::cli::{Error, Global, args, launched, output};
 use crate::network::{Fault, NodeRecord, StateDir};
-use crate::protocol::NodeId;
+use crate::protocol::{NodeId, PartnerChoice};
 
 pub(crate) mod several;
 
@@ -97,6 +97,10 @@ pub(crate) fn add(global: &Global, args: &AddArgs) -> Result<(), Error> {
     // The node runs, whether its network's record can be read again or not.
     if let Ok(record) = state.load(&global.network) {
         open_partitions(&record.faults, added.node).iter().for_each(|note| output::note(note));
+        if record.settings.spreading.partners == PartnerChoice::Everybody {
+            let note = "partners are drawn from the nodes of the start: this one gets messages by repair alone";
+            output::note(note);
+        }
     }
     Ok(())
 }
