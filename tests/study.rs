@@ -144,6 +144,10 @@ fn a_wrong_file_is_refused_with_the_line_and_what_would_be_right() {
             "[[expect]]\nfigure = \"coverage\"\nis = 1\nwhere = { loss = 1 }\n",
             &["has no list of values"],
         ),
+        (
+            "world = \"both\"\nhop-times = \"measured\"\nstrategy = \"push-pull\"\n",
+            &["rounds and pauses"],
+        ),
         ("hop-times = \"measured\"\n", &["world = \"both\""]),
     ] {
         write(&lab, "wrong.toml", text);

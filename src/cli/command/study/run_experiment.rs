@@ -47,6 +47,7 @@ several lists make all combinations:
   loss = [\"0%\", \"20%\", \"40%\"]
   repair = \"off\"
   seeds = 10                  # runs of each case, from seed 1 on
+  world = \"simulated\"         # or \"processes\", or \"both\"
 
   [[events]]                  # what happens meanwhile: any option under Faults
   at = \"5ms\"

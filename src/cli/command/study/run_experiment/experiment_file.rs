@@ -140,6 +140,12 @@ impl ExperimentFile {
         }
         check_seeds(seed, seeds)?;
         let (axes, cases) = cases(&settings, &worlds, seed)?;
+        let waits =
+            |case: &Case| case.strategy.round().is_some() || case.conditions.timeline.has_pause();
+        if is_timed && cases.iter().any(waits) {
+            let why = "hop-times = \"measured\" would take rounds and pauses for time under way: leave it out";
+            return Err(located(Unread { at: None, why: why.into() }));
+        }
         for expectation in &own.expect {
             expectation.check(&axes, &cases).map_err(|why| located(Unread { at: None, why }))?;
         }

@@ -50,7 +50,10 @@ impl Setting<'_> {
     /// How many messages on how many nodes, and how fast their links are.
     fn messages(&self) -> String {
         let Self { chosen, experiment, .. } = self;
-        let hop = format!("{} a hop", time_text::span(experiment.latency));
+        let hop = match experiment.hop_times.is_empty() {
+            true => format!("{} a hop", time_text::span(experiment.latency)),
+            false => "hops as measured".into(),
+        };
         let effect = effect_text(&experiment.effect);
         let warm_up = match experiment.warm_up {
             0 => String::new(),

@@ -74,7 +74,7 @@ const OPTIONS: [Known; 17] = [
     }),
     ("add", "COUNT", "So many new nodes start, each linked to three that run", |text| {
         let count = text.parse().ok().filter(|count| (1..=ADDED_MAX).contains(count));
-        let count = count.ok_or(format!("a number of nodes from 1 to {ADDED_MAX} is expected"))?;
+        let count = count.ok_or(format!("from 1 to {ADDED_MAX} nodes can be added at a time"))?;
         Ok(Given::Incident(Incident::Add(count)))
     }),
     ("pause", "NODES", "Nodes, or a share of all, are stopped where they are", |text| {
@@ -181,6 +181,11 @@ impl Timeline {
     /// Whether it says how long a datagram takes.
     pub(crate) fn has_delay(&self) -> bool {
         self.0.iter().any(|given| matches!(given, Given::Delay(_)))
+    }
+
+    /// Whether nodes are paused.
+    pub(crate) fn has_pause(&self) -> bool {
+        self.0.iter().any(|given| matches!(given, Given::Incident(Incident::Pause(_))))
     }
 
     /// Puts it in order of time.
