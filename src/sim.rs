@@ -467,16 +467,6 @@ impl Simulation {
         self.trace.unwrap_or_default()
     }
 
-    /// Has all datagrams that nodes hand to the network captured from now on.
-    pub fn capture(&mut self) {
-        self.capture = Some(Capture::begin());
-    }
-
-    /// The datagrams captured since the last call: the next bytes of a pcapng file.
-    pub fn take_captured(&mut self) -> Vec<u8> {
-        self.capture.as_mut().map(Capture::take).unwrap_or_default()
-    }
-
     /// The time that a right clock shows so long after the start.
     #[must_use]
     pub fn wall(&self, after: Duration) -> Wall {

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use super::pcapng::Capture;
 use super::virtual_network::node_at;
 use super::{Event, Simulation, member, nanos};
 
@@ -35,5 +36,15 @@ impl Simulation {
             }
         }
         out.clear();
+    }
+
+    /// Has all datagrams that nodes hand to the network captured from now on.
+    pub fn capture(&mut self) {
+        self.capture = Some(Capture::begin());
+    }
+
+    /// The datagrams captured since the last call: the next bytes of a pcapng file.
+    pub fn take_captured(&mut self) -> Vec<u8> {
+        self.capture.as_mut().map(Capture::take).unwrap_or_default()
     }
 }
