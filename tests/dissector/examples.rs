@@ -119,7 +119,7 @@ fn a_malformed_datagram_is_flagged_with_the_reason() {
     let mut other = datagram("09");
     other[2] = 1;
     let wrong = [
-        (datagram("15"), "a frame of unknown kind 21, at byte 10"),
+        (datagram("17"), "a frame of unknown kind 23, at byte 10"),
         (datagram(""), "it has no frame"),
         (other, "wire version 1; this dissector knows version 2"),
         (datagram("09")[..18].to_vec(), "it is too short for a tag"),

@@ -51,7 +51,7 @@ fn in_lua() -> Vec<(usize, String)> {
 #[test]
 fn every_frame_of_the_wire_format_is_in_the_dissector() {
     let frames = in_wire();
-    assert_eq!(frames.len(), 21);
+    assert_eq!(frames.len(), 23);
     assert!(frames.iter().enumerate().all(|(at, (number, _))| at == *number), "{frames:?}");
     assert_eq!(in_lua(), frames, "scripts/gossip.lua and protocol/src/datagram/wire.rs differ");
 }
