@@ -137,3 +137,14 @@ fn ranges_beyond_the_limit_are_counted_in_offers_and_in_copies() {
     lone.copy(2, 11, false, "banana");
     assert_eq!(lone.counters().limit_ranges_refused, 3);
 }
+
+#[test]
+fn an_answer_to_a_repeated_request_says_nothing_of_other_requests() {
+    let mut lone = Lone::new(&[2]);
+    for number in 1..=2 {
+        lone.hear(2, offer(ids(number..=number)));
+        lone.wait(55);
+    }
+    lone.copy(2, 1, true, "banana");
+    assert_eq!(wanted(lone.wait(20)), []);
+}

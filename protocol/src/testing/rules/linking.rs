@@ -75,8 +75,8 @@ fn a_stand_in_gets_its_time_anew_when_it_is_first_heard() {
 #[test]
 fn a_node_asks_twice_as_many_of_its_sample_as_it_lacks_links() {
     let sample = |config: &mut Config| config.sample = (4..=9).map(addr).collect();
+    assert_eq!(joining(&mut Lone::started(&[2, 3], sample)), [2, 3], "these are given time");
     let mut lone = Lone::with(&[2, 3], sample);
-    assert_eq!(joining(&mut lone), NOBODY, "first neighbours are given time");
     leave(&mut lone, 2, &[]);
     lone.wait(500);
     assert_eq!(joining(&mut lone).len(), 2);
@@ -144,4 +144,20 @@ fn of_a_triangle_that_both_others_tell_of_one_link_at_most_may_be_spared() {
         all += spared;
     }
     assert!(all > 0);
+}
+
+#[test]
+fn a_link_from_the_sample_goes_when_the_neighbour_returns_that_it_was_made_for() {
+    let mut lone = Lone::with(&[2, 3], |config| config.sample = vec![addr(4)]);
+    lone.beating = vec![2];
+    lone.wait(4_500);
+    lone.hear(4, beat(false, Some(0)));
+    // Any link that comes has the node look for those that it can do without.
+    let now = lone.table.now();
+    lone.hear(6, beat(true, Some(0)));
+    lone.node().link(now, &[addr(5)]);
+    lone.hear(5, beat(false, Some(0)));
+    assert_eq!(lone.table.neighbours(1), [2, 4, 5, 6]);
+    lone.hear(3, ANSWER);
+    assert_eq!(lone.table.neighbours(1), [2, 3, 5, 6]);
 }

@@ -48,3 +48,14 @@ fn messages_and_copies_beyond_limits_are_counted() {
         (1, 1, 8, 1)
     );
 }
+
+#[test]
+fn the_last_link_gets_its_copies_after_all_others_have_theirs() {
+    let mut lone = Lone::new(&[2, 3, 4]);
+    for (from, to) in [(2, &[3, 4][..]), (2, &[3, 4]), (3, &[2]), (4, &[2]), (4, &[])] {
+        let (id, path, payload) = (id(1), &[9, from as u8], b"banana");
+        let rumor =
+            Rumor { id, sent_at: Wall(1), relays: 2, repaired: false, hops: 2, path, payload };
+        assert_eq!(receivers!(lone.hear(from, Frame::Rumor(rumor)), Frame::Rumor(_)), to);
+    }
+}

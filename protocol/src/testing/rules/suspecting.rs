@@ -103,3 +103,15 @@ fn a_node_vouches_for_a_peer_that_it_just_heard_and_else_probes_it() {
     assert_eq!(lone.hear(3, ask()), [(2, Frame::Probe { on_behalf_of: Some(addr(3)) })]);
     assert_eq!(lone.counters().probes_sent, 1);
 }
+
+#[test]
+fn a_suspect_stays_one_whatever_happens_to_other_links() {
+    let (mut lone, _) = silent_for(1_500);
+    lone.beating = vec![4];
+    lone.wait(2_500);
+    let now = lone.table.now();
+    lone.node().link(now, &[addr(5)]);
+    lone.hear(4, beat(true, None));
+    lone.wait(1);
+    assert_eq!([2, 3].map(|node| lone.state(node)), [Dead, Suspected].map(Some));
+}
