@@ -48,6 +48,10 @@ const SEEDS: std::ops::Range<u64> = 0..40;
 /// sample (4827), a copy too many over a link made anew (2007081).
 const FOUND: [u64; 10] = [44, 131, 165, 364, 1288, 1705, 1995, 2556, 4827, 2_007_081];
 
+/// The same with all hazards: a helper that failed five times in a row (1350), a small closed ring that met nobody (106340), a
+/// node that forgot who had left (108959).
+const FOUND_WITH_HAZARDS: [u64; 3] = [1_350, 106_340, 108_959];
+
 /// A seed from the environment, to replay a run.
 fn seed_asked_for() -> Option<u64> {
     let seed = std::env::var("GOSSIP_SEED").ok()?;
@@ -64,7 +68,7 @@ fn run(seed: u64, hazards: &[Hazard]) {
 #[test]
 fn random_faults() {
     let Some(seed) = seed_asked_for() else {
-        SEEDS.for_each(|seed| run(seed, &hazards::drawn()));
+        SEEDS.chain(FOUND_WITH_HAZARDS).for_each(|seed| run(seed, &hazards::drawn()));
         FOUND.into_iter().for_each(|seed| run(seed, &[]));
         return;
     };

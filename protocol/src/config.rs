@@ -300,8 +300,8 @@ const TEXTS_MIN: usize = 16;
 /// What a message takes beside its text, about.
 const MESSAGE_OVERHEAD_BYTES: usize = 1_000;
 
-/// The least sample, and the fewest messages in one request, with which the plans of `tests/sim/hazards.rs` come to rest.
-const SAMPLE_MIN: usize = 8;
+/// The fewest other nodes kept in mind, and the fewest messages in one request, with which the plans of `tests/sim/hazards.rs` come to rest.
+const OTHERS_MIN: usize = 8;
 const REQUEST_MIN: usize = 16;
 
 /// No other limit is beyond this, so that two may be multiplied.
@@ -349,7 +349,13 @@ impl Limits {
         for (limit, value, least, harm) in [
             ("messages_max", self.messages_max, messages, lost),
             ("retained_bytes_max", self.retained_bytes_max, bytes, lost),
-            ("sample_max", self.sample_max, SAMPLE_MIN, "nodes whose neighbours die stay alone"),
+            ("sample_max", self.sample_max, OTHERS_MIN, "nodes whose neighbours die stay alone"),
+            (
+                "contacts_max",
+                self.contacts_max,
+                OTHERS_MIN,
+                "nodes forget which neighbours are gone",
+            ),
             ("wanted_per_peer_max", self.wanted_per_peer_max, REQUEST_MIN, slow),
             ("repair_replies_max", self.repair_replies_max, REQUEST_MIN, slow),
         ] {

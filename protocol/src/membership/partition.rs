@@ -35,6 +35,9 @@ const APART_FOR: Duration = Duration::from_secs(5);
 /// place one after the other, while its last beats are still under way. Some of them are lost as well:
 /// the name of a root that is far away comes long before its beats.
 const LOST_MAX: usize = 8;
+/// A root that is lost may live on in another component. So many shuffles look for that at once: a few nodes, half of whose
+/// sample is dead, would else take half a minute to meet one.
+const EARLY_SHUFFLES: u8 = 2;
 /// The least time between two roots passed on.
 const ROOT_PAUSE: Duration = Duration::from_millis(10);
 
@@ -55,6 +58,8 @@ pub(super) struct PartitionDetection {
     lost: Vec<(Origin, u32)>,
     /// A node whose component has an earlier name, and since when that is known.
     apart: Option<(NodeId, Monotonic)>,
+    /// The shuffles that are due out of turn as soon as the name is stable.
+    early_shuffles: u8,
     /// The neighbours are still to be told of the root, and not before this time.
     owed: bool,
     quiet_until: Monotonic,
@@ -70,6 +75,7 @@ impl PartitionDetection {
             own_beat: 0,
             lost: Vec::new(),
             apart: None,
+            early_shuffles: 0,
             owed: false,
             quiet_until: now,
         }
@@ -92,6 +98,7 @@ impl PartitionDetection {
             self.lost.remove(0);
         }
         self.lost.push((self.root, self.beat));
+        self.early_shuffles = EARLY_SHUFFLES;
     }
 
     /// Whether a name is that of a lost root, and no news of it: the node that uses it has yet to find
@@ -129,6 +136,11 @@ impl Membership {
         if partition.root != me && fx.now.since(partition.advanced) >= ROOT_TIMEOUT {
             partition.lose_root();
             partition.adopt(me, partition.own_beat, fx.now);
+        }
+        if partition.early_shuffles > 0 && partition.is_stable(fx.now) && partition.apart.is_none()
+        {
+            partition.early_shuffles -= 1;
+            self.sample.shuffle_at = fx.now;
         }
         if partition.root == me {
             // A root believes in itself as long as it beats.
