@@ -110,6 +110,7 @@ impl Broadcast {
             // The exchange goes first: `stop_asking` then passes the node over.
             LinkChange::Gone(node) => {
                 self.links.down(node);
+                self.repair.long_texts.forget(node);
                 if self.exchanges.remove(&node).is_some() || self.repair.owes(node) {
                     self.stop_asking(now, node);
                 }

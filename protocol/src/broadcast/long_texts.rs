@@ -36,6 +36,11 @@ impl LongTexts {
         })
     }
 
+    /// Forgets a peer that is gone. If it starts anew, it asks again for texts that did get through.
+    pub(super) fn forget(&mut self, node: NodeId) {
+        self.0.retain(|(to, _), _| *to != node);
+    }
+
     /// Notes that a text was sent to a peer; says whether it is stuck from now on.
     pub(super) fn note(&mut self, now: Monotonic, to: NodeId, id: MessageId) -> bool {
         if self.0.len() >= LONG_TEXTS_MAX {

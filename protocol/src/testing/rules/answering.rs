@@ -61,3 +61,14 @@ fn a_long_text_is_stuck_after_nine_replies() {
     lone.copy(2, 1, false, &"x".repeat(2_000));
     assert_eq!((0..20).filter(|_| answers(&mut lone, 3)).count(), 9);
 }
+
+#[test]
+fn a_long_text_is_not_stuck_because_each_start_of_a_peer_fetches_it() {
+    let mut table = Table::with_links(2, &[(1, 2)]);
+    table.send(1, &"x".repeat(2_000));
+    for incarnation in 2..=14 {
+        table.start(2, incarnation, &[1]);
+        table.run(MS * 2_000);
+        assert_eq!((table.held(2), table.count(|c| c.messages_stuck)), (1, 0));
+    }
+}
