@@ -281,7 +281,7 @@ impl Membership {
             self.forget(node);
             return;
         }
-        let (timing, target) = (&fx.config.timing, peer.addr);
+        let timing = &fx.config.timing;
         let news = peer.spoke.max(peer.vouched).unwrap_or_default();
         // A cut one of which nobody said anything for long may have died: others are asked, and soon again.
         let is_doubted = !dead && fx.now.since(news) >= timing.dead_probe_interval_max;
@@ -299,7 +299,7 @@ impl Membership {
         } else if !dead && fx.now.since(news) > patience {
             self.declare_dead(fx, node);
         }
-        self.probe_lost(fx, node);
+        let Some(target) = self.probe_lost(fx, node) else { return };
         // The dead seldom live, and each of their neighbours asks.
         let turn = |at: Monotonic| at.0 / DEAD_ASKED_ABOUT_NANOS;
         if is_doubted || (dead && turn(fx.now) > turn(probed)) {
@@ -314,10 +314,10 @@ impl Membership {
         self.peers.iter().any(is_there)
     }
 
-    /// Probes a lost peer.
-    fn probe_lost(&mut self, fx: &mut Effects, node: NodeId) {
-        let Some(peer) = self.peers.get_mut(node) else { return };
-        let Standing::Lost { probed, .. } = &mut peer.standing else { return };
+    /// Probes a lost peer at one of the places where it may be, and says which.
+    fn probe_lost(&mut self, fx: &mut Effects, node: NodeId) -> Option<PeerAddr> {
+        let peer = self.peers.get_mut(node)?;
+        let Standing::Lost { probed, .. } = &mut peer.standing else { return None };
         *probed = fx.now;
         let mut places = vec![peer.addr];
         // It may have moved at the same time as this node, or another node had its number for a while. Others may know
@@ -328,6 +328,7 @@ impl Membership {
         self.due.at(fx.now + fx.config.timing.dead_probe_interval_min);
         fx.send_to(place, &Frame::Probe { on_behalf_of: None });
         fx.counters.probes_sent += 1;
+        Some(place)
     }
 
     /// Declares a neighbour dead, and closes ranks.
