@@ -60,7 +60,9 @@ const COMMANDS_PER_TURN: usize = 16;
 const COMMANDS_MAX: usize = 256;
 /// The longest wait, where nothing is due.
 const WAIT_MAX: Duration = Duration::from_secs(60);
-/// What is due sooner is worth an exact timer.
+/// The least read timeout.
+const LEAST_TIMEOUT: Duration = Duration::from_millis(1);
+/// What is due sooner may be worth an exact timer.
 const SOON: Duration = Duration::from_millis(100);
 /// How long to let a socket rest that does nothing but fail.
 const REST_AFTER_ERROR: Duration = Duration::from_millis(1);
@@ -354,9 +356,10 @@ impl Runtime {
         self.node.count_socket_errors(refused, 0);
     }
 
-    /// Has the next datagram waited for until something is due, unless something is: then `None`. Gives the flags to take it in
-    /// with: without any, that call waits, and ends with the socket's read timeout. That is as coarse as the ticks of the kernel, and one of a millisecond takes up to twelve. So what is due soon, as
-    /// where a copy may be lost, is waited for here; that takes another system call, which a node at rest does without.
+    /// Prepares to wait for a datagram until the next deadline, and gives the flags to receive with; `None` if something is due.
+    ///
+    /// The read timeout is as coarse as the kernel's ticks: 1 ms takes up to 12. `poll` is exact, and costs about a tenth of the
+    /// throughput. So it is kept for when datagrams get lost or are held back.
     fn wait(&mut self, now: Monotonic) -> Option<RecvFlags> {
         let others = [self.faults.deadline(), self.confirm_by, self.admission.deadline()];
         let due = others.into_iter().chain([self.node.deadline()]).flatten().min();
@@ -364,12 +367,13 @@ impl Runtime {
         if time.is_zero() || self.queue.has_waiting() {
             return None;
         }
-        if time < SOON {
+        if time < SOON && (self.node.sees_losses() || self.faults.holds_any()) {
             let time = Timespec::try_from(time).ok();
             // Whatever ends it, the socket is asked next.
             let _ = poll(&mut [PollFd::new(&self.socket, PollFlags::IN)], time.as_ref());
             return Some(RecvFlags::DONTWAIT);
         }
+        let time = time.max(LEAST_TIMEOUT);
         // Set only where the one before would end too late, or ended for nothing: it is a system call, too.
         if (self.read_timeout > time + time / 10 || self.timed_out)
             && self.socket.set_read_timeout(Some(time)).is_ok()

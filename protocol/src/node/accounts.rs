@@ -65,6 +65,12 @@ impl Node {
         self.membership.peers.iter().filter_map(info).collect()
     }
 
+    /// Whether datagrams got lost here of late. Then [`Node::deadline`] is about a round trip away, and worth an exact timer.
+    #[must_use]
+    pub fn sees_losses(&self) -> bool {
+        self.broadcast.links.watched > 0
+    }
+
     /// Whether it has yet to send a copy: one that it was asked for, or that its strategy has in mind.
     #[must_use]
     pub fn owes_copies(&self) -> bool {
