@@ -9,7 +9,7 @@
 //! halves after a node could not keep up. Other nodes may double theirs at the same time, so a
 //! window doubles only if no neighbour would lag behind with twice as much accepted everywhere.
 //! Messages of others do not use up this window, or a node that starts while they fill their links
-//! would never get its turn.
+//! would never get its turn. For the same reason, links that others keep full take one message a second.
 
 use std::time::Duration;
 
@@ -18,6 +18,7 @@ use super::links::LinkRecord;
 use super::store::Mark;
 use crate::config::Limits;
 use crate::effects::Effects;
+use crate::ids::MessageId;
 use crate::ids::link::LinkState;
 use crate::time::Monotonic;
 
@@ -46,6 +47,8 @@ pub(super) struct SendWindow {
     used: Option<(Mark, Monotonic)>,
     /// When a caller last asked for the window.
     asked: Option<Monotonic>,
+    /// Since when a full link has kept every message out.
+    full_since: Option<Monotonic>,
     /// The last message offered was refused.
     refused: bool,
 }
@@ -60,7 +63,7 @@ struct Accepted {
 impl SendWindow {
     /// A message was accepted.
     pub(super) fn note(&mut self, bytes: u64) {
-        self.refused = false;
+        (self.refused, self.full_since) = (false, None);
         self.accepted.messages += 1;
         self.accepted.bytes += bytes;
     }
@@ -134,11 +137,26 @@ impl Broadcast {
         // them.
         let bytes = self.bytes_in_flight();
         // An empty link takes any message, however large.
-        if bytes > 0 && bytes >= bytes_max(limits) {
-            return 0;
-        }
+        let takes_bytes = bytes == 0 || bytes < bytes_max(limits);
         let messages = usize::try_from(self.in_flight()).unwrap_or(usize::MAX);
-        window_max(limits).saturating_sub(messages).min(self.window.left(limits))
+        let room = if takes_bytes && messages < window_max(limits) {
+            self.window.full_since = None;
+            window_max(limits) - messages
+        } else {
+            usize::from(self.is_crowded_out(fx))
+        };
+        room.min(self.window.left(limits))
+    }
+
+    /// Whether messages of other nodes have kept a link full for long, while all neighbours have this node's last one.
+    fn is_crowded_out(&mut self, fx: &Effects) -> bool {
+        if fx.now.since(*self.window.full_since.get_or_insert(fx.now)) <= REST {
+            return false;
+        }
+        let last = self.store.get(MessageId { origin: fx.me(), sequence: self.sequence });
+        let is_awaited = |link| self.links.get(link).is_some_and(LinkRecord::is_awaited);
+        let mut copies = last.iter().flat_map(|last| last.copies.iter());
+        !copies.any(|copies| copies.is_in_flight() && is_awaited(copies.link))
     }
 
     /// Notes that a message was refused; says whether the one before was not.
