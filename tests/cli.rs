@@ -129,7 +129,7 @@ fn impossible_numbers_are_refused_with_three_lines_before_anything_starts() {
         ("--limit apples=3", "--limit apples=3", "nothing called apples"),
         ("--limit messages-max=0", "--limit", "above zero"),
         ("--timing probe-interval=5", "--timing", "no time above zero"),
-        ("--timing ack-timeout-min=11s", "these intervals", "11s and ack-timeout-max 10s"),
+        ("--timing ack-timeout-min=11s", "these intervals", "11s and ack-timeout-max 2s"),
         (
             "--limit id-ranges-max=3 -n 4",
             "these limits",

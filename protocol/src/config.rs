@@ -392,8 +392,8 @@ table! {
     ack_timeout_min = Duration::from_millis(1);
     /// The longest that a message stays in flight before it is asked about, however long acknowledgements take. On a
     /// large ring that is once round. If too short, messages are asked about that are still on their way; if too long, losses
-    /// are noticed late. 1 s to 1 minute is sane.
-    ack_timeout_max = Duration::from_secs(10);
+    /// are noticed late, and a broken link far away holds up senders for as long. 1 s to 1 minute is sane.
+    ack_timeout_max = Duration::from_secs(2);
     /// How long a message stays in flight before it is asked about where nothing was measured yet. If too short, the first messages are asked about in vain; if too
     /// long, their losses are noticed late. Some round trips are sane.
     ack_timeout_initial = Duration::from_millis(100);
@@ -522,7 +522,7 @@ mod tests {
         let (own, zero) = (peer(1), peer(0));
         assert!(validated(|c| c.neighbours.push(own)).is_err());
         assert!(validated(|c| c.sample.push(zero)).is_err());
-        let order = "ack_timeout_min is 11s, longer than ack_timeout_max, 10s";
+        let order = "ack_timeout_min is 11s, longer than ack_timeout_max, 2s";
         assert_eq!(refused(|c| c.timing_mut().ack_timeout_min = Duration::from_secs(11)), order);
     }
 }

@@ -319,7 +319,7 @@ mod tests {
         for (change, why) in [
             ("summary-interval-min=1251ms", "1251ms and summary-interval-max 1250ms"),
             ("summary-interval-max=99500us", "100ms and summary-interval-max 99500us"),
-            ("ack-timeout-min=11s", "11s and ack-timeout-max 10s"),
+            ("ack-timeout-min=11s", "11s and ack-timeout-max 2s"),
             ("dead-probe-interval-max=1ms", "1s and dead-probe-interval-max 1ms"),
         ] {
             let error = timing(change).unwrap_err().to_string();
