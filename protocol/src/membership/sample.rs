@@ -6,7 +6,7 @@
 //! messages meet again that a partition of the overlay kept apart.
 //!
 //! Nodes on the other side of a long partition fall out as well. So those that did not answer are
-//! remembered, and asked once in some minutes.
+//! remembered, and asked once in some minutes; by a node without neighbours, with every shuffle.
 
 use super::Membership;
 use super::peer_list::PeerList;
@@ -92,6 +92,10 @@ impl Membership {
         let turn = timers::below(&mut fx.rng, lost.len().max(LOST_TURNS));
         if let Some(peer) = from_elsewhere.or(lost.get(turn).copied()) {
             self.meet(fx, peer, Vec::new());
+        }
+        // A node that is alone has nobody else to ask.
+        if self.peers.linked().all(|peer| peer.standing != Standing::Alive) {
+            lost.into_iter().for_each(|peer| self.meet(fx, peer, Vec::new()));
         }
     }
 
