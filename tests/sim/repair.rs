@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use gossip::protocol::{Counters, Effect};
-use gossip::sim::experiment::Experiment;
+use gossip::sim::experiment::{Experiment, Seeds, Until};
 use gossip::sim::{Checks, Simulation};
 
 use super::harness::{
@@ -234,6 +234,19 @@ fn a_thousand_nodes_repair_their_losses_in_some_round_trips() {
         let all: Duration = outcome.messages.iter().map(|course| course.time_to[3].unwrap()).sum();
         assert!(all / 10 <= millis(mean_max), "{loss} lost: {:?}", all / 10);
     }
+}
+
+/// A node that had timed no answer yet waited 100 ms for the one neighbour that it had asked.
+#[test]
+fn the_first_message_of_a_network_is_repaired_as_fast() {
+    let effect = Effect { loss: 0.4, ..Effect::default() };
+    let time_to_all = |seed| {
+        let (seeds, until) = (Seeds::drawn_from(seed), Until::Covered);
+        let experiment = Experiment { seeds, effect, until, ..Experiment::default() };
+        experiment.run(&graph(RANDOM_3, 1_000, seed)).unwrap().everywhere_after.unwrap()
+    };
+    let mean = (1..=10).map(time_to_all).sum::<Duration>() / 10;
+    assert!(mean <= millis(120), "{mean:?}");
 }
 
 /// A pause of 1.8 s had losses noticed after half a second, for the next dozens of messages.

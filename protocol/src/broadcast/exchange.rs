@@ -5,7 +5,6 @@ use std::time::Duration;
 use crate::config::Timing;
 use crate::ids::set::{Account, IdSet};
 use crate::time::Monotonic;
-use crate::time::round_trip::RoundTrip;
 
 /// The state of comparing notes with one peer. Made when there is something to note.
 #[derive(Debug, Default)]
@@ -30,14 +29,11 @@ pub(crate) struct Exchange {
 impl Exchange {
     /// How long the peer is given to send what it is asked for: twice what it took of late, so that a
     /// busy one is not asked twice for the same message, and at least what an answer to a question takes.
-    pub(crate) fn want_wait(&self, round_trip: RoundTrip, timing: &Timing) -> Duration {
-        let least = round_trip.timeout(timing.ack_timeout_min);
+    pub(crate) fn want_wait(&self, answer_timeout: Duration, timing: &Timing) -> Duration {
         // Many messages may have to wait there for the next interval of replies.
         let are_many = self.offers_many(MANY.saturating_sub(self.asked));
         let pause = if are_many { timing.repair_reply_interval } else { Duration::ZERO };
-        (least.unwrap_or(timing.ack_timeout_initial) + pause)
-            .max(self.answer_time * 2)
-            .min(WANT_WAIT_MAX)
+        (answer_timeout + pause).max(self.answer_time * 2).min(WANT_WAIT_MAX)
     }
 
     /// Whether at least so many messages are on offer. Takes no more steps than that.

@@ -149,6 +149,15 @@ impl Links {
         })
     }
 
+    /// How long to wait for an answer of a peer. Where datagrams get lost, the silence of a neighbour that was never timed
+    /// more likely shows a loss than a long way.
+    pub(crate) fn answer_timeout(&self, node: NodeId, timing: &Timing) -> Duration {
+        let measured = self.round_trip(node).timeout(timing.ack_timeout_min);
+        let watched = || self.to(node).filter(|_| self.watched > 0);
+        let guessed = || watched().map(|record| self.ack_timeout(record, timing));
+        measured.or_else(guessed).unwrap_or(timing.ack_timeout_initial)
+    }
+
     /// The questions over a link, if there were any.
     pub(crate) fn questions(&mut self, id: LinkId) -> Option<&mut Questions> {
         self.get_mut(id)?.in_flight.questions.as_deref_mut()

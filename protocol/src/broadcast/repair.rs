@@ -119,8 +119,8 @@ impl Broadcast {
         if peer.offers.is_empty() || peer.asked > wanted_max * 3 / 4 {
             return false;
         }
-        let round_trip = links.round_trip(from);
-        let wait = peer.want_wait(round_trip, &fx.config.timing);
+        let (round_trip, timing) = (links.round_trip(from), &fx.config.timing);
+        let wait = peer.want_wait(links.answer_timeout(from, timing), timing);
         // Where datagrams get lost, a second offer more likely shows a loss than a long way.
         let unknown = if links.watched > 0 { Duration::ZERO } else { wait / 2 };
         let round_trip = round_trip.smoothed().unwrap_or(unknown).max(peer.answer_time);
@@ -250,7 +250,8 @@ impl Broadcast {
                 let peer = exchanges.entry(wanted.asked).or_default();
                 peer.asked += 1;
                 // Each peer is given the time that it needs; several attempts make it longer.
-                let wait = peer.want_wait(links.round_trip(wanted.asked), &fx.config.timing);
+                let timing = &fx.config.timing;
+                let wait = peer.want_wait(links.answer_timeout(wanted.asked, timing), timing);
                 wanted.at = fx.now;
                 wanted.until = fx.now + back_off(wait, wanted.attempts).min(WANT_WAIT_MAX);
                 ask.entry(wanted.asked).or_default().push(*id);
