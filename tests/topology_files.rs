@@ -46,8 +46,7 @@ const FILES: [(&str, &str, u64, u64, &[&str]); 4] = [
         2,
         &[
             "GML, 3 nodes, 2 links",
-            "2 links with a latency, jitter or packet loss of their own",
-            "the bandwidth of 1 link is not applied",
+            "2 links with a latency, jitter, loss or bandwidth of their own",
         ],
     ),
 ];
@@ -117,7 +116,7 @@ fn links_of_processes_are_as_slow_as_the_file_says_and_stay_so() {
     let lab = Lab::new();
     lab.start(&file("shadow.gml"));
     let shown = lab.ok("show-network");
-    let links = "\nlinks     2 links with a latency, jitter or packet loss of their own\n";
+    let links = "\nlinks     2 links with a latency, jitter, loss or bandwidth of their own\n";
     assert!(shown.contains(links), "{shown}");
     let took = |node: u32, messages: usize| {
         let said = lab.until_messages(node, messages);

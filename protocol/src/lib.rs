@@ -150,7 +150,7 @@ pub use config::{
 #[doc(hidden)]
 pub use datagram::codec;
 pub use datagram::faults::{
-    Decision, Effect, FaultCounts, FaultRule, Faults, NodeRanges, REORDER_HOLD, decide,
+    Decision, Effect, FaultCounts, FaultRule, Faults, LinkQueue, NodeRanges, REORDER_HOLD, decide,
 };
 pub use datagram::header::{MAGIC, TAG_BYTES, VERSION};
 pub use datagram::outbox::Outputs;

@@ -181,9 +181,9 @@ pub(super) fn link_rules(particulars: &Particulars) -> Vec<FaultRule> {
         both_ways.extend([(*a, *b, *traits), (*b, *a, *traits)]);
     }
     both_ways.sort_by_key(|(from, to, _)| (*from, *to));
-    for (from, to, LinkTraits { latency, jitter, loss }) in both_ways {
+    for (from, to, LinkTraits { latency, jitter, loss, bandwidth }) in both_ways {
         let delay = latency.unwrap_or_default();
-        let effect = Effect { loss, delay, jitter, ..Effect::default() };
+        let effect = Effect { loss, delay, jitter, bandwidth, ..Effect::default() };
         let of_sender = rules.iter_mut().rev().take_while(|rule| rule.from == [(from, from)]);
         match of_sender.into_iter().find(|rule| rule.effect == effect) {
             Some(rule) => rule.to.push((to, to)),

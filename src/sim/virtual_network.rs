@@ -9,7 +9,9 @@ use rand::RngExt;
 use rand::rngs::Xoshiro256PlusPlus;
 
 use super::nanos;
-use crate::protocol::{Decision, Effect, FaultRule, NodeId, NodeRanges, PeerAddr, decide};
+use crate::protocol::{
+    Decision, Effect, FaultRule, LinkQueue, Monotonic, NodeId, NodeRanges, PeerAddr, decide,
+};
 use crate::topology::file::link_traits::LinkTraits;
 
 /// The first node's port; as the launcher counts them.
@@ -51,6 +53,8 @@ pub(super) struct Network {
     last_arrivals: BTreeMap<NodeId, u64>,
     /// The links that have traits, each from its lower to its higher number.
     links: BTreeMap<(u32, u32), LinkTraits>,
+    /// What waits for those that have a bandwidth, from one node to another.
+    queues: BTreeMap<(NodeId, NodeId), LinkQueue>,
     /// The partitions, each by the nodes that are cut off from all others: sorted ranges.
     partitions: Vec<NodeRanges>,
     /// In force one after another, as on a node's own fault lab.
@@ -84,6 +88,7 @@ impl Network {
             hop_list: 0,
             last_arrivals: BTreeMap::new(),
             links: links.iter().copied().collect(),
+            queues: BTreeMap::new(),
             partitions: Vec::new(),
             rules: Vec::new(),
             broken: BTreeSet::new(),
@@ -148,7 +153,8 @@ impl Network {
         }
         let concerns = |rule: &&FaultRule| rule.concerns_sender(from) && rule.concerns_receiver(to);
         let traits = self.links.get(&(from.0.min(to.0), from.0.max(to.0)));
-        let of_link = traits.map(|&LinkTraits { jitter, loss, .. }| Effect {
+        let of_link = traits.map(|&LinkTraits { jitter, loss, bandwidth, .. }| Effect {
+            bandwidth,
             jitter,
             loss,
             ..Effect::default()
@@ -157,7 +163,11 @@ impl Network {
         let decided = decide(effects, bytes, &mut self.rng)?;
         let of_link = traits.and_then(|traits| traits.latency);
         let latency = of_link.unwrap_or_else(|| self.hop_time(now, to));
-        let delay = decided.delay + latency;
+        let mut delay = decided.delay + latency;
+        if let Some(bandwidth) = decided.bandwidth {
+            let queue = self.queues.entry((from, to)).or_default();
+            delay += queue.add(Monotonic(now), bytes.len(), bandwidth)?;
+        }
         self.slowest = self.slowest.max(delay);
         Some(Decision { delay, ..decided })
     }

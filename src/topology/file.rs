@@ -104,7 +104,7 @@ pub enum Told {
         nodes: usize,
     },
     /// Links that differ from others.
-    #[error("{0} with a latency, jitter or packet loss of their own")]
+    #[error("{0} with a latency, jitter, loss or bandwidth of their own")]
     Traits(Count),
     /// A trait that makes no sense, or that nothing here can do.
     #[error("the {name} of {links} is not applied: {why}")]

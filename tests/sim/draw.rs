@@ -186,6 +186,7 @@ impl Draw {
             duplicate: share(0.3),
             reorder: share(0.3),
             corrupt: share(0.05),
+            bandwidth: None,
         }
     }
 

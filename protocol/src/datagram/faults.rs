@@ -5,6 +5,7 @@
 //! it does nothing and costs nothing.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroU64;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -47,6 +48,28 @@ pub struct Effect {
     pub reorder: f64,
     /// The probability that one bit is flipped.
     pub corrupt: f64,
+    /// The bits a second that get to each receiver: see [`LinkQueue`]. `None`: as many as are sent.
+    pub bandwidth: Option<NonZeroU64>,
+}
+
+/// The datagrams that wait for one direction of a link with a bandwidth: first in, first out, and dropped at the tail. Their
+/// UDP payloads count, not the headers of UDP and IP.
+#[derive(Debug, Default)]
+pub struct LinkQueue {
+    empty_at: Monotonic,
+}
+
+impl LinkQueue {
+    /// The queue is full while it takes longer than this to empty: a round trip across the world.
+    pub const WAIT_MAX: Duration = Duration::from_millis(250);
+
+    /// Adds a datagram, and says how long it takes until its last bit is sent. `None`: the queue is full, and it is lost.
+    pub fn add(&mut self, now: Monotonic, bytes: usize, bandwidth: NonZeroU64) -> Option<Duration> {
+        let waits = Some(self.empty_at.since(now)).filter(|waits| *waits <= Self::WAIT_MAX)?;
+        let takes = Duration::from_nanos((bytes as u64).saturating_mul(8_000_000_000) / bandwidth);
+        self.empty_at = now + waits + takes;
+        Some(waits + takes)
+    }
 }
 
 /// How long a reordered datagram is held back beyond its delay.
@@ -80,6 +103,8 @@ pub struct Decision {
     pub delay: Duration,
     /// The bytes, where they were changed.
     pub changed: Option<Vec<u8>>,
+    /// The least bandwidth on its way. The time in that [`LinkQueue`] comes on top of the delay.
+    pub bandwidth: Option<NonZeroU64>,
 }
 
 /// Throws the dice for one datagram under these effects, one after another; `None`: it is lost.
@@ -88,11 +113,12 @@ pub fn decide(
     bytes: &[u8],
     rng: &mut impl Rng,
 ) -> Option<Decision> {
-    let mut decided = Decision { copies: 1, delay: Duration::ZERO, changed: None };
-    for Effect { loss, delay, jitter, duplicate, reorder, corrupt } in effects {
+    let mut decided = Decision { copies: 1, delay: Duration::ZERO, changed: None, bandwidth: None };
+    for Effect { loss, delay, jitter, duplicate, reorder, corrupt, bandwidth } in effects {
         if happens(loss, rng) {
             return None;
         }
+        decided.bandwidth = decided.bandwidth.into_iter().chain(bandwidth).min();
         // Delays of several rules add up, and a datagram is doubled only once.
         let more = delay.saturating_add(timers::between(rng, Duration::ZERO, jitter));
         decided.delay = decided.delay.saturating_add(more);
@@ -129,6 +155,7 @@ pub struct Faults {
     rules: Vec<FaultRule>,
     held: BTreeMap<(Monotonic, u64), (PeerAddr, Vec<u8>)>,
     held_max: usize,
+    queues: BTreeMap<NodeId, LinkQueue>,
     /// Datagrams held back so far, which keeps those of one instant in order.
     count: u64,
     rng: Xoshiro256PlusPlus,
@@ -147,6 +174,7 @@ impl Faults {
             rules: Vec::new(),
             held: BTreeMap::new(),
             held_max: config.limits.delayed_datagrams_max,
+            queues: BTreeMap::new(),
             count: 0,
             rng,
         }
@@ -206,10 +234,19 @@ impl Faults {
         let rules = self.rules.iter().filter(|rule| rule.concerns_receiver(to.node));
         let bytes = &out.bytes[range.clone()];
         let decided = decide(rules.map(|rule| rule.effect), bytes, &mut self.rng);
-        let Some(Decision { copies, delay, changed }) = decided else {
+        let Some(Decision { copies, mut delay, changed, bandwidth }) = decided else {
             counts.applied += 1;
             return;
         };
+        if let Some(bandwidth) = bandwidth {
+            let queue = self.queues.entry(to.node).or_default();
+            let Some(queued) = queue.add(now, bytes.len(), bandwidth) else {
+                counts.applied += 1;
+                counts.overflowed += 1;
+                return;
+            };
+            delay = delay.saturating_add(queued);
+        }
         counts.applied += u64::from(copies > 1 || !delay.is_zero() || changed.is_some());
         for _ in 0..copies {
             match &changed {
@@ -306,5 +343,15 @@ mod tests {
         assert_eq!(sent[0], sent[1]);
         let flipped: u32 = sent[0].iter().zip(b"datagram").map(|(a, b)| (a ^ b).count_ones()).sum();
         assert_eq!(flipped, 1);
+    }
+
+    #[test]
+    fn a_bandwidth_has_datagrams_wait_for_each_other_until_the_queue_is_full() {
+        // Eight bytes take 200 ms.
+        let mut stage = stage(Effect { bandwidth: NonZeroU64::new(320), ..Effect::default() });
+        let dropped = [2, 2, 2, 3].map(|to| treat(&mut stage, to, START).1.overflowed);
+        assert_eq!(dropped, [0, 0, 1, 0]);
+        let sent_at = |millis| treat(&mut stage, 0, START + Duration::from_millis(millis)).0.len();
+        assert_eq!([199, 200, 399, 400, 1_000].map(sent_at), [0, 2, 0, 1, 0]);
     }
 }

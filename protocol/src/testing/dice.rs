@@ -164,6 +164,7 @@ impl<'a> Dice<'a> {
                 duplicate: self.chance(),
                 reorder: self.chance(),
                 corrupt: self.chance(),
+                bandwidth: None,
             },
         }
     }

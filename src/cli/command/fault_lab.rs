@@ -92,6 +92,7 @@ pub(crate) fn inject(global: &Global, args: &InjectArgs) -> Result<(), Error> {
         duplicate: args.duplicate.unwrap_or_default(),
         reorder: args.reorder.unwrap_or_default(),
         corrupt: args.corrupt.unwrap_or_default(),
+        bandwidth: None,
     };
     if effect == Effect::default() {
         return Err(Error::misused(

@@ -142,7 +142,7 @@ fn remarks(record: &Record) -> String {
     if let links @ 1.. = record.particulars.links.len() as u64 {
         let links = count(links, "link");
         text.push_str(&format!(
-            "links     {links} with a latency, jitter or packet loss of their own\n"
+            "links     {links} with a latency, jitter, loss or bandwidth of their own\n"
         ));
     }
     if let Some(urls) = metrics_text(record) {

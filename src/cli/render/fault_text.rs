@@ -106,6 +106,7 @@ mod tests {
             duplicate: 0.07,
             reorder: 0.005,
             corrupt: 1.0,
+            bandwidth: None,
         };
         let rule = FaultRule { from: vec![(1, 8)], to: vec![(9, 16), (20, 20)], effect };
         let loss = Effect { loss: 0.3, ..Effect::default() };

@@ -1,6 +1,7 @@
 //! What a file says of a link besides its ends, by the names that the network simulator Shadow uses:
 //! `latency`, `jitter`, `packet_loss`, `bandwidth`.
 
+use std::num::NonZeroU64;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -9,6 +10,9 @@ use super::{Count, Told};
 
 /// The longest latency or jitter: nobody waits for an answer longer.
 const LINK_TIME_MAX: Duration = Duration::from_secs(60);
+
+/// The least bandwidth, in bits a second: heartbeats and probes alone would fill a narrower link.
+const BANDWIDTH_MIN: u64 = 10_000;
 
 /// How a link treats what it carries, both ways.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -19,6 +23,8 @@ pub struct LinkTraits {
     pub jitter: Duration,
     /// The share of datagrams that is lost.
     pub loss: f64,
+    /// The bits a second that it carries each way; `None`: as many as are sent.
+    pub bandwidth: Option<NonZeroU64>,
 }
 
 /// One trait as a file gives it.
@@ -38,7 +44,7 @@ pub(super) struct Traits {
     latency: Trait<Duration>,
     jitter: Trait<Duration>,
     loss: Trait<f64>,
-    has_bandwidth: bool,
+    bandwidth: Trait<NonZeroU64>,
 }
 
 impl Traits {
@@ -48,7 +54,7 @@ impl Traits {
             "latency" => self.latency = given(time(value)),
             "jitter" => self.jitter = given(time(value)),
             "packet_loss" => self.loss = given(share(value)),
-            "bandwidth" => self.has_bandwidth = true,
+            "bandwidth" => self.bandwidth = given(bandwidth(value)),
             _ => {}
         }
     }
@@ -59,6 +65,7 @@ impl Traits {
             latency: self.latency.value(),
             jitter: self.jitter.value().unwrap_or_default(),
             loss: self.loss.value().unwrap_or_default(),
+            bandwidth: self.bandwidth.value(),
         };
         (traits != LinkTraits::default()).then_some(traits)
     }
@@ -81,30 +88,54 @@ pub(super) fn not_applied<'a>(links: impl Iterator<Item = &'a Traits> + Clone) -
         (links.0 > 0).then_some(Told::NotApplied { name, links, why })
     };
     let no_time = "a time has a unit, such as 10 ms, and is a minute at most";
+    let no_bandwidth = "a bandwidth has a unit, such as 10 Mbit, and is 10 kbit at least";
     [
         told("latency", no_time, |link| link.latency == Trait::Wrong),
         told("jitter", no_time, |link| link.jitter == Trait::Wrong),
         told("packet_loss", "it is a share from 0 to 1", |link| link.loss == Trait::Wrong),
-        told("bandwidth", "links carry as much as they can", |link| link.has_bandwidth),
+        told("bandwidth", no_bandwidth, |link| link.bandwidth == Trait::Wrong),
     ]
     .into_iter()
     .flatten()
     .collect()
 }
 
+/// `10 ms` as 10 and `ms`.
+fn number_and_unit(text: &str) -> Option<(f64, &str)> {
+    let text = text.trim();
+    let (number, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit() && c != '.')?);
+    Some((number.parse().ok()?, unit.trim()))
+}
+
+/// `10 Mbit`, `1.5Gbit/s`, `64 kbps`, in bits a second.
+fn bandwidth(text: &str) -> Option<NonZeroU64> {
+    let (number, unit) = number_and_unit(text)?;
+    let prefix = ["bit", "bits", "bit/s", "bps"].iter().find_map(|bits| unit.strip_suffix(bits))?;
+    let bits = match prefix.to_ascii_lowercase().as_str() {
+        "" => 1.0,
+        "k" | "kilo" => 1e3,
+        "m" | "mega" => 1e6,
+        "g" | "giga" => 1e9,
+        "t" | "tera" => 1e12,
+        "ki" => 1024.0,
+        "mi" => 1024.0 * 1024.0,
+        "gi" => 1024.0 * 1024.0 * 1024.0,
+        _ => return None,
+    };
+    NonZeroU64::new((number * bits) as u64).filter(|bits| bits.get() >= BANDWIDTH_MIN)
+}
+
 /// `10 ms`, `0.5s`, `200 microseconds`.
 fn time(text: &str) -> Option<Duration> {
-    let text = text.trim();
-    let unit_at = text.find(|c: char| !c.is_ascii_digit() && c != '.')?;
-    let (number, unit) = text.split_at(unit_at);
-    let seconds = match unit.trim().trim_end_matches('s') {
+    let (number, unit) = number_and_unit(text)?;
+    let seconds = match unit.trim_end_matches('s') {
         "n" | "nanosecond" => 1e-9,
         "u" | "µ" | "μ" | "microsecond" => 1e-6,
         "m" | "millisecond" => 1e-3,
         "" | "sec" | "second" => 1.0,
         _ => return None,
     };
-    let time = Duration::try_from_secs_f64(number.parse::<f64>().ok()? * seconds).ok()?;
+    let time = Duration::try_from_secs_f64(number * seconds).ok()?;
     (time <= LINK_TIME_MAX).then_some(time)
 }
 
@@ -141,7 +172,7 @@ mod tests {
         assert_eq!(link.applied(), None);
         link.note("latency", "10");
         link.note("packet_loss", "0.25");
-        link.note("bandwidth", "1 Gbit");
+        link.note("bandwidth", "1 GB");
         link.note("colour", "red");
         assert_eq!(link.applied(), Some(LinkTraits { loss: 0.25, ..LinkTraits::default() }));
         let told: Vec<String> =
@@ -150,8 +181,17 @@ mod tests {
             told,
             [
                 "the latency of 2 links is not applied: a time has a unit, such as 10 ms, and is a minute at most",
-                "the bandwidth of 2 links is not applied: links carry as much as they can",
+                "the bandwidth of 2 links is not applied: a bandwidth has a unit, such as 10 Mbit, and is 10 kbit at least",
             ]
         );
+    }
+
+    #[test]
+    fn bandwidths_are_in_bits() {
+        let read = ["10 Mbit", "1.5Gbit/s", "64 kbps", "10 Kibit"].map(bandwidth);
+        assert_eq!(read, [10_000_000, 1_500_000_000, 64_000, 10_240].map(NonZeroU64::new));
+        for text in ["100000", "10 MBps", "0 Mbit", "9 kbit", "-1 Mbit", "Mbit"] {
+            assert_eq!(bandwidth(text), None, "{text:?}");
+        }
     }
 }
