@@ -229,6 +229,10 @@ table! {
     ///
     /// Leaves room in a datagram of [`UDP_PAYLOAD_BYTES_MAX`] for headers, tag and a path.
     text_bytes_max = TEXT_BYTES_MAX, at most TEXT_BYTES_MAX;
+    /// Before a node passes on a longer text, it tells its neighbours that it wants no copy of it: with the strategies `flood`
+    /// and `mesh`. That costs a small datagram on each link, and saves texts where links are narrow. By default, what fits one
+    /// packet on any path.
+    short_text_bytes_max = 1_200, at most TEXT_BYTES_MAX;
     /// The largest datagram made by packing several frames together. One frame alone may exceed it.
     /// Larger datagrams cost fewer system calls. To other hosts no more than 1,200 bytes are packed
     /// together in any case: a path may drop fragments. 1,200 to 8,192 is sane, and

@@ -31,8 +31,9 @@ pub(crate) struct Changes {
 /// Each limit: its field, the counter of `show-network --json` that says that it was hit, and what
 /// it bounds. Without a counter (`-`) are those at which nothing is lost: anything beyond
 /// them goes a little later, or takes the place of another.
-const LIMITS: [&str; 17] = [
+const LIMITS: [&str; 18] = [
     "text_bytes_max limit_text_refused the longest text of a message, in bytes",
+    "short_text_bytes_max - whoever has a longer text says at once that it wants no copy",
     "packed_datagram_bytes_max - the largest datagram that several frames share, in bytes",
     "in_flight_max limit_in_flight_held_up messages that a neighbour has yet to acknowledge; \
      beyond it, senders wait",

@@ -1,11 +1,14 @@
 //! The flood when all is well, and when datagrams are late.
 
+use std::num::NonZeroU64;
+use std::sync::Arc;
+
 use gossip::protocol::Effect;
 use gossip::sim::experiment::Experiment;
 use gossip::topology::Kind;
 
 use super::harness::{
-    RANDOM_3, RING, all_have, everywhere, graph, millis, secs, send_paced, started,
+    RANDOM_3, RING, all_have, everywhere, graph, millis, secs, send_paced, started, started_with,
 };
 
 #[test]
@@ -97,4 +100,30 @@ fn a_long_ring_does_not_turn_messages_into_repairs() {
     assert_eq!((counters.repairs_sent, counters.ranges_sent), (0, 0));
     // 8 messages on 2,000 directed links.
     assert!(counters.haves_sent < 8 * 2_000 / 20, "{}", counters.haves_sent);
+}
+
+/// The signal of the mesh went behind the text, where it saved nothing.
+#[test]
+fn on_narrow_links_a_signal_ahead_of_a_long_text_saves_texts() {
+    let texts_and_copies = |strategy: &str, short_text_bytes_max| {
+        let mut simulation = started_with(Kind::Random { degree: Some(4) }, 32, 1, |options| {
+            options.spreading.strategy = strategy.parse().unwrap();
+            Arc::make_mut(&mut options.limits).short_text_bytes_max = short_text_bytes_max;
+        });
+        let (bandwidth, jitter) = (NonZeroU64::new(20_000_000), millis(1));
+        simulation.set_faults(everywhere(Effect { bandwidth, jitter, ..Effect::default() }));
+        let id = simulation.send(1, &"x".repeat(60_000), 1).unwrap();
+        simulation.run_for(millis(23)).unwrap();
+        assert_eq!(simulation.reached(id), 1, "a hop takes 24 ms");
+        simulation.run_for(secs(2)).unwrap();
+        assert_eq!(simulation.reached(id), 32);
+        (simulation.counters().rumor_payloads_sent, simulation.counters().rumors_sent)
+    };
+    for strategy in ["flood", "mesh"] {
+        let (with, without) =
+            (texts_and_copies(strategy, 59_999), texts_and_copies(strategy, 60_000));
+        println!("{strategy}: {with:?} with the signal, {without:?} without");
+        assert!(with.0 * 10 < without.0 * 9);
+        assert!(strategy == "mesh" || with.1 == 2 * 64, "each link carries a copy each way");
+    }
 }

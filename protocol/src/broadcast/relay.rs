@@ -218,7 +218,7 @@ impl Broadcast {
             now: fx.now(),
             age: Duration::ZERO,
             hops: rumor.hops,
-            bytes: rumor.payload.len(),
+            is_long: rumor.payload.len() > fx.config.limits.short_text_bytes_max,
             relays: rumor.relays,
             copies: &copies,
             links: &mut links.partners_up_to(links.newest),
@@ -250,7 +250,7 @@ impl Broadcast {
                 now: fx.now(),
                 age: fx.now.since(record.arrived),
                 hops: rumor.hops,
-                bytes: record.payload().len(),
+                is_long: record.payload().len() > fx.config.limits.short_text_bytes_max,
                 relays,
                 copies: &record.copies,
                 // A node that became a neighbour later hears of it by repair, if at all.

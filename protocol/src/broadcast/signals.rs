@@ -133,7 +133,7 @@ impl Broadcast {
     /// Sends the copies of a message that came earlier.
     fn send_copies(&mut self, fx: &mut Effects, acts: &[(MessageId, Act)]) {
         let Some((id, _)) = acts.first() else { return };
-        let copies = acts.iter().map(|(_, act)| *act).filter(|act| matches!(act, Act::Copy(_)));
+        let copies = acts.iter().map(|(_, act)| *act).filter(|act| !matches!(act, Act::Tell(..)));
         let Found::Held(slot) = self.store.find(*id) else { return };
         let Self { store, links, told, .. } = self;
         let mut first = Vec::new();

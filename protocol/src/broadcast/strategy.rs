@@ -52,6 +52,8 @@ pub(crate) type Acts = SmallVec<[Act; 16]>;
 pub(crate) enum Act {
     /// Send a copy of the message over this link.
     Copy(LinkId),
+    /// The same without the payload: the other end said that it has the message.
+    BareCopy(LinkId),
     /// Tell the strategy at the other end of this link something about the message, and a number with it.
     Tell(LinkId, Signal, u32),
 }
@@ -75,8 +77,8 @@ pub(crate) struct Turn<'a> {
     pub(crate) age: Duration,
     /// The links that the copy at hand crossed; 0 where the message starts.
     pub(crate) hops: u32,
-    /// The length of the payload.
-    pub(crate) bytes: usize,
+    /// Whether the payload is so long that a copy too many costs more than a signal.
+    pub(crate) is_long: bool,
     /// How many copies of the message a node may send on each link.
     pub(crate) relays: u8,
     /// The copies that went over each link so far, the one that just came in included.

@@ -5,7 +5,7 @@ use crate::broadcast::links::copies::Copies;
 use crate::broadcast::signals::Told;
 use crate::broadcast::strategy::Act;
 use crate::datagram::outbox::Encoded;
-use crate::datagram::wire::{About, Rumor};
+use crate::datagram::wire::{About, Frame, Rumor, Signal};
 use crate::effects::Effects;
 use crate::ids::link::LinkId;
 
@@ -43,7 +43,11 @@ impl<'a> Copier<'a> {
         let repair = fx.config.spreading.repair;
         for act in acts {
             let link = match act {
-                Act::Copy(link) => link,
+                Act::Copy(link) | Act::BareCopy(link) => link,
+                Act::Tell(link, Signal::Unwanted, _) => {
+                    self.send_unwanted(fx, link);
+                    continue;
+                }
                 Act::Tell(link, signal, value) => {
                     let to = self.links.node(link);
                     told.extend(to.map(|to| (to, signal, About { id: self.rumor.id, value })));
@@ -53,7 +57,7 @@ impl<'a> Copier<'a> {
             let on_link = copies.on(link);
             on_link.sent = on_link.sent.saturating_add(1);
             let is_first = on_link.sent == 1 && !on_link.acknowledged;
-            let is_known = on_link.shows_message(repair);
+            let is_known = act == Act::BareCopy(link) || on_link.shows_message(repair);
             on_link.sent_bare = on_link.sent_bare.saturating_add(u8::from(is_known));
             let frame = self.frame(fx, is_known);
             self.send(fx, link, frame, is_first);
@@ -64,6 +68,15 @@ impl<'a> Copier<'a> {
                 tell_first(link);
             }
         }
+    }
+
+    /// Says that this node wants no copy: ahead of its own, behind which it would be of no use.
+    fn send_unwanted(&self, fx: &mut Effects, link: LinkId) {
+        let Some(to) = self.links.node(link) else { return };
+        let about = vec![About::from(self.rumor.id)];
+        let frame = fx.outbox.encode(&Frame::Signal { signal: Signal::Unwanted, about });
+        fx.counters.signals_sent += 1;
+        fx.outbox.put(to, frame);
     }
 
     /// The copy for a neighbour that is known to have the message, or not.

@@ -3,29 +3,68 @@
 //! A later copy goes on as well, to every other neighbour that got fewer than `relays`. So R copies from a
 //! neighbour make R on every other link, and no link ever carries more than R each way: 2·|E|·R in all, where every node
 //! has two links or more.
+//!
+//! A long text takes a while on a narrow link, and the neighbour may get it elsewhere meanwhile. So a short signal goes ahead
+//! of it, as IDONTWANT does in gossipsub 1.2, and the neighbour's copy comes without the text.
+
+use std::collections::BTreeSet;
 
 use super::choice::Entry;
-use super::{Act, Came, Strategy, Turn};
+use super::{Act, Came, Moment, Strategy, Turn};
+use crate::datagram::wire::{About, Signal};
+use crate::ids::MessageId;
 use crate::ids::link::LinkId;
 
 pub(super) const ENTRY: Entry =
-    Entry { name: "flood", parameters: &[], make: |_, _| Box::new(Flood) };
+    Entry { name: "flood", parameters: &[], make: |_, _| Box::<Flood>::default() };
 
-#[derive(Debug)]
-struct Flood;
+/// The most signals that wait for their messages. Some messages never come; to forget a signal costs one text.
+const UNWANTED_MAX: usize = 4_096;
+
+#[derive(Debug, Default)]
+struct Flood {
+    /// Messages that are not here yet, and the links whose other ends have them.
+    unwanted: BTreeSet<(MessageId, LinkId)>,
+}
+
+impl Flood {
+    fn pass_on(&mut self, turn: Turn<'_>, from: Option<LinkId>, came: Came) {
+        let Turn { id, is_long, relays, copies, links, acts, .. } = turn;
+        let sent = |link| copies.get(link).map_or(0, |copies| copies.sent);
+        for link in links {
+            let is_unwanted = self.unwanted.remove(&(id, link));
+            if Some(link) == from || sent(link) >= relays {
+                continue;
+            }
+            if is_long && came == Came::First && !is_unwanted {
+                acts.push(Act::Tell(link, Signal::Unwanted, 0));
+            }
+            acts.push(if is_unwanted { Act::BareCopy(link) } else { Act::Copy(link) });
+        }
+    }
+}
 
 impl Strategy for Flood {
     fn started(&mut self, turn: Turn<'_>) {
-        turn.acts.extend(turn.links.map(Act::Copy));
+        self.pass_on(turn, None, Came::First);
     }
 
     fn copied(&mut self, turn: Turn<'_>, from: LinkId, came: Came) {
-        if came == Came::Beyond {
+        if came != Came::Beyond {
+            self.pass_on(turn, Some(from), came);
+        }
+    }
+
+    fn told(&mut self, moment: Moment<'_>, from: LinkId, signal: Signal, about: &[About]) {
+        if signal != Signal::Unwanted {
             return;
         }
-        let Turn { relays, copies, links, acts, .. } = turn;
-        let sent = |link| copies.get(link).map_or(0, |copies| copies.sent);
-        acts.extend(links.filter(|link| *link != from && sent(*link) < relays).map(Act::Copy));
+        for about in about.iter().filter(|about| !moment.messages.is_known(about.id)) {
+            if self.unwanted.len() == UNWANTED_MAX {
+                self.unwanted.clear();
+            }
+            self.unwanted.insert((about.id, from));
+        }
     }
 
     fn copies_come_back(&self) -> bool {

@@ -213,7 +213,7 @@ impl Ideal {
             now,
             age: Duration::from_nanos(now.monotonic.0 - *first),
             hops,
-            bytes: 6,
+            is_long: false,
             relays,
             copies,
             links: &mut links.0.iter().copied(),
@@ -232,7 +232,7 @@ impl Ideal {
 
     fn carry_out(&mut self, from: u32, id: MessageId, act: Act) {
         match act {
-            Act::Copy(LinkId(to)) => {
+            Act::Copy(LinkId(to)) | Act::BareCopy(LinkId(to)) => {
                 let held = &mut self.nodes[from as usize].held.0;
                 let Some((_, hops, copies)) = held.get_mut(&id) else { return };
                 let hops = *hops + 1;

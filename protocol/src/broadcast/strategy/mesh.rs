@@ -61,8 +61,6 @@ const PRUNED_FOR: u32 = 60;
 const ANNOUNCED_MAX: usize = 5_000;
 /// Where many neighbours get no copies, one in so many hears what came, each heartbeat: GossipFactor.
 const ANNOUNCED_TO: usize = 4;
-/// Nobody who has a longer text wants another copy of it: the threshold of the implementation in Go.
-const LONG_BYTES: usize = 1_024;
 
 #[derive(Debug)]
 struct Mesh {
@@ -110,7 +108,7 @@ impl Mesh {
         }
         let members =
             || links.iter().filter(|link| self.members.contains(link) && Some(**link) != from);
-        if from.is_some() && turn.bytes > LONG_BYTES {
+        if turn.is_long {
             turn.acts.extend(members().map(|link| Act::Tell(*link, Signal::Unwanted, 0)));
         }
         let wants = |link: &&LinkId| !self.unwanted.contains(&(turn.id, **link));
