@@ -80,6 +80,16 @@ impl Membership {
         membership
     }
 
+    /// As if the first heartbeats were sent, and answered.
+    pub(crate) fn skip_greetings(&mut self, fx: &mut Effects) {
+        self.trickle.fire(fx.now, fx.config.timing.summary_interval_max, &mut fx.rng);
+        for peer in self.peers.iter_mut() {
+            (peer.standing, peer.incarnation) = (Standing::Alive, fx.config.start.incarnation);
+            (peer.spoke, peer.unproven) = (Some(fx.now), None);
+        }
+        self.peers.nodes().into_iter().for_each(|node| self.tell_link(node));
+    }
+
     /// Does what is due; false if nothing is.
     pub(crate) fn tick(&mut self, fx: &mut Effects) -> bool {
         if !self.due.take_if_over(fx.now) {

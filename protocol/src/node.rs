@@ -52,6 +52,14 @@ impl Node {
         node
     }
 
+    /// Takes the links to all neighbours for made, without the first heartbeats and their answers. For a driver of very many
+    /// nodes, right after [`Node::new`], that knows that all of them were launched together and hear each other. Neighbours
+    /// learn each other's links some tenths of a second later; until then nobody can close ranks.
+    pub fn skip_greetings(&mut self) {
+        self.membership.skip_greetings(&mut self.fx);
+        self.exchange_news();
+    }
+
     /// Takes in a datagram, whatever it is. One that is not sound, or not of this network,
     /// changes nothing but a counter.
     pub fn receive(&mut self, now: Now, from: SocketAddr, bytes: &[u8]) {

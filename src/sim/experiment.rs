@@ -87,7 +87,8 @@ pub enum Until {
     /// nodes may never get one, and nobody waits for them.
     #[default]
     Quiet,
-    /// Every living node has every message. Copies may be under way, and are not counted.
+    /// Every living node has every message. Copies may be under way, and are not counted. Nor may the start be:
+    /// see [`Experiment::skips_greetings`].
     Covered,
 }
 
@@ -125,6 +126,15 @@ impl Experiment {
                 return Ok(running.outcome(ending));
             }
         }
+    }
+
+    /// Whether links stand from the beginning. In a large network, the greetings of neighbours are most of all datagrams until
+    /// a message is everywhere. They are left out where not all costs are asked for, and no fault gives them a part in the spread.
+    #[must_use]
+    pub fn skips_greetings(&self) -> bool {
+        let are_links_plain = self.links.is_empty() && self.hop_times.is_empty();
+        let is_faultless = self.effect == Effect::default() && self.incidents.is_empty();
+        self.until == Until::Covered && self.warm_up == 0 && are_links_plain && is_faultless
     }
 
     /// An experiment of which nothing is done yet.

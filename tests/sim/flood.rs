@@ -4,7 +4,7 @@ use std::num::NonZeroU64;
 use std::sync::Arc;
 
 use gossip::protocol::Effect;
-use gossip::sim::experiment::Experiment;
+use gossip::sim::experiment::{Experiment, Until};
 use gossip::topology::Kind;
 
 use super::harness::{
@@ -125,5 +125,20 @@ fn on_narrow_links_a_signal_ahead_of_a_long_text_saves_texts() {
         println!("{strategy}: {with:?} with the signal, {without:?} without");
         assert!(with.0 * 10 < without.0 * 9);
         assert!(strategy == "mesh" || with.1 == 2 * 64, "each link carries a copy each way");
+    }
+}
+
+#[test]
+fn messages_spread_alike_without_the_greetings_of_the_start() {
+    let graph = graph(Kind::Random { degree: Some(4) }, 200, 1);
+    for strategy in ["flood", "tree", "mesh"] {
+        let [whole, short] = [Until::Quiet, Until::Covered].map(|until| {
+            let mut experiment = Experiment { until, messages: 3, ..Experiment::default() };
+            experiment.spreading.strategy = strategy.parse().unwrap();
+            experiment.run(&graph).unwrap()
+        });
+        assert_eq!(whole.messages, short.messages, "{strategy}");
+        let saved = whole.counters.control_datagrams_sent - short.counters.control_datagrams_sent;
+        assert!(saved > 200 * 4, "{strategy}: {saved}");
     }
 }

@@ -73,7 +73,7 @@ fn copies(simulation: &Simulation) -> Vec<u64> {
 }
 
 /// How one message spread.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Course {
     /// Its name.
     pub id: MessageId,

@@ -39,6 +39,7 @@ pub struct Running {
     until: Until,
     repair: bool,
     learns: bool,
+    skips_greetings: bool,
     relays: u8,
     within: u64,
     /// The next time to look whether all is done.
@@ -57,6 +58,7 @@ impl Running {
             until: experiment.until,
             repair: experiment.spreading.repair,
             learns: experiment.spreading.strategy.learns(),
+            skips_greetings: experiment.skips_greetings(),
             relays: experiment.relays,
             within: nanos(experiment.within),
             look_at: 0,
@@ -128,7 +130,12 @@ impl Running {
     /// Starts the next nodes.
     fn start_some(&mut self) {
         let last = self.simulation.first_nodes.min(self.started + STARTS_AT_ONCE);
-        (self.started + 1..=last).for_each(|node| self.simulation.start(node));
+        for node in self.started + 1..=last {
+            self.simulation.start(node);
+            if self.skips_greetings {
+                self.simulation.ask(node, |node, _| node.skip_greetings());
+            }
+        }
         self.started = last;
     }
 

@@ -25,7 +25,7 @@ pub(crate) struct Conditions {
     pub(crate) delay_us: u64,
     pub(crate) jitter_us: u64,
     pub(crate) loss: f64,
-    /// `covered` or `quiet`.
+    /// `covered` or `quiet`. With `covered` and no faults, the greetings of the start are left out.
     pub(crate) until: &'static str,
     pub(crate) time_limit_us: u64,
 }

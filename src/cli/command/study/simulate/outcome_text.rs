@@ -99,6 +99,7 @@ pub(super) fn text(setting: &Setting, outcome: &Outcome) -> String {
     let redundancy = spread.relative_message_redundancy(payloads(counters));
     let datagrams = count(counters.control_datagrams_sent, "datagram");
     let (repairs, bytes) = (counters.repairs_sent, copy_bytes(counters));
+    let start = if setting.experiment.skips_greetings() { ", without the start" } else { "" };
     let rows = [
         ("coverage", coverage(outcome).map_or("-".into(), percent)),
         ("latency", latency.join(", ")),
@@ -107,7 +108,7 @@ pub(super) fn text(setting: &Setting, outcome: &Outcome) -> String {
         ("copies sent", format!("{}, {repairs} of them by repair", copies(counters))),
         ("  with the text", payloads(counters).to_string()),
         ("bytes of the copies", bytes.to_string()),
-        ("control traffic", format!("{datagrams}, {} bytes", counters.control_bytes_sent)),
+        ("control traffic", format!("{datagrams}, {} bytes{start}", counters.control_bytes_sent)),
     ];
     let rows: String = rows.map(|(name, value)| format!("{name:<27}  {value}\n")).concat();
     let unsent = match outcome.unsent {
