@@ -58,6 +58,8 @@ pub(super) struct PartitionDetection {
     lost: Vec<(Origin, u32)>,
     /// A node whose component has an earlier name, and since when that is known.
     apart: Option<(NodeId, Monotonic)>,
+    /// A node that told another name while one of the two was in the making: it is met again.
+    unsettled: Option<NodeId>,
     /// The shuffles that are due out of turn as soon as the name is stable.
     early_shuffles: u8,
     /// The neighbours are still to be told of the root, and not before this time.
@@ -75,6 +77,7 @@ impl PartitionDetection {
             own_beat: 0,
             lost: Vec::new(),
             apart: None,
+            unsettled: None,
             early_shuffles: 0,
             owed: false,
             quiet_until: now,
@@ -205,7 +208,8 @@ impl Membership {
     pub(super) fn next_to_compare(&mut self, now: Monotonic) -> Option<PeerAddr> {
         // After as long again it is not worth the wait: it does not answer.
         self.partition.apart.take_if(|(_, since)| now.since(*since) > APART_FOR * 2);
-        let (node, _) = self.partition.apart.filter(|(_, since)| now.since(*since) >= APART_FOR)?;
+        let apart = self.partition.apart.filter(|(_, since)| now.since(*since) >= APART_FOR);
+        let node = apart.map(|(node, _)| node).or(self.partition.unsettled.take())?;
         self.peers.get(node).map(|peer| peer.addr)
     }
 
@@ -221,6 +225,11 @@ impl Membership {
         }
         // A network that starts or heals has names in the making.
         if !mine.stable || !theirs.stable {
+            if fx.config.spreading.healing {
+                self.partition.unsettled = Some(from);
+                self.sample.shuffle_at = self.sample.shuffle_at.min(fx.now + APART_FOR);
+                self.due.at(self.sample.shuffle_at);
+            }
             return;
         }
         if precedes(mine.root, theirs.root) {
