@@ -65,8 +65,8 @@ pub(crate) struct Broadcast {
     owed: Vec<(NodeId, MessageId)>,
     /// What the strategy has to tell those of neighbours, with the next flush.
     told: Vec<signals::Told>,
-    /// The last of these words, which a trace shows.
-    told_lately: signals::ToldLately,
+    /// The last of these words, which a trace shows; `None` before the first.
+    told_lately: Option<Box<signals::ToldLately>>,
     /// The bytes of copies that went to strategies that asked, since the last flush.
     asked_bytes: u64,
     /// When anything else than messages in flight is due.

@@ -115,7 +115,6 @@ impl Effects {
     /// Gives back the memory that is kept for the next flush.
     pub(crate) fn take_buffers(&mut self) -> Buffers {
         debug_assert!(self.outbox.is_empty(), "what waits is packed first");
-        self.sessions.release_buffers();
         let (outbox, events) = (&mut self.outbox, &mut self.events);
         Buffers { outbox: std::mem::take(outbox).emptied(), events: std::mem::take(events) }
     }

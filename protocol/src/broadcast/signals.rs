@@ -124,7 +124,7 @@ impl Broadcast {
         for (link, signal, about) in signals {
             if let Some(to) = node(link) {
                 fx.counters.signals_sent += 1;
-                self.told_lately.note(fx.now, to, signal, &about);
+                self.told_lately.get_or_insert_default().note(fx.now, to, signal, &about);
                 fx.send(to, &Frame::Signal { signal, about });
             }
         }
@@ -163,7 +163,7 @@ impl Broadcast {
             for part in told.chunks(ABOUT_MAX) {
                 let about: Vec<About> = part.iter().map(|(.., about)| *about).collect();
                 fx.counters.signals_sent += 1;
-                self.told_lately.note(fx.now, told[0].0, told[0].1, &about);
+                self.told_lately.get_or_insert_default().note(fx.now, told[0].0, told[0].1, &about);
                 fx.send(told[0].0, &Frame::Signal { signal: told[0].1, about });
             }
         }
@@ -174,7 +174,9 @@ impl Broadcast {
     pub(crate) fn sent(&self, id: MessageId) -> Sent {
         let Some(record) = self.store.get(id) else { return Sent::default() };
         let mut sent: BTreeMap<(NodeId, What), u32> = BTreeMap::new();
-        let mut is_all = self.told_lately.forgotten.is_none_or(|until| until < record.arrived);
+        let nothing = ToldLately::default();
+        let told = self.told_lately.as_deref().unwrap_or(&nothing);
+        let mut is_all = told.forgotten.is_none_or(|until| until < record.arrived);
         for copies in record.copies.iter().filter(|copies| copies.sent > 0) {
             // Nobody remembers where links led that are gone.
             let Some(to) = self.links.node(copies.link) else {
@@ -185,7 +187,7 @@ impl Broadcast {
             sent.insert((to, What::Text), u32::from(copies.sent) - bare);
             sent.insert((to, What::Bare), bare);
         }
-        for (_, _, to, what) in self.told_lately.list.iter().filter(|(_, about, ..)| *about == id) {
+        for (_, _, to, what) in told.list.iter().filter(|(_, about, ..)| *about == id) {
             *sent.entry((*to, *what)).or_default() += 1;
         }
         let partners: &dyn Partners = &self.links;
@@ -232,7 +234,12 @@ mod tests {
 
         // Of what was long ago, a node knows some, and that it is not all.
         let (now, others) = (table.now().monotonic, vec![About::from(second); TOLD_LATELY_MAX]);
-        table.node(2).broadcast.told_lately.note(now, one, Signal::Prune, &others);
+        table.node(2).broadcast.told_lately.get_or_insert_default().note(
+            now,
+            one,
+            Signal::Prune,
+            &others,
+        );
         let told = [(one, What::Eager, 1), (three, What::Text, 1)];
         assert_eq!(sent(&mut table, 2, first), Sent { list: told.into(), is_all: false });
         table.kill(3);

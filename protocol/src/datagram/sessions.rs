@@ -75,7 +75,7 @@ pub(crate) struct Sessions {
     /// By number.
     peers: Vec<Entry>,
     /// Answers to handshakes, for the next flush.
-    replies: Outputs,
+    replies: Vec<(PeerAddr, Vec<u8>)>,
     /// Peers that there is a session with now, while frames wait for them.
     released: Vec<NodeId>,
     /// Until when a launch gives sessions with everybody.
@@ -94,25 +94,28 @@ struct Entry {
     newest: Option<Session>,
     /// Another one that the peer may send in.
     before: Option<Box<Session>>,
+    /// `None` until there is a handshake: nodes that were launched together mostly need none.
+    meeting: Option<Box<Meeting>>,
+}
+
+/// What is noted of the handshakes with one peer.
+#[derive(Debug, Default)]
+struct Meeting {
     /// Where this start of the peer was met, if it is elsewhere now.
-    home: Option<Box<SocketAddr>>,
+    home: Option<SocketAddr>,
     said_hello: Option<Monotonic>,
     /// When a hello may go again to where only a datagram came from.
     ask_elsewhere_from: Monotonic,
-    waiting: Option<Box<Waiting>>,
+    waiting: Waiting,
 }
 
 impl Entry {
     fn new(node: NodeId) -> Self {
-        Self {
-            node,
-            newest: None,
-            before: None,
-            home: None,
-            said_hello: None,
-            ask_elsewhere_from: Monotonic::default(),
-            waiting: None,
-        }
+        Self { node, newest: None, before: None, meeting: None }
+    }
+
+    fn meeting(&mut self) -> &mut Meeting {
+        self.meeting.get_or_insert_default()
     }
 
     fn session(&mut self, id: SessionId) -> Option<&mut Session> {
@@ -159,11 +162,11 @@ impl Entry {
     /// When something last happened here.
     fn used(&self) -> Monotonic {
         let heard = self.heard().map(|session| session.heard);
-        heard.max(self.said_hello).unwrap_or_default()
+        heard.max(self.meeting.as_ref().and_then(|meeting| meeting.said_hello)).unwrap_or_default()
     }
 
     fn has_waiting(&self, now: Monotonic) -> bool {
-        self.waiting.as_ref().is_some_and(|waiting| waiting.is_fresh(now))
+        self.meeting.as_ref().is_some_and(|meeting| meeting.waiting.is_fresh(now))
     }
 
     /// Sends in the other session from now on.
@@ -184,14 +187,14 @@ impl Entry {
         let may_go = |s: &Session| s.is_unused() || session.made.since(s.made) >= life;
         if session.incarnation > newest.incarnation {
             // All that an earlier incarnation sent is over, its nonces included.
-            (self.before, self.home) = (None, Some(Box::new(session.addr)));
+            (self.before, self.meeting().home) = (None, Some(session.addr));
         } else if self.before.as_deref().is_none_or(may_go) {
             self.before = self.newest.take().map(Box::new);
         } else if !newest.is_unused() {
             return false;
         }
-        let home = self.home.take().unwrap_or_else(|| Box::new(place));
-        self.home = (!same_place(*home, session.addr)).then_some(home);
+        let home = self.meeting().home.unwrap_or(place);
+        self.meeting().home = (!same_place(home, session.addr)).then_some(home);
         self.newest = Some(session);
         true
     }
@@ -202,7 +205,7 @@ impl Sessions {
     pub(crate) fn new(config: &Config, now: Monotonic) -> Self {
         let mut sessions = Self {
             peers: Vec::new(),
-            replies: Outputs::default(),
+            replies: Vec::new(),
             released: Vec::new(),
             launch_until: now + LAUNCH_LASTS,
             ask_own_number_from: Monotonic::default(),
@@ -305,20 +308,21 @@ impl Sessions {
 
     /// Whether all frames that were to be sent were: none waits, as far as waiting makes sense.
     pub(crate) fn is_quiet(&self, now: Monotonic) -> bool {
-        self.replies.datagrams.is_empty() && !self.peers.iter().any(|entry| entry.has_waiting(now))
+        self.replies.is_empty() && !self.peers.iter().any(|entry| entry.has_waiting(now))
     }
 
     /// Whether nothing is to be sent by [`Sessions::release`] and [`Sessions::flush`].
     #[cfg(any(test, feature = "testing"))]
     pub(crate) fn is_flushed(&self) -> bool {
-        self.replies.datagrams.is_empty() && self.released.is_empty()
+        self.replies.is_empty() && self.released.is_empty()
     }
 
     /// Puts frames that no longer need to wait into the outbox.
     pub(crate) fn release(&mut self, now: Monotonic, outbox: &mut Outbox) {
         for node in std::mem::take(&mut self.released) {
             let Ok(at) = self.place(node) else { continue };
-            if let Some(waited) = self.peers[at].waiting.take().filter(|w| w.is_fresh(now)) {
+            let waited = std::mem::take(&mut self.peers[at].meeting().waiting);
+            if waited.is_fresh(now) {
                 outbox.put_ahead(node, &waited.frames, waited.rumors);
             }
         }
@@ -326,16 +330,10 @@ impl Sessions {
 
     /// Appends hellos and welcomes. They go behind frames, which may show that there is no need of them.
     pub(crate) fn flush(&mut self, out: &mut Outputs, counters: &mut Counters) {
-        for (to, range) in self.replies.datagrams.drain(..) {
-            outbox::count(false, range.len(), counters);
-            out.push(to, &self.replies.bytes[range]);
+        for (to, bytes) in std::mem::take(&mut self.replies) {
+            outbox::count(false, bytes.len(), counters);
+            out.push(to, &bytes);
         }
-        self.replies.bytes.clear();
-    }
-
-    /// Gives back the memory that is kept for the next flush.
-    pub(crate) fn release_buffers(&mut self) {
-        self.replies = Outputs::default();
     }
 
     /// Where the session with a peer is that frames may be sent in now; `None` if they must wait. Says
@@ -362,10 +360,11 @@ impl Sessions {
             }
             _ => (HELLO_INTERVAL_WAITING, true),
         };
-        if entry.said_hello.is_none_or(|said| now.since(said) >= interval) {
-            entry.said_hello = Some(now);
+        let meeting = entry.meeting();
+        if meeting.said_hello.is_none_or(|said| now.since(said) >= interval) {
+            meeting.said_hello = Some(now);
             // It may have moved, but somebody may also have passed on its handshake, and be gone.
-            let home = entry.home.as_deref().copied().filter(|home| !same_place(*home, to.addr));
+            let home = meeting.home.filter(|home| !same_place(*home, to.addr));
             let known = entry.incarnation();
             for addr in [Some(to.addr), home].into_iter().flatten() {
                 let there = PeerAddr { node: to.node, addr };
@@ -395,18 +394,19 @@ impl Sessions {
 
     /// Has a handshake go out with the next flush.
     fn reply(&mut self, to: PeerAddr, header: &Header, key: &[u8; 32]) {
-        let Outputs { bytes, datagrams, .. } = &mut self.replies;
-        let start = bytes.len();
-        header::write(header, bytes);
-        header::seal(bytes, start, key);
-        datagrams.push((to, start..bytes.len()));
+        let mut bytes = Vec::new();
+        header::write(header, &mut bytes);
+        header::seal(&mut bytes, 0, key);
+        self.replies.push((to, bytes));
     }
 
     /// This node goes on as another incarnation, so no session of the last one counts any more. Frames that wait go
     /// into the outbox again, and so another hello to each peer that they are for.
     pub(crate) fn begin_anew(&mut self) {
         for entry in &mut self.peers {
-            *entry = Entry { waiting: entry.waiting.take(), ..Entry::new(entry.node) };
+            let waiting = std::mem::take(&mut entry.meeting().waiting);
+            *entry = Entry::new(entry.node);
+            entry.meeting().waiting = waiting;
             self.released.push(entry.node);
         }
     }
@@ -439,16 +439,16 @@ impl Sessions {
         is_rumor: bool,
         counters: &mut Counters,
     ) {
-        let kept = self.place(to).is_ok_and(|at| {
-            self.peers[at].waiting.get_or_insert_default().put(frame, is_rumor, now)
-        });
+        let kept = self
+            .place(to)
+            .is_ok_and(|at| self.peers[at].meeting().waiting.put(frame, is_rumor, now));
         counters.limit_waiting_dropped += u64::from(!kept);
     }
 
     /// Has a summary follow once there is a session with this peer.
     pub(crate) fn owe_summary(&mut self, to: NodeId) {
         if let Ok(at) = self.place(to) {
-            self.peers[at].waiting.get_or_insert_default().summary = true;
+            self.peers[at].meeting().waiting.summary = true;
         }
     }
 

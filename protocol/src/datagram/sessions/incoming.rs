@@ -63,8 +63,8 @@ impl<'a> Incoming<'a, '_> {
     /// Only the node itself can answer.
     fn ask_who_is_there(&mut self, at: usize) {
         let entry = &mut self.sessions.peers[at];
-        if entry.ask_elsewhere_from <= self.now {
-            entry.ask_elsewhere_from = self.now + HELLO_INTERVAL;
+        if entry.meeting().ask_elsewhere_from <= self.now {
+            entry.meeting().ask_elsewhere_from = self.now + HELLO_INTERVAL;
             let (there, known) =
                 (PeerAddr { node: entry.node, addr: self.from }, entry.incarnation());
             self.say_hello(there, known, None);
@@ -218,11 +218,11 @@ impl<'a> Incoming<'a, '_> {
         if entry.has_waiting(self.now) {
             self.sessions.released.push(peer.node);
         }
-        if entry.waiting.as_mut().is_some_and(|waiting| std::mem::take(&mut waiting.summary)) {
+        if std::mem::take(&mut entry.meeting().waiting.summary) {
             self.sessions.owed.push(peer.node);
         }
         // Is it still where it was met? Then somebody passed on its handshake (RFC 9000, section 9.3.3).
-        if let Some(home) = entry.home.as_deref().copied() {
+        if let Some(home) = entry.meeting().home {
             self.say_hello(PeerAddr { node: peer.node, addr: home }, peer.incarnation, None);
         }
         Ok(())
@@ -239,7 +239,7 @@ impl<'a> Incoming<'a, '_> {
 
     /// Whether there is room for one more answer. An answer that does not fit is lost, as on the way.
     fn may_reply(&mut self) -> bool {
-        let may = self.sessions.replies.datagrams.len() < REPLIES_MAX;
+        let may = self.sessions.replies.len() < REPLIES_MAX;
         self.counters.limit_control_dropped += u64::from(!may);
         may
     }

@@ -33,10 +33,18 @@ pub(super) struct Noted {
 }
 
 /// The counters seen in one session.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct ReplayWindow {
     /// One more than the highest counter seen; 0 before the first.
     top: u64,
+    /// `None` while no counter was left out: most sessions lose nothing for long.
+    gaps: Option<Box<Gaps>>,
+}
+
+/// Which counters below the top were left out.
+#[derive(Debug)]
+struct Gaps {
+    seen: Ring,
     /// Gaps below this counter were judged. Those before the first one seen are nobody's loss: this node may not have been there.
     judged: u64,
     /// A gap is a loss once more later datagrams than this are here: none, until the path reorders (RFC 8985, section 6.2).
@@ -46,16 +54,9 @@ pub(super) struct ReplayWindow {
     /// The next floor, and the time at which it was the top.
     mark: u64,
     marked: Monotonic,
-    /// `None` while no counter was left out: most sessions lose nothing for long.
-    ring: Option<Box<Ring>>,
 }
 
 impl ReplayWindow {
-    /// Nothing was seen.
-    pub(super) fn new(now: Monotonic) -> Self {
-        Self { top: 0, judged: 0, reordering: 0, floor: 0, mark: 0, marked: now, ring: None }
-    }
-
     /// Whether nothing was seen yet.
     pub(super) fn is_unused(&self) -> bool {
         self.top == 0
@@ -67,64 +68,70 @@ impl ReplayWindow {
             // The last number of all has no successor.
             return counter != u64::MAX;
         }
-        let is_low = counter < self.floor_at(now) || self.top - counter > COUNTERS;
-        let is_seen = |ring: &Ring| ring[Self::word(counter)] & Self::bit(counter) != 0;
-        !is_low && !self.ring.as_deref().is_none_or(is_seen)
+        let is_open = |gaps: &Gaps| counter >= gaps.floor_at(now, self.top) && gaps.has(counter);
+        self.top - counter <= COUNTERS && self.gaps.as_deref().is_some_and(is_open)
+    }
+
+    /// Notes a counter that is admitted.
+    pub(super) fn note(&mut self, counter: u64, now: Monotonic) -> Noted {
+        let top = self.top;
+        self.top = top.max(counter + 1);
+        if self.gaps.is_none() && counter == top {
+            return Noted { is_newest: true, lost: 0, was_lost: false };
+        }
+        let gaps = self.gaps.get_or_insert_with(|| Box::new(Gaps::first(top, counter, now)));
+        gaps.note(top, counter, now)
+    }
+}
+
+impl Gaps {
+    /// All counters below `top` were seen, and now a later one comes.
+    fn first(top: u64, counter: u64, now: Monotonic) -> Self {
+        let mut seen = [0; WORDS as usize];
+        for counter in top.saturating_sub(COUNTERS)..top {
+            seen[Self::word(counter)] |= Self::bit(counter);
+        }
+        let judged = if top == 0 { counter } else { top };
+        Self { seen, judged, reordering: 0, floor: 0, mark: counter, marked: now }
+    }
+
+    /// Whether a counter within the ring was left out.
+    fn has(&self, counter: u64) -> bool {
+        self.seen[Self::word(counter)] & Self::bit(counter) == 0
     }
 
     /// Counters below were overtaken two to four seconds ago, whether others came since or not.
-    fn floor_at(&self, now: Monotonic) -> u64 {
+    fn floor_at(&self, now: Monotonic, top: u64) -> u64 {
         match now.since(self.marked) {
-            since if since >= OVERTAKEN_MAX * 2 => self.top,
+            since if since >= OVERTAKEN_MAX * 2 => top,
             since if since >= OVERTAKEN_MAX => self.mark,
             _ => self.floor,
         }
     }
 
-    /// Notes a counter that is admitted.
-    pub(super) fn note(&mut self, counter: u64, now: Monotonic) -> Noted {
-        let is_newest = counter >= self.top;
+    /// Notes a counter; `top` is the one before it came.
+    fn note(&mut self, top: u64, counter: u64, now: Monotonic) -> Noted {
         if now.since(self.marked) >= OVERTAKEN_MAX {
-            (self.floor, self.mark, self.marked) = (self.floor_at(now), self.top, now);
+            (self.floor, self.mark, self.marked) = (self.floor_at(now, top), top, now);
             self.reordering -= self.reordering / 8;
         }
-        if self.ring.is_none() && counter == self.top {
-            self.top += 1;
-            return Noted { is_newest: true, lost: 0, was_lost: false };
-        }
-        let top = self.top;
-        let bits = self.ring.get_or_insert_with(|| Self::all_below(top));
+        let is_newest = counter >= top;
         if is_newest {
             // The words between the highest counter so far and this one are of counters long ago.
-            let before = self.top.saturating_sub(1) / 64;
-            let words = (counter / 64 - before).min(WORDS);
-            for word in 1..=words {
-                bits[((before + word) % WORDS) as usize] = 0;
+            let before = top.saturating_sub(1) / 64;
+            for word in 1..=(counter / 64 - before).min(WORDS) {
+                self.seen[((before + word) % WORDS) as usize] = 0;
             }
-            self.top = counter + 1;
-        }
-        bits[Self::word(counter)] |= Self::bit(counter);
-        if top == 0 {
-            self.judged = counter;
-        }
-        if !is_newest {
+        } else {
             let reordering = ((top - counter) * REORDERING_FACTOR).min(COUNTERS / 2);
             self.reordering = self.reordering.max(reordering as u16);
         }
-        let was_lost = counter < self.judged;
-        let from = self.judged.max(self.top.saturating_sub(COUNTERS));
-        self.judged = from.max((self.top - 1).saturating_sub(self.reordering.into()));
-        let is_missing = |counter: &u64| bits[Self::word(*counter)] & Self::bit(*counter) == 0;
-        Noted { is_newest, lost: (from..self.judged).filter(is_missing).count() as u64, was_lost }
-    }
-
-    /// A ring in which all counters below this one were seen.
-    fn all_below(top: u64) -> Box<Ring> {
-        let mut ring = Box::new([0; WORDS as usize]);
-        for counter in top.saturating_sub(COUNTERS)..top {
-            ring[Self::word(counter)] |= Self::bit(counter);
-        }
-        ring
+        self.seen[Self::word(counter)] |= Self::bit(counter);
+        let (top, was_lost) = (top.max(counter + 1), counter < self.judged);
+        let from = self.judged.max(top.saturating_sub(COUNTERS));
+        self.judged = from.max((top - 1).saturating_sub(self.reordering.into()));
+        let lost = (from..self.judged).filter(|counter| self.has(*counter)).count() as u64;
+        Noted { is_newest, lost, was_lost }
     }
 
     fn word(counter: u64) -> usize {
@@ -156,7 +163,7 @@ mod tests {
 
     #[test]
     fn each_counter_counts_once_in_any_order() {
-        let mut window = ReplayWindow::new(START);
+        let mut window = ReplayWindow::default();
         for counter in [0, 1, 5, 3, 2, 4, 900, 6, 899] {
             assert!(arrives(&mut window, counter, 0), "{counter}");
         }
@@ -167,7 +174,7 @@ mod tests {
 
     #[test]
     fn a_gap_is_a_loss_at_once_until_the_path_reorders() {
-        let mut window = ReplayWindow::new(START);
+        let mut window = ReplayWindow::default();
         let mut lost = |counter| window.note(counter, START).lost;
         // What was sent before the first that came is nobody's loss.
         assert_eq!([7, 8, 9].map(&mut lost), [0; 3]);
@@ -181,7 +188,7 @@ mod tests {
 
     #[test]
     fn counters_below_the_ring_do_not_count() {
-        let mut window = ReplayWindow::new(START);
+        let mut window = ReplayWindow::default();
         assert!(arrives(&mut window, 10_000, 0));
         assert!(!arrives(&mut window, 10_000 - COUNTERS, 0));
         assert!(arrives(&mut window, 10_001 - COUNTERS, 0));
@@ -189,7 +196,7 @@ mod tests {
 
     #[test]
     fn the_end_of_numbers_is_no_special_place() {
-        let mut window = ReplayWindow::new(START);
+        let mut window = ReplayWindow::default();
         assert!(arrives(&mut window, 7, 0));
         assert!(arrives(&mut window, 1 << 63, 0));
         assert!(arrives(&mut window, u64::MAX - 1, 0));
@@ -199,7 +206,7 @@ mod tests {
 
     #[test]
     fn what_was_overtaken_two_to_four_seconds_ago_does_not_count() {
-        let mut window = ReplayWindow::new(START);
+        let mut window = ReplayWindow::default();
         // Counters 10, 20, 30, … each 100 ms; those between are lost on the way, or kept back.
         for step in 1..=60 {
             assert!(arrives(&mut window, step * 10, step * 100));
@@ -212,7 +219,7 @@ mod tests {
     #[test]
     fn a_silence_makes_no_counter_count_later() {
         for silent in [3_999, 3_600_000] {
-            let mut window = ReplayWindow::new(START);
+            let mut window = ReplayWindow::default();
             for counter in (0..100).filter(|counter| *counter != 90) {
                 assert!(arrives(&mut window, counter, counter * 10));
             }
@@ -226,7 +233,7 @@ mod tests {
         /// As a set of all counters seen would decide, within the ring.
         #[test]
         fn the_ring_agrees_with_a_set(steps in prop::collection::vec((0u64..3, 0u64..1_500), 1..300)) {
-            let (mut window, mut seen) = (ReplayWindow::new(START), BTreeSet::new());
+            let (mut window, mut seen) = (ReplayWindow::default(), BTreeSet::new());
             for (way, by) in steps {
                 let top = seen.last().map_or(0, |last| last + 1);
                 let counter = if way == 0 { top + by } else { top.saturating_sub(1 + by) };

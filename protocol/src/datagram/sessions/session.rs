@@ -36,7 +36,7 @@ impl Session {
         nonces: Option<Nonces>,
         now: Monotonic,
     ) -> Self {
-        let (window, nonces) = (ReplayWindow::new(now), nonces.map(Box::new));
+        let (window, nonces) = (ReplayWindow::default(), nonces.map(Box::new));
         Self { key, id, incarnation, addr, nonces, sent: 0, window, heard: now, made: now }
     }
 
