@@ -193,16 +193,17 @@ impl Plan {
         }
     }
 
-    /// The datagrams of a time in which nothing is delivered. Where little is retained, a shuffle may still bring messages
-    /// that all neighbours have evicted.
+    /// The datagrams of a time in which nothing is delivered, and no link is asked for. Where little is retained, a shuffle may
+    /// still bring messages that all neighbours have evicted. Two survivors ask the dead for a second link until their samples
+    /// are empty; if that takes too long, it counts.
     fn datagrams_at_rest(simulation: &mut Simulation) -> Result<u64, Box<dyn Error>> {
-        let mut calm_since = simulation.counters().delivered;
-        for _ in 0..REST_WITHIN.as_secs() / QUIET_FOR.as_secs() {
-            let before = simulation.traffic().datagrams;
+        for tries_left in (0..REST_WITHIN.as_secs() / QUIET_FOR.as_secs()).rev() {
+            let (before, datagrams) = (simulation.counters(), simulation.traffic().datagrams);
             simulation.run_for(QUIET_FOR)?;
-            let delivered = simulation.counters().delivered;
-            if std::mem::replace(&mut calm_since, delivered) == delivered {
-                return Ok(simulation.traffic().datagrams - before);
+            let after = simulation.counters();
+            let has_links = after.links_made == before.links_made || tries_left == 0;
+            if after.delivered == before.delivered && has_links {
+                return Ok(simulation.traffic().datagrams - datagrams);
             }
         }
         Err("at rest, and messages are still delivered".into())
