@@ -68,7 +68,8 @@ impl ReplayWindow {
             // The last number of all has no successor.
             return counter != u64::MAX;
         }
-        let is_open = |gaps: &Gaps| counter >= gaps.floor_at(now, self.top) && gaps.has(counter);
+        let is_open =
+            |gaps: &Gaps| counter >= gaps.floor_at(now, self.top) && gaps.is_missing(counter);
         self.top - counter <= COUNTERS && self.gaps.as_deref().is_some_and(is_open)
     }
 
@@ -96,7 +97,7 @@ impl Gaps {
     }
 
     /// Whether a counter within the ring was left out.
-    fn has(&self, counter: u64) -> bool {
+    fn is_missing(&self, counter: u64) -> bool {
         self.seen[Self::word(counter)] & Self::bit(counter) == 0
     }
 
@@ -112,7 +113,10 @@ impl Gaps {
     /// Notes a counter; `top` is the one before it came.
     fn note(&mut self, top: u64, counter: u64, now: Monotonic) -> Noted {
         if now.since(self.marked) >= OVERTAKEN_MAX {
-            (self.floor, self.mark, self.marked) = (self.floor_at(now, top), top, now);
+            // Periods follow each other without a gap, or a silence would add to their length.
+            let ended = self.marked + OVERTAKEN_MAX;
+            let marked = if now.since(ended) < OVERTAKEN_MAX { ended } else { now };
+            (self.floor, self.mark, self.marked) = (self.floor_at(now, top), top, marked);
             self.reordering -= self.reordering / 8;
         }
         let is_newest = counter >= top;
@@ -130,7 +134,7 @@ impl Gaps {
         let (top, was_lost) = (top.max(counter + 1), counter < self.judged);
         let from = self.judged.max(top.saturating_sub(COUNTERS));
         self.judged = from.max((top - 1).saturating_sub(self.reordering.into()));
-        let lost = (from..self.judged).filter(|counter| self.has(*counter)).count() as u64;
+        let lost = (from..self.judged).filter(|counter| self.is_missing(*counter)).count() as u64;
         Noted { is_newest, lost, was_lost }
     }
 
@@ -230,6 +234,22 @@ mod tests {
     }
 
     proptest! {
+        /// A datagram after a silence had those before it count for six seconds.
+        #[test]
+        fn a_gap_stays_open_for_two_to_four_seconds(pauses in prop::collection::vec(0u64..5_000, 1..20)) {
+            let (mut window, mut gaps, mut ms) = (ReplayWindow::default(), Vec::new(), 0);
+            for (gap, pause) in (0..).step_by(2).zip(pauses) {
+                arrives(&mut window, gap + 1, ms);
+                gaps.push((gap, ms));
+                ms += pause;
+                for (gap, since) in &gaps {
+                    let is_open = window.admits(*gap, START + Duration::from_millis(ms));
+                    let is_right = if is_open { ms - since < 4_000 } else { ms - since >= 2_000 };
+                    prop_assert!(is_right, "{gap} after {} ms", ms - since);
+                }
+            }
+        }
+
         /// As a set of all counters seen would decide, within the ring.
         #[test]
         fn the_ring_agrees_with_a_set(steps in prop::collection::vec((0u64..3, 0u64..1_500), 1..300)) {
