@@ -87,6 +87,7 @@ impl SendWindow {
             // there are: a rest teaches nothing about the network.
             let halved = (most / FIRST).checked_ilog2().unwrap_or(0);
             self.change(halved.min(HALVED_MAX).max(self.halved));
+            self.full_since = None;
         }
         self.asked = Some(now);
     }

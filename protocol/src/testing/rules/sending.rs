@@ -102,3 +102,24 @@ fn a_spell_of_back_pressure_halves_the_window_once_and_goes_with_each_acknowledg
     lone.wait(100);
     assert_eq!(receivers!(lone.copy(2, 2, false, "banana"), Frame::BackPressure(_)), NOBODY);
 }
+
+#[test]
+fn a_link_that_others_keep_full_takes_one_message_after_a_second_and_no_more() {
+    let mut lone = Lone::with(&[2, 3], |config| config.limits_mut().in_flight_max = 8);
+    (1..=8).for_each(|number| drop(lone.copy(2, number, false, "banana")));
+    let after = |lone: &mut Lone, tenths| {
+        for _ in 0..tenths {
+            window(lone);
+            lone.wait(100);
+            // It answers, so it is slow, and its link is not broken.
+            lone.hear(3, Frame::Got(Vec::new()));
+        }
+        window(lone).0
+    };
+    assert_eq!([after(&mut lone, 10), after(&mut lone, 1)], [0, 1]);
+    let got = [send(&mut lone, 6)];
+    assert_eq!(after(&mut lone, 15), 0);
+    lone.table.feed(1, 2, &got);
+    lone.table.feed(1, 3, &got);
+    assert_eq!(window(&mut lone).0, 1);
+}
