@@ -140,6 +140,8 @@ pub struct Simulation {
     feeds: BTreeMap<usize, Feed>,
     /// The longest time that a node with something to send accepted nothing.
     held_up: Duration,
+    /// Members that ran with the number of another, and that number.
+    numbers_taken: Vec<(NodeId, NodeId)>,
     /// The launch of the nodes that start at once.
     launch: [u8; 16],
     /// A line for everything that happened, where they are kept.
@@ -196,6 +198,7 @@ impl Simulation {
             eavesdropper: None,
             feeds: BTreeMap::new(),
             held_up: Duration::ZERO,
+            numbers_taken: Vec::new(),
             launch: u128::from(options.seed).to_le_bytes(),
             trace: options.traced.then(Vec::new),
             rng,

@@ -194,6 +194,7 @@ impl Simulation {
         }
         let sample = topology::sample(nodes, node, SAMPLE, member.sample_seed);
         (member.number, member.incarnation) = (number, incarnation);
+        self.numbers_taken.extend((number != member.id).then_some((member.id, number)));
         member.starts += 1;
         member.lives += 1;
         member.life = Life::Up;

@@ -2,7 +2,7 @@
 
 use super::check::Sent;
 use super::member::{Life, Member};
-use super::virtual_network::addr_of;
+use super::virtual_network::node_at;
 use super::{Simulation, Violation};
 use crate::protocol::{NodeId, PeerState};
 use crate::topology::measure;
@@ -48,8 +48,8 @@ impl Simulation {
                     // A node with too few links keeps asking those it heard of.
                     PeerState::Joining => !works && self.neighbours(member.id.0).len() < 2,
                     PeerState::Suspected => false,
-                    PeerState::Dead => !lives || is_known_elsewhere(member, peer),
-                    PeerState::Cut => (lives && !works) || is_known_elsewhere(member, peer),
+                    PeerState::Dead => !lives || self.is_known_elsewhere(member, peer),
+                    PeerState::Cut => (lives && !works) || self.is_known_elsewhere(member, peer),
                     // The link is gone; the peer may have come back elsewhere since.
                     PeerState::Removed => true,
                 };
@@ -65,6 +65,14 @@ impl Simulation {
             }
         }
         None
+    }
+
+    /// Whether a node knows a peer only at the address of another member, which had the peer's number for a while. No link
+    /// leads to it there.
+    fn is_known_elsewhere(&self, member: &Member, peer: NodeId) -> bool {
+        let known = member.node.iter().flat_map(|node| node.peers()).find(|it| it.node == peer);
+        let there = known.and_then(|known| node_at(known.addr));
+        there.is_some_and(|there| self.numbers_taken.contains(&(there, peer)))
     }
 
     /// Whether the link between two nodes carries nothing, one way at least.
@@ -130,11 +138,4 @@ impl Simulation {
 /// A node's neighbours, as it sees them.
 fn links(member: &Member) -> Vec<(NodeId, PeerState)> {
     member.node.as_ref().map_or_else(Vec::new, |node| node.links())
-}
-
-/// Whether a node knows a peer only at the address of another member, which had the peer's number for a while. No link leads
-/// to it there.
-fn is_known_elsewhere(member: &Member, peer: NodeId) -> bool {
-    let mut known = member.node.iter().flat_map(|node| node.peers());
-    known.any(|known| known.node == peer && known.addr != addr_of(peer).into())
 }

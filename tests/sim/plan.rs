@@ -201,8 +201,8 @@ impl Plan {
             let (before, datagrams) = (simulation.counters(), simulation.traffic().datagrams);
             simulation.run_for(QUIET_FOR)?;
             let after = simulation.counters();
-            let has_links = after.links_made == before.links_made || tries_left == 0;
-            if after.delivered == before.delivered && has_links {
+            let asks_no_more = after.links_made == before.links_made || tries_left == 0;
+            if after.delivered == before.delivered && asks_no_more {
                 return Ok(simulation.traffic().datagrams - datagrams);
             }
         }
