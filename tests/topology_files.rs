@@ -135,6 +135,18 @@ fn links_of_processes_are_as_slow_as_the_file_says_and_stay_so() {
 }
 
 #[test]
+fn a_link_is_as_narrow_as_the_file_says_in_both_worlds() {
+    let lab = Lab::new();
+    // A byte takes 0.1 ms.
+    std::fs::write(lab.directory().join("narrow"), "1 2 bandwidth=80kbit\n").unwrap();
+    let simulated = lab.json("simulate file:narrow")["everywhere_after_us"].as_u64().unwrap();
+    assert!((4_000..20_000).contains(&simulated), "{simulated}");
+    lab.start("file:narrow");
+    lab.ok(&format!("send-message 1 {}", "x".repeat(1_000)));
+    assert!(lab.until_messages(2, 1)["messages"][0]["latency_us"].as_u64().unwrap() >= 100_000);
+}
+
+#[test]
 fn what_can_be_no_network_is_refused_with_a_way_out() {
     let lab = Lab::new();
     let write = |name: &str, text: &str| std::fs::write(lab.directory().join(name), text).unwrap();
