@@ -209,7 +209,7 @@ impl Membership {
         // After as long again it is not worth the wait: it does not answer.
         self.partition.apart.take_if(|(_, since)| now.since(*since) > APART_FOR * 2);
         let apart = self.partition.apart.filter(|(_, since)| now.since(*since) >= APART_FOR);
-        let node = apart.map(|(node, _)| node).or(self.partition.unsettled.take())?;
+        let node = apart.map(|(node, _)| node).or_else(|| self.partition.unsettled.take())?;
         self.peers.get(node).map(|peer| peer.addr)
     }
 
