@@ -193,6 +193,8 @@ macro_rules! table {
         $(#[$about])+
         #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
         #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+        // What an earlier build wrote down lacks the later fields.
+        #[serde(default)]
         pub struct $table {
             $($(#[$doc])+ pub $name: $kind,)*
             $($(#[$other_doc])+ pub $other: $other_kind,)*
@@ -230,8 +232,8 @@ table! {
     /// Leaves room in a datagram of [`UDP_PAYLOAD_BYTES_MAX`] for headers, tag and a path.
     text_bytes_max = TEXT_BYTES_MAX, at most TEXT_BYTES_MAX;
     /// Before a node passes on a longer text, it tells its neighbours that it wants no copy of it: with the strategies `flood`
-    /// and `mesh`. That costs a small datagram on each link, and saves texts where links are narrow. By default, what fits one
-    /// packet on any path.
+    /// and `mesh`. That costs a small datagram on each link, and saves texts where links are narrow. It saves nothing where
+    /// both share a datagram: see `packed_datagram_bytes_max`.
     short_text_bytes_max = 1_200, at most TEXT_BYTES_MAX;
     /// The largest datagram made by packing several frames together. One frame alone may exceed it.
     /// Larger datagrams cost fewer system calls. To other hosts no more than 1,200 bytes are packed
