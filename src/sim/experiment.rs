@@ -10,7 +10,7 @@ use rand::rngs::Xoshiro256PlusPlus;
 use rand::{Rng, SeedableRng};
 
 use super::{Checks, Options, Simulation, Violation};
-use crate::protocol::{Effect, Limits, Spreading};
+use crate::protocol::{Effect, Limits, Spreading, StrategyChoice};
 use crate::topology::Graph;
 use crate::topology::file::link_traits::LinkTraits;
 
@@ -129,12 +129,18 @@ impl Experiment {
     }
 
     /// Whether links stand from the beginning. In a large network, the greetings of neighbours are most of all datagrams until
-    /// a message is everywhere. They are left out where not all costs are asked for, and no fault gives them a part in the spread.
+    /// a message is everywhere. They are left out where not all costs are asked for, and they have no part in the spread: in a
+    /// flood, which draws nothing and has no rounds, without faults.
     #[must_use]
     pub fn skips_greetings(&self) -> bool {
         let are_links_plain = self.links.is_empty() && self.hop_times.is_empty();
         let is_faultless = self.effect == Effect::default() && self.incidents.is_empty();
-        self.until == Until::Covered && self.warm_up == 0 && are_links_plain && is_faultless
+        let is_flood = self.spreading.strategy == StrategyChoice::default();
+        self.until == Until::Covered
+            && self.warm_up == 0
+            && is_flood
+            && are_links_plain
+            && is_faultless
     }
 
     /// An experiment of which nothing is done yet.

@@ -45,7 +45,7 @@ The nodes of a simulation are those of real networks, on a clock and a network t
 no socket is opened, and the same seed gives the same run on any machine. It ends when every node
 has every message and no copy is under way any more, or after --time-limit of its own time. All
 costs until then count. With --until covered it ends as soon as every node has every message,
-and without faults it leaves out how neighbours greet each other at the start.
+and a flood without faults leaves out how neighbours greet each other at the start.
 Ctrl-C ends it, too, and shows what there is.
 
 Options for faults hold from the start. With --at right behind one, it holds from then on. NODES

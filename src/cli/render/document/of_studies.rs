@@ -25,8 +25,10 @@ pub(crate) struct Conditions {
     pub(crate) delay_us: u64,
     pub(crate) jitter_us: u64,
     pub(crate) loss: f64,
-    /// `covered` or `quiet`. With `covered` and no faults, the greetings of the start are left out.
+    /// `covered` or `quiet`.
     pub(crate) until: &'static str,
+    /// Whether links stood from the beginning, so that control traffic lacks the greetings of the start.
+    pub(crate) greetings_left_out: bool,
     pub(crate) time_limit_us: u64,
 }
 

@@ -56,6 +56,7 @@ impl Setting<'_> {
         };
         let effect = effect_text(&experiment.effect);
         let warm_up = match experiment.warm_up {
+            0 if experiment.skips_greetings() => " without first greetings".into(),
             0 => String::new(),
             _ => " after a warm-up".into(),
         };
@@ -85,6 +86,7 @@ impl Setting<'_> {
             jitter_us: micros(experiment.effect.jitter),
             loss: experiment.effect.loss,
             until: if experiment.until == Until::Covered { "covered" } else { "quiet" },
+            greetings_left_out: experiment.skips_greetings(),
             time_limit_us: micros(experiment.within),
         }
     }
@@ -370,6 +372,7 @@ mod tests {
         assert!(text.ends_with(end), "{text}");
         let (_, quiet) = run(&Experiment::default(), 64);
         assert_eq!((&covered["ended"], &quiet["ended"]), (&json!("covered"), &json!("quiet")));
+        assert!(text.contains("without the start") && covered["greetings_left_out"] == true);
         assert_eq!(covered["everywhere_after_us"], covered["elapsed_us"]);
         assert_eq!(covered["everywhere_after_us"], quiet["everywhere_after_us"]);
         assert!(covered["elapsed_us"].as_u64() < quiet["elapsed_us"].as_u64());
