@@ -98,7 +98,14 @@ const STATED: &[(&str, &[(&str, &str)])] = &[
         ],
     ),
     ("docs/strategies.md", &[("for a handshake, from {} after the start on", "LAUNCH_LASTS")]),
-    ("docs/topologies.md", &[("With more than {} nodes, copies", "FULL_WATCHED_MAX")]),
+    (
+        "docs/topologies.md",
+        &[
+            ("With more than {} nodes, copies", "FULL_WATCHED_MAX"),
+            ("would wait for more than {} is lost", "QUEUED_MAX"),
+            ("takes seconds ({} bytes at", "text-bytes-max"),
+        ],
+    ),
     (
         "docs/tour.md",
         &[("by themselves, within some {}. Such", "~suspect-after + probes*probe-interval")],

@@ -285,7 +285,7 @@ counters! {
     repairs_sent,
     /// Bytes of the repairs sent, as frames.
     repair_bytes_sent,
-    /// Rumors received because they were asked for.
+    /// Rumors received because they were asked for, while the request was still open.
     repairs_received,
     /// Texts that did not get through to a peer, however often it asked for them.
     messages_stuck,

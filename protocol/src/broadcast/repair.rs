@@ -468,7 +468,7 @@ mod tests {
         let range = IdRange::one(MessageId::new(9, 1, 1));
         table.feed(1, 2, &[Frame::Have(vec![range])]);
         table.feed(1, 3, &[Frame::Have(vec![range])]);
-        table.run(Duration::from_millis(50));
+        table.run(Duration::from_millis(3));
         assert_eq!(table.node(1).status().counters.wants_sent, 1);
         // Neither answers: it goes round, and gives up in the end.
         table.run(SECOND * 60);

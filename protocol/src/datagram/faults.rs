@@ -59,13 +59,13 @@ pub struct LinkQueue {
     empty_at: Monotonic,
 }
 
-impl LinkQueue {
-    /// The queue is full while it takes longer than this to empty: a round trip across the world.
-    pub const WAIT_MAX: Duration = Duration::from_millis(250);
+/// A queue is full while it takes longer than this to empty: a round trip across the world.
+const QUEUED_MAX: Duration = Duration::from_millis(250);
 
+impl LinkQueue {
     /// Adds a datagram, and says how long it takes until its last bit is sent. `None`: the queue is full, and it is lost.
     pub fn add(&mut self, now: Monotonic, bytes: usize, bandwidth: NonZeroU64) -> Option<Duration> {
-        let waits = Some(self.empty_at.since(now)).filter(|waits| *waits <= Self::WAIT_MAX)?;
+        let waits = Some(self.empty_at.since(now)).filter(|waits| *waits <= QUEUED_MAX)?;
         let takes = Duration::from_nanos((bytes as u64).saturating_mul(8_000_000_000) / bandwidth);
         self.empty_at = now + waits + takes;
         Some(waits + takes)

@@ -84,6 +84,9 @@ fn a_killed_node_is_dead_whatever_it_had_sent_in_vain() {
 #[test]
 fn an_answer_that_was_overtaken_is_no_sign_of_life() {
     let mut table = recorded_ring();
+    // Gaps close together, every two seconds from the first on: that of the answer stays open for four.
+    let [_, first] = [0; 2].map(|_| table.sealed(2, 3, &[Frame::Have(vec![])]));
+    table.inject(2, 3, &first);
     let [answer, later] = [Frame::Answer { on_behalf_of: None }, Frame::Have(vec![])]
         .map(|frame| table.sealed(2, 3, &[frame]));
     table.inject(2, 3, &later);

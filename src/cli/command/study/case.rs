@@ -181,6 +181,6 @@ pub(super) fn interrupted(when: &str) -> Error {
     Error::failed(
         "the simulation was interrupted",
         format!("somebody ended it: {when}"),
-        "the figures until then are shown; with the same --seed, the same runs come again",
+        "the figures until then are shown, if there are any; with the same --seed, the same runs come again",
     )
 }
