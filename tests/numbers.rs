@@ -103,7 +103,7 @@ const STATED: &[(&str, &[(&str, &str)])] = &[
         &[
             ("With more than {} nodes, copies", "FULL_WATCHED_MAX"),
             ("would wait for more than {} is lost", "QUEUED_MAX"),
-            ("takes seconds ({} bytes at", "text-bytes-max"),
+            ("takes seconds ({} at", "text-bytes-max"),
         ],
     ),
     (

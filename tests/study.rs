@@ -245,6 +245,7 @@ fn ctrl_c_stops_the_processes_and_shows_what_there_is() {
     let run = finish(child);
     assert!(run.code == Some(1) && run.stderr.contains("of 1000 runs were done"), "{run:?}");
     assert!(run.stdout.contains("strategy"), "{run:?}");
+    assert!(run.stdout.contains("on 8 nodes (processes)"), "{run:?}");
     lab.until_empty();
 }
 

@@ -195,10 +195,8 @@ fn show(
     axes.extend((args.world == Worlds::Both).then(|| "world".to_owned()));
     let comparison = Comparison::new(&axes, cases, runs)?;
     let last = first + (u64::from(args.runs) - 1);
-    let Case { conditions, strategy, chosen, .. } = &cases[0];
-    let seeds = conditions.seeds_text(&format!("seeds {first} to {last}"));
-    let experiment = conditions.experiment(*strategy, chosen, first)?;
-    let setting = Setting { chosen, seeds, experiment };
+    let seeds = cases[0].conditions.seeds_text(&format!("seeds {first} to {last}"));
+    let setting = Setting::of(&cases[0], first, seeds)?;
     let headline = setting.common_headline();
     if let Some(file) = files.page {
         let mut parts = vec![Part::Text(headline.clone())];

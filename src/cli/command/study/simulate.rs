@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use super::case::{Case, interrupted, lacking, not_everywhere, watched};
+use super::case::{Case, World, interrupted, lacking, not_everywhere, watched};
 use super::conditions::Conditions;
 use super::many_runs::tell_notes;
 use crate::cli::args::strategy_options::Strategy;
@@ -185,7 +185,7 @@ fn one(
     // The program ends soon, and the system takes the memory of all nodes back at once.
     std::mem::forget(running);
     let seeds = conditions.seeds_text(&format!("seed {seed}"));
-    let setting = Setting { chosen, seeds, experiment };
+    let setting = Setting { chosen, seeds, experiment, world: World::Simulated };
     if !args.pictures.to_stdout() && !args.capture.as_deref().is_some_and(output::is_stdout) {
         let figures = Figures::of(&chosen.graph);
         let document = Simulation {

@@ -24,12 +24,9 @@ const SHOWN_MAX: usize = 40;
 
 /// The runs in one line.
 fn headline(file: &ExperimentFile, comparison: &Comparison) -> Result<String, Error> {
-    let Case { conditions, strategy, chosen, hop_times, .. } = &file.cases[0];
     let last = file.seed.wrapping_add(u64::from(file.seeds) - 1);
-    let seeds = conditions.seeds_text(&format!("seeds {} to {last}", file.seed));
-    let mut experiment = conditions.experiment(*strategy, chosen, file.seed)?;
-    experiment.hop_times.clone_from(hop_times);
-    let setting = Setting { chosen, seeds, experiment };
+    let seeds = file.cases[0].conditions.seeds_text(&format!("seeds {} to {last}", file.seed));
+    let setting = Setting::of(&file.cases[0], file.seed, seeds)?;
     let runs = count(comparison.runs() as u64, "run");
     Ok(match file.axes.as_slice() {
         [] => format!("{}; {runs}", setting.headline()),

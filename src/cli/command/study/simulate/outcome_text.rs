@@ -3,8 +3,10 @@
 use std::time::Duration;
 
 use super::incident_text;
+use crate::cli::Error;
 use crate::cli::args::strategy_options;
 use crate::cli::args::topology_choice::Chosen;
+use crate::cli::command::study::case::{Case, World};
 use crate::cli::render::columns::{self, table};
 use crate::cli::render::fault_text::effect_text;
 use crate::cli::render::time_text::{self, micros};
@@ -26,9 +28,22 @@ pub(crate) struct Setting<'a> {
     /// The seeds, in words: `seed 7`.
     pub(crate) seeds: String,
     pub(crate) experiment: Experiment,
+    pub(crate) world: World,
 }
 
-impl Setting<'_> {
+impl<'a> Setting<'a> {
+    /// That of a case, in the run of a seed.
+    pub(crate) fn of(case: &'a Case, seed: u64, seeds: String) -> Result<Self, Error> {
+        let Case { conditions, strategy, chosen, hop_times, world, .. } = case;
+        let mut experiment = conditions.experiment(*strategy, chosen, seed)?;
+        experiment.hop_times.clone_from(hop_times);
+        // Processes hold nothing back unless they are told to.
+        if *world == World::Processes && !conditions.timeline.has_delay() {
+            experiment.latency = Duration::ZERO;
+        }
+        Ok(Self { chosen, seeds, experiment, world: *world })
+    }
+
     /// For people.
     pub(crate) fn headline(&self) -> String {
         let Self { seeds, experiment, .. } = self;
@@ -50,9 +65,12 @@ impl Setting<'_> {
     /// How many messages on how many nodes, and how fast their links are.
     fn messages(&self) -> String {
         let Self { chosen, experiment, .. } = self;
-        let hop = match experiment.hop_times.is_empty() {
-            true => format!("{} a hop", time_text::span(experiment.latency)),
-            false => "hops as measured".into(),
+        let latency = time_text::span(experiment.latency);
+        let hop = match self.world {
+            World::Processes if experiment.latency.is_zero() => "processes".into(),
+            World::Processes => format!("processes, {latency} more a hop"),
+            World::Simulated if experiment.hop_times.is_empty() => format!("{latency} a hop"),
+            World::Simulated => "hops as measured".into(),
         };
         let effect = effect_text(&experiment.effect);
         let warm_up = match experiment.warm_up {
@@ -286,7 +304,12 @@ mod tests {
             watched: kind,
             notes: Vec::new(),
         };
-        let setting = Setting { chosen, seeds: "seed 1".into(), experiment: experiment.clone() };
+        let setting = Setting {
+            chosen,
+            seeds: "seed 1".into(),
+            experiment: experiment.clone(),
+            world: World::Simulated,
+        };
         (text(&setting, &outcome), json(&setting, 1, &outcome))
     }
 

@@ -2,7 +2,7 @@
 
 use serde_json::Number;
 
-use super::super::case::{Case, Planned, Run, interrupted, not_everywhere};
+use super::super::case::{Case, Planned, Run, World, interrupted, not_everywhere};
 use super::super::figure_text;
 use super::super::many_runs::on_all_cores;
 use super::Args;
@@ -57,6 +57,7 @@ pub(super) fn run(
     let [Case { conditions, strategy, chosen, .. }] = &cases;
     let last = first + (u64::from(args.seeds) - 1);
     let setting = Setting {
+        world: World::Simulated,
         chosen,
         seeds: conditions.seeds_text(&format!("seeds {first} to {last}")),
         experiment: conditions.experiment(*strategy, chosen, first)?,
