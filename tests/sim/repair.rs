@@ -224,6 +224,22 @@ fn far_links_that_reorder_and_lose_nothing_have_no_copy_sent_again() {
     }
 }
 
+/// A repeated request overtook the first answer, by which the sender would have known how far the link is.
+#[test]
+fn nor_is_the_first_copy_over_such_links_sent_again() {
+    for seed in 1..=40 {
+        let mut simulation =
+            started_with(RING, 32, seed, |options| options.checks = Checks::Deliveries);
+        // Links that were near have copies asked about at once.
+        send_paced(&mut simulation, 4, millis(10));
+        let (delay, jitter) = (millis(50), millis(20));
+        simulation.set_faults(everywhere(Effect { delay, jitter, ..Effect::default() }));
+        let ids = send_paced(&mut simulation, 10, millis(20));
+        arrive(&mut simulation, &ids, secs(10));
+        assert_eq!(simulation.counters().repairs_sent, 0, "seed {seed}");
+    }
+}
+
 #[test]
 fn a_thousand_nodes_repair_their_losses_in_some_round_trips() {
     // A hop takes a millisecond, and a message 13 without loss.

@@ -171,8 +171,11 @@ impl InFlight {
     /// Whether a copy of this age may still arrive, though the neighbour says that it lacks the message. A question that left
     /// within a round trip of the copy may have overtaken it (the reordering window of RFC 8985), and the answer took another.
     pub(crate) fn may_be_under_way(&self, all: &Paces, age: Duration) -> bool {
-        let last_answer = self.questions.as_ref().and_then(|questions| questions.last_answer);
-        last_answer.or(all.answers.smoothed()).is_some_and(|round_trip| age < round_trip * 2)
+        let questions = self.questions.as_deref();
+        let last_answer = questions.and_then(|questions| questions.last_answer);
+        let round_trip = last_answer.or(all.answers.smoothed());
+        // A request may overtake the answer to the first question, which is about to tell.
+        round_trip.map_or(questions.is_some() && age < TIMED_FOR, |round_trip| age < round_trip * 2)
     }
 
     /// Whether the neighbour answers enough questions to be waited for.
