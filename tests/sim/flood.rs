@@ -142,3 +142,12 @@ fn messages_spread_alike_without_the_greetings_of_the_start() {
         assert!(strategy != "flood" || saved > 200 * 4, "{strategy}: {saved}");
     }
 }
+
+/// Strangers that met in shuffles brought it to the far side, by repair.
+#[test]
+fn on_a_fixed_ring_a_message_goes_all_the_way() {
+    let mut experiment = Experiment { latency: millis(20), ..Experiment::default() };
+    experiment.spreading.healing = false;
+    let outcome = experiment.run(&graph(RING, 501, 1)).unwrap();
+    assert_eq!((outcome.spread.last_delivery_hop(), outcome.counters.links_made), (250, 0));
+}

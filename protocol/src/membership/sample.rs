@@ -110,7 +110,10 @@ impl Membership {
         }
         fx.send(partner.node, &Frame::Shuffle { nodes, answer: false });
         fx.send(partner.node, &Frame::Component(self.component(fx.now)));
-        self.greeted.push(partner.node);
+        // On a fixed overlay, messages go over its links alone.
+        if fx.config.spreading.healing {
+            self.greeted.push(partner.node);
+        }
     }
 
     /// Some entries to send to a node, which are to be replaced first by what comes back.
