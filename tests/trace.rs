@@ -9,7 +9,6 @@ mod simulated;
 
 use std::time::Duration;
 
-use gossip::protocol::Limits;
 use gossip::topology::Kind;
 use harness::Lab;
 use serde_json::{Value, json};
@@ -90,11 +89,9 @@ fn a_message_keeps_the_strategy_that_it_was_sent_with() {
 #[test]
 fn a_message_costs_as_much_on_processes_as_in_the_simulator() {
     for kind in [Kind::Circular, Kind::Random { degree: Some(3) }, Kind::POWERLAW] {
-        let mut simulation = simulated::started_with(kind, NODES as u32, 7, |options| {
-            options.limits = Limits { paths_max: 64, ..Limits::default() }.into();
-        });
+        let mut simulation = simulated::started(kind, NODES as u32, 7);
         let lab = Lab::new();
-        lab.start(&format!("{kind} -n {NODES} --seed 7 --limit paths-max=64"));
+        lab.start(&format!("{kind} -n {NODES} --seed 7"));
         let mut sent = [0, 0];
         for relays in 1..=3 {
             let simulated_id = simulation.send(8, "banana", relays).unwrap();

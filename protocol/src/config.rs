@@ -248,8 +248,9 @@ table! {
     /// stay.
     path_nodes_max = 1_024;
     /// The most paths kept per message, among them always the first, a shortest and a longest. More
-    /// show more of the network, and take memory. 3 to 64 is sane; more than 65,535 count as that.
-    paths_max = 16;
+    /// show more of the network, and take memory. By default all: a message has one for each copy that a
+    /// link may carry, [`RELAYS_MAX`] × `neighbours_max` at most. More than 65,535 count as that.
+    paths_max = 4_096;
     /// The most messages retained; beyond it the oldest are evicted. More give slow neighbours more
     /// time and newcomers more history, and take memory. 1,000 to 1,000,000 is sane.
     messages_max = 100_000;
