@@ -218,7 +218,7 @@ impl Broadcast {
             now: fx.now(),
             age: Duration::ZERO,
             hops: rumor.hops,
-            is_long: rumor.payload.len() > fx.config.limits.short_text_bytes_max,
+            is_long: is_long(fx, rumor.payload),
             relays: rumor.relays,
             copies: &copies,
             links: &mut links.partners_up_to(links.newest),
@@ -250,7 +250,7 @@ impl Broadcast {
                 now: fx.now(),
                 age: fx.now.since(record.arrived),
                 hops: rumor.hops,
-                is_long: record.payload().len() > fx.config.limits.short_text_bytes_max,
+                is_long: is_long(fx, record.payload()),
                 relays,
                 copies: &record.copies,
                 // A node that became a neighbour later hears of it by repair, if at all.
@@ -302,6 +302,11 @@ impl Broadcast {
             self.forget_evicted(fx, &record);
         }
     }
+}
+
+/// See [`Turn::is_long`].
+fn is_long(fx: &Effects, payload: &[u8]) -> bool {
+    payload.len() > fx.config.limits.short_text_bytes_max
 }
 
 #[cfg(test)]

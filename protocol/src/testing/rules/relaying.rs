@@ -1,6 +1,7 @@
 //! Copies that come in, and what they lead to.
 
 use super::*;
+use crate::datagram::wire::Signal;
 
 #[test]
 fn copies_are_acknowledged_by_id_only_where_repair_is_on() {
@@ -58,4 +59,20 @@ fn the_last_link_gets_its_copies_after_all_others_have_theirs() {
             Rumor { id, sent_at: Wall(1), relays: 2, repaired: false, hops: 2, path, payload };
         assert_eq!(receivers!(lone.hear(from, Frame::Rumor(rumor)), Frame::Rumor(_)), to);
     }
+}
+
+#[test]
+fn a_neighbour_that_wants_no_text_gets_none_and_the_others_are_told_first() {
+    let unwanted = |signal, number| Frame::Signal { signal, about: vec![id(number).into()] };
+    let mut lone = Lone::with(&[2, 3, 4], |config| config.limits_mut().short_text_bytes_max = 5);
+    lone.hear(3, unwanted(Signal::Unwanted, 1));
+    lone.hear(4, unwanted(Signal::Unwanted, 9));
+    lone.hear(4, unwanted(Signal::Announce, 1));
+    let texts = |said: Said| -> Vec<(u32, Option<usize>)> {
+        let text = |frame| if let Frame::Rumor(it) = frame { Some(it.payload.len()) } else { None };
+        said.into_iter().map(|(to, frame)| (to, text(frame))).collect()
+    };
+    assert_eq!(texts(lone.copy(2, 1, false, "banana")), [(3, Some(0)), (4, None), (4, Some(6))]);
+    assert_eq!(texts(lone.copy(3, 1, false, "banana")), [(2, Some(0))]);
+    assert_eq!(texts(lone.copy(2, 2, false, "apple")), [(3, Some(5)), (4, Some(5))]);
 }

@@ -123,3 +123,24 @@ fn a_link_that_others_keep_full_takes_one_message_after_a_second_and_no_more() {
     lone.table.feed(1, 3, &got);
     assert_eq!(window(&mut lone).0, 1);
 }
+
+#[test]
+fn a_link_is_full_with_exactly_its_share_of_the_bytes() {
+    let overhead = crate::broadcast::store::in_flight_bytes(0) as usize;
+    for (less, left) in [(0, 0), (1, 4)] {
+        let mut lone = retaining_2_mib(8);
+        for less in [0, 0, 0, less] {
+            send(&mut lone, (32 << 10) - overhead - less);
+        }
+        assert_eq!(window(&mut lone).0, left);
+    }
+}
+
+#[test]
+fn one_straggler_does_not_keep_a_window_small() {
+    let mut lone = retaining_2_mib(256);
+    let got = [6; 4].map(|bytes| send(&mut lone, bytes));
+    window(&mut lone);
+    lone.table.feed(1, 2, &got[1..]);
+    assert_eq!(window(&mut lone).1, 16);
+}
