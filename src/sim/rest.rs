@@ -105,7 +105,7 @@ impl Simulation {
         links(member).iter().filter(|(_, state)| *state != PeerState::Removed).count()
     }
 
-    /// The first living node that links do not lead to.
+    /// The first living node that links do not lead to, though one could: not all its ways to the others are broken for good.
     #[must_use]
     pub fn apart(&self) -> Option<String> {
         let places = |member: &Member| {
@@ -114,7 +114,10 @@ impl Simulation {
         let neighbours: Vec<Vec<usize>> = self.members.iter().map(places).collect();
         let place = |member: &Member| member.id.0 as usize - 1;
         let hops = measure::hops(&neighbours, [place(self.alive().next()?)]);
-        let apart = self.alive().find(|member| hops[place(member)].is_none())?;
+        let is_reached = |member: &&Member| hops[place(member)].is_some();
+        let has_way =
+            |to: NodeId| self.alive().filter(is_reached).any(|it| !self.is_broken(it.id, to));
+        let apart = self.alive().find(|member| !is_reached(member) && has_way(member.id))?;
         Some(format!("no links lead to node {}", apart.id))
     }
 
