@@ -241,6 +241,8 @@ fn ctrl_c_stops_the_processes_and_shows_what_there_is() {
         running.len() > 4 && running.iter().all(|other| *other == pid || !first.contains(other))
     };
     wait_for("another run", || is_another(&lab.processes()));
+    let is_gone = |node: &i32| *node == pid || !Path::new(&format!("/proc/{node}")).exists();
+    wait_for("the first nodes to leave no zombies", || first.iter().all(is_gone));
     signal(pid, Signal::INT);
     let run = finish(child);
     assert!(run.code == Some(1) && run.stderr.contains("of 1000 runs were done"), "{run:?}");

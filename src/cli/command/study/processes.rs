@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use procfs::process::Process;
+use rustix::process::{WaitOptions, wait};
 
 use super::case::{Case, Planned, Run};
 use crate::cli::command::trace_message;
@@ -124,6 +125,8 @@ impl Drop for Running<'_> {
     fn drop(&mut self) {
         // A node that cannot be stopped stays in the record, and `list-networks` shows it.
         let _ = self.state.stop(&self.name, &mut |_| {});
+        // They were children of this process: a long study would else use up all process ids.
+        while let Ok(Some(_)) = wait(WaitOptions::NOHANG) {}
     }
 }
 
