@@ -48,7 +48,11 @@ impl Simulation {
                     // A node with too few links keeps asking those it heard of.
                     PeerState::Joining => !works && self.neighbours(member.id.0).len() < 2,
                     PeerState::Suspected => false,
-                    PeerState::Dead => !lives || self.is_known_elsewhere(member, peer),
+                    PeerState::Dead => {
+                        !lives
+                            || self.is_out_of_reach(member.id, peer)
+                            || self.is_known_elsewhere(member, peer)
+                    }
                     PeerState::Cut => (lives && !works) || self.is_known_elsewhere(member, peer),
                     // The link is gone; the peer may have come back elsewhere since.
                     PeerState::Removed => true,
@@ -73,6 +77,12 @@ impl Simulation {
         let known = member.node.iter().flat_map(|node| node.peers()).find(|it| it.node == peer);
         let there = known.and_then(|known| node_at(known.addr));
         there.is_some_and(|there| self.numbers_taken.contains(&(there, peer)))
+    }
+
+    /// Whether neither a node nor any of its neighbours can ever get an answer from a peer.
+    fn is_out_of_reach(&self, node: NodeId, peer: NodeId) -> bool {
+        let mut askers = self.neighbours(node.0).into_iter().map(NodeId).chain([node]);
+        askers.all(|asker| self.is_broken(asker, peer))
     }
 
     /// Whether the link between two nodes carries nothing, one way at least.
