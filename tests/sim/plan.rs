@@ -8,7 +8,7 @@
 use std::error::Error;
 use std::time::Duration;
 
-use gossip::protocol::StrategyChoice;
+use gossip::protocol::{Node, StrategyChoice};
 use gossip::sim::{Action, Options, Simulation};
 
 use super::draw::Draw;
@@ -199,10 +199,13 @@ impl Plan {
     fn datagrams_at_rest(simulation: &mut Simulation) -> Result<u64, Box<dyn Error>> {
         for tries_left in (0..REST_WITHIN.as_secs() / QUIET_FOR.as_secs()).rev() {
             let (before, datagrams) = (simulation.counters(), simulation.traffic().datagrams);
+            // A strategy with rounds goes on for some seconds after such a delivery.
+            let spreads = |node| simulation.node(node).is_some_and(Node::owes_copies);
+            let was_spreading = simulation.living().into_iter().any(spreads);
             simulation.run_for(QUIET_FOR)?;
             let after = simulation.counters();
-            let asks_no_more = after.links_made == before.links_made || tries_left == 0;
-            if after.delivered == before.delivered && asks_no_more {
+            let is_calm = after.links_made == before.links_made && !was_spreading;
+            if after.delivered == before.delivered && (is_calm || tries_left == 0) {
                 return Ok(simulation.traffic().datagrams - datagrams);
             }
         }
