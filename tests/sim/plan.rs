@@ -8,7 +8,7 @@
 use std::error::Error;
 use std::time::Duration;
 
-use gossip::protocol::{Node, StrategyChoice};
+use gossip::protocol::StrategyChoice;
 use gossip::sim::{Action, Options, Simulation};
 
 use super::draw::Draw;
@@ -193,20 +193,16 @@ impl Plan {
         }
     }
 
-    /// The datagrams of a time in which nothing is delivered, and no link is asked for. Where little is retained, a shuffle may
-    /// still bring messages that all neighbours have evicted. Two survivors ask the dead for a second link until their samples
-    /// are empty; if that takes too long, it counts.
+    /// The datagrams of a time in which nothing is delivered. Where little is retained, a shuffle may still bring messages
+    /// that all neighbours have evicted.
     fn datagrams_at_rest(simulation: &mut Simulation) -> Result<u64, Box<dyn Error>> {
-        for tries_left in (0..REST_WITHIN.as_secs() / QUIET_FOR.as_secs()).rev() {
-            let (before, datagrams) = (simulation.counters(), simulation.traffic().datagrams);
-            // A strategy with rounds goes on for some seconds after such a delivery.
-            let spreads = |node| simulation.node(node).is_some_and(Node::owes_copies);
-            let was_spreading = simulation.living().into_iter().any(spreads);
+        let mut calm_since = simulation.counters().delivered;
+        for _ in 0..REST_WITHIN.as_secs() / QUIET_FOR.as_secs() {
+            let before = simulation.traffic().datagrams;
             simulation.run_for(QUIET_FOR)?;
-            let after = simulation.counters();
-            let is_calm = after.links_made == before.links_made && !was_spreading;
-            if after.delivered == before.delivered && (is_calm || tries_left == 0) {
-                return Ok(simulation.traffic().datagrams - datagrams);
+            let delivered = simulation.counters().delivered;
+            if std::mem::replace(&mut calm_since, delivered) == delivered {
+                return Ok(simulation.traffic().datagrams - before);
             }
         }
         Err("at rest, and messages are still delivered".into())
