@@ -1,8 +1,8 @@
 //! Strategies on whole nodes: with repair everything arrives, without it what the strategy says and no more.
 
 use gossip::protocol::{PartnerChoice, RoundPhase, Spreading};
-use gossip::sim::Simulation;
 use gossip::sim::experiment::{Experiment, Seeds};
+use gossip::sim::{Checks, Simulation};
 use gossip::topology::Kind;
 
 use super::harness::{all_have, arrive, graph, loss, millis, secs, send_paced, started_with};
@@ -100,4 +100,57 @@ fn whole_nodes_keep_the_laws_of_rounds() {
     }
     let outcome = among_all("mongering:mode=pull,digest=yes,k=5", 1_000, 1);
     assert_eq!((outcome.counters.rumors_sent, outcome.spread.coverage()), (999, 1.0));
+}
+
+/// A thousand nodes with six links each, whose first message came from node 500. Gives the copies and the last delivery
+/// hop of node 1's message of this number.
+fn later_message(strategy: &str, number: usize) -> (u64, u32) {
+    let mut simulation = started_with(Kind::Random { degree: Some(6) }, 1_000, 1, |options| {
+        (options.spreading.strategy, options.checks) =
+            (strategy.parse().unwrap(), Checks::Deliveries);
+    });
+    let mut measures = (0, 0);
+    for sender in std::iter::once(500).chain(vec![1; number]) {
+        let before = simulation.counters().rumors_sent;
+        let id = simulation.send(sender, "banana", 1).unwrap();
+        simulation.run_for(millis(10)).unwrap();
+        let hops = (1..=1_000).map(|node| simulation.node(node).unwrap().message(id).unwrap().hops);
+        measures = (simulation.counters().rumors_sent - before, hops.max().unwrap());
+    }
+    measures
+}
+
+/// Leitão et al. 2007, on their optimisation.
+#[test]
+fn optimisation_makes_the_tree_of_another_sender_shallow() {
+    // Where all links take the same time, the flood searches breadth first.
+    let most = later_message("flood", 1).1 * 3 / 2;
+    assert!(later_message("tree", 20).1 > most, "there is something to optimise");
+    for strategy in ["tree:optimisation=1", "tree:optimisation=3,roots=per-source"] {
+        let (copies, depth) = later_message(strategy, 20);
+        assert!(copies == 999 && depth <= most, "{strategy}: {copies} copies, {depth} deep");
+    }
+}
+
+#[test]
+fn a_new_sender_floods_only_for_a_separate_tree() {
+    let copies = |strategy| [1, 2].map(|number| later_message(strategy, number).0);
+    assert_eq!(copies("tree:roots=per-source"), [999, 999]);
+    assert_eq!(copies("tree:roots=separate"), [6_000 - 999, 999]);
+}
+
+#[test]
+fn senders_at_the_same_time_disturb_each_other_on_a_shared_tree_only() {
+    let copies_in_the_fifth_round = |strategy| {
+        let (mut simulation, mut before) = (network(strategy, true, 64, 1), 0);
+        for _ in 0..5 {
+            before = simulation.counters().rumors_sent;
+            let ids = send_paced(&mut simulation, 10, millis(0));
+            arrive(&mut simulation, &ids, secs(5));
+            simulation.run_for(millis(10)).unwrap();
+        }
+        simulation.counters().rumors_sent - before
+    };
+    assert_eq!(copies_in_the_fifth_round("tree:roots=per-source"), 10 * 63);
+    assert!(copies_in_the_fifth_round("tree") > 15 * 63);
 }

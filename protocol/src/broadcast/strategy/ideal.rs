@@ -27,6 +27,8 @@ struct IdealNode {
     strategy: Box<dyn Strategy>,
     links: Neighbours,
     held: Held,
+    /// How many messages started here.
+    sent: u64,
 }
 
 struct Neighbours(Vec<LinkId>);
@@ -75,7 +77,6 @@ pub(super) struct Ideal {
     /// By time, and then in the order of scheduling; with the node.
     events: BinaryHeap<Reverse<(u64, u64, u32, Happens)>>,
     relays: u8,
-    sequence: u64,
     /// The share of copies that is lost.
     pub(super) lost: f64,
     /// How many copies went from one node to another.
@@ -111,6 +112,7 @@ impl Ideal {
                 strategy: choice.make(phase),
                 links: Neighbours(links),
                 held: Held::default(),
+                sent: 0,
             }
         };
         let mut network = Self {
@@ -121,7 +123,6 @@ impl Ideal {
             scheduled: 0,
             events: BinaryHeap::new(),
             relays: 1,
-            sequence: 0,
             lost: 0.0,
             carried: BTreeMap::new(),
         };
@@ -149,8 +150,9 @@ impl Ideal {
         let began = self.now / ROUND * ROUND + ROUND / 2;
         while self.step(began) {}
         (self.now, self.relays) = (began, relays);
-        self.sequence += 1;
-        let id = MessageId::new(origin + 1, 1, self.sequence);
+        let sent = &mut self.nodes[origin as usize].sent;
+        *sent += 1;
+        let id = MessageId::new(origin + 1, 1, *sent);
         let before: u32 = self.carried.values().sum();
         self.copy(None, origin, id, 0);
         while self.is_spread() {
@@ -202,7 +204,7 @@ impl Ideal {
     fn copy(&mut self, from: Option<LinkId>, at: u32, id: MessageId, hops: u32) {
         let (now, relays) = (self.now(), self.relays);
         let Self { nodes, rng, .. } = self;
-        let IdealNode { strategy, links, held } = &mut nodes[at as usize];
+        let IdealNode { strategy, links, held, .. } = &mut nodes[at as usize];
         let came = if !held.is_known(id) { Came::First } else { Came::Again };
         let new = || (now.monotonic.0, hops, Copies::default());
         let (first, _, copies) = held.0.entry(id).or_insert_with(new);
@@ -252,7 +254,7 @@ impl Ideal {
 
     fn consult(&mut self, node: u32, ask: impl FnOnce(&mut dyn Strategy, Moment<'_>)) {
         let now = self.now();
-        let IdealNode { strategy, links, held } = &mut self.nodes[node as usize];
+        let IdealNode { strategy, links, held, .. } = &mut self.nodes[node as usize];
         let (mut acts, mut signals) = (Vec::new(), Vec::new());
         let moment = Moment {
             now,

@@ -10,7 +10,7 @@
 //! | `graft-timeout` | how long an announced message is waited for before its link is grafted. Longer than a copy takes along the tree |
 //! | `graft-retry` | how long a grafted link is given before the next one that announced the message is tried |
 //! | `optimisation` | an announcement that crossed as many links less than the copy has its link take the place of the one that the copy came by; 0: never |
-//! | `roots` | `shared`: one tree for all. `per-source`: one for the messages of each node, which is the shortest way for each |
+//! | `roots` | `shared`: one tree for all. `per-source`: a node's first message takes the shared tree, and its later ones a tree of its own, which begins as a copy of that. `separate`: each node's own tree begins with a flood, and so has the fastest ways |
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -33,7 +33,11 @@ pub(super) const ENTRY: Entry = Entry {
         Parameter { name: "graft-timeout", default: 100, values: Values::Times(1, 60_000) },
         Parameter { name: "graft-retry", default: 50, values: Values::Times(1, 60_000) },
         Parameter { name: "optimisation", default: 0, values: Values::Numbers(0, 1_000) },
-        Parameter { name: "roots", default: 0, values: Values::Names(&["shared", "per-source"]) },
+        Parameter {
+            name: "roots",
+            default: 0,
+            values: Values::Names(&["shared", "per-source", "separate"]),
+        },
     ],
     make: |values, _| {
         Box::new(PlumTree {
@@ -41,7 +45,8 @@ pub(super) const ENTRY: Entry = Entry {
             graft_timeout: millis(values[1]),
             graft_retry: millis(values[2]),
             optimisation: values[3],
-            per_source: values[4] == 1,
+            roots: [Roots::Shared, Roots::PerSource, Roots::Separate][values[4] as usize],
+            shared: Branches::default(),
             trees: BTreeMap::new(),
             announced: BTreeMap::new(),
             due: Due::default(),
@@ -62,7 +67,9 @@ struct PlumTree {
     graft_timeout: Duration,
     graft_retry: Duration,
     optimisation: u32,
-    per_source: bool,
+    roots: Roots,
+    shared: Branches,
+    /// The trees of single senders.
     trees: BTreeMap<NodeId, Branches>,
     /// Messages that others have, and that did not come yet.
     announced: BTreeMap<MessageId, Announced>,
@@ -70,8 +77,16 @@ struct PlumTree {
     due: Due,
 }
 
+/// Which messages share a tree.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Roots {
+    Shared,
+    PerSource,
+    Separate,
+}
+
 /// What this node knows of one tree.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Branches {
     /// The links that are no part of it.
     lazy: BTreeSet<LinkId>,
@@ -89,18 +104,21 @@ struct Announced {
 }
 
 impl PlumTree {
-    /// The key of the tree for messages from this node.
-    fn root(&self, origin: NodeId) -> NodeId {
-        if self.per_source { origin } else { NodeId(0) }
+    /// Whether a message is the first of a sender that has no tree yet. Its id says so, and so all nodes agree.
+    fn is_first_of_sender(&self, id: MessageId) -> bool {
+        self.roots == Roots::PerSource && id.sequence == 1
     }
 
     /// The tree that a message spreads along.
     fn branches(&mut self, id: MessageId) -> &mut Branches {
-        let root = self.root(id.origin.node);
+        if self.roots == Roots::Shared || self.is_first_of_sender(id) {
+            return &mut self.shared;
+        }
+        let root = id.origin.node;
         if self.trees.len() >= TREES_MAX && !self.trees.contains_key(&root) {
             self.trees.pop_first();
         }
-        self.trees.entry(root).or_default()
+        self.trees.entry(root).or_insert_with(|| self.shared.clone())
     }
 
     /// Sends copies along the tree, and announcements elsewhere. Nothing goes back to where the message came from.
@@ -120,7 +138,9 @@ impl PlumTree {
     fn optimise(&mut self, turn: &mut Turn<'_>, from: LinkId) {
         let Some(announced) = self.announced.remove(&turn.id) else { return };
         let shortest = announced.by.iter().min_by_key(|(_, hops)| *hops);
-        let Some(&(link, hops)) = shortest.filter(|_| self.optimisation > 0) else { return };
+        // The next first message comes from elsewhere.
+        let is_worth_it = self.optimisation > 0 && !self.is_first_of_sender(turn.id);
+        let Some(&(link, hops)) = shortest.filter(|_| is_worth_it) else { return };
         // An announcement has one link yet to cross.
         let over_it = hops.saturating_add(1);
         if link != from && over_it.saturating_add(self.optimisation) <= turn.hops {
@@ -221,7 +241,7 @@ impl Strategy for PlumTree {
         });
         self.announced = announced;
         // Links that are gone do not come back.
-        for branches in self.trees.values_mut() {
+        for branches in self.trees.values_mut().chain([&mut self.shared]) {
             branches.lazy.retain(|link| moment.partners.has(*link));
             branches.needless.retain(|link, _| moment.partners.has(*link));
         }
@@ -232,8 +252,7 @@ impl Strategy for PlumTree {
     }
 
     fn is_eager(&self, origin: NodeId, link: LinkId) -> bool {
-        let tree = self.trees.get(&self.root(origin));
-        tree.is_none_or(|branches| !branches.lazy.contains(&link))
+        !self.trees.get(&origin).unwrap_or(&self.shared).lazy.contains(&link)
     }
 
     fn learns(&self) -> bool {
@@ -261,11 +280,8 @@ mod tests {
     fn redundancy(strategy: &str, one_sender: bool) -> f64 {
         let mut network = Ideal::new(strategy, &regular(NODES, 6, 1), 1);
         let mut rng = Xoshiro256PlusPlus::seed_from_u64(2);
-        // A tree for each source needs messages of each.
-        let senders: Vec<u32> = (0..10).map(|_| rng.random_range(0..NODES)).collect();
-        let sender = |number: usize| if one_sender { 7 } else { senders[number % 10] };
-        let courses: Vec<Course> =
-            (0..30).map(|number| network.spread(sender(number), 1)).collect();
+        let mut sender = || if one_sender { 7 } else { rng.random_range(0..NODES) };
+        let courses: Vec<Course> = (0..30).map(|_| network.spread(sender(), 1)).collect();
         assert!(courses.iter().all(|course| course.reached == NODES as usize));
         let copies: usize = courses[20..].iter().map(|course| course.copies).sum();
         copies as f64 / 10.0 / f64::from(NODES - 1) - 1.0
