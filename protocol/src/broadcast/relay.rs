@@ -86,7 +86,8 @@ impl Broadcast {
             // An evicted or refused message neither returns nor is passed on.
             Found::Gone => {
                 fx.counters.rumors_duplicate += 1;
-                return;
+                let answer = self.strategy.answer_to_evicted();
+                return self.told.extend(answer.map(|it| (from.node, it, rumor.id.into())));
             }
             Found::Unknown => {}
         }

@@ -145,6 +145,11 @@ pub(crate) trait Strategy: Debug + Send {
     /// A copy came in over a link.
     fn copied(&mut self, turn: Turn<'_>, from: LinkId, came: Came);
 
+    /// What a neighbour is told that sent a copy of a message which is known here, and not held any more.
+    fn answer_to_evicted(&self) -> Option<Signal> {
+        None
+    }
+
     /// Whether a neighbour that gets a copy sends one back, unless it has no other neighbour. That copy
     /// acknowledges the message. Otherwise each copy is acknowledged by its id.
     fn copies_come_back(&self) -> bool {

@@ -446,3 +446,20 @@ fn a_node_that_was_absent_and_hears_garbage_tells_both_machines_so() {
     table.node(1).take_buffers();
     table.node(1).audit_links().unwrap();
 }
+
+/// It went on for forty rounds, since no partner answered.
+#[test]
+fn a_monger_loses_interest_in_a_message_that_its_partner_has_evicted() {
+    let mut table = Table::with(2, &[(1, 2)], |config| {
+        let strategy = "mongering".parse().unwrap();
+        config.spreading = Spreading { strategy, repair: false, ..Spreading::default() }.into();
+        if config.node == NodeId(2) {
+            config.limits_mut().messages_max = 1;
+        }
+    });
+    table.run(SECOND);
+    table.send(1, "evicted");
+    table.send(1, "held");
+    table.run(SECOND * 5);
+    assert_eq!(table.node(1).counters().rumors_sent, 4, "each was news once, and needless once");
+}

@@ -162,6 +162,10 @@ impl Strategy for Mongering {
         }
     }
 
+    fn answer_to_evicted(&self) -> Option<Signal> {
+        self.feedback.then_some(Signal::Known)
+    }
+
     fn told(&mut self, moment: Moment<'_>, from: LinkId, signal: Signal, about: &[About]) {
         if signal == Signal::Call {
             return self.send(from, about, moment.acts);
