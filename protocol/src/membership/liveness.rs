@@ -115,7 +115,7 @@ impl Membership {
     /// A peer heard this node just now, as it shows: the link to it works both ways.
     pub(super) fn prove_link(&mut self, fx: &mut Effects, node: NodeId) {
         let Some(peer) = self.peers.get_mut(node) else { return };
-        peer.unproven = None;
+        (peer.unproven, peer.changes.unanswered) = (None, false);
         let was_awaited = std::mem::replace(&mut peer.awaited, true);
         match peer.standing {
             Standing::Suspected { .. } => self.set_standing(fx, node, Standing::Alive),
@@ -337,6 +337,7 @@ impl Membership {
         fx.events.push(Event::PeerDead { node });
         self.lose(fx, node, true);
         self.close_ranks(fx, node);
+        self.hurry(fx);
     }
 
     /// Gives up the link to a neighbour that lives. Its other end finds out by itself. Nobody closes
@@ -376,7 +377,10 @@ impl Membership {
             }
             self.close_ranks(fx, dead);
         }
-        self.hurry(fx);
+        // Heartbeats come sooner only if there is somebody else to ask.
+        if self.leaving.is_none() {
+            self.find_links(fx);
+        }
     }
 
     /// A lost peer is back: the old link returns, and the ones made in its stead go.

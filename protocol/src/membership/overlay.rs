@@ -66,6 +66,7 @@ impl Membership {
             peer.original = false;
         }
         self.close_ranks(fx, from);
+        self.hurry(fx);
     }
 
     /// Gives up the link to a living neighbour, and tells it.
@@ -103,7 +104,6 @@ impl Membership {
                 self.stand_in(fx, *next, lost);
             }
         }
-        self.hurry(fx);
     }
 
     /// Whether it is worth asking a node for a link.
@@ -132,8 +132,13 @@ impl Membership {
         let peer = self.peers.ensure(addr, fx.now);
         peer.changes.stand_in_for = Some(lost);
         peer.original = false;
+        let was_silent = peer.changes.unanswered;
         self.join(fx, addr.node, until);
-        self.hurry(fx);
+        // Heartbeats repeat the request. For a node that did not answer last time, the usual ones do: where few survive,
+        // the dead are asked again and again.
+        if !was_silent {
+            self.hurry(fx);
+        }
     }
 
     /// Asks a peer for a link, and waits for the answer until then.
@@ -157,6 +162,7 @@ impl Membership {
         let spared = self.peers.iter().filter(spared).map(|peer| peer.addr.node);
         for node in spared.collect::<Vec<NodeId>>() {
             self.join(fx, node, until);
+            self.hurry(fx);
         }
     }
 
@@ -174,7 +180,7 @@ impl Membership {
     }
 
     /// Asks for links where there are too few: for those of the start first, then random other nodes.
-    fn find_links(&mut self, fx: &mut Effects) {
+    pub(super) fn find_links(&mut self, fx: &mut Effects) {
         if self.peers.linked().count() < self.overlay.began_with {
             self.take_spared_links_back(fx);
         }
