@@ -92,7 +92,7 @@ const STATED: &[(&str, &[(&str, &str)])] = &[
             ("did not overtake it more than {} ago", "2*OVERTAKEN_MAX"),
             ("a session that was left ends {} later", "OVER_AFTER"),
             ("or after {} of silence between two nodes", "suspect-after"),
-            ("or one node was stopped for more than {}, the node", "suspect-after"),
+            ("or one node was stopped for more than {}, they compare", "suspect-after"),
             ("forgotten after {} of silence, or after {} where others", "KEPT_IF_ROOM, KEPT_MIN"),
             ("in the first {} none for copies", "LAUNCH_LASTS"),
         ],

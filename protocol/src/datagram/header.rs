@@ -14,7 +14,7 @@
 //! | form | one of the four above | 1 | most datagrams are of the shortest form |
 //! | sender, receiver | varints | 1–5 | the receiver looks up the session by the sender |
 //! | incarnation | varint | 1–9 | which start of the sender this is |
-//! | known | varint | 1–9 | the receiver's incarnation, as far as the sender knows: 0 for none. The receiver must not be an earlier one |
+//! | known | varint | 1–9 | the receiver's incarnation, as far as the sender knows: 0 for none. The receiver must not be an earlier one. To the sender's own number: the milliseconds that it has run |
 //! | elsewhere | option of an address | 1–21 | where the sender hears another node with the receiver's number |
 //! | nonces | raw | 16 each | what the session's key is made of: see [`super::sessions`] |
 //! | session | raw | 4 | which of two sessions with the sender, before any hash is spent |

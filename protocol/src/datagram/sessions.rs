@@ -78,8 +78,8 @@ pub(crate) struct Sessions {
     replies: Vec<(PeerAddr, Vec<u8>)>,
     /// Peers that there is a session with now, while frames wait for them.
     released: Vec<NodeId>,
-    /// Until when a launch gives sessions with everybody.
-    launch_until: Monotonic,
+    /// When this node started.
+    started: Monotonic,
     /// When a node with this one's number may be asked again whether it is there.
     ask_own_number_from: Monotonic,
     /// Those of them that a summary was for. It would be old by the time that it gets there, so another is made.
@@ -207,7 +207,7 @@ impl Sessions {
             peers: Vec::new(),
             replies: Vec::new(),
             released: Vec::new(),
-            launch_until: now + LAUNCH_LASTS,
+            started: now,
             ask_own_number_from: Monotonic::default(),
             owed: Vec::new(),
         };
@@ -242,7 +242,8 @@ impl Sessions {
 
     /// Has a session with a stranger in the directory, just after both were launched. Gives its place.
     fn know_by_launch(&mut self, config: &Config, now: Monotonic, node: NodeId) -> Option<usize> {
-        let launch = config.launch.filter(|_| now < self.launch_until && node != config.node)?;
+        let is_early = now < self.started + LAUNCH_LASTS;
+        let launch = config.launch.filter(|_| is_early && node != config.node)?;
         let at = config.directory.binary_search_by_key(&node, |peer| peer.node).ok()?;
         self.know(config, &launch, config.directory[at], config.start.incarnation, now);
         self.place(node).ok()
@@ -462,6 +463,12 @@ impl Sessions {
     #[cfg(any(test, feature = "testing"))]
     pub(crate) fn with(&self, node: NodeId) -> Option<usize> {
         self.place(node).ok().filter(|at| self.peers[*at].newest.is_some())
+    }
+
+    /// The memory of the table.
+    #[cfg(any(test, feature = "testing"))]
+    pub(crate) fn table(&self) -> &[impl Sized] {
+        &self.peers
     }
 
     /// Checks what must hold between any two inputs.

@@ -119,6 +119,32 @@ fn of_two_nodes_with_one_number_the_later_is_told_and_the_earlier_not_disturbed(
     }
 }
 
+/// The earlier one ended, since it was the one that was refused.
+#[test]
+fn the_later_of_two_nodes_with_one_number_ends_though_a_third_met_it_first() {
+    for incarnation in [1, 1 << 40] {
+        let mut table = Table::with_links(3, &[(1, 3)]);
+        table.run(SECOND);
+        let mut config = Config::new(NodeId(3), start(incarnation), KEY, 4);
+        (config.neighbours, config.start.nonce) = (vec![addr(2)], [4; 16]);
+        let now = table.now();
+        table.nodes.push(Some(Node::new(&config, now)));
+        table.homes.push(addr(4).addr);
+        table.run(SECOND);
+        assert_eq!(table.neighbours(2), [3]);
+        let now = table.now();
+        table.node(3).link(now, &[addr(2)]);
+        table.run(MS * 50);
+        let ends = |node| {
+            table.told(|at, event| at == node && matches!(event, Event::NumberTaken { .. })) > 0
+        };
+        assert_eq!([3, 4].map(ends), [false, true]);
+        table.kill(4);
+        table.run(SECOND * 10);
+        assert_eq!([1, 2, 3].map(|node| table.neighbours(node)), [vec![3], vec![3], vec![1, 2]]);
+    }
+}
+
 /// A ring of twelve in which node 6 ended, and was started with the number 12. Then it ended again.
 fn after_a_number_was_taken() -> Table {
     let ring: Vec<(u32, u32)> = (1..=12).map(|node| (node, node % 12 + 1)).collect();

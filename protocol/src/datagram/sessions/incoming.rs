@@ -71,6 +71,20 @@ impl<'a> Incoming<'a, '_> {
         }
     }
 
+    /// Asks whether a node with this one's number is there, and was there first. Seldom: the reason may be a recording, and
+    /// the address somebody else's by now.
+    fn ask_own_number(&mut self, addr: SocketAddr) {
+        if self.sessions.ask_own_number_from <= self.now {
+            self.sessions.ask_own_number_from = self.now + HELLO_INTERVAL;
+            self.say_hello(PeerAddr { node: self.config.node, addr }, self.age_in_millis(), None);
+        }
+    }
+
+    /// How long this node has run. Unlike incarnations, that can be compared where clocks are wrong.
+    fn age_in_millis(&self) -> u64 {
+        u64::try_from(self.now.since(self.sessions.started).as_millis()).unwrap_or(u64::MAX)
+    }
+
     /// Says hello, if there is room for one more answer.
     fn say_hello(&mut self, to: PeerAddr, known: Incarnation, elsewhere: Option<SocketAddr>) {
         if self.may_reply() {
@@ -126,15 +140,17 @@ impl<'a> Incoming<'a, '_> {
         }
         // The sender keeps to a node that has this one's number. Is it still there? Its answer will show.
         if let Some(addr) = elsewhere {
-            // Seldom: it may be a recording, and the address somebody else's by now.
-            if self.sessions.ask_own_number_from <= now {
-                self.sessions.ask_own_number_from = now + HELLO_INTERVAL;
-                self.say_hello(PeerAddr { node: config.node, addr }, 0, None);
-            }
+            self.ask_own_number(addr);
             return Ok(());
         }
-        // True whenever it was said, so a recording of it does no harm.
-        if known > config.start.incarnation {
+        if sender.node == config.node {
+            // A welcome would end the one of the two that has run for longer. This node asks for one instead.
+            if known > self.age_in_millis() {
+                self.ask_own_number(from);
+                return Ok(());
+            }
+        } else if known > config.start.incarnation {
+            // True whenever it was said, so a recording of it does no harm.
             return Err(Dropped::Outdated(known));
         }
         let entry = self.sessions.place(sender.node).ok().map(|at| &self.sessions.peers[at]);
