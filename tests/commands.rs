@@ -267,6 +267,24 @@ fn a_network_that_runs_takes_another_strategy_and_loses_no_message() {
 }
 
 #[test]
+fn a_node_that_starts_later_has_everybody_for_a_partner_as_well() {
+    let lab = Lab::new();
+    lab.start("circular -n 6 --partners everybody --repair off");
+    lab.ok("kill-node 1");
+    lab.ok("start-node 1");
+    lab.ok("add-node");
+    for sender in [1, 7] {
+        let id = lab.json(&format!("send-message {sender} banana"))["id"].clone();
+        // Node 4 is no neighbour of either.
+        lab.until("get-messages 4", |said| {
+            let mut messages = said["messages"].as_array().unwrap().iter();
+            let paths = messages.find(|it| it["id"] == id).and_then(|it| it["paths"].as_array());
+            paths.is_some_and(|paths| paths.contains(&json!([sender, 4])))
+        });
+    }
+}
+
+#[test]
 fn impossible_links_are_refused() {
     let lab = Lab::new();
     lab.start("circular -n 3");

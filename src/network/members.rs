@@ -146,7 +146,9 @@ fn start_one(
     peers.sort_unstable();
     let sample = record.choose(node, start.incarnation, settings.limits.sample_max);
     let (key, seed) = (record.key, record.seed);
-    let config = node_config::config(node, start, key, seed, peers, sample, settings);
+    let mut config = node_config::config(node, start, key, seed, peers, sample, settings);
+    config.directory =
+        node_config::directory(record.nodes.iter().map(NodeRecord::peer_addr), settings);
     let interrupted = AtomicBool::new(false);
     let (faults, progress) = (&*record.sending_rules(), &mut |_| {});
     let mut launcher = Launcher {

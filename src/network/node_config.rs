@@ -22,10 +22,7 @@ pub(super) fn configs(
     settings: &Settings,
 ) -> Vec<(Config, SocketAddr)> {
     let peer = |at: usize| PeerAddr { node: NodeId(graph[NodeIndex::new(at)]), addr: addrs[at] };
-    let directory = match settings.spreading.partners {
-        PartnerChoice::Neighbours => Arc::default(),
-        PartnerChoice::Everybody => (0..addrs.len()).map(peer).collect::<Arc<[PeerAddr]>>(),
-    };
+    let directory = directory((0..addrs.len()).map(peer), settings);
     let config = |at: usize| {
         let mut neighbours: Vec<PeerAddr> =
             graph.neighbors(NodeIndex::new(at)).map(|neighbour| peer(neighbour.index())).collect();
@@ -41,6 +38,17 @@ pub(super) fn configs(
         (Config { launch: Some(launch), directory, ..config }, addrs[at])
     };
     (0..addrs.len()).map(config).collect()
+}
+
+/// The directory of a network with these nodes, which come in the order of their numbers.
+pub(super) fn directory(
+    nodes: impl Iterator<Item = PeerAddr>,
+    settings: &Settings,
+) -> Arc<[PeerAddr]> {
+    match settings.spreading.partners {
+        PartnerChoice::Neighbours => Arc::default(),
+        PartnerChoice::Everybody => nodes.collect(),
+    }
 }
 
 /// The configuration of one node of a network without faults.

@@ -98,7 +98,7 @@ pub(crate) fn add(global: &Global, args: &AddArgs) -> Result<(), Error> {
     if let Ok(record) = state.load(&global.network) {
         open_partitions(&record.faults, added.node).iter().for_each(|note| output::note(note));
         if record.settings.spreading.partners == PartnerChoice::Everybody {
-            let note = "partners are drawn from the nodes of the start: this one gets messages by repair alone";
+            let note = "nodes that run already do not draw this one as a partner: from them it gets messages by repair alone";
             output::note(note);
         }
     }
