@@ -35,6 +35,7 @@ impl Simulation {
         // Taken out: each text that it accepts leads here again.
         let Some(mut feed) = self.feeds.remove(&at) else { return };
         let node = self.members[at].id.0;
+        self.held_up = self.held_up.max(Duration::from_nanos(self.at - feed.since));
         while feed.texts > 0 && self.send_window(node) > 0 {
             if self.send(node, "one of many", 1).is_err() {
                 return;
@@ -42,7 +43,6 @@ impl Simulation {
             (feed.texts, feed.since) = (feed.texts - 1, self.at);
         }
         if feed.texts > 0 {
-            self.held_up = self.held_up.max(Duration::from_nanos(self.at - feed.since));
             self.feeds.insert(at, feed);
         }
     }

@@ -132,3 +132,35 @@ fn a_link_that_breaks_holds_a_fed_sender_up_only_until_it_is_suspected() {
         assert!(one_way || held_up >= millis(500), "{held_up:?}");
     }
 }
+
+#[test]
+fn one_fault_holds_a_sender_up_for_the_time_of_suspicion_at_most() {
+    for seed in 1..=20 {
+        let (kind, latency) = ([RING, RANDOM_3][seed % 2], [1, 5, 20][seed % 3]);
+        for fault in ["crash", "pause", "there", "back", "both ways"] {
+            let mut simulation = started_with(kind, 8, seed as u64, |options| {
+                options.latency = millis(latency);
+                Arc::make_mut(&mut options.limits).in_flight_max = 16;
+            });
+            // Half of the faults meet a network at rest.
+            if seed > 10 {
+                simulation.feed(1, 300);
+                simulation.run_for(millis(20 * latency)).unwrap();
+            }
+            let other = simulation.neighbours(1)[0];
+            let (sender, neighbour) = ([(1, 1)], [(other, other)]);
+            match fault {
+                "crash" => simulation.crash(other),
+                "pause" => simulation.pause(other),
+                "there" => simulation.set_faults(vec![cut(&sender, &neighbour)]),
+                "back" => simulation.set_faults(vec![cut(&neighbour, &sender)]),
+                _ => simulation.set_faults(partition(&sender, &neighbour)),
+            }
+            simulation.feed(1, 300);
+            simulation.run_for(secs(6)).unwrap();
+            let held_up = simulation.held_up();
+            assert!(held_up <= secs(2), "seed {seed}, {fault}: {held_up:?}");
+            assert!(simulation.sent() >= 100, "seed {seed}, {fault}: {}", simulation.sent());
+        }
+    }
+}

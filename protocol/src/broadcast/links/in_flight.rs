@@ -19,6 +19,10 @@ const FIRST_ANSWER_PART: u32 = 32;
 const OUTLIER_TIMEOUTS: u32 = 4;
 const OUTLIER_FROM: Duration = Duration::from_millis(10);
 
+/// The most that an acknowledgement is guessed to take, which makes a timeout of 1.5 s. Behind a broken link of a ring none
+/// comes unasked, and each guess is longer than the last.
+const GUESS_MAX: Duration = Duration::from_millis(250);
+
 /// For so long a message is timed.
 const TIMED_FOR: Duration = Duration::from_secs(2);
 
@@ -76,6 +80,9 @@ impl InFlight {
     pub(super) fn acknowledged(&mut self, bytes: u64) {
         self.messages = self.messages.saturating_sub(1);
         self.bytes = self.bytes.saturating_sub(bytes);
+        if self.messages == 0 {
+            self.pending.clear();
+        }
     }
 
     /// How long a message may be in flight before the neighbour is asked about it. `all` is what all links measured, for a
@@ -131,7 +138,7 @@ impl InFlight {
         let timed = self.timed.take_if(|timed| timed.slot == slot)?;
         let took = now.since(timed.since);
         if timed.was_asked {
-            self.paces.returns.take_longer_than(took);
+            self.paces.returns.take_longer_than(took.min(GUESS_MAX));
             return None;
         }
         Some(took)
