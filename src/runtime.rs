@@ -23,6 +23,8 @@ use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender, bounded};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::io::Errno;
+use rustix::net::sockopt::{Timeout, set_socket_timeout};
 use rustix::net::{RecvFlags, SendFlags};
 use serde::{Deserialize, Serialize};
 
@@ -320,15 +322,10 @@ impl Runtime {
                 }
                 Some(now)
             }
-            Err(error) => {
-                let error = io::Error::from(error);
-                match error.kind() {
-                    ErrorKind::WouldBlock | ErrorKind::TimedOut | ErrorKind::Interrupted => {}
-                    _ => {
-                        self.node.count_socket_errors(0, 1);
-                        thread::park_timeout(REST_AFTER_ERROR);
-                    }
-                }
+            Err(Errno::AGAIN | Errno::TIMEDOUT | Errno::INTR) => None,
+            Err(_) => {
+                self.node.count_socket_errors(0, 1);
+                thread::park_timeout(REST_AFTER_ERROR);
                 None
             }
         }
@@ -361,8 +358,8 @@ impl Runtime {
     /// The read timeout is as coarse as the kernel's ticks: 1 ms takes up to 12. `poll` is exact, and costs about a tenth of the
     /// throughput. So it is kept for when datagrams get lost or are held back.
     fn wait(&mut self, now: Monotonic) -> Option<RecvFlags> {
-        let others = [self.faults.deadline(), self.confirm_by, self.admission.deadline()];
-        let due = others.into_iter().chain([self.node.deadline()]).flatten().min();
+        let (node, faults) = (self.node.deadline(), self.faults.deadline());
+        let due = Monotonic::earliest([node, faults, self.confirm_by, self.admission.deadline()]);
         let time = due.map_or(WAIT_MAX, |due| due.since(now)).min(WAIT_MAX);
         if time.is_zero() || self.queue.has_waiting() {
             return None;
@@ -376,7 +373,7 @@ impl Runtime {
         let time = time.max(LEAST_TIMEOUT);
         // Set only where the one before would end too late, or ended for nothing: it is a system call, too.
         if (self.read_timeout > time + time / 10 || self.timed_out)
-            && self.socket.set_read_timeout(Some(time)).is_ok()
+            && set_socket_timeout(&self.socket, Timeout::Recv, Some(time)).is_ok()
         {
             self.read_timeout = time;
         }

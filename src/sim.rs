@@ -107,7 +107,7 @@ impl Options {
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Event {
     /// A datagram arrives, from the member at this place.
-    Datagram { from: u32, bytes: Arc<[u8]> },
+    Datagram { from: u32, bytes: Vec<u8> },
     /// The node's deadline is over, unless it was armed anew since.
     Deadline,
     /// The node empties its receive buffer.
@@ -160,6 +160,7 @@ pub struct Simulation {
     /// The memory that all nodes use in turn, each until its next flush.
     buffers: Buffers,
     out: Outputs,
+    pool: departure::Pool,
 }
 
 impl Simulation {
@@ -210,6 +211,7 @@ impl Simulation {
             living: 0,
             buffers: Buffers::default(),
             out: Outputs::default(),
+            pool: departure::Pool::default(),
         }
     }
 
@@ -252,13 +254,17 @@ impl Simulation {
                 return Ok(true);
             };
             self.at = at;
+            self.prefetch();
             match (event, member) {
                 (Event::Act(place), _) => {
                     self.to_do -= 1;
                     self.act(&self.actions[place].clone());
                 }
                 (_, None) => {}
-                (Event::Datagram { from, bytes }, Some(to)) => self.arrive(from, to, bytes),
+                (Event::Datagram { from, bytes }, Some(to)) => {
+                    self.arrive(from, to, &bytes);
+                    self.pool.give_back(bytes);
+                }
                 (Event::Deadline, Some(member)) => self.on_deadline(member as usize),
                 (Event::Drain, Some(member)) => self.drain(member as usize),
             }

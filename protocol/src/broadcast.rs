@@ -136,7 +136,7 @@ impl Broadcast {
     /// When the next tick is due.
     pub(crate) fn deadline(&self) -> Option<Monotonic> {
         let all = [self.due.earliest(), self.ack_due.earliest(), self.strategy.deadline()];
-        all.into_iter().flatten().min()
+        Monotonic::earliest(all)
     }
 
     /// How many messages are known to exist and not here yet.
@@ -152,8 +152,5 @@ impl Broadcast {
     /// Gives back the memory that is kept for the next messages.
     pub(crate) fn release_buffers(&mut self) {
         self.owed.shrink_to_fit();
-        for record in self.links.iter_mut().filter(|record| record.in_flight.messages == 0) {
-            record.in_flight.pending = std::collections::VecDeque::new();
-        }
     }
 }

@@ -238,8 +238,8 @@ impl Node {
     /// When the driver owes the next [`Node::tick`]; `None`: never. May be early, never late.
     #[must_use]
     pub fn deadline(&self) -> Option<Monotonic> {
-        let machines = [self.membership.deadline(), self.broadcast.deadline()];
-        machines.into_iter().chain([self.aggregation.deadline()]).flatten().min()
+        let Self { membership, broadcast, aggregation, .. } = self;
+        Monotonic::earliest([membership.deadline(), broadcast.deadline(), aggregation.deadline()])
     }
 
     /// Appends what is to be sent and told to `out`.
@@ -374,8 +374,8 @@ impl Node {
     /// Whether a node that was told to leave has done what it could, and may end.
     #[must_use]
     pub fn has_left(&self, now: Now) -> bool {
-        let said_goodbye = self.is_leaving() && self.fx.outbox.is_empty();
-        let is_over = self.leaves_by().is_some_and(|by| by <= now.monotonic);
+        let Some(by) = self.leaves_by() else { return false };
+        let (said_goodbye, is_over) = (self.fx.outbox.is_empty(), by <= now.monotonic);
         // Its goodbye may still wait for a session.
         let is_done = self.in_flight() == 0 && self.fx.sessions.is_quiet(now.monotonic);
         said_goodbye && (is_over || is_done)

@@ -34,6 +34,14 @@ pub struct Now {
 }
 
 impl Monotonic {
+    /// The earliest of some deadlines; `None` if none of them ever comes.
+    #[must_use]
+    pub fn earliest<const N: usize>(deadlines: [Option<Self>; N]) -> Option<Self> {
+        let never = Self(u64::MAX);
+        let earliest = deadlines.iter().fold(never, |first, at| first.min(at.unwrap_or(never)));
+        (earliest < never).then_some(earliest)
+    }
+
     /// The time from `earlier` to here; zero if `earlier` is later.
     #[must_use]
     pub fn since(self, earlier: Self) -> Duration {

@@ -315,7 +315,7 @@ impl Simulation {
         let mut rubbish = vec![0; bytes.into()];
         self.rng.fill_bytes(&mut rubbish);
         let from = (node + self.nodes() - 2) % self.nodes();
-        self.arrive(from, node - 1, rubbish.into());
+        self.arrive(from, node - 1, &rubbish);
     }
 
     /// Has an eavesdropper record all that is sent from now on.
@@ -347,6 +347,6 @@ impl Simulation {
         if from >= self.members.len() as u32 {
             ears.sends(from, bytes.len());
         }
-        self.arrive(from, to, bytes);
+        self.arrive(from, to, &bytes);
     }
 }

@@ -1,7 +1,5 @@
 //! How datagrams arrive: taken in at once, or from a receive buffer.
 
-use std::sync::Arc;
-
 use super::virtual_network::addr_of;
 use super::{Event, Life, Simulation, eavesdropper, note};
 use crate::protocol::{Node, NodeId, inspect};
@@ -11,10 +9,10 @@ const DRAIN_MAX: usize = 64;
 
 impl Simulation {
     /// A datagram arrives.
-    pub(super) fn arrive(&mut self, from: u32, to: u32, bytes: Arc<[u8]>) {
+    pub(super) fn arrive(&mut self, from: u32, to: u32, bytes: &[u8]) {
         let at = self.at;
         note(&mut self.trace, at, || {
-            let (shown, hash) = (inspect::describe(&bytes), blake3::hash(&bytes).to_hex());
+            let (shown, hash) = (inspect::describe(bytes), blake3::hash(bytes).to_hex());
             format!("{} ➜ {} {shown} {}", from + 1, to + 1, &hash[..16])
         });
         let member = &mut self.members[to as usize];
@@ -25,15 +23,15 @@ impl Simulation {
                 let is_watched = self.eavesdropper.is_some();
                 self.drive(to as usize, |node, now, out| {
                     let mut receive =
-                        |node: &mut Node| node.receive_alone(now, from, &bytes, out, &mut |_| ());
+                        |node: &mut Node| node.receive_alone(now, from, bytes, out, &mut |_| ());
                     if is_watched {
-                        counted = eavesdropper::counted(node, &bytes, receive);
+                        counted = eavesdropper::counted(node, bytes, receive);
                     } else {
                         receive(node);
                     }
                 });
                 if counted {
-                    self.note_counted(to as usize, &bytes);
+                    self.note_counted(to as usize, bytes);
                 }
             }
             Life::Up => {

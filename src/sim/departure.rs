@@ -1,10 +1,34 @@
 //! How datagrams leave: from the flush of a node into the network, past everybody who looks at them.
 
-use std::sync::Arc;
-
 use super::pcapng::Capture;
 use super::virtual_network::node_at;
 use super::{Event, Simulation, member, nanos};
+
+/// Enough for a heartbeat, or a short text with its path.
+const POOLED_BYTES: usize = 104;
+/// Beyond so many, the memory is of more use to the nodes.
+const POOLED_MAX: usize = 20_000;
+
+/// The memory of short datagrams that have arrived, for those that leave next.
+#[derive(Debug, Default)]
+pub(super) struct Pool(Vec<Vec<u8>>);
+
+impl Pool {
+    fn copy(&mut self, bytes: &[u8]) -> Vec<u8> {
+        if bytes.len() > POOLED_BYTES {
+            return bytes.to_vec();
+        }
+        let mut copy = self.0.pop().unwrap_or_else(|| Vec::with_capacity(POOLED_BYTES));
+        bytes.clone_into(&mut copy);
+        copy
+    }
+
+    pub(super) fn give_back(&mut self, bytes: Vec<u8>) {
+        if bytes.len() <= POOLED_BYTES && self.0.len() < POOLED_MAX {
+            self.0.push(bytes);
+        }
+    }
+}
 
 impl Simulation {
     /// Hands the datagrams that a node has just flushed to the network.
@@ -28,9 +52,9 @@ impl Simulation {
                 capture.add(member::wall(*time), (from, to), bytes, decided.is_none());
             }
             let Some(decided) = decided else { continue };
-            let bytes = decided.changed.map_or_else(|| Arc::from(bytes), Arc::from);
+            let bytes = decided.changed.as_deref().unwrap_or(bytes);
             for _ in 0..decided.copies {
-                let bytes = Arc::clone(&bytes);
+                let bytes = self.pool.copy(bytes);
                 let event = Event::Datagram { from: from.0 - 1, bytes };
                 queue.schedule(*time + nanos(decided.delay), Some(to.0 - 1), event);
             }

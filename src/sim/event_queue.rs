@@ -12,6 +12,8 @@ use std::collections::{BTreeMap, BinaryHeap};
 
 use super::Event;
 
+mod prefetch;
+
 /// A slot is two to this power of nanoseconds long: 65 µs. Short delays take several slots, and so do most deadlines.
 const SLOT_BITS: u32 = 16;
 
@@ -63,6 +65,12 @@ impl EventQueue {
         entries.push(entry);
     }
 
+    /// The event that is about so many behind the next, and its node, if that is known already.
+    fn ahead(&self, by: usize) -> Option<(u32, &Event)> {
+        let entry = self.now.iter().nth_back(by)?;
+        Some((turn(entry.at, entry.turn?), &entry.event))
+    }
+
     /// Takes out the next event that happens no later than `until`: its time, its node, and what it is.
     pub(super) fn next(&mut self, until: u64) -> Option<(u64, Option<u32>, Event)> {
         if self.now.is_empty() && self.added.is_empty() {
@@ -74,7 +82,7 @@ impl EventQueue {
                 self.spare = over;
             }
             self.slot = slot;
-            self.now.sort_unstable_by(|a, b| b.cmp(a));
+            self.now.sort_unstable_by_key(|entry| Reverse((entry.at, entry.turn, entry.number)));
         }
         let (ordered, added) = (self.now.last(), self.added.peek().map(|Reverse(added)| added));
         let is_added = ordered.is_none_or(|ordered| added.is_some_and(|added| added < ordered));

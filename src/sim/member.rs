@@ -2,7 +2,6 @@
 //! buffer.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
 
 use rand::Rng;
 use rand::rngs::Xoshiro256PlusPlus;
@@ -70,7 +69,7 @@ pub(super) struct Member {
     /// When its armed deadline is over; `u64::MAX` for none.
     pub(super) armed: u64,
     /// The datagrams that it has not taken in yet, each with its sender.
-    pub(super) buffer: VecDeque<(u32, Arc<[u8]>)>,
+    pub(super) buffer: VecDeque<(u32, Vec<u8>)>,
     pub(super) buffered_bytes: usize,
     pub(super) drain_scheduled: bool,
     /// How often it ticked in the second that began last.
@@ -122,7 +121,7 @@ impl Member {
     /// When its node is due, in the simulation's time.
     pub(super) fn due(&self) -> Option<u64> {
         let held_back = self.faults.as_ref().and_then(|faults| faults.deadline());
-        let deadline = self.node.as_ref()?.deadline().into_iter().chain(held_back).min()?;
+        let deadline = Monotonic::earliest([self.node.as_ref()?.deadline(), held_back])?;
         Some(deadline.0.saturating_sub(self.ahead))
     }
 
@@ -146,16 +145,16 @@ impl Member {
     }
 
     /// Puts a datagram into its receive buffer, if there is room.
-    pub(super) fn buffer(&mut self, from: u32, bytes: Arc<[u8]>) {
+    pub(super) fn buffer(&mut self, from: u32, bytes: &[u8]) {
         let size = bytes.len() + BUFFERED_OVERHEAD_BYTES;
         if self.buffered_bytes + size <= BUFFER_BYTES_MAX {
             self.buffered_bytes += size;
-            self.buffer.push_back((from, bytes));
+            self.buffer.push_back((from, bytes.to_vec()));
         }
     }
 
     /// Takes the oldest datagram out of its receive buffer.
-    pub(super) fn unbuffer(&mut self) -> Option<(u32, Arc<[u8]>)> {
+    pub(super) fn unbuffer(&mut self) -> Option<(u32, Vec<u8>)> {
         let (from, bytes) = self.buffer.pop_front()?;
         self.buffered_bytes -= bytes.len() + BUFFERED_OVERHEAD_BYTES;
         Some((from, bytes))

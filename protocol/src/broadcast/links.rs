@@ -183,11 +183,12 @@ impl Links {
     }
 
     /// All links, in order.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = &LinkRecord> {
+    pub(crate) fn iter(&self) -> std::slice::Iter<'_, LinkRecord> {
         self.list.iter()
     }
 
     /// All links, to be changed.
+    #[cfg(test)]
     pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = &mut LinkRecord> {
         self.list.iter_mut()
     }

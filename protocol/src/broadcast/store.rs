@@ -123,6 +123,11 @@ impl Store {
 
     /// The fate of a message: held, gone, or unknown. No other message ever lies where one lay.
     pub(crate) fn find(&self, id: MessageId) -> Found {
+        // Most copies are of the message that came last.
+        let newest = Slot(self.messages.end.saturating_sub(1));
+        if self.at(newest).is_some_and(|record| record.id == id) {
+            return Found::Held(newest);
+        }
         self.origins.find(id)
     }
 

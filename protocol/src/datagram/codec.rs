@@ -60,7 +60,7 @@ pub fn decode_prefix<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<(T, usiz
 }
 
 /// The number at the start of `bytes`, and how many bytes it took: what [`decode_prefix`] says,
-/// with nothing to call where it is a single byte.
+/// with nothing to call where it has up to 16 bits.
 ///
 /// # Errors
 ///
@@ -69,6 +69,7 @@ pub fn decode_number(bytes: &[u8]) -> Result<(u32, usize), DecodeError> {
     match bytes {
         // Most node numbers are this small, and each copy has one for every hop.
         [byte @ 0..=250, ..] => Ok((u32::from(*byte), 1)),
+        [251, low, high, ..] => Ok((u16::from_le_bytes([*low, *high]).into(), 3)),
         _ => decode_prefix(bytes),
     }
 }

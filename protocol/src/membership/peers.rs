@@ -217,6 +217,12 @@ impl Peers {
         self.numbers.clone()
     }
 
+    /// The memory of the table.
+    #[cfg(any(test, feature = "testing"))]
+    pub(crate) fn tables(&self) -> (&[NodeId], &[Peer]) {
+        (&self.numbers, &self.list)
+    }
+
     /// Neighbours.
     pub(crate) fn linked(&self) -> impl Iterator<Item = &Peer> {
         self.list.iter().filter(|peer| peer.is_linked())

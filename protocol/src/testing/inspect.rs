@@ -5,6 +5,7 @@
 
 use std::fmt::Write as _;
 use std::net::SocketAddr;
+use std::ops::Range;
 
 use crate::broadcast::links::copies::LinkCopies;
 use crate::broadcast::store::Slot;
@@ -119,6 +120,18 @@ impl Node {
         self.fx.counters.rumors_received
     }
 
+    /// Where the tables lie that most datagrams need: for a driver that has the processor fetch them ahead.
+    pub fn tables(&self) -> [Range<*const u8>; 5] {
+        let (numbers, peers) = self.membership.peers.tables();
+        [
+            memory_of(self.fx.sessions.table()),
+            memory_of(numbers),
+            memory_of(peers),
+            memory_of(self.broadcast.links.iter().as_slice()),
+            memory_of(&*self.broadcast.strategy),
+        ]
+    }
+
     /// Checks what must hold between any two inputs, after the flush: each limit, and that the
     /// books agree with each other. Cheap enough for every step: it looks at peers, not messages.
     pub fn audit(&self) -> Result<(), String> {
@@ -196,4 +209,10 @@ impl Node {
 /// Says if a limit is exceeded.
 fn within(what: &str, used: usize, most: usize) -> Result<(), String> {
     if used <= most { Ok(()) } else { Err(format!("{used} {what}, and {most} is the limit")) }
+}
+
+/// Where a value lies.
+pub fn memory_of<T: ?Sized>(value: &T) -> Range<*const u8> {
+    let start = std::ptr::from_ref(value).cast::<u8>();
+    start..start.wrapping_add(size_of_val(value))
 }

@@ -45,7 +45,7 @@ impl LinkCopies {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Copies {
     /// In the order of link ids.
-    links: SmallVec<[LinkCopies; 3]>,
+    links: SmallVec<[LinkCopies; 4]>,
 }
 
 impl Copies {
