@@ -79,6 +79,8 @@ pub(crate) struct Broadcast {
     pub(crate) sequence: u64,
     /// Something was missing somewhere: heartbeats, and summaries with them, should come sooner.
     pub(crate) out_of_step: bool,
+    /// A node that is no neighbour sent a missing message. Neighbours may have evicted more that others still hold.
+    pub(crate) repaired_by_stranger: bool,
 }
 
 impl Broadcast {

@@ -209,6 +209,9 @@ impl Node {
         if std::mem::take(&mut self.broadcast.out_of_step) {
             self.membership.hurry(&mut self.fx);
         }
+        if std::mem::take(&mut self.broadcast.repaired_by_stranger) {
+            self.membership.sample.shuffle_early();
+        }
     }
 
     /// Has broadcast send a summary to each peer that membership just greeted. Only those that are sent

@@ -177,6 +177,7 @@ impl Broadcast {
         fx.counters.repairs_received += u64::from(rumor.repaired);
         // A copy that came by another way says nothing about the peer that was asked.
         let is_answer = rumor.repaired && from == wanted.asked;
+        self.repaired_by_stranger |= is_answer && self.links.to(from).is_none();
         if let Some(peer) = self.exchanges.get_mut(&wanted.asked) {
             // Saturating: the peer may have gone and come back since, with nothing asked of it.
             peer.asked = peer.asked.saturating_sub(1);

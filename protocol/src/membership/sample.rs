@@ -23,6 +23,9 @@ const SHUFFLED: usize = 4;
 /// A lost node is asked in one of this many shuffles, on average: every four minutes.
 const LOST_TURNS: usize = 20;
 
+/// After a shuffle that brought a message, so many of the next heartbeats are joined by another.
+const SHUFFLES_AFTER_REPAIR: u8 = 8;
+
 /// Other nodes, for when neighbours are not enough.
 #[derive(Debug)]
 pub(crate) struct Sample {
@@ -33,13 +36,20 @@ pub(crate) struct Sample {
     /// Those sent away in the last shuffle, to be replaced first.
     shuffled: Vec<NodeId>,
     pub(super) shuffle_at: Monotonic,
+    /// The shuffles that are due out of turn, one with each heartbeat.
+    early: u8,
 }
 
 impl Sample {
     /// The sample a node starts with: as much of what it was told as its limit allows.
     pub(super) fn new(first: &[PeerAddr], sample_max: usize, shuffle_at: Monotonic) -> Self {
         let list = first.iter().take(sample_max).copied().collect();
-        Self { list, lost: PeerList::default(), shuffled: Vec::new(), shuffle_at }
+        Self { list, lost: PeerList::default(), shuffled: Vec::new(), shuffle_at, early: 0 }
+    }
+
+    /// Has the next shuffles come soon, since one brought a message.
+    pub(crate) fn shuffle_early(&mut self) {
+        self.early = SHUFFLES_AFTER_REPAIR;
     }
 
     /// Remembers a node that did not answer. A random one makes room for it: the oldest may be all that is
@@ -57,11 +67,13 @@ impl Sample {
 
 impl Membership {
     /// Shuffles with a random node when it is time to.
-    pub(super) fn shuffle(&mut self, fx: &mut Effects) {
+    pub(super) fn shuffle(&mut self, fx: &mut Effects, with_heartbeats: bool) {
         if self.leaving.is_some() {
             return;
         }
-        if self.sample.shuffle_at > fx.now {
+        if with_heartbeats && self.sample.early > 0 {
+            self.sample.early -= 1;
+        } else if self.sample.shuffle_at > fx.now {
             self.due.at(self.sample.shuffle_at);
             return;
         }

@@ -56,13 +56,14 @@ impl Overlay {
 }
 
 impl Membership {
-    /// Sends heartbeats when it is time to, and mends what links are missing.
-    pub(in crate::membership) fn beat(&mut self, fx: &mut Effects) {
+    /// Sends heartbeats when it is time to, and mends what links are missing. Says whether it was.
+    pub(in crate::membership) fn beat(&mut self, fx: &mut Effects) -> bool {
         if self.leaving.is_some() {
-            return;
+            return false;
         }
         let max = fx.config.timing.summary_interval_max;
-        if self.trickle.fire(fx.now, max, &mut fx.rng) {
+        let is_time = self.trickle.fire(fx.now, max, &mut fx.rng);
+        if is_time {
             // Links change first, so that this very heartbeat tells neighbours of the change.
             self.retire_links(fx);
             self.find_links(fx);
@@ -72,6 +73,7 @@ impl Membership {
             self.send_beats(fx);
         }
         self.due.at(self.trickle.next());
+        is_time
     }
 
     /// A round of heartbeats: one to each neighbour, with the name of the component.

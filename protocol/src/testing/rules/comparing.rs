@@ -102,3 +102,13 @@ fn recent_messages_are_bounded_in_number() {
     }
     assert_eq!(recent(&mut lone), 32_768);
 }
+
+#[test]
+fn a_message_from_a_stranger_has_others_asked_soon_and_one_from_a_neighbour_does_not() {
+    for (from, shuffles) in [(2, 0), (3, 4)] {
+        let mut lone = Lone::with(&[2], |config| config.sample = (4..=7).map(addr).collect());
+        lone.hear(from, offer(ids(1..=1)));
+        lone.copy(from, 1, true, "rare");
+        assert_eq!(receivers!(lone.wait(5_000), Frame::Shuffle { .. }).len(), shuffles);
+    }
+}
