@@ -314,6 +314,7 @@ impl Simulation {
     fn drive(&mut self, at: usize, act: impl FnOnce(&mut Node, Now, &mut Outputs)) {
         let member = &mut self.members[at];
         let now = member.now(self.at);
+        self.checker.check_waits(self.at, member);
         let Some(node) = member.node.as_mut() else { return };
         let (copies, received) = (node.rumor_datagrams_sent(), node.rumors_received());
         node.lend_buffers(std::mem::take(&mut self.buffers));
@@ -408,14 +409,6 @@ impl Simulation {
         self.network.draw_hop_times();
         self.drive(at, |_, _, _| ());
         Ok(id)
-    }
-
-    /// How many more texts a node has room for; 0 if it is not up.
-    pub fn send_window(&mut self, node: u32) -> usize {
-        let member = &mut self.members[node as usize - 1];
-        let now = member.now(self.at);
-        let node = member.node.as_mut().filter(|_| member.life == Life::Up);
-        node.map_or(0, |node| node.send_window(now))
     }
 
     /// How many living nodes got a message, its origin included.

@@ -124,6 +124,7 @@ impl Broadcast {
     pub(crate) fn tick(&mut self, fx: &mut Effects, membership_ticked: bool) {
         // Without messages, too, a loss is forgotten: in half a minute of heartbeats.
         self.links.watched = self.links.watched.saturating_sub(membership_ticked.into());
+        self.notice_own_absence(fx);
         let is_due = self.due.take_if_over(fx.now);
         if self.ack_due.take_if_over(fx.now) || is_due || membership_ticked {
             self.ask_about_in_flight(fx);

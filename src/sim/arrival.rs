@@ -18,7 +18,8 @@ impl Simulation {
         let member = &mut self.members[to as usize];
         match member.life {
             Life::Up if self.drain_after == 0 => {
-                let from = addr_of(NodeId(from + 1)).into();
+                let sender = NodeId(from + 1);
+                let from = addr_of(sender).into();
                 let mut counted = false;
                 let is_watched = self.eavesdropper.is_some();
                 self.drive(to as usize, |node, now, out| {
@@ -30,6 +31,7 @@ impl Simulation {
                         receive(node);
                     }
                 });
+                self.checker.carried(at, sender, NodeId(to + 1));
                 if counted {
                     self.note_counted(to as usize, bytes);
                 }
@@ -65,6 +67,9 @@ impl Simulation {
                     }
                 }
             });
+            for (from, _) in &batch {
+                self.checker.carried(self.at, NodeId(from + 1), self.members[at].id);
+            }
             counted.into_iter().for_each(|bytes| self.note_counted(at, bytes));
         }
     }

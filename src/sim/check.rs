@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 use super::member::Member;
-use crate::protocol::{Event, MessageId, Node, NodeId, StrategyChoice, inspect};
+use super::virtual_network::node_at;
+use crate::protocol::{Event, MessageId, Node, NodeId, StrategyChoice, Timing, inspect};
 
 /// A node that is driven more often than this by its own deadlines is busy doing nothing.
 const TICKS_PER_SECOND_MAX: u32 = 1_000;
@@ -89,6 +90,10 @@ pub(super) struct Checker {
     is_flood: bool,
     /// The messages that living members have, over all members.
     pub(super) held: u64,
+    /// When a member last took in a datagram of another, by sender and receiver.
+    carried: HashMap<(NodeId, NodeId), u64>,
+    /// When members last went on after a pause.
+    pub(super) resumed: HashMap<NodeId, u64>,
     pub(super) violation: Option<Violation>,
 }
 
@@ -100,6 +105,8 @@ impl Checker {
             nodes_tamper: false,
             is_flood: strategy == StrategyChoice::default(),
             held: 0,
+            carried: HashMap::default(),
+            resumed: HashMap::default(),
             violation: None,
         }
     }
@@ -228,6 +235,35 @@ impl Checker {
         };
         if let Err(what) = node.audit() {
             self.violated(at, member.id, what);
+        }
+    }
+
+    /// Notes that a member took in a datagram of another.
+    pub(super) fn carried(&mut self, at: u64, from: NodeId, to: NodeId) {
+        if self.checks == Checks::All {
+            self.carried.insert((from, to), at);
+        }
+    }
+
+    /// Checks, before a node's next input, that nothing broken holds up senders for longer than the time of suspicion: no
+    /// message is waited for that long on a link that carried nothing meanwhile, one way or both.
+    pub(super) fn check_waits(&mut self, at: u64, member: &Member) {
+        let Some(node) = member.node.as_ref().filter(|_| self.checks == Checks::All) else {
+            return;
+        };
+        let (me, most) = (member.id, Timing::default().suspect_after);
+        for peer in node.awaited() {
+            let Some(other) = node_at(peer.addr) else { continue };
+            let worked = self.carried.get(&(me, other)).min(self.carried.get(&(other, me)));
+            let broken = Duration::from_nanos(at - worked.max(self.resumed.get(&me)).unwrap_or(&0));
+            if broken <= most {
+                continue;
+            }
+            let Some(since) = node.in_flight_since(peer.node) else { continue };
+            let waited = member.now(at).monotonic.since(since).min(broken);
+            if waited > most {
+                self.violated(at, me, format!("waited {waited:?} on the broken link to {other}"));
+            }
         }
     }
 

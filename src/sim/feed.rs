@@ -24,6 +24,14 @@ impl Simulation {
         }
     }
 
+    /// How many more texts a node has room for; 0 if it is not up.
+    pub fn send_window(&mut self, node: u32) -> usize {
+        let member = &mut self.members[node as usize - 1];
+        let now = member.now(self.at);
+        let node = member.node.as_mut().filter(|_| member.life == Life::Up);
+        node.map_or(0, |node| node.send_window(now))
+    }
+
     /// The longest time that a node which was fed accepted nothing.
     #[must_use]
     pub fn held_up(&self) -> Duration {
@@ -49,6 +57,7 @@ impl Simulation {
 
     /// Time that a node was stopped for is not time that it waited for its window.
     pub(super) fn forgive(&mut self, at: usize) {
+        self.checker.resumed.insert(self.members[at].id, self.at);
         if let Some(feed) = self.feeds.get_mut(&at) {
             feed.since = self.at;
         }

@@ -136,14 +136,29 @@ impl Broadcast {
         let asked: Vec<Link> =
             self.links.iter().map(|record| record.link).filter(is_asked).collect();
         for link in asked {
+            let first_sent = self.first_sent(link.id);
             let ids = self.overdue(&fx.config.timing, fx.now, link);
             if !ids.is_empty() {
                 fx.counters.haves_sent += 1;
                 fx.ask(link.node, Frame::Have, ids);
             }
+            self.check_silence(fx, link, first_sent);
         }
         // The same tick sees how far the slowest neighbour lags behind.
         self.hold_back(fx);
+    }
+
+    /// When the oldest message that is in flight on a link went out; `None` if the neighbour was asked about it.
+    fn first_sent(&self, link: LinkId) -> Option<Monotonic> {
+        let sent = &self.links.get(link)?.in_flight;
+        let is_in_flight = |record: Option<&Record>| {
+            record.and_then(|record| record.copies.get(link)).is_some_and(LinkCopies::is_in_flight)
+        };
+        let mut asked = sent.questions.iter().flat_map(|questions| &questions.retries);
+        if asked.any(|(_, id)| is_in_flight(self.store.get(*id))) {
+            return None;
+        }
+        sent.pending.iter().find(|(_, slot)| is_in_flight(self.store.at(*slot))).map(|(at, _)| *at)
     }
 
     /// Takes out the messages that the neighbour at the other end of a link is to be asked about now.

@@ -9,16 +9,14 @@ use crate::config::Timing;
 use crate::ids::link::{Link, LinkId, LinkState, Sender, place};
 use crate::ids::{NodeId, PeerAddr};
 use crate::time::Monotonic;
-use crate::time::round_trip::{self, RoundTrip};
+use crate::time::round_trip::RoundTrip;
 use in_flight::{InFlight, Paces};
 use questions::Questions;
 
 pub(crate) mod copies;
 pub(crate) mod in_flight;
 mod questions;
-
-/// No answer takes longer: an older timestamp was held back, or made up.
-const ANSWER_TIME_MAX: Duration = Duration::from_secs(4);
+mod silence;
 
 /// All links up, in the order of their ids: each copy of each message looks for a link by its id.
 #[derive(Debug, Default)]
@@ -103,7 +101,7 @@ impl Links {
     }
 
     /// Notes that a first copy of a message of `bytes` went out over a link. Gives the link, and when
-    /// to ask about the message.
+    /// to look after the message.
     pub(crate) fn expect(
         &mut self,
         id: LinkId,
@@ -113,7 +111,8 @@ impl Links {
     ) -> Option<(Link, Monotonic)> {
         self.get_mut(id)?.in_flight.expect(now, slot, bytes);
         let record = self.get(id)?;
-        let expected = (record.link, now + self.ack_timeout(record, timing));
+        let wait = self.ack_timeout(record, timing).min(record.in_flight.ping_after(timing));
+        let expected = (record.link, now + wait);
         self.in_flight += 1;
         self.watched = self.watched.saturating_sub(1);
         Some(expected)
@@ -161,15 +160,6 @@ impl Links {
     /// The questions over a link, if there were any.
     pub(crate) fn questions(&mut self, id: LinkId) -> Option<&mut Questions> {
         self.get_mut(id)?.in_flight.questions.as_deref_mut()
-    }
-
-    /// A timestamp of this node came back over a link.
-    pub(crate) fn on_echo(&mut self, now: Monotonic, id: LinkId, stamp: u32) {
-        let took = round_trip::since_timestamp(now, stamp);
-        let Some(record) = self.get_mut(id).filter(|_| took <= ANSWER_TIME_MAX) else { return };
-        record.in_flight.questions.get_or_insert_default().last_answer = Some(took);
-        record.in_flight.paces.answers.measure_afresh(took);
-        self.paces.answers.measure_afresh(took);
     }
 
     /// A message of `bytes` that was in flight on a link is acknowledged there, or gone. Gives the

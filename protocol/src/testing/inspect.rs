@@ -12,10 +12,11 @@ use crate::broadcast::store::Slot;
 use crate::datagram::header::{self, Header};
 use crate::datagram::wire::{self, Frame, Frames};
 use crate::ids::link::Link;
-use crate::ids::{Incarnation, MessageId, NodeId};
+use crate::ids::{Incarnation, MessageId, NodeId, PeerAddr};
 use crate::membership::peers::Peer;
 use crate::node::Node;
 use crate::report::{Counters, PeerState};
+use crate::time::Monotonic;
 
 /// One rumor inside a datagram.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -103,6 +104,23 @@ impl Node {
     /// Where its peers are, as far as it knows.
     pub fn addresses(&self) -> impl Iterator<Item = SocketAddr> {
         self.membership.peers.iter().map(|peer| peer.addr.addr)
+    }
+
+    /// The neighbours that have yet to acknowledge something, and that senders wait for.
+    pub fn awaited(&self) -> impl Iterator<Item = PeerAddr> {
+        let links = self.broadcast.links.iter();
+        let awaited = links.filter(|link| link.in_flight.messages > 0 && link.is_awaited());
+        awaited.filter_map(|record| Some(self.membership.peers.get(record.link.node)?.addr))
+    }
+
+    /// When the oldest message was last copied that a neighbour has yet to acknowledge. Looks at all messages.
+    pub fn in_flight_since(&self, peer: NodeId) -> Option<Monotonic> {
+        let link = self.broadcast.links.to(peer)?.link.id;
+        let all = &self.broadcast.store.messages;
+        let held = (all.first..all.end).filter_map(|at| all.get(Slot(at)));
+        held.filter(|message| message.copies.get(link).is_some_and(LinkCopies::is_in_flight))
+            .map(|message| message.copied)
+            .min()
     }
 
     /// What it counted: [`Node::status`] in brief.

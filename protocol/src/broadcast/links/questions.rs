@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use super::silence::Silence;
 use crate::config::Timing;
 use crate::ids::MessageId;
 use crate::time::Monotonic;
@@ -32,6 +33,7 @@ pub(crate) struct Questions {
     repeated: u8,
     /// For how long questions had to be repeated, less what answers made up for.
     unanswered: Duration,
+    pub(super) silence: Silence,
     /// Questions about messages that the neighbour had already.
     pub(crate) in_vain: u64,
 }
@@ -75,6 +77,6 @@ impl Questions {
 
     /// Whether the neighbour answers enough of them to be waited for.
     pub(super) fn are_answered(&self) -> bool {
-        self.unanswered < UNANSWERED_MAX
+        self.unanswered < UNANSWERED_MAX && !self.silence.is_too_long
     }
 }

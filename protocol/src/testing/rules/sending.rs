@@ -112,6 +112,7 @@ fn a_link_that_others_keep_full_takes_one_message_after_a_second_and_no_more() {
             window(lone);
             lone.wait(100);
             // It answers, so it is slow, and its link is not broken.
+            lone.learn_round_trip(3, 100);
             lone.hear(3, Frame::Got(Vec::new()));
         }
         window(lone).0
@@ -143,4 +144,56 @@ fn one_straggler_does_not_keep_a_window_small() {
     window(&mut lone);
     lone.table.feed(1, 2, &got[1..]);
     assert_eq!(window(&mut lone).1, 16);
+}
+
+/// A message is in flight to a neighbour that sends heartbeats, and is asked about it after two seconds.
+fn patient() -> Lone {
+    let mut lone = Lone::with(&[2], |config| config.timing_mut().ack_timeout_initial = MS * 2_000);
+    send(&mut lone, 6);
+    lone
+}
+
+#[test]
+fn a_link_without_an_echo_is_pinged_after_one_second_and_not_waited_for_after_two() {
+    let mut lone = patient();
+    assert_eq!(receivers!(lone.wait(999), Frame::Timestamp(_)), NOBODY);
+    assert_eq!(receivers!(lone.wait(1_000), Frame::Timestamp(_)), [2; 7]);
+    assert_eq!(lone.node().in_flight(), 1);
+    lone.wait(1);
+    assert_eq!(lone.node().in_flight(), 0);
+    lone.learn_round_trip(2, 1);
+    lone.wait(0);
+    assert_eq!(lone.node().in_flight(), 1);
+}
+
+#[test]
+fn an_echo_counts_from_when_its_timestamp_left_but_not_from_long_ago() {
+    for (round_trip, left) in [(100, 1_900), (900, 1_500)] {
+        let mut lone = patient();
+        lone.wait(1_000);
+        lone.learn_round_trip(2, round_trip);
+        lone.wait(left - 1);
+        assert_eq!(lone.node().in_flight(), 1);
+        lone.wait(1);
+        assert_eq!(lone.node().in_flight(), 0);
+    }
+}
+
+#[test]
+fn a_far_neighbour_is_pinged_in_time_for_its_echo() {
+    let mut lone = Lone::with(&[2], |config| config.timing_mut().ack_timeout_initial = MS * 2_000);
+    lone.wait(2_000);
+    lone.learn_round_trip(2, 1_200);
+    send(&mut lone, 6);
+    assert_eq!(receivers!(lone.wait(301), Frame::Timestamp(_)), [2]);
+}
+
+#[test]
+fn a_node_that_was_stopped_goes_on_waiting_for_its_neighbours() {
+    let mut lone = patient();
+    lone.wait(0);
+    lone.table.now = lone.table.now + MS * 5_000;
+    let now = lone.table.now();
+    lone.node().tick(now);
+    assert_eq!(lone.node().in_flight(), 1);
 }

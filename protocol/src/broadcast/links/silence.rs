@@ -1,0 +1,109 @@
+//! Whether a link on which messages wait for their acknowledgement still works both ways.
+//!
+//! Only the echo of a timestamp shows that: heartbeats and requests also come from a neighbour that hears nothing. Each
+//! question has a timestamp. Where none was echoed for half the time of suspicion, timestamps go alone, as pings; after the
+//! whole time, senders wait for the link no longer.
+
+use std::time::Duration;
+
+use super::in_flight::InFlight;
+use crate::broadcast::Broadcast;
+use crate::config::Timing;
+use crate::datagram::wire::Frame;
+use crate::effects::Effects;
+use crate::ids::link::{Link, LinkId};
+use crate::time::{Monotonic, round_trip};
+
+/// No answer takes longer: an older timestamp was held back, or made up.
+const ANSWER_TIME_MAX: Duration = Duration::from_secs(4);
+/// An echo shows that the link worked when its timestamp left. It counts as no older than this, so that a slow neighbour
+/// is waited for as long as it answers.
+const ECHO_AGE_MAX: Duration = Duration::from_millis(500);
+
+/// The wait for an echo on one link.
+#[derive(Debug, Default)]
+pub(super) struct Silence {
+    since: Monotonic,
+    next_ping: Monotonic,
+    /// It has lasted for the time of suspicion.
+    pub(super) is_too_long: bool,
+}
+
+impl Silence {
+    /// Has it count from this time on at the earliest.
+    fn begin(&mut self, at: Monotonic) {
+        self.since = self.since.max(at);
+    }
+}
+
+impl InFlight {
+    /// How long a message is in flight before its link is pinged. Sooner where the echo would else come too late.
+    pub(super) fn ping_after(&self, timing: &Timing) -> Duration {
+        let last_answer = self.questions.as_ref().and_then(|questions| questions.last_answer);
+        let beyond = last_answer.unwrap_or_default().saturating_sub(ECHO_AGE_MAX);
+        (timing.suspect_after / 2).saturating_sub(beyond)
+    }
+}
+
+impl Broadcast {
+    /// Pings a neighbour, or stops waiting for it, when it is time to. `first_sent` is when the oldest message in flight
+    /// went out, unless the neighbour was asked about that one before.
+    pub(in crate::broadcast) fn check_silence(
+        &mut self,
+        fx: &mut Effects,
+        link: Link,
+        first_sent: Option<Monotonic>,
+    ) {
+        let record = self.links.get_mut(link.id).filter(|record| record.in_flight.messages > 0);
+        let Some(sent) = record.map(|record| &mut record.in_flight) else { return };
+        let (timing, first_sent) = (&fx.config.timing, first_sent.unwrap_or_default());
+        let ping_after = sent.ping_after(timing);
+        // Most links never need the memory for questions.
+        if sent.questions.is_none() && fx.now < first_sent + ping_after {
+            return self.ack_due.at(first_sent + ping_after);
+        }
+        let silence = &mut sent.questions.get_or_insert_default().silence;
+        silence.begin(first_sent);
+        let end = silence.since + timing.suspect_after;
+        let was_too_long = std::mem::replace(&mut silence.is_too_long, end <= fx.now);
+        // From now on, repeated questions are enough.
+        if silence.is_too_long {
+            return;
+        }
+        if was_too_long {
+            self.store.look_again();
+        }
+        silence.next_ping = silence.next_ping.max(silence.since + ping_after);
+        if silence.next_ping <= fx.now {
+            silence.next_ping = fx.now + timing.probe_interval;
+            fx.send(link.node, &Frame::Timestamp(round_trip::timestamp(fx.now)));
+        }
+        self.ack_due.at(silence.next_ping.min(end));
+    }
+
+    /// A timestamp of this node came back over a link.
+    pub(crate) fn on_echo(&mut self, now: Monotonic, id: LinkId, stamp: u32) {
+        let Some(record) = self.links.get_mut(id) else { return };
+        let took = round_trip::since_timestamp(now, stamp);
+        let questions = record.in_flight.questions.get_or_insert_default();
+        questions.silence.begin(now - took.min(ECHO_AGE_MAX));
+        if questions.silence.is_too_long {
+            self.ack_due.at(now);
+        }
+        if took <= ANSWER_TIME_MAX {
+            questions.last_answer = Some(took);
+            record.in_flight.paces.answers.measure_afresh(took);
+            self.links.paces.answers.measure_afresh(took);
+        }
+    }
+
+    /// A node that was stopped, or got no processor, must not take that time for silence of its neighbours.
+    pub(in crate::broadcast) fn notice_own_absence(&mut self, fx: &Effects) {
+        let is_late = |due| fx.now.since(due) > fx.config.timing.late_tick;
+        if self.ack_due.earliest().is_some_and(is_late) {
+            for record in self.links.list.iter_mut().filter(|record| record.is_awaited()) {
+                record.in_flight.questions.get_or_insert_default().silence.begin(fx.now);
+            }
+        }
+    }
+}
