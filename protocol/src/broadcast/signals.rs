@@ -191,7 +191,7 @@ impl Broadcast {
             *sent.entry((*to, *what)).or_default() += 1;
         }
         let partners: &dyn Partners = &self.links;
-        let eager = partners.iter().filter(|link| self.strategy.is_eager(id.origin.node, *link));
+        let eager = partners.iter().filter(|link| self.strategy.is_eager(id, *link));
         sent.extend(eager.filter_map(|link| Some(((self.links.node(link)?, What::Eager), 1))));
         let list = sent.into_iter().filter(|(_, count)| *count > 0);
         Sent { list: list.map(|((to, what), count)| (to, what, count)).collect(), is_all }

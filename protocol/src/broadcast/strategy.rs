@@ -17,8 +17,8 @@ use smallvec::SmallVec;
 use super::links::copies::Copies;
 use crate::config::{RoundPhase, StrategyChoice};
 use crate::datagram::wire::{About, Signal};
+use crate::ids::MessageId;
 use crate::ids::link::LinkId;
-use crate::ids::{MessageId, NodeId};
 use crate::time::timers::below;
 use crate::time::{Monotonic, Now};
 
@@ -167,8 +167,8 @@ pub(crate) trait Strategy: Debug + Send {
         None
     }
 
-    /// Whether it keeps some links for copies, as a tree or a mesh does, and this is one of them for the messages of a node.
-    fn is_eager(&self, _origin: NodeId, _link: LinkId) -> bool {
+    /// Whether it keeps some links for copies, as a tree or a mesh does, and this is one of them for a message.
+    fn is_eager(&self, _id: MessageId, _link: LinkId) -> bool {
         false
     }
 

@@ -20,8 +20,8 @@ use super::choice::{Entry, Parameter, Values, millis};
 use super::rounds::Rounds;
 use super::{Act, Came, Moment, Strategy, Turn};
 use crate::datagram::wire::{ABOUT_MAX, About, Signal};
+use crate::ids::MessageId;
 use crate::ids::link::LinkId;
-use crate::ids::{MessageId, NodeId};
 use crate::time::Monotonic;
 
 /// All defaults are those of the specification: D, D_low, D_high, D_lazy, heartbeat_interval.
@@ -213,7 +213,7 @@ impl Strategy for Mesh {
         self.heartbeats.next
     }
 
-    fn is_eager(&self, _origin: NodeId, link: LinkId) -> bool {
+    fn is_eager(&self, _id: MessageId, link: LinkId) -> bool {
         self.members.contains(&link)
     }
 

@@ -251,8 +251,9 @@ impl Strategy for PlumTree {
         self.due.earliest()
     }
 
-    fn is_eager(&self, origin: NodeId, link: LinkId) -> bool {
-        !self.trees.get(&origin).unwrap_or(&self.shared).lazy.contains(&link)
+    fn is_eager(&self, id: MessageId, link: LinkId) -> bool {
+        let own = self.trees.get(&id.origin.node).filter(|_| !self.is_first_of_sender(id));
+        !own.unwrap_or(&self.shared).lazy.contains(&link)
     }
 
     fn learns(&self) -> bool {

@@ -76,3 +76,15 @@ fn a_neighbour_that_wants_no_text_gets_none_and_the_others_are_told_first() {
     assert_eq!(texts(lone.copy(3, 1, false, "banana")), [(2, Some(0))]);
     assert_eq!(texts(lone.copy(2, 2, false, "apple")), [(3, Some(5)), (4, Some(5))]);
 }
+
+#[test]
+fn a_first_message_is_shown_with_the_shared_tree_and_later_ones_with_their_own() {
+    let mut lone = Lone::with(&[2, 3], spread_by("tree:roots=per-source"));
+    for (from, number) in [(2, 1), (2, 2), (3, 2)] {
+        lone.copy(from, number, false, "banana");
+    }
+    for (number, links) in [(1, 2), (2, 1)] {
+        let sent = lone.node().broadcast.sent(id(number)).list;
+        assert_eq!(sent.iter().filter(|(_, what, _)| *what == crate::What::Eager).count(), links);
+    }
+}
