@@ -302,7 +302,20 @@ impl Membership {
         let Some(target) = self.probe_lost(fx, node) else { return };
         // The dead seldom live, and each of their neighbours asks.
         let turn = |at: Monotonic| at.0 / DEAD_ASKED_ABOUT_NANOS;
-        if is_doubted || (dead && turn(fx.now) > turn(probed)) {
+        if is_doubted {
+            self.probe_through_another(fx, target);
+        } else if let Some(peer) = self.peers.get_mut(node) {
+            peer.is_to_be_asked_about |= dead && turn(fx.now) > turn(probed);
+        }
+    }
+
+    /// Asks neighbours about the dead whose turn has come. Due with heartbeats, so that it takes no datagram of its own.
+    pub(super) fn ask_about_the_dead(&mut self, fx: &mut Effects) {
+        let is_due = |peer: &mut Peer| {
+            (std::mem::take(&mut peer.is_to_be_asked_about) && peer.is_lost()).then_some(peer.addr)
+        };
+        for peer in self.peers.iter_mut().filter_map(is_due).collect::<Vec<PeerAddr>>() {
+            let target = self.draw_place(fx, peer);
             self.probe_through_another(fx, target);
         }
     }
@@ -319,16 +332,21 @@ impl Membership {
         let peer = self.peers.get_mut(node)?;
         let Standing::Lost { probed, .. } = &mut peer.standing else { return None };
         *probed = fx.now;
-        let mut places = vec![peer.addr];
-        // It may have moved at the same time as this node, or another node had its number for a while. Others may know
-        // where it is. They may be wrong as well, so no place is given up for another.
-        let theirs = self.peers.linked().flat_map(|peer| peer.neighbours.iter());
-        places.extend(theirs.chain(self.sample.list.iter()).filter(|told| told.node == node));
-        let place = places[timers::below(&mut fx.rng, places.len())];
+        let known = peer.addr;
+        let place = self.draw_place(fx, known);
         self.due.at(fx.now + fx.config.timing.dead_probe_interval_min);
         fx.send_to(place, &Frame::Probe { on_behalf_of: None });
         fx.counters.probes_sent += 1;
         Some(place)
+    }
+
+    /// One of the places where a lost peer may be. It may have moved at the same time as this node, or another node had its
+    /// number for a while. Others may know where it is. They may be wrong as well, so no place is given up for another.
+    fn draw_place(&self, fx: &mut Effects, known: PeerAddr) -> PeerAddr {
+        let mut places = vec![known];
+        let theirs = self.peers.linked().flat_map(|peer| peer.neighbours.iter());
+        places.extend(theirs.chain(self.sample.list.iter()).filter(|told| told.node == known.node));
+        places[timers::below(&mut fx.rng, places.len())]
     }
 
     /// Declares a neighbour dead, and closes ranks.

@@ -132,7 +132,7 @@ impl Membership {
         let peer = self.peers.ensure(addr, fx.now);
         peer.changes.stand_in_for = Some(lost);
         peer.original = false;
-        let was_silent = peer.changes.unanswered;
+        let was_silent = peer.changes.unanswered || self.sample.lost.contains(addr.node);
         self.join(fx, addr.node, until);
         // Heartbeats repeat the request. For a node that did not answer last time, the usual ones do: where few survive,
         // the dead are asked again and again.

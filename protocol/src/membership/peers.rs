@@ -48,6 +48,8 @@ pub(crate) struct Peer {
     pub(crate) vouched: Option<Monotonic>,
     /// How often others were asked to probe it, which says whose turn it is.
     pub(crate) helpers_asked: u8,
+    /// It is dead, and a neighbour is asked about it with the next heartbeats.
+    pub(crate) is_to_be_asked_about: bool,
     /// Since when it is not known that what this node sends gets there; `None`: it does.
     pub(crate) unproven: Option<Monotonic>,
     /// Senders wait for it: what they send gets there, or it is too early to tell.
@@ -89,6 +91,7 @@ impl Peer {
             spoke: None,
             vouched: None,
             helpers_asked: 0,
+            is_to_be_asked_about: false,
             unproven: Some(now),
             awaited: true,
             original: false,

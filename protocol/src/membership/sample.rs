@@ -66,7 +66,8 @@ impl Sample {
 }
 
 impl Membership {
-    /// Shuffles with a random node when it is time to.
+    /// Shuffles with a random node when it is time to. Unless the overlay may have fallen apart, that waits for the next
+    /// heartbeats: where few nodes live, the partner is a neighbour, and one datagram carries both.
     pub(super) fn shuffle(&mut self, fx: &mut Effects, with_heartbeats: bool) {
         if self.leaving.is_some() {
             return;
@@ -75,6 +76,8 @@ impl Membership {
             self.sample.early -= 1;
         } else if self.sample.shuffle_at > fx.now {
             self.due.at(self.sample.shuffle_at);
+            return;
+        } else if !with_heartbeats && !self.partition.is_comparing() {
             return;
         }
         let interval = fx.config.timing.shuffle_interval;

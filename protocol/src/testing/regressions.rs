@@ -466,7 +466,7 @@ fn a_monger_loses_interest_in_a_message_that_its_partner_has_evicted() {
 
 /// Each request for a link began their heartbeats anew, at the shortest interval.
 #[test]
-fn two_survivors_keep_the_pace_of_heartbeats_while_they_ask_the_dead_again() {
+fn two_survivors_keep_their_link_idle_while_they_ask_the_dead_again() {
     let ring: Vec<(u32, u32)> = (1..=12).map(|node| (node, node % 12 + 1)).collect();
     let mut table = Table::with(12, &ring, |config| {
         config.sample = (1..=12).map(addr).filter(|peer| peer.node != config.node).collect();
@@ -475,10 +475,11 @@ fn two_survivors_keep_the_pace_of_heartbeats_while_they_ask_the_dead_again() {
     (3..=12).for_each(|node| table.kill(node));
     table.run(SECOND * 20);
     let asked = table.count(|counters| counters.links_made);
-    table.recorded = Some(Vec::new());
-    table.run(SECOND * 20);
+    for _ in 0..10 {
+        table.sent.clear();
+        table.run(SECOND * 20);
+        let datagrams = table.sent.iter().filter(|(_, to, _)| *to <= 2).count();
+        assert!((20..=2 * 20).contains(&datagrams), "{datagrams} datagrams in 20 s");
+    }
     assert!(table.count(|counters| counters.links_made) > asked);
-    let sent = table.recorded.iter().flatten().map(|(.., bytes)| super::inspect::describe(bytes));
-    let heartbeats = sent.filter(|frames| frames.contains("Beat")).count();
-    assert!((20..=2 * 20).contains(&heartbeats), "{heartbeats} heartbeats in 20 s");
 }

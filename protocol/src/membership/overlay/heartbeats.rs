@@ -71,6 +71,7 @@ impl Membership {
             self.update_told();
             self.renew_component(fx);
             self.send_beats(fx);
+            self.ask_about_the_dead(fx);
         }
         self.due.at(self.trickle.next());
         is_time
