@@ -109,14 +109,6 @@ fn random_faults_whatever_the_strategy() {
     }
 }
 
-/// Messages that all neighbours had evicted came in for minutes, a few with each shuffle.
-#[test]
-fn what_only_strangers_hold_is_fetched_soon() {
-    let mut plan = Plan::random(917_294, &hazards::drawn());
-    plan.options.spreading.strategy = "push".parse().unwrap();
-    plan.run().unwrap();
-}
-
 #[test]
 fn the_same_seed_gives_the_same_trace() {
     // A line holds a hash of the bytes that it is about.

@@ -98,9 +98,9 @@ impl Membership {
         // Each step sets its own next deadline. Liveness comes first: the other steps act on living
         // peers.
         self.check_liveness(fx);
-        let sent_heartbeats = self.beat(fx);
+        self.beat(fx);
         self.pass_component_on(fx, None);
-        self.shuffle(fx, sent_heartbeats);
+        self.shuffle(fx);
         if let Some(until) = self.leaving {
             self.due.at(until.max(fx.now + LEAVING_TICK));
         }

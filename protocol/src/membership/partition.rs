@@ -110,11 +110,6 @@ impl PartitionDetection {
         self.lost.iter().any(|(lost, beat)| theirs.root == *lost && theirs.beat <= *beat)
     }
 
-    /// Whether a node that told another name is to be met again.
-    pub(super) fn is_comparing(&self) -> bool {
-        self.apart.is_some() || self.unsettled.is_some()
-    }
-
     fn is_stable(&self, now: Monotonic) -> bool {
         now.since(self.since) >= STABLE_AFTER && now.since(self.advanced) < ROOT_TIMEOUT
     }

@@ -38,13 +38,23 @@ pub(crate) struct Sample {
     pub(super) shuffle_at: Monotonic,
     /// The shuffles that are due out of turn, one with each heartbeat.
     early: u8,
+    /// A neighbour that was drawn for a shuffle. It waits for the next heartbeat: where few nodes live, all partners are
+    /// neighbours, and their links would not be idle.
+    next_partner: Option<NodeId>,
 }
 
 impl Sample {
     /// The sample a node starts with: as much of what it was told as its limit allows.
     pub(super) fn new(first: &[PeerAddr], sample_max: usize, shuffle_at: Monotonic) -> Self {
         let list = first.iter().take(sample_max).copied().collect();
-        Self { list, lost: PeerList::default(), shuffled: Vec::new(), shuffle_at, early: 0 }
+        Self {
+            list,
+            lost: PeerList::default(),
+            shuffled: Vec::new(),
+            shuffle_at,
+            early: 0,
+            next_partner: None,
+        }
     }
 
     /// Has the next shuffles come soon, since one brought a message.
@@ -66,18 +76,13 @@ impl Sample {
 }
 
 impl Membership {
-    /// Shuffles with a random node when it is time to. Unless the overlay may have fallen apart, that waits for the next
-    /// heartbeats: where few nodes live, the partner is a neighbour, and one datagram carries both.
-    pub(super) fn shuffle(&mut self, fx: &mut Effects, with_heartbeats: bool) {
+    /// Shuffles with a random node when it is time to.
+    pub(super) fn shuffle(&mut self, fx: &mut Effects) {
         if self.leaving.is_some() {
             return;
         }
-        if with_heartbeats && self.sample.early > 0 {
-            self.sample.early -= 1;
-        } else if self.sample.shuffle_at > fx.now {
+        if self.sample.shuffle_at > fx.now {
             self.due.at(self.sample.shuffle_at);
-            return;
-        } else if !with_heartbeats && !self.partition.is_comparing() {
             return;
         }
         let interval = fx.config.timing.shuffle_interval;
@@ -87,22 +92,7 @@ impl Membership {
         self.due.at(self.sample.shuffle_at);
         let from_elsewhere = self.next_to_compare(fx.now);
         self.forget_contacts(fx);
-        let mut sample = self.sample.list.to_vec();
-        // A node that was told of nobody begins with the neighbours of its neighbours.
-        if sample.is_empty() {
-            let theirs = self.peers.linked().flat_map(|peer| peer.neighbours.to_vec());
-            for entry in theirs.collect::<Vec<PeerAddr>>() {
-                self.keep(fx, entry, &mut sample);
-            }
-        }
-        if !sample.is_empty() {
-            // The partner is random, as in Cyclon's basic shuffle: entries have no age here. It leaves
-            // the sample, and returns with its answer; so a dead one falls out.
-            let partner = sample.swap_remove(timers::below(&mut fx.rng, sample.len()));
-            self.sample.list = sample.into_iter().collect();
-            let nodes = self.draw(fx, partner.node);
-            self.meet(fx, partner, nodes);
-        }
+        self.shuffle_with_one(fx);
         let lost = self.sample.lost.to_vec();
         let turn = timers::below(&mut fx.rng, lost.len().max(LOST_TURNS));
         if let Some(peer) = from_elsewhere.or(lost.get(turn).copied()) {
@@ -111,6 +101,45 @@ impl Membership {
         // A node that is alone has nobody else to ask.
         if self.peers.linked().all(|peer| peer.standing != Standing::Alive) {
             lost.into_iter().for_each(|peer| self.meet(fx, peer, Vec::new()));
+        }
+    }
+
+    /// Shuffles with a random node of the sample.
+    fn shuffle_with_one(&mut self, fx: &mut Effects) {
+        let mut sample = self.sample.list.to_vec();
+        // A node that was told of nobody begins with the neighbours of its neighbours.
+        if sample.is_empty() {
+            let theirs = self.peers.linked().flat_map(|peer| peer.neighbours.to_vec());
+            for entry in theirs.collect::<Vec<PeerAddr>>() {
+                self.keep(fx, entry, &mut sample);
+            }
+        }
+        if sample.is_empty() {
+            return;
+        }
+        // The partner is random, as in Cyclon's basic shuffle: entries have no age here. It leaves
+        // the sample, and returns with its answer; so a dead one falls out.
+        let partner = sample.swap_remove(timers::below(&mut fx.rng, sample.len()));
+        self.sample.list = sample.into_iter().collect();
+        let is_neighbour =
+            self.peers.get(partner.node).is_some_and(|peer| peer.standing == Standing::Alive);
+        if is_neighbour && self.sample.next_partner.is_none() {
+            self.sample.next_partner = Some(partner.node);
+        } else {
+            let nodes = self.draw(fx, partner.node);
+            self.meet(fx, partner, nodes);
+        }
+    }
+
+    /// The shuffles that go with heartbeats: those out of turn, and those with a neighbour.
+    pub(super) fn shuffle_with_heartbeats(&mut self, fx: &mut Effects) {
+        if self.sample.early > 0 {
+            self.sample.early -= 1;
+            self.shuffle_with_one(fx);
+        }
+        if let Some(partner) = self.sample.next_partner.take() {
+            let nodes = self.draw(fx, partner);
+            fx.send(partner, &Frame::Shuffle { nodes, answer: false });
         }
     }
 

@@ -56,14 +56,13 @@ impl Overlay {
 }
 
 impl Membership {
-    /// Sends heartbeats when it is time to, and mends what links are missing. Says whether it was.
-    pub(in crate::membership) fn beat(&mut self, fx: &mut Effects) -> bool {
+    /// Sends heartbeats when it is time to, and mends what links are missing.
+    pub(in crate::membership) fn beat(&mut self, fx: &mut Effects) {
         if self.leaving.is_some() {
-            return false;
+            return;
         }
         let max = fx.config.timing.summary_interval_max;
-        let is_time = self.trickle.fire(fx.now, max, &mut fx.rng);
-        if is_time {
+        if self.trickle.fire(fx.now, max, &mut fx.rng) {
             // Links change first, so that this very heartbeat tells neighbours of the change.
             self.retire_links(fx);
             self.find_links(fx);
@@ -72,9 +71,9 @@ impl Membership {
             self.renew_component(fx);
             self.send_beats(fx);
             self.ask_about_the_dead(fx);
+            self.shuffle_with_heartbeats(fx);
         }
         self.due.at(self.trickle.next());
-        is_time
     }
 
     /// A round of heartbeats: one to each neighbour, with the name of the component.
