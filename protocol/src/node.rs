@@ -165,7 +165,7 @@ impl Node {
             Frame::Want(ids) => broadcast.on_want(fx, sender, ids),
             Frame::Lacks(ids) => broadcast.on_lacks(fx, sender, ids),
             Frame::Timestamp(stamp) => fx.send(from, &Frame::Echo(*stamp)),
-            Frame::Echo(stamp) => broadcast.on_echo(fx.now, sender.link, *stamp),
+            Frame::Echo(stamp) => broadcast.on_echo(fx, sender.link, *stamp),
             Frame::Summary(summary) => broadcast.on_summary(fx, sender, summary),
             Frame::Ranges(ranges) => broadcast.on_ranges(fx, sender, ranges),
             Frame::Offer(offer) => broadcast.on_offer(fx, sender, offer),

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use gossip::protocol::{ConfigError, Limits, MessageId};
+use gossip::protocol::{ConfigError, Effect, FaultRule, Limits, MessageId};
 use gossip::sim::{Life, Simulation};
 use gossip::topology::Kind;
 
@@ -155,4 +155,22 @@ fn the_window_grows_though_some_datagrams_get_lost() {
     };
     let (sound, lossy) = (took(0.0), took(0.02));
     assert!(lossy < sound * 2, "{sound:?} without loss, {lossy:?} with");
+}
+
+#[test]
+fn far_neighbours_are_waited_for() {
+    for (kind, latency) in [(RING, 100), (RING, 400), (RANDOM_3, 400), (RANDOM_3, 600)] {
+        let mut simulation = retaining(kind, 8, 1, 200, 0.0);
+        // By steps: a sudden delay of that length makes a neighbour suspected.
+        for delay in (100..=latency).step_by(100) {
+            let effect = Effect { delay: millis(delay), ..Effect::default() };
+            simulation.set_faults(vec![FaultRule { from: vec![], to: vec![], effect }]);
+            simulation.run_for(secs(3)).unwrap();
+        }
+        let ids = send_all_at_once(&mut simulation, 60);
+        simulation.run_for(secs(20)).unwrap();
+        assert!(all_have(&simulation, &ids), "{kind}, {latency} ms");
+        // A window that is opened by mistake lets everything in at once.
+        assert_eq!(simulation.counters().limit_in_flight_evicted, 0, "{kind}, {latency} ms");
+    }
 }

@@ -82,9 +82,6 @@ impl InFlight {
         self.bytes = self.bytes.saturating_sub(bytes);
         if self.messages == 0 {
             self.pending.clear();
-            if let Some(questions) = &mut self.questions {
-                questions.silence.is_too_long = false;
-            }
         }
     }
 

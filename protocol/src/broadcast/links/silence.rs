@@ -2,7 +2,7 @@
 //!
 //! Only the echo of a timestamp shows that: heartbeats and requests also come from a neighbour that hears nothing. Each
 //! question has a timestamp. Where none was echoed for half the time of suspicion, timestamps go alone, as pings; after the
-//! whole time, senders wait for the link no longer.
+//! whole time, senders wait for the link no longer, until an echo comes.
 
 use std::time::Duration;
 
@@ -14,11 +14,16 @@ use crate::effects::Effects;
 use crate::ids::link::{Link, LinkId};
 use crate::time::{Monotonic, round_trip};
 
-/// No answer takes longer: an older timestamp was held back, or made up.
+/// An older timestamp says nothing about the round trip: the neighbour was stopped, or the datagram held back.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(4);
+/// Pings are this part of the time of suspicion apart, so that eight go out before a link is given no more time.
+const PING_PART: u32 = 16;
+
 /// An echo shows that the link worked when its timestamp left. It counts as no older than this, so that a slow neighbour
 /// is waited for as long as it answers.
-const ECHO_AGE_MAX: Duration = Duration::from_millis(500);
+fn echo_age_max(timing: &Timing) -> Duration {
+    timing.suspect_after / 4
+}
 
 /// The wait for an echo on one link.
 #[derive(Debug, Default)]
@@ -39,9 +44,13 @@ impl Silence {
 impl InFlight {
     /// How long a message is in flight before its link is pinged. Sooner where the echo would else come too late.
     pub(super) fn ping_after(&self, timing: &Timing) -> Duration {
-        let last_answer = self.questions.as_ref().and_then(|questions| questions.last_answer);
-        let beyond = last_answer.unwrap_or_default().saturating_sub(ECHO_AGE_MAX);
-        (timing.suspect_after / 2).saturating_sub(beyond)
+        let usual = timing.suspect_after / 2;
+        let Some(questions) = &self.questions else { return usual };
+        if questions.silence.is_too_long {
+            return Duration::ZERO;
+        }
+        let last_answer = questions.last_answer.unwrap_or_default();
+        usual.saturating_sub(last_answer.saturating_sub(echo_age_max(timing)))
     }
 }
 
@@ -65,30 +74,28 @@ impl Broadcast {
         let silence = &mut sent.questions.get_or_insert_default().silence;
         silence.begin(first_sent);
         let end = silence.since + timing.suspect_after;
-        let was_too_long = std::mem::replace(&mut silence.is_too_long, end <= fx.now);
-        // From now on, repeated questions are enough.
-        if silence.is_too_long {
-            return;
-        }
-        if was_too_long {
-            self.store.look_again();
-        }
+        silence.is_too_long |= end <= fx.now;
+        let pause = timing.suspect_after / if silence.is_too_long { 2 } else { PING_PART };
         silence.next_ping = silence.next_ping.max(silence.since + ping_after);
         if silence.next_ping <= fx.now {
-            silence.next_ping = fx.now + timing.probe_interval;
+            silence.next_ping = fx.now + pause;
             fx.send(link.node, &Frame::Timestamp(round_trip::timestamp(fx.now)));
         }
-        self.ack_due.at(silence.next_ping.min(end));
+        self.ack_due.at(silence.next_ping);
+        if !silence.is_too_long {
+            self.ack_due.at(end);
+        }
     }
 
     /// A timestamp of this node came back over a link.
-    pub(crate) fn on_echo(&mut self, now: Monotonic, id: LinkId, stamp: u32) {
+    pub(crate) fn on_echo(&mut self, fx: &Effects, id: LinkId, stamp: u32) {
         let Some(record) = self.links.get_mut(id) else { return };
-        let took = round_trip::since_timestamp(now, stamp);
+        let took = round_trip::since_timestamp(fx.now, stamp);
         let questions = record.in_flight.questions.get_or_insert_default();
-        questions.silence.begin(now - took.min(ECHO_AGE_MAX));
-        if questions.silence.is_too_long {
-            self.ack_due.at(now);
+        questions.silence.begin(fx.now - took.min(echo_age_max(&fx.config.timing)));
+        if std::mem::take(&mut questions.silence.is_too_long) {
+            // Senders wait for its messages again.
+            self.store.look_again();
         }
         if took <= ANSWER_TIME_MAX {
             questions.last_answer = Some(took);
@@ -99,9 +106,11 @@ impl Broadcast {
 
     /// A node that was stopped, or got no processor, must not take that time for silence of its neighbours.
     pub(in crate::broadcast) fn notice_own_absence(&mut self, fx: &Effects) {
-        let is_late = |due| fx.now.since(due) > fx.config.timing.late_tick;
+        let timing = &fx.config.timing;
+        let is_late = |due| fx.now.since(due) > timing.late_tick.min(echo_age_max(timing));
         if self.ack_due.earliest().is_some_and(is_late) {
-            for record in self.links.list.iter_mut().filter(|record| record.is_awaited()) {
+            for record in self.links.list.iter_mut().filter(|record| record.in_flight.messages > 0)
+            {
                 record.in_flight.questions.get_or_insert_default().silence.begin(fx.now);
             }
         }

@@ -157,12 +157,16 @@ fn patient() -> Lone {
 fn a_link_without_an_echo_is_pinged_after_one_second_and_not_waited_for_after_two() {
     let mut lone = patient();
     assert_eq!(receivers!(lone.wait(999), Frame::Timestamp(_)), NOBODY);
-    assert_eq!(receivers!(lone.wait(1_000), Frame::Timestamp(_)), [2; 7]);
+    assert_eq!(receivers!(lone.wait(1_000), Frame::Timestamp(_)), [2; 8]);
     assert_eq!(lone.node().in_flight(), 1);
     lone.wait(1);
     assert_eq!(lone.node().in_flight(), 0);
+    // Neither an empty link nor a new message shows that it works.
+    lone.hear(2, Frame::Have(vec![IdRange::one(MessageId::new(1, 1, 1))]));
+    send(&mut lone, 6);
+    assert_eq!(receivers!(lone.wait(1_900), Frame::Timestamp(_)), [2; 2], "one a second");
+    assert_eq!(lone.node().in_flight(), 0);
     lone.learn_round_trip(2, 1);
-    lone.wait(0);
     assert_eq!(lone.node().in_flight(), 1);
 }
 
