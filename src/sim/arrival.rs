@@ -31,7 +31,7 @@ impl Simulation {
                         receive(node);
                     }
                 });
-                self.checker.carried(at, sender, NodeId(to + 1));
+                self.checker.carried(at, sender, NodeId(to + 1), bytes);
                 if counted {
                     self.note_counted(to as usize, bytes);
                 }
@@ -67,8 +67,8 @@ impl Simulation {
                     }
                 }
             });
-            for (from, _) in &batch {
-                self.checker.carried(self.at, NodeId(from + 1), self.members[at].id);
+            for (from, bytes) in &batch {
+                self.checker.carried(self.at, NodeId(from + 1), self.members[at].id, bytes);
             }
             counted.into_iter().for_each(|bytes| self.note_counted(at, bytes));
         }

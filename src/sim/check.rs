@@ -238,10 +238,14 @@ impl Checker {
         }
     }
 
-    /// Notes that a member took in a datagram of another.
-    pub(super) fn carried(&mut self, at: u64, from: NodeId, to: NodeId) {
+    /// Notes that a member took in a datagram of another. An answer counts for both ways: the member cannot tell the last
+    /// ones over a broken link from those over a slow one.
+    pub(super) fn carried(&mut self, at: u64, from: NodeId, to: NodeId, bytes: &[u8]) {
         if self.checks == Checks::All {
             self.carried.insert((from, to), at);
+            if inspect::answers(bytes) {
+                self.carried.insert((to, from), at);
+            }
         }
     }
 

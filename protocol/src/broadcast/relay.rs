@@ -289,7 +289,7 @@ impl Broadcast {
             self.links.note_return(from, fx.now, fx.now.since(since));
         }
         if let Some(bytes) = acknowledged {
-            self.acknowledge(from, bytes);
+            self.acknowledge(fx.now, from, bytes);
         }
         if !first.is_empty() {
             first.sort_unstable();

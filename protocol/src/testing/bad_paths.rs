@@ -199,3 +199,23 @@ fn what_is_missing_is_found_where_fragments_are_dropped() {
     let longest = table.sent.iter().map(|sent| sent.2).max();
     assert!(longest <= Some(1_200), "{longest:?}");
 }
+
+/// A ping waits in the queue for longer than suspicion takes, while acknowledgements come in all the time.
+#[test]
+fn a_narrow_path_with_a_deep_queue_is_slow_and_not_broken() {
+    for links in [&[(1, 2), (1, 3)][..], &[(1, 2), (1, 3), (2, 3)]] {
+        let mut table = Table::with(3, links, |config| config.limits_mut().messages_max = 1_000);
+        for step in 0..2_000 {
+            // By then the window is wide open.
+            if step == 10 {
+                let narrow = |from| ((from, 2), NarrowPath::new(20, SECOND * 10, 0.0));
+                table.narrow.extend([1, 3].map(narrow));
+            }
+            let now = table.now();
+            let _ = (0..100).try_for_each(|_| table.node(1).send(now, &[b'x'; 1_000], 1).map(drop));
+            table.run(MOMENT);
+        }
+        let [accepted, arrived] = [1, 2].map(|node| table.node(node).counters().delivered);
+        assert!(arrived > 200 && accepted < arrived + 100, "{arrived} of {accepted}");
+    }
+}

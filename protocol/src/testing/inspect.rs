@@ -43,6 +43,14 @@ pub fn has_frames(bytes: &[u8]) -> bool {
     parse(bytes).is_some_and(|(_, frames)| !frames.is_empty())
 }
 
+/// Whether a datagram holds an answer, or a copy, which may acknowledge a message.
+#[must_use]
+pub fn answers(bytes: &[u8]) -> bool {
+    let answers =
+        |frame: &Frame<'_>| matches!(frame, Frame::Echo(_) | Frame::Got(_) | Frame::Rumor(_));
+    parse(bytes).is_some_and(|(_, frames)| frames.iter().any(answers))
+}
+
 /// Calls `see` for each rumor in a datagram, in order.
 pub fn rumors(bytes: &[u8], mut see: impl FnMut(RumorSeen)) {
     let Some((_, frames)) = parse(bytes) else { return };

@@ -1,8 +1,8 @@
 //! Whether a link on which messages wait for their acknowledgement still works both ways.
 //!
-//! Only the echo of a timestamp shows that: heartbeats and requests also come from a neighbour that hears nothing. Each
-//! question has a timestamp. Where none was echoed for half the time of suspicion, timestamps go alone, as pings; after the
-//! whole time, senders wait for the link no longer, until an echo comes.
+//! Acknowledgements and the echoes of timestamps show that; heartbeats and requests also come from a neighbour that hears
+//! nothing. Each question has a timestamp. After half the time of suspicion without either, timestamps go alone, as pings;
+//! after the whole time, senders wait for the link no longer, until it answers.
 
 use std::time::Duration;
 
@@ -25,11 +25,13 @@ fn echo_age_max(timing: &Timing) -> Duration {
     timing.suspect_after / 4
 }
 
-/// The wait for an echo on one link.
+/// The wait for an answer on one link.
 #[derive(Debug, Default)]
 pub(super) struct Silence {
     since: Monotonic,
     next_ping: Monotonic,
+    /// Since when messages have been in flight, and none was acknowledged.
+    pub(super) stalled_since: Monotonic,
     /// It has lasted for the time of suspicion.
     pub(super) is_too_long: bool,
 }
@@ -39,9 +41,22 @@ impl Silence {
     fn begin(&mut self, at: Monotonic) {
         self.since = self.since.max(at);
     }
+
+    /// Until this time, nothing was in flight that still is, or something was acknowledged.
+    fn note_progress(&mut self, at: Monotonic) {
+        self.begin(at);
+        self.stalled_since = self.stalled_since.max(at);
+    }
 }
 
 impl InFlight {
+    /// The link works, however slowly: a ping may wait in a queue behind all that is in flight.
+    pub(crate) fn note_progress(&mut self, now: Monotonic) {
+        if let Some(questions) = &mut self.questions {
+            questions.silence.note_progress(now);
+        }
+    }
+
     /// How long a message is in flight before its link is pinged. Sooner where the echo would else come too late.
     pub(super) fn ping_after(&self, timing: &Timing) -> Duration {
         let usual = timing.suspect_after / 2;
@@ -72,7 +87,7 @@ impl Broadcast {
             return self.ack_due.at(first_sent + ping_after);
         }
         let silence = &mut sent.questions.get_or_insert_default().silence;
-        silence.begin(first_sent);
+        silence.note_progress(first_sent);
         let end = silence.since + timing.suspect_after;
         silence.is_too_long |= end <= fx.now;
         let pause = timing.suspect_after / if silence.is_too_long { 2 } else { PING_PART };
@@ -92,15 +107,21 @@ impl Broadcast {
         let Some(record) = self.links.get_mut(id) else { return };
         let took = round_trip::since_timestamp(fx.now, stamp);
         let questions = record.in_flight.questions.get_or_insert_default();
-        questions.silence.begin(fx.now - took.min(echo_age_max(&fx.config.timing)));
-        if std::mem::take(&mut questions.silence.is_too_long) {
-            // Senders wait for its messages again.
-            self.store.look_again();
-        }
         if took <= ANSWER_TIME_MAX {
             questions.last_answer = Some(took);
             record.in_flight.paces.answers.measure_afresh(took);
             self.links.paces.answers.measure_afresh(took);
+        }
+        self.end_silence(id, fx.now - took.min(echo_age_max(&fx.config.timing)));
+    }
+
+    /// A link worked both ways at this time.
+    pub(in crate::broadcast) fn end_silence(&mut self, id: LinkId, at: Monotonic) {
+        let Some(questions) = self.links.questions(id) else { return };
+        questions.silence.begin(at);
+        if std::mem::take(&mut questions.silence.is_too_long) {
+            // Senders wait for its messages again.
+            self.store.look_again();
         }
     }
 

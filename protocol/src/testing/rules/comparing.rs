@@ -105,10 +105,22 @@ fn recent_messages_are_bounded_in_number() {
 
 #[test]
 fn a_message_from_a_stranger_has_others_asked_soon_and_one_from_a_neighbour_does_not() {
-    for (from, shuffles) in [(2, 0), (3, 4)] {
-        let mut lone = Lone::with(&[2], |config| config.sample = (4..=7).map(addr).collect());
+    for (from, shuffles) in [(2, 0), (3, 8)] {
+        let mut lone = Lone::with(&[2], |config| config.sample = (4..=19).map(addr).collect());
+        (10..=19).for_each(|node| drop(lone.table.sealed(1, node, &[PROBE])));
         lone.hear(from, offer(ids(1..=1)));
         lone.copy(from, 1, true, "rare");
-        assert_eq!(receivers!(lone.wait(5_000), Frame::Shuffle { .. }).len(), shuffles);
+        assert_eq!(receivers!(lone.wait(15_000), Frame::Shuffle { .. }).len(), shuffles);
     }
+}
+
+#[test]
+fn a_shuffle_with_a_neighbour_goes_with_a_heartbeat() {
+    let mut lone = Lone::with(&[2], |config| {
+        config.sample = vec![addr(2)];
+        config.timing_mut().shuffle_interval = MS * 3_000;
+    });
+    let shuffles = |said: &Said| receivers!(said, Frame::Shuffle { .. }) == [2];
+    let said = (0..5_000).map(|_| lone.wait(1)).find(shuffles).expect("a shuffle");
+    assert_eq!(receivers!(said, Frame::Beat(_)), [2]);
 }

@@ -112,7 +112,6 @@ fn a_link_that_others_keep_full_takes_one_message_after_a_second_and_no_more() {
             window(lone);
             lone.wait(100);
             // It answers, so it is slow, and its link is not broken.
-            lone.learn_round_trip(3, 100);
             lone.hear(3, Frame::Got(Vec::new()));
         }
         window(lone).0
@@ -172,11 +171,12 @@ fn a_link_without_an_echo_is_pinged_after_one_second_and_not_waited_for_after_tw
 
 #[test]
 fn an_echo_counts_from_when_its_timestamp_left_but_not_from_long_ago() {
-    for (round_trip, left) in [(100, 1_900), (900, 1_500)] {
+    for (round_trip, pinged, left) in [(100, 900, 1_900), (900, 100, 1_500)] {
         let mut lone = patient();
         lone.wait(1_000);
         lone.learn_round_trip(2, round_trip);
-        lone.wait(left - 1);
+        assert_eq!(receivers!(lone.wait(pinged - 1), Frame::Timestamp(_)), NOBODY);
+        lone.wait(left - pinged);
         assert_eq!(lone.node().in_flight(), 1);
         lone.wait(1);
         assert_eq!(lone.node().in_flight(), 0);
