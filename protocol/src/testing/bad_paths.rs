@@ -219,3 +219,25 @@ fn a_narrow_path_with_a_deep_queue_is_slow_and_not_broken() {
         assert!(arrived > 200 && accepted < arrived + 100, "{arrived} of {accepted}");
     }
 }
+
+/// Questions and answers went to and fro so fast that they took all that the path let through.
+#[test]
+fn questions_leave_room_for_texts_on_a_path_that_drops_what_exceeds_its_rate() {
+    let mut table = Table::with_links(2, &[(1, 2)]);
+    table.latency = Duration::from_micros(50);
+    let tokens = Rc::new(Cell::new(30_000_usize));
+    let left = Rc::clone(&tokens);
+    table.passes = Box::new(move |from, _, frames| {
+        // With all headers.
+        let bytes = encoded(frames).len() + 54;
+        from == 2 || left.get().checked_sub(bytes).map(|rest| left.set(rest)).is_some()
+    });
+    for _ in 0..6_000 {
+        let now = table.now();
+        let _ = (0..100).try_for_each(|_| table.node(1).send(now, &[b'x'; 500], 1).map(drop));
+        tokens.set((tokens.get() + 150).min(30_000));
+        table.run(MOMENT);
+    }
+    // The path carries 1,800 of them in that time.
+    assert!(table.held(2) > 600, "{} in {} datagrams", table.held(2), table.sent.len());
+}

@@ -16,7 +16,7 @@ const UNANSWERED_MAX: Duration = Duration::from_secs(2);
 const ANSWER_COUNTS: Duration = Duration::from_millis(100);
 const ANSWER_ROUND_TRIPS: u32 = 8;
 
-/// Two questions to a neighbour that answers none are at least this part of its silence apart.
+/// Two questions to a neighbour that answers none, or acknowledges nothing, are at least this part of that time apart.
 const SILENCE_PART: u32 = 16;
 
 /// The questions to one neighbour. Made with the first: most links never need one.
@@ -52,7 +52,10 @@ impl Questions {
         let wait = back_off(timeout, self.repeated);
         // Where the round trip is known, silence is loss, and waiting does not help against that.
         let wait = if self.last_answer.is_some() { wait.min(timeout * 3) } else { wait };
-        let wait = wait.max(self.unanswered / SILENCE_PART).min(timing.ack_retry_max);
+        // Answered or not, questions that lead to nothing may take what the path has left for texts.
+        let stalled =
+            if is_repeated { now.since(self.silence.stalled_since) } else { Duration::ZERO };
+        let wait = wait.max(self.unanswered.max(stalled) / SILENCE_PART).min(timing.ack_retry_max);
         self.retries.extend(ids.iter().map(|id| (now + wait, *id)));
         if is_repeated {
             // Not more than planned: it may be this node that had a pause. Three answers in a row have senders wait again.
