@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use gossip::protocol::{ConfigError, Effect, FaultRule, Limits, MessageId};
+use gossip::protocol::{ConfigError, Effect, FaultRule, Limits, MessageId, PartnerChoice};
 use gossip::sim::{Life, Simulation};
 use gossip::topology::Kind;
 
@@ -172,5 +172,32 @@ fn far_neighbours_are_waited_for() {
         assert!(all_have(&simulation, &ids), "{kind}, {latency} ms");
         // A window that is opened by mistake lets everything in at once.
         assert_eq!(simulation.counters().limit_in_flight_evicted, 0, "{kind}, {latency} ms");
+    }
+}
+
+#[test]
+fn whatever_the_strategy_more_than_is_retained_arrives() {
+    for strategy in
+        ["flood", "push:fanout=2", "mongering", "push-pull", "tree", "mesh:degree=2,low=2,high=2"]
+    {
+        for (kind, partners, lost) in [
+            (RING, PartnerChoice::Neighbours, 0.0),
+            (RANDOM_3, PartnerChoice::Neighbours, 0.2),
+            (RANDOM_3, PartnerChoice::Everybody, 0.2),
+        ] {
+            for senders in [1, 12] {
+                let mut simulation = started_with(kind, 12, 1, |options| {
+                    Arc::make_mut(&mut options.limits).messages_max = 400;
+                    options.spreading.strategy = strategy.parse().unwrap();
+                    options.spreading.partners = partners;
+                });
+                simulation.set_faults(loss(lost));
+                (1..=senders).for_each(|node| simulation.feed(node, 1_200 / senders));
+                let all = |simulation: &Simulation| simulation.counters().delivered == 12 * 1_200;
+                let took = simulation.run_until(secs(60), millis(100), all).unwrap();
+                assert!(took.is_some(), "{strategy}, {kind}, {partners:?}, {senders} senders");
+                simulation.check_paths().unwrap();
+            }
+        }
     }
 }

@@ -10,7 +10,7 @@
 use std::time::Duration;
 
 use super::Broadcast;
-use super::links::copies::LinkCopies;
+use super::links::copies::{Ack, LinkCopies};
 use super::repair::IDS_PER_FRAME_MAX;
 use super::store::{Found, Record, Slot};
 use crate::config::Timing;
@@ -148,7 +148,7 @@ impl Broadcast {
     }
 
     /// When the oldest message that is in flight on a link went out; `None` if the neighbour was asked about it.
-    fn first_sent(&self, link: LinkId) -> Option<Monotonic> {
+    pub(super) fn first_sent(&self, link: LinkId) -> Option<Monotonic> {
         let sent = &self.links.get(link)?.in_flight;
         let is_in_flight = |record: Option<&Record>| {
             record.and_then(|record| record.copies.get(link)).is_some_and(LinkCopies::is_in_flight)
@@ -297,7 +297,7 @@ impl Broadcast {
             }
             let copies = record.copies.on(link);
             let was_in_flight = copies.is_in_flight();
-            copies.acknowledged = true;
+            copies.ack = Ack::Settled;
             was_in_flight.then(|| record.in_flight_bytes())
         });
         if let Some(Some(bytes)) = acknowledged {

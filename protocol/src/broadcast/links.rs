@@ -7,7 +7,7 @@ use super::store::Slot;
 use super::strategy::Partners;
 use crate::config::Timing;
 use crate::ids::link::{Link, LinkId, LinkState, Sender, place};
-use crate::ids::{NodeId, PeerAddr};
+use crate::ids::{MessageId, NodeId, PeerAddr};
 use crate::time::Monotonic;
 use crate::time::round_trip::RoundTrip;
 use in_flight::{InFlight, Paces};
@@ -116,6 +116,23 @@ impl Links {
         self.in_flight += 1;
         self.watched = self.watched.saturating_sub(1);
         Some(expected)
+    }
+
+    /// Notes that messages of so many bytes in all were offered over a link.
+    pub(crate) fn expect_answer(
+        &mut self,
+        id: LinkId,
+        now: Monotonic,
+        (ids, bytes): (&[MessageId], u64),
+        timing: &Timing,
+    ) {
+        let Ok(at) = self.place(id) else { return };
+        let timeout = self.answer_timeout(self.list[at].link.node, timing);
+        let sent = &mut self.list[at].in_flight;
+        sent.note_question(now, ids, false, timeout, timing);
+        sent.messages += ids.len() as u32;
+        sent.bytes += bytes;
+        self.in_flight += ids.len() as u64;
     }
 
     /// How long a message may be in flight on this link before the neighbour is asked about it.

@@ -193,6 +193,7 @@ impl Broadcast {
         if !waits && fx.config.spreading.repair {
             self.owe(slot);
         }
+        self.offer_to_passed_over(fx);
     }
 
     /// Passes a message on that is yet to be recorded.

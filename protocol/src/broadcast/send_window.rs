@@ -22,6 +22,8 @@ use crate::ids::MessageId;
 use crate::ids::link::LinkState;
 use crate::time::Monotonic;
 
+mod passed_over;
+
 /// One part in this many of what may be retained may be in flight. So as many nodes may fill their
 /// links at the same moment, before they hear of each other, and nothing is evicted too early.
 const IN_FLIGHT_PART: usize = 16;
@@ -51,6 +53,8 @@ pub(super) struct SendWindow {
     full_since: Option<Monotonic>,
     /// The last message offered was refused.
     refused: bool,
+    /// Where the messages begin that neighbours were not offered yet: see `passed_over`.
+    not_offered: Mark,
 }
 
 /// Messages, and their bytes as `in_flight_bytes` counts them.

@@ -56,7 +56,7 @@ pub(crate) struct Store {
 
 /// A stretch of messages in order of arrival: its first, the one behind it, and the bytes that came
 /// before, as [`in_flight_bytes`] counts them.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Mark {
     pub(crate) first: u64,
     pub(crate) end: u64,
@@ -94,6 +94,25 @@ impl Store {
     pub(crate) fn look_again(&mut self) {
         self.acknowledged_before = self.messages.first;
         self.acknowledged = self.went;
+    }
+
+    /// The same from a mark's first message on, which is held.
+    pub(crate) fn look_again_from(&mut self, mark: Mark) {
+        self.acknowledged_before = self.acknowledged_before.min(mark.first);
+        self.acknowledged = self.acknowledged.min(mark.bytes_before);
+    }
+
+    /// All that is held from a mark's first message on.
+    pub(crate) fn up_to_now(&self, mark: Mark) -> Mark {
+        let first = mark.first.max(self.messages.first);
+        Mark { first, end: self.messages.end, bytes_before: mark.bytes_before.max(self.went) }
+    }
+
+    /// The rest of a stretch that is held, from this message on.
+    pub(crate) fn rest_from(&self, mark: Mark, first: u64) -> Mark {
+        let before = (mark.first..first).filter_map(|at| self.at(Slot(at)));
+        let bytes: u64 = before.map(Record::in_flight_bytes).sum();
+        Mark { first, bytes_before: mark.bytes_before + bytes, ..mark }
     }
 
     /// All that came from the first message on that is not acknowledged. Each message is looked at

@@ -14,16 +14,35 @@ pub(crate) struct LinkCopies {
     pub(crate) sent_bare: u8,
     /// Copies received, as far as they count.
     pub(crate) received: u8,
+    pub(crate) ack: Ack,
+}
+
+/// How the acknowledgement of a message stands on a link.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Ack {
+    /// It is waited for if a copy was sent.
+    Open,
+    /// It is waited for, since the message was offered.
+    Offered,
     /// The other end is known to have the message, or cannot get it: nobody waits for it.
-    pub(crate) acknowledged: bool,
+    Settled,
 }
 
 impl LinkCopies {
+    /// Has the message count as offered, unless it is in flight or settled: then false.
+    pub(crate) fn offer(&mut self) -> bool {
+        let is_passed_over = self.ack == Ack::Open && self.sent == 0;
+        if is_passed_over {
+            self.ack = Ack::Offered;
+        }
+        is_passed_over
+    }
+
     /// Notes a copy that came in. False for one beyond the limit: an honest neighbour sends no more, and one that
     /// does must not make this node send more, too.
     pub(crate) fn take_in(&mut self, relays: u8) -> bool {
         // It shows that the sender has the message, whether it counts or not.
-        self.acknowledged = true;
+        self.ack = Ack::Settled;
         let counts = self.received < relays;
         self.received += u8::from(counts);
         counts
@@ -35,9 +54,9 @@ impl LinkCopies {
         self.received > 0 && (repair || self.link.unwatched_node().is_none())
     }
 
-    /// Whether the other end got a copy and is not known to have it.
+    /// Whether the other end got a copy or an offer, and is not known to have it.
     pub(crate) fn is_in_flight(&self) -> bool {
-        self.sent > 0 && !self.acknowledged
+        self.ack == Ack::Offered || (self.ack == Ack::Open && self.sent > 0)
     }
 }
 
@@ -57,7 +76,7 @@ impl Copies {
     /// The counts of one link.
     pub(crate) fn on(&mut self, link: LinkId) -> &mut LinkCopies {
         let at = self.place(link).unwrap_or_else(|at| {
-            let none = LinkCopies { link, sent: 0, sent_bare: 0, received: 0, acknowledged: false };
+            let none = LinkCopies { link, sent: 0, sent_bare: 0, received: 0, ack: Ack::Open };
             self.links.insert(at, none);
             at
         });
@@ -93,6 +112,6 @@ mod tests {
         let mut copies = Copies::default();
         let counts = [0; 3].map(|_| copies.on(LinkId(1)).take_in(2));
         assert_eq!(counts, [true, true, false]);
-        assert!(copies.get(LinkId(1)).is_some_and(|copies| copies.acknowledged));
+        assert!(copies.get(LinkId(1)).is_some_and(|copies| copies.ack == Ack::Settled));
     }
 }

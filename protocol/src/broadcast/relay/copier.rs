@@ -1,7 +1,7 @@
 //! Copies of one message on their way out: encoded once, put into the outbox for each link, and counted.
 
 use crate::broadcast::links::Links;
-use crate::broadcast::links::copies::Copies;
+use crate::broadcast::links::copies::{Ack, Copies};
 use crate::broadcast::signals::Told;
 use crate::broadcast::strategy::Act;
 use crate::datagram::outbox::Encoded;
@@ -56,14 +56,14 @@ impl<'a> Copier<'a> {
             };
             let on_link = copies.on(link);
             on_link.sent = on_link.sent.saturating_add(1);
-            let is_first = on_link.sent == 1 && !on_link.acknowledged;
+            let is_first = on_link.sent == 1 && on_link.ack == Ack::Open;
             let is_known = act == Act::BareCopy(link) || on_link.shows_message(repair);
             on_link.sent_bare = on_link.sent_bare.saturating_add(u8::from(is_known));
             let frame = self.frame(fx, is_known);
             self.send(fx, link, frame, is_first);
             if !repair || link.unwatched_node().is_some() {
                 // Nobody waits for an acknowledgement.
-                on_link.acknowledged = true;
+                on_link.ack = Ack::Settled;
             } else if is_first {
                 tell_first(link);
             }

@@ -201,3 +201,28 @@ fn a_node_that_was_stopped_goes_on_waiting_for_its_neighbours() {
     lone.node().tick(now);
     assert_eq!(lone.node().in_flight(), 1);
 }
+
+#[test]
+fn neighbours_that_were_passed_over_are_offered_the_older_half_of_many_messages() {
+    // A 128th is 10 messages, or 5 long ones.
+    for (bytes, many) in [(6, 11), (1_000, 6)] {
+        let mut lone = Lone::with(&[2, 3], |config| {
+            spread_by("mongering")(config);
+            let limits = config.limits_mut();
+            (limits.messages_max, limits.retained_bytes_max) = (1_280, 128 * 7_000);
+            limits.text_bytes_max = 1_000;
+        });
+        let half = many / 2;
+        for number in 1..=many + half {
+            let mut said = lone.copy(2, number, false, &"x".repeat(bytes));
+            said.retain(|(_, frame)| matches!(frame, Frame::Have(_)));
+            let offered =
+                [(many, 1), (many + half, half + 1)].into_iter().find(|it| it.0 == number);
+            let offer = offered.map(|(_, first)| (3, Frame::Have(ids(first..=first + half - 1))));
+            assert_eq!(said, Vec::from_iter(offer), "message {number} of {bytes} bytes");
+        }
+        assert_eq!(lone.node().in_flight(), 2 * half);
+        lone.hear(3, Frame::Got(ids(1..=2 * half)));
+        assert_eq!(lone.node().in_flight(), 0);
+    }
+}

@@ -1,0 +1,63 @@
+//! Flow control for neighbours that the strategy passed over, or has not come to yet.
+//!
+//! Nothing is in flight to them, so nothing would slow a sender down, and messages would be evicted before a summary shows
+//! that they are missing. So a message that many others have followed is offered to each neighbour not known to have it
+//! ([`Frame::Have`]), and is in flight from then on. A few messages never get that far: they cost what their strategy does.
+
+use crate::broadcast::Broadcast;
+use crate::broadcast::repair::IDS_PER_FRAME_MAX;
+use crate::broadcast::store::Slot;
+use crate::datagram::wire::Frame;
+use crate::effects::Effects;
+use crate::ids::link::Link;
+
+/// One part in this many of what may be retained is left to the strategy alone. So much goes out from each sender before
+/// anything can slow it down: with twice as much, twelve senders lost messages in some simulations.
+const NOT_OFFERED_PART: u64 = 128;
+
+impl Broadcast {
+    /// Once many messages were not offered yet, offers the older half of them. Due after each new message.
+    pub(in crate::broadcast) fn offer_to_passed_over(&mut self, fx: &mut Effects) {
+        let reaches_all = self.strategy.copies_come_back() && fx.config.directory.is_empty();
+        if reaches_all || !fx.config.spreading.repair {
+            return;
+        }
+        let waiting = self.store.up_to_now(self.window.not_offered);
+        if !self.is_much(&fx.config.limits, waiting, NOT_OFFERED_PART) {
+            return;
+        }
+        let middle = waiting.first.midpoint(waiting.end);
+        self.window.not_offered = self.store.rest_from(waiting, middle);
+        let slots: Vec<Slot> = (waiting.first..middle).map(Slot).collect();
+        for link in self.awaited().map(|record| record.link).collect::<Vec<Link>>() {
+            slots.chunks(IDS_PER_FRAME_MAX).for_each(|slots| self.offer(fx, link, slots));
+        }
+        self.store.look_again_from(waiting);
+        self.hold_back(fx);
+    }
+
+    /// Offers a neighbour those of some messages that went over its link neither way.
+    fn offer(&mut self, fx: &mut Effects, link: Link, slots: &[Slot]) {
+        let (mut ids, mut bytes) = (Vec::new(), 0);
+        for slot in slots {
+            self.store.update_at(*slot, |record| {
+                if record.copies.on(link.id).offer() {
+                    record.copied = fx.now;
+                    ids.push(record.id);
+                    bytes += record.in_flight_bytes();
+                }
+            });
+        }
+        if ids.is_empty() {
+            return;
+        }
+        let is_idle = self.links.get(link.id).is_some_and(|it| it.in_flight.messages == 0);
+        let first_sent = if is_idle { Some(fx.now) } else { self.first_sent(link.id) };
+        self.links.expect_answer(link.id, fx.now, (&ids, bytes), &fx.config.timing);
+        self.check_silence(fx, link, first_sent);
+        // The next tick finds out when to ask again.
+        self.ack_due.at(fx.now + fx.config.timing.ack_timeout_min);
+        fx.counters.haves_sent += 1;
+        fx.ask(link.node, Frame::Have, ids);
+    }
+}
