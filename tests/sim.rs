@@ -50,9 +50,11 @@ const FOUND: [u64; 10] = [44, 131, 165, 364, 1288, 1705, 1995, 2556, 4827, 2_007
 
 /// The same with all hazards: a helper that failed five times in a row (1350), a small closed ring that met nobody (106340), a
 /// node that forgot who had left (108959), others asked about a peer at an old address only (202931), two
-/// survivors whose heartbeats came in a hurry whenever they asked the dead for a link (307094).
-const FOUND_WITH_HAZARDS: [u64; 11] = [
-    1_350, 106_340, 108_959, 202_931, 209_981, 213_385, 214_951, 306_506, 307_094, 308_123, 607_166,
+/// survivors whose heartbeats came in a hurry whenever they asked the dead for a link (307094), questions of a
+/// neighbour that hears nothing taken for a sign that its link works (1100051).
+const FOUND_WITH_HAZARDS: [u64; 12] = [
+    1_350, 106_340, 108_959, 202_931, 209_981, 213_385, 214_951, 306_506, 307_094, 308_123,
+    607_166, 1_100_051,
 ];
 
 /// A seed from the environment, to replay a run.

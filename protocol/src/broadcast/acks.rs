@@ -53,9 +53,10 @@ impl Broadcast {
 
     /// Notes that the node at the other end of `link` has a message of this many bytes that was
     /// sent to it.
-    pub(super) fn acknowledge(&mut self, now: Monotonic, link: LinkId, bytes: u64) {
-        let Some(record) = self.links.acknowledged(link, bytes) else { return };
-        record.in_flight.note_progress(now);
+    pub(super) fn acknowledge(&mut self, link: LinkId, bytes: u64) {
+        if self.links.acknowledged(link, bytes).is_none() {
+            return;
+        }
         // With nothing in flight on any link no timer needs to run.
         if self.links.in_flight == 0 {
             self.ack_due = Due::default();
@@ -238,7 +239,11 @@ impl Broadcast {
     pub(crate) fn on_got(&mut self, fx: &mut Effects, from: Sender, ranges: &[IdRange]) {
         let was_asked = self.note_answer(from.link);
         self.end_silence(from.link, fx.now);
+        let before = self.links.in_flight;
         let had_some = self.take_acknowledged(fx, from, ranges);
+        if self.links.in_flight < before {
+            self.note_progress(from.link, fx.now);
+        }
         if let Some(questions) = self.links.questions(from.link).filter(|_| was_asked && had_some) {
             questions.in_vain += 1;
             fx.counters.haves_in_vain += 1;
@@ -266,7 +271,7 @@ impl Broadcast {
         let mut had_some = false;
         for id in ids {
             had_some |= self.time(fx.now, from.link, id);
-            self.wait_no_longer(fx.now, from.link, is_up, id);
+            self.wait_no_longer(from.link, is_up, id);
         }
         // The notes take memory.
         self.evict(fx);
@@ -288,7 +293,7 @@ impl Broadcast {
     }
 
     /// Waits for no acknowledgement of a message on a link, which may be up.
-    fn wait_no_longer(&mut self, now: Monotonic, link: LinkId, is_up: bool, id: MessageId) {
+    fn wait_no_longer(&mut self, link: LinkId, is_up: bool, id: MessageId) {
         let Found::Held(slot) = self.store.find(id) else { return };
         let acknowledged = self.store.update_at(slot, |record| {
             // Noted only where a copy went or may go: anybody may be made up to say this.
@@ -301,7 +306,7 @@ impl Broadcast {
             was_in_flight.then(|| record.in_flight_bytes())
         });
         if let Some(Some(bytes)) = acknowledged {
-            self.acknowledge(now, link, bytes);
+            self.acknowledge(link, bytes);
             self.owe(slot);
         }
     }
@@ -312,7 +317,7 @@ impl Broadcast {
         fx.counters.messages_stuck += 1;
         fx.events.push(Event::MessageStuck { id, node: to });
         if let Some(link) = self.links.to(to).map(|record| record.link.id) {
-            self.wait_no_longer(fx.now, link, true, id);
+            self.wait_no_longer(link, true, id);
         }
     }
 

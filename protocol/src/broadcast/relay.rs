@@ -279,8 +279,7 @@ impl Broadcast {
             }
             record.copies_sent += sent;
             record.bytes_sent += bytes;
-            let paths_max = fx.config.limits.paths_max;
-            let kept = record.note_copy(counts, rumor.hops, rumor.path, paths_max);
+            let kept = record.note_copy(counts, rumor.hops, rumor.path, fx.config.limits.paths_max);
             (kept, acknowledged.then(|| record.in_flight_bytes()), since)
         });
         let Some((kept, acknowledged, since)) = outcome else { return };
@@ -290,7 +289,8 @@ impl Broadcast {
             self.links.note_return(from, fx.now, fx.now.since(since));
         }
         if let Some(bytes) = acknowledged {
-            self.acknowledge(fx.now, from, bytes);
+            self.acknowledge(from, bytes);
+            self.note_progress(from, fx.now);
         }
         if !first.is_empty() {
             first.sort_unstable();

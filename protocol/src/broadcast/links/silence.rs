@@ -50,13 +50,6 @@ impl Silence {
 }
 
 impl InFlight {
-    /// The link works, however slowly: a ping may wait in a queue behind all that is in flight.
-    pub(crate) fn note_progress(&mut self, now: Monotonic) {
-        if let Some(questions) = &mut self.questions {
-            questions.silence.note_progress(now);
-        }
-    }
-
     /// How long a message is in flight before its link is pinged. Sooner where the echo would else come too late.
     pub(super) fn ping_after(&self, timing: &Timing) -> Duration {
         let usual = timing.suspect_after / 2;
@@ -113,6 +106,14 @@ impl Broadcast {
             self.links.paces.answers.measure_afresh(took);
         }
         self.end_silence(id, fx.now - took.min(echo_age_max(&fx.config.timing)));
+    }
+
+    /// An answer or a copy acknowledged a message. The link works, however slowly: a ping may wait in a queue behind all that
+    /// is in flight.
+    pub(in crate::broadcast) fn note_progress(&mut self, id: LinkId, now: Monotonic) {
+        if let Some(questions) = self.links.questions(id) {
+            questions.silence.note_progress(now);
+        }
     }
 
     /// A link worked both ways at this time.
