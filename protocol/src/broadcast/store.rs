@@ -102,6 +102,11 @@ impl Store {
         self.acknowledged = self.acknowledged.min(mark.bytes_before);
     }
 
+    /// Where the next message will lie.
+    pub(crate) fn next(&self) -> Mark {
+        Mark { first: self.messages.end, end: self.messages.end, bytes_before: self.came }
+    }
+
     /// All that is held from a mark's first message on.
     pub(crate) fn up_to_now(&self, mark: Mark) -> Mark {
         let first = mark.first.max(self.messages.first);

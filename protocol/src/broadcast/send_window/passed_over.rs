@@ -2,10 +2,12 @@
 //!
 //! Nothing is in flight to them, so nothing would slow a sender down, and messages would be evicted before a summary shows
 //! that they are missing. So a message that many others have followed is offered to each neighbour not known to have it
-//! ([`Frame::Have`]), and is in flight from then on. A few messages never get that far: they cost what their strategy does.
+//! ([`Frame::Have`]), and is in flight from then on.
 
+use std::ops::Range;
+
+use super::window_max;
 use crate::broadcast::Broadcast;
-use crate::broadcast::repair::IDS_PER_FRAME_MAX;
 use crate::broadcast::store::Slot;
 use crate::datagram::wire::Frame;
 use crate::effects::Effects;
@@ -14,33 +16,37 @@ use crate::ids::link::Link;
 /// One part in this many of what may be retained is left to the strategy alone. So much goes out from each sender before
 /// anything can slow it down: with twice as much, twelve senders lost messages in some simulations.
 const NOT_OFFERED_PART: u64 = 128;
+/// The most messages in one offer: so few that a neighbour that lacks them all does not take itself for catching up.
+const OFFERED_MAX: usize = 64;
 
 impl Broadcast {
-    /// Once many messages were not offered yet, offers the older half of them. Due after each new message.
+    /// Once many messages were not offered yet, offers the oldest. Due after each new message.
     pub(in crate::broadcast) fn offer_to_passed_over(&mut self, fx: &mut Effects) {
         let reaches_all = self.strategy.copies_come_back() && fx.config.directory.is_empty();
         if reaches_all || !fx.config.spreading.repair {
+            self.window.not_offered = self.store.next();
             return;
         }
         let waiting = self.store.up_to_now(self.window.not_offered);
         if !self.is_much(&fx.config.limits, waiting, NOT_OFFERED_PART) {
             return;
         }
-        let middle = waiting.first.midpoint(waiting.end);
-        self.window.not_offered = self.store.rest_from(waiting, middle);
-        let slots: Vec<Slot> = (waiting.first..middle).map(Slot).collect();
+        // An offer must not fill a link by itself.
+        let most = (window_max(&fx.config.limits) / 4).clamp(1, OFFERED_MAX) as u64;
+        let end = waiting.first.midpoint(waiting.end).min(waiting.first + most);
+        self.window.not_offered = self.store.rest_from(waiting, end);
         for link in self.awaited().map(|record| record.link).collect::<Vec<Link>>() {
-            slots.chunks(IDS_PER_FRAME_MAX).for_each(|slots| self.offer(fx, link, slots));
+            self.offer(fx, link, waiting.first..end);
         }
         self.store.look_again_from(waiting);
         self.hold_back(fx);
     }
 
     /// Offers a neighbour those of some messages that went over its link neither way.
-    fn offer(&mut self, fx: &mut Effects, link: Link, slots: &[Slot]) {
+    fn offer(&mut self, fx: &mut Effects, link: Link, slots: Range<u64>) {
         let (mut ids, mut bytes) = (Vec::new(), 0);
         for slot in slots {
-            self.store.update_at(*slot, |record| {
+            self.store.update_at(Slot(slot), |record| {
                 if record.copies.on(link.id).offer() {
                     record.copied = fx.now;
                     ids.push(record.id);

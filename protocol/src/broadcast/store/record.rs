@@ -23,7 +23,7 @@ pub(crate) struct Record {
     pub(crate) sent_at: Wall,
     pub(crate) received_at: Wall,
     pub(crate) arrived: Monotonic,
-    /// When any neighbour last got its first copy: later than that, where a strategy has rounds or is asked.
+    /// When it last came to be in flight on some link, by a first copy or an offer.
     pub(crate) copied: Monotonic,
     pub(crate) copies: Copies,
     /// The newest link that may get a copy; none once all got as many as they may. At first the

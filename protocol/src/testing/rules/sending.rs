@@ -226,3 +226,14 @@ fn neighbours_that_were_passed_over_are_offered_the_older_half_of_many_messages(
         assert_eq!(lone.node().in_flight(), 0);
     }
 }
+
+#[test]
+fn an_offer_fills_a_quarter_of_a_link_and_leaves_out_what_the_flood_spread() {
+    let mut lone = Lone::with(&[2, 3], |config| config.limits_mut().in_flight_max = 40);
+    (1..=100).for_each(|number| drop(lone.copy(2, number, false, "banana")));
+    let now = lone.table.now();
+    lone.node().set_strategy(now, "mongering".parse().unwrap());
+    let said = (101..=882).flat_map(|number| lone.copy(2, number, false, "banana"));
+    let offers: Said = said.filter(|(_, frame)| matches!(frame, Frame::Have(_))).collect();
+    assert_eq!(offers, [(3, Frame::Have(ids(101..=110)))]);
+}
