@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use gossip::protocol::{ConfigError, Effect, FaultRule, Limits, MessageId, PartnerChoice};
-use gossip::sim::{Life, Simulation};
+use gossip::sim::{Action, Life, Simulation};
 use gossip::topology::Kind;
 
 use super::harness::{RANDOM_3, RING, all_have, arrive, loss, millis, secs, started_with};
@@ -200,4 +200,15 @@ fn whatever_the_strategy_more_than_is_retained_arrives() {
             }
         }
     }
+}
+
+#[test]
+fn what_a_slow_strategy_had_yet_to_spread_outlasts_a_flood_that_follows() {
+    let mut simulation = retaining(RANDOM_3, 8, 1, 1_280, 0.0);
+    simulation.act(&Action::SetStrategy("mongering".parse().unwrap()));
+    simulation.feed(1, 8);
+    simulation.act(&Action::SetStrategy("flood".parse().unwrap()));
+    simulation.feed(1, 2_000);
+    simulation.run_for(secs(10)).unwrap();
+    assert_eq!(simulation.counters().delivered, 8 * 2_008);
 }

@@ -8,7 +8,7 @@ use std::ops::Range;
 
 use super::window_max;
 use crate::broadcast::Broadcast;
-use crate::broadcast::store::Slot;
+use crate::broadcast::store::{Mark, Slot};
 use crate::datagram::wire::Frame;
 use crate::effects::Effects;
 use crate::ids::link::Link;
@@ -22,15 +22,24 @@ const OFFERED_MAX: usize = 64;
 impl Broadcast {
     /// Once many messages were not offered yet, offers the oldest. Due after each new message.
     pub(in crate::broadcast) fn offer_to_passed_over(&mut self, fx: &mut Effects) {
-        let reaches_all = self.strategy.copies_come_back() && fx.config.directory.is_empty();
-        if reaches_all || !fx.config.spreading.repair {
+        if !fx.config.spreading.repair {
+            return;
+        }
+        let mut waiting = self.store.up_to_now(self.window.not_offered);
+        if self.strategy.copies_come_back() && fx.config.directory.is_empty() {
+            // The flood passes nobody over, but the strategy before it may have.
+            while waiting.first + 1 < waiting.end {
+                self.offer_oldest(fx, waiting);
+                waiting = self.window.not_offered;
+            }
             self.window.not_offered = self.store.next();
-            return;
+        } else if self.is_much(&fx.config.limits, waiting, NOT_OFFERED_PART) {
+            self.offer_oldest(fx, waiting);
         }
-        let waiting = self.store.up_to_now(self.window.not_offered);
-        if !self.is_much(&fx.config.limits, waiting, NOT_OFFERED_PART) {
-            return;
-        }
+    }
+
+    /// Offers the oldest of two or more messages to all neighbours, half of them at most.
+    fn offer_oldest(&mut self, fx: &mut Effects, waiting: Mark) {
         // An offer must not fill a link by itself.
         let most = (window_max(&fx.config.limits) / 4).clamp(1, OFFERED_MAX) as u64;
         let end = waiting.first.midpoint(waiting.end).min(waiting.first + most);
