@@ -106,11 +106,17 @@ fn recent_messages_are_bounded_in_number() {
 #[test]
 fn a_message_from_a_stranger_has_others_asked_soon_and_one_from_a_neighbour_does_not() {
     for (from, shuffles) in [(2, 0), (3, 8)] {
-        let mut lone = Lone::with(&[2], |config| config.sample = (4..=19).map(addr).collect());
-        (10..=19).for_each(|node| drop(lone.table.sealed(1, node, &[PROBE])));
+        let mut lone = Lone::with(&[2], |config| config.sample = vec![addr(4)]);
         lone.hear(from, offer(ids(1..=1)));
         lone.copy(from, 1, true, "rare");
-        assert_eq!(receivers!(lone.wait(15_000), Frame::Shuffle { .. }).len(), shuffles);
+        let mut asked = 0;
+        for _ in 0..1_500 {
+            for partner in receivers!(lone.wait(10), Frame::Shuffle { .. }) {
+                asked += 1;
+                lone.hear(partner, Frame::Shuffle { nodes: vec![], answer: true });
+            }
+        }
+        assert_eq!(asked, shuffles);
     }
 }
 

@@ -212,6 +212,8 @@ fn neighbours_that_were_passed_over_are_offered_the_older_half_of_many_messages(
             (limits.messages_max, limits.retained_bytes_max) = (1_280, 128 * 7_000);
             limits.text_bytes_max = 1_000;
         });
+        // A link that was idle has not been silent.
+        lone.wait(3_000);
         let half = many / 2;
         for number in 1..=many + half {
             let mut said = lone.copy(2, number, false, &"x".repeat(bytes));
@@ -236,4 +238,21 @@ fn an_offer_fills_a_quarter_of_a_link_and_leaves_out_what_the_flood_spread() {
     let said = (101..=882).flat_map(|number| lone.copy(2, number, false, "banana"));
     let offers: Said = said.filter(|(_, frame)| matches!(frame, Frame::Have(_))).collect();
     assert_eq!(offers, [(3, Frame::Have(ids(101..=110)))]);
+    assert_eq!(lone.counters().haves_sent, 1);
+    // The flood leaves none of the others behind.
+    lone.node().set_strategy(now, "flood".parse().unwrap());
+    lone.copy(2, 883, false, "banana");
+    assert_eq!(lone.node().in_flight(), 883);
+    assert_eq!(lone.node().audit_in_flight(), Ok(()));
+}
+
+#[test]
+fn a_copy_that_comes_back_gives_the_link_more_time() {
+    let mut lone =
+        Lone::with(&[2, 3], |config| config.timing_mut().ack_timeout_initial = MS * 2_000);
+    (1..=2).for_each(|number| drop(lone.copy(3, number, false, "banana")));
+    lone.wait(1_500);
+    lone.copy(2, 2, false, "banana");
+    lone.wait(1_000);
+    assert_eq!(lone.node().in_flight(), 1);
 }
