@@ -151,9 +151,7 @@ impl Broadcast {
     /// When the oldest message that is in flight on a link went out; `None` if the neighbour was asked about it.
     pub(super) fn first_sent(&self, link: LinkId) -> Option<Monotonic> {
         let sent = &self.links.get(link)?.in_flight;
-        let is_in_flight = |record: Option<&Record>| {
-            record.and_then(|record| record.copies.get(link)).is_some_and(LinkCopies::is_in_flight)
-        };
+        let is_in_flight = |record: Option<&Record>| record.is_some_and(|it| it.acknowledges(link));
         let mut asked = sent.questions.iter().flat_map(|questions| &questions.retries);
         if asked.any(|(_, id)| is_in_flight(self.store.get(*id))) {
             return None;

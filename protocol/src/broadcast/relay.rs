@@ -99,7 +99,7 @@ impl Broadcast {
             self.links.watched = self.links.watched.max(WATCHED_AFTER_REPAIR);
         }
         // A new message, whether it was asked for or not.
-        let (catching_up, asked) = self.arrived(fx, from.node, rumor);
+        let (catching_up, asked) = self.arrived(fx, from, rumor);
         if self.may_keep(fx, rumor) {
             let passed = self.pass_on(fx, rumor, Some(link), catching_up);
             if let Some(send_now) = send_now {

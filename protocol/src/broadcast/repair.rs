@@ -170,14 +170,14 @@ impl Broadcast {
     pub(super) fn arrived(
         &mut self,
         fx: &mut Effects,
-        from: NodeId,
+        Sender { node: from, link }: Sender,
         rumor: &Rumor<'_>,
     ) -> (bool, Option<NodeId>) {
         let Some(wanted) = self.repair.wanted.remove(&rumor.id) else { return (false, None) };
         fx.counters.repairs_received += u64::from(rumor.repaired);
         // A copy that came by another way says nothing about the peer that was asked.
         let is_answer = rumor.repaired && from == wanted.asked;
-        self.repaired_by_stranger |= is_answer && self.links.to(from).is_none();
+        self.repaired_by_stranger |= is_answer && self.links.get(link).is_none();
         if let Some(peer) = self.exchanges.get_mut(&wanted.asked) {
             // Saturating: the peer may have gone and come back since, with nothing asked of it.
             peer.asked = peer.asked.saturating_sub(1);

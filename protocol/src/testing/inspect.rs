@@ -126,9 +126,7 @@ impl Node {
         let link = self.broadcast.links.to(peer)?.link.id;
         let all = &self.broadcast.store.messages;
         let held = (all.first..all.end).filter_map(|at| all.get(Slot(at)));
-        held.filter(|message| message.copies.get(link).is_some_and(LinkCopies::is_in_flight))
-            .map(|message| message.copied)
-            .min()
+        held.filter(|message| message.acknowledges(link)).map(|message| message.copied).min()
     }
 
     /// What it counted: [`Node::status`] in brief.
