@@ -27,6 +27,7 @@ pub use gossip_protocol as protocol;
 pub use gossip_protocol::codec;
 
 pub mod cli;
+mod compat;
 pub mod control;
 pub mod measurement;
 pub mod metrics;

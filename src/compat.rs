@@ -1,0 +1,4 @@
+//! Everything that exists only because an earlier release offered it.
+//!
+//! The rest of the program calls a few hooks here and otherwise knows only current names and
+//! formats. `docs/upgrading.md` is the user's side of this module.
