@@ -2,3 +2,6 @@
 //!
 //! The rest of the program calls a few hooks here and otherwise knows only current names and
 //! formats. `docs/upgrading.md` is the user's side of this module.
+
+pub(crate) mod json;
+pub(crate) mod trace;

@@ -390,6 +390,7 @@ fn faults_add_up_and_are_shown() {
     );
     let effect = json!({
         "kind": "effect", "senders": [[1, 2]], "receivers": [[3, 4]], "loss": 0.2, "delay_us": 50_000,
+        "from": [[1, 2]], "to": [[3, 4]],
         "jitter_us": 200, "duplicate": 0.0, "reorder": 0.0, "corrupt": 0.0
     });
     let cut = json!({ "kind": "partition", "groups": [[[1, 1]], [[2, 2], [4, 4]]] });

@@ -25,6 +25,10 @@ fn types(schema: &Value) -> impl Iterator<Item = &str> {
     several.chain([&schema["type"]]).filter_map(Value::as_str)
 }
 
+fn is_deprecated(field: &Value) -> bool {
+    field["deprecated"] == true
+}
+
 /// `list of integer, or null`.
 fn shape(schema: &Value) -> String {
     if let Some(name) = referred(schema) {
@@ -64,13 +68,17 @@ fn section((name, schema): (&String, &Value)) -> String {
     let field = |(name, field): (&String, &Value)| {
         let is_required =
             schema["required"].as_array().is_some_and(|all| all.iter().any(|it| it == name));
-        let mark = if is_required { "" } else { " (optional)" };
+        let mark = if is_required || is_deprecated(field) { "" } else { " (optional)" };
         format!("| `{name}`{mark} | {} | {} |\n", shape(field), about(field))
     };
     let choice = |choice: &Value| {
         let mut fields: Vec<_> = entries(&choice["properties"]).collect();
         fields.sort_by_key(|(_, field)| field.get("const").is_none());
-        let fields = fields.iter().map(|(name, field)| format!("`{name}`: {}", shape(field)));
+        let fields = fields.iter().map(|(name, field)| {
+            let note =
+                if is_deprecated(field) { format!(" ({})", about(field)) } else { String::new() };
+            format!("`{name}`: {}{note}", shape(field))
+        });
         let told: Vec<String> = fields.chain(choice.get("const").map(|_| shape(choice))).collect();
         format!("| {} | {} |\n", told.join(", "), about(choice))
     };
@@ -123,8 +131,10 @@ fn one_word_has_one_shape() {
     for (_, schema) in
         entries(all).filter(|(name, _)| !["Figures", "Topology"].contains(&name.as_str()))
     {
-        for (word, field) in
-            choices(schema).chain([schema]).flat_map(|one| entries(&one["properties"]))
+        for (word, field) in choices(schema)
+            .chain([schema])
+            .flat_map(|one| entries(&one["properties"]))
+            .filter(|(_, field)| !is_deprecated(field))
         {
             words.entry(word).or_default().insert(kind(all, field));
         }

@@ -106,7 +106,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
 
 fn show(global: &Global, args: &Args, record: &Record, traces: &[Trace]) -> Result<(), Error> {
     if global.json {
-        return output::json(&render::document(&record.name, traces));
+        return output::json(&render::document(&record.name, traces, &survey::faults(record)));
     }
     let view = View {
         zone: TimeZone::system(),

@@ -8,6 +8,8 @@ use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::Serialize;
 use serde_json::{Value, json};
 
+use crate::compat;
+
 mod of_messages;
 mod of_networks;
 mod of_nodes;
@@ -23,6 +25,9 @@ const FORMAT: u32 = 1;
 
 /// Something that a command prints for programs.
 pub(crate) trait Document: Serialize + Sized {
+    /// The name of its type in the schema.
+    const NAME: &'static str;
+
     /// Its fields, after the number of the format.
     fn written(&self) -> Value {
         #[derive(Serialize)]
@@ -31,13 +36,17 @@ pub(crate) trait Document: Serialize + Sized {
             #[serde(flatten)]
             fields: T,
         }
-        json!(Numbered { format: FORMAT, fields: self })
+        let mut document = json!(Numbered { format: FORMAT, fields: self });
+        compat::json::add_fields(Self::NAME, &mut document);
+        document
     }
 }
 
 macro_rules! documents {
     ($($name:ident: $commands:literal,)*) => {
-        $(impl Document for $name {})*
+        $(impl Document for $name {
+            const NAME: &'static str = stringify!($name);
+        })*
 
         fn all(generator: &mut SchemaGenerator) -> Vec<(Schema, &'static str)> {
             vec![$((generator.subschema_for::<$name>(), $commands),)*]
@@ -111,13 +120,15 @@ pub fn json_schema() -> Value {
     let titled =
         |(schema, title): (Schema, &str)| json!({ "title": title, "$ref": schema.get("$ref") });
     let documents: Vec<Value> = all(&mut generator).into_iter().map(titled).collect();
-    json!({
+    let mut schema = json!({
         "$schema": generator.settings().meta_schema,
         "properties": { "format": { "const": FORMAT } },
         "required": ["format"],
         "anyOf": documents,
         "$defs": generator.take_definitions(true),
-    })
+    });
+    compat::json::add_to_schema(&mut schema);
+    schema
 }
 
 /// Seeds may be above 2⁵³, and `escape::json` puts such numbers in quotes.

@@ -6,8 +6,9 @@ use super::time_text::{self, Detail, span_of_us};
 use super::tree_text::{self, View};
 use super::{count, escape, fault_text, listing, percent};
 use crate::cli::args;
+use crate::compat;
 use crate::protocol::{NodeId, StrategyChoice, What};
-use crate::spread::{Coverage, Figure, Has, Lacks, Point, Trace};
+use crate::spread::{Coverage, Faults, Figure, Has, Lacks, Point, Trace};
 
 /// The curve's height in lines, and its usual width. It takes three fifths of a wider terminal.
 const CURVE_LINES: usize = 5;
@@ -22,9 +23,12 @@ pub(crate) fn text(traces: &[Trace], view: &View) -> String {
 }
 
 /// For programs: `{"network": …, "traces": […]}`, whatever the number of messages.
-pub(crate) fn document(network: &str, traces: &[Trace]) -> Traces {
-    let traced =
-        |trace: &Trace| Traced { trace: trace.clone(), sent_at: time_text::rfc3339(trace.sent_at) };
+pub(crate) fn document(network: &str, traces: &[Trace], faults: &Faults) -> Traces {
+    let traced = |trace: &Trace| Traced {
+        trace: trace.clone(),
+        sent_at: time_text::rfc3339(trace.sent_at),
+        deprecated: compat::json::TraceFields::new(faults),
+    };
     Traces { network: network.into(), traces: traces.iter().map(traced).collect() }
 }
 
@@ -386,7 +390,7 @@ pub(crate) mod tests {
 
     #[test]
     fn programs_get_everything() {
-        let document = json!(document("default", &[trace(ring(8))]));
+        let document = json!(document("default", &[trace(ring(8))], &Faults::default()));
         let trace = &document["traces"][0];
         assert_eq!((&trace["id"], &trace["origin"]), (&json!("1.1"), &json!(1)));
         assert_eq!(trace["sent_at"], "2026-07-31T12:03:22.000000000Z");

@@ -13,6 +13,7 @@ use crate::cli::progress::Progress;
 use crate::cli::render::document::Simulation;
 use crate::cli::render::{count, figures_text, time_text};
 use crate::cli::{Error, Global, args, output};
+use crate::compat;
 use crate::sim::experiment::{Ending, Experiment, Outcome};
 use crate::topology::measure::Figures;
 use capture_file::CaptureFile;
@@ -192,6 +193,7 @@ fn one(
             conditions: setting.json(),
             run: outcome_text::json(&setting, seed, &outcome),
             graph: figures_text::document(&figures),
+            deprecated: compat::json::SimulationFields::new(&outcome.spread),
         };
         let text = outcome_text::text(&setting, &outcome);
         output::answer(global, &document, &figures_text::below_headline(&text, &figures))?;

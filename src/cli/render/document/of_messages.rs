@@ -3,6 +3,7 @@
 use schemars::JsonSchema;
 use serde::Serialize;
 
+use crate::compat;
 use crate::protocol::{NodeId, Path};
 use crate::spread::{Coverage, Trace};
 
@@ -89,6 +90,9 @@ pub(crate) struct Traced {
     #[serde(flatten)]
     pub(crate) trace: Trace,
     pub(crate) sent_at: String,
+    #[serde(flatten)]
+    #[schemars(skip)]
+    pub(crate) deprecated: compat::json::TraceFields,
 }
 
 impl Reach {

@@ -6,6 +6,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::of_networks::{Graph, Spreading, Topology};
+use crate::compat;
 use crate::metrics::Estimate;
 use crate::protocol::{Aggregate, Mass, Mixing, NodeId, NodeRanges};
 
@@ -40,6 +41,9 @@ pub(crate) struct Simulation {
     #[serde(flatten)]
     pub(crate) run: Simulated,
     pub(crate) graph: Graph,
+    #[serde(flatten)]
+    #[schemars(skip)]
+    pub(crate) deprecated: compat::json::SimulationFields,
 }
 
 /// What was measured in a run.

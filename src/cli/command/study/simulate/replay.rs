@@ -19,6 +19,7 @@ use crate::cli::interrupt::Interrupt;
 use crate::cli::render::columns::table;
 use crate::cli::render::{count, document, percent};
 use crate::cli::{Error, output};
+use crate::compat;
 use crate::measurement::{Account, FIGURES, Measured, Message, estimate_of_all, place};
 use crate::metrics::{Delivery, Spread};
 use crate::picture::results_page::{Part, Report};
@@ -147,7 +148,10 @@ fn read(path: &Path) -> Result<Told, Error> {
         false => fs::read_to_string(path),
     };
     let text = read.map_err(|error| Error::file("read the message in", path, &error))?;
-    let document: Result<Document, _> = serde_json::from_str(&text);
+    // Some editors save UTF-8 with a byte order mark.
+    let text = text.trim_start_matches('\u{feff}');
+    let document: Result<Document, _> = serde_json::from_str(text)
+        .or_else(|error| compat::trace::upgrade(text).map_or(Err(error), serde_json::from_value));
     let why = match document {
         Ok(document) => match document.traces.into_iter().next() {
             Some(told) if told.nodes.iter().any(|node| node.node == told.origin) => {
