@@ -4,5 +4,8 @@
 
 #[path = "../harness/mod.rs"]
 mod harness;
+
+mod api;
 mod json;
+mod surface;
 mod trace;

@@ -1,0 +1,82 @@
+//! The paths and types in JSON documents, and which changes to them break a reader.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+/// Maps a path such as `$.nodes[].pid` to the types seen there, separated by spaces. A null and
+/// the items of an empty array have a path but no type.
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct Fields(BTreeMap<String, String>);
+
+impl Fields {
+    pub(super) fn add(&mut self, document: &Value) {
+        self.visit("$", document);
+    }
+
+    /// Lists the paths that `now` lacks, or has with a new type.
+    pub(super) fn breaks(&self, now: &Self) -> impl Iterator<Item = String> {
+        self.0.iter().filter_map(|(path, was)| {
+            if let Some(types) = now.0.get(path) {
+                let new = types.split_whitespace().find(|name| !was.contains(name))?;
+                return (!was.is_empty()).then(|| format!("{path} is {new}, was {was}"));
+            }
+            // Report only the topmost missing path. Nothing is known below a null.
+            let parent = path.strip_suffix("[]").or_else(|| Some(path.rsplit_once('.')?.0))?;
+            (!now.0.get(parent)?.is_empty()).then(|| format!("{path} is missing"))
+        })
+    }
+
+    /// Keeps the paths that `other` has too, with the types of both.
+    pub(super) fn intersect(&mut self, other: &Self) {
+        self.0.retain(|path, types| other.0.get(path).map(|more| unite(types, more)).is_some());
+    }
+
+    fn visit(&mut self, path: &str, value: &Value) {
+        let name = match value {
+            Value::Null => "",
+            Value::Bool(_) => "boolean",
+            Value::Number(_) => "number",
+            Value::String(_) => "string",
+            Value::Array(items) => {
+                let path = format!("{path}[]");
+                items.iter().for_each(|item| self.visit(&path, item));
+                self.0.entry(path).or_default();
+                "array"
+            }
+            Value::Object(fields) => {
+                fields.iter().for_each(|(key, item)| self.visit(&format!("{path}.{key}"), item));
+                "object"
+            }
+        };
+        unite(self.0.entry(path.to_owned()).or_default(), name);
+    }
+}
+
+fn unite(types: &mut String, more: &str) {
+    let all: BTreeSet<_> = types.split_whitespace().chain(more.split_whitespace()).collect();
+    *types = Vec::from_iter(all).join(" ");
+}
+
+fn compare(was: Value, now: Value) -> Vec<String> {
+    let (mut old, mut new) = (Fields::default(), Fields::default());
+    old.add(&was);
+    new.add(&now);
+    old.breaks(&new).collect()
+}
+
+#[test]
+fn removed_and_retyped_fields_are_breaks() {
+    let was = json!({"a": {"b": 1}, "c": [{"d": 1, "e": null}]});
+    let now = json!({"c": [{"d": 1}, {"d": "1"}]});
+    let expected = ["$.a is missing", "$.c[].d is string, was number", "$.c[].e is missing"];
+    assert_eq!(compare(was, now), expected);
+}
+
+#[test]
+fn new_fields_nulls_and_empty_arrays_are_compatible() {
+    let was = json!({"a": {"b": 1}, "c": [{"d": 1}], "e": null});
+    let now = json!({"a": null, "c": [], "e": 1, "f": true});
+    assert_eq!(compare(was, now), [""; 0]);
+}

@@ -1,0 +1,113 @@
+//! Records the surface and stored files of this build, for the next release.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::{env, fs};
+
+use super::{Output, STORED, Surface, load, open_stored_files, release_directory, script};
+use crate::harness::{Lab, finish};
+
+/// A flag is recorded with the first of these values that it accepts.
+const VALUES: &str = "1 1s 1% 1.1 1/2 2-3 flood on auto dot fixed everybody aligned quiet \
+                      simulated push-sum message 127.0.0.1:7001 2@127.0.0.1:7002";
+
+/// Only what all runs share is recorded, since some events depend on timing.
+const RUNS: usize = 3;
+
+/// Records into `releases/$GOSSIP_RECORD_RELEASE`, or else into a temporary directory.
+#[test]
+fn this_build_can_be_recorded() {
+    let lab = Lab::new();
+    let directory = env::var("GOSSIP_RECORD_RELEASE")
+        .map_or_else(|_| lab.directory().join("record"), |commit| release_directory(&commit));
+    fs::create_dir(&directory).expect("a release is recorded only once");
+    record(&lab, &directory);
+
+    open_stored_files(&directory);
+    // These lists come from the help, whose layout may change.
+    let (new, old) = (Surface::read(&directory), load("577b404"));
+    for command in old.commands.keys() {
+        assert!(new.commands[command].iter().any(|flag| flag == "--help"), "{command}");
+    }
+    for flag in ["--num-nodes=1", "--foreground", "--json"] {
+        assert!(new.commands["start-network"].iter().any(|found| found == flag), "{flag}");
+    }
+    for setting in ["--limit paths-max=", "--timing suspect-after="] {
+        assert!(new.settings.iter().any(|found| found.starts_with(setting)), "{setting}");
+    }
+}
+
+fn record(lab: &Lab, directory: &Path) {
+    let is_step = |line: &&str| !line.is_empty() && !line.starts_with('#');
+    let script: Vec<_> =
+        include_str!("script.txt").lines().filter(is_step).map(str::to_owned).collect();
+    let mut output = script::run(lab, &script);
+    for (step, &code) in &output.exits {
+        assert!(code == 0 || step.starts_with('!'), "{step}: exit code {code}");
+    }
+    for _ in 1..RUNS {
+        intersect(&mut output, &script::run(&Lab::new(), &script));
+    }
+    // A later release may give a meaning to what is a usage error today.
+    output.exits.retain(|step, code| *code != 2 || step.contains("--no-such-option"));
+
+    let surface = Surface { commands: commands(lab), settings: settings(lab), script, output };
+    let json = serde_json::to_string_pretty(&surface).unwrap();
+    fs::write(directory.join("surface.json"), json + "\n").unwrap();
+    for (files, _) in STORED {
+        let copy = lab.tool("cp").arg("-r").args(files).arg(directory).spawn().unwrap();
+        finish(copy).ok("copying stored files");
+    }
+}
+
+fn intersect(output: &mut Output, other: &Output) {
+    assert_eq!(output.exits, other.exits, "exit codes differ between runs");
+    output.names.retain(|name| other.names.contains(name));
+    output.fields.retain(|source, fields| {
+        other.fields.get(source).map(|other| fields.intersect(other)).is_some()
+    });
+}
+
+/// Splits an indented table row of the help into its name and the rest.
+fn row(line: &str) -> Option<(&str, &str)> {
+    let (name, rest) = line.strip_prefix("  ")?.split_once("  ")?;
+    let is_name = name.starts_with(char::is_lowercase) && !name.contains(' ');
+    is_name.then_some((name, rest.trim_start()))
+}
+
+fn commands(lab: &Lab) -> BTreeMap<String, Vec<String>> {
+    let help = lab.ok("--help");
+    let names = help.lines().filter_map(row).map(|(name, _)| name).filter(|name| *name != "help");
+    names.map(|name| (name.to_owned(), flags(lab, name))).collect()
+}
+
+fn flags(lab: &Lab, command: &str) -> Vec<String> {
+    let flag = |line: &str| {
+        let (indent, rest) = line.split_once("--")?;
+        if !matches!(indent.as_bytes(), b"  " | b"      " | [b' ', b' ', b'-', _, b',', b' ']) {
+            return None;
+        }
+        let (name, after) = rest.split_once([' ', '.']).unwrap_or((rest, ""));
+        if !after.starts_with(['<', '[']) {
+            return Some(format!("--{name}"));
+        }
+        let mut forms = VALUES.split(' ').map(|value| format!("--{name}={value}"));
+        let valid = forms.find(|form| lab.run(&format!("{command} {form} --help")).code == Some(0));
+        Some(valid.unwrap_or_else(|| panic!("add a value for `{command} --{name}` to VALUES")))
+    };
+    lab.ok(&format!("{command} --help")).lines().filter_map(flag).collect()
+}
+
+fn settings(lab: &Lab) -> Vec<String> {
+    let (mut found, mut section) = (Vec::new(), None);
+    for line in lab.ok("help limits").lines() {
+        let is_heading = |flag: &&str| line.contains(&format!("({flag} NAME"));
+        section = ["--limit", "--timing"].into_iter().find(is_heading).or(section);
+        if let (Some(flag), Some((name, rest))) = (section, row(line))
+            && rest.starts_with(char::is_numeric)
+        {
+            found.push(format!("{flag} {name}={}", rest.split(' ').next().unwrap()));
+        }
+    }
+    found
+}
