@@ -6,6 +6,11 @@
 //!
 //! Links are thin and pale, and lie below the nodes, so that a number can always be read. Up to
 //! a hundred links also go round the nodes that they don't belong to; a ring has such links where nodes made them.
+//!
+//! `dot-writer` writes the syntax but escapes nothing, so every label goes through `quoted` or
+//! `html_escaped` first.
+
+use dot_writer::{Attributes, DotWriter, Scope, Shape, Style};
 
 use super::look::{Colour, Ends, Line, LinkLook, NodeLook, Sample};
 use super::{Arrangement, Link, Node, Picture, layout};
@@ -14,14 +19,35 @@ use super::{Arrangement, Link, Node, Picture, layout};
 #[must_use]
 pub fn to_dot(picture: &Picture) -> String {
     let drawing = Drawing::of(picture);
-    let defaults = drawing.defaults();
-    let nodes = picture.nodes.iter().enumerate();
-    let nodes: String = nodes.map(|(index, node)| drawing.node(index, node)).collect();
-    let links: String = picture.links.iter().map(link_line).collect();
-    format!(
-        "// To see it: dot -Tsvg THIS_FILE > picture.svg\ngraph {{\n{defaults}{nodes}{links}}}\n"
-    )
+    write_graph(|graph| {
+        drawing.write_graph_attributes(graph);
+        drawing.write_defaults(graph);
+        for (index, node) in picture.nodes.iter().enumerate() {
+            drawing.write_node(graph, index, node);
+        }
+        for link in &picture.links {
+            write_link(graph, link);
+        }
+    })
 }
+
+/// A graph without nodes, for checking that Graphviz works.
+pub(crate) fn empty_graph() -> String {
+    write_graph(|_| {})
+}
+
+fn write_graph(write_body: impl FnOnce(&mut Scope<'_, '_>)) -> String {
+    let mut bytes = b"// To see it: dot -Tsvg THIS_FILE > picture.svg\n".to_vec();
+    // Not `DotWriter::write_string`: its compact mode strips the spaces from HTML labels.
+    write_body(&mut DotWriter::from(&mut bytes).graph());
+    String::from_utf8(bytes).expect("the writer is given strings and adds only ASCII")
+}
+
+/// Values for the `quote` argument of [`Attributes::set`].
+const QUOTED: bool = true;
+const BARE: bool = false;
+
+const FONT: &str = "Helvetica";
 
 /// The most links that are led round nodes. 96 take 2 s, and 400 would take 100.
 const ROUTED_LINKS_MAX: usize = 100;
@@ -60,56 +86,62 @@ impl<'a> Drawing<'a> {
         Self { picture, arrangement, inches, points }
     }
 
-    /// The attributes of the whole picture, and those of nodes and links that have none of their own.
-    fn defaults(&self) -> String {
+    fn write_graph_attributes(&self, graph: &mut Scope<'_, '_>) {
         let numbers: Vec<u32> = self.picture.nodes.iter().map(|node| node.number).collect();
         let under = || !self.arrangement.bent(&numbers, &self.picture.links).is_empty();
         let few = self.picture.links.len() <= ROUTED_LINKS_MAX;
         let routed = few && (!self.picture.ring || under());
-        let is_titled_only = self.picture.remarks.is_empty() && self.picture.legend.is_empty();
-        let title = || format!("\"{}\"", quoted(&self.picture.title));
-        let (node, link) = (NodeLook::Plain.style(), LinkLook::Plain.style());
-        // Links come first, so that they lie below the nodes. All circles are alike, however many
-        // digits they hold.
-        format!(
-            r#"  layout=neato;
-  label={label};
-  labelloc=t;
-  fontname="Helvetica";
-  fontsize={points};
-  outputorder=edgesfirst;
-  splines={splines};
-  pad=0.2;
-  size="{PICTURE_INCHES_MAX}";
-  node [shape=circle, style=filled, fixedsize=true, width={inches}];
-  node [penwidth=1.6, color="{rim}", fillcolor="{fill}", fontname="Helvetica", fontsize={NUMBER_POINTS}];
-  edge [color="{colour}", penwidth={width}];
-"#,
-            label = if is_titled_only { title() } else { self.html_label() },
-            points = decimal(self.points),
-            splines = if routed { "true" } else { "line" },
-            inches = decimal(self.inches),
-            rim = node.rim.hex(),
-            fill = node.fill.hex(),
-            colour = link.colour.hex(),
-            width = decimal(link.width),
-        )
+        graph.set("layout", "neato", BARE);
+        if self.picture.remarks.is_empty() && self.picture.legend.is_empty() {
+            graph.set_label(&quoted(&self.picture.title));
+        } else {
+            graph.set_html(&self.html_label());
+        }
+        graph
+            .set("labelloc", "t", BARE)
+            .set_font(FONT)
+            .set("fontsize", &decimal(self.points), BARE)
+            // Links come first, so that they lie below the nodes.
+            .set("outputorder", "edgesfirst", BARE)
+            .set("splines", if routed { "true" } else { "line" }, BARE)
+            .set("pad", "0.2", BARE)
+            .set("size", &decimal(PICTURE_INCHES_MAX), QUOTED);
     }
 
-    /// `7 [pos="1,2!"];`, with what sets this node apart from others.
-    fn node(&self, index: usize, node: &Node) -> String {
+    /// Writes the default attributes of nodes and links.
+    fn write_defaults(&self, graph: &mut Scope<'_, '_>) {
+        let (node, link) = (NodeLook::Plain.style(), LinkLook::Plain.style());
+        graph
+            .node_attributes()
+            .set_shape(Shape::Circle)
+            .set_style(Style::Filled)
+            // All circles have the same size, however many digits they hold.
+            .set("fixedsize", "true", BARE)
+            .set("width", &decimal(self.inches), BARE)
+            .set("penwidth", "1.6", BARE)
+            .set("color", &node.rim.hex(), QUOTED)
+            .set("fillcolor", &node.fill.hex(), QUOTED)
+            .set_font(FONT)
+            .set("fontsize", &decimal(NUMBER_POINTS), BARE);
+        let mut edges = graph.edge_attributes();
+        edges.set("color", &link.colour.hex(), QUOTED).set("penwidth", &decimal(link.width), BARE);
+    }
+
+    /// Writes `7 [pos="1,2!"];`, plus the attributes that differ from the defaults.
+    fn write_node(&self, graph: &mut Scope<'_, '_>, index: usize, node: &Node) {
         let (style, plain) = (node.look.style_of(node.number), NodeLook::Plain.style());
         let (x, y) = self.arrangement.places[index];
         // The exclamation mark pins the node there. Up is up in Graphviz.
-        let place = format!("pos=\"{},{}!\"", decimal(x * self.inches), decimal(-y * self.inches));
-        let mut attributes = vec![place];
+        let position = format!("{},{}!", decimal(x * self.inches), decimal(-y * self.inches));
+        let mut attributes = graph.node_named(node.number.to_string());
+        attributes.set("pos", &position, QUOTED);
         if let Some(label) = self.picture.labels.of(node.number) {
-            attributes.push(format!("xlabel=\"{}\"", quoted(label)));
+            attributes.set("xlabel", &quoted(label), QUOTED);
         }
         let diameter = self.arrangement.diameters[index];
         if diameter > 1.0 {
-            attributes.push(format!("width={}", decimal(diameter * self.inches)));
-            attributes.push(format!("fontsize={}", decimal(diameter * NUMBER_POINTS)));
+            attributes.set("width", &decimal(diameter * self.inches), BARE);
+            attributes.set("fontsize", &decimal(diameter * NUMBER_POINTS), BARE);
         }
         for (name, colour, usual) in [
             ("fillcolor", style.fill, plain.fill),
@@ -117,16 +149,16 @@ impl<'a> Drawing<'a> {
             ("fontcolor", style.text, plain.text),
         ] {
             if colour != usual {
-                attributes.push(format!("{name}=\"{}\"", colour.hex()));
+                attributes.set(name, &colour.hex(), QUOTED);
             }
         }
         if style.line != Line::Solid {
-            attributes.push(format!("style=\"filled,{}\", penwidth=1.8", line(style.line)));
+            attributes.set("style", &format!("filled,{}", line(style.line)), QUOTED);
+            attributes.set("penwidth", "1.8", BARE);
         }
         if style.double {
-            attributes.push("peripheries=2, penwidth=2".into());
+            attributes.set("peripheries", "2", BARE).set("penwidth", "2", BARE);
         }
-        format!("  {} [{}];\n", node.number, attributes.join(", "))
     }
 
     /// The title, the remarks and the legend, one below the other.
@@ -193,24 +225,27 @@ impl<'a> Drawing<'a> {
     }
 }
 
-/// `1 -- 2;`, with what sets this link apart from others.
-fn link_line(link: &Link) -> String {
-    let ends = format!("{} -- {}", link.from, link.to);
+/// Writes `1 -- 2;`, plus the attributes that differ from the defaults.
+fn write_link(graph: &mut Scope<'_, '_>, link: &Link) {
+    let mut attributes = graph.edge(link.from.to_string(), link.to.to_string()).attributes();
     if link.look == LinkLook::Plain {
-        return format!("  {ends};\n");
+        return;
     }
     let style = link.look.style();
-    let width = decimal(style.width);
-    let mut attributes = format!("color=\"{}\", penwidth={width}", style.colour.hex());
+    attributes.set("color", &style.colour.hex(), QUOTED);
+    attributes.set("penwidth", &decimal(style.width), BARE);
     if style.line != Line::Solid {
-        attributes += &format!(", style={}", line(style.line));
+        attributes.set("style", line(style.line), BARE);
     }
-    attributes += match style.ends {
-        Ends::Plain => "",
-        Ends::Arrow => ", dir=forward, arrowsize=0.7",
-        Ends::Bars => ", dir=both, arrowhead=tee, arrowtail=tee, arrowsize=0.7",
+    let arrows: &[(&str, &str)] = match style.ends {
+        Ends::Plain => return,
+        Ends::Arrow => &[("dir", "forward")],
+        Ends::Bars => &[("dir", "both"), ("arrowhead", "tee"), ("arrowtail", "tee")],
     };
-    format!("  {ends} [{attributes}];\n")
+    for (name, value) in arrows {
+        attributes.set(name, value, BARE);
+    }
+    attributes.set("arrowsize", "0.7", BARE);
 }
 
 fn line(line: Line) -> &'static str {
@@ -290,6 +325,15 @@ mod tests {
         assert!(to_dot(&picture).contains("splines=line;"));
         picture.links.push(Link { from: 1, to: 3, look: LinkLook::Made });
         assert!(to_dot(&picture).contains("splines=true;"));
+    }
+
+    #[test]
+    fn an_html_label_is_escaped_and_keeps_its_spaces() {
+        let (pair, _) = build(Kind::Line, 2, 0).unwrap();
+        let mut picture = topology(&pair, &Kind::Line.into(), "demo");
+        picture.remarks.push("a <b> & c".into());
+        let dot = to_dot(&picture);
+        assert!(dot.contains(">a &lt;b&gt; &amp; c<"), "{dot}");
     }
 
     #[test]

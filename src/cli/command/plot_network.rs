@@ -82,7 +82,11 @@ impl Format {
 
     /// Fails where this machine cannot make such pictures.
     pub(crate) fn check(self) -> Result<(), Error> {
-        if self == Self::Dot { Ok(()) } else { graphviz::draw("graph {}", self).map(|_| ()) }
+        if self == Self::Dot {
+            Ok(())
+        } else {
+            graphviz::draw(&dot::empty_graph(), self).map(|_| ())
+        }
     }
 
     /// The picture in this format.
