@@ -1,4 +1,4 @@
--- A Wireshark dissector for the datagrams of gossip networks, wire version 2.
+-- A Wireshark dissector for the datagrams of gossip networks, wire versions 1 and 2.
 --
 -- Put this file into Wireshark's folder for personal Lua plugins (`tshark -G folders` names it), or
 -- hand it to tshark: `tshark -X lua_script:scripts/gossip.lua -r FILE`. It was tried with Wireshark
@@ -174,6 +174,12 @@ local life = leaf(ProtoField.uint64, function(reader)
   return number
 end)
 
+-- An incarnation. Its width depends on the wire version; its field always has 64 bits.
+local incarnation_number = leaf(ProtoField.uint64, function(reader)
+  local number = reader:varint(reader.wire.incarnation_bits)
+  return type(number) == "number" and UInt64.new(number) or number
+end)
+
 -- That many bytes, as they are.
 local function raw(count)
   return leaf(ProtoField.bytes, function(reader) reader:take(count) end, true)
@@ -193,6 +199,7 @@ local text = leaf(ProtoField.string, function(reader)
   local length = reader:length()
   local from = reader:take(length)
   local value = reader.bytes:sub(from + 1, from + length)
+  if reader.wire.check_text then reader.wire.check_text(value, from) end
   if not is_utf8(value) then value = value:gsub("[\128-\255]", "\xef\xbf\xbd") end
   return (value:gsub("%z", "␀"))
 end)
@@ -325,7 +332,7 @@ end
 
 local id = struct({
   { "origin", u32 },
-  { "incarnation", u64 },
+  { "incarnation", incarnation_number },
   { "sequence", u64 },
 }, ProtoField.string, function(part)
   return printed(part.origin.value, part.incarnation.value, part.sequence.value)
@@ -334,7 +341,7 @@ end)
 -- Ids of one origin: the first, and as many `more` as follow it.
 local id_range = struct({
   { "origin", node },
-  { "incarnation", u64 },
+  { "incarnation", incarnation_number },
   { "first", u64 },
   { "more", u64 },
 }, ProtoField.string, function(part)
@@ -561,7 +568,7 @@ local frames = {
   end),
   [16] = frame("component", {
     { "node", node },
-    { "incarnation", u64 },
+    { "incarnation", incarnation_number },
     { "beat", u32 },
     { "stable", flag },
   }, function(f)
@@ -578,7 +585,7 @@ local frames = {
   end, check_signal),
   [20] = frame("share", {
     { "starter", node },
-    { "incarnation", u64 },
+    { "incarnation", incarnation_number },
     { "number", u32 },
     { "aggregate", u32 },
     { "mixing", u32 },
@@ -600,6 +607,76 @@ local frames = {
     return "echoes a timestamp"
   end),
 }
+
+--------------------------------------------------------------------------------------------------
+-- Wire version 1: its datagrams and its display filters
+--------------------------------------------------------------------------------------------------
+
+-- Version 1 has a single header form, 32-bit incarnations and only the frames 0 to 17.
+local wire1 = { incarnation_bits = 32, frames = {} }
+
+function wire1.read_header(datagram, reader)
+  datagram.sender = read(node, reader)
+  datagram.incarnation = read(incarnation_number, reader)
+end
+
+function wire1.check_text(value, from)
+  if value == "" then refuse("an empty text, at byte %d", from) end
+  if not is_utf8(value) then refuse("a text that is not UTF-8, at byte %d", from) end
+end
+
+for kind = 0, 17 do wire1.frames[kind] = frames[kind] end
+wire1.frames[7] = frame("beat", {
+  { "asking", flag },
+  { "version", u32 },
+  { "seen", u32 },
+}, function(f)
+  return f.asking.value and "asks for a link" or "keeps its link up"
+end)
+wire1.frames[16] = {
+  name = frames[16].name,
+  body = frames[16].body,
+  says = function(f) return ("follows the root %d"):format(f.node.value) end,
+}
+
+-- The version 1 names of renamed frames, by kind. Each part has its old name, its type and, if it
+-- differs, its current name. They are hidden fields on datagrams of every version.
+wire1.aliases = {
+  [16] = {
+    name = "root",
+    parts = {
+      { "node", node },
+      { "incarnation", incarnation_number },
+      { "beat", u32 },
+      { "settled", flag, "stable" },
+    },
+  },
+  [17] = { name = "no_room", parts = { { "wave", u64 } } },
+}
+for _, alias in pairs(wire1.aliases) do
+  struct(alias.parts).declare("gossip." .. alias.name, alias.name)
+end
+
+function wire1.show_alias(kind, body, tree, tvb)
+  local alias = wire1.aliases[kind]
+  if not alias then return end
+  local abbr = "gossip." .. alias.name
+  local item = tree:add(fields[abbr], bytes_of(body, tvb))
+  for _, described in ipairs(alias.parts) do
+    local part = body[described[3] or described[1]]
+    part.kind.show(part, item, tvb, abbr .. "." .. described[1])
+  end
+  item:set_hidden()
+end
+
+-- Adds the old labels to the value names of `gossip.kind`, for `gossip.kind == "Root"`. Wireshark
+-- reads the key "16" as the number 16, which gives that value a second name. It displays the first
+-- name it finds, and Lua iterates over a table's array part first.
+function wire1.with_alias_labels(kinds)
+  local labels = { [0] = kinds[0], table.unpack(kinds) }
+  for kind, alias in pairs(wire1.aliases) do labels[tostring(kind)] = label(alias.name) end
+  return labels
+end
 
 --------------------------------------------------------------------------------------------------
 -- A datagram
@@ -650,18 +727,24 @@ local function read_header(datagram, reader)
   datagram.says = described.says
 end
 
+local wire_versions = {
+  [1] = wire1,
+  [VERSION] = { incarnation_bits = 64, frames = frames, read_header = read_header },
+}
+
 -- Reads the whole into `datagram`. If that ends early, `datagram` has the parts read so far. The order
 -- of the checks is that of `header::read`.
 local function read_datagram(datagram, reader)
   if reader.bytes:sub(1, #MAGIC) ~= MAGIC then refuse("it does not begin with 67 c5") end
   reader:take(#MAGIC)
   datagram.version = read(byte, reader)
-  if datagram.version.value ~= VERSION then
-    refuse("wire version %d; this dissector knows version %d", datagram.version.value, VERSION)
+  reader.wire = wire_versions[datagram.version.value]
+  if not reader.wire then
+    refuse("wire version %d; this dissector knows versions 1 to %d", datagram.version.value, VERSION)
   end
   if reader.upto < reader.at + TAG_BYTES then refuse("it is too short for a tag") end
   reader.upto = reader.upto - TAG_BYTES
-  read_header(datagram, reader)
+  reader.wire.read_header(datagram, reader)
   reader.sender = datagram.sender.value
   if datagram.says then
     if reader.at < reader.upto then refuse("a handshake with frames") end
@@ -671,7 +754,7 @@ local function read_datagram(datagram, reader)
   while reader.at < reader.upto do
     datagram.started = reader.at
     local kind = read(u32, reader)
-    local described = frames[kind.value]
+    local described = reader.wire.frames[kind.value]
     if not described then refuse("a frame of unknown kind %d, at byte %d", kind.value, kind.from) end
     local body = read(described.body, reader)
     body.from = kind.from
@@ -798,7 +881,8 @@ fields["gossip.form"] =
 for _, described in pairs(headers) do
   for _, part in ipairs(described.parts) do part[2].declare("gossip." .. part[1], part[1]) end
 end
-fields["gossip.kind"] = ProtoField.uint32("gossip.kind", "Kind", base.DEC, kinds)
+fields["gossip.kind"] =
+  ProtoField.uint32("gossip.kind", "Kind", base.DEC, wire1.with_alias_labels(kinds))
 fields["gossip.tag"] = ProtoField.bytes("gossip.tag", "Tag")
 
 local all = {}
@@ -830,6 +914,7 @@ local function show_frame(one, tree, tvb, pinfo, whole)
   item:set_text(("%s: node %d %s"):format(label(described.name), whole.sender.value, described.says(body)))
   u32.show(one.kind, item, tvb, "gossip.kind")
   body.kind.show_parts(body, item, tvb, abbr)
+  wire1.show_alias(one.kind.value, body, tree, tvb)
   -- A datagram that a node drops is no copy, nor is one that an ICMP error quotes.
   local counts = not whole.problem and not pinfo.in_error_pkt
   if described.name == "rumor" and counts then show_copy(body, item, tvb, pinfo) end

@@ -4,7 +4,7 @@ use crate::harness::Lab;
 use crate::tshark::{PORT, Pcap, ip, udp};
 
 /// A datagram of node 9 in a session, with a tag of zeros.
-fn datagram(frames: &str) -> Vec<u8> {
+pub(crate) fn datagram(frames: &str) -> Vec<u8> {
     from(9, frames)
 }
 
@@ -14,13 +14,13 @@ fn from(node: u8, frames: &str) -> Vec<u8> {
 }
 
 /// Bytes from hexadecimal digits; blanks are for the reader.
-fn bytes(digits: &str) -> Vec<u8> {
+pub(crate) fn bytes(digits: &str) -> Vec<u8> {
     let digits: Vec<u8> = digits.bytes().filter(|byte| *byte != b' ').collect();
     let byte = |pair: &[u8]| u8::from_str_radix(std::str::from_utf8(pair).unwrap(), 16).unwrap();
     digits.chunks(2).map(byte).collect()
 }
 
-const TAG: &str = "00000000000000000000000000000000";
+pub(crate) const TAG: &str = "00000000000000000000000000000000";
 const NONCE: &str = "77777777777777777777777777777777";
 
 const BANANA: &str = "00 08 01 01 fd15cd853dfe9c9717 03 00 01 01 08 06 62616e616e61";
@@ -117,11 +117,11 @@ fn the_info_column_reads_like_a_sentence() {
 fn a_malformed_datagram_is_flagged_with_the_reason() {
     let lab = Lab::new();
     let mut other = datagram("09");
-    other[2] = 1;
+    other[2] = 3;
     let wrong = [
         (datagram("17"), "a frame of unknown kind 23, at byte 10"),
         (datagram(""), "it has no frame"),
-        (other, "wire version 1; this dissector knows version 2"),
+        (other, "wire version 3; this dissector knows versions 1 to 2"),
         (datagram("09")[..18].to_vec(), "it is too short for a tag"),
         (from(0, "09"), "a node 0, at byte 4"),
         (

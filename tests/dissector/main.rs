@@ -10,6 +10,7 @@ mod examples;
 #[path = "../harness/mod.rs"]
 mod harness;
 mod mutated;
+mod released;
 mod source;
 mod traffic;
 mod tshark;

@@ -116,7 +116,8 @@ fn corpus() -> Vec<Vec<u8>> {
         let datagram =
             if dice.random_bool(0.3) { some_datagram(&mut dice) } else { altered(&mut dice) };
         // Nodes wake themselves with an empty datagram.
-        if !datagram.is_empty() {
+        // The dissector reads wire version 1, which nodes drop; `released.rs` covers it.
+        if !datagram.is_empty() && datagram.get(MAGIC.len()) != Some(&1) {
             corpus.push(datagram);
         }
     }
