@@ -4,12 +4,13 @@ use serde_json::{Value, json};
 
 /// Parses a trace file of d697a66 and adds the fields that `simulate --replay` needs.
 ///
-/// Returns `None` for any other text. Malformed parts are left for the caller's parser to report.
-pub(crate) fn upgrade(text: &str) -> Option<Value> {
-    let mut document: Value = serde_json::from_str(text).ok()?;
+/// Returns `None` for a file of a later release, and fails on a JSON syntax error. Values of the
+/// wrong type are left for the caller to report.
+pub(crate) fn upgrade(text: &str) -> serde_json::Result<Option<Value>> {
+    let mut document: Value = serde_json::from_str(text)?;
     // Every later release writes a format version.
     if document.get("format").is_some() {
-        return None;
+        return Ok(None);
     }
     for trace in objects(&mut document, "traces") {
         let origin = trace["origin"].clone();
@@ -22,7 +23,7 @@ pub(crate) fn upgrade(text: &str) -> Option<Value> {
             }
         }
     }
-    Some(document)
+    Ok(Some(document))
 }
 
 /// d697a66 left ended nodes out of the coverage, except for the origin. They become `no`, which a

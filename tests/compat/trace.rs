@@ -58,3 +58,11 @@ fn a_required_value_of_the_wrong_type_is_rejected() {
         lab.run(REPLAY).misuses(&format!("{path} = {value}"));
     }
 }
+
+#[test]
+fn a_syntax_error_is_reported_with_its_line() {
+    let lab = Lab::new();
+    store(&lab, format!("{}\n\n,", fixture("healthy")));
+    let error = lab.run(REPLAY).misuses("a stray comma");
+    assert!(error.contains("line 3"), "{error}");
+}

@@ -151,7 +151,7 @@ fn read(path: &Path) -> Result<Told, Error> {
     // Some editors save UTF-8 with a byte order mark.
     let text = text.trim_start_matches('\u{feff}');
     let document: Result<Document, _> = serde_json::from_str(text)
-        .or_else(|error| compat::trace::upgrade(text).map_or(Err(error), serde_json::from_value));
+        .or_else(|error| compat::trace::upgrade(text)?.map_or(Err(error), serde_json::from_value));
     let why = match document {
         Ok(document) => match document.traces.into_iter().next() {
             Some(told) if told.nodes.iter().any(|node| node.node == told.origin) => {
