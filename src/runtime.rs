@@ -30,7 +30,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::control::{Request, Response, Token, server};
 use crate::protocol::{
-    Config, Event, FaultCounts, FaultRule, Faults, Monotonic, Node, Now, Outputs, Wall,
+    Config, Event, FaultCounts, FaultRule, Faults, Monotonic, Node, Notice, Now, Outputs, Wall,
 };
 
 mod addresses;
@@ -234,7 +234,20 @@ impl Runtime {
     /// # Errors
     ///
     /// [`Error::NotConfirmed`], [`Error::NumberTaken`]. Errors of the socket count as loss and end nothing.
-    pub fn run(mut self, on_event: &mut dyn FnMut(Wall, &Event)) -> Result<(), Error> {
+    pub fn run(self, on_event: &mut dyn FnMut(Wall, &Event)) -> Result<(), Error> {
+        self.run_with_notices(on_event, &mut |_, _| {})
+    }
+
+    /// Like [`Runtime::run`], and calls `on_notice`, which must not block, for each [`Notice`].
+    ///
+    /// # Errors
+    ///
+    /// The same as [`Runtime::run`].
+    pub fn run_with_notices(
+        mut self,
+        on_event: &mut dyn FnMut(Wall, &Event),
+        on_notice: &mut dyn FnMut(Wall, Notice),
+    ) -> Result<(), Error> {
         let mut buffer = vec![0; 1 << 16];
         let mut out = Outputs::default();
         let (mut now, mut ended) = (clock::now(), Ok(()));
@@ -259,6 +272,9 @@ impl Runtime {
                 if let Event::NumberTaken { addr } = event {
                     (self.state, ended) = (State::Ended, Err(Error::NumberTaken(*addr)));
                 }
+            }
+            while let Some(notice) = self.node.next_notice() {
+                on_notice(now.wall, notice);
             }
             self.subscribers.tell(now.wall, &mut out.events);
             out.clear();

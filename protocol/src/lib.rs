@@ -162,8 +162,8 @@ pub use ids::{
 pub use node::Node;
 pub use report::{
     Aggregate, AggregationId, AggregationInfo, AggregationTask, Counters, Event, Holding, Mass,
-    MessageInfo, MessagePage, MessageQuery, Mixing, PathInfo, PeerInfo, PeerState, ROUND_MS_MAX,
-    ROUND_MS_MIN, ROUNDS_MAX, Refused, Sent, Status, What, Which,
+    MessageInfo, MessagePage, MessageQuery, Mixing, Notice, PathInfo, PeerInfo, PeerState,
+    ROUND_MS_MAX, ROUND_MS_MIN, ROUNDS_MAX, Refused, Sent, Status, What, Which,
 };
 #[cfg(any(test, feature = "testing"))]
 #[doc(hidden)]

@@ -122,6 +122,14 @@ impl Membership {
         self.peers.get(node).map(|peer| peer.addr.addr)
     }
 
+    /// Whether a peer at `addr` has sent valid datagrams and has not been lost since.
+    pub(crate) fn hears(&self, addr: SocketAddr) -> bool {
+        let is_gone = |peer: &peers::Peer| peer.is_lost() || peer.standing == Standing::Removed;
+        self.peers
+            .iter()
+            .any(|peer| peer.addr.addr == addr && peer.spoke.is_some() && !is_gone(peer))
+    }
+
     /// Something is out of step: heartbeats come more often for a while.
     pub(crate) fn hurry(&mut self, fx: &mut Effects) {
         let min = fx.config.timing.summary_interval_min;

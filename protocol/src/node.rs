@@ -11,20 +11,20 @@ use std::sync::Arc;
 use crate::aggregation::Aggregation;
 use crate::broadcast::{self, Broadcast};
 use crate::config::{Config, RELAYS_MAX, StrategyChoice};
-use crate::datagram::header::Dropped;
+use crate::datagram::header::{Dropped, MAGIC};
 use crate::datagram::outbox::Outputs;
 use crate::datagram::wire::{Frame, Rumor};
 use crate::effects::{Buffers, Effects};
 use crate::ids::{Incarnation, MessageId, NodeId, PeerAddr};
 use crate::membership::Membership;
-use crate::report::{Event, Refused};
+use crate::report::{Event, Notice, Refused};
 use crate::time::{Monotonic, Now};
-use told_once::ToldOnce;
+use report_once::ReportOnce;
 
 mod accounts;
 mod aggregating;
 mod driver_counts;
-mod told_once;
+mod report_once;
 
 /// One node of the network. The [crate's documentation](crate) says how to drive it.
 #[derive(Debug)]
@@ -33,7 +33,7 @@ pub struct Node {
     pub(crate) membership: Membership,
     pub(crate) broadcast: Broadcast,
     pub(crate) aggregation: Aggregation,
-    told_once: ToldOnce,
+    report_once: ReportOnce,
 }
 
 /// Where the copies of a new message go before it is recorded, and what sends them.
@@ -46,8 +46,8 @@ impl Node {
         let mut fx = Effects::new(config, now);
         let membership = Membership::new(config, &mut fx);
         let broadcast = Broadcast::new(config);
-        let (aggregation, told_once) = <(Aggregation, ToldOnce)>::default();
-        let mut node = Self { fx, membership, broadcast, aggregation, told_once };
+        let (aggregation, report_once) = <(Aggregation, ReportOnce)>::default();
+        let mut node = Self { fx, membership, broadcast, aggregation, report_once };
         node.exchange_news();
         node
     }
@@ -98,7 +98,7 @@ impl Node {
             Ok(Some(datagram)) => datagram,
             // Of no concern to membership and broadcast.
             Ok(None) => return,
-            Err(reason) => return self.drop_for(reason, from),
+            Err(reason) => return self.drop_for(reason, from, bytes),
         };
         self.broadcast.note_losses(now.monotonic, self.fx.counters.datagrams_lost - lost);
         if self.fx.counters.datagrams_late > late {
@@ -234,7 +234,7 @@ impl Node {
         self.aggregation.tick(&mut self.fx, &self.broadcast.links);
         self.exchange_news();
         if membership_ticked {
-            self.told_once.tell_limits(&mut self.fx);
+            self.report_once.check_limits(&mut self.fx);
         }
     }
 
@@ -250,6 +250,11 @@ impl Node {
         let Self { fx, membership, broadcast, .. } = self;
         broadcast.send_owed(fx);
         fx.flush(|node| membership.addr_of(node), out);
+    }
+
+    /// Takes the oldest pending [`Notice`]. Their number is bounded, so a driver may ignore them.
+    pub fn next_notice(&mut self) -> Option<Notice> {
+        self.report_once.notices.pop()
     }
 
     /// Accepts a message for all nodes, to be passed on in up to `relays` copies a link. From
@@ -415,11 +420,15 @@ impl Node {
     }
 
     /// Counts a datagram that was dropped, and sees to what it shows.
-    fn drop_for(&mut self, reason: Dropped, from: SocketAddr) {
+    fn drop_for(&mut self, reason: Dropped, from: SocketAddr, bytes: &[u8]) {
         match reason {
             Dropped::Outdated(known) => self.outdo(known),
             Dropped::NumberTaken => self.fx.events.push(Event::NumberTaken { addr: from }),
-            Dropped::Key => self.told_once.tell_stranger(&mut self.fx, from),
+            Dropped::Key => self.report_once.on_other_key(&mut self.fx, from),
+            // From a peer that uses our version, it is a corrupted datagram.
+            Dropped::Version if !self.membership.hears(from) => {
+                self.report_once.on_other_version(from, bytes[MAGIC.len()]);
+            }
             _ => {}
         }
         *reason.counter(&mut self.fx.counters) += 1;

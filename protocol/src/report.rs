@@ -10,12 +10,14 @@ use crate::ids::{Incarnation, MessageId, NodeId, Path, PeerAddr};
 use crate::time::Wall;
 
 mod aggregate;
+mod notice;
 mod sent;
 
 pub use aggregate::{
     Aggregate, AggregationId, AggregationInfo, AggregationTask, Mass, Mixing, ROUND_MS_MAX,
     ROUND_MS_MIN, ROUNDS_MAX,
 };
+pub use notice::Notice;
 pub use sent::{Sent, What};
 
 /// Why a message was not accepted.

@@ -117,7 +117,7 @@ fn let_go() -> io::Result<()> {
 /// Runs the node. News of its neighbours and limits go to the log; messages do not.
 fn live(node: NodeId, runtime: Runtime) -> Result<(), runtime::Error> {
     let mut log = CappedLog::stderr().ok();
-    runtime.run(&mut |at, told| {
+    let mut on_event = |at, told: &Event| {
         if matches!(told, Event::Accepted { .. } | Event::Delivered { .. }) {
             return;
         }
@@ -125,6 +125,9 @@ fn live(node: NodeId, runtime: Runtime) -> Result<(), runtime::Error> {
             // In UTC: reading the local zone would cost every node memory for this alone.
             log.tell(&event_text::text(&TimeZone::UTC, at, node, told));
         }
+    };
+    runtime.run_with_notices(&mut on_event, &mut |_, notice| {
+        output::warn(&format!("node {node} {notice}"))
     })
 }
 

@@ -180,6 +180,11 @@ pub(crate) fn note(text: &str) {
     let _ = writeln!(io::stderr().lock(), "{}", escape::lines(text));
 }
 
+/// Writes a warning to stderr.
+pub(crate) fn warn(text: &str) {
+    note(&format!("warning: {text}"));
+}
+
 /// Writes a remark that only `-v` asks for.
 pub(crate) fn detail(text: impl FnOnce() -> String) {
     if MANNERS.get().is_some_and(|manners| manners.verbose) {

@@ -7,6 +7,8 @@ use std::path::PathBuf;
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
+use crossbeam_channel::{Sender, bounded};
+
 use super::key_file;
 use crate::cli::args::strategy_options;
 use crate::cli::error::not_listening;
@@ -16,7 +18,7 @@ use crate::cli::render::time_text::TimeZone;
 use crate::cli::{Error, Global, args, interrupt, limit_options, output};
 use crate::network::{self, NodeRecord, ProcessId, StateDir};
 use crate::protocol::{
-    Config, Event, Incarnation, NodeId, PartnerChoice, PeerAddr, Start, incarnation_at,
+    Config, Event, Incarnation, NodeId, Notice, PartnerChoice, PeerAddr, Start, incarnation_at,
 };
 use crate::runtime::{self, Events, Options, Runtime, clock};
 use crate::topology::Kind;
@@ -31,6 +33,9 @@ nodes run by hand on this machine, too.";
 
 /// The most lines that are written at once.
 const LINES_MAX: usize = 1_000;
+
+/// The most warnings that wait for a blocked stderr.
+const NOTICES_MAX: usize = 64;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
@@ -105,7 +110,10 @@ fn live(global: &Global, node: NodeId, mut runtime: Runtime) -> Result<(), Error
     ));
     interrupt::wait_for_children();
     let printer = print(global.json, node, runtime.subscribe())?;
-    let ended = runtime.run(&mut |_, _| {});
+    let notices = print_notices(node)?;
+    let ended = runtime.run_with_notices(&mut |_, _| {}, &mut |_, notice| {
+        let _ = notices.try_send(notice);
+    });
     // One that panicked has said so.
     let _ = printer.join();
     Ok(ended?)
@@ -168,4 +176,13 @@ fn print(json: bool, node: NodeId, events: Events) -> Result<JoinHandle<()>, Err
     };
     let thread = thread::Builder::new().name("print".into()).spawn(write);
     thread.map_err(|error| Error::no_thread("cannot run this node", &error))
+}
+
+/// Writes notices to stderr on a thread of its own, so that a full pipe cannot block the node.
+fn print_notices(node: NodeId) -> Result<Sender<Notice>, Error> {
+    let (sender, notices) = bounded(NOTICES_MAX);
+    let write =
+        move || notices.iter().for_each(|notice| output::warn(&format!("node {node} {notice}")));
+    let thread = thread::Builder::new().name("warn".into()).spawn(write);
+    thread.map(|_| sender).map_err(|error| Error::no_thread("cannot run this node", &error))
 }

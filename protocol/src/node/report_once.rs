@@ -1,0 +1,57 @@
+//! Conditions that a node reports only once: limits it hit, and peers it cannot talk to.
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+
+use crate::effects::Effects;
+use crate::report::{Event, Notice};
+
+/// The most addresses reported per condition: source addresses can be forged.
+const ADDRESSES_MAX: usize = 16;
+
+/// What has been reported. One set holds all kinds, to keep simulated nodes small.
+#[derive(Debug, Default)]
+pub(super) struct ReportOnce {
+    reported: BTreeSet<Condition>,
+    /// Notices that the driver has yet to take, newest first.
+    pub(super) notices: Vec<Notice>,
+}
+
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Condition {
+    Limit(&'static str),
+    OtherKey(SocketAddr),
+    OtherVersion(SocketAddr),
+}
+
+impl ReportOnce {
+    /// Reports each limit that was hit for the first time.
+    pub(super) fn check_limits(&mut self, fx: &mut Effects) {
+        for (name, count) in fx.counters.list() {
+            if name.starts_with("limit_")
+                && count > 0
+                && self.reported.insert(Condition::Limit(name))
+            {
+                fx.events.push(Event::LimitHit { limit: name.into() });
+            }
+        }
+    }
+
+    pub(super) fn on_other_key(&mut self, fx: &mut Effects, addr: SocketAddr) {
+        if self.insert_bounded(Condition::OtherKey(addr)) {
+            fx.events.push(Event::OtherKey { addr });
+        }
+    }
+
+    pub(super) fn on_other_version(&mut self, addr: SocketAddr, version: u8) {
+        if self.insert_bounded(Condition::OtherVersion(addr)) {
+            self.notices.insert(0, Notice::OtherWireVersion { addr, version });
+        }
+    }
+
+    fn insert_bounded(&mut self, condition: Condition) -> bool {
+        let kind = std::mem::discriminant(&condition);
+        let same = self.reported.iter().filter(|other| std::mem::discriminant(*other) == kind);
+        same.count() < ADDRESSES_MAX && self.reported.insert(condition)
+    }
+}
