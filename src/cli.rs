@@ -38,6 +38,7 @@ pub use help::completions::answer_shell;
 use help::{completions, man_pages, next_steps};
 pub use render::document::json_schema;
 
+use crate::compat::networks::OldNetwork;
 use crate::network::StateDir;
 use crate::runtime::clock;
 
@@ -58,7 +59,7 @@ pub struct Cli {
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "Global options")]
 struct GlobalOptions {
-    /// The network meant [default: $GOSSIP_NETWORK, or the only one that runs]
+    /// The network meant [default: $GOSSIP_NETWORK, the only running one, or "default"]
     #[arg(long, global = true, value_name = "NAME", value_parser = args::network_name)]
     network: Option<String>,
     /// Print one JSON document instead of text, errors included
@@ -287,6 +288,11 @@ pub fn run(cli: &Cli) -> Result<(), Error> {
             format!("network {} is remembered in {}", global.network, directory.display())
         });
     }
+    if cli.command.uses_nodes(&global)
+        && let Some(old) = OldNetwork::named(&global.network)
+    {
+        return Err(old.unusable());
+    }
     let done = carry_out(&cli.command, &global);
     output::detail(|| format!("the command took {}", survey::since(began)));
     done.map_err(|error| error.advising_on(&global.network))?;
@@ -297,6 +303,16 @@ pub fn run(cli: &Cli) -> Result<(), Error> {
 }
 
 impl Command {
+    /// Whether it starts or queries nodes of the selected network.
+    fn uses_nodes(&self, global: &Global) -> bool {
+        match self {
+            Self::StartNetwork(_) | Self::RunNode(_) => true,
+            Self::StopNetwork => false,
+            Self::Status => global.is_named,
+            _ => self.needs_a_network(),
+        }
+    }
+
     /// Whether it is about a network that runs.
     fn needs_a_network(&self) -> bool {
         match self {

@@ -4,4 +4,6 @@
 //! formats. `docs/upgrading.md` is the user's side of this module.
 
 pub(crate) mod json;
+pub(crate) mod networks;
+pub(crate) mod settings;
 pub(crate) mod trace;

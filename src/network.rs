@@ -40,6 +40,7 @@ pub use host::allowance::allow_files;
 pub use host::node_log::{CappedLog, LOG_BYTES_MAX};
 pub use host::process_id::Holder;
 pub use relink::Rewired;
+pub(crate) use state::NetworkDir;
 pub use state::place::Elsewhere;
 pub use state::{NAME_CHARS_MAX, RECORD_VERSION};
 
@@ -226,6 +227,10 @@ impl StateDir {
         Self(path.to_owned())
     }
 
+    pub(crate) fn path(&self) -> &Path {
+        &self.0
+    }
+
     /// Starts a network; returns when every node answers. On failure, or when `interrupted`
     /// becomes true, nothing is left running, and nothing of the state.
     ///
@@ -402,7 +407,7 @@ impl Record {
     }
 
     /// Whether any node's process is there.
-    fn any_up(&self) -> bool {
+    pub(crate) fn any_up(&self) -> bool {
         self.nodes.iter().any(|node| self.is_up(node))
     }
 

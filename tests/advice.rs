@@ -40,14 +40,6 @@ fn only_files_are_to_be_closed_to_others() {
 }
 
 #[test]
-fn an_interval_that_would_keep_all_processors_busy_is_refused() {
-    let lab = Lab::new();
-    let line = format!("{} --timing probe-interval=1us", "start-network -n 2");
-    let error = lab.run(&line).misuses(&line);
-    assert_says(&error, &["probe-interval is 1us", "choose 1ms or more"]);
-}
-
-#[test]
 fn a_loopback_interface_that_is_down_is_named() {
     let lab = Lab::new();
     let start = format!("start-network -n 2 --ports-origin {}", lab.ports_origin());

@@ -449,7 +449,6 @@ fn faults_that_make_no_sense_are_refused() {
     for (line, why) in [
         ("inject-faults", "no share and no time"),
         ("inject-faults --from 1 --loss 0%", "no share and no time"),
-        ("inject-faults --from 1 --to 1 --loss 1%", "sends nothing to itself"),
         ("partition-network 1-3 3-4", "node 3 is in two of the groups"),
     ] {
         let error = lab.run(line).misuses(line);

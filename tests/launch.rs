@@ -34,9 +34,7 @@ fn networks_live_side_by_side() {
     assert_eq!(said["networks"][0]["ports"], json!([origin + 1, origin + 3]));
     assert_eq!(said["networks"][1]["topology"], json!({ "kind": "random", "degree": 3 }));
     assert_eq!(said["networks"][1]["up"], 5);
-    let error = lab.run("stop-network").misuses("which of the two?");
-    assert!(error.contains("default and two run"), "{error}");
-    lab.ok("stop-network --network default");
+    assert_eq!(lab.json("stop-network")["network"], "default");
     assert_eq!(lab.json("list-networks")["networks"].as_array().unwrap().len(), 1);
     // It is the only one now.
     assert_eq!(lab.json("get-messages 1")["messages"][0]["text"], "there");

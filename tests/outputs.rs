@@ -75,25 +75,6 @@ const PICTURES: [(&str, &[u8]); 8] = [
 #[test]
 fn the_ending_of_a_name_says_what_is_in_the_file() {
     let lab = Lab::new();
-    // Before anything is started, asked or written.
-    for line in [
-        "start-network -n 3 --plot x.bmp",
-        "plot-network x.bmp",
-        "plot-network x.svg --format png",
-        "trace-message last --dot x.html",
-        "trace-message last --html x.svg",
-    ] {
-        let error = lab.run(line).misuses(line);
-        assert!(
-            error.contains("next: use a name that ends with one of these: "),
-            "{line}: {error}"
-        );
-    }
-    assert!(lab.processes().is_empty());
-    assert!(
-        fs::read_dir(lab.directory()).unwrap().all(|entry| entry.unwrap().file_name() == "state")
-    );
-
     lab.start("circular -n 3 --plot first.PDF");
     lab.ok("send-message 1 apple");
     let begins = |name: &str, with: &[u8]| {

@@ -41,7 +41,7 @@ enum Kind {
 
 impl Error {
     /// The command was right, and yet it failed.
-    pub(super) fn failed(
+    pub(crate) fn failed(
         what: impl Into<String>,
         why: impl Into<String>,
         next: impl Into<String>,

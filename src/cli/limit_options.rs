@@ -9,9 +9,10 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 
-use crate::cli::Error;
 use crate::cli::args::strategy_options;
 use crate::cli::render::time_text::exact;
+use crate::cli::{Error, output};
+use crate::compat::settings as compat;
 use crate::network::Settings;
 use crate::protocol::{ConfigError, Limits, PartnerChoice, Timing};
 
@@ -86,6 +87,7 @@ impl Changes {
 
     fn limits(&self, nodes: u32) -> Result<Limits, Error> {
         let limits: Limits = changed("limit", &Limits::default(), &self.limits)?;
+        let limits = compat::raise_limits(limits, nodes, output::warn);
         limits.validate_for(nodes).map_err(|error| contradiction(&error))?;
         let ranges = limits.id_ranges_max;
         if (ranges as u64) < u64::from(nodes) {
@@ -101,6 +103,7 @@ impl Changes {
 
     fn timing(&self) -> Result<Timing, Error> {
         let timing: Timing = changed("timing", &Timing::default(), &self.timing)?;
+        let timing = compat::raise_intervals(timing, output::warn);
         timing.validate().map_err(|error| contradiction(&error))?;
         Ok(timing)
     }
@@ -120,11 +123,6 @@ fn contradiction(error: &ConfigError) -> Error {
             let next = format!("lower {least}, or raise {most} with another --timing");
             return intervals(why, next);
         }
-        ConfigError::TooShort { interval, value } => {
-            let (interval, value) = (hyphened(interval), exact(value));
-            let why = format!("{interval} is {value}: a node that acts so often does nothing else");
-            return intervals(why, "choose 1ms or more".into());
-        }
         ConfigError::TooLong { interval, most, .. } => {
             let why = format!("{} is at most {}", hyphened(interval), exact(most));
             return intervals(why, "choose a shorter one".into());
@@ -134,10 +132,7 @@ fn contradiction(error: &ConfigError) -> Error {
             "choose a smaller one"
         }
         ConfigError::TooLarge { .. } => "choose a smaller one",
-        ConfigError::TooSmall { limit: "retained_bytes_max", .. } => {
-            "raise retained-bytes-max, or lower text-bytes-max"
-        }
-        ConfigError::TooSmall { .. } => "choose a larger one",
+        ConfigError::TooSmall { .. } | ConfigError::TooShort { .. } => "choose a larger one",
         ConfigError::Zero { .. }
         | ConfigError::NodeZero
         | ConfigError::IncarnationZero
@@ -185,7 +180,7 @@ fn changed<T: Serialize + DeserializeOwned>(
     changes: &[String],
 ) -> Result<T, Error> {
     let mut fields = fields(defaults);
-    for change in changes {
+    for change in &compat::rename(option, changes, output::warn) {
         make(&mut fields, change).map_err(|why| {
             let what = format!("cannot use --{option} {change}");
             let next = "`gossip help limits` lists all names and their defaults";
@@ -300,15 +295,8 @@ mod tests {
         let error = limits(&["id-ranges-max=3"]).unwrap_err().to_string();
         assert!(error.contains("id-ranges-max is 3 and there are 4 nodes"), "{error}");
         assert!(limits(&["id-ranges-max=4"]).is_ok());
-        let error = limits(&["messages-max=63"]).unwrap_err().to_string();
-        assert!(
-            error.contains("messages-max is at least 64") && error.contains("it is 63"),
-            "{error}"
-        );
-        assert!(limits(&["messages-max=64"]).is_ok());
-        let error = limits(&["retained-bytes-max=975999"]).unwrap_err().to_string();
-        assert!(error.contains("retained-bytes-max is at least 976000"), "{error}");
-        assert!(limits(&["retained-bytes-max=976000"]).is_ok());
+        assert_eq!(limits(&["messages-max=63"]).unwrap().messages_max, 64);
+        assert_eq!(limits(&["retained-bytes-max=975999"]).unwrap().retained_bytes_max, 976_000);
         assert!(limits(&["retained-bytes-max=32000", "text-bytes-max=1000"]).is_ok());
         let error = limits(&["wanted-per-peer-max=18446744073709551615"]).unwrap_err().to_string();
         assert!(error.contains("wanted-per-peer-max is at most 4294967295"), "{error}");

@@ -6,7 +6,7 @@ use std::time::Duration;
 use rustix::io::Errno;
 use rustix::process::Signal;
 
-use super::state::NetworkDir;
+use super::state::{Lock, NetworkDir};
 use super::{
     Error, History, Matter, NodeRecord, Progress, Record, StateDir, StopReport, asking,
     fault_record,
@@ -57,14 +57,8 @@ impl StateDir {
         // If it cannot be written they are signalled, no more.
         let _ = dir.mark_removed(&record, |_| true);
 
-        // A node that was removed before is no news.
-        let concerned = |node: &&NodeRecord| !node.removed || record.is_up(node);
-        let nodes = record.nodes.iter().filter(concerned).cloned().collect();
-        let report = end(&record, nodes, &Request::Stop, progress);
-        if report.left.is_empty() {
-            let ended = (report.asked.len() + report.signalled.len()) as u64;
-            dir.remove(&lock).map_err(|error| stays(&dir.name, ended, error))?;
-        } else {
+        let report = dir.stop(&record, &lock, progress)?;
+        if !report.left.is_empty() {
             let mut record = record;
             record.nodes.retain(|node| report.left.contains(&node.node));
             // The report says the same.
@@ -176,6 +170,24 @@ fn stays(name: &str, ended: u64, error: Error) -> Error {
 }
 
 impl NetworkDir {
+    /// Ends the nodes of `record`, and removes this directory if none is left.
+    pub(crate) fn stop(
+        &self,
+        record: &Record,
+        lock: &Lock,
+        progress: &mut dyn FnMut(Progress),
+    ) -> Result<StopReport, Error> {
+        // Nodes that were removed earlier are not reported again.
+        let concerned = |node: &&NodeRecord| !node.removed || record.is_up(node);
+        let nodes = record.nodes.iter().filter(concerned).cloned().collect();
+        let report = end(record, nodes, &Request::Stop, progress);
+        if report.left.is_empty() {
+            let ended = (report.asked.len() + report.signalled.len()) as u64;
+            self.remove(lock).map_err(|error| stays(&self.name, ended, error))?;
+        }
+        Ok(report)
+    }
+
     /// Writes down when something happened to a node. Where that fails, it has happened all the same, and
     /// its time is not known. Call it with the lock held.
     fn remember(&self, change: impl FnOnce(&mut History)) {

@@ -42,14 +42,14 @@ struct Versioned {
 
 /// The directory of one network.
 #[derive(Clone, Debug)]
-pub(super) struct NetworkDir {
-    pub(super) name: String,
-    pub(super) path: PathBuf,
+pub(crate) struct NetworkDir {
+    pub(crate) name: String,
+    pub(crate) path: PathBuf,
 }
 
 /// The right to change a network's state, given up when dropped.
 #[derive(Debug)]
-pub(super) struct Lock {
+pub(crate) struct Lock {
     _file: File,
 }
 
@@ -151,8 +151,8 @@ impl NetworkDir {
         logs.ancestors().take(3).try_for_each(check_closed)
     }
 
-    /// The record, if there is one.
-    pub(super) fn read(&self) -> Result<Option<Record>, Error> {
+    /// The contents of the record file, if it exists and can be trusted.
+    pub(crate) fn read_bytes(&self) -> Result<Option<Vec<u8>>, Error> {
         self.check()?;
         let path = self.record_file();
         let Some((text, owner)) = read_file(&path)? else { return Ok(None) };
@@ -162,6 +162,13 @@ impl NetworkDir {
             let reason = format!("it belongs to user {owner}, and this is user {}", me.as_raw());
             return Err(Error::StateOpen(path, reason));
         }
+        Ok(Some(text))
+    }
+
+    /// The record, if there is one.
+    pub(super) fn read(&self) -> Result<Option<Record>, Error> {
+        let Some(text) = self.read_bytes()? else { return Ok(None) };
+        let path = self.record_file();
         let record = parse(&text, &path)?;
         // Its numbers of processes mean nothing here.
         if record.place != place::here() {
@@ -198,7 +205,7 @@ impl NetworkDir {
     }
 
     /// Takes the lock of a network that exists.
-    pub(super) fn lock_existing(&self) -> Result<Lock, Error> {
+    pub(crate) fn lock_existing(&self) -> Result<Lock, Error> {
         self.lock(LOCK_WITHIN, &|| false)
     }
 

@@ -7,5 +7,6 @@ mod harness;
 
 mod api;
 mod json;
+mod restored;
 mod surface;
 mod trace;

@@ -5,6 +5,7 @@ use std::ffi::OsString;
 
 use crate::cli::render::listing;
 use crate::cli::{Error, args};
+use crate::compat::networks::OldNetwork;
 use crate::network::StateDir;
 
 /// Names the network for all commands of a shell.
@@ -22,7 +23,14 @@ pub(crate) fn named(given: Option<&str>) -> Result<String, Error> {
 pub(crate) fn running(given: Option<&str>) -> Result<String, Error> {
     match chosen(given)? {
         Some(name) => Ok(name),
-        None => only(StateDir::from_env()?.running()?),
+        None => {
+            let state = StateDir::from_env()?;
+            let mut names = state.running()?;
+            names.extend(OldNetwork::all(&state).into_iter().map(|old| old.record.name));
+            names.sort_unstable();
+            names.dedup();
+            only(names)
+        }
     }
 }
 
@@ -47,8 +55,11 @@ fn chosen(given: Option<&str>) -> Result<Option<String>, Error> {
     })
 }
 
-/// The only one of these; that of the usual name where there is none, for the error to speak of.
+/// `default` if it runs or if nothing does, otherwise the only running network.
 fn only(mut running: Vec<String>) -> Result<String, Error> {
+    if running.iter().any(|name| name == DEFAULT) {
+        return Ok(DEFAULT.into());
+    }
     if running.len() > 1 {
         return Err(Error::misused(
             "it is not clear which network is meant",
@@ -71,8 +82,9 @@ mod tests {
         let of = |names: &[&str]| only(names.iter().map(ToString::to_string).collect());
         assert_eq!(of(&[]).as_deref(), Ok("default"));
         assert_eq!(of(&["ring"]).as_deref(), Ok("ring"));
-        let error = of(&["default", "ring"]).unwrap_err().to_string();
-        assert!(error.contains("default and ring run"), "{error}");
-        assert!(error.contains("add `--network default`"), "{error}");
+        assert_eq!(of(&["default", "ring"]).as_deref(), Ok("default"));
+        let error = of(&["grid", "ring"]).unwrap_err().to_string();
+        assert!(error.contains("grid and ring run"), "{error}");
+        assert!(error.contains("add `--network grid`"), "{error}");
     }
 }

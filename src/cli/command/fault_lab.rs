@@ -103,11 +103,7 @@ pub(crate) fn inject(global: &Global, args: &InjectArgs) -> Result<(), Error> {
     }
     let (from, to) = (ranges(&args.from), ranges(&args.to));
     if matches!(*from, [(first, last)] if first == last && from == to) {
-        return Err(Error::misused(
-            "this fault would do nothing",
-            "it is about one node alone, and a node sends nothing to itself",
-            "name another node in --from or --to, or leave one of them out",
-        ));
+        output::warn("this fault has no effect: a node sends nothing to itself");
     }
     add(global, Fault::Effect(FaultRule { from, to, effect }))
 }

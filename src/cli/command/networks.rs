@@ -13,6 +13,7 @@ use crate::cli::render::{
 };
 use crate::cli::survey::{self, Asked};
 use crate::cli::{Error, Global, output};
+use crate::compat::networks::OldNetwork;
 use crate::control::{Request, Response};
 use crate::network::{self, Record, StateDir, StopReport};
 use crate::protocol::{Counters, NodeId, PeerInfo, PeerState, Status, Wall};
@@ -67,7 +68,11 @@ pub(crate) fn stop_if_running(network: &str) -> Result<(), Error> {
 /// Stops a network while a progress bar grows.
 fn stopped(network: &str) -> Result<StopReport, network::Error> {
     let mut progress = Progress::of_nodes("stopping");
-    StateDir::from_env()?.stop(network, &mut |now| progress.show(now.done, now.total))
+    let mut show = |now: network::Progress| progress.show(now.done, now.total);
+    match OldNetwork::named(network) {
+        Some(old) => old.stop(&mut show),
+        None => StateDir::from_env()?.stop(network, &mut show),
+    }
 }
 
 /// Nodes that are still there are a failure: their ports stay taken.
@@ -295,6 +300,10 @@ fn show_json(record: &Record, nodes: &[Asked<Status>]) -> document::NetworkShown
 pub(crate) fn list(global: &Global) -> Result<(), Error> {
     let state = StateDir::from_env()?;
     let mut networks = state.list()?;
+    for old in OldNetwork::all(&state) {
+        output::warn(&old.unusable().on_one_line());
+        networks.push((old.record.name.clone(), Ok(old.record)));
+    }
     for network::Elsewhere { name, host, directory } in state.elsewhere() {
         output::note(&format!(
             "network {name} of host {host} was started at another boot or in another container, and is left alone: {}",

@@ -65,19 +65,20 @@ pub(crate) enum Format {
 }
 
 impl Format {
-    /// What a file of this name is expected to hold: DOT where the name has no ending.
-    pub(crate) fn of(path: &Path) -> Result<Self, Error> {
-        Ok(Self::named(path)?.unwrap_or(Self::Dot))
+    /// The format that a file's extension names, or DOT.
+    pub(crate) fn of(path: &Path) -> Self {
+        Self::named(path).unwrap_or(Self::Dot)
     }
 
-    /// What the ending of a file's name says. Fails where it is of something that we cannot make.
-    fn named(path: &Path) -> Result<Option<Self>, Error> {
-        let Some(ending) = path.extension() else { return Ok(None) };
-        let ending = ending.to_string_lossy();
-        Self::from_str(&ending, true).map(Some).map_err(|_| {
-            let known: Vec<String> = Self::value_variants().iter().map(word).collect();
-            false_name("a picture", path, &known.join(", "))
-        })
+    fn named(path: &Path) -> Option<Self> {
+        Self::from_str(path.extension()?.to_str()?, true).ok()
+    }
+
+    /// Warns if the extension of `path` suggests other contents.
+    pub(crate) fn warn_if_misnamed(self, path: &Path) {
+        if path.extension().is_some() && Self::named(path) != Some(self) {
+            warn_misnamed(&word(&self), path);
+        }
     }
 
     /// Fails where this machine cannot make such pictures.
@@ -94,6 +95,10 @@ impl Format {
         let text = dot::to_dot(picture);
         if self == Self::Dot { Ok(text.into_bytes()) } else { graphviz::draw(&text, self) }
     }
+}
+
+fn warn_misnamed(format: &str, path: &Path) {
+    output::warn(&format!("writing {format} to {}, despite its extension", path.display()));
 }
 
 /// The error for a name that would say something else than what is in the file.
@@ -114,16 +119,9 @@ pub(crate) fn default_file(network: &str, format: Format) -> PathBuf {
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let file = args.file.as_deref();
     output::alone_on_stdout(("the picture", "FILE", file), ("JSON", "--json", global.json))?;
-    // Where the format is given, an ending that names none may stand for anything.
-    let named = match (file.map(Format::named).transpose(), args.format) {
-        (Err(_), Some(_)) => None,
-        (named, _) => named?.flatten(),
-    };
-    let format = args.format.or(named).unwrap_or(Format::Dot);
+    let format = args.format.or(file.map(Format::of)).unwrap_or(Format::Dot);
     let path = args.file.clone().unwrap_or_else(|| default_file(&global.network, format));
-    if named.is_some_and(|named| named != format) {
-        return Err(false_name(&word(&format), &path, &word(&format)));
-    }
+    format.warn_if_misnamed(&path);
     format.check()?;
     let record = StateDir::from_env()?.load(&global.network)?;
     let file = PlotFile::open(&path, "the overlay")?;
@@ -233,14 +231,10 @@ mod tests {
             ("a.jpeg", Format::Jpg),
             ("a.eps", Format::Eps),
         ] {
-            assert_eq!(of(name).unwrap(), format);
+            assert_eq!(of(name), format);
         }
-        for other in ["a.dot", "a.gv", "svg", "-", "/dev/stdout", ".svg"] {
-            assert_eq!(of(other).unwrap(), Format::Dot, "{other}");
-        }
-        for other in ["a.bmp", "a.html", "a.svg.gz", "a.dot~"] {
-            let error = of(other).unwrap_err().to_string();
-            assert!(error.contains("dot, svg, png, jpg, gif, pdf, ps, eps"), "{error}");
+        for other in ["a.dot", "a.gv", "svg", "-", "/dev/stdout", ".svg", "a.txt", "a.svg.gz"] {
+            assert_eq!(of(other), Format::Dot, "{other}");
         }
         assert_eq!(default_file("ring", Format::Png), Path::new("gossip-ring.png"));
     }

@@ -177,7 +177,8 @@ fn check_full(kind: Kind, nodes: u32, partners: PartnerChoice) -> Result<(), Err
 
 /// Opens the file and draws what goes into it, before anything is started.
 fn open_plot(path: &Path, picture: &Picture) -> Result<(PlotFile, Vec<u8>), Error> {
-    let format = Format::of(path)?;
+    let format = Format::of(path);
+    format.warn_if_misnamed(path);
     let file = PlotFile::open(path, "the topology")?;
     Ok((file, format.draw(picture)?))
 }

@@ -6,6 +6,7 @@ use crate::cli::render::spread_text::covered;
 use crate::cli::render::{document, escape, fault_text, links_text};
 use crate::cli::survey;
 use crate::cli::{Error, Global, output};
+use crate::compat::networks::OldNetwork;
 use crate::network::{Record, StateDir};
 use crate::spread::{NodeState, Overlay, Trace};
 
@@ -20,9 +21,14 @@ have the newest message.";
 /// Shows each network, or the one that somebody named.
 pub(crate) fn run(global: &Global) -> Result<(), Error> {
     let state = StateDir::from_env()?;
-    let networks = match global.is_named {
-        true => vec![(global.network.clone(), state.load(&global.network))],
-        false => state.list()?,
+    let networks: Vec<_> = match global.is_named {
+        true => vec![(global.network.clone(), state.load(&global.network).map_err(Error::from))],
+        false => {
+            let current =
+                state.list()?.into_iter().map(|(name, record)| (name, record.map_err(Error::from)));
+            let old = OldNetwork::all(&state).into_iter();
+            current.chain(old.map(|old| (old.record.name.clone(), Err(old.unusable())))).collect()
+        }
     };
     if networks.is_empty() && !global.json {
         output::note("you have no networks; `gossip start-network` starts one");
@@ -32,9 +38,9 @@ pub(crate) fn run(global: &Global) -> Result<(), Error> {
     for (name, record) in networks {
         let (text, document) = match record {
             Ok(record) => one(&record),
-            Err(error) if global.is_named => return Err(error.into()),
+            Err(error) if global.is_named => return Err(error),
             Err(error) => {
-                let reason = Error::from(error).on_one_line();
+                let reason = error.on_one_line();
                 (
                     format!("{name}  broken: {reason}\n"),
                     document::Health::Broken { network: name, broken: reason },

@@ -3,7 +3,7 @@
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 
-use super::{Format, PlotFile, false_name};
+use super::{Format, PlotFile, warn_misnamed};
 use crate::cli::{Error, output};
 use crate::picture::{self, Scene};
 use crate::spread::Trace;
@@ -44,7 +44,7 @@ impl Pictures {
         if let Some(html) = &self.html
             && !html.extension().is_none_or(is_page)
         {
-            return Err(false_name("the page", html, "html"));
+            warn_misnamed("html", html);
         }
         let Some(dot) = &self.dot else { return Ok(()) };
         if self.html.as_ref().is_some_and(|html| is_same(dot, html)) {
@@ -61,14 +61,16 @@ impl Pictures {
                 "draw one after the other, or use --html, whose page shows any of them",
             ));
         }
-        Format::of(dot)?.check()
+        let format = Format::of(dot);
+        format.warn_if_misnamed(dot);
+        format.check()
     }
 
     /// Writes those that were asked for, and says so beside the result.
     pub(crate) fn write(&self, scene: &Scene, traces: &[Trace]) -> Result<(), Error> {
         if let (Some(path), [trace]) = (&self.dot, traces) {
             let file = PlotFile::open(path, "the infection tree")?;
-            file.write(&Format::of(path)?.draw(&picture::tree(trace, scene))?)?;
+            file.write(&Format::of(path).draw(&picture::tree(trace, scene))?)?;
             note(path, "the infection tree is drawn in", "");
         }
         if let Some((path, page)) = self.html.as_ref().zip(picture::page(traces, scene)) {

@@ -1,0 +1,81 @@
+//! Networks that release d697a66 started. They can be listed and stopped; their nodes speak wire
+//! version 1 and an older control protocol, so no other command can use them.
+//!
+//! Their state is in `NAME` instead of `NAME@PLACE`. It is never rewritten, so that the program
+//! that started them can still read it.
+
+use std::fs;
+
+use serde_json::{Value, json};
+
+use crate::cli;
+use crate::network::{
+    Error, NetworkDir, Progress, RECORD_VERSION, Record, Settings, StateDir, StopReport,
+};
+use crate::topology::Kind;
+
+/// A running network of release d697a66.
+pub(crate) struct OldNetwork {
+    directory: NetworkDir,
+    pub(crate) record: Record,
+}
+
+impl OldNetwork {
+    /// All that have a live node on this host.
+    pub(crate) fn all(state: &StateDir) -> Vec<Self> {
+        let entries = fs::read_dir(state.path()).into_iter().flatten().flatten();
+        entries.filter_map(|entry| Self::open(state, entry.file_name().to_str()?)).collect()
+    }
+
+    /// The one that `name` refers to. A current network with the same name takes precedence.
+    pub(crate) fn named(name: &str) -> Option<Self> {
+        let state = StateDir::from_env().ok()?;
+        let network = Self::open(&state, name)?;
+        state.running().ok()?.iter().all(|current| current != name).then_some(network)
+    }
+
+    fn open(state: &StateDir, name: &str) -> Option<Self> {
+        let path = state.directory(name).ok()?.with_file_name(name);
+        let directory = NetworkDir { name: name.to_owned(), path };
+        let record = read(&directory)?;
+        record.any_up().then_some(Self { directory, record })
+    }
+
+    /// The error for any command other than listing and stopping.
+    pub(crate) fn unusable(&self) -> cli::Error {
+        let name = &self.directory.name;
+        cli::Error::failed(
+            format!("network {name} was started by an older release"),
+            "its nodes use wire version 1, so this release can only list and stop it",
+            format!("run `gossip stop-network --network {name}`, then start it again"),
+        )
+    }
+
+    /// Ends the nodes and, if all of them ended, removes the state.
+    pub(crate) fn stop(self, progress: &mut dyn FnMut(Progress)) -> Result<StopReport, Error> {
+        let lock = self.directory.lock_existing()?;
+        // The previous holder of the lock may have added nodes.
+        let record = read(&self.directory).unwrap_or(self.record);
+        self.directory.stop(&record, &lock, progress)
+    }
+}
+
+/// Reads an old record. One from another boot or host is ignored: its pids mean nothing here.
+fn read(directory: &NetworkDir) -> Option<Record> {
+    let mut record: Value = serde_json::from_slice(&directory.read_bytes().ok()??).ok()?;
+    let boot_id = procfs::sys::kernel::random::boot_id().ok()?;
+    if record["version"] != RECORD_VERSION || record["boot_id"] != boot_id.trim() {
+        return None;
+    }
+    record["kind"] = match record["kind"].take() {
+        Value::Null => Value::Null,
+        Value::String(kind) if kind == "powerlaw" => json!(Kind::POWERLAW),
+        Value::String(kind) => json!({ "kind": kind }),
+        random => json!({ "kind": "random", "degree": random["random"]["degree"] }),
+    };
+    // Nothing that lists or stops a network reads these.
+    record["settings"] = json!(Settings::default());
+    record["place"] = json!("");
+    record["host"] = json!("");
+    serde_json::from_value(record).ok()
+}

@@ -1,0 +1,146 @@
+//! Command lines, running networks and peers of release d697a66.
+
+use std::fs;
+use std::net::UdpSocket;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use gossip::protocol::MAGIC;
+use serde_json::{Value, json};
+
+use crate::harness::{Bystander, Lab, wait_for};
+
+#[test]
+fn former_names_set_their_successors() {
+    let lab = Lab::new();
+    lab.start(
+        "circular -n 2 --limit unsettled_max=7 --timing settle-timeout-max=9s \
+         --timing settle-timeout-min=3s --timing settle-time-initial=30ms \
+         --timing settle-retry-max=4s",
+    );
+    let settings = lab.record().settings;
+    assert_eq!(settings.limits.in_flight_max, 7);
+    assert_eq!(settings.timing.ack_timeout_min, Duration::from_secs(3));
+    assert_eq!(settings.timing.ack_timeout_max, Duration::from_secs(9));
+    assert_eq!(settings.timing.ack_timeout_initial, Duration::from_millis(30));
+    assert_eq!(settings.timing.ack_retry_max, Duration::from_secs(4));
+}
+
+#[test]
+fn removed_names_and_low_values_are_accepted_with_a_warning() {
+    let lab = Lab::new();
+    let run = lab.run(&format!(
+        "start-network circular -n 2 --ports-origin {} --limit messages-max=1 --limit sample-max=1 \
+         --timing probe-interval=1us --timing want-timeout=1s --timing settle-timeout-min=5s",
+        lab.ports_origin()
+    ));
+    for name in ["messages-max", "sample-max", "probe-interval", "want-timeout"] {
+        assert_eq!(run.stderr.matches(name).count(), 1, "{name}: {run:?}");
+    }
+    run.ok("start-network");
+    let settings = lab.record().settings;
+    assert_eq!((settings.limits.messages_max, settings.limits.sample_max), (32, 8));
+    assert_eq!(settings.timing.probe_interval, Duration::from_millis(1));
+}
+
+#[test]
+fn pictures_can_have_any_file_name() {
+    let lab = Lab::new();
+    lab.start("circular -n 3 --plot start.txt");
+    lab.ok("send-message 1 apple");
+    lab.ok("plot-network overlay.txt");
+    lab.ok("plot-network overlay.svg --format dot");
+    lab.ok("trace-message last --dot tree.txt --html page.txt");
+    for file in ["start.txt", "overlay.txt", "overlay.svg", "tree.txt"] {
+        assert!(lab.tool("dot").args(["-Tplain", file]).output().unwrap().status.success());
+    }
+    assert!(fs::read_to_string(lab.directory().join("page.txt")).unwrap().contains("<html"));
+}
+
+#[test]
+fn a_fault_from_a_node_to_itself_is_accepted() {
+    let lab = Lab::new();
+    lab.start("circular -n 2");
+    assert_eq!(lab.json("inject-faults --from 1 --to 1 --loss 1%")["faults"][0]["loss"], 0.01);
+}
+
+/// Starts four nodes and replaces their state with a record that d697a66 wrote. The record has
+/// another key, so the nodes refuse control requests, as old nodes do.
+fn start_old_network(lab: &Lab) -> (PathBuf, Value) {
+    lab.start("circular -n 4");
+    let mut record: Value =
+        serde_json::from_str(include_str!("fixtures/network-d697a66.json")).unwrap();
+    record["boot_id"] =
+        json!(fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap().trim());
+    for (index, node) in lab.record().nodes.iter().enumerate() {
+        record["nodes"][index]["process"] = json!(node.process);
+        record["nodes"][index]["addr"] = json!(node.addr);
+    }
+    let directory = lab.remembered("default").with_file_name("default");
+    fs::rename(lab.remembered("default"), &directory).unwrap();
+    let file = directory.join("network.json");
+    fs::write(&file, record.to_string()).unwrap();
+    (file, record)
+}
+
+#[test]
+fn an_old_network_is_listed_and_stopped() {
+    let lab = Lab::new();
+    let (file, mut record) = start_old_network(&lab);
+    for (stored, kind) in [
+        (json!("powerlaw"), json!("powerlaw")),
+        (json!("circular"), json!("circular")),
+        (json!({ "random": { "degree": 3 } }), json!("random")),
+        (Value::Null, Value::Null),
+    ] {
+        record["kind"] = stored;
+        fs::write(&file, record.to_string()).unwrap();
+        let listed = &lab.json("list-networks")["networks"][0];
+        assert_eq!((&listed["up"], &listed["topology"]["kind"]), (&json!(4), &kind), "{listed}");
+    }
+    assert_eq!(lab.json("status")["networks"][0]["network"], "default");
+    for line in ["start-network", "send-message 1 apple", "add-node"] {
+        assert!(lab.fails(line).contains("gossip stop-network"), "{line}");
+    }
+    assert_eq!(fs::read_to_string(&file).unwrap(), record.to_string());
+    lab.ok("stop-network");
+    lab.until_empty();
+    assert!(!file.parent().unwrap().exists());
+}
+
+#[test]
+fn an_old_record_never_ends_foreign_processes() {
+    let lab = Lab::new();
+    let (file, mut record) = start_old_network(&lab);
+    let mut other_boot = record.clone();
+    other_boot["boot_id"] = json!("another");
+    fs::write(&file, other_boot.to_string()).unwrap();
+    lab.fails("stop-network");
+    assert_eq!(lab.processes().len(), 4);
+
+    let mut bystander = Bystander::new();
+    let mut extra = record["nodes"][0].clone();
+    extra["node"] = json!(5);
+    extra["process"] = json!(gossip::network::ProcessId::of(bystander.pid()).unwrap());
+    record["nodes"].as_array_mut().unwrap().push(extra);
+    fs::write(&file, record.to_string()).unwrap();
+    assert_eq!(lab.run("stop-network").code, Some(1));
+    assert!(bystander.echoes());
+}
+
+#[test]
+fn a_peer_with_another_wire_version_is_reported_once() {
+    let lab = Lab::new();
+    lab.start("circular -n 1");
+    let peers = [(); 2].map(|()| UdpSocket::bind("127.0.0.1:0").unwrap());
+    let datagram = [&MAGIC[..], &[1], &[0; 40]].concat();
+    for peer in [&peers[0], &peers[0], &peers[0], &peers[1]] {
+        peer.send_to(&datagram, lab.record().nodes[0].addr).unwrap();
+    }
+    let reports = |peer: &UdpSocket| {
+        let log = fs::read_to_string(lab.remembered("default").join("logs/node-1.log")).unwrap();
+        log.matches(&peer.local_addr().unwrap().to_string()).count()
+    };
+    wait_for("the second peer to be reported", || reports(&peers[1]) == 1);
+    assert_eq!(reports(&peers[0]), 1);
+}
