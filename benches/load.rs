@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use gossip::runtime::clock;
-use gossip::topology::Kind;
+use gossip_node::runtime::clock;
+use gossip_sim::topology::Kind;
 use rustix::process::{getpriority_process, setpriority_process};
 
 use crate::figure::Outcome;

@@ -28,7 +28,6 @@ mod yardstick;
 use std::process::ExitCode;
 
 use clap::Parser;
-
 use figure::{Outcome, Report};
 use options::Options;
 use parts::{costs, latency, lossy, throughput};

@@ -5,10 +5,10 @@ use std::collections::btree_map::{BTreeMap, Entry};
 use std::net::TcpStream;
 use std::process::{Command, Stdio};
 
-use gossip::control::{Hello, Request, Response, Token, VERSION, frame};
 use gossip::network::{CONTROL_TIMEOUT, Record, StateDir};
-use gossip::protocol::{MessageId, MessageInfo, MessageQuery, NodeId, Which};
-use gossip::topology::Kind;
+use gossip_node::control::{Hello, Request, Response, Token, VERSION, frame};
+use gossip_protocol::{MessageId, MessageInfo, MessageQuery, NodeId, Which};
+use gossip_sim::topology::Kind;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use crate::figure::Outcome;

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use gossip::runtime::clock;
+use gossip_node::runtime::clock;
 
 use crate::figure::{Outcome, failure};
 use crate::options::Options;

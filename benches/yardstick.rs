@@ -4,7 +4,7 @@ use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-use gossip::topology::{self, Kind};
+use gossip_sim::topology::{self, Kind};
 
 use crate::figure::Outcome;
 use crate::load::{Network, SEED, TEXT, Tally};

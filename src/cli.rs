@@ -34,13 +34,13 @@ use command::{
     start_network, trace_message, watch_network,
 };
 pub use error::Error;
+use gossip_node::runtime::clock;
 pub use help::completions::answer_shell;
 use help::{completions, man_pages, next_steps};
-pub use render::document::json_schema;
 
+pub use crate::api::json_schema;
 use crate::compat::networks::OldNetwork;
 use crate::network::StateDir;
-use crate::runtime::clock;
 
 const ABOUT: &str = "Start, watch, break and measure gossip networks on real UDP sockets";
 

@@ -5,5 +5,6 @@
 
 pub(crate) mod json;
 pub(crate) mod networks;
+pub(crate) mod paths;
 pub(crate) mod settings;
 pub(crate) mod trace;

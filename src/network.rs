@@ -7,17 +7,16 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use gossip_node::control::Token;
+use gossip_node::control::client::Client;
+use gossip_node::runtime::clock;
+use gossip_protocol::{Incarnation, Key, Limits, NodeId, PeerAddr, Spreading, Timing};
+use gossip_sim::topology::file::Particulars;
+use gossip_sim::topology::{Graph, Kind};
 use rand::TryRng;
 use rand::rngs::SysRng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-
-use crate::control::Token;
-use crate::control::client::Client;
-use crate::protocol::{Incarnation, Key, Limits, NodeId, PeerAddr, Spreading, Timing};
-use crate::runtime::clock;
-use crate::topology::file::Particulars;
-use crate::topology::{Graph, Kind};
 
 mod asking;
 mod changes;
@@ -39,13 +38,12 @@ pub use fault_record::{FAULTS_MAX, Fault, History, Matter, TROUBLES_MAX, Trouble
 pub use host::allowance::allow_files;
 pub use host::node_log::{CappedLog, LOG_BYTES_MAX};
 pub use host::process_id::Holder;
+use host::{allowance, node_log, ports};
 pub use relink::Rewired;
 pub(crate) use state::NetworkDir;
+use state::place;
 pub use state::place::Elsewhere;
 pub use state::{NAME_CHARS_MAX, RECORD_VERSION};
-
-use host::{allowance, node_log, ports};
-use state::place;
 
 /// How long a command waits for a node's answer.
 pub const CONTROL_TIMEOUT: Duration = Duration::from_secs(5);

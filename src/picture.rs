@@ -7,8 +7,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::topology::file::Labels;
-use crate::topology::{Graph, Kind};
+use gossip_sim::topology::file::Labels;
+use gossip_sim::topology::{Graph, Kind};
 
 mod bend;
 pub mod dot;
@@ -19,12 +19,11 @@ mod page;
 pub mod results_page;
 mod tree_picture;
 
+use layout::Place;
+use look::{LinkLook, NodeLook, Sample};
 pub use overlay_picture::overlay;
 pub use page::page;
 pub use tree_picture::tree;
-
-use layout::Place;
-use look::{LinkLook, NodeLook, Sample};
 
 /// A hub is drawn larger, up to this many times the usual diameter.
 const HUB_SCALE_MAX: f64 = 2.0;
@@ -190,8 +189,9 @@ fn counted(count: usize, unit: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use gossip_sim::topology::build;
+
     use super::*;
-    use crate::topology::build;
 
     #[test]
     fn only_hubs_are_drawn_larger() {

@@ -6,8 +6,8 @@ mod harness;
 
 use std::process::Child;
 
-use gossip::control::{Request, Response};
-use gossip::protocol::{AggregationId, NodeId, Origin};
+use gossip_node::control::{Request, Response};
+use gossip_protocol::{AggregationId, NodeId, Origin};
 use harness::{Lab, finish, signal, wait_for};
 use rustix::process::Signal;
 use serde_json::{Value, json};

@@ -15,7 +15,7 @@ use std::collections::VecDeque;
 use std::net::SocketAddr;
 
 use allocation_counter::measure;
-use gossip::protocol::{Config, Key, Monotonic, Node, NodeId, Now, Outputs, PeerAddr, Wall};
+use gossip_protocol::{Config, Key, Monotonic, Node, NodeId, Now, Outputs, PeerAddr, Wall};
 
 /// The node that is watched.
 const WATCHED: u32 = 1;
@@ -48,7 +48,7 @@ impl Table {
         let node = |number| {
             let mut config = Config::new(
                 NodeId(number),
-                gossip::protocol::testing::start(1),
+                gossip_protocol::testing::start(1),
                 Key([7; 32]),
                 number.into(),
             );

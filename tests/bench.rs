@@ -10,7 +10,7 @@ use std::thread;
 use std::time::Duration;
 
 use clap::Parser;
-use gossip::runtime::clock;
+use gossip_node::runtime::clock;
 use serde_json::{Value, json};
 
 #[path = "../benches/bare.rs"]
@@ -216,5 +216,5 @@ fn the_bare_forwarder_floods_a_ring() {
 
 #[test]
 fn both_ask_for_the_same_receive_buffer() {
-    assert_eq!(bare::RECEIVE_BUFFER_BYTES, gossip::runtime::RECEIVE_BUFFER_BYTES);
+    assert_eq!(bare::RECEIVE_BUFFER_BYTES, gossip_node::runtime::RECEIVE_BUFFER_BYTES);
 }

@@ -12,8 +12,8 @@ use std::os::unix::fs::PermissionsExt;
 use std::thread;
 
 use gossip::network::{NodeRecord, ProcessId, RECORD_VERSION, Record, Settings};
-use gossip::protocol::{Key, NodeId};
-use gossip::topology::Kind;
+use gossip_protocol::{Key, NodeId};
+use gossip_sim::topology::Kind;
 use harness::{Bystander, Lab, finish, place};
 
 const COMMANDS: [&str; 10] = [

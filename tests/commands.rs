@@ -6,8 +6,8 @@ mod harness;
 
 use std::collections::BTreeSet;
 
-use gossip::control::{Request, Response};
-use gossip::protocol::{FaultRule, NodeId};
+use gossip_node::control::{Request, Response};
+use gossip_protocol::{FaultRule, NodeId};
 use harness::Lab;
 use serde_json::{Value, json};
 

@@ -7,8 +7,8 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
-use gossip::control::Request;
 use gossip::{codec, control, protocol};
+use gossip_node::control::Request;
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{Rng, RngExt, SeedableRng};
 

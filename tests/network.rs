@@ -9,8 +9,8 @@ use std::fs;
 use std::io::Write;
 use std::net::{TcpStream, UdpSocket};
 
-use gossip::control::{Request, Response};
-use gossip::protocol::NodeId;
+use gossip_node::control::{Request, Response};
+use gossip_protocol::NodeId;
 use harness::{Lab, signal};
 use rustix::process::Signal;
 use serde_json::{Value, json};

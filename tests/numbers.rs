@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use gossip::protocol::{Limits, Timing};
+use gossip_protocol::{Limits, Timing};
 use serde_json::Value;
 
 /// The documents; for each, words in which `{}` stands for a number, and what each number is: a constant,

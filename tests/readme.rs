@@ -15,7 +15,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use gossip::runtime::clock;
+use gossip_node::runtime::clock;
 use harness::{Lab, PATIENCE, finish, path_to_program};
 
 /// The README is read at one sitting.
@@ -392,6 +392,6 @@ fn the_run_of_the_pictures_is_shown() {
 #[test]
 fn the_document_names_the_version_of_the_control_protocol() {
     let document = include_str!("../docs/wire-format.md");
-    let version = format!("a version of its own ({})", gossip::control::VERSION);
+    let version = format!("a version of its own ({})", gossip_node::control::VERSION);
     assert!(document.contains(&version), "{version}");
 }

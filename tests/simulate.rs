@@ -6,7 +6,7 @@ mod harness;
 
 use std::fs;
 
-use gossip::protocol::MAGIC;
+use gossip_protocol::MAGIC;
 use harness::{Lab, finish, signal, wait_for};
 use rustix::process::Signal;
 use serde_json::Value;

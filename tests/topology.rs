@@ -12,8 +12,8 @@ use std::io::Write as _;
 use std::process::{Command, Stdio};
 
 use gossip::picture;
-use gossip::topology::kind::ALL;
-use gossip::topology::{Adapted, Error, Graph, Kind, build, measure, neighbours, sample};
+use gossip_sim::topology::kind::ALL;
+use gossip_sim::topology::{Adapted, Error, Graph, Kind, build, measure, neighbours, sample};
 use harness::finish;
 
 fn random(degree: u32) -> Kind {

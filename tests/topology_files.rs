@@ -8,8 +8,8 @@ mod harness;
 use std::path::Path;
 
 use gossip::picture;
-use gossip::topology::file::{Leave, Network, Told, Unread, read};
-use gossip::topology::{Kind, build, neighbours};
+use gossip_sim::topology::file::{Leave, Network, Told, Unread, read};
+use gossip_sim::topology::{Kind, build, neighbours};
 use harness::{Lab, finish};
 
 /// The file of this name, as a topology.

@@ -9,7 +9,7 @@ mod simulated;
 
 use std::time::Duration;
 
-use gossip::topology::Kind;
+use gossip_sim::topology::Kind;
 use harness::Lab;
 use serde_json::{Value, json};
 

@@ -6,9 +6,9 @@ mod harness;
 
 use std::process::Child;
 
-use gossip::control::client::Subscription;
-use gossip::control::{Request, Response};
-use gossip::protocol::{Event, NodeId};
+use gossip_node::control::client::Subscription;
+use gossip_node::control::{Request, Response};
+use gossip_protocol::{Event, NodeId};
 use harness::{Lab, Lines, finish, wait_for};
 use rustix::process::Signal;
 use serde_json::Value;

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use gossip::protocol::{
+use gossip_protocol::{
     Config, Counters, Event, MAGIC, Monotonic, Node, NodeId, Now, Outputs, PeerAddr, Status,
     TAG_BYTES, UDP_PAYLOAD_BYTES_MAX, VERSION, Wall,
 };
@@ -53,7 +53,7 @@ impl Bench {
 
     /// One frame in each datagram, so that frames can be compared one by one.
     fn with(change: impl FnOnce(&mut Config)) -> Self {
-        let mut config = Config::new(NodeId(9), gossip::protocol::testing::start(1), key(), 1);
+        let mut config = Config::new(NodeId(9), gossip_protocol::testing::start(1), key(), 1);
         config.launch = Some(LAUNCH);
         config.neighbours =
             [8, 10].map(|node| PeerAddr { node: NodeId(node), addr: addr(node) }).to_vec();

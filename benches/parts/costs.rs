@@ -4,8 +4,8 @@
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use gossip::runtime::clock;
-use gossip::topology::Kind;
+use gossip_node::runtime::clock;
+use gossip_sim::topology::Kind;
 
 use crate::figure::{Outcome, Report, Rounds};
 use crate::load::{Network, RANDOM, SEED};

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use gossip::topology::Kind;
+use gossip_sim::topology::Kind;
 
 use crate::figure::{Outcome, Report, Rounds};
 use crate::load::{Network, RANDOM};

@@ -7,7 +7,7 @@
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use gossip::topology::Kind;
+use gossip_sim::topology::Kind;
 
 use super::latency::send_in_turn;
 use crate::figure::{Outcome, Report, Rounds};

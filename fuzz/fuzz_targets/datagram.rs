@@ -1,5 +1,5 @@
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|data: &[u8]| {
-    gossip::protocol::fuzzing::datagram(data);
+    gossip_protocol::fuzzing::datagram(data);
 });

@@ -1,5 +1,5 @@
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|data: &[u8]| {
-    let _ = gossip::protocol::fuzzing::node(data);
+    let _ = gossip_protocol::fuzzing::node(data);
 });

@@ -12,6 +12,7 @@
 
 use std::collections::BTreeMap;
 
+use part::Part;
 use rand::rngs::Xoshiro256PlusPlus;
 
 use crate::datagram::wire::{Frame, Share, Step};
@@ -20,7 +21,6 @@ use crate::ids::{NodeId, Origin};
 use crate::report::{AggregationId, AggregationInfo, AggregationTask};
 use crate::time::Monotonic;
 use crate::time::timers::Due;
-use part::Part;
 
 mod part;
 
@@ -79,7 +79,7 @@ impl Aggregation {
     }
 
     /// How many there are.
-    #[cfg(any(test, feature = "testing"))]
+    #[cfg(any(test, feature = "inspect"))]
     pub(crate) fn len(&self) -> usize {
         self.parts.len()
     }

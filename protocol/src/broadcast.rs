@@ -19,12 +19,6 @@
 
 use std::collections::BTreeMap;
 
-use crate::config::Config;
-use crate::effects::Effects;
-use crate::ids::link::{LinkChange, LinkState};
-use crate::ids::{MessageId, NodeId};
-use crate::time::Monotonic;
-use crate::time::timers::Due;
 use back_pressure::BackPressureState;
 use exchange::Exchange;
 use links::Links;
@@ -33,6 +27,13 @@ use repair::Repair;
 use send_window::SendWindow;
 use store::Store;
 use strategy::Strategy;
+
+use crate::config::Config;
+use crate::effects::Effects;
+use crate::ids::link::{LinkChange, LinkState};
+use crate::ids::{MessageId, NodeId};
+use crate::time::Monotonic;
+use crate::time::timers::Due;
 
 mod acks;
 mod back_pressure;

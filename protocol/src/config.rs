@@ -6,10 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+pub use spreading::{PartnerChoice, RoundPhase, Spreading, StrategyChoice};
 
 use crate::ids::{NodeId, PeerAddr, Start};
-
-pub use spreading::{PartnerChoice, RoundPhase, Spreading, StrategyChoice};
 
 mod spreading;
 

@@ -133,6 +133,9 @@ mod config;
 mod datagram;
 mod effects;
 mod ids;
+#[cfg(any(test, feature = "inspect"))]
+#[doc(hidden)]
+pub mod inspect;
 mod membership;
 mod node;
 mod report;
@@ -167,5 +170,5 @@ pub use report::{
 };
 #[cfg(any(test, feature = "testing"))]
 #[doc(hidden)]
-pub use testing::{fuzzing, inspect};
+pub use testing::fuzzing;
 pub use time::{Monotonic, Now, Wall};

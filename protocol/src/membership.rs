@@ -15,16 +15,17 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
+use overlay::Overlay;
+use partition::PartitionDetection;
+use peers::{Peers, Standing};
+use sample::Sample;
+
 use crate::config::Config;
 use crate::effects::Effects;
 use crate::ids::link::{Link, LinkChange, Sender};
 use crate::ids::{NodeId, PeerAddr};
 use crate::time::Monotonic;
 use crate::time::timers::{self, Due, Trickle};
-use overlay::Overlay;
-use partition::PartitionDetection;
-use peers::{Peers, Standing};
-use sample::Sample;
 
 mod liveness;
 mod overlay;

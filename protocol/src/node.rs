@@ -8,6 +8,8 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use report_once::ReportOnce;
+
 use crate::aggregation::Aggregation;
 use crate::broadcast::{self, Broadcast};
 use crate::config::{Config, RELAYS_MAX, StrategyChoice};
@@ -19,7 +21,6 @@ use crate::ids::{Incarnation, MessageId, NodeId, PeerAddr};
 use crate::membership::Membership;
 use crate::report::{Event, Notice, Refused};
 use crate::time::{Monotonic, Now};
-use report_once::ReportOnce;
 
 mod accounts;
 mod aggregating;

@@ -1,4 +1,4 @@
-//! For tests, fuzzers and the simulator: looking into a node from outside.
+//! Fuzz targets and test fixtures.
 
 #[cfg(test)]
 mod bad_paths;
@@ -8,7 +8,6 @@ mod dice;
 pub mod fuzzing;
 #[cfg(test)]
 mod identities;
-pub mod inspect;
 pub(crate) mod other_end;
 #[cfg(test)]
 mod recordings;
@@ -22,6 +21,7 @@ mod seventh_strategy;
 pub(crate) mod table;
 
 use crate::ids::{Incarnation, Start};
+pub use crate::inspect;
 
 /// A start that only tests may use: the nonce follows from the incarnation.
 #[must_use]

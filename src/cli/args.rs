@@ -4,12 +4,12 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use clap::builder::RangedI64ValueParser;
+use gossip_node::runtime::canonical;
+use gossip_protocol::{NodeId, NodeRanges, PeerAddr, RELAYS_MAX};
 use rand::TryRng;
 use rand::rngs::SysRng;
 
 use crate::cli::{Error, limit_options};
-use crate::protocol::{NodeId, NodeRanges, PeerAddr, RELAYS_MAX};
-use crate::runtime::canonical;
 
 pub(crate) mod network_choice;
 pub(crate) mod patience;

@@ -7,12 +7,13 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::process::ExitCode;
 
+use gossip_node::control::client;
+use gossip_node::runtime;
+use gossip_protocol::{NodeId, Refused};
+
 use super::args::network_choice;
 use super::{output, render};
-use crate::cli::render::document;
-use crate::control::client;
-use crate::protocol::{NodeId, Refused};
-use crate::runtime;
+use crate::api;
 
 mod network_failures;
 mod parser_failures;
@@ -68,7 +69,7 @@ impl Error {
     pub fn print(&self, is_for_program: bool) {
         match self.kind {
             Kind::ReaderLeft => {}
-            _ if is_for_program => output::error_document(&document::Failure {
+            _ if is_for_program => output::error_document(&api::Failure {
                 error: self.what.clone(),
                 why: self.why.clone(),
                 next: self.next.clone(),

@@ -8,12 +8,12 @@ use std::sync::Arc;
 use std::thread;
 
 use crossbeam_channel::Sender;
+use gossip_node::control::Response;
+use gossip_node::runtime::clock;
+use gossip_protocol::{Event, NodeId, Wall};
 
 use crate::cli::Error;
-use crate::control::Response;
 use crate::network::{NodeRecord, ProcessId, Record};
-use crate::protocol::{Event, NodeId, Wall};
-use crate::runtime::clock;
 
 /// A follower does little: small stacks let a thousand of them be.
 const STACK_BYTES: usize = 128 << 10;

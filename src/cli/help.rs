@@ -1,10 +1,10 @@
 //! The program's help: the commands by groups, their options at any width, and `gossip help`.
 
 use clap::{Arg, Command, CommandFactory, FromArgMatches};
+use pages::PAGES;
 
 use super::render::columns::folded;
 use super::{Cli, Error, output};
-use pages::PAGES;
 
 pub(crate) mod completions;
 pub(crate) mod man_pages;

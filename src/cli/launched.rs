@@ -12,6 +12,9 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+use gossip_node::runtime::{self, Options, Runtime};
+use gossip_protocol::codec;
+use gossip_protocol::{Event, NodeId};
 use nix::sys::signal::{SigSet, Signal};
 use nix::unistd::close;
 use rustix::stdio::{dup2_stdin, dup2_stdout};
@@ -20,10 +23,7 @@ use crate::cli::error::not_listening;
 use crate::cli::render::event_text;
 use crate::cli::render::time_text::TimeZone;
 use crate::cli::{Error, output};
-use crate::codec;
 use crate::network::{CappedLog, Started};
-use crate::protocol::{Event, NodeId};
-use crate::runtime::{self, Options, Runtime};
 
 /// A specification is far smaller; a process that sends more does not mean us.
 const SPEC_BYTES_MAX: u64 = 1 << 20;

@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use gossip_protocol::{ConfigError, Limits, PartnerChoice, Timing};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
@@ -14,7 +15,6 @@ use crate::cli::render::time_text::exact;
 use crate::cli::{Error, output};
 use crate::compat::settings as compat;
 use crate::network::Settings;
-use crate::protocol::{ConfigError, Limits, PartnerChoice, Timing};
 
 /// The options that change a node's limits and intervals.
 #[derive(Debug, Default, clap::Args)]
@@ -238,8 +238,9 @@ pub(crate) fn span(text: &str) -> Option<Duration> {
 
 #[cfg(test)]
 mod tests {
+    use gossip_protocol::Counters;
+
     use super::*;
-    use crate::protocol::Counters;
 
     fn limits(changes: &[&str]) -> Result<Limits, Error> {
         let limits = changes.iter().map(ToString::to_string).collect();

@@ -9,8 +9,8 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{self, OFlags};
 use rustix::io::Errno;
 
+use crate::api::Document;
 use crate::cli::interrupt::{self, Interrupt};
-use crate::cli::render::document::Document;
 use crate::cli::render::{Style, columns, count, escape};
 use crate::cli::{Error, Global};
 

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use gossip_node::runtime::clock;
+use gossip_protocol::Monotonic;
 use indicatif::{ProgressBar, ProgressStyle};
 
 use crate::cli::output;
-use crate::protocol::Monotonic;
-use crate::runtime::clock;
 
 /// A bar for less time than this would flicker by, and say nothing.
 const PATIENCE: Duration = Duration::from_millis(500);

@@ -1,16 +1,16 @@
 //! What commands print: plain functions from data to text or JSON. No side effects.
 
+use gossip_protocol::NodeId;
+use gossip_sim::analysis::spread::NodeState;
+use gossip_sim::topology::Kind;
+use gossip_sim::topology::file::Particulars;
 use serde::Serialize;
 
+use crate::api;
 use crate::network::Record;
 use crate::picture::look::terminal_colour;
-use crate::protocol::NodeId;
-use crate::spread::NodeState;
-use crate::topology::Kind;
-use crate::topology::file::Particulars;
 
 pub(crate) mod columns;
-pub(crate) mod document;
 pub(crate) mod escape;
 pub(crate) mod event_line;
 pub(crate) mod event_text;
@@ -78,13 +78,13 @@ pub(crate) fn links_text(record: &Record) -> String {
 }
 
 /// The same for programs; null where nodes were started by hand.
-pub(crate) fn kind_json(record: &Record) -> Option<document::Topology> {
+pub(crate) fn kind_json(record: &Record) -> Option<api::Topology> {
     kind(record).map(|kind| topology_json(kind, &record.particulars))
 }
 
 /// `{"kind": "random", "degree": 3}`, `{"kind": "file", "file": "geant.gml"}`.
-pub(crate) fn topology_json(kind: Kind, particulars: &Particulars) -> document::Topology {
-    document::Topology { kind, file: (kind == Kind::FromFile).then(|| particulars.file.clone()) }
+pub(crate) fn topology_json(kind: Kind, particulars: &Particulars) -> api::Topology {
+    api::Topology { kind, file: (kind == Kind::FromFile).then(|| particulars.file.clone()) }
 }
 
 /// The kind of a network, with the degree that was chosen where none was given.

@@ -1,13 +1,14 @@
 //! Questions to nodes: one, or all of a network at once.
 
+use gossip_node::control::client::{self, Client};
+use gossip_node::control::{Request, Response};
+use gossip_node::runtime::clock;
+use gossip_protocol::{Monotonic, NodeId, PeerInfo};
+use gossip_sim::analysis::spread::{Faults, NodeState, Period};
+
 use super::render::{count, time_text, word};
 use super::{Error, output};
-use crate::control::client::{self, Client};
-use crate::control::{Request, Response};
 use crate::network::{Fault, Matter, NodeRecord, Record, Trouble};
-use crate::protocol::{Monotonic, NodeId, PeerInfo};
-use crate::runtime::clock;
-use crate::spread::{Faults, NodeState, Period};
 
 /// What a conversation with a node gave; `None` where the node answered something else than it
 /// was asked for.

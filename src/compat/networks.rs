@@ -6,13 +6,13 @@
 
 use std::fs;
 
+use gossip_sim::topology::Kind;
 use serde_json::{Value, json};
 
 use crate::cli;
 use crate::network::{
     Error, NetworkDir, Progress, RECORD_VERSION, Record, Settings, StateDir, StopReport,
 };
-use crate::topology::Kind;
 
 /// A running network of release d697a66.
 pub(crate) struct OldNetwork {

@@ -2,11 +2,10 @@
 
 use std::time::Duration;
 
+use gossip_protocol::{ConfigError, Limits, Timing};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-
-use crate::protocol::{ConfigError, Limits, Timing};
 
 /// The option, a former name, and its successor if it has one.
 const FORMER_NAMES: [(&str, &str, Option<&str>); 7] = [

@@ -6,12 +6,12 @@ use std::thread;
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, unbounded};
+use gossip_node::control::client::{self, Client};
+use gossip_node::control::{Request, Response, Token};
+use gossip_protocol::{Key, NodeId};
 
 use super::ports;
 use super::{CONTROL_TIMEOUT, NodeRecord, Record};
-use crate::control::client::{self, Client};
-use crate::control::{Request, Response, Token};
-use crate::protocol::{Key, NodeId};
 
 /// How many nodes are asked at the same time.
 const WORKERS: usize = 32;

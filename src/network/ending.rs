@@ -3,6 +3,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use gossip_node::control::{Request, client};
+use gossip_node::runtime::clock;
+use gossip_protocol::NodeId;
 use rustix::io::Errno;
 use rustix::process::Signal;
 
@@ -11,9 +14,6 @@ use super::{
     Error, History, Matter, NodeRecord, Progress, Record, StateDir, StopReport, asking,
     fault_record,
 };
-use crate::control::{Request, client};
-use crate::protocol::NodeId;
-use crate::runtime::clock;
 
 /// How long one node may take to answer.
 const ASK_TIMEOUT: Duration = Duration::from_millis(800);

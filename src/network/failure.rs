@@ -8,10 +8,11 @@ use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 use std::time::Duration;
 
+use gossip_node::control::client;
+use gossip_protocol::NodeId;
+use gossip_sim::topology;
+
 use super::host::process_id::Holder;
-use crate::control::client;
-use crate::protocol::NodeId;
-use crate::topology;
 
 /// What went wrong with a network, its processes or its state.
 ///

@@ -8,14 +8,14 @@
 
 use std::num::NonZeroUsize;
 
+use gossip_node::control::Request;
+use gossip_node::runtime::clock;
+use gossip_protocol::{Effect, FaultRule, NodeId, NodeRanges, StrategyChoice, Wall};
+use gossip_sim::topology::file::Particulars;
+use gossip_sim::topology::file::link_traits::LinkTraits;
 use serde::{Deserialize, Serialize};
 
 use super::{Error, NodeRecord, Record, StateDir};
-use crate::control::Request;
-use crate::protocol::{Effect, FaultRule, NodeId, NodeRanges, StrategyChoice, Wall};
-use crate::runtime::clock;
-use crate::topology::file::Particulars;
-use crate::topology::file::link_traits::LinkTraits;
 
 /// The most faults in force at a time: each costs every datagram a look.
 pub const FAULTS_MAX: usize = 64;
@@ -278,9 +278,10 @@ impl StateDir {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::super::testing_state::{Helper, TempDir, record, remember};
     use super::*;
-    use std::time::Duration;
 
     fn partition(groups: &[&[(u32, u32)]]) -> Fault {
         Fault::Partition(groups.iter().map(|group| group.to_vec()).collect())

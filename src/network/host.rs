@@ -3,8 +3,8 @@
 use std::thread;
 use std::time::Duration;
 
-use crate::protocol::Monotonic;
-use crate::runtime::clock;
+use gossip_node::runtime::clock;
+use gossip_protocol::Monotonic;
 
 pub(super) mod allowance;
 pub(super) mod node_log;

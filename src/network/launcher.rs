@@ -16,6 +16,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use crossbeam_channel::RecvTimeoutError;
+use gossip_node::control::{Request, Response};
+use gossip_node::runtime::{Options, clock};
+use gossip_protocol::codec;
+use gossip_protocol::{Config, FaultRule, Key, Monotonic, NodeId};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{MemfdFlags, memfd_create};
 use rustix::io::Errno;
@@ -26,10 +30,6 @@ use super::{
     Error, NodeRecord, ProcessId, Progress, Started, allowance, asking, fault_record, metrics_addr,
     node_log, ports,
 };
-use crate::codec;
-use crate::control::{Request, Response};
-use crate::protocol::{Config, FaultRule, Key, Monotonic, NodeId};
-use crate::runtime::{Options, clock};
 
 /// How long a process may take from its start to its answer, while up to 64 others start too.
 const READY_WITHIN: Duration = Duration::from_secs(20);
@@ -317,10 +317,11 @@ impl Drop for Children {
 mod tests {
     use std::fs;
 
+    use gossip_protocol::testing::start;
+
     use super::super::testing_state::{TempDir, script};
     use super::super::{Settings, node_config};
     use super::*;
-    use crate::protocol::testing::start;
 
     /// Says in its log which process it is, takes its instructions, and is ready: `Started::Ready`. Then
     /// it stays until it is ended.

@@ -5,6 +5,9 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::atomic::AtomicBool;
 
+use gossip_node::runtime::clock;
+use gossip_protocol::{Incarnation, Key, NodeId, PeerAddr, Start, Wall};
+
 use super::launcher::Launcher;
 use super::relink::Gap;
 use super::state::{LOCK_WITHIN, NetworkDir};
@@ -12,8 +15,6 @@ use super::{
     Error, Matter, NodeRecord, ProcessId, Record, StateDir, Trouble, node_config, ports,
     random_bytes,
 };
-use crate::protocol::{Incarnation, Key, NodeId, PeerAddr, Start, Wall};
-use crate::runtime::clock;
 
 impl StateDir {
     /// Adds a node that was started by hand, in this very process, to a network's record, which

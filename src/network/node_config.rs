@@ -4,14 +4,14 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use gossip_protocol::{Config, Incarnation, Key, NodeId, PartnerChoice, PeerAddr, Start};
+use gossip_sim::topology::Graph;
 use petgraph::graph::NodeIndex;
 use rand::SeedableRng;
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::seq::index;
 
 use super::Settings;
-use crate::protocol::{Config, Incarnation, Key, NodeId, PartnerChoice, PeerAddr, Start};
-use crate::topology::Graph;
 
 /// The configuration of every node of a graph, by number, and its address.
 pub(super) fn configs(

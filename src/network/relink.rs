@@ -4,13 +4,13 @@
 //! them so. So the place of a node that comes (back) is known, and the two nodes there give up the
 //! link between them.
 
+use gossip_node::control::{Request, Response};
+use gossip_node::runtime::clock;
+use gossip_protocol::{NodeId, PeerAddr, PeerState, Spreading, StrategyChoice, Wall};
+use gossip_sim::topology::{self, Bounds, Kind};
 use petgraph::graph::NodeIndex;
 
 use super::{CONTROL_TIMEOUT, Error, NodeRecord, Record, Rewiring, StateDir};
-use crate::control::{Request, Response};
-use crate::protocol::{NodeId, PeerAddr, PeerState, Spreading, StrategyChoice, Wall};
-use crate::runtime::clock;
-use crate::topology::{self, Bounds, Kind};
 
 /// The outcome of a rewiring.
 #[derive(Clone, Debug, PartialEq, Eq)]

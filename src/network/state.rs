@@ -11,12 +11,12 @@ use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::Duration;
 
+use gossip_node::runtime::clock;
+use gossip_protocol::NodeId;
 use serde::Deserialize;
 
 use super::host::LOOK_INTERVAL;
 use super::{Error, Holder, Record, StateDir};
-use crate::protocol::NodeId;
-use crate::runtime::clock;
 
 pub(super) mod place;
 mod trusted_files;

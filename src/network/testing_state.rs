@@ -9,11 +9,12 @@ use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
+use gossip_node::runtime::clock;
+use gossip_protocol::{Key, Monotonic, NodeId};
+use gossip_sim::topology::Kind;
+
 use super::state::NetworkDir;
 use super::{NodeRecord, ProcessId, Record, StateDir};
-use crate::protocol::{Key, Monotonic, NodeId};
-use crate::runtime::clock;
-use crate::topology::Kind;
 
 /// A deadline that no healthy machine reaches.
 pub(super) fn soon() -> Monotonic {

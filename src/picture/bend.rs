@@ -84,9 +84,10 @@ fn room(near: &[Near], length: f64, bend: f64) -> f64 {
 
 #[cfg(test)]
 mod tests {
+    use gossip_sim::topology::{Kind, build};
+
     use super::super::layout;
     use super::*;
-    use crate::topology::{Kind, build};
 
     /// How many of these links run under a node that is neither of their ends.
     fn under(places: &[Place], links: &[(usize, usize)], bends: &[f64]) -> usize {

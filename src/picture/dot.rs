@@ -281,10 +281,11 @@ fn visible(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use gossip_sim::topology::file::Labels;
+    use gossip_sim::topology::{Kind, build};
+
     use super::super::{Scene, topology};
     use super::*;
-    use crate::topology::file::Labels;
-    use crate::topology::{Kind, build};
 
     #[test]
     fn a_small_ring_is_written_like_this() {

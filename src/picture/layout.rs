@@ -12,11 +12,10 @@
 
 use std::f64::consts::PI;
 
+use gossip_sim::topology::measure::hops;
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::seq::{self, SliceRandom};
 use rand::{RngExt, SeedableRng};
-
-use crate::topology::measure::hops;
 
 /// A place: to the right, and down.
 pub(super) type Place = (f64, f64);

@@ -3,8 +3,9 @@
 //! Nothing is told by colour alone: whatever is out of order also has another line. The colours
 //! are told apart with any kind of colour vision, and numbers can be read on each of them.
 
+use gossip_sim::analysis::spread::NodeState;
+
 use super::{Link, Node};
-use crate::spread::NodeState;
 
 /// How a node looks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

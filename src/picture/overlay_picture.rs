@@ -3,10 +3,11 @@
 
 use std::collections::BTreeMap;
 
+use gossip_protocol::NodeId;
+use gossip_sim::analysis::spread::{self, Faults, NodeState, Overlay};
+
 use super::look::{self, Colour, LinkLook, NodeLook, Sample};
 use super::{Link, Node, Picture, Scene, counted};
-use crate::protocol::NodeId;
-use crate::spread::{self, Faults, NodeState, Overlay};
 
 /// The overlay of a network as a picture.
 ///
@@ -98,11 +99,12 @@ fn legend(nodes: &[Node], links: &[Link]) -> Vec<Vec<Sample>> {
 
 #[cfg(test)]
 mod tests {
+    use gossip_protocol::{Effect, FaultRule, PeerInfo, PeerState};
+    use gossip_sim::analysis::spread::Said;
+    use gossip_sim::analysis::spread::testing_answers::said;
+    use gossip_sim::topology::Kind;
+
     use super::*;
-    use crate::protocol::{Effect, FaultRule, PeerInfo, PeerState};
-    use crate::spread::Said;
-    use crate::spread::testing_answers::said;
-    use crate::topology::Kind;
 
     /// A ring of four, of which node 3 died and the others closed ranks.
     struct Ring {

@@ -5,13 +5,13 @@
 
 use std::collections::BTreeMap;
 
+use gossip_protocol::What;
+use gossip_sim::analysis::spread::{Has, Span, Trace, TraceLink, TraceNode};
 use serde_json::{Value, json};
 
 use super::dot::html_escaped;
 use super::look::Colour;
 use super::{Arrangement, Link, Scene, tree_picture};
-use crate::protocol::What;
-use crate::spread::{Has, Span, Trace, TraceLink, TraceNode};
 
 const DOCUMENT: &str = include_str!("page/page.html");
 const STYLE: &str = include_str!("page/page.css");
@@ -153,9 +153,10 @@ fn message(trace: &Trace, index: &BTreeMap<u32, usize>) -> Value {
 
 #[cfg(test)]
 mod tests {
+    use gossip_sim::analysis::spread::testing_answers::{held, ring, trace};
+    use gossip_sim::topology::file::Labels;
+
     use super::*;
-    use crate::spread::testing_answers::{held, ring, trace};
-    use crate::topology::file::Labels;
 
     fn of(text: &str) -> String {
         let mut trace = trace(ring(8, 1));

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use gossip_protocol::What;
+use gossip_sim::analysis::spread::{Has, Span, Trace, TraceLink, TraceNode};
+
 use super::look::{self, Colour, LinkLook, NodeLook, Sample};
 use super::{Link, Node, Picture, Scene};
-use crate::protocol::What;
-use crate::spread::{Has, Span, Trace, TraceLink, TraceNode};
 
 /// The most shades that the legend shows.
 const SHADES_MAX: u32 = 9;
@@ -165,10 +166,11 @@ fn legend(nodes: &[Node], links: &[Link], most: u32) -> Vec<Vec<Sample>> {
 
 #[cfg(test)]
 mod tests {
+    use gossip_protocol::NodeId;
+    use gossip_sim::analysis::spread::testing_answers::{ring, trace};
+    use gossip_sim::analysis::spread::{Away, NodeState, TraceSent};
+
     use super::*;
-    use crate::protocol::NodeId;
-    use crate::spread::testing_answers::{ring, trace};
-    use crate::spread::{Away, NodeState, TraceSent};
 
     fn scene() -> Scene {
         Scene { kind: "circular".into(), ring: true, ..Scene::default() }

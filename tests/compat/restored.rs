@@ -5,7 +5,7 @@ use std::net::UdpSocket;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use gossip::protocol::MAGIC;
+use gossip_protocol::MAGIC;
 use serde_json::{Value, json};
 
 use crate::harness::{Bystander, Lab, wait_for};

@@ -1,7 +1,7 @@
 //! Ten thousand datagrams, sound, altered and cut short: the dissector flags those that a node
 //! would drop and no others, and survives all of them.
 
-use gossip::protocol::{MAGIC, fuzzing};
+use gossip_protocol::{MAGIC, fuzzing};
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{Rng, RngExt, SeedableRng};
 

@@ -123,7 +123,7 @@ fn a_mutated_wire_1_datagram_is_dissected_or_flagged() {
     let mut datagrams: Vec<Vec<u8>> = golden().0.into_iter().cycle().take(2000).collect();
     for datagram in &mut datagrams {
         // Keep the magic and the version.
-        let index = rng.random_range(3..datagram.len() - gossip::protocol::TAG_BYTES);
+        let index = rng.random_range(3..datagram.len() - gossip_protocol::TAG_BYTES);
         match rng.random_range(0..3) {
             0 => datagram[index] = rng.random(),
             1 => datagram.insert(index, rng.random_range(250..=255)),

@@ -84,14 +84,14 @@ fn constants() -> Vec<(String, String)> {
 
 /// The first byte of a number that takes this many bytes beside it, in hexadecimal digits.
 fn mark(number: u64, width: usize) -> String {
-    let bytes = gossip::protocol::codec::encode(&number);
+    let bytes = gossip_protocol::codec::encode(&number);
     assert_eq!(bytes.len(), 1 + width);
     format!("[0x{:02x}] = {width}", bytes[0])
 }
 
 #[test]
 fn its_constants_are_those_of_the_code() {
-    use gossip::protocol::{
+    use gossip_protocol::{
         ABOUT_MAX, MAGIC, RELAYS_MAX, ROUND_MS_MAX, ROUND_MS_MIN, ROUNDS_MAX, TAG_BYTES, Timing,
         VERSION,
     };

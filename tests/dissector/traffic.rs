@@ -6,7 +6,7 @@ use std::fs::{self, File};
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 
-use gossip::runtime::clock;
+use gossip_node::runtime::clock;
 use rustix::process::Signal;
 use serde_json::Value;
 

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use gossip::protocol::PeerState;
-use gossip::runtime::clock;
+use gossip_node::runtime::clock;
+use gossip_protocol::PeerState;
 
 use crate::harness::namespace::{drop_between, inside};
 use crate::harness::{pause, wait_until};

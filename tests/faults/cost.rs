@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use gossip::protocol::Counters;
-use gossip::runtime::clock;
+use gossip_node::runtime::clock;
+use gossip_protocol::Counters;
 
 use crate::harness::{pause, pause_until, wait_until};
 use crate::lab::Lab;

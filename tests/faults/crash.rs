@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use gossip::protocol::{MessageId, PeerState};
+use gossip_protocol::{MessageId, PeerState};
 use rustix::process::Signal;
 
 use crate::harness::{pause, wait_until};

@@ -7,8 +7,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use gossip::protocol::{Config, MessageId, Node, NodeId, Outputs, PeerAddr, UDP_PAYLOAD_BYTES_MAX};
-use gossip::runtime::clock;
+use gossip_node::runtime::clock;
+use gossip_protocol::{Config, MessageId, Node, NodeId, Outputs, PeerAddr, UDP_PAYLOAD_BYTES_MAX};
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{Rng, RngExt, SeedableRng};
 
@@ -66,7 +66,7 @@ fn garbage_on_all_ports_stops_no_message_and_no_node() {
 /// the network's key.
 fn captured(lab: &Lab) -> Vec<u8> {
     let now = clock::now();
-    let mut config = Config::new(NodeId(3), gossip::protocol::testing::start(1), lab.key(), 1);
+    let mut config = Config::new(NodeId(3), gossip_protocol::testing::start(1), lab.key(), 1);
     // Of another launch.
     config.launch = Some([1; 16]);
     config.neighbours = vec![PeerAddr { node: NodeId(4), addr: lab.addr(4) }];

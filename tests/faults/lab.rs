@@ -6,14 +6,14 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
-use gossip::control::client::Client;
-use gossip::control::server::IDLE_TIMEOUT;
-use gossip::control::{Request, Response, Token};
 use gossip::network::Record;
-use gossip::protocol::{
+use gossip_node::control::client::Client;
+use gossip_node::control::server::IDLE_TIMEOUT;
+use gossip_node::control::{Request, Response, Token};
+use gossip_node::runtime::clock;
+use gossip_protocol::{
     Counters, FaultRule, MessageId, MessageInfo, MessageQuery, Monotonic, PeerState, Status, Which,
 };
-use gossip::runtime::clock;
 use rustix::process::Signal;
 
 use crate::harness::{self, signal, wait_until};
@@ -78,7 +78,7 @@ impl Lab {
         self.connect(node);
     }
 
-    pub(crate) fn key(&self) -> gossip::protocol::Key {
+    pub(crate) fn key(&self) -> gossip_protocol::Key {
         self.record.key
     }
 

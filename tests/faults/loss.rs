@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use gossip::runtime::clock;
+use gossip_node::runtime::clock;
 
 use crate::harness::namespace::with_loss;
 use crate::lab::Lab;

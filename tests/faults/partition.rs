@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use gossip::protocol::{Effect, FaultRule, MessageId};
+use gossip_protocol::{Effect, FaultRule, MessageId};
 
 use crate::harness::pause;
 use crate::lab::Lab;

@@ -4,7 +4,7 @@ use std::net::{SocketAddr, UdpSocket};
 use std::os::fd::OwnedFd;
 use std::time::Duration;
 
-use gossip::protocol::{Counters, MessageId, NodeId, PeerState};
+use gossip_protocol::{Counters, MessageId, NodeId, PeerState};
 use rustix::net::{
     AddressFamily, RecvFlags, SocketFlags, SocketType, eth, recv, socket_with, sockopt,
 };
@@ -125,7 +125,7 @@ fn udp(packet: &[u8]) -> Option<Captured> {
     let (from, to) =
         (addr(ip.get(12..16)?, udp.get(..2)?)?, addr(ip.get(16..20)?, udp.get(2..4)?)?);
     let bytes = udp.get(8..)?.to_vec();
-    let is_ours = from.ip().to_string() == LOOPBACK && bytes.starts_with(&gossip::protocol::MAGIC);
+    let is_ours = from.ip().to_string() == LOOPBACK && bytes.starts_with(&gossip_protocol::MAGIC);
     (is_udp && is_ours).then_some(Captured { from, to, bytes })
 }
 

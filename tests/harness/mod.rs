@@ -20,9 +20,9 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::thread;
 use std::time::Duration;
 
-use gossip::control::{Request, Response};
 use gossip::network::{Record, StateDir};
-use gossip::protocol::NodeId;
+use gossip_node::control::{Request, Response};
+use gossip_protocol::NodeId;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 pub(crate) use wait::{Lines, PATIENCE, pause, pause_until, try_within, wait_for, wait_until};

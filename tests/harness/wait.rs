@@ -8,8 +8,8 @@ use std::thread;
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, RecvTimeoutError, bounded, never, unbounded};
-use gossip::protocol::Monotonic;
-use gossip::runtime::clock;
+use gossip_node::runtime::clock;
+use gossip_protocol::Monotonic;
 
 /// No answer takes this long on any machine that can run the tests at all.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);

@@ -17,9 +17,9 @@ use std::path::Path;
 
 use browser::{ARROW_LEFT, ARROW_RIGHT, Browser, END, HOME, url_of};
 use gossip::picture::{Scene, page};
-use gossip::protocol::{Holding, MessageId, NodeId, Wall, What};
-use gossip::spread::{Faults, Lacks, NodeState, PassedOn, Past, Period, Said, Trace};
-use gossip::topology::{Kind, build};
+use gossip_protocol::{Holding, MessageId, NodeId, Wall, What};
+use gossip_sim::analysis::spread::{Faults, Lacks, NodeState, PassedOn, Past, Period, Said, Trace};
+use gossip_sim::topology::{Kind, build};
 use harness::{Lab, make_directory};
 use serde_json::Value;
 

@@ -1,10 +1,10 @@
 //! Made-up messages: how they would spread if every hop took 100 µs.
 
-use gossip::protocol::{
+use gossip_protocol::{
     Holding, MessageId, MessageInfo, NodeId, PathInfo, PeerInfo, PeerState, Sent, Wall, What,
 };
-use gossip::spread::{Faults, NodeState, Said, Trace};
-use gossip::topology::{Graph, measure, neighbours};
+use gossip_sim::analysis::spread::{Faults, NodeState, Said, Trace};
+use gossip_sim::topology::{Graph, measure, neighbours};
 
 const SENT: u64 = 1_785_499_402_000_000_000;
 

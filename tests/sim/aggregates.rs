@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use gossip::protocol::{
+use gossip_protocol::{
     Aggregate, AggregationId, AggregationInfo, AggregationTask, Effect, Limits, Mass, Mixing,
     PartnerChoice,
 };
-use gossip::sim::{Checks, Options, Simulation};
-use gossip::topology::Kind;
+use gossip_sim::simulator::{Checks, Options, Simulation};
+use gossip_sim::topology::Kind;
 
 use super::harness::{everywhere, graph, millis};
 

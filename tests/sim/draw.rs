@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use gossip::protocol::{Effect, FaultRule, Limits};
-use gossip::sim::{Action, EARS, Options};
-use gossip::topology::{self, Graph, Kind};
+use gossip_protocol::{Effect, FaultRule, Limits};
+use gossip_sim::simulator::{Action, EARS, Options};
+use gossip_sim::topology::{self, Graph, Kind};
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
 

@@ -3,9 +3,9 @@
 use std::num::NonZeroU64;
 use std::sync::Arc;
 
-use gossip::protocol::Effect;
-use gossip::sim::experiment::{Experiment, Until};
-use gossip::topology::Kind;
+use gossip_protocol::Effect;
+use gossip_sim::simulator::experiment::{Experiment, Until};
+use gossip_sim::topology::Kind;
 
 use super::harness::{
     RANDOM_3, RING, all_have, everywhere, graph, millis, secs, send_paced, started, started_with,

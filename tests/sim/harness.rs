@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use gossip::protocol::{Effect, FaultRule, MessageId, NodeId};
-use gossip::sim::{Life, Options, Simulation};
-use gossip::spread::{Faults, NodeState, Said, Trace};
-use gossip::topology::{self, Graph, Kind};
+use gossip_protocol::{Effect, FaultRule, MessageId, NodeId};
+use gossip_sim::analysis::spread::{Faults, NodeState, Said, Trace};
+use gossip_sim::simulator::{Life, Options, Simulation};
+use gossip_sim::topology::{self, Graph, Kind};
 
 pub(crate) const RING: Kind = Kind::Circular;
 pub(crate) const RANDOM_3: Kind = Kind::Random { degree: Some(3) };

@@ -6,9 +6,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use gossip::protocol::Limits;
-use gossip::sim::Action;
-use gossip::topology::Bounds;
+use gossip_protocol::Limits;
+use gossip_sim::simulator::Action;
+use gossip_sim::topology::Bounds;
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
 

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use gossip::protocol::PeerState;
-use gossip::sim::{Action, Simulation};
+use gossip_protocol::PeerState;
+use gossip_sim::simulator::{Action, Simulation};
 
 use super::harness::{
     RANDOM_3, RING, arrive, cut, graph, is_a_ring, loss, millis, partition, secs, started,
@@ -39,7 +39,7 @@ fn no_node_is_declared_dead_in_an_hour_that_loses_a_fifth_of_all_datagrams() {
 
 #[test]
 fn no_node_is_declared_dead_while_many_nodes_start_one_by_one() {
-    let options = gossip::sim::Options::new(&graph(RANDOM_3, 300, 1), 1);
+    let options = gossip_sim::simulator::Options::new(&graph(RANDOM_3, 300, 1), 1);
     let mut simulation = Simulation::waiting(options);
     for node in 1..=300 {
         simulation.start(node);

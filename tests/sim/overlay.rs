@@ -1,7 +1,7 @@
 //! The overlay closes the gaps that nodes leave.
 
-use gossip::sim::{Checks, Options, Simulation};
-use gossip::topology::Kind;
+use gossip_sim::simulator::{Checks, Options, Simulation};
+use gossip_sim::topology::Kind;
 
 use super::harness::{
     RANDOM_3, RING, arrive, graph, is_a_ring, links, loss, mean_degree, millis, partition, secs,

@@ -8,8 +8,8 @@
 use std::error::Error;
 use std::time::Duration;
 
-use gossip::protocol::StrategyChoice;
-use gossip::sim::{Action, Options, Simulation};
+use gossip_protocol::StrategyChoice;
+use gossip_sim::simulator::{Action, Options, Simulation};
 
 use super::draw::Draw;
 use super::hazards::{self, Hazard};

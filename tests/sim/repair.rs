@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use gossip::protocol::{Counters, Effect};
-use gossip::sim::experiment::{Experiment, Seeds, Until};
-use gossip::sim::{Checks, Simulation};
+use gossip_protocol::{Counters, Effect};
+use gossip_sim::simulator::experiment::{Experiment, Seeds, Until};
+use gossip_sim::simulator::{Checks, Simulation};
 
 use super::harness::{
     RANDOM_3, RING, all_have, arrive, everywhere, graph, is_a_ring, links, loss, millis, partition,
@@ -12,7 +12,7 @@ use super::harness::{
 };
 
 /// Sends 50 messages from different nodes of 32 while `share` of all datagrams is lost.
-fn fifty_messages(kind: gossip::topology::Kind, share: f64, within: Duration) {
+fn fifty_messages(kind: gossip_sim::topology::Kind, share: f64, within: Duration) {
     for seed in 1..=3 {
         let mut simulation = started(kind, 32, seed);
         simulation.set_faults(loss(share));
@@ -119,15 +119,15 @@ fn a_newcomer_fetches_each_message_from_one_neighbour_and_floods_none() {
     assert!(flooded < messages / 50, "{flooded} passed on");
 }
 
-fn newcomers_options() -> gossip::sim::Options {
+fn newcomers_options() -> gossip_sim::simulator::Options {
     let graph = graph(RANDOM_3, 8, 1);
-    let mut options = gossip::sim::Options::new(&graph, 1);
+    let mut options = gossip_sim::simulator::Options::new(&graph, 1);
     options.checks = Checks::Deliveries;
     options
 }
 
 /// From nodes 1 to 7 in turn, a hundred at a time.
-fn send_many(simulation: &mut Simulation, messages: u64) -> Vec<gossip::protocol::MessageId> {
+fn send_many(simulation: &mut Simulation, messages: u64) -> Vec<gossip_protocol::MessageId> {
     let mut ids = Vec::new();
     for number in 0..messages {
         let node = u32::try_from(number % 7).unwrap() + 1;

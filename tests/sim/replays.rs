@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use gossip::protocol::{Holding, MessageId, NodeId, PeerState};
-use gossip::sim::{Action, Options, Simulation};
-use gossip::topology::{self, Kind};
+use gossip_protocol::{Holding, MessageId, NodeId, PeerState};
+use gossip_sim::simulator::{Action, Options, Simulation};
+use gossip_sim::topology::{self, Kind};
 
 const SECOND: Duration = Duration::from_secs(1);
 const NODES: u32 = 12;

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use gossip::protocol::{ConfigError, Effect, FaultRule, Limits, MessageId, PartnerChoice};
-use gossip::sim::{Action, Life, Simulation};
-use gossip::topology::Kind;
+use gossip_protocol::{ConfigError, Effect, FaultRule, Limits, MessageId, PartnerChoice};
+use gossip_sim::simulator::{Action, Life, Simulation};
+use gossip_sim::topology::Kind;
 
 use super::harness::{RANDOM_3, RING, all_have, arrive, loss, millis, secs, started_with};
 

@@ -18,13 +18,14 @@ fn new_seeds_pass() {
     };
     let time = Duration::from_secs(number("GOSSIP_SOAK_SECONDS", 0));
     let soak = Soak::new(number("GOSSIP_SOAK_FROM", SEEDS.end));
-    let began = gossip::runtime::clock::now().monotonic;
+    let began = gossip_node::runtime::clock::now().monotonic;
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     std::thread::scope(|scope| {
         for core in 0..cores {
             let worker = || {
                 soak.run_one();
-                while gossip::runtime::clock::now().monotonic.since(began) < time && soak.goes_on()
+                while gossip_node::runtime::clock::now().monotonic.since(began) < time
+                    && soak.goes_on()
                 {
                     soak.run_one();
                 }
@@ -33,7 +34,7 @@ fn new_seeds_pass() {
             std::thread::Builder::new().name(name).spawn_scoped(scope, worker).unwrap();
         }
     });
-    soak.report(gossip::runtime::clock::now().monotonic.since(began));
+    soak.report(gossip_node::runtime::clock::now().monotonic.since(began));
 }
 
 /// The state that all workers of a soak share.

@@ -1,9 +1,9 @@
 //! Strategies on whole nodes: with repair everything arrives, without it what the strategy says and no more.
 
-use gossip::protocol::{PartnerChoice, RoundPhase, Spreading};
-use gossip::sim::experiment::{Experiment, Seeds};
-use gossip::sim::{Checks, Simulation};
-use gossip::topology::Kind;
+use gossip_protocol::{PartnerChoice, RoundPhase, Spreading};
+use gossip_sim::simulator::experiment::{Experiment, Seeds};
+use gossip_sim::simulator::{Checks, Simulation};
+use gossip_sim::topology::Kind;
 
 use super::harness::{all_have, arrive, graph, loss, millis, secs, send_paced, started_with};
 
@@ -72,7 +72,7 @@ fn an_experiment_without_repair_ends_when_no_copy_is_under_way_and_not_before() 
 }
 
 /// A network in which everybody may call everybody, round by round. Each node watches eight neighbours.
-fn among_all(strategy: &str, nodes: u32, seed: u64) -> gossip::sim::experiment::Outcome {
+fn among_all(strategy: &str, nodes: u32, seed: u64) -> gossip_sim::simulator::experiment::Outcome {
     let strategy = strategy.parse().unwrap();
     let (partners, rounds) = (PartnerChoice::Everybody, RoundPhase::Aligned);
     let spreading = Spreading { strategy, partners, rounds, repair: false, healing: true };

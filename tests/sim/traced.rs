@@ -1,8 +1,8 @@
 //! Traces of simulated messages: figures with known answers.
 
-use gossip::protocol::{Effect, NodeId, What};
-use gossip::spread::{Figure, Figures, Has, Lacks, Trace};
-use gossip::topology::{Kind, measure};
+use gossip_protocol::{Effect, NodeId, What};
+use gossip_sim::analysis::spread::{Figure, Figures, Has, Lacks, Trace};
+use gossip_sim::topology::{Kind, measure};
 
 use super::harness::{
     RANDOM_3, RING, everywhere, graph, millis, partition, secs, send_paced, started, started_with,

@@ -54,8 +54,7 @@ fn the_document_gives_the_constants_of_the_code() {
         let digits: String = secret.iter().map(|byte| format!("{byte:02x}")).collect();
         assert!(DOCUMENT.contains(&digits));
     }
-    let limits =
-        Config::new(NodeId(1), gossip::protocol::testing::start(1), super::key(), 1).limits;
+    let limits = Config::new(NodeId(1), gossip_protocol::testing::start(1), super::key(), 1).limits;
     for number in [limits.text_bytes_max, limits.path_nodes_max, UDP_PAYLOAD_BYTES_MAX] {
         let digits = number.to_string();
         let (thousands, rest) = digits.split_at(digits.len() - 3);

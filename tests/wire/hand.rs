@@ -1,6 +1,6 @@
 //! Datagrams made and taken apart by hand, from the document alone.
 
-use gossip::protocol::Key;
+use gossip_protocol::Key;
 
 /// The document's key: the bytes 00 to 1f.
 pub(crate) fn key() -> Key {

@@ -352,6 +352,8 @@ impl Broadcast {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use super::*;
     use crate::broadcast::store::Arrival;
     use crate::datagram::wire::Rumor;
@@ -360,7 +362,6 @@ mod tests {
     use crate::report::Event;
     use crate::testing::table::Table;
     use crate::time::Wall;
-    use std::sync::Arc;
 
     const SECOND: Duration = Duration::from_secs(1);
     /// Shorter than any time after which a node asks about a message.

@@ -3,6 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use in_flight::{InFlight, Paces};
+use questions::Questions;
+
 use super::store::Slot;
 use super::strategy::Partners;
 use crate::config::Timing;
@@ -10,8 +13,6 @@ use crate::ids::link::{Link, LinkId, LinkState, Sender, place};
 use crate::ids::{MessageId, NodeId, PeerAddr};
 use crate::time::Monotonic;
 use crate::time::round_trip::RoundTrip;
-use in_flight::{InFlight, Paces};
-use questions::Questions;
 
 pub(crate) mod copies;
 pub(crate) mod in_flight;

@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use copier::Copier;
 use smallvec::SmallVec;
 
 use super::Broadcast;
@@ -16,7 +17,6 @@ use crate::ids::link::{LinkId, Sender};
 use crate::ids::set::IdRange;
 use crate::ids::{MessageId, NodeId};
 use crate::report::Event;
-use copier::Copier;
 
 pub(super) mod copier;
 
@@ -313,16 +313,18 @@ fn is_long(fx: &Effects, payload: &[u8]) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+    use std::time::Duration;
+
+    use proptest::prelude::*;
+
     use super::*;
     use crate::datagram::wire::Frame;
     use crate::ids::link::LOOKED_AT;
-    use crate::testing::inspect;
+    use crate::inspect;
     use crate::testing::table::{Table, addr, number_of};
     use crate::time::Now;
     use crate::{MessageQuery, Outputs, Refused, Wall, Which};
-    use proptest::prelude::*;
-    use std::collections::BTreeMap;
-    use std::time::Duration;
 
     const MOMENT: Duration = Duration::from_millis(100);
 

@@ -345,11 +345,12 @@ fn want(fx: &mut Effects, to: NodeId, ids: Vec<MessageId>) {
 
 #[cfg(test)]
 mod tests {
+    use rand::rngs::Xoshiro256PlusPlus;
+    use rand::{RngExt, SeedableRng};
+
     use super::*;
     use crate::Event;
     use crate::testing::table::Table;
-    use rand::rngs::Xoshiro256PlusPlus;
-    use rand::{RngExt, SeedableRng};
 
     const SECOND: Duration = Duration::from_secs(1);
 

@@ -9,14 +9,15 @@ mod log;
 mod origins;
 mod record;
 
-use crate::config::Limits;
-use crate::ids::set::{Account, Ids};
-use crate::ids::{MessageId, NodeId};
-use crate::report::{Counters, MessageInfo, MessagePage, MessageQuery, Which};
 use log::Log;
 use origins::Origins;
 pub(crate) use origins::{Found, OfOrigin, Slot};
 pub(crate) use record::{Arrival, Passed, Record, in_flight_bytes};
+
+use crate::config::Limits;
+use crate::ids::set::{Account, Ids};
+use crate::ids::{MessageId, NodeId};
+use crate::report::{Counters, MessageInfo, MessagePage, MessageQuery, Which};
 
 /// The most messages, and the most bytes of text and paths, that one page of answers carries:
 /// the control port's frame limit is 1 MiB, and the relay path waits while a page is made.

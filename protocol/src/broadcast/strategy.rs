@@ -11,6 +11,8 @@
 use std::fmt::Debug;
 use std::time::Duration;
 
+use choice::Entry;
+pub use choice::StrategyError;
 use rand::rngs::Xoshiro256PlusPlus;
 use smallvec::SmallVec;
 
@@ -21,9 +23,6 @@ use crate::ids::MessageId;
 use crate::ids::link::LinkId;
 use crate::time::timers::below;
 use crate::time::{Monotonic, Now};
-
-use choice::Entry;
-pub use choice::StrategyError;
 
 mod choice;
 mod flood;

@@ -306,8 +306,9 @@ fn tag(bytes: &[u8], key: &[u8; 32]) -> [u8; TAG_BYTES] {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use proptest::prelude::*;
+
+    use super::*;
 
     const KEY: [u8; 32] = [7; 32];
 

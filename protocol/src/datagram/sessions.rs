@@ -22,6 +22,11 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use handshake::same_place;
+use incoming::Incoming;
+use session::Session;
+use waiting::Waiting;
+
 use crate::config::{Config, Limits};
 use crate::datagram::header::{self, Dropped, Header, SessionId};
 use crate::datagram::outbox::{self, Outbox, Outputs};
@@ -29,10 +34,6 @@ use crate::datagram::wire::Frames;
 use crate::ids::{Incarnation, NodeId, Origin, PeerAddr};
 use crate::report::Counters;
 use crate::time::Monotonic;
-use handshake::same_place;
-use incoming::Incoming;
-use session::Session;
-use waiting::Waiting;
 
 mod handshake;
 mod incoming;
@@ -313,7 +314,7 @@ impl Sessions {
     }
 
     /// Whether nothing is to be sent by [`Sessions::release`] and [`Sessions::flush`].
-    #[cfg(any(test, feature = "testing"))]
+    #[cfg(any(test, feature = "inspect"))]
     pub(crate) fn is_flushed(&self) -> bool {
         self.replies.is_empty() && self.released.is_empty()
     }
@@ -460,19 +461,19 @@ impl Sessions {
     }
 
     /// Where there is a session with a peer, whenever that was heard.
-    #[cfg(any(test, feature = "testing"))]
+    #[cfg(any(test, feature = "inspect"))]
     pub(crate) fn with(&self, node: NodeId) -> Option<usize> {
         self.place(node).ok().filter(|at| self.peers[*at].newest.is_some())
     }
 
     /// The memory of the table.
-    #[cfg(any(test, feature = "testing"))]
+    #[cfg(any(test, feature = "inspect"))]
     pub(crate) fn table(&self) -> &[impl Sized] {
         &self.peers
     }
 
     /// Checks what must hold between any two inputs.
-    #[cfg(any(test, feature = "testing"))]
+    #[cfg(any(test, feature = "inspect"))]
     pub(crate) fn audit(&self, config: &Config) -> Result<(), String> {
         if !self.is_flushed() {
             return Err("answers to handshakes wait after a flush".into());

@@ -382,8 +382,9 @@ impl MessageInfo {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use proptest::prelude::*;
+
+    use super::*;
 
     fn encoded(frames: &[Frame<'_>]) -> Vec<u8> {
         let mut bytes = Vec::new();

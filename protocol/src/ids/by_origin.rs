@@ -87,9 +87,10 @@ fn place<T>(list: &[(Origin, T)], origin: Origin) -> Result<usize, usize> {
 
 #[cfg(test)]
 mod tests {
+    use proptest::prelude::*;
+
     use super::*;
     use crate::ids::NodeId;
-    use proptest::prelude::*;
 
     fn origin(node: u32) -> Origin {
         Origin { node: NodeId(node), incarnation: 1 }

@@ -320,9 +320,11 @@ pub(crate) fn to_ranges(mut ids: Vec<MessageId>) -> Vec<IdRange> {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use proptest::prelude::*;
     use std::collections::BTreeSet;
+
+    use proptest::prelude::*;
+
+    use super::*;
 
     fn id(sequence: u64) -> MessageId {
         MessageId::new(1, 1, sequence)

@@ -393,9 +393,10 @@ const PROBES_UNTIL_TOLD: u32 = 2;
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
     use crate::testing::table::Table;
-    use std::time::Duration;
 
     const SECOND: Duration = Duration::from_secs(1);
 

@@ -347,9 +347,10 @@ fn rank(a: NodeId, b: NodeId) -> (u64, NodeId, NodeId) {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use crate::datagram::wire::Frame;
     use crate::testing::table::{Table, addr};
-    use std::time::Duration;
 
     const SECOND: Duration = Duration::from_secs(1);
 

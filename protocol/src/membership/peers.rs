@@ -221,7 +221,7 @@ impl Peers {
     }
 
     /// The memory of the table.
-    #[cfg(any(test, feature = "testing"))]
+    #[cfg(any(test, feature = "inspect"))]
     pub(crate) fn tables(&self) -> (&[NodeId], &[Peer]) {
         (&self.numbers, &self.list)
     }

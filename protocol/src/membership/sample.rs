@@ -259,8 +259,9 @@ impl Membership {
 
 #[cfg(test)]
 mod tests {
-    use crate::testing::table::{Table, addr};
     use std::time::Duration;
+
+    use crate::testing::table::{Table, addr};
 
     #[test]
     fn the_dead_fall_out_of_the_samples_and_all_others_stay_known() {

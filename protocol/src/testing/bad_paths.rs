@@ -5,14 +5,15 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::Duration;
 
+use rand::rngs::Xoshiro256PlusPlus;
+use rand::{RngExt, SeedableRng};
+
 use crate::broadcast::store::Arrival;
 use crate::datagram::wire::Frame;
 use crate::ids::MessageId;
 use crate::report::Event;
 use crate::testing::table::narrow_path::NarrowPath;
 use crate::testing::table::{Table, encoded};
-use rand::rngs::Xoshiro256PlusPlus;
-use rand::{RngExt, SeedableRng};
 
 mod losses;
 mod ways_back;

@@ -1,9 +1,10 @@
 //! Links that carry nothing, one way or both, between nodes that live: nobody is held up for long,
 //! and the links come back.
 
+use std::time::Duration;
+
 use crate::testing::table::{Table, addr};
 use crate::*;
-use std::time::Duration;
 
 const SECOND: Duration = Duration::from_secs(1);
 const ALL_OF_FOUR: [(u32, u32); 6] = [(1, 2), (1, 3), (1, 4), (2, 3), (2, 4), (3, 4)];

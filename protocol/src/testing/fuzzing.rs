@@ -13,10 +13,10 @@ use crate::datagram::faults::Faults;
 use crate::datagram::header::{self, Header, Nonces, SessionId};
 use crate::datagram::outbox::Outputs;
 use crate::ids::{Incarnation, MessageId, NodeId, Origin, PeerAddr, Start};
+use crate::inspect;
 use crate::node::Node;
 use crate::report::{Event, MessageQuery, Which};
 use crate::testing::dice::{Dice, NODES, addr, put_frames};
-use crate::testing::inspect;
 use crate::testing::other_end::OtherEnd;
 use crate::time::{Monotonic, Now, Wall};
 

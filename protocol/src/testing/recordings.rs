@@ -1,11 +1,12 @@
 //! A recording of the wire is of no use to somebody without the key. And sessions do not stand in the way
 //! of restarts, moves, pauses, a first message.
 
+use std::time::Duration;
+
 use crate::datagram::wire::Frame;
-use crate::testing::inspect::has_frames;
+use crate::inspect::has_frames;
 use crate::testing::table::{Table, addr};
 use crate::*;
-use std::time::Duration;
 
 const SECOND: Duration = Duration::from_secs(1);
 const MS: Duration = Duration::from_millis(1);

@@ -1,14 +1,16 @@
 //! What went wrong once, and must not again: races, forgeries and limits found by reading.
 
+use std::time::Duration;
+
+use rand::SeedableRng;
+use rand::rngs::Xoshiro256PlusPlus;
+
 use crate::broadcast::store;
 use crate::datagram::path;
 use crate::datagram::wire::{Beat, Frame, Neighbours, Page, Ranges, Rumor, Summary};
 use crate::ids::set::{Account, IdRange};
 use crate::testing::table::{Table, addr};
 use crate::*;
-use rand::SeedableRng;
-use rand::rngs::Xoshiro256PlusPlus;
-use std::time::Duration;
 
 const SECOND: Duration = Duration::from_secs(1);
 

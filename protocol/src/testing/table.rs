@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use narrow_path::NarrowPath;
+
 use crate::broadcast::store::Arrival;
 use crate::config::{Config, Key};
 use crate::datagram::codec;
@@ -13,12 +15,12 @@ use crate::effects::Effects;
 use crate::ids::link::LinkId;
 use crate::ids::set::IdRange;
 use crate::ids::{MessageId, NodeId, PeerAddr};
+use crate::inspect;
 use crate::node::Node;
 use crate::report::Event;
 use crate::testing::other_end::{self, OtherEnd};
-use crate::testing::{inspect, start};
+use crate::testing::start;
 use crate::time::{Monotonic, Now, Wall};
-use narrow_path::NarrowPath;
 
 pub(crate) mod narrow_path;
 

@@ -110,9 +110,10 @@ impl Trickle {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use rand::SeedableRng;
     use rand::rngs::Xoshiro256PlusPlus;
+
+    use super::*;
 
     const MIN: Duration = Duration::from_millis(100);
     const MAX: Duration = Duration::from_millis(1_250);

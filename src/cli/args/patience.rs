@@ -3,8 +3,9 @@
 use std::thread;
 use std::time::Duration;
 
+use gossip_node::runtime::clock;
+
 use crate::cli::{Error, limit_options};
-use crate::runtime::clock;
 
 /// Between two looks: a person does not notice it, and all nodes of a network can answer in that time.
 const LOOK_INTERVAL: Duration = Duration::from_millis(50);

@@ -1,10 +1,11 @@
 //! `--strategy`, `--repair`, `--overlay`, `--partners` and `--round-phase`: how nodes spread messages, and which of their guarantees are on.
 
+use gossip_protocol::{PartnerChoice, RoundPhase, Spreading, StrategyChoice, StrategyError};
+use gossip_sim::topology::Kind;
+
+use crate::api;
 use crate::cli::output;
-use crate::cli::render::document;
 use crate::network::Record;
-use crate::protocol::{PartnerChoice, RoundPhase, Spreading, StrategyChoice, StrategyError};
-use crate::topology::Kind;
 
 /// The most nodes of a full topology that watch each other: each two keep a link alive.
 pub(crate) const FULL_WATCHED_MAX: u32 = 100;
@@ -179,13 +180,13 @@ pub(crate) fn switches_text(spreading: &Spreading) -> String {
 }
 
 /// How the nodes of a network spread messages, for programs; null where each was started by hand.
-pub(crate) fn of_record(record: &Record) -> Option<document::Spreading> {
+pub(crate) fn of_record(record: &Record) -> Option<api::Spreading> {
     record.kind.map(|_| json(&record.settings.spreading))
 }
 
 /// For programs.
-pub(crate) fn json(spreading: &Spreading) -> document::Spreading {
-    document::Spreading {
+pub(crate) fn json(spreading: &Spreading) -> api::Spreading {
+    api::Spreading {
         strategy: spreading.strategy.to_string(),
         repair: spreading.repair,
         overlay: if spreading.healing { "healing" } else { "fixed" },

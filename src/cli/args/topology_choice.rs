@@ -4,14 +4,16 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
+use gossip_protocol::PartnerChoice;
+use gossip_sim::topology::file::{self, Leave, Particulars};
+use gossip_sim::topology::kind::{ALL, Entry, Parameter};
+use gossip_sim::topology::{self, Graph, Kind};
+
 use super::strategy_options;
-use crate::cli::render::{count, document, topology_json, topology_text};
+use crate::api;
+use crate::cli::render::{count, topology_json, topology_text};
 use crate::cli::{Error, output};
 use crate::picture::{self, Picture, Scene};
-use crate::protocol::PartnerChoice;
-use crate::topology::file::{self, Leave, Particulars};
-use crate::topology::kind::{ALL, Entry, Parameter};
-use crate::topology::{self, Graph, Kind};
 
 /// The longest file that is read.
 const TOPOLOGY_BYTES_MAX: u64 = 1 << 30;
@@ -182,7 +184,7 @@ impl Chosen {
     }
 
     /// The same for programs.
-    pub(crate) fn json(&self) -> document::Topology {
+    pub(crate) fn json(&self) -> api::Topology {
         topology_json(self.kind, &self.particulars)
     }
 

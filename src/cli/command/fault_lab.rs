@@ -3,11 +3,13 @@
 use std::num::NonZeroUsize;
 use std::time::Duration;
 
+use gossip_protocol::{Effect, FaultRule, NodeRanges};
+
+use crate::api;
 use crate::cli::args::{self, Nodes};
-use crate::cli::render::{count, document, fault_text as render};
+use crate::cli::render::{count, fault_text as render};
 use crate::cli::{Error, Global, output};
 use crate::network::{Fault, StateDir};
-use crate::protocol::{Effect, FaultRule, NodeRanges};
 
 pub(crate) const INJECT_EXAMPLES: &str = "\
 Examples:
@@ -132,11 +134,8 @@ fn add(global: &Global, fault: Fault) -> Result<(), Error> {
     let text = format!("{}\n", render::one(&fault));
     let (faults, deaf) = StateDir::from_env()?.inject_fault(&global.network, fault)?;
     let faults = render::json(&faults);
-    let document = document::FaultList {
-        network: global.network.clone(),
-        faults,
-        unreached: Some(deaf.clone()),
-    };
+    let document =
+        api::FaultList { network: global.network.clone(), faults, unreached: Some(deaf.clone()) };
     output::answer(global, &document, &text)?;
     Error::unless_all_heard(&deaf)
 }
@@ -147,11 +146,8 @@ pub(crate) fn heal(global: &Global, args: &HealArgs) -> Result<(), Error> {
     let faults = count(healed.len() as u64, "fault");
     let text = format!("network {} healed: {faults} taken away\n", global.network);
     let healed = render::json(&healed);
-    let document = document::NetworkHealed {
-        network: global.network.clone(),
-        healed,
-        unreached: deaf.clone(),
-    };
+    let document =
+        api::NetworkHealed { network: global.network.clone(), healed, unreached: deaf.clone() };
     output::answer(global, &document, &text)?;
     Error::unless_all_heard(&deaf)
 }
@@ -162,7 +158,7 @@ pub(crate) fn list(global: &Global) -> Result<(), Error> {
     if faults.is_empty() && !global.json {
         output::note(&format!("network {} has no faults", global.network));
     }
-    let document = document::FaultList {
+    let document = api::FaultList {
         network: global.network.clone(),
         faults: render::json(&faults),
         unreached: None,

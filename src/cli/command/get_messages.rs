@@ -1,15 +1,16 @@
 //! `get-messages`.
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
+use gossip_node::control::client::Client;
+use gossip_node::control::{Request, Response};
+use gossip_protocol::{MessageId, MessageInfo, MessageQuery, NodeId, PathInfo, Which};
 
+use crate::api;
 use crate::cli::render::time_text::{self, Detail, TimeZone};
-use crate::cli::render::{Style, count, document, escape};
+use crate::cli::render::{Style, count, escape};
 use crate::cli::survey::{self, Said};
 use crate::cli::{Error, Global, args, output};
-use crate::control::client::Client;
-use crate::control::{Request, Response};
 use crate::network::StateDir;
-use crate::protocol::{MessageId, MessageInfo, MessageQuery, NodeId, PathInfo, Which};
 
 /// Far less than a frame holds.
 const IDS_PER_REQUEST: usize = 10_000;
@@ -179,8 +180,8 @@ fn path_text(path: &PathInfo, style: Style) -> String {
 }
 
 /// The same for programs: the node, and its messages with the chosen paths.
-fn json(node: NodeId, messages: &[MessageInfo], paths: Paths) -> document::MessageList {
-    let message = |info: &MessageInfo| document::Message {
+fn json(node: NodeId, messages: &[MessageInfo], paths: Paths) -> api::MessageList {
+    let message = |info: &MessageInfo| api::Message {
         id: info.id.to_string(),
         text: info.text().into(),
         origin: info.id.origin.node,
@@ -192,7 +193,7 @@ fn json(node: NodeId, messages: &[MessageInfo], paths: Paths) -> document::Messa
         paths_dropped: paths_dropped(info),
         paths: paths.of_those(&info.paths).iter().map(|path| path.path.clone()).collect(),
     };
-    document::MessageList { node, messages: messages.iter().map(message).collect() }
+    api::MessageList { node, messages: messages.iter().map(message).collect() }
 }
 
 /// Fetches all pages, one after the other.
@@ -222,12 +223,11 @@ fn none(which: Which, node: NodeId) -> String {
 
 #[cfg(test)]
 mod tests {
+    use clap::Parser;
+    use gossip_protocol::Wall;
     use serde_json::json;
 
-    use clap::Parser;
-
     use super::*;
-    use crate::protocol::Wall;
 
     #[derive(Parser)]
     struct Line {

@@ -2,11 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use gossip_protocol::{NodeId, PeerInfo, PeerState};
+
+use crate::api;
 use crate::cli::render::columns::table;
-use crate::cli::render::{document, nodes_text, word};
+use crate::cli::render::{nodes_text, word};
 use crate::cli::{Error, Global, args, output, survey};
 use crate::network::{Record, StateDir};
-use crate::protocol::{NodeId, PeerInfo, PeerState};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -44,8 +46,8 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         };
         let text = table([">node", "address", "state"], peers.iter().map(peer).collect());
         let peers =
-            peers.into_iter().map(|info| document::Peer { info, hops: None, via: None }).collect();
-        let document = document::PeerList { node: args.node, depth: None, peers, unreached: None };
+            peers.into_iter().map(|info| api::Peer { info, hops: None, via: None }).collect();
+        let document = api::PeerList { node: args.node, depth: None, peers, unreached: None };
         return output::answer(global, &document, &text);
     }
     let mut search = Search::new(args.node);
@@ -64,8 +66,8 @@ struct Reached {
 }
 
 impl Reached {
-    fn json(&self) -> document::Peer {
-        document::Peer { info: self.peer.clone(), hops: Some(self.hops), via: Some(self.via) }
+    fn json(&self) -> api::Peer {
+        api::Peer { info: self.peer.clone(), hops: Some(self.hops), via: Some(self.via) }
     }
 }
 
@@ -134,12 +136,8 @@ impl Search {
             output::note(&format!("{nodes} did not answer, and the nodes behind are not shown"));
         }
         let peers = reached.iter().map(Reached::json).collect();
-        let document = document::PeerList {
-            node: from,
-            depth: Some(depth),
-            peers,
-            unreached: Some(unreached),
-        };
+        let document =
+            api::PeerList { node: from, depth: Some(depth), peers, unreached: Some(unreached) };
         output::answer(global, &document, &tree_text(from, &reached))
     }
 }

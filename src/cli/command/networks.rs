@@ -4,20 +4,22 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
+use gossip_node::control::{Request, Response};
+use gossip_protocol::{Counters, NodeId, PeerInfo, PeerState, Status, Wall};
+use gossip_sim::analysis::spread::NodeState;
+
+use crate::api;
 use crate::cli::args::{self, strategy_options};
 use crate::cli::progress::Progress;
 use crate::cli::render::columns::table;
 use crate::cli::render::time_text::{self, Detail, TimeZone};
 use crate::cli::render::{
-    Style, count, document, escape, fault_text, kind_json, kind_text, links_text, nodes_text, word,
+    Style, count, escape, fault_text, kind_json, kind_text, links_text, nodes_text, word,
 };
 use crate::cli::survey::{self, Asked};
 use crate::cli::{Error, Global, output};
 use crate::compat::networks::OldNetwork;
-use crate::control::{Request, Response};
 use crate::network::{self, Record, StateDir, StopReport};
-use crate::protocol::{Counters, NodeId, PeerInfo, PeerState, Status, Wall};
-use crate::spread::NodeState;
 
 pub(crate) mod reconfigure;
 pub(crate) mod status;
@@ -44,7 +46,7 @@ Examples:
 /// Stops the network, and says what could not be stopped.
 pub(crate) fn stop(global: &Global) -> Result<(), Error> {
     let report = stopped(&global.network)?;
-    let document = document::NetworkStopped {
+    let document = api::NetworkStopped {
         network: global.network.clone(),
         asked: report.asked.clone(),
         signalled: report.signalled.clone(),
@@ -256,12 +258,12 @@ fn sum(nodes: &[Asked<Status>], of: fn(&Status) -> u64) -> u64 {
 }
 
 /// The same for programs, with everything that the nodes count.
-fn show_json(record: &Record, nodes: &[Asked<Status>]) -> document::NetworkShown {
+fn show_json(record: &Record, nodes: &[Asked<Status>]) -> api::NetworkShown {
     let mut counters = Counters::default();
     nodes.iter().flat_map(|node| &node.answer).for_each(|status| counters.add(&status.counters));
     let node_json = |node: &Asked<Status>| {
         let status = node.answer.as_ref();
-        document::NodeShown {
+        api::NodeShown {
             node: node.record.node,
             name: record.particulars.labels.of(node.record.node.0).map(Into::into),
             addr: node.record.addr,
@@ -276,7 +278,7 @@ fn show_json(record: &Record, nodes: &[Asked<Status>]) -> document::NetworkShown
             status: status.cloned(),
         }
     };
-    document::NetworkShown {
+    api::NetworkShown {
         network: record.name.clone(),
         topology: kind_json(record),
         spreading: strategy_options::of_record(record),
@@ -285,7 +287,7 @@ fn show_json(record: &Record, nodes: &[Asked<Status>]) -> document::NetworkShown
         faults: fault_text::json(&record.faults),
         ports_origin: record.ports_origin,
         started_at: time_text::rfc3339(Wall(record.started_at)),
-        totals: document::Totals {
+        totals: api::Totals {
             node_count: nodes.len(),
             up: nodes.iter().filter(|node| node.state == NodeState::Up).count(),
             message_count: sum(nodes, |status| status.messages),
@@ -318,17 +320,17 @@ pub(crate) fn list(global: &Global) -> Result<(), Error> {
     let listed = networks.into_iter().map(|(name, record)| listed(&name, record));
     let (rows, documents): (Vec<_>, Vec<_>) = listed.unzip();
     let text = table(["network", "topology", "nodes", "ports"], rows);
-    output::answer(global, &document::NetworkList { networks: documents }, &text)
+    output::answer(global, &api::NetworkList { networks: documents }, &text)
 }
 
 /// A network's row, and the same for programs; for a broken one, the reason.
-fn listed(name: &str, record: Result<Record, network::Error>) -> ([String; 4], document::Listed) {
+fn listed(name: &str, record: Result<Record, network::Error>) -> ([String; 4], api::Listed) {
     match record {
         Ok(record) => {
             let all = record.nodes.len();
             let up = record.nodes.iter().filter(|node| record.is_running(node)).count();
             let up_text = format!("{up} of {all} up");
-            let document = document::Listed::Running {
+            let document = api::Listed::Running {
                 network: name.into(),
                 topology: kind_json(&record),
                 rewired: record.rewired,
@@ -341,7 +343,7 @@ fn listed(name: &str, record: Result<Record, network::Error>) -> ([String; 4], d
         Err(error) => {
             let reason = Error::from(error).on_one_line();
             let row = [name.into(), format!("broken: {reason}"), String::new(), String::new()];
-            (row, document::Listed::Broken { network: name.into(), broken: reason })
+            (row, api::Listed::Broken { network: name.into(), broken: reason })
         }
     }
 }
@@ -363,13 +365,13 @@ pub(crate) fn ports_text(record: &Record) -> String {
 
 #[cfg(test)]
 pub(crate) mod tests {
+    use gossip_protocol::Key;
+    use gossip_sim::topology::Kind;
+    use gossip_sim::topology::file::Labels;
     use serde_json::{Value, json};
 
     use super::*;
     use crate::network::{Fault, NodeRecord, ProcessId, Rewiring, Settings};
-    use crate::protocol::Key;
-    use crate::topology::Kind;
-    use crate::topology::file::Labels;
 
     #[test]
     fn nodes_that_could_not_be_stopped_are_a_failure_that_names_them() {

@@ -1,11 +1,12 @@
 //! Commands about nodes: `add-node` and `set-value`; those that may be about several at once are in `several`.
 
+use gossip_protocol::{NodeId, PartnerChoice};
+
 use super::study::aggregate_network::{self, node_values};
-use crate::cli::render::document::{Change, NodeChanged};
+use crate::api::{Change, NodeChanged};
 use crate::cli::render::{fault_text, nodes_text};
 use crate::cli::{Error, Global, args, launched, output};
 use crate::network::{Fault, NodeRecord, StateDir};
-use crate::protocol::{NodeId, PartnerChoice};
 
 pub(crate) mod several;
 
@@ -144,8 +145,9 @@ pub(crate) fn set_value(global: &Global, args: &ValueArgs) -> Result<(), Error> 
 
 #[cfg(test)]
 mod tests {
+    use gossip_protocol::{Effect, FaultRule};
+
     use super::*;
-    use crate::protocol::{Effect, FaultRule};
 
     #[test]
     fn a_new_node_that_may_join_the_sides_of_a_partition_is_told_of() {

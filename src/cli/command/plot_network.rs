@@ -3,15 +3,16 @@
 use std::path::{Path, PathBuf};
 
 use clap::ValueEnum;
+use gossip_protocol::{NodeId, PeerInfo};
+use gossip_sim::analysis::spread::{Link, LinkState, NodeState, Overlay, Said};
+use gossip_sim::topology::Kind;
 use serde::Serialize;
 
-use crate::cli::render::{document, escape, fault_text, kind_json, links_text, word};
+use crate::api;
+use crate::cli::render::{escape, fault_text, kind_json, links_text, word};
 use crate::cli::{Error, Global, output, survey};
 use crate::network::{NodeRecord, Record, StateDir};
 use crate::picture::{self, Picture, Scene, dot};
-use crate::protocol::{NodeId, PeerInfo};
-use crate::spread::{Link, LinkState, NodeState, Overlay, Said};
-use crate::topology::Kind;
 
 mod graphviz;
 mod message_pictures;
@@ -182,14 +183,9 @@ fn text(record: &Record, overlay: &Overlay, file: &str) -> String {
 }
 
 /// The same for programs, link by link.
-fn document(
-    record: &Record,
-    overlay: &Overlay,
-    file: &str,
-    format: Format,
-) -> document::NetworkDrawn {
-    let node_json = |&(node, state): &(NodeId, NodeState)| document::NodeDrawn { node, state };
-    let link_json = |link: &Link| document::LinkDrawn {
+fn document(record: &Record, overlay: &Overlay, file: &str, format: Format) -> api::NetworkDrawn {
+    let node_json = |&(node, state): &(NodeId, NodeState)| api::NodeDrawn { node, state };
+    let link_json = |link: &Link| api::LinkDrawn {
         nodes: [link.u, link.v],
         in_use: link.is_in_use(),
         made_by_nodes: link.is_made(),
@@ -197,7 +193,7 @@ fn document(
         faulty: link.faulty,
         cut: link.state == LinkState::Cut,
     };
-    document::NetworkDrawn {
+    api::NetworkDrawn {
         network: record.name.clone(),
         topology: kind_json(record),
         file: file.into(),

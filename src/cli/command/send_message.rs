@@ -4,11 +4,12 @@ use std::ffi::OsString;
 
 mod stdin_lines;
 
-use crate::cli::render::document;
+use gossip_node::control::{Request, Response};
+use gossip_protocol::{NodeId, Refused};
+
+use crate::api;
 use crate::cli::{Error, Global, args, output, survey};
-use crate::control::{Request, Response};
 use crate::network::StateDir;
-use crate::protocol::{NodeId, Refused};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -62,5 +63,5 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         _ => Ok(None),
     })?;
     let id = sent.map_err(|refused| Error::refused(args.node, &refused))?;
-    output::answer(global, &document::MessageSent { id: id.to_string() }, &format!("{id}\n"))
+    output::answer(global, &api::MessageSent { id: id.to_string() }, &format!("{id}\n"))
 }

@@ -3,19 +3,21 @@
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
+use gossip_protocol::PartnerChoice;
+use gossip_sim::topology::Kind;
+use gossip_sim::topology::measure::Figures;
+
 use super::plot_network::{self, Format, PlotFile};
 use super::{networks, watch_network};
+use crate::api;
 use crate::cli::args::strategy_options::{self, FULL_WATCHED_MAX};
 use crate::cli::args::topology_choice;
 use crate::cli::interrupt::{self, Interrupt};
 use crate::cli::progress::Progress;
-use crate::cli::render::{count, document, escape, figures_text, kind_json, kind_text};
+use crate::cli::render::{count, escape, figures_text, kind_json, kind_text};
 use crate::cli::{Error, Global, args, launched, limit_options, output};
 use crate::network::{self, Record, StartSpec, StateDir};
 use crate::picture::Picture;
-use crate::protocol::PartnerChoice;
-use crate::topology::Kind;
-use crate::topology::measure::Figures;
 
 pub(crate) const USAGE: &str = "gossip start-network [TOPOLOGY] [OPTIONS]";
 
@@ -205,12 +207,8 @@ fn started_text(record: &Record, figures: &Figures, plot: Option<&str>) -> Strin
 }
 
 /// The same for programs.
-fn started_json(
-    record: &Record,
-    figures: &Figures,
-    plot: Option<&str>,
-) -> document::NetworkStarted {
-    document::NetworkStarted {
+fn started_json(record: &Record, figures: &Figures, plot: Option<&str>) -> api::NetworkStarted {
+    api::NetworkStarted {
         network: record.name.clone(),
         topology: kind_json(record),
         node_count: record.nodes.len(),
@@ -238,15 +236,14 @@ fn wanted(network: &str, args: &Args) -> (topology_choice::TopologyWords, Option
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use clap::Parser;
+    use gossip_sim::topology;
+    use serde_json::json;
 
     use super::networks::tests::record;
     use super::*;
     use crate::cli::args::network_choice::DEFAULT;
     use crate::cli::{Cli, Command};
-    use crate::topology;
 
     /// What is known of two linked nodes.
     fn pair() -> Figures {

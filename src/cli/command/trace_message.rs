@@ -3,19 +3,20 @@
 use std::collections::BTreeSet;
 use std::io;
 
+use gossip_node::control::client::Client;
+use gossip_node::control::{Request, Response};
+use gossip_protocol::{
+    Holding, MessageId, MessageInfo, MessageQuery, Origin, PeerInfo, Wall, Which,
+};
+use gossip_sim::analysis::spread::{Said, Trace};
+
 use super::plot_network::{self, Pictures};
 use crate::cli::render::spread_text as render;
 use crate::cli::render::time_text::TimeZone;
 use crate::cli::render::tree_text::View;
 use crate::cli::render::{Style, count, listing};
 use crate::cli::{Error, Global, args, output, survey};
-use crate::control::client::Client;
-use crate::control::{Request, Response};
 use crate::network::{Record, StateDir};
-use crate::protocol::{
-    Holding, MessageId, MessageInfo, MessageQuery, Origin, PeerInfo, Wall, Which,
-};
-use crate::spread::{Said, Trace};
 
 pub(crate) mod wait_message;
 

@@ -8,18 +8,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender, after, bounded, never, select};
+use gossip_node::runtime::clock;
+use gossip_protocol::{Event, MessageId, NodeId, Wall};
 
+use crate::api::Happened;
 use crate::cli::args::{self, Nodes};
 use crate::cli::follow::{self, Told};
 use crate::cli::interrupt::{self, Interrupt};
 use crate::cli::render::count;
-use crate::cli::render::document::Happened;
 use crate::cli::render::event_line::{Form, Kind, Line};
 use crate::cli::render::time_text::TimeZone;
 use crate::cli::{Error, Global, output, survey};
 use crate::network::{self, ProcessId, Record, StateDir, TooFewFiles, Trouble};
-use crate::protocol::{Event, MessageId, NodeId, Wall};
-use crate::runtime::clock;
 
 mod acts;
 mod window;

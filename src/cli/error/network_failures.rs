@@ -4,11 +4,12 @@
 
 use std::path::Path;
 
+use gossip_protocol::NodeId;
+
 use super::super::render::{count, listing, time_text};
 use super::{Error, Kind, make_room_or, reason};
 use crate::network::Error as E;
 use crate::network::FAULTS_MAX;
-use crate::protocol::NodeId;
 
 impl From<E> for Error {
     fn from(error: E) -> Self {
@@ -246,7 +247,7 @@ mod tests {
             E::State { path: path(), doing: "write", source: source() },
             E::StateStays { name: "ring".into(), ended: 1, path: path(), source: source() },
             E::Locked("ring".into(), holder()),
-            E::Topology(crate::topology::Error::NoNodes),
+            E::Topology(gossip_sim::topology::Error::NoNodes),
             E::Ports(65_000, 1_000),
             E::PortTaken { addr, transport: Transport::Udp, holder: holder() },
             E::PortRefused(addr, source()),
@@ -258,7 +259,7 @@ mod tests {
             E::NodeFailed(node, "no socket".into()),
             E::NoMetrics(node, "no port".into()),
             E::NotReady(node, Duration::from_secs(20), String::new()),
-            E::Control(node, crate::control::client::Error::Busy(addr)),
+            E::Control(node, gossip_node::control::client::Error::Busy(addr)),
             E::Impostor(node, addr),
             E::Interrupted,
             E::NotEnded(node, 9),

@@ -1,11 +1,12 @@
 //! Topologies that cannot be built. Their numbers come from the command line, so this is misuse.
 
+use gossip_sim::topology::Error as E;
+use gossip_sim::topology::file::Unread;
+use gossip_sim::topology::kind::{ALL, KindError};
+use gossip_sim::topology::{self, Bounds, DEGREE_DEFAULT, NoBounds};
+
 use super::super::render::count;
 use super::{Error, Kind};
-use crate::topology::Error as E;
-use crate::topology::file::Unread;
-use crate::topology::kind::{ALL, KindError};
-use crate::topology::{self, Bounds, DEGREE_DEFAULT, NoBounds};
 
 impl Error {
     /// Words that stand where a topology is expected mean none; `verb` says what cannot be done then.

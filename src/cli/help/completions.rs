@@ -8,6 +8,8 @@ use std::iter;
 use clap::{Arg, Command};
 use clap_complete::engine::{ArgValueCandidates, CompletionCandidate};
 use clap_complete::env::{CompleteEnv, Shells};
+use gossip_protocol::MessageId;
+use gossip_sim::topology::kind;
 
 use super::pages::PAGES;
 use crate::cli::args::{network_choice, strategy_options};
@@ -15,8 +17,6 @@ use crate::cli::command::trace_message;
 use crate::cli::render::{escape, links_text};
 use crate::cli::{Error, output};
 use crate::network::{NodeRecord, Record, StateDir};
-use crate::protocol::MessageId;
-use crate::topology::kind;
 
 /// In it a shell says its name when it wants to know what may follow.
 const VARIABLE: &str = "GOSSIP_COMPLETE";

@@ -8,8 +8,8 @@ use clap::Command;
 use clap_mangen::Man;
 use clap_mangen::roff::{Roff, roman};
 
+use crate::api;
 use crate::cli::render::count;
-use crate::cli::render::document;
 use crate::cli::{Error, Global, output};
 
 pub(crate) const EXAMPLES: &str = "\
@@ -36,7 +36,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         write(directory, command)?;
     }
     let pages = count(commands.len() as u64, "page");
-    let document = document::PagesWritten {
+    let document = api::PagesWritten {
         directory: directory.display().to_string(),
         page_count: commands.len(),
     };

@@ -1,12 +1,12 @@
 //! The lines of `watch-network` and `run-node`: time, kind, node and words in columns, or a document.
 
 use clap::ValueEnum;
+use gossip_protocol::{Event, NodeId, Wall};
 use serde::Serialize;
 
-use super::document::{self, Document, Happened};
 use super::time_text::{self, TimeZone};
 use super::{Style, columns, count, escape, event_text, word};
-use crate::protocol::{Event, NodeId, Wall};
+use crate::api::{self, Document, Happened};
 
 /// On a narrower terminal, the words stand below the columns.
 const BESIDE_MIN: usize = 72;
@@ -89,9 +89,7 @@ impl Form {
     pub(crate) fn text(&self, line: Line) -> String {
         let (kind, Line { at, node, what, words }) = (line.kind(), line);
         if self.json {
-            return escape::json(
-                &document::Event { at: time_text::rfc3339(at), node, what }.written(),
-            );
+            return escape::json(&api::Event { at: time_text::rfc3339(at), node, what }.written());
         }
         let Self { style, digits, .. } = *self;
         let colour = match kind {

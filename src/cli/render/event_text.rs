@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use super::document::Happened;
+use gossip_protocol::{Event, NodeId, Wall};
+
 use super::time_text::{self, Detail, TimeZone};
 use super::{count, escape};
-use crate::protocol::{Event, NodeId, Wall};
+use crate::api::Happened;
 
 /// A line of a log: `14:03:22  node 9  got 8.1 from 8, 1 hop, 412 µs: banana`
 pub(crate) fn text(zone: &TimeZone, at: Wall, node: NodeId, event: &Event) -> String {
@@ -76,10 +77,10 @@ pub(crate) fn happened(event: &Event) -> Happened {
 
 #[cfg(test)]
 mod tests {
+    use gossip_protocol::MessageId;
     use serde_json::json;
 
     use super::*;
-    use crate::protocol::MessageId;
 
     const AT: Wall = Wall(1_785_499_402_000_000_000);
 

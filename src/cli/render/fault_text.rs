@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use super::document;
+use gossip_protocol::{Effect, FaultRule};
+
 use super::time_text::{exact, micros};
+use crate::api;
 use crate::network::Fault;
-use crate::protocol::{Effect, FaultRule};
 
 /// A numbered line each.
 pub(crate) fn list(faults: &[Fault]) -> String {
@@ -69,15 +70,15 @@ pub(crate) fn ranges_or(ranges: &[(u32, u32)], none: &str) -> String {
 
 /// The same for programs: shares as fractions, times in microseconds, nodes as ranges with both
 /// ends, null for all nodes.
-pub(crate) fn json(faults: &[Fault]) -> Vec<document::Fault> {
+pub(crate) fn json(faults: &[Fault]) -> Vec<api::Fault> {
     faults.iter().map(one_json).collect()
 }
 
 /// One of them.
-pub(crate) fn one_json(fault: &Fault) -> document::Fault {
+pub(crate) fn one_json(fault: &Fault) -> api::Fault {
     let some = |ranges: &Vec<(u32, u32)>| (!ranges.is_empty()).then(|| ranges.clone());
     match fault {
-        Fault::Effect(FaultRule { from, to, effect }) => document::Fault::Effect {
+        Fault::Effect(FaultRule { from, to, effect }) => api::Fault::Effect {
             senders: some(from),
             receivers: some(to),
             loss: effect.loss,
@@ -87,7 +88,7 @@ pub(crate) fn one_json(fault: &Fault) -> document::Fault {
             reorder: effect.reorder,
             corrupt: effect.corrupt,
         },
-        Fault::Partition(groups) => document::Fault::Partition { groups: groups.clone() },
+        Fault::Partition(groups) => api::Fault::Partition { groups: groups.clone() },
     }
 }
 

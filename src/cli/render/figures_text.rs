@@ -1,8 +1,9 @@
 //! What a graph is like, in one line and as JSON: the degrees of its nodes, and how far these are apart.
 
+use gossip_sim::topology::measure::Figures;
+
+use crate::api;
 use crate::cli::render::count;
-use crate::cli::render::document;
-use crate::topology::measure::Figures;
 
 /// `degrees 2 to 4 (mean 3.27), diameter 9, mean path 3.67`. Estimates are called so.
 pub(crate) fn line(figures: &Figures) -> String {
@@ -22,8 +23,8 @@ pub(crate) fn line(figures: &Figures) -> String {
 }
 
 /// The same for programs.
-pub(crate) fn document(figures: &Figures) -> document::Graph {
-    document::Graph {
+pub(crate) fn document(figures: &Figures) -> api::Graph {
+    api::Graph {
         link_count: figures.links,
         degree_min: figures.degree_min,
         degree_mean: figures.degree_mean(),
@@ -43,8 +44,9 @@ pub(crate) fn below_headline(text: &str, figures: &Figures) -> String {
 
 #[cfg(test)]
 mod tests {
+    use gossip_sim::topology::{Kind, build};
+
     use super::*;
-    use crate::topology::{Kind, build};
 
     #[test]
     fn exact_figures_and_estimates_are_told_apart() {

@@ -1,14 +1,15 @@
 //! How messages spread, as `trace-message` shows it.
 
+use gossip_protocol::{NodeId, StrategyChoice, What};
+use gossip_sim::analysis::spread::{Coverage, Faults, Figure, Has, Lacks, Point, Trace};
+
 use super::columns::table;
-use super::document::{Traced, Traces};
 use super::time_text::{self, Detail, span_of_us};
 use super::tree_text::{self, View};
 use super::{count, escape, fault_text, listing, percent};
+use crate::api::{Traced, Traces};
 use crate::cli::args;
 use crate::compat;
-use crate::protocol::{NodeId, StrategyChoice, What};
-use crate::spread::{Coverage, Faults, Figure, Has, Lacks, Point, Trace};
 
 /// The curve's height in lines, and its usual width. It takes three fifths of a wider terminal.
 const CURVE_LINES: usize = 5;
@@ -235,17 +236,17 @@ fn hundredths(value: f64) -> String {
 
 #[cfg(test)]
 pub(crate) mod tests {
+    use gossip_protocol::{
+        Holding, MessageId, MessageInfo, NodeId, PathInfo, PeerInfo, PeerState, Sent, Spreading,
+        Wall,
+    };
+    use gossip_sim::analysis::spread::{Faults, NodeState, Said};
+    use gossip_sim::topology::file::Labels;
     use serde_json::json;
 
     use super::super::Style;
     use super::super::time_text::TimeZone;
     use super::*;
-    use crate::protocol::{
-        Holding, MessageId, MessageInfo, NodeId, PathInfo, PeerInfo, PeerState, Sent, Spreading,
-        Wall,
-    };
-    use crate::spread::{Faults, NodeState, Said};
-    use crate::topology::file::Labels;
 
     /// A node that is up and has message 1.1 by this path, a hop every 100 µs.
     pub(crate) fn held(path: &[u32], peers: &[u32]) -> Said {

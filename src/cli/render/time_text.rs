@@ -2,10 +2,9 @@
 
 use std::time::Duration;
 
+use gossip_protocol::Wall;
 use jiff::Timestamp;
 pub(crate) use jiff::tz::TimeZone;
-
-use crate::protocol::Wall;
 
 /// How much of a point in time to show: how often `-t` was given.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd)]

@@ -4,10 +4,11 @@
 //! those that one node infected and that infected nobody. Without `--full`, lines are cut to the
 //! width, and the tree to as many levels as fit a screen.
 
+use gossip_sim::analysis::spread::{Branch, Trace, Tree};
+use gossip_sim::topology::file::Labels;
+
 use super::time_text::{TimeZone, span_of_us};
 use super::{Style, escape};
-use crate::spread::{Branch, Trace, Tree};
-use crate::topology::file::Labels;
 
 /// The most lines that a tree may have. One of 256 nodes fits a page, then.
 const LINES_MAX: usize = 48;
@@ -207,9 +208,10 @@ fn after(us: f64) -> String {
 
 #[cfg(test)]
 mod tests {
+    use gossip_sim::analysis::spread::Said;
+
     use super::super::spread_text::tests::{held, ring, trace, view};
     use super::*;
-    use crate::spread::Said;
 
     #[test]
     fn a_long_run_is_cut_to_the_width() {

@@ -2,13 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use gossip_protocol::NodeRanges;
+use gossip_sim::analysis::metrics::Spread;
+use gossip_sim::analysis::spread::Faults;
 use petgraph::unionfind::UnionFind;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-
-use crate::metrics::Spread;
-use crate::protocol::NodeRanges;
-use crate::spread::Faults;
 
 /// The intervals of the coverage curve, which has one point more.
 const CURVE_STEPS: u32 = 100;

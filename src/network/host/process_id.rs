@@ -7,6 +7,7 @@ use std::fmt;
 use std::fs;
 use std::io;
 
+use gossip_protocol::Monotonic;
 use procfs::FromRead;
 use procfs::process::Stat;
 use rustix::io::Errno;
@@ -14,7 +15,6 @@ use rustix::process::{Pid, PidfdFlags, Signal, kill_process, pidfd_open, pidfd_s
 
 use super::wait_until;
 use crate::network::ProcessId;
-use crate::protocol::Monotonic;
 
 /// A process that is in the way.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -144,9 +144,10 @@ fn parse_stat(line: &[u8]) -> Option<(char, u64)> {
 
 #[cfg(test)]
 mod tests {
+    use gossip_node::runtime::clock;
+
     use super::super::super::testing_state::{Helper, soon};
     use super::*;
-    use crate::runtime::clock;
 
     #[test]
     fn a_process_that_is_no_node_is_never_signalled() {

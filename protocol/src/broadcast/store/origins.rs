@@ -149,10 +149,12 @@ impl OfOrigin {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::{BTreeMap, BTreeSet};
+
+    use proptest::prelude::*;
+
     use super::*;
     use crate::ids::set::IdRange;
-    use proptest::prelude::*;
-    use std::collections::{BTreeMap, BTreeSet};
 
     #[test]
     fn an_origin_whose_messages_are_gone_gives_its_memory_back() {

@@ -271,9 +271,10 @@ impl Strategy for PlumTree {
 
 #[cfg(test)]
 mod tests {
-    use super::super::ideal::{Course, Ideal, regular};
     use rand::rngs::Xoshiro256PlusPlus;
     use rand::{RngExt, SeedableRng};
+
+    use super::super::ideal::{Course, Ideal, regular};
 
     const NODES: u32 = 1_000;
 

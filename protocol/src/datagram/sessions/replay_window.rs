@@ -149,9 +149,11 @@ impl Gaps {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use proptest::prelude::*;
     use std::collections::BTreeSet;
+
+    use proptest::prelude::*;
+
+    use super::*;
 
     const START: Monotonic = Monotonic(5_000_000_000);
 

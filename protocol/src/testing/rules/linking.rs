@@ -1,7 +1,8 @@
 //! Links that are asked for, taken, refused and spared.
 
-use super::*;
 use PeerState::{Alive, Joining};
+
+use super::*;
 
 fn joining(lone: &mut Lone) -> Vec<u32> {
     (2..=9).filter(|node| lone.state(*node) == Some(Joining)).collect()

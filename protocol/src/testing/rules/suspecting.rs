@@ -1,7 +1,8 @@
 //! Suspicion, probes, the dead and their return.
 
-use super::*;
 use PeerState::{Alive, Dead, Joining, Suspected};
+
+use super::*;
 
 /// Node 2 has been silent for so long, and nodes 3 and 4 have not.
 fn silent_for(millis: u32) -> (Lone, Said) {

@@ -9,10 +9,10 @@ use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use blake3::Hash; // 32 bytes, and their digits
+use gossip_protocol::Key;
 
-use crate::cli::render::document;
+use crate::api;
 use crate::cli::{Error, Global, args, output};
-use crate::protocol::Key;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -47,7 +47,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         ),
         _ => Error::file("write a key to", &args.file, &error),
     })?;
-    let document = document::KeyMade { file: args.file.to_string_lossy().into() };
+    let document = api::KeyMade { file: args.file.to_string_lossy().into() };
     output::answer(global, &document, &format!("{}\n", args.file.display()))
 }
 

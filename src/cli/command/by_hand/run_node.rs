@@ -8,6 +8,11 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use crossbeam_channel::{Sender, bounded};
+use gossip_node::runtime::{self, Events, Options, Runtime, clock};
+use gossip_protocol::{
+    Config, Event, Incarnation, NodeId, Notice, PartnerChoice, PeerAddr, Start, incarnation_at,
+};
+use gossip_sim::topology::Kind;
 
 use super::key_file;
 use crate::cli::args::strategy_options;
@@ -17,11 +22,6 @@ use crate::cli::render::event_text;
 use crate::cli::render::time_text::TimeZone;
 use crate::cli::{Error, Global, args, interrupt, limit_options, output};
 use crate::network::{self, NodeRecord, ProcessId, StateDir};
-use crate::protocol::{
-    Config, Event, Incarnation, NodeId, Notice, PartnerChoice, PeerAddr, Start, incarnation_at,
-};
-use crate::runtime::{self, Events, Options, Runtime, clock};
-use crate::topology::Kind;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:

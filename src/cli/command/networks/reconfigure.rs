@@ -1,11 +1,12 @@
 //! Commands that change how a whole network works: `rewire-network` and `set-strategy`.
 
+use gossip_protocol::StrategyChoice;
+
+use crate::api;
 use crate::cli::args::strategy_options;
 use crate::cli::render::count;
-use crate::cli::render::document;
 use crate::cli::{Error, Global, args, output};
 use crate::network::{Rewiring, StateDir};
-use crate::protocol::StrategyChoice;
 
 pub(crate) const REWIRE_EXAMPLES: &str = "\
 Examples:
@@ -49,7 +50,7 @@ pub(crate) fn rewire(global: &Global, args: &RewireArgs) -> Result<(), Error> {
     let seed = args::seed(args.seed)?;
     let bounds = (args.min_peers, args.max_peers);
     let rewired = StateDir::from_env()?.rewire(&global.network, bounds, seed)?;
-    let document = document::NetworkRewired {
+    let document = api::NetworkRewired {
         network: global.network.clone(),
         node_count: rewired.nodes,
         link_count: rewired.links,
@@ -66,7 +67,7 @@ pub(crate) fn rewire(global: &Global, args: &RewireArgs) -> Result<(), Error> {
 /// Has every node spread messages in another way.
 pub(crate) fn set_strategy(global: &Global, args: &StrategyArgs) -> Result<(), Error> {
     let deaf = StateDir::from_env()?.set_strategy(&global.network, args.strategy)?;
-    let document = document::StrategySet {
+    let document = api::StrategySet {
         network: global.network.clone(),
         strategy: args.strategy.to_string(),
         unreached: deaf.clone(),

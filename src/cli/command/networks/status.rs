@@ -1,14 +1,16 @@
 //! `status`: how all networks are, in three lines each.
 
+use gossip_sim::analysis::spread::{NodeState, Overlay, Trace};
+
 use super::{ports_text, states_text};
+use crate::api;
 use crate::cli::command::{plot_network, trace_message};
 use crate::cli::render::spread_text::covered;
-use crate::cli::render::{document, escape, fault_text, links_text};
+use crate::cli::render::{escape, fault_text, links_text};
 use crate::cli::survey;
 use crate::cli::{Error, Global, output};
 use crate::compat::networks::OldNetwork;
 use crate::network::{Record, StateDir};
-use crate::spread::{NodeState, Overlay, Trace};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -43,18 +45,18 @@ pub(crate) fn run(global: &Global) -> Result<(), Error> {
                 let reason = error.on_one_line();
                 (
                     format!("{name}  broken: {reason}\n"),
-                    document::Health::Broken { network: name, broken: reason },
+                    api::Health::Broken { network: name, broken: reason },
                 )
             }
         };
         texts.push(text);
         documents.push(document);
     }
-    output::answer(global, &document::Overview { networks: documents }, &texts.join("\n"))
+    output::answer(global, &api::Overview { networks: documents }, &texts.join("\n"))
 }
 
 /// A network's three lines, and the same for programs.
-fn one(record: &Record) -> (String, document::Health) {
+fn one(record: &Record) -> (String, api::Health) {
     let nodes = survey::all(record, survey::peers);
     let components =
         Overlay::of(&plot_network::said(nodes.clone()), &[], &survey::faults(record)).components();
@@ -70,13 +72,13 @@ fn one(record: &Record) -> (String, document::Health) {
         faults_text(record),
         last.as_ref().map_or("none".into(), last_text),
     );
-    let document = document::Health::Running {
+    let document = api::Health::Running {
         network: record.name.clone(),
         node_count: nodes.len(),
         up: nodes.iter().filter(|node| node.state == NodeState::Up).count(),
         components,
         faults: fault_text::json(&record.faults),
-        last_message: last.as_ref().map(document::Reach::of),
+        last_message: last.as_ref().map(api::Reach::of),
     };
     (text, document)
 }

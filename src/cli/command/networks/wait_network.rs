@@ -3,14 +3,15 @@
 use std::time::Duration;
 
 use clap::ArgGroup;
+use gossip_node::control::{Request, Response};
+use gossip_protocol::{NodeId, PeerState, Status};
 
+use crate::api;
 use crate::cli::args::patience;
-use crate::cli::render::{count, document, nodes_text};
+use crate::cli::render::{count, nodes_text};
 use crate::cli::survey::{self, Asked};
 use crate::cli::{Error, Global, output};
-use crate::control::{Request, Response};
 use crate::network::{Record, StateDir};
-use crate::protocol::{NodeId, PeerState, Status};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -60,7 +61,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         count(up as u64, "node"),
         if args.idle { ", and quiet" } else { "" }
     );
-    let document = document::NetworkAwaited {
+    let document = api::NetworkAwaited {
         network: global.network.clone(),
         up,
         quiet: args.idle.then_some(true),

@@ -1,12 +1,13 @@
 //! Commands that do the same with one node or several: `start-node`, `remove-node`, `kill-node`, `pause-node` and
 //! `resume-node`.
 
+use gossip_protocol::NodeId;
+
 use super::{changed, started_json, started_text};
+use crate::api::{self, Change};
 use crate::cli::args::{self, Nodes};
-use crate::cli::render::document::{self, Change};
 use crate::cli::{Error, Global, launched, output};
 use crate::network::StateDir;
-use crate::protocol::NodeId;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct NodesArgs {
@@ -56,10 +57,7 @@ fn each(
         Some(only) if nodes.len() == 1 => output::json(&only)?,
         Some(last) => {
             documents.push(last);
-            output::json(&document::NodesChanged {
-                network: global.network.clone(),
-                nodes: documents,
-            })?;
+            output::json(&api::NodesChanged { network: global.network.clone(), nodes: documents })?;
         }
         None => {}
     }

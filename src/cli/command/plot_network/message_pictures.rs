@@ -3,10 +3,11 @@
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 
+use gossip_sim::analysis::spread::Trace;
+
 use super::{Format, PlotFile, warn_misnamed};
 use crate::cli::{Error, output};
 use crate::picture::{self, Scene};
-use crate::spread::Trace;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Pictures {

@@ -8,16 +8,17 @@ use std::thread;
 use std::time::Duration;
 
 use crossbeam_channel::{self as channel, Receiver};
+use gossip_node::control::client::{self, Client};
+use gossip_node::control::{Request, Response};
+use gossip_protocol::{MessageId, NodeId, Refused, UDP_PAYLOAD_BYTES_MAX};
 
+use crate::api;
 use crate::cli::error::reason;
 use crate::cli::interrupt::{self, Interrupt};
 use crate::cli::progress::Progress;
-use crate::cli::render::{self, document, time_text};
+use crate::cli::render::{self, time_text};
 use crate::cli::{Error, Global, output};
-use crate::control::client::{self, Client};
-use crate::control::{Request, Response};
 use crate::network::{self, Record, StateDir};
-use crate::protocol::{MessageId, NodeId, Refused, UDP_PAYLOAD_BYTES_MAX};
 
 /// The most messages, and about the most bytes, handed over at a time.
 const TEXTS_MAX: usize = 256;
@@ -89,7 +90,7 @@ pub(super) fn run(global: &Global, node: NodeId, relays: u8) -> Result<(), Error
     if result.as_ref().is_err_and(Error::is_reader_left) {
         output::note("nobody reads their ids any more: the rest of stdin was not sent");
     } else if global.json {
-        output::json(&document::LinesSent {
+        output::json(&api::LinesSent {
             node,
             count,
             first: first.map(|id| id.to_string()),

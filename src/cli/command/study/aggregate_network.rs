@@ -7,6 +7,11 @@ use std::time::Duration;
 
 use clap::Arg;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
+use convergence_text::{Course, Setting};
+use gossip_protocol::{
+    Aggregate, AggregationId, AggregationInfo, AggregationTask, Mixing, NodeId, ROUND_MS_MAX,
+    ROUND_MS_MIN, ROUNDS_MAX,
+};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 use serde::de::DeserializeOwned;
@@ -16,11 +21,6 @@ use crate::cli::args::topology_choice::TopologyWords;
 use crate::cli::interrupt::{self, Interrupt};
 use crate::cli::progress::Progress;
 use crate::cli::{Error, Global, limit_options, output};
-use crate::protocol::{
-    Aggregate, AggregationId, AggregationInfo, AggregationTask, Mixing, NodeId, ROUND_MS_MAX,
-    ROUND_MS_MIN, ROUNDS_MAX,
-};
-use convergence_text::{Course, Setting};
 
 mod convergence_text;
 pub(crate) mod node_values;

@@ -4,14 +4,15 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use gossip_protocol::StrategyChoice;
+use gossip_sim::analysis::measurement::Measured;
+use gossip_sim::simulator::experiment::{Ending, Experiment, Outcome, Running};
+
 use super::conditions::Conditions;
 use crate::cli::Error;
 use crate::cli::args::topology_choice::Chosen;
 use crate::cli::interrupt::Interrupt;
 use crate::cli::render::{count, time_text};
-use crate::measurement::Measured;
-use crate::protocol::StrategyChoice;
-use crate::sim::experiment::{Ending, Experiment, Outcome, Running};
 
 /// The progress of one run, once it is done.
 pub(super) const WHOLE: u64 = 1_000;

@@ -2,6 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
+use gossip_protocol::StrategyChoice;
+
 use super::case::{Case, Planned, Run, World, interrupted, not_everywhere};
 use super::comparison::Comparison;
 use super::conditions::Conditions;
@@ -9,13 +11,12 @@ use super::many_runs::{run_all, tell_notes};
 use super::run_experiment::results_folder::runs_csv;
 use super::simulate::check_seeds;
 use super::simulate::outcome_text::Setting;
+use crate::api;
 use crate::cli::args::strategy_options;
 use crate::cli::command::plot_network::{PlotFile, false_name};
 use crate::cli::interrupt;
-use crate::cli::render::document;
 use crate::cli::{Error, Global, args, output};
 use crate::picture::results_page::{Part, Report};
-use crate::protocol::StrategyChoice;
 
 pub(crate) const USAGE: &str = "gossip compare-strategies [TOPOLOGY] [OPTIONS]";
 
@@ -210,7 +211,7 @@ fn show(
     if [&args.html, &args.csv].into_iter().flatten().any(|path| output::is_stdout(path)) {
         return Ok(());
     }
-    let document = document::Comparison { conditions: setting.json(), cases: comparison.json() };
+    let document = api::Comparison { conditions: setting.json(), cases: comparison.json() };
     output::answer(global, &document, &format!("{headline}\n\n{}", comparison.text()))
 }
 

@@ -1,14 +1,17 @@
 //! Cases beside each other: a row for each, as a table, as a page, and for programs.
 
+use gossip_sim::analysis::measurement::theory::{Law, Shape, laws};
+use gossip_sim::analysis::measurement::{
+    FIGURES, Figure, Measured, estimate, estimate_of_all, place,
+};
+use gossip_sim::analysis::metrics::Estimate;
+use gossip_sim::topology::{Graph, Kind, measure};
+
 use super::case::{Case, Run};
 use super::figure_text;
+use crate::api::{self, Mean};
 use crate::cli::Error;
 use crate::cli::render::columns;
-use crate::cli::render::document::{self, Mean};
-use crate::measurement::theory::{Law, Shape, laws};
-use crate::measurement::{FIGURES, Figure, Measured, estimate, estimate_of_all, place};
-use crate::metrics::Estimate;
-use crate::topology::{Graph, Kind, measure};
 
 /// The figures that people see, with short names for them.
 const COLUMNS: [(&str, &str); 10] = [
@@ -222,7 +225,7 @@ impl<'a> Comparison<'a> {
     }
 
     /// For programs: each case with all figures.
-    pub(super) fn json(&self) -> Vec<document::Case> {
+    pub(super) fn json(&self) -> Vec<api::Case> {
         let case = |(at, case): (usize, &Case)| {
             let runs = self.measured(at);
             let figure = |figure: &Figure| {
@@ -232,7 +235,7 @@ impl<'a> Comparison<'a> {
                 (figure.name, told.map(|told| Mean { theory, ..Mean::of(told) }))
             };
             let values = self.axes.iter().cloned().zip(case.values.iter().cloned());
-            document::Case {
+            api::Case {
                 values: values.collect(),
                 run_count: runs.len(),
                 figures: FIGURES.iter().map(figure).collect(),

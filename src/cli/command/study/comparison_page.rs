@@ -1,10 +1,11 @@
 //! The page of a comparison: curves, a table, and theory beside it.
 
+use gossip_sim::analysis::measurement::curve::{Scale, curve};
+use gossip_sim::analysis::measurement::{Measured, Unit};
+
 use super::comparison::Comparison;
 use super::figure_text;
 use crate::cli::render::time_text::micros;
-use crate::measurement::curve::{Scale, curve};
-use crate::measurement::{Measured, Unit};
 use crate::picture::results_page::{Axis, Cell, Chart, Line, Mark, Part, Table};
 
 /// More curves than these cannot be told apart.

@@ -4,6 +4,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use gossip_protocol::{PartnerChoice, StrategyChoice};
+use gossip_sim::simulator::experiment::{Experiment, Incident, Seeds, Until};
 use procfs::{Current, Meminfo};
 
 use super::simulate::timeline::{Course, Timeline};
@@ -11,8 +13,6 @@ use crate::cli::args::strategy_options::Switches;
 use crate::cli::args::topology_choice::{Chosen, TopologyWords};
 use crate::cli::render::{count, time_text};
 use crate::cli::{Error, args};
-use crate::protocol::{PartnerChoice, StrategyChoice};
-use crate::sim::experiment::{Experiment, Incident, Seeds, Until};
 
 /// How many nodes where that is not said.
 const NODES_DEFAULT: u32 = 1_000;

@@ -1,8 +1,9 @@
 //! The values of figures, as people read them.
 
+use gossip_sim::analysis::measurement::Unit;
+use gossip_sim::analysis::metrics::Estimate;
+
 use crate::cli::render::time_text::span_of_us;
-use crate::measurement::Unit;
-use crate::metrics::Estimate;
 
 /// A value in its unit: `97.08 %`, `6.9 ms`, `3.004`.
 pub(super) fn value(unit: Unit, value: f64) -> String {

@@ -6,6 +6,17 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use gossip_node::control::{Request, Response};
+use gossip_node::runtime::clock;
+use gossip_protocol::{
+    Counters, Effect, FaultRule, Incarnation, Limits, MessageId, Monotonic, NodeId, NodeRanges,
+    Status,
+};
+use gossip_sim::analysis::measurement::{Account, Measured, Message};
+use gossip_sim::analysis::metrics::{Delivery, Spread};
+use gossip_sim::analysis::spread::Trace;
+use gossip_sim::simulator::Action;
+use gossip_sim::simulator::experiment::{Experiment, Plan, STEPS};
 use procfs::process::Process;
 use rustix::process::{WaitOptions, wait};
 
@@ -14,18 +25,7 @@ use crate::cli::command::trace_message;
 use crate::cli::interrupt::Interrupt;
 use crate::cli::progress::Progress;
 use crate::cli::{Error, launched, survey};
-use crate::control::{Request, Response};
-use crate::measurement::{Account, Measured, Message};
-use crate::metrics::{Delivery, Spread};
 use crate::network::{self, Fault, Record, Settings, StartSpec, StateDir};
-use crate::protocol::{
-    Counters, Effect, FaultRule, Incarnation, Limits, MessageId, Monotonic, NodeId, NodeRanges,
-    Status,
-};
-use crate::runtime::clock;
-use crate::sim::Action;
-use crate::sim::experiment::{Experiment, Plan, STEPS};
-use crate::spread::Trace;
 
 /// The ports that are tried, one range after another.
 const PORTS: std::ops::Range<u16> = 21_000..31_000;

@@ -4,17 +4,18 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use expectation::Judged;
+use experiment_file::ExperimentFile;
+use gossip_node::runtime::clock;
+use results_folder::ResultsFolder;
+
 use super::case::{Case, Planned, Run, World, interrupted};
 use super::comparison::Comparison;
 use super::many_runs::{run_all, tell_notes};
+use crate::api::{self, Document};
 use crate::cli::interrupt::{self, Interrupt};
-use crate::cli::render::document::{self, Document};
 use crate::cli::render::{count, time_text};
 use crate::cli::{Error, Global, output};
-use crate::runtime::clock;
-use expectation::Judged;
-use experiment_file::ExperimentFile;
-use results_folder::ResultsFolder;
 
 mod expectation;
 mod experiment_file;
@@ -255,7 +256,7 @@ fn leave_part(
     runs.sort_by_key(|run| run.planned.number);
     folder.write_all(&file.cases, &runs)?;
     let (part, parts) = (shard.at + 1, shard.of);
-    let document = document::Part { part, part_count: parts, run_count: runs.len() };
+    let document = api::Part { part, part_count: parts, run_count: runs.len() };
     let runs = count(runs.len() as u64, "run");
     let text = format!("part {part} of {parts}: {runs} in {}\n", out.display());
     output::answer(global, &document, &text)
@@ -294,12 +295,8 @@ fn finish(
 }
 
 /// For programs, and for the folder.
-fn document(
-    file: &ExperimentFile,
-    comparison: &Comparison,
-    judged: &[Judged],
-) -> document::Results {
-    let expectation = |judged: &Judged| document::Expectation {
+fn document(file: &ExperimentFile, comparison: &Comparison, judged: &[Judged]) -> api::Results {
+    let expectation = |judged: &Judged| api::Expectation {
         case: judged.case,
         figure: judged.figure.name,
         of: judged.of.clone(),
@@ -308,7 +305,7 @@ fn document(
         printed: judged.printed,
         holds: judged.holds,
     };
-    document::Results {
+    api::Results {
         title: file.title.clone(),
         program: env!("CARGO_PKG_VERSION"),
         seed_count: file.seeds,
@@ -347,7 +344,7 @@ fn check(
         }
         all += taken().mul_f64(runs.len() as f64 / f64::from(tried.max(1)) / at_once as f64);
     }
-    let document = document::Plan {
+    let document = api::Plan {
         title: file.title.clone(),
         case_count: file.cases.len(),
         run_count: runs.len(),

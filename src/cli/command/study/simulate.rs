@@ -2,22 +2,23 @@
 
 use std::path::{Path, PathBuf};
 
+use capture_file::CaptureFile;
+use gossip_sim::simulator::experiment::{Ending, Experiment, Outcome};
+use gossip_sim::topology::measure::Figures;
+use outcome_text::Setting;
+
 use super::case::{Case, World, interrupted, lacking, not_everywhere, watched};
 use super::conditions::Conditions;
 use super::many_runs::tell_notes;
+use crate::api::Simulation;
 use crate::cli::args::strategy_options::Strategy;
 use crate::cli::args::topology_choice::Chosen;
 use crate::cli::command::plot_network::{Pictures, PlotFile};
 use crate::cli::interrupt::{self, Interrupt};
 use crate::cli::progress::Progress;
-use crate::cli::render::document::Simulation;
 use crate::cli::render::{count, figures_text, time_text};
 use crate::cli::{Error, Global, args, output};
 use crate::compat;
-use crate::sim::experiment::{Ending, Experiment, Outcome};
-use crate::topology::measure::Figures;
-use capture_file::CaptureFile;
-use outcome_text::Setting;
 
 mod capture_file;
 mod incident_text;

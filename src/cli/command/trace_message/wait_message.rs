@@ -2,14 +2,15 @@
 
 use std::time::Duration;
 
+use gossip_sim::analysis::spread::Trace;
+
 use super::{Wanted, traces, wanted};
+use crate::api;
 use crate::cli::args::{self, patience};
-use crate::cli::render::document;
 use crate::cli::render::percent;
 use crate::cli::render::spread_text::{covered, lacking_line};
 use crate::cli::{Error, Global, output};
 use crate::network::StateDir;
-use crate::spread::Trace;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -45,10 +46,8 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         check(&trace, args.coverage).map(|()| trace)
     })?;
     let coverage = trace.figures.coverage;
-    let document = document::MessageAwaited {
-        network: global.network.clone(),
-        reach: document::Reach::of(&trace),
-    };
+    let document =
+        api::MessageAwaited { network: global.network.clone(), reach: api::Reach::of(&trace) };
     output::answer(global, &document, &format!("{}  {}\n", trace.id, covered(coverage)))
 }
 

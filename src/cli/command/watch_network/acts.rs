@@ -1,10 +1,11 @@
 //! What commands did to a network, from the changes to its history. Nodes cannot tell of it: they are the victims.
 
-use crate::cli::render::document::Happened;
+use gossip_protocol::Wall;
+
+use crate::api::Happened;
 use crate::cli::render::event_line::Line;
 use crate::cli::render::fault_text;
 use crate::network::{Matter, Trouble};
-use crate::protocol::Wall;
 
 /// A line for each trouble that began or ended between two looks at the history.
 pub(super) fn between(before: &[Trouble], now: &[Trouble]) -> Vec<Line> {

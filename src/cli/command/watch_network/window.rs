@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use gossip_protocol::Wall;
+
 use crate::cli::render::event_line::Line;
-use crate::protocol::Wall;
 
 /// A node lets its events gather for 100 ms; the rest is for their way here.
 const HELD: Duration = Duration::from_millis(150);
@@ -17,8 +18,9 @@ pub(super) fn ripe(waiting: &mut Vec<Line>, now: Wall) -> Vec<Line> {
 
 #[cfg(test)]
 mod tests {
+    use gossip_protocol::NodeId;
+
     use super::*;
-    use crate::protocol::NodeId;
 
     #[test]
     fn what_led_to_an_event_is_shown_before_it_though_it_is_told_later() {

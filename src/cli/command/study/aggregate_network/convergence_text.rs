@@ -1,14 +1,16 @@
 //! How an aggregation went: for people, for programs, and for the exit code.
 
+use gossip_protocol::{
+    Aggregate, AggregationId, AggregationInfo, AggregationTask, Mass, Mixing, NodeId,
+};
+use gossip_sim::analysis::metrics::convergence::{Estimates, Held, PUSH_PULL, push_sum};
+
 use super::{Nodes, interrupted};
+use crate::api;
 use crate::cli::Error;
 use crate::cli::render::columns::table;
 use crate::cli::render::time_text::{exact, micros};
-use crate::cli::render::{count, document, nodes_text, word};
-use crate::metrics::convergence::{Estimates, Held, PUSH_PULL, push_sum};
-use crate::protocol::{
-    Aggregate, AggregationId, AggregationInfo, AggregationTask, Mass, Mixing, NodeId,
-};
+use crate::cli::render::{count, nodes_text, word};
 
 /// Nodes agree when their estimates differ by no more than this share of the mean size of values: so a count is exact up to
 /// 50,000 nodes.
@@ -25,7 +27,7 @@ const NAMED_MAX: usize = 12;
 #[derive(Clone, Debug)]
 pub(super) struct Setting {
     pub(super) text: String,
-    pub(super) json: document::World,
+    pub(super) json: api::World,
     /// Nodes choose partners among all, and there are no faults: then the laws hold.
     pub(super) among_all: bool,
     /// No other nodes may take part, on other hosts for instance.
@@ -229,15 +231,15 @@ impl Course {
     }
 
     /// For programs.
-    pub(super) fn json(&self) -> document::Aggregation {
-        let round = |(round, estimates): (usize, &Estimates)| document::Round {
+    pub(super) fn json(&self) -> api::Aggregation {
+        let round = |(round, estimates): (usize, &Estimates)| api::Round {
             round,
             lowest: estimates.lowest,
             highest: estimates.highest,
             variance: self.variance(round),
             law: self.law(round),
         };
-        document::Aggregation {
+        api::Aggregation {
             figure: self.task.aggregate,
             answer: self.answer(),
             exact: self.exact,

@@ -3,14 +3,15 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use gossip_node::control::{Request, Response};
+use gossip_protocol::{AggregationId, AggregationInfo, AggregationTask, NodeId, PartnerChoice};
+use gossip_sim::topology::Kind;
+
 use super::{Nodes, Setting};
+use crate::api;
 use crate::cli::interrupt::Interrupt;
-use crate::cli::render::document;
 use crate::cli::{Error, survey};
-use crate::control::{Request, Response};
 use crate::network::{Record, StateDir};
-use crate::protocol::{AggregationId, AggregationInfo, AggregationTask, NodeId, PartnerChoice};
-use crate::topology::Kind;
 
 /// The nodes of a network that runs.
 pub(super) struct Processes<'a> {
@@ -99,7 +100,7 @@ impl Nodes for Processes<'_> {
         let everybody = settings.spreading.partners == PartnerChoice::Everybody;
         Setting {
             text: format!("network {name}"),
-            json: document::World::Processes { network: name.clone() },
+            json: api::World::Processes { network: name.clone() },
             among_all: (everybody || *kind == Some(Kind::Full) && rewired.is_none())
                 && faults.is_empty(),
             // Nodes that were started by hand may have others elsewhere.

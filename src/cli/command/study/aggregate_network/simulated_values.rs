@@ -3,21 +3,22 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use gossip_protocol::{
+    AggregationId, AggregationInfo, AggregationTask, Effect, NodeId, PartnerChoice, StrategyChoice,
+};
+use gossip_sim::simulator::Simulation;
+use gossip_sim::simulator::experiment::{Experiment, Seeds};
+use gossip_sim::topology::Kind;
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
 
 use super::{Conditions, Nodes, Setting};
+use crate::api;
 use crate::cli::Error;
 use crate::cli::args::{self, strategy_options};
 use crate::cli::command::study::simulate::timeline::Course;
 use crate::cli::render::fault_text::effect_text;
-use crate::cli::render::{count, document, time_text};
-use crate::protocol::{
-    AggregationId, AggregationInfo, AggregationTask, Effect, NodeId, PartnerChoice, StrategyChoice,
-};
-use crate::sim::Simulation;
-use crate::sim::experiment::{Experiment, Seeds};
-use crate::topology::Kind;
+use crate::cli::render::{count, time_text};
 
 const NODES_DEFAULT: u32 = 1_000;
 /// The largest value that is drawn.
@@ -55,7 +56,7 @@ impl Simulated {
                 count(chosen.nodes(), "simulated node"),
                 time_text::span(latency),
             ),
-            json: document::World::Simulated { topology: chosen.json(), seed },
+            json: api::World::Simulated { topology: chosen.json(), seed },
             among_all: among_all && faults.is_empty() && incidents.is_empty(),
             is_whole: true,
         };

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use gossip_sim::analysis::measurement::{FIGURES, Figure, Measured, Unit, place};
+use gossip_sim::analysis::metrics::{Estimate, student_errors};
 use serde::Deserialize;
 
 use crate::cli::args;
@@ -9,8 +11,6 @@ use crate::cli::command::study::case::Case;
 use crate::cli::command::study::comparison::Comparison;
 use crate::cli::command::study::figure_text;
 use crate::cli::render::listing;
-use crate::measurement::{FIGURES, Figure, Measured, Unit, place};
-use crate::metrics::{Estimate, student_errors};
 
 /// One table below `[[expect]]`.
 #[derive(Clone, Debug, Deserialize)]

@@ -2,6 +2,9 @@
 
 use std::path::Path;
 
+use gossip_sim::analysis::measurement::{FIGURES, Figure, estimate_of_all, place};
+use gossip_sim::analysis::metrics::Estimate;
+
 use super::expectation::Judged;
 use super::experiment_file::ExperimentFile;
 use crate::cli::Error;
@@ -11,8 +14,6 @@ use crate::cli::command::study::figure_text;
 use crate::cli::command::study::simulate::outcome_text::Setting;
 use crate::cli::render::columns::table;
 use crate::cli::render::{count, listing};
-use crate::measurement::{FIGURES, Figure, estimate_of_all, place};
-use crate::metrics::Estimate;
 use crate::picture::results_page::{Axis, Cell, Chart, Line, Mark, Part, Report, Table};
 
 /// The figures that have a chart for each key with numbers.

@@ -9,10 +9,11 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use gossip_sim::analysis::measurement::{FIGURES, Measured, Message};
+use gossip_sim::simulator::experiment::STEPS;
+
 use crate::cli::Error;
 use crate::cli::command::study::case::{Case, Planned, Run};
-use crate::measurement::{FIGURES, Measured, Message};
-use crate::sim::experiment::STEPS;
 
 /// The copy of the experiment's file.
 const EXPERIMENT: &str = "experiment.toml";

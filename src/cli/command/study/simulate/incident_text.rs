@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
+use gossip_sim::simulator::experiment::{Chosen, Incident};
+
+use crate::api::{self, Detail};
 use crate::cli::render::count;
-use crate::cli::render::document::{self, Detail};
 use crate::cli::render::fault_text::{effect_text, ranges};
 use crate::cli::render::time_text::{self, micros};
-use crate::sim::experiment::{Chosen, Incident};
 
 /// More ranges of nodes than these are counted, not listed.
 const RANGES_MAX: usize = 8;
@@ -55,7 +56,7 @@ fn who(nodes: &Chosen) -> String {
 }
 
 /// For programs: nodes as ranges with both ends, as everywhere.
-pub(super) fn json(incidents: &[(Duration, Incident)]) -> Vec<document::Incident> {
+pub(super) fn json(incidents: &[(Duration, Incident)]) -> Vec<api::Incident> {
     let nodes = |chosen: &Chosen| match chosen {
         Chosen::Share(share) => Detail::Share { share: *share },
         Chosen::Nodes(nodes) => Detail::Nodes { ranges: nodes.clone() },
@@ -88,7 +89,7 @@ pub(super) fn json(incidents: &[(Duration, Incident)]) -> Vec<document::Incident
                 },
             ),
         };
-        document::Incident { after_us: micros(*after), kind, detail }
+        api::Incident { after_us: micros(*after), kind, detail }
     };
     incidents.iter().map(one).collect()
 }

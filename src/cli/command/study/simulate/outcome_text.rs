@@ -2,7 +2,11 @@
 
 use std::time::Duration;
 
+use gossip_protocol::{Counters, StrategyChoice};
+use gossip_sim::simulator::experiment::{Course, Ending, Experiment, Outcome, REACHED, Until};
+
 use super::incident_text;
+use crate::api;
 use crate::cli::Error;
 use crate::cli::args::strategy_options;
 use crate::cli::args::topology_choice::Chosen;
@@ -10,9 +14,7 @@ use crate::cli::command::study::case::{Case, World};
 use crate::cli::render::columns::{self, table};
 use crate::cli::render::fault_text::effect_text;
 use crate::cli::render::time_text::{self, micros};
-use crate::cli::render::{count, document, percent};
-use crate::protocol::{Counters, StrategyChoice};
-use crate::sim::experiment::{Course, Ending, Experiment, Outcome, REACHED, Until};
+use crate::cli::render::{count, percent};
 
 /// The most lines of a curve, or messages, that are shown to people.
 const LINES_MAX: u32 = 20;
@@ -89,9 +91,9 @@ impl<'a> Setting<'a> {
     }
 
     /// For programs.
-    pub(crate) fn json(&self) -> document::Conditions {
+    pub(crate) fn json(&self) -> api::Conditions {
         let Self { chosen, experiment, .. } = self;
-        document::Conditions {
+        api::Conditions {
             topology: chosen.json(),
             node_count: chosen.nodes(),
             message_count: experiment.messages,
@@ -144,10 +146,10 @@ pub(super) fn text(setting: &Setting, outcome: &Outcome) -> String {
 }
 
 /// For programs: what was measured of all messages, and the curve of each.
-pub(super) fn json(setting: &Setting, seed: u64, outcome: &Outcome) -> document::Simulated {
+pub(super) fn json(setting: &Setting, seed: u64, outcome: &Outcome) -> api::Simulated {
     let Outcome { spread, counters, .. } = outcome;
     let latency = SHARES.map(|(name, share)| (name.to_owned(), spread.latency(share).map(micros)));
-    document::Simulated {
+    api::Simulated {
         seed,
         graph_seed: setting.experiment.seeds.graph,
         noise_seed: setting.experiment.seeds.noise,
@@ -171,7 +173,7 @@ pub(super) fn json(setting: &Setting, seed: u64, outcome: &Outcome) -> document:
         repairs: counters.repairs_sent,
         with_text: payloads(counters),
         bytes: copy_bytes(counters),
-        control: document::Traffic {
+        control: api::Traffic {
             datagrams: counters.control_datagrams_sent,
             bytes: counters.control_bytes_sent,
         },
@@ -179,14 +181,14 @@ pub(super) fn json(setting: &Setting, seed: u64, outcome: &Outcome) -> document:
     }
 }
 
-fn course_json(course: &Course) -> document::Spread {
+fn course_json(course: &Course) -> api::Spread {
     let point =
-        |(at, share): &(Duration, f64)| document::Step { after_us: micros(*at), coverage: *share };
+        |(at, share): &(Duration, f64)| api::Step { after_us: micros(*at), coverage: *share };
     let time_to = REACHED.iter().zip(course.time_to).map(|(share, time)| {
         let name = format!("p{:.0}", share * 100.0);
         (name, time.map(micros))
     });
-    document::Spread {
+    api::Spread {
         id: course.id.to_string(),
         origin: course.id.origin.node,
         sent_after_us: micros(course.sent_after),
@@ -285,12 +287,12 @@ pub(super) fn copy_bytes(counters: &Counters) -> u64 {
 
 #[cfg(test)]
 mod tests {
+    use gossip_protocol::{Effect, PartnerChoice, Spreading};
+    use gossip_sim::topology::file::Particulars;
+    use gossip_sim::topology::{self, Kind};
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::protocol::{Effect, PartnerChoice, Spreading};
-    use crate::topology::file::Particulars;
-    use crate::topology::{self, Kind};
 
     fn run(experiment: &Experiment, nodes: u32) -> (String, Value) {
         let kind = Kind::Random { degree: Some(3) };

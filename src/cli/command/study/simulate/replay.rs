@@ -10,23 +10,26 @@ use std::io::Read;
 use std::path::Path;
 use std::time::Duration;
 
+use gossip_protocol::{Counters, Effect, MessageId, PartnerChoice, Spreading, StrategyChoice};
+use gossip_sim::analysis::measurement::{
+    Account, FIGURES, Measured, Message, estimate_of_all, place,
+};
+use gossip_sim::analysis::metrics::{Delivery, Spread};
+use gossip_sim::simulator::experiment::{Experiment, STEPS, Seeds};
+use gossip_sim::topology::Graph;
+use gossip_sim::topology::file::link_traits::LinkTraits;
 use serde::Deserialize;
 
 use super::super::case::watched;
 use super::super::comparison_page::curves;
 use super::super::figure_text;
+use crate::api;
 use crate::cli::interrupt::Interrupt;
 use crate::cli::render::columns::table;
-use crate::cli::render::{count, document, percent};
+use crate::cli::render::{count, percent};
 use crate::cli::{Error, output};
 use crate::compat;
-use crate::measurement::{Account, FIGURES, Measured, Message, estimate_of_all, place};
-use crate::metrics::{Delivery, Spread};
 use crate::picture::results_page::{Part, Report};
-use crate::protocol::{Counters, Effect, MessageId, PartnerChoice, Spreading, StrategyChoice};
-use crate::sim::experiment::{Experiment, STEPS, Seeds};
-use crate::topology::Graph;
-use crate::topology::file::link_traits::LinkTraits;
 
 /// The runs whose mean is shown.
 const RUNS: u64 = 20;
@@ -81,7 +84,7 @@ struct Receipt {
 #[derive(Debug)]
 pub(super) struct Replayed {
     pub(super) text: String,
-    pub(super) document: document::Replay,
+    pub(super) document: api::Replay,
     pub(super) page: Report,
 }
 
@@ -125,12 +128,12 @@ pub(super) fn run(path: &Path, seed: u64, interrupt: &Interrupt) -> Result<Repla
     };
     let rows = COMPARED.iter().filter_map(row).collect();
     let figure = |name: &'static str| {
-        let simulated = estimate_of_all(&runs, name).map(document::Mean::of);
-        (name, document::Replayed { measured: real.value(name), simulated })
+        let simulated = estimate_of_all(&runs, name).map(api::Mean::of);
+        (name, api::Replayed { measured: real.value(name), simulated })
     };
     Ok(Replayed {
         text: format!("{headline}\n\n{}", table(["", ">measured", ">simulated", ""], rows)),
-        document: document::Replay {
+        document: api::Replay {
             id: told.id,
             seed,
             run_count: RUNS,

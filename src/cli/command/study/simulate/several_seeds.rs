@@ -1,5 +1,7 @@
 //! `simulate --seeds K`: the same experiment from several seeds, and the means of their figures.
 
+use gossip_sim::analysis::measurement::{FIGURES, Figure, estimate, place};
+use gossip_sim::analysis::metrics::Estimate;
 use serde_json::Number;
 
 use super::super::case::{Case, Planned, Run, World, interrupted, not_everywhere};
@@ -8,13 +10,11 @@ use super::super::many_runs::on_all_cores;
 use super::Args;
 use super::incident_text;
 use super::outcome_text::Setting;
+use crate::api::{self, Mean};
 use crate::cli::interrupt::Interrupt;
 use crate::cli::render::columns::table;
 use crate::cli::render::count;
-use crate::cli::render::document::{self, Mean};
 use crate::cli::{Error, Global, output};
-use crate::measurement::{FIGURES, Figure, estimate, place};
-use crate::metrics::Estimate;
 
 /// The figures that are shown.
 const SHOWN: [&str; 13] = [
@@ -94,13 +94,13 @@ fn number(value: f64) -> Option<Number> {
 }
 
 /// For programs: the conditions, each figure over all runs, and each run.
-fn json(setting: &Setting, runs: &[Run]) -> document::Simulations {
+fn json(setting: &Setting, runs: &[Run]) -> api::Simulations {
     let run = |run: &Run| {
         let value =
             |figure: &Figure| (figure.name, run.measured.value(figure.name).and_then(number));
-        document::Run { seed: run.planned.seed, values: shown().map(value).collect() }
+        api::Run { seed: run.planned.seed, values: shown().map(value).collect() }
     };
-    document::Simulations {
+    api::Simulations {
         conditions: setting.json(),
         incidents: incident_text::json(&setting.experiment.incidents),
         everywhere: runs.iter().filter(|run| run.lacking.is_none()).count(),

@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
+use gossip_protocol::{MessageId, NodeId, Spreading, Wall};
+use gossip_sim::analysis::spread::{Faults, NodeState, Past, Period, Said, Trace};
+use gossip_sim::simulator::experiment::{Chosen, Incident, Outcome};
+use gossip_sim::simulator::{Life, Simulation};
+
 use super::super::processes::others;
-use crate::protocol::{MessageId, NodeId, Spreading, Wall};
-use crate::sim::experiment::{Chosen, Incident, Outcome};
-use crate::sim::{Life, Simulation};
-use crate::spread::{Faults, NodeState, Past, Period, Said, Trace};
 
 /// The trace of each message that a node holds, or held when it died.
 pub(super) fn traces(

@@ -6,14 +6,14 @@
 use std::time::Duration;
 
 use clap::{Arg, ArgAction, ArgMatches, Command};
+use gossip_protocol::Effect;
+use gossip_sim::simulator::experiment::{Chosen, Incident};
+use gossip_sim::topology::{self, Bounds};
 
 use crate::cli::args::strategy_options;
 use crate::cli::render::count;
 use crate::cli::render::time_text::exact;
 use crate::cli::{Error, args};
-use crate::protocol::Effect;
-use crate::sim::experiment::{Chosen, Incident};
-use crate::topology::{self, Bounds};
 
 /// How long a datagram takes where nothing else is said.
 const LATENCY: Duration = Duration::from_millis(1);

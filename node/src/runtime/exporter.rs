@@ -1,0 +1,115 @@
+//! `/metrics`, `/health` and `/ready` over HTTP: one request a connection, and nothing that changes the node.
+//!
+//! A request asks the socket loop for the node's status, as `show-network` does. All else happens in the connection's own thread, so
+//! the way of a datagram is the same with and without it.
+
+use std::io::{self, BufRead, BufReader, Read, Write};
+use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::sync::Arc;
+use std::thread;
+use std::time::Duration;
+
+use gossip_protocol::{PeerState, Status};
+
+use super::command_queue::CommandQueue;
+use super::{Runtime, series};
+use crate::control::server::Service;
+use crate::control::{Request, Response, frame};
+
+/// The most connections at a time: a few scrapers and probes. One more is closed at once.
+const CONNECTIONS_MAX: usize = 16;
+/// The longest request, headers included.
+const REQUEST_BYTES_MAX: u64 = 8 << 10;
+/// How long a client may take to ask, and to take a piece of the answer.
+const TIMEOUT: Duration = Duration::from_secs(2);
+/// How long to wait after the system refused a connection, for want of file descriptors say.
+const RETRY_AFTER: Duration = Duration::from_millis(20);
+/// Requests and answers live on the heap.
+const STACK_BYTES: usize = 128 << 10;
+
+const OK: &str = "200 OK";
+const UNAVAILABLE: &str = "503 Service Unavailable";
+
+struct Exporter {
+    queue: Arc<CommandQueue>,
+    /// A node that began without neighbours is ready alone: others may wait for that before they start.
+    needs_neighbour: bool,
+}
+
+impl Runtime {
+    /// Answers Prometheus and probes at this TCP address until the process ends.
+    ///
+    /// # Errors
+    ///
+    /// If the system refuses the address or a thread.
+    pub fn serve_metrics(&self, addr: SocketAddr) -> io::Result<()> {
+        let listener = TcpListener::bind(addr)?;
+        let needs_neighbour = !self.node.peers().is_empty();
+        let exporter = Arc::new(Exporter { queue: Arc::clone(&self.queue), needs_neighbour });
+        spawn("metrics", move || accept(&listener, &exporter))
+    }
+}
+
+fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> io::Result<()> {
+    thread::Builder::new().name(name.into()).stack_size(STACK_BYTES).spawn(work).map(drop)
+}
+
+fn accept(listener: &TcpListener, exporter: &Arc<Exporter>) {
+    for stream in listener.incoming() {
+        match stream {
+            // Each connection holds a copy, and so does this thread.
+            Ok(_) if Arc::strong_count(exporter) > CONNECTIONS_MAX => {}
+            Ok(stream) => {
+                let exporter = Arc::clone(exporter);
+                // Whatever fails, the connection closes, and the client says so.
+                let _ = spawn("scrape", move || drop(exporter.serve(stream)));
+            }
+            Err(_) => thread::park_timeout(RETRY_AFTER),
+        }
+    }
+}
+
+impl Exporter {
+    fn serve(&self, mut stream: TcpStream) -> io::Result<()> {
+        stream.set_read_timeout(Some(TIMEOUT))?;
+        stream.set_write_timeout(Some(TIMEOUT))?;
+        let line = request_line(&mut stream)?;
+        let mut words = line.split([' ', '?']);
+        let (method, path) = (words.next().unwrap_or_default(), words.next().unwrap_or_default());
+        let (code, body) = match (method, path) {
+            ("GET" | "HEAD", "/metrics" | "/health" | "/ready") => self.answer(path),
+            ("GET" | "HEAD", _) => ("404 Not Found", "try /metrics, /health or /ready\n".into()),
+            _ => ("501 Not Implemented", "only GET and HEAD are answered\n".into()),
+        };
+        let head = format!(
+            "HTTP/1.1 {code}\r\nContent-Type: text/plain; version=0.0.4; charset=utf-8\r\n\
+             Content-Length: {}\r\nConnection: close\r\n\r\n",
+            body.len()
+        );
+        stream.write_all(if method == "HEAD" { head } else { head + &body }.as_bytes())
+    }
+
+    fn answer(&self, path: &str) -> (&'static str, String) {
+        let Some(Response::Status(status)) = self.queue.answer(Request::Status) else {
+            return (UNAVAILABLE, "the node is ending, or too busy to answer\n".into());
+        };
+        match path {
+            "/metrics" => (OK, series::text(&status)),
+            "/ready" if !self.is_ready(&status) => (UNAVAILABLE, "no neighbour is alive\n".into()),
+            _ => (OK, "ok\n".into()),
+        }
+    }
+
+    fn is_ready(&self, status: &Status) -> bool {
+        !self.needs_neighbour || status.peers.iter().any(|peer| peer.state == PeerState::Alive)
+    }
+}
+
+/// The first line of a request. The headers are read, too: to close with unread bytes would reset the connection.
+fn request_line(stream: &mut TcpStream) -> io::Result<String> {
+    let mut lines = BufReader::new(frame::timed(stream, TIMEOUT).take(REQUEST_BYTES_MAX)).lines();
+    let mut next = || lines.next().unwrap_or(Err(io::ErrorKind::UnexpectedEof.into()));
+    let first = next()?;
+    while !next()?.is_empty() {}
+    Ok(first)
+}

@@ -1,0 +1,40 @@
+//! A node's status as Prometheus reads it: the names of the series, and their text. `exporter` serves it.
+
+use gossip_protocol::{Counters, PeerState, Status};
+use prometheus_client::encoding::prometheus_text::encode;
+use prometheus_client::metrics::counter::ConstCounter;
+use prometheus_client::metrics::gauge::ConstGauge;
+use prometheus_client::registry::Registry;
+
+/// All series of a node, each with its number as a label.
+pub(super) fn text(status: &Status) -> String {
+    let node = ("node".into(), status.node.to_string().into());
+    let mut registry = Registry::with_prefix_and_labels("gossip", [node].into_iter());
+    let peers = |state| status.peers.iter().filter(|peer| peer.state == state).count() as u64;
+    let in_flight = status.peers.iter().map(|peer| u64::from(peer.in_flight)).sum();
+    for (name, help, value) in [
+        ("alive_neighbours", "Neighbours that were heard from lately", peers(PeerState::Alive)),
+        ("suspected_neighbours", "Neighbours that are silent", peers(PeerState::Suspected)),
+        ("known_nodes", "Other nodes that this one knows of", status.known_nodes),
+        ("retained_messages", "Messages held", status.messages),
+        ("retained_bytes", "Bytes that the messages held take", status.retained_bytes),
+        ("missing_messages", "Messages known to exist and not here yet", status.missing),
+        ("in_flight_messages", "Messages not yet acknowledged, over all links", in_flight),
+    ] {
+        registry.register(name, help, ConstGauge::new(value));
+    }
+    for ((counter, value), about) in status.counters.list().into_iter().zip(Counters::ABOUT) {
+        // The registry adds the full stop, and `_total`.
+        let help =
+            about.trim_matches([' ', '.']).replace("[`Limits::", "the limit ").replace("`]", "");
+        registry.register(unit_last(counter), help, ConstCounter::new(value));
+    }
+    let mut text = String::new();
+    encode(&mut text, &registry).expect("a string takes all that is written to it");
+    text
+}
+
+/// Prometheus wants the unit at the end of a name: `bytes_sent` becomes `sent_bytes`.
+fn unit_last(counter: &str) -> String {
+    counter.replace("bytes_sent", "sent_bytes").replace("bytes_received", "received_bytes")
+}

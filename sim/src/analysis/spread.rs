@@ -1,0 +1,483 @@
+//! How one message spread through a network: who has it, from whom, when, and what it cost.
+//!
+//! A [`Trace`] is made from what nodes say, real ones or simulated ones, by plain arithmetic;
+//! nothing is asked, printed or drawn here. `links` holds the links in use, `figures`
+//! holds what was measured against what theory says, `expect` the theory of the flood, and `tree`
+//! the infection tree. The JSON of a trace is derived from these
+//! types, so that they are the description of the format.
+
+use std::collections::BTreeMap;
+
+use gossip_protocol::{
+    Holding, MessageId, MessageInfo, NodeId, PartnerChoice, Path, PeerInfo, Spreading,
+    StrategyChoice, Wall, What,
+};
+use schemars::JsonSchema;
+use serde::{Serialize, Serializer};
+
+mod expect;
+mod figures;
+mod live_overlay;
+mod past;
+#[cfg(any(test, feature = "testing"))]
+#[doc(hidden)]
+pub mod testing_answers;
+mod trace_node;
+mod tree;
+
+pub use figures::{Coverage, Figure, Figures, Point, Times};
+pub use live_overlay::{Faults, Link, LinkState, NodeState, Overlay};
+pub use past::{Away, Past, Period, Span};
+use trace_node::lacks;
+pub use trace_node::{Has, Lacks, PassedOn, Receipt, TraceNode};
+pub use tree::{Branch, Tree};
+
+/// What one node, asked or not, is known to say.
+#[derive(Clone, Debug)]
+pub struct Said {
+    /// Its number.
+    pub node: NodeId,
+    /// How it is seen from outside.
+    pub state: NodeState,
+    /// Its answer about the message, or that of the moment when it died; `None` where it gave none.
+    pub holding: Option<Holding>,
+    /// Its neighbours; none where it gave no answer.
+    pub peers: Vec<PeerInfo>,
+}
+
+/// How one message spread, as far as the nodes that answered can tell.
+#[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
+pub struct Trace {
+    /// The network's name.
+    pub network: String,
+    /// The message's name.
+    #[serde(serialize_with = "as_text")]
+    #[schemars(with = "String")]
+    pub id: MessageId,
+    /// Its text.
+    pub text: String,
+    /// The node where it started.
+    pub origin: NodeId,
+    /// When, by the origin's wall clock: nanoseconds since the Unix epoch.
+    #[serde(skip)] // writing it takes a calendar, which `cli` has
+    pub sent_at: Wall,
+    /// The copies a node may send on each link.
+    pub relays: u8,
+    /// How it spread, if that is known.
+    #[schemars(with = "Option<String>")]
+    pub strategy: Option<StrategyChoice>,
+    /// Whether lost copies are sent again, and nodes that were passed over fetch what they lack, if that is known.
+    pub repair: Option<bool>,
+    /// What was measured, and what theory says.
+    pub figures: Figures,
+    /// All nodes of the network, by number.
+    pub nodes: Vec<TraceNode>,
+    /// The links between them, each once, from its lower to its higher number.
+    pub links: Vec<TraceLink>,
+    /// All that went from one node to another, as far as its sender tells.
+    pub sent: Vec<TraceSent>,
+    /// Whether that is all.
+    pub sent_known: bool,
+    /// Whether all is known that commands did to the network since the sending: which links were cut, and
+    /// which nodes were paused or gone.
+    pub past_known: bool,
+}
+
+/// A link between two nodes.
+#[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
+#[serde(into = "WrittenLink")]
+pub struct TraceLink {
+    /// The end with the lower number.
+    pub u: NodeId,
+    /// The end with the higher number.
+    pub v: NodeId,
+    /// How it is seen now.
+    pub state: LinkState,
+    /// When faults let nothing through, since the message was sent.
+    pub cut: Vec<Span>,
+}
+
+/// A link, with its ends as all documents have them.
+#[derive(Serialize, JsonSchema)]
+#[schemars(inline)]
+struct WrittenLink {
+    nodes: [NodeId; 2],
+    state: LinkState,
+    /// When faults let nothing through, since the message was sent.
+    cuts: Vec<Span>,
+}
+
+impl From<TraceLink> for WrittenLink {
+    fn from(TraceLink { u, v, state, cut }: TraceLink) -> Self {
+        Self { nodes: [u, v], state, cuts: cut }
+    }
+}
+
+/// Something that a node sent to another one about a message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+pub struct TraceSent {
+    /// The sender.
+    pub from: NodeId,
+    /// The receiver.
+    pub to: NodeId,
+    /// Its kind.
+    pub what: What,
+    /// How many times.
+    pub count: u32,
+}
+
+impl Trace {
+    /// Puts together what the nodes say of a message. `None` where none of them holds it.
+    ///
+    /// `faults` are those in force.
+    #[must_use]
+    pub fn of(network: &str, id: MessageId, mut said: Vec<Said>, faults: &Faults) -> Option<Self> {
+        said.sort_by_key(|said| said.node);
+        let any = said.iter().find_map(held)?;
+        let (text, sent_at, relays) = (any.text().into_owned(), any.sent_at, any.relays);
+        let overlay = Overlay::of(&said, &[], faults);
+        let origin = id.origin.node;
+        let distances = overlay.distances(&[origin]);
+        let holders: Vec<NodeId> =
+            said.iter().filter(|said| held(said).is_some()).map(|said| said.node).collect();
+        let (reached, uncut) = (overlay.distances(&holders), overlay.linked_but_for_cuts(&holders));
+        let node = |(at, said): (usize, &Said)| {
+            let receipt = held(said).map(|info| Receipt::of(info, sent_at));
+            let is_cut = |holder: &NodeId| faults.cut(said.node.0, holder.0);
+            let ways = || (reached[at].is_some(), uncut[at] || holders.iter().any(is_cut));
+            let lacks = receipt.is_none().then(|| lacks(said, ways()));
+            let (node, state, distance) = (said.node, said.state, distances[at]);
+            let away = faults.past.away((node, state), sent_at);
+            let (has, passed_on) = (Has::Unknown, None);
+            TraceNode { node, state, away, distance, has, receipt, passed_on, lacks }
+        };
+        let mut nodes: Vec<TraceNode> = said.iter().enumerate().map(node).collect();
+        let paths = || said.iter().filter_map(held).flat_map(|info| &info.paths);
+        let mut passed_on = tree::on_the_way(paths());
+        // First copies say more: they have a time.
+        passed_on.extend(Tree::of(origin, &nodes).passed_on());
+        for (node, said) in nodes.iter_mut().zip(&said) {
+            node.settle(passed_on.remove(&node.node), said.holding == Some(Holding::Unknown));
+        }
+        let paths: Vec<&Path> = paths().map(|kept| &kept.path).collect();
+        let copies = (relays, any.copy_bytes_min());
+        let figures = figures::figures(id, copies, &nodes, &paths, &overlay);
+        // Nodes on other machines belong to another record, and are not shown here.
+        let known = |node| nodes.binary_search_by_key(&node, |node: &TraceNode| node.node).is_ok();
+        let links = overlay.links.iter().filter(|link| known(link.u) && known(link.v));
+        let link = |&Link { u, v, state, .. }: &Link| TraceLink {
+            u,
+            v,
+            state,
+            cut: faults.past.cuts(u, v, sent_at),
+        };
+        let links = links.map(link).collect();
+        let (sent, sent_known) = sent(&said);
+        Some(Self {
+            network: network.to_owned(),
+            id,
+            text,
+            origin,
+            sent_at,
+            relays,
+            strategy: Some(StrategyChoice::default()),
+            repair: Some(true),
+            sent_known: sent_known && figures.all_told,
+            figures,
+            nodes,
+            links,
+            sent,
+            past_known: faults.past.forgotten <= sent_at,
+        })
+    }
+
+    /// The same where the nodes took another strategy while the message spread.
+    #[must_use]
+    pub fn spread_in_several_ways(mut self) -> Self {
+        self.figures.forget_theory();
+        self
+    }
+
+    /// The same for nodes that spread messages like this, if it is known. Theory and estimates are those of the flood.
+    #[must_use]
+    pub fn spread_by(mut self, spreading: Option<Spreading>) -> Self {
+        self.strategy = spreading.map(|spreading| spreading.strategy);
+        self.repair = spreading.map(|spreading| spreading.repair);
+        if spreading.is_some_and(|spreading| spreading.partners == PartnerChoice::Everybody) {
+            self.figures.forget_distances();
+        } else if self.strategy != Some(StrategyChoice::default()) {
+            self.figures.forget_theory();
+        }
+        if self.repair == Some(false) {
+            let lacks = self.nodes.iter_mut().filter_map(|node| node.lacks.as_mut());
+            lacks.filter(|lacks| **lacks == Lacks::NotYet).for_each(|lacks| *lacks = Lacks::Missed);
+        }
+        self
+    }
+
+    /// The infection tree.
+    #[must_use]
+    pub fn tree(&self) -> Tree {
+        Tree::of(self.origin, &self.nodes)
+    }
+
+    /// A node by its number.
+    #[must_use]
+    pub fn node(&self, node: NodeId) -> Option<&TraceNode> {
+        let at = self.nodes.binary_search_by_key(&node, |other| other.node).ok()?;
+        Some(&self.nodes[at])
+    }
+
+    /// The nodes that do not tell that they have the message, by what is known all the same, and the
+    /// reason.
+    #[must_use]
+    pub fn lacking(&self) -> BTreeMap<(Has, Lacks), Vec<NodeId>> {
+        let mut lacking: BTreeMap<(Has, Lacks), Vec<NodeId>> = BTreeMap::new();
+        for node in &self.nodes {
+            if let Some(lacks) = node.lacks {
+                lacking.entry((node.has, lacks)).or_default().push(node.node);
+            }
+        }
+        lacking
+    }
+
+    /// Whether a node never got the message and is gone, so that it does not count.
+    pub fn is_out(&self, node: NodeId) -> bool {
+        self.node(node).is_some_and(|node| node.has == Has::No && !node.state.lives())
+    }
+
+    /// How many nodes may have the message or not.
+    pub fn unknown(&self) -> usize {
+        self.nodes.iter().filter(|node| node.has == Has::Unknown).count()
+    }
+
+    /// Whether a link was in use when the message spread, as far as known: it is now, or what ended it is known,
+    /// with its time.
+    pub fn is_link_then(&self, link: &TraceLink) -> bool {
+        let ended = |node| self.node(node).is_some_and(|node| !node.away.is_empty());
+        link.state.is_in_use() || !link.cut.is_empty() || ended(link.u) || ended(link.v)
+    }
+
+    /// When the last node got the message, in microseconds after the sending, of those whose time is known.
+    pub fn last_us(&self) -> f64 {
+        let arrivals = self.nodes.iter().filter_map(TraceNode::arrival);
+        arrivals.filter_map(|(after_us, _)| after_us).fold(0.0, f64::max)
+    }
+}
+
+fn held(said: &Said) -> Option<&MessageInfo> {
+    match &said.holding {
+        Some(Holding::Held(info, _)) => Some(info),
+        _ => None,
+    }
+}
+
+/// All that nodes sent to each other by their own account, and whether each tells all.
+fn sent(said: &[Said]) -> (Vec<TraceSent>, bool) {
+    let known = |node| said.binary_search_by_key(&node, |said| said.node).is_ok();
+    let (mut list, mut is_all) = (Vec::new(), true);
+    for (from, holding) in said.iter().map(|said| (said.node, &said.holding)) {
+        let Some(Holding::Held(_, sent)) = holding else { continue };
+        let to_known = sent.list.iter().filter(|(to, ..)| known(*to));
+        list.extend(to_known.map(|&(to, what, count)| TraceSent { from, to, what, count }));
+        is_all &= sent.is_all;
+    }
+    (list, is_all)
+}
+
+/// A value as people write it.
+fn as_text<S: Serializer>(value: &MessageId, to: S) -> Result<S::Ok, S::Error> {
+    to.collect_str(value)
+}
+
+#[cfg(test)]
+mod tests {
+    use gossip_protocol::NodeRanges;
+
+    use super::testing_answers::{held, keep, ring, said, state};
+    use super::*;
+
+    const ID: &str = "1.1";
+
+    fn trace(said: Vec<Said>, partitions: &[Vec<NodeRanges>]) -> Trace {
+        let faults = Faults { partitions: partitions.to_vec(), ..Faults::default() };
+        Trace::of("default", ID.parse().unwrap(), said, &faults).unwrap()
+    }
+
+    #[test]
+    fn a_ring_is_put_together() {
+        let trace = trace(ring(8, 1), &[]);
+        assert_eq!((trace.nodes.len(), trace.links.len()), (8, 8));
+        let five = trace.node(NodeId(5)).unwrap().receipt.as_ref().unwrap();
+        assert_eq!((five.hops, five.after_us, five.from), (4, 400.5, Some(NodeId(4))));
+        assert_eq!(trace.node(NodeId(5)).unwrap().distance, Some(4));
+        assert!(trace.lacking().is_empty());
+        let text = serde_json::to_string_pretty(&trace).unwrap();
+        assert!(text.contains("\"id\": \"1.1\""), "{text}");
+    }
+
+    #[test]
+    fn links_to_nodes_of_another_record_are_left_out() {
+        let mut nodes = ring(8, 1);
+        nodes[0].peers.extend(said(1, None, &[99]).peers);
+        assert_eq!(trace(nodes, &[]).links.len(), 8);
+    }
+
+    #[test]
+    fn a_message_that_no_node_holds_has_no_trace() {
+        let said = vec![said(1, Some(Holding::Unknown), &[]), said(2, Some(Holding::Gone), &[])];
+        assert_eq!(Trace::of("default", ID.parse().unwrap(), said, &Faults::default()), None);
+    }
+
+    /// Its neighbours sent it copies before they found out: more than a flood over the links of the others costs.
+    #[test]
+    fn there_is_no_theory_where_a_neighbour_has_just_died() {
+        let theory = |nodes: Vec<Said>| trace(nodes, &[]).figures.copies.theory;
+        let mut nodes = ring(8, 1);
+        assert!(theory(nodes.clone()).is_some());
+        nodes[4] = state(said(5, None, &[]), NodeState::Down);
+        assert_eq!(theory(nodes), None);
+    }
+
+    /// A ring of eight in which nodes 3 and 5 are down by now, and 5 got its copy last.
+    fn two_died(past: Past) -> Trace {
+        let mut nodes = ring(8, 1);
+        for node in [3, 5] {
+            nodes[node - 1] = state(said(node as u32, None, &[]), NodeState::Down);
+        }
+        let faults = Faults { past, ..Faults::default() };
+        Trace::of("default", ID.parse().unwrap(), nodes, &faults).unwrap()
+    }
+
+    #[test]
+    fn a_node_that_does_not_tell_had_the_message_if_others_got_it_there() {
+        let trace = two_died(Past::default());
+        let three = trace.node(NodeId(3)).unwrap();
+        let passed_on = PassedOn { by_us: Some(300.5), from: Some(NodeId(2)), hops: 2 };
+        assert_eq!((three.has, three.passed_on), (Has::Yes, Some(passed_on)));
+        let five = trace.node(NodeId(5)).unwrap();
+        assert_eq!((five.has, five.passed_on, five.lacks), (Has::Unknown, None, Some(Lacks::Down)));
+        assert_eq!((trace.figures.coverage.have, trace.figures.coverage.nodes), (7, 7));
+        assert_eq!((trace.unknown(), trace.last_us()), (1, 300.5));
+    }
+
+    #[test]
+    fn a_node_on_the_way_of_any_copy_had_the_message() {
+        // Node 5 infected nobody, and its copy went on to node 4 all the same.
+        let mut nodes = ring(8, 1);
+        keep(&mut nodes[3], &[Some(1), Some(8), Some(7), Some(6), Some(5), Some(4)]);
+        nodes[4] = state(said(5, None, &[]), NodeState::Down);
+        let trace = trace(nodes, &[]);
+        let five = trace.node(NodeId(5)).unwrap();
+        let passed_on = PassedOn { by_us: None, from: Some(NodeId(6)), hops: 4 };
+        assert_eq!((five.has, five.passed_on), (Has::Yes, Some(passed_on)));
+        let coverage = trace.figures.coverage;
+        assert_eq!((coverage.have, coverage.value, trace.unknown()), (8, Some(1.0), 0));
+        assert_eq!(trace.figures.time_to_us.p100, None, "nobody knows when it got there");
+        assert_eq!(trace.figures.time_to_us.p90, None);
+        assert_eq!(trace.figures.coverage_over_time.last().unwrap().coverage, 1.0);
+    }
+
+    #[test]
+    fn a_node_that_was_started_again_had_the_message_before() {
+        let mut nodes = ring(8, 1);
+        // It got the message back from the node that it had sent it to.
+        nodes[2] = held(3, &[1, 2, 3, 4, 3], 0, &[2, 4]);
+        let again = trace(nodes.clone(), &[]);
+        let three = again.node(NodeId(3)).unwrap();
+        assert_eq!((three.arrival(), three.from()), (Some((Some(300.5), 2)), Some(NodeId(2))));
+        assert_eq!(three.receipt.as_ref().unwrap().hops, 4, "both are told");
+        nodes[2] = said(3, Some(Holding::Unknown), &[2, 4]);
+        let without = trace(nodes, &[]);
+        assert_eq!(without.lacking()[&(Has::Yes, Lacks::Restarted)], [NodeId(3)]);
+        assert_eq!(without.figures.coverage.have, 8);
+    }
+
+    #[test]
+    fn without_repair_nobody_is_promised_a_message() {
+        let mut nodes = ring(8, 1);
+        nodes[4] = said(5, Some(Holding::Unknown), &[4, 6]);
+        let trace = trace(nodes, &[]);
+        let lacks = |spreading| {
+            let trace = trace.clone().spread_by(spreading);
+            trace.node(NodeId(5)).unwrap().lacks.unwrap()
+        };
+        assert_eq!(lacks(Some(Spreading::default())), Lacks::NotYet);
+        assert_eq!(lacks(Some(Spreading { repair: false, ..Spreading::default() })), Lacks::Missed);
+    }
+
+    #[test]
+    fn nodes_behind_a_fault_are_cut_off_too() {
+        let without =
+            |node: u32| said(node, Some(Holding::Unknown), &[(node + 6) % 8 + 1, node % 8 + 1]);
+        let nodes: Vec<Said> =
+            std::iter::once(held(1, &[1], 0, &[2, 8])).chain((2..=8).map(without)).collect();
+        let lacking = trace(nodes, &[vec![vec![(1, 1)], vec![(2, 2), (8, 8)]]]).lacking();
+        let others: Vec<NodeId> = (2..=8).map(NodeId).collect();
+        assert_eq!(lacking, BTreeMap::from([((Has::No, Lacks::CutOff), others)]));
+    }
+
+    #[test]
+    fn what_was_the_matter_is_told_with_its_time() {
+        let sent_at = two_died(Past::default()).sent_at.0;
+        let period = |from: u64, until: Option<u64>| Period {
+            from: Wall(sent_at - 1_000_000 + from),
+            until: until.map(|until| Wall(sent_at - 1_000_000 + until)),
+        };
+        let partition =
+            Faults { partitions: vec![vec![vec![(1, 4)], vec![(5, 8)]]], ..Faults::default() };
+        let away = |period, node| (period, NodeId(node), NodeState::Down);
+        let trace = two_died(Past {
+            faults: vec![
+                (period(0, Some(900_000)), partition.clone()),
+                (period(0, Some(1_200_000)), partition.clone()),
+                (period(5_000_000, None), partition),
+            ],
+            away: vec![away(period(7_000_000, None), 3), away(period(400_000, None), 5)],
+            forgotten: Wall(sent_at + 1),
+        });
+        let cut =
+            |u| &trace.links.iter().find(|link| link.u.0 == u && link.v.0 == u + 1).unwrap().cut;
+        let span = |from_us, until_us| Span { from_us, until_us };
+        assert_eq!(
+            *cut(4),
+            [span(-1_000.0, Some(200.0)), span(4_000.0, None)],
+            "one was over before"
+        );
+        assert!(cut(1).is_empty() && !trace.past_known);
+        let down = |from_us| vec![Away { state: NodeState::Down, span: span(from_us, None) }];
+        assert_eq!(trace.node(NodeId(3)).unwrap().away, down(6_000.0));
+        let five = trace.node(NodeId(5)).unwrap();
+        assert_eq!((&five.away, five.has), (&down(-600.0), Has::No), "it was never there");
+        assert_eq!(trace.figures.coverage.nodes, 7, "so nobody misses it");
+    }
+
+    #[test]
+    fn nodes_without_the_message_are_listed_with_the_reason() {
+        let mut nodes = vec![
+            held(1, &[1], 0, &[2, 3, 7]),
+            said(2, Some(Holding::Unknown), &[1]),
+            said(3, Some(Holding::Gone), &[1]),
+            state(said(4, None, &[]), NodeState::Paused),
+            state(said(5, None, &[]), NodeState::Down),
+            state(said(6, None, &[]), NodeState::Removed),
+            said(7, Some(Holding::Unknown), &[1]),
+            said(8, Some(Holding::Unknown), &[]),
+            state(said(9, None, &[]), NodeState::Silent),
+        ];
+        nodes.reverse();
+        let lacking = trace(nodes, &[vec![vec![(1, 6)], vec![(7, 7)]]]).lacking();
+        let lacking: Vec<_> = lacking.into_iter().map(|(why, nodes)| (why, nodes[0].0)).collect();
+        let expected = [
+            ((Has::No, Lacks::CutOff), 7),
+            ((Has::No, Lacks::Unlinked), 8),
+            ((Has::No, Lacks::NotYet), 2),
+            ((Has::Unknown, Lacks::Evicted), 3),
+            ((Has::Unknown, Lacks::Paused), 4),
+            ((Has::Unknown, Lacks::Silent), 9),
+            ((Has::Unknown, Lacks::Down), 5),
+            ((Has::Unknown, Lacks::Removed), 6),
+        ];
+        assert_eq!(lacking, expected);
+    }
+}

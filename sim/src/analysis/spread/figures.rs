@@ -1,0 +1,592 @@
+//! What was measured of one message's spread, beside what it can be compared with: a floor, which
+//! nothing can get below; a theory, which is the law of a flood without loss; an estimate, which is
+//! no more than that.
+//!
+//! All three speak of the overlay as it is now. Where the message went other ways, or copies were lost
+//! or cannot be counted, there is none; nothing is made up.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use gossip_protocol::{MessageId, NodeId, Path};
+use schemars::JsonSchema;
+use serde::{Serialize, Serializer};
+
+use super::{Away, Has, Lacks, LinkState, NodeState, Overlay, Receipt, Trace, TraceNode, expect};
+use crate::analysis::metrics::{Delivery, Spread};
+
+/// The number of points that the coverage over time is given at.
+const POINTS: u32 = 101;
+
+/// Something measured, and what it can be compared with.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, JsonSchema)]
+pub struct Figure {
+    /// What was measured.
+    #[serde(serialize_with = "plain")]
+    pub value: f64,
+    /// What it cannot be below, whatever the protocol.
+    #[serde(serialize_with = "plain_if_any")]
+    pub floor: Option<f64>,
+    /// What it is after a flood without loss.
+    #[serde(serialize_with = "plain_if_any")]
+    pub theory: Option<f64>,
+    /// What one might expect; it may as well be above as below.
+    #[serde(serialize_with = "plain_if_any")]
+    pub estimate: Option<f64>,
+    /// Measured ÷ floor.
+    pub to_floor: Option<f64>,
+    /// Measured ÷ theory.
+    pub to_theory: Option<f64>,
+}
+
+/// How many nodes got the message, of those that this machine has a record of. Each counts once, also one that was
+/// started again since.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, JsonSchema)]
+pub struct Coverage {
+    /// The nodes known to have got it, the origin included.
+    pub have: u64,
+    /// These, and the nodes of which it is known that they live and never got it.
+    #[serde(rename = "node_count")]
+    pub nodes: u64,
+    /// Those that cannot be asked (any more): they may have got it or not.
+    pub unknown: u64,
+    /// Whether these are all nodes. Else some have neighbours that this machine has no record of.
+    pub all_known: bool,
+    /// The share of nodes that have it; `None` where it is not known of all.
+    pub value: Option<f64>,
+}
+
+/// The time until a share of the nodes had the message, in microseconds, whichever of the unknown ones got it; `None`
+/// where they do not yet, or it is not known when.
+/// The floor: the hops to the farthest node of that share, each as short as the shortest. The estimate:
+/// each as long as the median hop.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, JsonSchema)]
+pub struct Times {
+    /// Half of them.
+    pub p50: Option<Figure>,
+    /// 90 %.
+    pub p90: Option<Figure>,
+    /// 99 %.
+    pub p99: Option<Figure>,
+    /// All.
+    pub p100: Option<Figure>,
+}
+
+/// One point of a curve.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, JsonSchema)]
+pub struct Point {
+    /// Microseconds after the sending.
+    pub after_us: f64,
+    /// The share of nodes that had the message.
+    pub coverage: f64,
+}
+
+/// All figures of one message.
+#[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
+pub struct Figures {
+    /// How many nodes have it.
+    pub coverage: Coverage,
+    /// Whether all nodes that may have passed it on told what they sent. If not, copies and bytes
+    /// are what the others sent, and compared with nothing.
+    pub all_told: bool,
+    /// How long it took to reach shares of the nodes.
+    pub time_to_us: Times,
+    /// The median time from a node's first copy to that of a node which got it from there.
+    pub hop_latency_us: Option<Figure>,
+    /// The depth of the infection tree. The floor: the most links between the origin and a node
+    /// that has the message.
+    pub last_delivery_hop: Figure,
+    /// The hops of the longest path that any node kept, first copies and others.
+    pub deepest_path: Figure,
+    /// Copies sent, repairs included. The floor: one for each node but the origin. The theory:
+    /// what a flood sends without loss, which is 2·|E|·R where nobody has fewer than two links.
+    pub copies: Figure,
+    /// Those of them that were sent because they were asked for.
+    pub repairs: u64,
+    /// Those that held the text, repairs included. The others went to nodes that had sent it before.
+    pub with_text: u64,
+    /// Relative message redundancy: copies with the text ÷ (n − 1) − 1. A perfect tree has none.
+    pub relative_message_redundancy: Option<Figure>,
+    /// The bytes of the copies, exactly, as frames: without what a datagram adds to them. The
+    /// floor: for each node but the origin one frame, as short as a path of one hop makes it.
+    pub bytes: Figure,
+    /// The links in use over which the origin can be reached.
+    #[serde(rename = "link_count")]
+    pub links: u64,
+    /// The share of nodes that had it after each change; of many changes, some. Those of which nobody knows when they
+    /// got it come last.
+    pub coverage_over_time: Vec<Point>,
+}
+
+impl Figures {
+    /// Leaves out all that follows from the links: copies go to anybody.
+    pub(super) fn forget_distances(&mut self) {
+        self.forget_theory();
+        let times = &mut self.time_to_us;
+        let times = [&mut times.p50, &mut times.p90, &mut times.p99, &mut times.p100];
+        for figure in times.into_iter().flatten().chain([&mut self.last_delivery_hop]) {
+            (figure.floor, figure.to_floor) = (None, None);
+        }
+    }
+
+    /// Leaves out what the flood alone should cost, and how long it should take.
+    pub(super) fn forget_theory(&mut self) {
+        let times = &mut self.time_to_us;
+        let times = [&mut times.p50, &mut times.p90, &mut times.p99, &mut times.p100];
+        let all = times.into_iter().flatten().chain([&mut self.copies]);
+        for figure in all {
+            (figure.theory, figure.to_theory, figure.estimate) = (None, None, None);
+        }
+    }
+}
+
+impl Figure {
+    fn of(value: f64) -> Self {
+        let none = None;
+        Self { value, floor: none, theory: none, estimate: none, to_floor: none, to_theory: none }
+    }
+
+    /// A floor above what was measured is none: it is of an overlay that has changed since.
+    fn floor(self, floor: Option<f64>) -> Self {
+        let floor = floor.filter(|floor| *floor <= self.value);
+        let to_floor = floor.filter(|floor| *floor > 0.0).map(|floor| self.value / floor);
+        Self { floor, to_floor, ..self }
+    }
+
+    /// Nor is a theory that asks for more: copies are still under way, or links were made since.
+    fn theory(self, theory: Option<f64>) -> Self {
+        let theory = theory.filter(|theory| *theory <= self.value);
+        let to_theory = theory.filter(|theory| *theory > 0.0).map(|theory| self.value / theory);
+        Self { theory, to_theory, ..self }
+    }
+}
+
+/// The figures of a message with this relays limit, no copy of which has fewer bytes than these, and
+/// of which nodes kept these paths.
+pub(super) fn figures(
+    id: MessageId,
+    (relays, copy_bytes_min): (u8, u64),
+    nodes: &[TraceNode],
+    paths: &[&Path],
+    overlay: &Overlay,
+) -> Figures {
+    let origin = id.origin.node;
+    let receipts: BTreeMap<NodeId, &Receipt> =
+        nodes.iter().filter_map(|node| Some((node.node, node.receipt.as_ref()?))).collect();
+    let all = || receipts.values();
+    // An origin that was started again gets its message back like anybody else.
+    let starts_here = receipts.get(&origin).is_some_and(|receipt| receipt.hops == 0);
+    let coverage = coverage(nodes, origin, overlay);
+    let (spread, timed) = spreads(nodes, coverage);
+    let delivered = coverage.have - 1;
+    let all_told = starts_here && coverage.all_known && have_all_told(nodes, &receipts, paths);
+    let repairs: u64 = all().map(|receipt| u64::from(receipt.repairs_sent)).sum();
+    let copies = repairs + all().map(|receipt| u64::from(receipt.copies_sent)).sum::<u64>();
+    let with_text = repairs + all().map(|receipt| u64::from(receipt.texts_sent)).sum::<u64>();
+    let hops = hop_latencies_us(&receipts);
+    // Over the links of now, and over these alone.
+    let still_linked = starts_here && paths.iter().all(|path| overlay.is_last_step_in_use(path));
+    let is_plain_flood =
+        still_linked && all_told && repairs == 0 && !all().any(|receipt| receipt.repaired);
+    let flood = |at| expect::copies(&overlay.adjacent, at, relays) as f64;
+    let is_whole = is_plain_flood && !leads_elsewhere(overlay, &receipts);
+    let expected = overlay.place(origin).filter(|_| is_whole).map(flood);
+    let least = all_told.then_some(delivered as f64);
+    let distances = nodes.iter().filter(|node| node.receipt.is_some()).map(|node| node.distance);
+    let mut distances: Vec<u32> = distances.collect::<Option<_>>().unwrap_or_default();
+    distances.sort_unstable();
+    let farthest = distances.last().filter(|_| still_linked).map(|hops| f64::from(*hops));
+    let deepest = all().map(|receipt| receipt.hops_max).max().unwrap_or(0);
+    Figures {
+        coverage,
+        all_told,
+        time_to_us: match coverage.all_known {
+            true => times(&timed, if is_plain_flood { &distances } else { &[] }, &hops),
+            false => Times { p50: None, p90: None, p99: None, p100: None },
+        },
+        hop_latency_us: median(&hops).map(Figure::of),
+        last_delivery_hop: Figure::of(timed.last_delivery_hop().into()).floor(farthest),
+        deepest_path: Figure::of(deepest.into()),
+        copies: Figure::of(copies as f64).floor(least).theory(expected),
+        repairs,
+        with_text,
+        relative_message_redundancy: spread
+            .relative_message_redundancy(with_text)
+            .filter(|_| all_told)
+            .map(|value| Figure::of(value).floor(Some(0.0))),
+        bytes: Figure::of(all().map(|receipt| receipt.bytes_sent as f64).sum())
+            .floor(least.map(|least| least * copy_bytes_min as f64)),
+        links: component_links(overlay, origin),
+        coverage_over_time: curve(&spread),
+    }
+}
+
+/// All deliveries, those without a known time last; and those with one, among all nodes that may have got the message:
+/// whatever the unknown ones did, a share of all nodes had it by the time that this says.
+fn spreads(nodes: &[TraceNode], coverage: Coverage) -> (Spread, Spread) {
+    let arrivals = nodes.iter().filter_map(TraceNode::arrival).filter(|(_, hops)| *hops > 0);
+    let span = |us: f64| Duration::from_nanos((us * 1e3).round() as u64);
+    let (mut timed, mut untimed) = (Vec::new(), Vec::new());
+    for (after_us, hops) in arrivals {
+        match after_us {
+            Some(us) => timed.push(Delivery { after: span(us), hops }),
+            None => untimed.push(hops),
+        }
+    }
+    let after = timed.iter().map(|delivery| delivery.after).max().unwrap_or_default();
+    let last = untimed.into_iter().map(|hops| Delivery { after, hops });
+    let all = timed.iter().copied().chain(last).collect();
+    let most = coverage.nodes + coverage.unknown;
+    (Spread::new(1, coverage.nodes, all), Spread::new(1, most, timed))
+}
+
+/// Who got a message that started at this node.
+fn coverage(nodes: &[TraceNode], origin: NodeId, overlay: &Overlay) -> Coverage {
+    let count = |is: fn(&&TraceNode) -> bool| nodes.iter().filter(is).count() as u64;
+    let unknown = count(|node| node.has == Has::Unknown);
+    let without = count(|node| node.has == Has::No && node.state.lives());
+    let is_known = |node| overlay.place(node).is_some();
+    let all_known = overlay.links.iter().all(|link| is_known(link.u) && is_known(link.v));
+    // The origin had it, whether this machine has a record of it or not.
+    let elsewhere = nodes.iter().all(|node| node.node != origin);
+    let have = count(|node| node.has == Has::Yes) + u64::from(elsewhere);
+    let nodes = have + without;
+    let value = (unknown == 0 && all_known).then(|| have as f64 / nodes as f64);
+    Coverage { have, nodes, unknown, all_known, value }
+}
+
+/// Whether all nodes that may have sent copies told how many.
+fn have_all_told(
+    nodes: &[TraceNode],
+    receipts: &BTreeMap<NodeId, &Receipt>,
+    paths: &[&Path],
+) -> bool {
+    // These may have it, or may have had it, and may have passed it on.
+    let untold = |lacks| matches!(lacks, Lacks::Paused | Lacks::Silent | Lacks::Evicted);
+    let may_have = nodes.iter().filter(|node| node.has != Has::No);
+    if may_have.filter_map(|node| node.lacks).any(untold) {
+        return false;
+    }
+    // A node that was started again tells only of what it sent since.
+    let is_gone = |away: &Away| away.state != NodeState::Paused && away.span.from_us > 0.0;
+    if nodes.iter().any(|node| node.state.lives() && node.away.iter().any(is_gone)) {
+        return false;
+    }
+    // A node that ended counts only if it passed the message on: then it stands on a path of somebody who
+    // got that copy, though maybe not in the part that a long path keeps.
+    let ended = nodes.iter().any(|node| !node.state.lives());
+    let told = |node: &Option<NodeId>| node.map_or(!ended, |node| receipts.contains_key(&node));
+    paths.iter().flat_map(|path| path.iter()).all(told)
+}
+
+/// Whether a node that has the message has a link that is cut, or that leads to a node without it, such as one that died
+/// just before: what it sent there, before it found out, is more than any theory says.
+fn leads_elsewhere(overlay: &Overlay, receipts: &BTreeMap<NodeId, &Receipt>) -> bool {
+    overlay.links.iter().any(|link| {
+        let ends = [link.u, link.v].map(|end| receipts.contains_key(&end));
+        ends.contains(&true) && (ends.contains(&false) || link.state == LinkState::Cut)
+    })
+}
+
+impl Trace {
+    /// The time of each hop along deliveries, as far as known, in microseconds and in ascending order. Copies that were
+    /// repaired are left out: they waited for a timer.
+    #[must_use]
+    pub fn hop_times_us(&self) -> Vec<f64> {
+        let receipts =
+            self.nodes.iter().filter_map(|node| Some((node.node, node.receipt.as_ref()?)));
+        hop_latencies_us(&receipts.filter(|(_, receipt)| !receipt.repaired).collect())
+    }
+}
+
+/// The time of each hop along deliveries, as far as known, in ascending order.
+fn hop_latencies_us(receipts: &BTreeMap<NodeId, &Receipt>) -> Vec<f64> {
+    let hop = |receipt: &&Receipt| {
+        let from = receipts.get(&receipt.from?)?;
+        // Else the sender tells of a later copy of its own, or of a later life.
+        (from.hops < receipt.hops).then(|| (receipt.after_us - from.after_us).max(0.0))
+    };
+    let mut hops: Vec<f64> = receipts.values().filter_map(hop).collect();
+    hops.sort_by(f64::total_cmp);
+    hops
+}
+
+fn median(sorted: &[f64]) -> Option<f64> {
+    sorted.get(sorted.len().checked_sub(1)? / 2).copied()
+}
+
+/// `distances` are those of the nodes that have the message, in ascending order; none where time and
+/// distance have nothing to do with each other. `hops` are the times of single hops.
+fn times(spread: &Spread, distances: &[u32], hops: &[f64]) -> Times {
+    let to = |share: f64| {
+        let value = micros(spread.time_to(share)?);
+        let rank = ((spread.nodes as f64 * share).ceil() as usize).max(1) - 1;
+        let distance = distances.get(rank).copied().map(f64::from);
+        let with = |hop: Option<f64>| distance.zip(hop).map(|(distance, hop)| distance * hop);
+        // Each hop counts, or the shortest may be another. Rounding must not lift a sum over its like.
+        let shortest = hops.first().filter(|_| hops.len() + 1 == distances.len()).copied();
+        let floor = with(shortest).map(|floor| floor.min(value));
+        Some(Figure { estimate: with(median(hops)), ..Figure::of(value).floor(floor) })
+    };
+    Times { p50: to(0.5), p90: to(0.9), p99: to(0.99), p100: to(1.0) }
+}
+
+/// The links in use that the origin can be reached over.
+fn component_links(overlay: &Overlay, origin: NodeId) -> u64 {
+    let distances = overlay.distances(&[origin]);
+    let reached = overlay.adjacent.iter().zip(&distances).filter(|(_, at)| at.is_some());
+    reached.map(|(links, _)| links.len() as u64).sum::<u64>() / 2
+}
+
+fn micros(span: Duration) -> f64 {
+    span.as_nanos() as f64 / 1e3
+}
+
+fn curve(spread: &Spread) -> Vec<Point> {
+    let point = |(after, coverage)| Point { after_us: micros(after), coverage };
+    spread.coverage_over_time(POINTS).into_iter().map(point).collect()
+}
+
+/// A number without a fraction is written without one.
+fn plain<S: Serializer>(value: &f64, to: S) -> Result<S::Ok, S::Error> {
+    if value.fract() == 0.0 && value.abs() < 1e15 {
+        to.serialize_i64(*value as i64)
+    } else {
+        to.serialize_f64(*value)
+    }
+}
+
+fn plain_if_any<S: Serializer>(value: &Option<f64>, to: S) -> Result<S::Ok, S::Error> {
+    match value {
+        Some(value) => plain(value, to),
+        None => to.serialize_none(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use gossip_protocol::{Holding, Wall};
+
+    use super::super::testing_answers::{SENT, held, keep, ring, said, state};
+    use super::super::{Faults, Past, Period, Said, Trace};
+    use super::*;
+
+    fn figures(said: Vec<Said>) -> Figures {
+        figures_with(said, &Faults::default())
+    }
+
+    fn figures_with(said: Vec<Said>, faults: &Faults) -> Figures {
+        Trace::of("default", "1.1".parse().unwrap(), said, faults).unwrap().figures
+    }
+
+    /// A node was in this state from some microseconds after the sending on.
+    fn away(node: u32, state: NodeState, from_us: i64, until_us: Option<i64>) -> Faults {
+        let at = |us: i64| Wall(SENT.checked_add_signed(us * 1_000).unwrap());
+        let period = Period { from: at(from_us), until: until_us.map(at) };
+        let past = Past { away: vec![(period, NodeId(node), state)], ..Past::default() };
+        Faults { past, ..Faults::default() }
+    }
+
+    #[test]
+    fn copies_of_an_earlier_life_are_missed() {
+        let started_again = away(5, NodeState::Down, 3_000_000, Some(4_000_000));
+        let mut nodes = ring(8, 1);
+        nodes[4] = held(5, &[1, 2, 3, 4, 5], 0, &[4, 6]);
+        let figures = figures_with(nodes, &started_again);
+        assert_eq!((figures.all_told, figures.copies), (false, Figure::of(14.0)));
+        assert_eq!(figures.relative_message_redundancy, None);
+        // One that was gone before sent all that it ever sent in this life.
+        let before = away(5, NodeState::Down, -3_000_000, Some(10));
+        assert!(figures_with(ring(8, 1), &before).all_told);
+    }
+
+    #[test]
+    fn a_node_that_never_got_it_has_nothing_to_tell() {
+        let mut nodes = ring(8, 1);
+        nodes[4] = state(said(5, None, &[]), NodeState::Paused);
+        let figures = figures_with(nodes, &away(5, NodeState::Paused, -9, None));
+        assert_eq!((figures.coverage.have, figures.coverage.nodes), (7, 8));
+        assert!(figures.all_told && figures.relative_message_redundancy.is_some());
+    }
+
+    #[test]
+    fn copies_that_went_into_a_cut_have_no_theory() {
+        // Two of them, before anybody knew.
+        let mut nodes = ring(8, 1);
+        for node in &mut nodes[4..] {
+            node.holding = Some(Holding::Unknown);
+        }
+        for (node, copies) in [(0, 2), (1, 2), (2, 2), (3, 1)] {
+            let Some(Holding::Held(info, _)) = &mut nodes[node].holding else { unreachable!() };
+            info.copies_sent = copies;
+        }
+        let cut = vec![vec![vec![(1, 4)], vec![(5, 8)]]];
+        let figures = figures_with(nodes, &Faults { partitions: cut, ..Faults::default() });
+        assert!(figures.all_told);
+        assert_eq!((figures.copies.value, figures.copies.theory), (7.0, None));
+    }
+
+    #[test]
+    fn a_ring_of_32_has_known_answers() {
+        for relays in [1u8, 2, 3] {
+            let figures = figures(ring(32, relays));
+            assert!(figures.all_told);
+            let expected = 64.0 * f64::from(relays);
+            let copies = figures.copies;
+            assert_eq!((copies.value, copies.floor), (expected, Some(31.0)));
+            assert_eq!((copies.theory, copies.to_theory), (Some(expected), Some(1.0)));
+            let rmr = figures.relative_message_redundancy.unwrap();
+            assert_eq!((rmr.value, rmr.floor), (expected / 31.0 - 1.0, Some(0.0)));
+            let last = figures.last_delivery_hop;
+            assert_eq!((last.value, last.floor, last.to_floor), (16.0, Some(16.0), Some(1.0)));
+            assert_eq!(
+                (figures.bytes.value, figures.bytes.floor),
+                (expected * 40.0, Some(31.0 * 25.0))
+            );
+            assert_eq!(figures.links, 32);
+            assert_eq!(figures.hop_latency_us.unwrap().value, 100.0);
+            let times = figures.time_to_us;
+            // 16 of 32 nodes: the origin, seven on either side, and one more.
+            let half = times.p50.unwrap();
+            assert_eq!((half.value, half.floor, half.theory), (800.5, Some(800.0), None));
+            assert_eq!(half.estimate, Some(800.0));
+            assert_eq!(times.p100.unwrap().value, 1_600.5);
+            assert_eq!(figures.coverage.value, Some(1.0));
+            assert_eq!(figures.coverage_over_time.last().unwrap().coverage, 1.0);
+        }
+    }
+
+    #[test]
+    fn copies_that_cannot_be_counted_are_compared_with_nothing() {
+        let mut nodes = ring(8, 1);
+        nodes[1] = state(said(2, None, &[]), NodeState::Down);
+        let figures = figures(nodes);
+        assert!(!figures.all_told);
+        assert_eq!(figures.copies, Figure::of(14.0));
+        assert_eq!(figures.relative_message_redundancy, None);
+        assert_eq!((figures.coverage.have, figures.coverage.nodes), (8, 8), "node 3 got it there");
+    }
+
+    #[test]
+    fn an_origin_that_is_gone_still_counts_as_the_one_who_had_it() {
+        let mut nodes = ring(8, 1);
+        nodes[0] = state(said(1, None, &[]), NodeState::Down);
+        let gone = figures(nodes);
+        assert_eq!((gone.coverage.have, gone.coverage.nodes), (8, 8));
+        assert_eq!(gone.last_delivery_hop.floor, None);
+
+        // Started again, it got its own message back from a neighbour.
+        let mut nodes = ring(8, 1);
+        nodes[0] = held(1, &[1, 2, 1], 0, &[2, 8]);
+        let again = figures(nodes);
+        assert_eq!((again.coverage.have, again.coverage.nodes), (8, 8), "it is one node");
+        assert!(!again.all_told);
+    }
+
+    #[test]
+    fn a_living_origin_that_does_not_tell_counts_once() {
+        let untold = [
+            state(said(1, None, &[]), NodeState::Paused),
+            state(said(1, None, &[]), NodeState::Silent),
+            said(1, Some(Holding::Gone), &[2, 8]),
+        ];
+        for origin in untold {
+            let mut nodes = ring(8, 1);
+            nodes[0] = origin;
+            let figures = figures(nodes);
+            assert_eq!((figures.coverage.have, figures.coverage.nodes), (8, 8));
+            assert!(!figures.all_told);
+        }
+        // Started again, it has yet to get its own message back.
+        let mut nodes = ring(8, 1);
+        nodes[0] = said(1, Some(Holding::Unknown), &[2, 8]);
+        let again = figures(nodes);
+        assert_eq!((again.coverage.have, again.coverage.nodes), (8, 8));
+    }
+
+    #[test]
+    fn a_node_that_infected_no_other_may_have_sent_copies_all_the_same() {
+        // Node 5 got the message from node 4 and sent it to node 6, which had it already.
+        let untold = [
+            state(said(5, None, &[]), NodeState::Paused),
+            state(said(5, None, &[]), NodeState::Silent),
+            said(5, Some(Holding::Gone), &[4, 6]),
+        ];
+        for leaf in untold {
+            let mut nodes = ring(8, 1);
+            nodes[4] = leaf;
+            let figures = figures(nodes);
+            assert_eq!((figures.all_told, figures.copies), (false, Figure::of(14.0)));
+        }
+        for ended in [NodeState::Down, NodeState::Removed] {
+            let mut nodes = ring(8, 1);
+            nodes[4] = state(said(5, None, &[]), ended);
+            assert!(figures(nodes.clone()).all_told, "nobody got a copy from it");
+            keep(&mut nodes[5], &[Some(1), Some(2), Some(3), Some(4), Some(5), Some(6)]);
+            assert_eq!(figures(nodes).copies, Figure::of(14.0));
+            let mut nodes = ring(8, 1);
+            nodes[4] = state(said(5, None, &[]), ended);
+            keep(&mut nodes[5], &[Some(1), None, None, None, None, Some(6)]);
+            assert!(!figures(nodes).all_told, "it may be one of those that were cut out");
+        }
+        let mut nodes = ring(8, 1);
+        keep(&mut nodes[5], &[Some(1), None, None, None, None, Some(6)]);
+        assert!(figures(nodes).all_told, "the nodes cut out of the path are among those that tell");
+    }
+
+    #[test]
+    fn nodes_that_were_not_asked_are_unknown() {
+        let mut nodes = ring(8, 1);
+        nodes[4] = state(said(5, None, &[]), NodeState::Paused);
+        let Figures { coverage, time_to_us: times, .. } = figures(nodes);
+        let Coverage { have, nodes, unknown, all_known, value } = coverage;
+        assert_eq!((have, nodes, unknown, all_known, value), (7, 7, 1, true, None));
+        assert_eq!(times.p100, None, "as long as it may have got it later than all others");
+        assert_eq!(times.p50.unwrap().value, 200.5);
+        // A neighbour of node 1 that runs on another machine.
+        let mut nodes = ring(8, 1);
+        nodes[0].peers.extend(said(1, None, &[99]).peers);
+        let figures = figures(nodes);
+        let Coverage { have, nodes, unknown, all_known, value } = figures.coverage;
+        assert_eq!((have, nodes, unknown, all_known, value), (8, 8, 0, false, None));
+        assert_eq!((figures.all_told, figures.copies), (false, Figure::of(16.0)));
+        assert_eq!(figures.time_to_us.p50, None, "half of how many?");
+    }
+
+    #[test]
+    fn an_overlay_that_has_grown_since_gives_no_floor() {
+        // The link that the message took from node 1 to node 5 is gone.
+        let mut nodes = ring(8, 1);
+        nodes[4] = held(5, &[1, 5], 2, &[4, 6]);
+        nodes[3] = held(4, &[1, 5, 4], 2, &[3, 5]);
+        nodes[5] = held(6, &[1, 5, 6], 2, &[5, 7]);
+        let last = figures(nodes).last_delivery_hop;
+        assert_eq!((last.value, last.floor, last.to_floor), (2.0, None, None));
+    }
+
+    #[test]
+    fn a_share_of_nodes_that_was_not_reached_yet_has_no_time() {
+        let mut nodes = ring(4, 1);
+        nodes[2] = said(3, Some(Holding::Unknown), &[2, 4]);
+        let figures = figures(nodes);
+        assert_eq!(figures.coverage.value, Some(0.75));
+        assert_eq!(figures.time_to_us.p50.unwrap().value, 100.5);
+        assert_eq!(figures.time_to_us.p90, None);
+    }
+
+    #[test]
+    fn a_single_node_has_nothing_to_compare() {
+        let figures = figures(vec![held(1, &[1], 0, &[])]);
+        assert_eq!(figures.relative_message_redundancy, None);
+        assert_eq!(figures.hop_latency_us, None);
+        assert_eq!(figures.time_to_us.p100.unwrap().value, 0.0);
+        assert_eq!(figures.coverage.value, Some(1.0));
+    }
+
+    #[test]
+    fn whole_numbers_are_written_without_a_fraction() {
+        let json = serde_json::to_value(Figure::of(64.0).floor(Some(31.0))).unwrap();
+        assert_eq!((json["value"].as_u64(), json["floor"].as_u64()), (Some(64), Some(31)));
+        assert!(json["theory"].is_null());
+    }
+}

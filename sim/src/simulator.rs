@@ -1,0 +1,492 @@
+//! The simulator: thousands of nodes on a virtual clock and a virtual network, in one thread.
+//!
+//! It runs the same [`Node`] as the processes do, by bytes, so that every
+//! run exercises the codec as well. Every choice follows from one seed: the same seed gives the
+//! same trace, byte for byte. After every step it checks the invariants (see `check`); when faults
+//! are over and the network is quiet, [`Simulation::unrest`] names the first thing still amiss.
+//!
+//! It knows no real time, no socket and no thread. [`experiment`] measures how messages spread;
+//! `tests/sim/plan.rs` draws hostile scenarios at random.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use gossip_protocol::{
+    self as protocol, Buffers, Config, Counters, FaultRule, Key, Limits, MessageId, Node, NodeId,
+    Now, Outputs, PartnerChoice, Refused, Spreading, Start, Wall,
+};
+use rand::rngs::Xoshiro256PlusPlus;
+use rand::{Rng, SeedableRng};
+
+use crate::topology::file::link_traits::LinkTraits;
+use crate::topology::{self, Graph};
+
+mod action;
+mod arrival;
+mod check;
+mod departure;
+mod eavesdropper;
+mod event_queue;
+pub mod experiment;
+mod feed;
+mod member;
+mod pcapng;
+mod rest;
+mod virtual_network;
+
+pub use action::Action;
+use check::Checker;
+pub use check::{Checks, Violation};
+use eavesdropper::Eavesdropper;
+pub use eavesdropper::{EARS, Recorded};
+use event_queue::EventQueue;
+use feed::Feed;
+pub use member::Life;
+use member::Member;
+use pcapng::Capture;
+use virtual_network::Network;
+pub use virtual_network::Traffic;
+
+/// The start of no node: each gets its own.
+const START: Start = Start { incarnation: 0, nonce: [0; 16] };
+/// The key of all simulated networks.
+const KEY: Key = Key(*b"the simulated net has no secrets");
+
+/// The network to simulate, and how closely to watch it.
+#[derive(Clone, Debug)]
+pub struct Options {
+    /// Every choice follows from it.
+    pub seed: u64,
+    /// The neighbours of each node, node 1 first.
+    pub neighbours: Vec<Vec<u32>>,
+    /// The limits of every node.
+    pub limits: Arc<Limits>,
+    /// How every node spreads messages.
+    pub spreading: Spreading,
+    /// How long a datagram takes without faults.
+    pub latency: Duration,
+    /// The times that datagrams take instead: see [`experiment::Experiment::hop_times`].
+    pub hop_times: Arc<[Vec<Duration>]>,
+    /// The links that treat what they carry in a way of their own, each from its lower to its higher number.
+    pub links: Vec<((u32, u32), LinkTraits)>,
+    /// How long a datagram waits until its node takes it in, together with those that came
+    /// meanwhile. Zero: each is taken in by itself, as it comes.
+    pub drain_after: Duration,
+    /// The nodes that nobody listens to: they tell of no message, as launched ones.
+    pub silent: Vec<u32>,
+    /// How closely to look.
+    pub checks: Checks,
+    /// Whether to write down a line of text for everything that happens.
+    pub traced: bool,
+}
+
+impl Options {
+    /// A network of this shape, without faults.
+    #[must_use]
+    pub fn new(graph: &Graph, seed: u64) -> Self {
+        let nodes = 1..=u32::try_from(graph.node_count()).expect("nodes are numbered with u32");
+        Self {
+            seed,
+            neighbours: nodes.map(|node| topology::neighbours(graph, node)).collect(),
+            limits: Arc::default(),
+            spreading: Spreading::default(),
+            latency: Duration::from_micros(100),
+            hop_times: Arc::default(),
+            links: Vec::new(),
+            drain_after: Duration::ZERO,
+            silent: Vec::new(),
+            checks: Checks::All,
+            traced: false,
+        }
+    }
+}
+
+/// Something that happens, to one node or to all.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Event {
+    /// A datagram arrives, from the member at this place.
+    Datagram { from: u32, bytes: Vec<u8> },
+    /// The node's deadline is over, unless it was armed anew since.
+    Deadline,
+    /// The node empties its receive buffer.
+    Drain,
+    /// An action of a plan, by its place in the list of actions.
+    Act(usize),
+}
+
+/// A simulated network.
+#[derive(Debug)]
+pub struct Simulation {
+    at: u64,
+    queue: EventQueue,
+    /// The actions that were scheduled, done ones included.
+    actions: Vec<Action>,
+    /// How many of them are yet to be done.
+    to_do: usize,
+    members: Vec<Member>,
+    /// How many of them there were before any was added.
+    first_nodes: u32,
+    network: Network,
+    /// The part that the configurations of all nodes share.
+    config: Config,
+    checker: Checker,
+    /// The datagrams, for Wireshark, where they are wanted.
+    capture: Option<Capture>,
+    /// Somebody who records what is sent, and sends it again.
+    eavesdropper: Option<Box<Eavesdropper>>,
+    /// What nodes have yet to accept, by place.
+    feeds: BTreeMap<usize, Feed>,
+    /// The longest time that a node with something to send accepted nothing.
+    held_up: Duration,
+    /// Members that ran with the number of another, and that number.
+    numbers_taken: Vec<(NodeId, NodeId)>,
+    /// The launch of the nodes that start at once.
+    launch: [u8; 16],
+    /// A line for everything that happened, where they are kept.
+    trace: Option<Vec<String>>,
+    rng: Xoshiro256PlusPlus,
+    drain_after: u64,
+    /// When a node last sent copies of messages, and when one last received any.
+    last_copies_at: u64,
+    last_arrival_at: Option<u64>,
+    /// The rules by which nodes mistreat the datagrams that they send.
+    node_faults: Vec<FaultRule>,
+    /// The counts of nodes that are gone.
+    past: Counters,
+    /// How many nodes run, paused or not.
+    living: u64,
+    /// The memory that all nodes use in turn, each until its next flush.
+    buffers: Buffers,
+    out: Outputs,
+    pool: departure::Pool,
+}
+
+impl Simulation {
+    /// A network whose nodes have not started yet.
+    #[must_use]
+    pub fn waiting(options: Options) -> Self {
+        let mut rng = Xoshiro256PlusPlus::seed_from_u64(options.seed);
+        let network_rng = Xoshiro256PlusPlus::seed_from_u64(rng.next_u64());
+        let mut network = Network::new(options.latency, &options.links, network_rng);
+        network.hop_times = options.hop_times;
+        let nodes = u32::try_from(options.neighbours.len()).expect("nodes are numbered with u32");
+        let members = (1..).zip(options.neighbours);
+        let members = members.map(|(node, peers)| Member {
+            is_silent: options.silent.contains(&node),
+            ..Member::new(NodeId(node), peers, &mut rng)
+        });
+        Self {
+            at: 0,
+            queue: EventQueue::default(),
+            actions: Vec::new(),
+            to_do: 0,
+            members: members.collect(),
+            first_nodes: nodes,
+            network,
+            config: Config {
+                directory: match options.spreading.partners {
+                    PartnerChoice::Neighbours => Arc::default(),
+                    PartnerChoice::Everybody => (1..=nodes).map(virtual_network::peer).collect(),
+                },
+                limits: options.limits,
+                spreading: options.spreading.into(),
+                ..Config::new(NodeId(0), START, KEY, 0)
+            },
+            checker: Checker::new(options.checks, options.spreading.strategy),
+            capture: None,
+            eavesdropper: None,
+            feeds: BTreeMap::new(),
+            held_up: Duration::ZERO,
+            numbers_taken: Vec::new(),
+            launch: u128::from(options.seed).to_le_bytes(),
+            trace: options.traced.then(Vec::new),
+            rng,
+            drain_after: nanos(options.drain_after),
+            last_copies_at: 0,
+            last_arrival_at: None,
+            node_faults: Vec::new(),
+            past: Counters::default(),
+            living: 0,
+            buffers: Buffers::default(),
+            out: Outputs::default(),
+            pool: departure::Pool::default(),
+        }
+    }
+
+    /// A network whose nodes all start at once.
+    #[must_use]
+    pub fn new(options: Options) -> Self {
+        let mut simulation = Self::waiting(options);
+        for node in 1..=simulation.nodes() {
+            simulation.start(node);
+        }
+        simulation
+    }
+
+    /// How many members there are, up or not.
+    #[must_use]
+    pub fn nodes(&self) -> u32 {
+        u32::try_from(self.members.len()).expect("nodes are numbered with u32")
+    }
+
+    /// The time since the start.
+    #[must_use]
+    pub fn elapsed(&self) -> Duration {
+        Duration::from_nanos(self.at)
+    }
+
+    /// Lets time pass.
+    ///
+    /// # Errors
+    ///
+    /// The first [`Violation`]; everything stands as it did then.
+    pub fn run_for(&mut self, time: Duration) -> Result<(), Violation> {
+        self.advance(self.at + nanos(time), usize::MAX).map(|_| ())
+    }
+
+    /// Lets time pass until then, or until so many events have happened. Says whether it is then.
+    fn advance(&mut self, until: u64, events_max: usize) -> Result<bool, Violation> {
+        for _ in 0..events_max {
+            let Some((at, member, event)) = self.queue.next(until) else {
+                self.at = until;
+                return Ok(true);
+            };
+            self.at = at;
+            self.prefetch();
+            match (event, member) {
+                (Event::Act(place), _) => {
+                    self.to_do -= 1;
+                    self.act(&self.actions[place].clone());
+                }
+                (_, None) => {}
+                (Event::Datagram { from, bytes }, Some(to)) => {
+                    self.arrive(from, to, &bytes);
+                    self.pool.give_back(bytes);
+                }
+                (Event::Deadline, Some(member)) => self.on_deadline(member as usize),
+                (Event::Drain, Some(member)) => self.drain(member as usize),
+            }
+            if let Some(violation) = &self.checker.violation {
+                return Err(violation.clone());
+            }
+        }
+        Ok(false)
+    }
+
+    /// Lets time pass in steps until something is so; says how long that took, or `None` if it
+    /// took longer than `within`.
+    ///
+    /// # Errors
+    ///
+    /// As [`Simulation::run_for`].
+    pub fn run_until(
+        &mut self,
+        within: Duration,
+        step: Duration,
+        mut so: impl FnMut(&Self) -> bool,
+    ) -> Result<Option<Duration>, Violation> {
+        let began = self.elapsed();
+        while !so(self) {
+            if self.elapsed() - began >= within {
+                return Ok(None);
+            }
+            self.run_for(step)?;
+        }
+        Ok(Some(self.elapsed() - began))
+    }
+
+    /// A deadline is over: the node ticks, if that deadline is still the one armed.
+    fn on_deadline(&mut self, at: usize) {
+        let member = &mut self.members[at];
+        if member.life != Life::Up || member.armed != self.at {
+            return;
+        }
+        member.armed = u64::MAX;
+        self.checker.ticked(self.at, member);
+        note(&mut self.trace, self.at, || format!("{} ticks", member.id));
+        self.drive(at, |node, now, _| node.tick(now));
+    }
+
+    /// Hands something to a node, then goes on as the socket loop does: tick if it is
+    /// due, flush, send, wait for the next deadline.
+    fn drive(&mut self, at: usize, act: impl FnOnce(&mut Node, Now, &mut Outputs)) {
+        let member = &mut self.members[at];
+        let now = member.now(self.at);
+        self.checker.check_waits(self.at, member);
+        let Some(node) = member.node.as_mut() else { return };
+        let (copies, received) = (node.rumor_datagrams_sent(), node.rumors_received());
+        node.lend_buffers(std::mem::take(&mut self.buffers));
+        act(node, now, &mut self.out);
+        if node.rumors_received() > received {
+            self.last_arrival_at = Some(self.at);
+        }
+        if node.deadline().is_some_and(|deadline| deadline <= now.monotonic) {
+            node.tick(now);
+        }
+        self.flush(at, now, copies);
+        if !self.feeds.is_empty() {
+            self.offer(at);
+        }
+    }
+
+    /// Sends what a node has to send, which had sent so many datagrams with copies before it was driven.
+    fn flush(&mut self, at: usize, now: Now, copies: u64) {
+        let Self { members, out, checker, trace, eavesdropper, at: time, buffers, .. } = self;
+        let member = &mut members[at];
+        let Some(node) = member.node.as_mut() else { return };
+        node.flush(out);
+        if node.rumor_datagrams_sent() > copies {
+            self.last_copies_at = *time;
+        }
+        *buffers = node.take_buffers();
+        let has_left = member.leaving && node.has_left(now);
+        let is_over = node.leaves_by().is_some_and(|by| by <= now.monotonic);
+        let mut ended = ((!member.treat(now, out) || is_over) && has_left).then_some(Life::Left);
+        member.note_incarnation();
+        for event in &out.events {
+            note(trace, *time, || format!("{} {event:?}", members[at].id));
+            checker.on_event(*time, &members[at], event);
+            // As a process does: another node has its number, and was there first.
+            if matches!(event, protocol::Event::NumberTaken { .. }) {
+                ended = Some(Life::Crashed);
+            }
+        }
+        checker.after_step(*time, &members[at]);
+        if eavesdropper.is_some() {
+            Eavesdropper::check(*time, &members[at], members.len() as u32, checker);
+        }
+        self.send_datagrams(at);
+        match ended {
+            Some(life) => self.end(at, life),
+            None => self.arm(at),
+        }
+    }
+
+    /// Waits for a node's deadline, if it is earlier than the one waited for.
+    fn arm(&mut self, at: usize) {
+        let member = &mut self.members[at];
+        let Some(due) = member.due().filter(|_| member.life == Life::Up) else { return };
+        let due = due.max(self.at);
+        if due < member.armed {
+            member.armed = due;
+            self.queue.schedule(due, Some(member.id.0 - 1), Event::Deadline);
+        }
+    }
+
+    /// A node is gone.
+    fn end(&mut self, at: usize, life: Life) {
+        if let Some(node) = &self.members[at].node {
+            self.past.add(&node.counters());
+            self.living -= 1;
+            self.checker.ended(&self.members[at]);
+        }
+        self.members[at].end(life);
+        self.feeds.remove(&at);
+    }
+
+    /// Hands a message to a node.
+    ///
+    /// # Errors
+    ///
+    /// [`Refused`], as the node answers.
+    ///
+    /// # Panics
+    ///
+    /// If the node is not up.
+    pub fn send(&mut self, node: u32, text: &str, relays: u8) -> Result<MessageId, Refused> {
+        let at = node as usize - 1;
+        let member = &mut self.members[at];
+        assert!(member.life == Life::Up, "node {node} is not up");
+        let now = member.now(self.at);
+        let id = member.node.as_mut().expect("a node that is up").send_anyway(
+            now,
+            text.as_bytes(),
+            relays,
+        )?;
+        self.checker.accepted(self.at, &self.members[at], (id, text, relays), self.members.len());
+        self.network.draw_hop_times();
+        self.drive(at, |_, _, _| ());
+        Ok(id)
+    }
+
+    /// How many living nodes got a message, its origin included.
+    #[must_use]
+    pub fn reached(&self, id: MessageId) -> usize {
+        let Some(sent) = self.checker.sent.get(&id) else { return 0 };
+        self.alive().filter(|member| sent.is_at(member)).count()
+    }
+
+    fn alive(&self) -> impl Iterator<Item = &Member> {
+        self.members.iter().filter(|member| member.is_alive())
+    }
+
+    /// The nodes that run, paused or not.
+    #[must_use]
+    pub fn living(&self) -> Vec<u32> {
+        self.alive().map(|member| member.id.0).collect()
+    }
+
+    /// Whether a node waits, runs, is paused, or is gone.
+    #[must_use]
+    pub fn life(&self, node: u32) -> Life {
+        self.members[node as usize - 1].life
+    }
+
+    /// The node of this number; `None` if it does not run.
+    #[must_use]
+    pub fn node(&self, node: u32) -> Option<&Node> {
+        self.members[node as usize - 1].node.as_deref()
+    }
+
+    /// The same, or if it died, as it was then.
+    #[must_use]
+    pub fn node_at_last(&self, node: u32) -> Option<&Node> {
+        let member = &self.members[node as usize - 1];
+        member.node.as_deref().or(member.dead.as_deref())
+    }
+
+    /// The sum of all nodes' counters, those of nodes that are gone included.
+    #[must_use]
+    pub fn counters(&self) -> Counters {
+        let mut sum = self.past.clone();
+        for node in self.members.iter().filter_map(|member| member.node.as_ref()) {
+            sum.add(&node.counters());
+        }
+        sum
+    }
+
+    /// The datagrams that nodes handed to the network so far.
+    #[must_use]
+    pub fn traffic(&self) -> Traffic {
+        self.network.traffic
+    }
+
+    /// A line for everything that happened, if the options asked for that.
+    #[must_use]
+    pub fn into_trace(self) -> Vec<String> {
+        self.trace.unwrap_or_default()
+    }
+
+    /// The time that a right clock shows so long after the start.
+    #[must_use]
+    pub fn wall(&self, after: Duration) -> Wall {
+        Wall(member::wall(nanos(after)))
+    }
+
+    /// Sets the rules by which the network mistreats datagrams; no rules: no faults.
+    pub fn set_faults(&mut self, rules: Vec<FaultRule>) {
+        self.network.rules = rules;
+    }
+}
+
+/// Adds a line to the trace, where one is kept.
+fn note(trace: &mut Option<Vec<String>>, at: u64, line: impl FnOnce() -> String) {
+    if let Some(lines) = trace {
+        lines.push(format!("{:>12.6} {}", Duration::from_nanos(at).as_secs_f64(), line()));
+    }
+}
+
+fn nanos(time: Duration) -> u64 {
+    u64::try_from(time.as_nanos()).expect("a simulation lasts less than five centuries")
+}

@@ -1,0 +1,304 @@
+//! The invariants that are checked after every step, and the records that this takes.
+
+use std::collections::{BTreeMap, HashMap};
+use std::time::Duration;
+
+use gossip_protocol::{Event, MessageId, Node, NodeId, StrategyChoice, Timing, inspect};
+
+use super::member::Member;
+use super::virtual_network::node_at;
+
+/// A node that is driven more often than this by its own deadlines is busy doing nothing.
+const TICKS_PER_SECOND_MAX: u32 = 1_000;
+
+/// A promise that was broken.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("node {node} after {at:?}: {what}")]
+pub struct Violation {
+    /// When, since the start.
+    pub at: Duration,
+    /// At which node.
+    pub node: NodeId,
+    /// The promise, and how it was broken.
+    pub what: String,
+}
+
+/// How closely to look.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Checks {
+    /// At everything, datagrams included.
+    All,
+    /// At deliveries only: for large networks.
+    Deliveries,
+}
+
+/// One message that was accepted somewhere.
+#[derive(Debug)]
+pub(super) struct Sent {
+    pub(super) at: u64,
+    text: Box<str>,
+    relays: u8,
+    /// When it last got to anybody.
+    pub(super) last_at: u64,
+    /// How the message first got to each member, in the order of members.
+    pub(super) receipts: Vec<Receipt>,
+    /// Flood copies by sender, which of its starts that was, and receiver.
+    copies: HashMap<(NodeId, u32, u32), u8>,
+}
+
+/// How a message first got to a member. One that was started again has it from another start on.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Receipt {
+    pub(super) at: u64,
+    /// 0 for the message's own origin, and where it did not arrive.
+    pub(super) hops: u32,
+    /// Since which start the member has it; 0: it has not.
+    start: u32,
+}
+
+impl Receipt {
+    /// Whether it ever did.
+    pub(super) fn came(&self) -> bool {
+        self.start > 0
+    }
+}
+
+impl Sent {
+    /// Whether a member, as it is now, got the message.
+    pub(super) fn is_at(&self, member: &Member) -> bool {
+        let receipt = &self.receipts[member.id.0 as usize - 1];
+        receipt.start > 0 && receipt.start == member.starts
+    }
+
+    /// Notes that a member got the message.
+    fn arrives(&mut self, at: u64, member: &Member, hops: u32) {
+        self.last_at = at;
+        let receipt = &mut self.receipts[member.id.0 as usize - 1];
+        if receipt.start == 0 {
+            (receipt.at, receipt.hops) = (at, hops);
+        }
+        receipt.start = member.starts;
+    }
+}
+
+/// Records what was sent and received, and checks it.
+#[derive(Debug)]
+pub(super) struct Checker {
+    checks: Checks,
+    pub(super) sent: BTreeMap<MessageId, Sent>,
+    /// Nodes double or change what they send, so copies cannot be counted.
+    pub(super) nodes_tamper: bool,
+    is_flood: bool,
+    /// The messages that living members have, over all members.
+    pub(super) held: u64,
+    /// When a member last took in a datagram of another, by sender and receiver.
+    carried: HashMap<(NodeId, NodeId), u64>,
+    /// When members last went on after a pause.
+    pub(super) resumed: HashMap<NodeId, u64>,
+    pub(super) violation: Option<Violation>,
+}
+
+impl Checker {
+    pub(super) fn new(checks: Checks, strategy: StrategyChoice) -> Self {
+        Self {
+            checks,
+            sent: BTreeMap::new(),
+            nodes_tamper: false,
+            is_flood: strategy == StrategyChoice::default(),
+            held: 0,
+            carried: HashMap::default(),
+            resumed: HashMap::default(),
+            violation: None,
+        }
+    }
+
+    /// Notes the first violation; later ones follow from it.
+    pub(super) fn violated(&mut self, at: u64, node: NodeId, what: impl Into<String>) {
+        let violation = Violation { at: Duration::from_nanos(at), node, what: what.into() };
+        self.violation.get_or_insert(violation);
+    }
+
+    /// Notes that a node accepted a message. Called before anything of it is sent.
+    pub(super) fn accepted(
+        &mut self,
+        at: u64,
+        member: &Member,
+        (id, text, relays): (MessageId, &str, u8),
+        members: usize,
+    ) {
+        let receipts = vec![Receipt::default(); members];
+        let copies = HashMap::default();
+        let mut sent = Sent { at, text: text.into(), relays, last_at: at, receipts, copies };
+        sent.arrives(at, member, 0);
+        self.held += 1;
+        if self.sent.insert(id, sent).is_some() {
+            self.violated(at, member.id, format!("gave the name {id} to two messages"));
+        }
+    }
+
+    /// Notes that there is one more member.
+    pub(super) fn added(&mut self) {
+        self.sent.values_mut().for_each(|sent| sent.receipts.push(Receipt::default()));
+    }
+
+    /// Notes that a member is gone, with all messages that it had.
+    pub(super) fn ended(&mut self, member: &Member) {
+        self.held -= self.sent.values().filter(|sent| sent.is_at(member)).count() as u64;
+    }
+
+    /// Checks an event that a node told.
+    pub(super) fn on_event(&mut self, at: u64, member: &Member, event: &Event) {
+        let Event::Delivered { id, payload, from, hops, .. } = event else { return };
+        let Some(sent) = self.sent.get_mut(id) else {
+            return self.violated(at, member.id, format!("delivered {id}, which nobody sent"));
+        };
+        let (altered, again) = (sent.text.as_bytes() != *payload, sent.is_at(member));
+        sent.arrives(at, member, *hops);
+        self.held += u64::from(!again);
+        if altered {
+            self.violated(at, member.id, format!("delivered {id} altered: {payload:?}"));
+        }
+        if again {
+            self.violated(at, member.id, format!("delivered {id} twice"));
+        }
+        if self.checks == Checks::All {
+            self.check_first_path(at, member, *id, (*from, *hops));
+        }
+    }
+
+    /// The first path starts at the origin, ends here, and came over `from`.
+    fn check_first_path(&mut self, at: u64, member: &Member, id: MessageId, via: (NodeId, u32)) {
+        // Evicted again at once where limits are tiny.
+        let Some(info) = member.node.as_ref().and_then(|node| node.message(id)) else { return };
+        let Some(first) = info.paths.first() else {
+            return self.violated(at, member.id, format!("{id} came without a path"));
+        };
+        let from = first.path.iter().rev().nth(1).copied().flatten();
+        if from != Some(via.0) || first.hops != via.1 {
+            self.violated(at, member.id, format!("{id} came another way than {:?}", first.path));
+        }
+        self.check_paths(at, member, id);
+    }
+
+    /// All paths kept of a message start at its origin, end here, and have as many hops as
+    /// they say.
+    pub(super) fn check_paths(&mut self, at: u64, member: &Member, id: MessageId) {
+        let Some(info) = member.node.as_ref().and_then(|node| node.message(id)) else { return };
+        for path in &info.paths {
+            let ends = (path.path.first().copied().flatten(), path.path.last().copied().flatten());
+            let whole = path.path.iter().all(Option::is_some);
+            let fits = !whole || path.path.len() == path.hops as usize + 1;
+            if ends != (Some(id.origin.node), Some(member.number)) || !fits {
+                self.violated(at, member.id, format!("{id} came along {path:?}"));
+            }
+        }
+    }
+
+    /// Checks a datagram on its way out: at most R flood copies on each link and direction, for
+    /// each pair of incarnations.
+    pub(super) fn on_send(
+        &mut self,
+        at: u64,
+        members: &mut [Member],
+        (from, to): (usize, NodeId),
+        bytes: &[u8],
+    ) {
+        // A node that holds datagrams back ticks for each of them.
+        members[from].ticks.1 = members[from].ticks.1.saturating_sub(2);
+        if self.checks != Checks::All || self.nodes_tamper {
+            return;
+        }
+        // A node that did not start yet counts as in its first life.
+        let (lives, from) = (members[to.0 as usize - 1].lives.max(1), &members[from]);
+        inspect::rumors(bytes, |rumor| {
+            let Some(sent) = self.sent.get_mut(&rumor.id) else {
+                return self.violated(at, from.id, format!("sent {}, unheard of", rumor.id));
+            };
+            // Other strategies than the flood may send a neighbour the same again.
+            if rumor.repaired || !self.is_flood {
+                return;
+            }
+            // Nothing is left over in the sender's next life.
+            let link = (from.id, from.starts, to.0);
+            let copies = sent.copies.entry(link).or_default();
+            *copies += 1;
+            if u32::from(*copies) > u32::from(sent.relays) * lives {
+                let what = format!("sent copy {copies} of {} to node {to}", rumor.id);
+                self.violated(at, from.id, what);
+            }
+        });
+    }
+
+    /// Checks a node between two inputs.
+    pub(super) fn after_step(&mut self, at: u64, member: &Member) {
+        let Some(node) = member.node.as_ref().filter(|_| self.checks == Checks::All) else {
+            return;
+        };
+        if let Err(what) = node.audit() {
+            self.violated(at, member.id, what);
+        }
+    }
+
+    /// Notes that a member took in a datagram of another. An answer counts for both ways: the member cannot tell the last
+    /// ones over a broken link from those over a slow one.
+    pub(super) fn carried(&mut self, at: u64, from: NodeId, to: NodeId, bytes: &[u8]) {
+        if self.checks == Checks::All {
+            self.carried.insert((from, to), at);
+            if inspect::answers(bytes) {
+                self.carried.insert((to, from), at);
+            }
+        }
+    }
+
+    /// Checks, before a node's next input, that nothing broken holds up senders for longer than the time of suspicion: no
+    /// message is waited for that long on a link that carried nothing meanwhile, one way or both.
+    pub(super) fn check_waits(&mut self, at: u64, member: &Member) {
+        let Some(node) = member.node.as_ref().filter(|_| self.checks == Checks::All) else {
+            return;
+        };
+        let (me, most) = (member.id, Timing::default().suspect_after);
+        for peer in node.awaited() {
+            let Some(other) = node_at(peer.addr) else { continue };
+            let worked = self.carried.get(&(me, other)).min(self.carried.get(&(other, me)));
+            let broken = Duration::from_nanos(at - worked.max(self.resumed.get(&me)).unwrap_or(&0));
+            if broken <= most {
+                continue;
+            }
+            let Some(since) = node.in_flight_since(peer.node) else { continue };
+            let waited = member.now(at).monotonic.since(since).min(broken);
+            if waited > most {
+                self.violated(at, me, format!("waited {waited:?} on the broken link to {other}"));
+            }
+        }
+    }
+
+    /// Checks that a node took in each message once, whether it tells of them or not.
+    pub(super) fn check_once(&mut self, at: u64, member: &Member) {
+        let Some(node) = &member.node else { return };
+        let known = self.sent.keys().filter(|id| node.knows(**id)).count() as u64;
+        let delivered = node.counters().delivered;
+        if delivered > known {
+            self.violated(at, member.id, format!("took in {delivered} messages, of {known} known"));
+        }
+    }
+
+    /// Checks a node's count of messages in flight.
+    pub(super) fn check_in_flight(&mut self, at: u64, member: &Member) {
+        if let Some(Err(what)) = member.node.as_deref().map(Node::audit_in_flight) {
+            self.violated(at, member.id, what);
+        }
+    }
+
+    /// Notes that a node was driven by its own deadline.
+    pub(super) fn ticked(&mut self, at: u64, member: &mut Member) {
+        let second = at / 1_000_000_000;
+        if member.ticks.0 != second {
+            member.ticks = (second, 0);
+        }
+        member.ticks.1 += 1;
+        if member.ticks.1 > TICKS_PER_SECOND_MAX {
+            let what = format!("ticked {TICKS_PER_SECOND_MAX} times in a second");
+            self.violated(at, member.id, what);
+        }
+    }
+}

@@ -1,0 +1,41 @@
+//! Has the processor fetch the memory of the nodes whose turn comes next.
+//!
+//! Thousands of nodes fit no cache, and each event would wait for a dozen tables of its node, one after the other.
+//! This changes nothing but the time that a run takes: `docs/bench.md` says by how much.
+
+use std::ops::Range;
+
+use gossip_protocol::inspect::memory_of;
+
+use crate::simulator::{Event, Simulation};
+
+/// The bytes that most processors fetch at a time.
+const CACHE_LINE_BYTES: usize = 64;
+/// The most that is fetched of one table. Of a hub's, an event needs little.
+const BYTES_MAX: usize = 2_560;
+
+impl Simulation {
+    /// In stages, an event apart: each fetches the memory that says where that of the next lies.
+    pub(in crate::simulator) fn prefetch(&self) {
+        if let Some((place, event)) = self.queue.ahead(3) {
+            fetch(memory_of(&self.members[place as usize]));
+            if let Event::Datagram { bytes, .. } = event {
+                fetch(memory_of(&**bytes));
+            }
+        }
+        let node = |by| {
+            let (place, before) = (self.queue.ahead(by)?.0, self.queue.ahead(by - 1)?.0);
+            self.members[place as usize].node.as_deref().filter(|_| place != before)
+        };
+        node(2).map(memory_of).into_iter().for_each(fetch);
+        node(1).iter().flat_map(|node| node.tables()).for_each(fetch);
+    }
+}
+
+fn fetch(memory: Range<*const u8>) {
+    let Range { start, end } = memory;
+    let first = start.addr() - start.addr() % CACHE_LINE_BYTES;
+    for line in (first..end.addr().min(first + BYTES_MAX)).step_by(CACHE_LINE_BYTES) {
+        branches::prefetch_read_data::<u8, 0>(start.with_addr(line));
+    }
+}

@@ -1,0 +1,108 @@
+//! Simulated datagrams as a file that Wireshark reads: pcapng (draft-ietf-opsawg-pcapng), each in an IPv4 packet.
+//!
+//! A section header, one interface, and a block for each datagram, all little endian. Nothing is written here: the
+//! caller takes the bytes away as they come.
+
+use std::net::Ipv4Addr;
+
+use gossip_protocol::NodeId;
+
+use super::virtual_network::addr_of;
+
+/// Packets begin with their IP header: `LINKTYPE_RAW`.
+const LINK_TYPE: u32 = 101;
+/// Says that times are in units of 10⁻⁹ s (`if_tsresol`, one byte and three of padding).
+const TIMES_IN_NANOSECONDS: [u8; 8] = [9, 0, 1, 0, 9, 0, 0, 0];
+/// No more options.
+const END_OF_OPTIONS: [u8; 4] = [0; 4];
+/// The comment on datagrams that do not arrive (`opt_comment`, four bytes).
+const LOST: [u8; 8] = [1, 0, 4, 0, b'l', b'o', b's', b't'];
+
+const IP_HEADER_BYTES: usize = 20;
+const UDP_HEADER_BYTES: usize = 8;
+const UDP: u8 = 17;
+
+/// Captured datagrams that nobody has taken yet.
+#[derive(Debug)]
+pub(super) struct Capture {
+    bytes: Vec<u8>,
+}
+
+impl Capture {
+    pub(super) fn begin() -> Self {
+        let mut capture = Self { bytes: Vec::new() };
+        let (byte_order, version, unknown_length) = (0x1a2b_3c4d_u32, 1u32, u64::MAX);
+        capture.block(
+            0x0a0d_0d0a,
+            &[&byte_order.to_le_bytes(), &version.to_le_bytes(), &unknown_length.to_le_bytes()],
+        );
+        // Packets of any length are captured whole: 0.
+        capture
+            .block(1, &[&LINK_TYPE.to_le_bytes(), &[0; 4], &TIMES_IN_NANOSECONDS, &END_OF_OPTIONS]);
+        capture
+    }
+
+    /// Adds a datagram that was sent at this time, in nanoseconds since the Unix epoch.
+    pub(super) fn add(
+        &mut self,
+        at: u64,
+        (from, to): (NodeId, NodeId),
+        datagram: &[u8],
+        is_lost: bool,
+    ) {
+        let (from, to) = (addr_of(from), addr_of(to));
+        let length = IP_HEADER_BYTES + UDP_HEADER_BYTES + datagram.len();
+        let [high, low] = [(at >> 32) as u32, at as u32].map(u32::to_le_bytes);
+        let length_told = (length as u32).to_le_bytes();
+        let padding = &[0; 3][..length.next_multiple_of(4) - length];
+        let options: &[&[u8]] = if is_lost { &[&LOST, &END_OF_OPTIONS] } else { &[] };
+        let packet: [&[u8]; 9] = [
+            &[0; 4], // The interface.
+            &high,
+            &low,
+            &length_told,
+            &length_told,
+            &ip_header(*from.ip(), *to.ip(), length),
+            &udp_header(from.port(), to.port(), datagram.len()),
+            datagram,
+            padding,
+        ];
+        self.block(6, &[&packet[..], options].concat());
+    }
+
+    /// A block: its kind, its length, what is in it, and its length again.
+    fn block(&mut self, kind: u32, parts: &[&[u8]]) {
+        let length = 12 + parts.iter().map(|part| part.len()).sum::<usize>();
+        let length = (length as u32).to_le_bytes();
+        self.bytes.extend_from_slice(&kind.to_le_bytes());
+        self.bytes.extend_from_slice(&length);
+        parts.iter().for_each(|part| self.bytes.extend_from_slice(part));
+        self.bytes.extend_from_slice(&length);
+    }
+
+    /// All bytes since the last time.
+    pub(super) fn take(&mut self) -> Vec<u8> {
+        std::mem::take(&mut self.bytes)
+    }
+}
+
+/// The header of an IPv4 packet of this length (RFC 791).
+fn ip_header(from: Ipv4Addr, to: Ipv4Addr, length: usize) -> [u8; IP_HEADER_BYTES] {
+    let [high, low] = (length as u16).to_be_bytes();
+    let ([a, b, c, d], [e, f, g, h]) = (from.octets(), to.octets());
+    // Version and header length; no fragments; 64 hops to live.
+    let mut header = [0x45, 0, high, low, 0, 0, 0x40, 0, 64, UDP, 0, 0, a, b, c, d, e, f, g, h];
+    let words = header.chunks_exact(2).map(|word| u32::from(word[0]) << 8 | u32::from(word[1]));
+    let sum: u32 = words.sum();
+    let folded = (sum & 0xffff) + (sum >> 16);
+    let checksum = !((folded & 0xffff) + (folded >> 16)) as u16;
+    header[10..12].copy_from_slice(&checksum.to_be_bytes());
+    header
+}
+
+/// The header of a UDP datagram with as many bytes; without a checksum, which RFC 768 allows.
+fn udp_header(from: u16, to: u16, bytes: usize) -> [u8; UDP_HEADER_BYTES] {
+    let [[a, b], [c, d]] = [from, to].map(u16::to_be_bytes);
+    let [high, low] = ((UDP_HEADER_BYTES + bytes) as u16).to_be_bytes();
+    [a, b, c, d, high, low, 0, 0]
+}
