@@ -102,6 +102,9 @@ fn an_old_network_is_listed_and_stopped() {
     for line in ["start-network", "send-message 1 apple", "add-node"] {
         assert!(lab.fails(line).contains("gossip stop-network"), "{line}");
     }
+    // A current network is preferred, whatever its name.
+    lab.ok(&format!("start-network -n 2 --network b --ports-origin {}", lab.ports_origin() + 10));
+    assert_eq!(lab.json("stop-network")["network"], "b");
     assert_eq!(fs::read_to_string(&file).unwrap(), record.to_string());
     lab.ok("stop-network");
     lab.until_empty();

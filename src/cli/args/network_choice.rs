@@ -26,9 +26,9 @@ pub(crate) fn running(given: Option<&str>) -> Result<String, Error> {
         None => {
             let state = StateDir::from_env()?;
             let mut names = state.running()?;
-            names.extend(OldNetwork::all(&state).into_iter().map(|old| old.record.name));
-            names.sort_unstable();
-            names.dedup();
+            if names.is_empty() {
+                names.extend(OldNetwork::all(&state).into_iter().map(|old| old.record.name));
+            }
             only(names)
         }
     }
