@@ -171,4 +171,5 @@ pub use report::{
 #[cfg(any(test, feature = "testing"))]
 #[doc(hidden)]
 pub use testing::fuzzing;
+pub use time::duration::{ParseDurationError, parse_duration};
 pub use time::{Monotonic, Now, Wall};

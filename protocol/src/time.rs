@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+pub(crate) mod duration;
 pub(crate) mod round_trip;
 pub(crate) mod timers;
 

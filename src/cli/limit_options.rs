@@ -223,17 +223,7 @@ fn shown(value: &Value) -> String {
 
 /// `250ms`, `1.5s`, `2min`; nothing else, and not zero.
 pub(crate) fn span(text: &str) -> Option<Duration> {
-    let unit_at = text.find(|c: char| c.is_ascii_alphabetic())?;
-    let (number, unit) = text.split_at(unit_at);
-    let seconds = match unit {
-        "us" => 1e-6,
-        "ms" => 1e-3,
-        "s" => 1.0,
-        "min" => 60.0,
-        _ => return None,
-    };
-    let span = Duration::try_from_secs_f64(number.parse::<f64>().ok()? * seconds).ok()?;
-    (!span.is_zero()).then_some(span)
+    gossip_protocol::parse_duration(text).ok().filter(|span| !span.is_zero())
 }
 
 #[cfg(test)]
