@@ -1,0 +1,120 @@
+//! What each command prints with `--json` is valid by its schema, as a validator that is not ours judges it.
+
+use std::collections::BTreeSet;
+use std::fs;
+
+use gossip::cli::json_schema;
+use rustix::process::Signal;
+use serde_json::{Value, json};
+
+use crate::harness::{Lab, Lines, finish, signal};
+use crate::help::commands;
+
+/// The name of the definition that a `$ref` points to.
+fn referred(schema: &Value) -> Option<&str> {
+    schema["$ref"].as_str()?.rsplit('/').next()
+}
+
+/// A document, and a command line that prints it. Each is kept in a file of its name.
+const SESSION: &str = "\
+    MessageSent send-message 1 apple
+    MessageAwaited wait-message last
+    LinesSent send-message 2 -
+    NetworkAwaited wait-network --quiet
+    MessageList get-messages 3
+    PeerList list-peers 1
+    PeerList list-peers 1 --depth 2
+    NodeChanged set-value 1 2.5
+    Aggregation aggregate-network max
+    NodeChanged add-node
+    StrategySet set-strategy tree
+    NetworkRewired rewire-network
+    FaultList inject-faults --loss 1% --to 2
+    FaultList partition-network 1-2 3-6
+    FaultList list-faults
+    NodesChanged pause-node 4-5
+    NodeChanged kill-node 3
+    Traces trace-message 1.1
+    NetworkShown show-network
+    Overview status
+    NetworkList list-networks
+    NetworkDrawn plot-network
+    NetworkHealed heal-network
+    NodesChanged resume-node 4-5
+    NodeChanged start-node 3
+    NodeChanged remove-node 6
+    NetworkStopped stop-network
+    Simulation simulate -n 20 --kill 10% --seed 18446744073709551615
+    Simulations simulate -n 20 --kill 10% --seeds 2 --seed 1
+    Replay simulate --replay Traces
+    Comparison compare-strategies -n 20 --strategies flood,push --runs 2
+    Aggregation aggregate-network count --simulated -n 20 --seed 1
+    Plan run-experiment study.toml --check
+    Results run-experiment study.toml
+    Part run-experiment study.toml --shard 1/2 --out one
+    Part run-experiment study.toml --shard 2/2 --out two
+    Results merge-results one two --out both
+    KeyMade new-key my.key
+    PagesWritten man pages";
+
+const STUDY: &str = "num-nodes = 10\nseeds = 2\n[[expect]]\nfigure = \"coverage\"\nis = 1\n";
+
+/// The name of a document, the command that printed it, and what it printed.
+type Printed = (&'static str, &'static str, Value);
+
+fn session(lab: &Lab) -> Vec<Printed> {
+    let read = |line: &str| serde_json::from_str::<Value>(line).unwrap();
+    fs::write(lab.directory().join("study.toml"), STUDY).unwrap();
+    let mut all =
+        vec![("NetworkStarted", "start-network", read(&lab.start("circular -n 5 --json")))];
+    let mut watch = lab.command("watch-network --json").spawn().unwrap();
+    let mut notes = Lines::of(watch.stderr.take().unwrap());
+    notes.next("the note that it watches");
+    for (name, line) in SESSION.lines().filter_map(|line| line.trim().split_once(' ')) {
+        let said = lab.json(line);
+        fs::write(lab.directory().join(name), said.to_string()).unwrap();
+        all.push((name, line.split(' ').next().unwrap(), said));
+    }
+    all.extend(finish(watch).stdout.lines().map(|line| ("Event", "watch-network", read(line))));
+    all.push(("Failure", "any", read(&lab.run("get-messages 1 --json").stderr)));
+
+    let port = lab.ports_origin() + 1;
+    let line = format!("run-node 1 --listen 127.0.0.1:{port} --key-file my.key --json");
+    let mut node = lab.command(&line).spawn().unwrap();
+    Lines::of(node.stderr.take().unwrap()).next("the node to listen");
+    lab.ok("send-message 1 pear");
+    all.push(("NetworkShown", "show-network", lab.json("show-network")));
+    signal(node.id().try_into().unwrap(), Signal::INT);
+    all.extend(finish(node).stdout.lines().map(|line| ("Event", "run-node", read(line))));
+    all
+}
+
+#[test]
+fn every_command_prints_what_its_schema_says() {
+    let (lab, schema) = (Lab::new(), json_schema());
+    let (printed, documents) = (session(&lab), schema["anyOf"].as_array().unwrap());
+    for command in commands(&lab).iter().filter(|command| *command != "completions") {
+        assert!(printed.iter().any(|one| one.1 == command), "{command} is not tried");
+    }
+    let seen: BTreeSet<&str> = printed.iter().map(|one| one.0).collect();
+    assert_eq!(seen, documents.iter().filter_map(referred).collect());
+
+    let schema_of = |(name, command, said): &Printed| {
+        let own = documents.iter().find(|one| referred(one) == Some(name)).unwrap();
+        assert!(own["title"].as_str().unwrap().contains(command), "{command}: {own}");
+        assert_eq!(said["format"], 1, "{command}");
+        own
+    };
+    let each: Vec<&Value> = printed.iter().map(schema_of).collect();
+    let list =
+        json!({ "$schema": schema["$schema"], "prefixItems": each, "$defs": schema["$defs"] });
+    fs::write(lab.directory().join("schema"), list.to_string()).unwrap();
+    let validate = |said: &Value| {
+        fs::write(lab.directory().join("said"), said.to_string()).unwrap();
+        finish(lab.tool("jsonschema").args(["-i", "said", "schema"]).spawn().unwrap())
+    };
+    let mut said: Value = printed.into_iter().map(|one| one.2).collect();
+    validate(&said).ok("jsonschema, which scripts/test installs");
+    said[0]["node_count"] = "five".into();
+    assert_eq!(validate(&said).code, Some(1), "the validator finds nothing at all");
+}

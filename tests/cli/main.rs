@@ -1,0 +1,17 @@
+//! The command line: help, usage errors, output, JSON, completions and packages.
+
+#![expect(clippy::unwrap_used, reason = "a test may panic")]
+
+#[path = "../harness/mod.rs"]
+mod harness;
+
+mod advice;
+mod context;
+mod help;
+mod json;
+mod mistakes;
+mod outputs;
+mod package;
+mod shells;
+mod terminal;
+mod usage;

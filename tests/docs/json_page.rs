@@ -1,0 +1,145 @@
+//! `docs/json.md` and the schema beside it are those of the program's types, and these keep to the rules of that page.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use gossip::cli::json_schema;
+use serde_json::Value;
+
+use crate::generated;
+
+fn entries(object: &Value) -> impl Iterator<Item = (&String, &Value)> {
+    object.as_object().into_iter().flatten()
+}
+
+fn choices(schema: &Value) -> impl Iterator<Item = &Value> {
+    ["anyOf", "oneOf"].into_iter().filter_map(|key| schema[key].as_array()).flatten()
+}
+
+/// The name of the type that a schema refers to.
+fn referred(schema: &Value) -> Option<&str> {
+    schema["$ref"].as_str()?.rsplit('/').next()
+}
+
+fn types(schema: &Value) -> impl Iterator<Item = &str> {
+    let several = schema["type"].as_array().into_iter().flatten();
+    several.chain([&schema["type"]]).filter_map(Value::as_str)
+}
+
+fn is_deprecated(field: &Value) -> bool {
+    field["deprecated"] == true
+}
+
+/// `list of integer, or null`.
+fn shape(schema: &Value) -> String {
+    if let Some(name) = referred(schema) {
+        return format!("[{name}](#{})", name.to_lowercase());
+    }
+    if let Some(only) = schema.get("const") {
+        return format!("`{only}`");
+    }
+    let inner = |schema: &Value| match shape(schema) {
+        shape if shape.contains(" or ") && !shape.starts_with("list of (") => format!("({shape})"),
+        shape => shape,
+    };
+    let one = |name: &str| match (name, schema.get("prefixItems")) {
+        ("array", Some(items)) => format!("pair of {}", inner(&items[0])),
+        ("array", None) => format!("list of {}", inner(&schema["items"])),
+        ("object", _) => format!("{} by name", inner(&schema["additionalProperties"])),
+        _ => name.to_owned(),
+    };
+    types(schema).map(one).chain(choices(schema).map(shape)).collect::<Vec<_>>().join(" or ")
+}
+
+/// The first paragraph of a comment, without what only readers of Rust understand.
+fn about(schema: &Value) -> String {
+    let text = schema["description"].as_str().unwrap_or_default().split("\n\n").next().unwrap();
+    let plain = [
+        ("\n", " "),
+        ("`None`", "`null`"),
+        ("(super::file)", ""),
+        ("[`", "`"),
+        ("`]", "`"),
+        ("|", "\\|"),
+    ];
+    plain.iter().fold(text.to_owned(), |text, (from, to)| text.replace(from, to))
+}
+
+fn section((name, schema): (&String, &Value)) -> String {
+    let field = |(name, field): (&String, &Value)| {
+        let is_required =
+            schema["required"].as_array().is_some_and(|all| all.iter().any(|it| it == name));
+        let mark = if is_required || is_deprecated(field) { "" } else { " (optional)" };
+        format!("| `{name}`{mark} | {} | {} |\n", shape(field), about(field))
+    };
+    let choice = |choice: &Value| {
+        let mut fields: Vec<_> = entries(&choice["properties"]).collect();
+        fields.sort_by_key(|(_, field)| field.get("const").is_none());
+        let fields = fields.iter().map(|(name, field)| {
+            let note =
+                if is_deprecated(field) { format!(" ({})", about(field)) } else { String::new() };
+            format!("`{name}`: {}{note}", shape(field))
+        });
+        let told: Vec<String> = fields.chain(choice.get("const").map(|_| shape(choice))).collect();
+        format!("| {} | {} |\n", told.join(", "), about(choice))
+    };
+    let tables: [(&str, String); 2] = [
+        (
+            "| Field | Type | Meaning |\n|---|---|---|",
+            entries(&schema["properties"]).map(field).collect(),
+        ),
+        ("| One of | Meaning |\n|---|---|", choices(schema).map(choice).collect()),
+    ];
+    let tables = tables.iter().filter(|(_, rows)| !rows.is_empty());
+    let tables: String = tables.map(|(head, rows)| format!("\n{head}\n{rows}")).collect();
+    let body = if tables.is_empty() { format!("Type: {}.\n", shape(schema)) } else { tables };
+    format!("\n### {name}\n\n{}\n{body}", about(schema))
+}
+
+#[test]
+fn the_page_and_the_schema_are_up_to_date() {
+    let schema = json_schema();
+    let row = |one: &Value| format!("| {} | {} |\n", one["title"].as_str().unwrap(), shape(one));
+    let rows: String = choices(&schema).map(row).collect();
+    let sections: String = entries(&schema["$defs"]).map(section).collect();
+    let head = "\n## Documents\n\n| Command | Prints |\n|---|---|";
+    generated::holds("docs/json.md", &format!("{head}\n{rows}\n## Types\n{sections}"));
+
+    // A line for each type: the page is for people, and a diff still shows which type changed.
+    let line = |(name, value): (&String, &Value)| format!("\"{name}\": {value}");
+    let head: Vec<String> =
+        entries(&schema).filter(|(name, _)| *name != "$defs").map(line).collect();
+    let types: Vec<String> = entries(&schema["$defs"]).map(line).collect();
+    let text = format!("{{\n{},\n\"$defs\": {{\n{}\n}}\n}}\n", head.join(",\n"), types.join(",\n"));
+    generated::holds("docs/json.schema.json", &text);
+}
+
+/// The JSON type that a field has where it is not null.
+fn kind<'a>(all: &'a Value, schema: &'a Value) -> &'a str {
+    match (referred(schema), types(schema).next()) {
+        (Some(name), _) => kind(all, &all[name]),
+        (_, Some("integer")) => "number",
+        (_, Some(kind)) => kind,
+        _ => kind(all, choices(schema).next().unwrap()),
+    }
+}
+
+#[test]
+fn one_word_has_one_shape() {
+    let all = &json_schema()["$defs"];
+    let mut words: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
+    // The keys of these two are names of figures and of parameters, as the page says.
+    for (_, schema) in
+        entries(all).filter(|(name, _)| !["Figures", "Topology"].contains(&name.as_str()))
+    {
+        for (word, field) in choices(schema)
+            .chain([schema])
+            .flat_map(|one| entries(&one["properties"]))
+            .filter(|(_, field)| !is_deprecated(field))
+        {
+            words.entry(word).or_default().insert(kind(all, field));
+        }
+    }
+    assert!(words.len() > 200 && !words.contains_key("format"));
+    words.retain(|_, kinds| kinds.len() > 1);
+    assert!(words.is_empty(), "{words:?}");
+}

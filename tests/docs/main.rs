@@ -1,0 +1,13 @@
+//! The documentation and the source layout match the program.
+
+#![expect(clippy::unwrap_used, reason = "a test may panic")]
+
+#[path = "../harness/mod.rs"]
+mod harness;
+
+mod architecture;
+mod generated;
+mod json_page;
+mod metrics;
+mod recipes;
+mod transcripts;

@@ -1,0 +1,233 @@
+//! One run, told four ways: `trace-message` as text and as JSON, the data inside its page, and what the
+//! nodes themselves say (`get-messages`, and their counters) agree in every figure.
+
+use std::fs;
+
+use crate::harness::{Lab, PATIENCE, wait_until};
+use serde_json::{Value, json};
+
+/// Asserts that all accounts of the only message of a network agree, once its coverage is as given (the
+/// nodes that have it, all, and the unknown ones) and no copy of it is sent any more.
+#[track_caller]
+fn assert_told_alike(lab: &Lab, id: &str, coverage: [u64; 3]) {
+    let mut told = None;
+    wait_until("a message that is at rest", PATIENCE, || {
+        let before = copies(&lab.json("show-network"));
+        let line = format!("trace-message {id}");
+        let trace = lab.json(&format!("{line} --html spread.html"))["traces"][0].clone();
+        let text = lab.ok(&line);
+        let messages: Vec<Value> = list(&trace["nodes"]).iter().map(|it| held(lab, it)).collect();
+        let network = lab.json("show-network");
+        // Floors and theory are of the links in use, which may have changed between two commands.
+        if lab.json(&line)["traces"][0]["figures"] != trace["figures"] {
+            return Err("the figures still change".into());
+        }
+        let covered = &trace["figures"]["coverage"];
+        let covered = ["have", "node_count", "unknown"].map(|name| covered[name].as_u64().unwrap());
+        if covered != coverage || copies(&network) != before {
+            return Err(format!("{covered:?}: {network}"));
+        }
+        told = Some((trace, text, messages, network));
+        Ok(())
+    });
+    let (trace, text, messages, network) = told.unwrap();
+    let nodes = list(&trace["nodes"]).iter().zip(list(&network["nodes"]));
+    for ((traced, shown), held) in nodes.zip(&messages) {
+        assert_node_agrees(traced, shown, held);
+    }
+    let page = fs::read_to_string(lab.directory().join("spread.html")).unwrap();
+    assert_page_agrees(&trace, &page);
+    assert_text_agrees(&trace, &text);
+    let (figures, totals) = (&trace["figures"], &network["totals"]["counters"]);
+    let number = |name: &str| totals[name].as_u64().unwrap();
+    assert_eq!(figures["copies"]["value"], number("rumors_sent") + number("repairs_sent"));
+    assert_eq!(figures["bytes"]["value"], number("rumor_bytes_sent") + number("repair_bytes_sent"));
+    assert_eq!(figures["repairs"], totals["repairs_sent"]);
+}
+
+fn list(value: &Value) -> &[Value] {
+    value.as_array().unwrap()
+}
+
+/// All that the nodes counted of copies.
+fn copies(network: &Value) -> Vec<Value> {
+    let of_node = |node: &Value| {
+        let counters = &node["status"]["counters"];
+        json!(["rumors_sent", "repairs_sent", "rumors_received"].map(|name| &counters[name]))
+    };
+    list(&network["nodes"]).iter().map(of_node).collect()
+}
+
+/// What `get-messages` shows at a node of a trace; null where it cannot be asked.
+fn held(lab: &Lab, node: &Value) -> Value {
+    match node["state"] == "up" {
+        true => lab.json(&format!("get-messages {}", node["node"]))["messages"].clone(),
+        false => Value::Null,
+    }
+}
+
+/// A node's part of a trace is what it shows, and what it counted.
+#[track_caller]
+fn assert_node_agrees(traced: &Value, shown: &Value, held: &Value) {
+    assert_eq!((&traced["node"], &traced["state"]), (&shown["node"], &shown["state"]));
+    let receipt = &traced["receipt"];
+    if receipt.is_null() {
+        assert!(held.as_array().is_none_or(Vec::is_empty), "{traced}: {held}");
+        return;
+    }
+    let message = &held[0];
+    assert_eq!((&message["hops"], &message["paths"][0]), (&receipt["hops"], &receipt["path"]));
+    assert_eq!(list(&message["paths"]).len() as u64, receipt["path_count"]);
+    assert_eq!(message["latency_us"], receipt["after_us"].as_f64().unwrap().floor() as u64);
+    let counters = &shown["status"]["counters"];
+    let bytes = ["rumor_bytes_sent", "repair_bytes_sent"].map(|name| counters[name].as_u64());
+    assert_eq!(receipt["bytes_sent"], bytes.into_iter().flatten().sum::<u64>(), "{traced}");
+    for (of_trace, counter) in [
+        ("copies_sent", "rumors_sent"),
+        ("texts_sent", "rumor_payloads_sent"),
+        ("repairs_sent", "repairs_sent"),
+        ("copies_received", "rumors_received"),
+    ] {
+        assert_eq!(receipt[of_trace], counters[counter], "{of_trace}: {traced}");
+    }
+}
+
+/// The data inside the page are those of the trace.
+#[track_caller]
+fn assert_page_agrees(trace: &Value, page: &str) {
+    let (_, data) = page.split_once("<script id=\"data\" type=\"application/json\">").unwrap();
+    let data: Value = serde_json::from_str(data.split_once("</script>").unwrap().0).unwrap();
+    let message = &data["messages"][0];
+    assert_eq!((&message["figures"], &message["id"]), (&trace["figures"], &trace["id"]));
+    for (at, traced) in list(&trace["nodes"]).iter().enumerate() {
+        assert_eq!(data["nodes"][at]["n"], traced["node"]);
+        assert_eq!(message["has"][at], traced["has"]);
+        assert_eq!(message["why"][at].is_null(), traced["why"].is_null(), "{traced}");
+        let (shown, receipt) = (&message["receipts"][at], &traced["receipt"]);
+        if receipt.is_null() {
+            let of_others = ["t", "hops"].map(|name| &shown[name]);
+            assert_eq!(of_others, ["by_us", "hops"].map(|name| &traced["passed_on"][name]));
+            continue;
+        }
+        for (of_page, of_trace) in
+            [("t", "after_us"), ("hops", "hops"), ("path", "path"), ("repaired", "repaired")]
+        {
+            assert_eq!(shown[of_page], receipt[of_trace], "{of_page}: {traced}");
+        }
+    }
+}
+
+/// The text shows the figures of the JSON, each as far as it is written out.
+#[track_caller]
+fn assert_text_agrees(trace: &Value, text: &str) {
+    let figures = &trace["figures"];
+    let row = |name: &str| {
+        let row = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix("  "));
+        row.unwrap_or_else(|| panic!("no {name}: {text}")).trim_start().to_owned()
+    };
+    let times = &figures["time_to_us"];
+    for (name, figure) in [
+        ("time to 50 %", &times["p50"]),
+        ("time to 90 %", &times["p90"]),
+        ("time to 99 %", &times["p99"]),
+        ("time to 100 %", &times["p100"]),
+        ("hop latency, median", &figures["hop_latency_us"]),
+        ("last delivery hop", &figures["last_delivery_hop"]),
+        ("deepest path kept", &figures["deepest_path"]),
+        ("copies", &figures["copies"]),
+        ("bytes of the copies", &figures["bytes"]),
+    ] {
+        let told = ["value", "floor", "to_floor", "theory", "to_theory", "estimate"];
+        let told: Vec<f64> = told.iter().filter_map(|part| figure[part].as_f64()).collect();
+        let shown = quantities(&row(name));
+        assert_eq!(shown.len(), told.len(), "{name}: {figure}\n{text}");
+        for ((shown, digit), told) in shown.iter().zip(told) {
+            assert!((shown - told).abs() <= *digit, "{name}: {told}\n{text}");
+        }
+    }
+    let coverage = &figures["coverage"];
+    let counted = format!("{} of {}", coverage["have"], coverage["node_count"]);
+    let rest = match (&coverage["unknown"], coverage["value"].as_f64()) {
+        (unknown, None) => format!(", {unknown} unknown"),
+        (_, Some(1.0)) => ", 100 %".into(),
+        (_, Some(share)) => format!(", {:.1} %", ((share * 1e3).round() / 10.0).min(99.9)),
+    };
+    assert_eq!(row("coverage"), counted + &rest);
+    for (has, is_gone, heading) in [
+        ("no", false, "\nwithout it: "),
+        ("no", true, "gone without it, and not counted: "),
+        ("unknown", false, "unknown whether they have it: "),
+        ("yes", false, "passed it on, and do not tell: "),
+    ] {
+        let nodes = list(&trace["nodes"]).iter().filter(|node| !node["why"].is_null());
+        let gone =
+            |node: &&Value| has == "no" && (node["state"] == "down" || node["state"] == "removed");
+        let nodes = nodes.filter(|node| node["has"] == has && gone(node) == is_gone).count();
+        let listed = text.split(heading).nth(1);
+        let listed = listed.map_or(0, |rest| rest.split(' ').next().unwrap().parse().unwrap());
+        assert_eq!(listed, nodes, "{heading}{text}");
+    }
+}
+
+/// The numbers in a row, times in microseconds, each with the worth of its last digit.
+fn quantities(row: &str) -> Vec<(f64, f64)> {
+    let mut quantities: Vec<(f64, f64)> = Vec::new();
+    for word in row.split_whitespace().filter(|word| *word != "-") {
+        let unit = match word {
+            "µs" => 1.0,
+            "ms" => 1e3,
+            "s" => 1e6,
+            number => {
+                let decimals = number.split_once('.').map_or(0, |(_, decimals)| decimals.len());
+                quantities.push((number.parse().unwrap(), 0.1_f64.powi(decimals as i32)));
+                continue;
+            }
+        };
+        let last = quantities.last_mut().unwrap();
+        *last = (last.0 * unit, last.1 * unit);
+    }
+    quantities
+}
+
+#[test]
+fn a_healthy_network_is_told_alike() {
+    let lab = Lab::new();
+    lab.start("random 3 -n 12");
+    let id = lab.ok("send-message 8 banana --relays 2");
+    assert_told_alike(&lab, id.trim(), [12, 12, 0]);
+}
+
+#[test]
+fn a_network_with_a_dead_a_paused_and_a_late_node_is_told_alike() {
+    let lab = Lab::new();
+    lab.start("random 3 -n 12");
+    lab.ok("kill-node 3");
+    lab.ok("pause-node 5");
+    let id = lab.ok("send-message 8 banana");
+    // The paused node is known to live without it. The dead one was gone before, and counts nowhere.
+    assert_told_alike(&lab, id.trim(), [10, 11, 0]);
+    lab.ok("add-node");
+    assert_told_alike(&lab, id.trim(), [11, 12, 0]);
+    lab.ok("resume-node 5");
+    assert_told_alike(&lab, id.trim(), [12, 12, 0]);
+}
+
+#[test]
+fn a_network_that_was_partitioned_and_healed_is_told_alike() {
+    let lab = Lab::new();
+    lab.start("circular -n 12");
+    lab.ok("partition-network 1-6 7-12");
+    let id = lab.ok("send-message 1 banana --relays 3");
+    assert_told_alike(&lab, id.trim(), [6, 12, 0]);
+    lab.ok("heal-network");
+    assert_told_alike(&lab, id.trim(), [12, 12, 0]);
+}
+
+#[test]
+fn a_network_that_loses_datagrams_is_told_alike() {
+    let lab = Lab::new();
+    lab.start("random 3 -n 12");
+    lab.ok("inject-faults --loss 40%");
+    let id = lab.ok("send-message 8 banana --relays 3");
+    assert_told_alike(&lab, id.trim(), [12, 12, 0]);
+}

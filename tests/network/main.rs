@@ -1,0 +1,19 @@
+//! Networks of real processes: starting, messaging, tracing, faults and stopping.
+
+#![expect(clippy::unwrap_used, reason = "a test may panic")]
+
+#[path = "../harness/mod.rs"]
+mod harness;
+
+mod commands;
+mod consistency;
+mod faults;
+mod launch;
+mod messages;
+mod plot;
+mod service;
+mod shared_state;
+mod stdin_lines;
+mod trace;
+mod waits;
+mod watch;

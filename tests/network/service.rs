@@ -1,0 +1,135 @@
+//! Nodes outlive the command that started them, and what was around it: they take nothing over that would harm them or others.
+
+use std::fs::{self, File};
+use std::io::Write;
+use std::process::{Child, Stdio};
+
+use crate::harness::{Lab, Lines, finish, signal, wait_for};
+use rustix::process::{Signal, geteuid};
+
+/// Runs the program from a shell that does something before.
+fn after(lab: &Lab, before: &str, line: &str) -> Child {
+    let script = format!("{before}; exec \"$0\" {line}");
+    lab.tool("sh").args(["-c", &script, env!("CARGO_BIN_EXE_gossip")]).spawn().unwrap()
+}
+
+fn start(lab: &Lab) -> String {
+    format!("start-network circular -n 3 --ports-origin {}", lab.ports_origin())
+}
+
+fn run_node(lab: &Lab) -> String {
+    lab.ok("new-key my.key");
+    format!("run-node 1 --listen 127.0.0.1:{} --key-file my.key", lab.ports_origin() + 1)
+}
+
+fn pids(lab: &Lab) -> Vec<i32> {
+    lab.record().nodes.iter().map(|node| i32::try_from(node.process.pid).unwrap()).collect()
+}
+
+#[test]
+fn nodes_keep_no_file_and_no_directory_of_their_caller() {
+    let lab = Lab::new();
+    let before = "exec 9> lock; flock 9";
+    finish(after(&lab, before, &start(&lab))).ok("a start with a lock taken");
+    let lock = File::open(lab.directory().join("lock")).unwrap();
+    assert!(lock.try_lock().is_ok(), "the lock is still taken");
+    for pid in pids(&lab) {
+        assert_eq!(fs::read_link(format!("/proc/{pid}/cwd")).unwrap().to_str(), Some("/"));
+    }
+}
+
+#[test]
+fn signals_that_were_ignored_at_the_start_stay_ignored() {
+    let lab = Lab::new();
+    let ignoring = "trap '' HUP INT";
+    finish(after(&lab, ignoring, &start(&lab))).ok("a start that ignores signals");
+    for pid in pids(&lab) {
+        signal(pid, Signal::HUP);
+        signal(pid, Signal::INT);
+    }
+    assert_eq!(lab.json("show-network")["totals"]["up"], 3);
+    lab.ok("stop-network");
+
+    let node = after(&lab, ignoring, &run_node(&lab));
+    let pid = i32::try_from(node.id()).unwrap();
+    wait_for("the node to be known", || lab.ok("list-networks").contains("1 of 1 up"));
+    signal(pid, Signal::HUP);
+    signal(pid, Signal::INT);
+    // A node that leaves takes no message.
+    for _ in 0..5 {
+        lab.ok("send-message 1 apple");
+    }
+    signal(pid, Signal::TERM);
+    assert_eq!(finish(node).code, Some(0));
+}
+
+#[test]
+fn a_log_that_cannot_be_written_costs_lines_and_no_node() {
+    let lab = Lab::new();
+    // No file may grow beyond 64 blocks: for the node it is as if the disk were full.
+    finish(after(&lab, "ulimit -f 64", &start(&lab))).ok("a start with small files");
+    let path = lab.remembered("default").join("logs/node-1.log");
+    let mut log = File::options().append(true).open(&path).unwrap();
+    log.write_all(&[b'x'; 1 << 17]).unwrap();
+    lab.ok("kill-node 2");
+    lab.until("list-peers 1", |said| said["peers"].to_string().contains("dead"));
+    log.set_len(0).unwrap();
+    lab.ok("start-node 2");
+    wait_for("the log to say that lines are missing", || {
+        fs::read_to_string(&path)
+            .unwrap()
+            .contains("(lines lost here, since they could not be written: ")
+    });
+    assert_eq!(lab.json("show-network")["totals"]["up"], 3);
+}
+
+#[test]
+fn a_node_outlives_the_reader_of_its_events() {
+    let lab = Lab::new();
+    let line = run_node(&lab);
+    let full = File::options().write(true).open("/dev/full").unwrap();
+    let (reader, pipe) = std::io::pipe().unwrap();
+    drop(reader);
+    for (stdout, why) in [(Stdio::from(full), "no space left"), (Stdio::from(pipe), "broken pipe")]
+    {
+        let mut node = lab.command(&line).stdout(stdout).spawn().unwrap();
+        let mut notes = Lines::of(node.stderr.take().unwrap());
+        notes.until("the start", |line| line.starts_with("node 1 listens on"));
+        for _ in 0..3 {
+            wait_for("a message to be taken", || lab.run("send-message 1 apple").code == Some(0));
+        }
+        notes.until("the reason", |line| {
+            line.contains(why) && line.ends_with("lines are lost until that ends")
+        });
+        signal(i32::try_from(node.id()).unwrap(), Signal::TERM);
+        let said = notes.rest();
+        assert!(said.iter().any(|line| line.ends_with(" lines lost")), "{said:?}");
+        assert_eq!(node.wait().unwrap().code(), Some(0));
+    }
+}
+
+#[test]
+fn process_1_of_a_container_waits_for_the_nodes_that_end() {
+    let lab = Lab::new();
+    let mut unshare = lab.tool("unshare");
+    if !geteuid().is_root() {
+        unshare.args(["--user", "--map-root-user"]);
+    }
+    unshare.args(["--pid", "--mount", "--fork", "--kill-child", "--mount-proc"]);
+    unshare.arg(env!("CARGO_BIN_EXE_gossip")).args(start(&lab).split(' ')).arg("--foreground");
+    let mut container = unshare.spawn().unwrap();
+    let mut lines = Lines::of(container.stdout.take().unwrap());
+    lines.next("the network");
+    let mut notes = Lines::of(container.stderr.take().unwrap());
+    notes.until("the foreground", |line| line == "Ctrl-C stops the network");
+    let words = |pid: i32| fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
+    let is_node = |pid: &i32| words(*pid).windows(10).any(|word| word == b"--launched");
+    let node = lab.processes().into_iter().find(is_node).unwrap();
+    signal(node, Signal::KILL);
+    wait_for("the system to forget the node", || !fs::exists(format!("/proc/{node}")).unwrap());
+    let is_first =
+        |pid: &i32| words(*pid).ends_with(b"--foreground\0") && words(*pid).starts_with(b"/");
+    let first = lab.processes().into_iter().find(is_first).unwrap();
+    signal(first, Signal::TERM);
+    container.wait().unwrap();
+}

@@ -1,0 +1,121 @@
+//! A state directory that others use, too: other machines, containers and users.
+
+use std::fs;
+use std::os::unix::fs::{MetadataExt, chown, symlink};
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+
+use crate::harness::{Lab, Run, finish};
+use rustix::process::geteuid;
+
+/// Each file below a directory, but for logs, which nodes write to, and the lock: with its inode and its text.
+fn files(directory: &Path) -> Vec<(PathBuf, u64, Vec<u8>)> {
+    let entries = fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
+    let mut files: Vec<_> = entries
+        .filter(|path| path.is_file() && !path.ends_with("lock"))
+        .map(|path| (path.clone(), path.metadata().unwrap().ino(), fs::read(&path).unwrap()))
+        .collect();
+    files.sort();
+    files
+}
+
+/// Runs a shell script in a pid namespace of its own, as in a container that has the state directory mounted.
+fn in_container(lab: &Lab, script: &str) -> Run {
+    let mut unshare = lab.tool("unshare");
+    if !geteuid().is_root() {
+        unshare.args(["--user", "--map-root-user"]);
+    }
+    unshare.args(["--pid", "--mount", "--fork", "--kill-child", "--mount-proc"]);
+    let program = env!("CARGO_BIN_EXE_gossip");
+    finish(unshare.args(["sh", "-c", script, program]).spawn().unwrap())
+}
+
+#[test]
+fn a_container_leaves_the_networks_of_its_host_alone() {
+    let lab = Lab::new();
+    lab.start("circular -n 3");
+    let directory = lab.remembered("default");
+    let before = files(&directory);
+    let run = in_container(&lab, "\"$0\" list-networks; \"$0\" show-network; \"$0\" stop-network");
+    let host = fs::read_to_string("/proc/sys/kernel/hostname").unwrap();
+    let whose = format!("was started on host {},", host.trim());
+    assert_eq!(run.stderr.matches(&whose).count(), 2, "{run:?}");
+    assert!(run.stderr.contains(directory.to_str().unwrap()), "{run:?}");
+    // A network of the same name is another one there.
+    let line = format!(
+        "\"$0\" start-network circular -n 2 --ports-origin {} && \"$0\" list-networks && \"$0\" stop-network",
+        lab.ports_origin() + 10
+    );
+    let said = in_container(&lab, &line).ok(&line);
+    assert!(said.contains("2 of 2 up") && said.contains("default stopped: 2 nodes"), "{said}");
+    assert_eq!(files(&directory), before);
+    assert_eq!(lab.json("list-networks")["networks"][0]["up"], 3);
+}
+
+#[test]
+fn no_file_is_written_through_a_symbolic_link() {
+    let lab = Lab::new();
+    let notes = lab.directory().join("notes");
+    fs::create_dir(&notes).unwrap();
+    fs::write(notes.join("node-1.log"), "milk").unwrap();
+    let directory = lab.remembered("default");
+    for (link, target) in [
+        ("lock", "notes/node-1.log"),
+        ("network.json", "notes/node-1.log"),
+        ("network.json.new", "notes/node-1.log"),
+        ("logs", "notes"),
+        ("", "notes"),
+    ] {
+        fs::create_dir_all(directory.parent().unwrap()).unwrap();
+        if !link.is_empty() {
+            fs::create_dir(&directory).unwrap();
+        }
+        symlink(lab.directory().join(target), directory.join(link).components().as_path()).unwrap();
+        let start = format!("start-network circular -n 2 --ports-origin {}", lab.ports_origin());
+        let error = lab.fails(&start);
+        assert!(error.contains("it is a symbolic link"), "{link}: {error}");
+        assert_eq!(fs::read_to_string(notes.join("node-1.log")).unwrap(), "milk", "{link}");
+        assert_eq!(fs::read_dir(&notes).unwrap().count(), 1, "{link}");
+        fs::remove_dir_all(directory.parent().unwrap()).unwrap();
+    }
+}
+
+#[test]
+fn root_leaves_the_state_of_a_user_to_that_user() {
+    // Nobody else can act for others.
+    if !geteuid().is_root() {
+        return;
+    }
+    const USER: u32 = 12_345;
+    let lab = Lab::new();
+    chown(lab.directory(), Some(USER), Some(USER)).unwrap();
+    // Others may not be allowed to run what lies where the tests were built.
+    let program = lab.directory().join("gossip");
+    fs::copy(env!("CARGO_BIN_EXE_gossip"), &program).unwrap();
+    let as_user = |line: &str| {
+        let mut command = lab.tool(&program);
+        command.args(line.split_whitespace()).uid(USER).gid(USER);
+        finish(command.spawn().unwrap()).ok(line)
+    };
+    let is_users = || {
+        let mut paths = vec![lab.state_home()];
+        while let Some(path) = paths.pop() {
+            assert_eq!(path.metadata().unwrap().uid(), USER, "{}", path.display());
+            if path.is_dir() {
+                paths.extend(fs::read_dir(path).unwrap().map(|entry| entry.unwrap().path()));
+            }
+        }
+    };
+    let start = format!("start-network circular -n 3 --ports-origin {}", lab.ports_origin());
+    as_user(&start);
+    lab.ok("add-node");
+    lab.ok("remove-node 2");
+    is_users();
+    as_user("send-message 1 apple");
+    assert!(as_user("stop-network").starts_with("network default stopped: 3 nodes"));
+    // Where root comes first, too.
+    fs::remove_dir_all(lab.state_home()).unwrap();
+    lab.ok(&start);
+    is_users();
+    as_user("stop-network");
+}

@@ -1,0 +1,347 @@
+//! `trace-message` on networks of real processes, compared with the other answers of the nodes.
+
+#[allow(dead_code, reason = "these tests use a part of it")]
+#[path = "../sim/harness.rs"]
+mod simulated;
+
+use std::time::Duration;
+
+use crate::harness::Lab;
+use gossip_sim::topology::Kind;
+use serde_json::{Value, json};
+
+/// The size of networks that run both as processes and in the simulator.
+const NODES: u64 = 16;
+
+/// Waits until each node that can be asked has a message, and gives its trace.
+fn whole(lab: &Lab, id: &str) -> Value {
+    let covered = |said: &Value| said["traces"][0]["figures"]["coverage"]["value"] == 1.0;
+    lab.until(&format!("trace-message {id}"), covered)["traces"][0].clone()
+}
+
+fn send(lab: &Lab, arguments: &str) -> String {
+    lab.ok(&format!("send-message {arguments}")).trim().to_owned()
+}
+
+/// The nodes that lack it, each with the reason.
+fn lacking(trace: &Value) -> Vec<(u64, String)> {
+    let nodes = trace["nodes"].as_array().unwrap().iter();
+    let lacks =
+        |node: &Value| Some((node["node"].as_u64().unwrap(), node["why"].as_str()?.to_owned()));
+    nodes.filter_map(lacks).collect()
+}
+
+fn receipts(trace: &Value) -> Vec<(u64, &Value)> {
+    let nodes = trace["nodes"].as_array().unwrap().iter();
+    let receipt = |node: &'_ Value| node["node"].as_u64().unwrap();
+    nodes.map(|node| (receipt(node), &node["receipt"])).filter(|(_, r)| !r.is_null()).collect()
+}
+
+/// What a message costs whatever the order in which copies arrive: the copies, the paths kept, and the
+/// links to the farthest node; on a ring also the bytes that the copies would have with their texts. `hops` are those
+/// of all paths kept; as each copy leaves one, they account for every byte on any topology, but for the texts that were
+/// left out: how many depends on which copies cross.
+fn costs(kind: Kind, figures: &Value, hops: &[u64]) -> [u64; 4] {
+    let number = |name: &str, of: &str| figures[name][of].as_u64().unwrap();
+    let (bytes, shortest) = (number("bytes", "value"), number("bytes", "floor") / (NODES - 1));
+    // Each hop further adds a node to the path, and a number as small as these takes a byte.
+    let of_copies = hops.iter().filter(|hops| **hops > 0);
+    let whole = of_copies.map(|hops| shortest + hops - 1).sum::<u64>();
+    let (left_out, rest) = ((whole - bytes) / "banana".len() as u64, (whole - bytes) % 6);
+    assert!(rest == 0 && left_out + NODES - 1 <= number("copies", "value"), "{kind}: {left_out}");
+    let fixed = if kind == Kind::Circular { whole } else { 0 };
+    let (copies, farthest) = (number("copies", "value"), number("last_delivery_hop", "floor"));
+    assert_eq!(figures["copies"]["theory"], copies, "{kind}");
+    [copies, hops.len() as u64, farthest, fixed]
+}
+
+/// The hops of all paths that the nodes of a network kept of a message.
+fn hops_kept(lab: &Lab, id: &str) -> Vec<u64> {
+    let of_node = |node| {
+        let said = lab.json(&format!("get-messages {node}"));
+        let message = said["messages"].as_array().unwrap().iter().find(|said| said["id"] == id);
+        let paths = message.unwrap()["paths"].as_array().unwrap().clone();
+        paths.into_iter().map(|path| path.as_array().unwrap().len() as u64 - 1)
+    };
+    (1..=NODES).flat_map(of_node).collect()
+}
+
+#[test]
+fn a_message_keeps_the_strategy_that_it_was_sent_with() {
+    let lab = Lab::new();
+    lab.start("circular -n 6 --strategy push-pull");
+    let earlier = send(&lab, "1 banana");
+    lab.until_messages(4, 1);
+    lab.ok("set-strategy flood");
+    let later = send(&lab, "1 pear");
+    lab.until_messages(4, 2);
+    let trace = |id: &str| lab.json(&format!("trace-message {id}"))["traces"][0].clone();
+    let (earlier_trace, later_trace) = (trace(&earlier), trace(&later));
+    assert!(earlier_trace["strategy"].as_str().unwrap().starts_with("push-pull"));
+    assert_eq!(earlier_trace["figures"]["copies"]["theory"], Value::Null);
+    assert_eq!(later_trace["strategy"], "flood");
+    assert!(lab.ok(&format!("trace-message {earlier}")).contains(", by push-pull:"));
+}
+
+#[test]
+fn a_message_costs_as_much_on_processes_as_in_the_simulator() {
+    for kind in [Kind::Circular, Kind::Random { degree: Some(3) }, Kind::POWERLAW] {
+        let mut simulation = simulated::started(kind, NODES as u32, 7);
+        let lab = Lab::new();
+        lab.start(&format!("{kind} -n {NODES} --seed 7"));
+        let mut sent = [0, 0];
+        for relays in 1..=3 {
+            let simulated_id = simulation.send(8, "banana", relays).unwrap();
+            simulation.run_for(Duration::from_secs(1)).unwrap();
+            let figures = simulated::trace(&simulation, simulated_id).figures;
+            let kept = (1..=NODES as u32).flat_map(|node| {
+                let message = simulation.node(node).unwrap().message(simulated_id).unwrap();
+                message.paths.into_iter().map(|path| u64::from(path.hops))
+            });
+            let kept: Vec<u64> = kept.collect();
+            let expected = costs(kind, &serde_json::to_value(figures).unwrap(), &kept);
+            let links = simulated::graph(kind, NODES as u32, 7).edge_count() as u64;
+            assert_eq!(expected[0], 2 * links * u64::from(relays), "{kind}");
+
+            let id = send(&lab, &format!("8 banana --relays {relays}"));
+            let all_sent =
+                |said: &Value| said["traces"][0]["figures"]["copies"]["value"] == expected[0];
+            let said = lab.until(&format!("trace-message {id}"), all_sent);
+            // The last copies may be on their way still.
+            let counted = |said: &Value| {
+                let counters = &said["totals"]["counters"];
+                counters["rumors_received"] == counters["rumors_sent"]
+            };
+            let counters = lab.until("show-network", counted)["totals"]["counters"].clone();
+            let figures = &said["traces"][0]["figures"];
+            assert_eq!(costs(kind, figures, &hops_kept(&lab, &id)), expected, "{kind}, {relays}");
+            for (sum, figure) in sent.iter_mut().zip(["copies", "bytes"]) {
+                *sum += figures[figure]["value"].as_u64().unwrap();
+            }
+            assert_eq!(json!(sent), json!([counters["rumors_sent"], counters["rumor_bytes_sent"]]));
+        }
+    }
+}
+
+/// The laws of `sim/traced.rs`.
+#[test]
+fn what_a_strategy_sends_is_traced_on_processes_as_in_the_simulator() {
+    let lab = Lab::new();
+    // Nobody grafts on a machine that is slow.
+    lab.start("random 4 -n 12 --strategy tree:graft-timeout=60s");
+    let links = 12 * 4 / 2;
+    let prunes = 2 * (links - 11);
+    for (text, expected) in [
+        ("apple", json!({ "text": 2 * links - 11, "prune": prunes, "eager": 22 })),
+        ("banana", json!({ "text": 11, "announcement": prunes, "eager": 22 })),
+    ] {
+        let id = send(&lab, &format!("3 {text}"));
+        let all_sent = |said: &Value| {
+            let mut sums = json!({});
+            for sent in said["traces"][0]["sent"].as_array().unwrap() {
+                let sum = &mut sums[sent["what"].as_str().unwrap()];
+                *sum = json!(sum.as_u64().unwrap_or(0) + sent["count"].as_u64().unwrap());
+            }
+            sums == expected
+        };
+        let said = lab.until(&format!("trace-message {id}"), all_sent);
+        assert_eq!(said["traces"][0]["sent_known"], true);
+    }
+    let row = ["announcements".to_owned(), prunes.to_string()];
+    let text = lab.ok("trace-message last");
+    assert!(text.lines().any(|line| line.split_whitespace().eq(&row)), "{text}");
+}
+
+#[test]
+fn a_trace_agrees_with_get_messages() {
+    let lab = Lab::new();
+    lab.start("random 3 -n 10");
+    let id = send(&lab, "4 banana -r 2");
+    let trace = whole(&lab, &id);
+    assert_eq!(lab.json("trace-message last")["traces"][0]["id"], trace["id"]);
+    for (node, receipt) in receipts(&trace) {
+        let said = lab.json(&format!("get-messages {node}"));
+        let message = &said["messages"][0];
+        assert_eq!((&message["id"], &message["text"]), (&trace["id"], &trace["text"]));
+        assert_eq!(message["sent_at"], trace["sent_at"]);
+        assert_eq!((&message["hops"], &message["paths"][0]), (&receipt["hops"], &receipt["path"]));
+        let after = receipt["after_us"].as_f64().unwrap();
+        assert_eq!(message["latency_us"].as_u64().unwrap(), after.floor() as u64);
+        let before = receipt["path"].as_array().unwrap().iter().rev().nth(1);
+        assert_eq!(before.cloned().unwrap_or_default(), receipt["from"]);
+    }
+    let text = lab.ok(&format!("trace-message {id}"));
+    assert!(text.contains("infection tree\n4\n"), "{text}");
+    assert!(text.contains("10 of 10, 100 %"), "{text}");
+    assert!(!text.contains('\x1b'), "no colours without a terminal: {text}");
+}
+
+#[test]
+fn several_messages_come_in_the_order_asked_for_each_once() {
+    let lab = Lab::new();
+    lab.start("circular -n 4");
+    let (first, second) = (send(&lab, "1 apple"), send(&lab, "2 banana"));
+    whole(&lab, &first);
+    whole(&lab, &second);
+    let said = lab.json(&format!("trace-message {second} {first} last {second}"));
+    let ids: Vec<&Value> = said["traces"].as_array().unwrap().iter().map(|t| &t["id"]).collect();
+    assert_eq!(ids, [&second, &first]);
+    let text = lab.ok(&format!("trace-message {first} {second} --full"));
+    assert!(text.starts_with(&format!("{first}  apple\n")), "{text}");
+    assert!(text.contains(&format!("\n\n{second}  banana\n")), "{text}");
+}
+
+#[test]
+fn nodes_without_the_message_are_told_with_the_reason() {
+    let lab = Lab::new();
+    lab.start("circular -n 8 --limit messages-max=128");
+    let kept = send(&lab, "1 kept");
+    whole(&lab, &kept);
+    lab.ok("partition-network 1-4 5-8");
+    let missed = send(&lab, "1 missed");
+    // These push the first out.
+    lab.send_many(2, 127);
+    let is_lacked_by = |why: &'static str, nodes: &'static [u64]| {
+        move |said: &Value| {
+            let lacking = lacking(&said["traces"][0]);
+            let named = lacking.iter().filter(|(_, lacks)| lacks == why).map(|(node, _)| *node);
+            named.collect::<Vec<_>>() == nodes
+        }
+    };
+    lab.until(&format!("trace-message {kept}"), is_lacked_by("evicted", &[1, 2, 3, 4]));
+    lab.until(&format!("trace-message {missed}"), is_lacked_by("cut_off", &[5, 6, 7, 8]));
+
+    lab.ok("pause-node 6");
+    lab.ok("kill-node 7");
+    lab.ok("remove-node 4");
+    let said = lab.json(&format!("trace-message {missed}"));
+    let expected = [(4, "removed"), (5, "cut_off"), (6, "paused"), (7, "down"), (8, "cut_off")];
+    assert_eq!(lacking(&said["traces"][0]), expected.map(|(node, why)| (node, why.to_owned())));
+    let text = lab.ok(&format!("trace-message {missed}"));
+    for line in
+        ["  cut off by a fault: 5,8\n", "  paused, so it cannot be asked: 6\n", "  down: 7\n"]
+    {
+        assert!(text.contains(line), "{line}: {text}");
+    }
+}
+
+#[test]
+fn what_happens_later_is_not_drawn_over_a_message() {
+    let lab = Lab::new();
+    lab.start("circular -n 8");
+    let id = send(&lab, "1 early");
+    let trace = whole(&lab, &id);
+    // Others got it from these two. Who they are is a matter of microseconds.
+    let from = receipts(&trace).into_iter().filter_map(|(_, receipt)| receipt["from"].as_u64());
+    let relays: Vec<u64> = from.filter(|node| ![1, 4, 5].contains(node)).collect();
+    let [dead, paused] = [relays[0], relays[relays.len() - 1]];
+    assert_ne!(dead, paused, "{trace}");
+    let drawn = |id: &str| lab.ok(&format!("trace-message {id} --dot -"));
+    let before = drawn(&id);
+    lab.ok(&format!("kill-node {dead}"));
+    lab.ok(&format!("pause-node {paused}"));
+    lab.ok("partition-network 1-4 5-8");
+
+    let trace = |id: &str| lab.json(&format!("trace-message {id}"))["traces"][0].clone();
+    let node = |said: &Value, node: u64| said["nodes"][node as usize - 1].clone();
+    let cut_from = |said: &Value| {
+        let mut links = said["links"].as_array().unwrap().iter();
+        let link = links.find(|link| link["nodes"] == json!([4, 5])).unwrap();
+        link["cuts"][0]["from_us"].as_f64().unwrap()
+    };
+    let said = trace(&id);
+    assert_eq!(said["figures"]["coverage"]["have"], 8, "{said}");
+    let last = said["figures"]["time_to_us"]["p100"]["value"].as_f64().unwrap();
+    assert!(cut_from(&said) > last, "{said}");
+    for (gone, state) in [(dead, "down"), (paused, "paused")] {
+        let gone = node(&said, gone);
+        assert_eq!((&gone["has"], &gone["why"]), (&json!("yes"), &json!(state)));
+        assert_eq!(gone["away"][0]["state"], state);
+        assert!(gone["away"][0]["from_us"].as_f64().unwrap() > last, "{gone}");
+    }
+    for (drawing, some_do_not_tell) in [(before, false), (drawn(&id), true)] {
+        assert!(!drawing.contains("cut by a fault") && !drawing.contains("paused"), "{drawing}");
+        assert_eq!(drawing.contains("passed it on, does not tell"), some_do_not_tell);
+        assert_eq!(drawing.matches("dir=forward").count(), 7, "{drawing}");
+        assert!(drawing.contains("at 8 of 8 nodes after"), "{drawing}");
+    }
+
+    // The same is drawn of a message that comes after all this.
+    let id = send(&lab, "1 late");
+    let said = trace(&id);
+    assert!(cut_from(&said) < 0.0, "{said}");
+    assert_eq!([&node(&said, dead)["has"], &node(&said, 5)["has"]], ["no", "no"]);
+    let drawing = drawn(&id);
+    assert!(drawing.contains("cut by a fault") && drawing.contains("paused"), "{drawing}");
+
+    // A node that was added later was not there before.
+    lab.ok("add-node");
+    let added = node(&trace(&id), 9)["away"][0].clone();
+    assert!(added["state"] == "down" && added["from_us"].as_f64().unwrap() < 0.0, "{added}");
+    assert!(added["until_us"].as_f64().unwrap() > 0.0, "{added}");
+}
+
+#[test]
+fn a_message_that_cannot_be_traced_is_an_error_in_words() {
+    let lab = Lab::new();
+    assert!(lab.fails("trace-message last").contains("no network default is running"));
+    lab.start("circular -n 2 --limit messages-max=32");
+    assert!(lab.fails("trace-message last").contains("there is no message to trace"));
+    let unknown = lab.fails("trace-message 2.9");
+    assert!(unknown.contains("there is no message 2.9") && unknown.contains("the 2 nodes"));
+    assert!(unknown.contains("`gossip get-messages 2`"), "{unknown}");
+
+    let nobody = lab.fails("trace-message 9.1");
+    assert!(nobody.contains("there is no message 9.1"), "{nobody}");
+    assert!(nobody.contains("next: `gossip show-network`"), "{nobody}");
+
+    let gone = send(&lab, "1 gone");
+    whole(&lab, &gone);
+    lab.send_many(2, 31);
+    let last = send(&lab, "2 last");
+    whole(&lab, &last);
+    let error = lab.fails(&format!("trace-message {gone}"));
+    assert!(error.contains("is no longer held by any node"), "{error}");
+    assert!(error.contains("2 nodes know of it"), "{error}");
+
+    lab.ok("pause-node 1");
+    lab.ok("pause-node 2");
+    for line in ["trace-message last", "trace-message 1.1", "watch-network"] {
+        let error = lab.fails(line);
+        assert!(error.contains("no node of network default answers"), "{line}: {error}");
+        assert!(error.contains("2 of 2 nodes are paused"), "{line}: {error}");
+    }
+    let wrong = lab.run("trace-message newest");
+    assert_eq!(wrong.code, Some(2));
+    assert!(wrong.stderr.contains("`last` is the newest message"), "{wrong:?}");
+}
+
+#[test]
+fn a_short_id_is_enough_where_one_message_begins_so() {
+    let lab = Lab::new();
+    lab.start("circular -n 3");
+    for (at, id) in ["2.1@2", "2.1@3"].into_iter().enumerate() {
+        lab.ok("kill-node 2");
+        lab.ok("start-node 2");
+        assert_eq!(send(&lab, "2 banana"), id);
+        lab.until_messages(1, at + 1);
+        assert_eq!(lab.json(&format!("trace-message {id}"))["traces"][0]["id"], id);
+        if at == 0 {
+            assert_eq!(lab.json("trace-message 2.1")["traces"][0]["id"], id);
+        }
+    }
+    let error = lab.fails("trace-message 2.1");
+    assert!(error.starts_with("error: 2.1 may mean 2 messages\n"), "{error}");
+    assert!(error.contains("2.1@2 and 2.1@3\n"), "{error}");
+    assert!(lab.fails("trace-message 2.2").starts_with("error: there is no message 2.2\n"));
+}
+
+#[test]
+fn a_heading_names_a_long_text_by_its_beginning() {
+    let lab = Lab::new();
+    lab.start("circular -n 1");
+    let id = send(&lab, &format!("1 {}", "x".repeat(50_000)));
+    let text = lab.ok(&format!("trace-message {id}"));
+    let heading = text.lines().next().unwrap();
+    assert_eq!(heading, format!("{id}  {}… (49800 characters more)", "x".repeat(200)));
+}

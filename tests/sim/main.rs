@@ -1,0 +1,115 @@
+//! The promises of the protocol hold in the simulator, under faults of every kind drawn from seeds.
+
+#![allow(missing_docs, reason = "the names of tests say what they prove")]
+#![expect(
+    clippy::unwrap_used,
+    clippy::print_stdout,
+    reason = "a test may panic, and says what it measured"
+)]
+
+mod aggregates;
+mod draw;
+mod flood;
+mod harness;
+mod hazards;
+mod liveness;
+mod overlay;
+mod plan;
+mod repair;
+mod replays;
+mod send_window;
+mod soak;
+mod strategies;
+mod traced;
+
+use hazards::Hazard;
+use plan::Plan;
+
+/// The seeds that the suite runs; `scripts/soak` runs on from there.
+const SEEDS: std::ops::Range<u64> = 0..40;
+
+/// Seeds that found bugs, all fixed since, in plans without further hazards: a leaving node that ticked without end (131),
+/// too much asked of one peer (44, 165), the dead asked round and round (2556), a question for
+/// each message (364), an overlay in two closed rings (1288, 1705, 1995), a node with an empty
+/// sample (4827), a copy too many over a link made anew (2007081).
+const FOUND: [u64; 10] = [44, 131, 165, 364, 1288, 1705, 1995, 2556, 4827, 2_007_081];
+
+/// The same with all hazards: a helper that failed five times in a row (1350), a small closed ring that met nobody (106340), a
+/// node that forgot who had left (108959), others asked about a peer at an old address only (202931), two
+/// survivors whose heartbeats came in a hurry whenever they asked the dead for a link (307094), questions of a
+/// neighbour that hears nothing taken for a sign that its link works (1100051).
+const FOUND_WITH_HAZARDS: [u64; 12] = [
+    1_350, 106_340, 108_959, 202_931, 209_981, 213_385, 214_951, 306_506, 307_094, 308_123,
+    607_166, 1_100_051,
+];
+
+/// A seed from the environment, to replay a run.
+fn seed_asked_for() -> Option<u64> {
+    let seed = std::env::var("GOSSIP_SEED").ok()?;
+    Some(seed.parse().expect("GOSSIP_SEED is a number"))
+}
+
+/// Runs the plan of a seed; a failure ends the test with the line that replays it.
+fn run(seed: u64, hazards: &[Hazard]) {
+    if let Err(failure) = Plan::random(seed, hazards).run() {
+        panic!("{failure}");
+    }
+}
+
+#[test]
+fn random_faults() {
+    let Some(seed) = seed_asked_for() else {
+        SEEDS.chain(FOUND_WITH_HAZARDS).for_each(|seed| run(seed, &hazards::drawn()));
+        FOUND.into_iter().for_each(|seed| run(seed, &[]));
+        return;
+    };
+    let mut plan = Plan::random(seed, &hazards::drawn());
+    if let Ok(file) = std::env::var("GOSSIP_TRACE") {
+        plan.options.traced = true;
+        let (trace, result) = plan.run_traced();
+        std::fs::write(file, trace.join("\n")).expect("the trace can be written");
+        match result {
+            Ok(outcome) => println!("seed {seed}: {outcome:?}"),
+            Err(failure) => panic!("{failure}"),
+        }
+        return;
+    }
+    match plan.run() {
+        Ok(outcome) => println!("seed {seed}: {outcome:?}"),
+        Err(failure) => panic!("{failure}"),
+    }
+}
+
+/// The promises do not depend on how messages spread.
+#[test]
+fn random_faults_whatever_the_strategy() {
+    for strategy in
+        ["push:fanout=2", "mongering", "mongering:mode=pull", "push-pull", "tree", "mesh"]
+    {
+        let strategy = strategy.parse().unwrap();
+        for seed in SEEDS.take(10) {
+            let mut plan = Plan::random(seed, &hazards::drawn());
+            plan.options.spreading.strategy = strategy;
+            if let Err(failure) = plan.run() {
+                panic!("{failure}");
+            }
+        }
+    }
+}
+
+#[test]
+fn the_same_seed_gives_the_same_trace() {
+    // A line holds a hash of the bytes that it is about.
+    let trace = |seed| {
+        let mut plan = Plan::random(seed, &hazards::drawn());
+        plan.options.traced = true;
+        let (trace, result) = plan.run_traced();
+        result.expect("the plan runs");
+        assert!(trace.len() > 1_000, "seed {seed}: {} lines", trace.len());
+        trace
+    };
+    for seed in 0..3 {
+        assert!(trace(seed) == trace(seed), "seed {seed}");
+    }
+    assert!(trace(0) != trace(1));
+}

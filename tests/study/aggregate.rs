@@ -1,0 +1,112 @@
+//! `set-value` and `aggregate-network`, on processes and on simulated nodes.
+
+use crate::harness;
+
+use std::process::Child;
+
+use crate::harness::{Lab, finish, signal, wait_for};
+use gossip_node::control::{Request, Response};
+use gossip_protocol::{AggregationId, NodeId, Origin};
+use rustix::process::Signal;
+use serde_json::{Value, json};
+
+/// Runs a command line whose last word has blanks in it.
+fn with_values(lab: &Lab, line: &str, command: &str) -> harness::Run {
+    lab.run_words(line.split(' ').chain(["--value-from", command]))
+}
+
+#[test]
+fn eight_nodes_count_themselves_and_agree_on_figures_over_their_values() {
+    let lab = Lab::new();
+    lab.start("full -n 8");
+    let text = lab.ok("aggregate-network count");
+    assert!(text.starts_with("count 8\nnetwork default\n8 nodes agree after "), "{text}");
+
+    assert_eq!(lab.ok("set-value 3 -17.5"), "node 3 has the value -17.5\n");
+    assert_eq!(lab.json("set-value 4 9.5")["value"], 9.5);
+    let said = lab.json("aggregate-network average");
+    assert!((said["answer"].as_f64().unwrap() + 1.0).abs() < 1e-4, "{said}");
+    assert_eq!((&said["exact"], &said["silent"]), (&json!(-1.0), &json!([])));
+    assert_eq!(lab.json("aggregate-network min")["answer"], -17.5);
+
+    let said =
+        with_values(&lab, "aggregate-network sum --mixing push-sum --json", "echo $GOSSIP_NODE");
+    let said: Value = serde_json::from_str(&said.ok("values from a command")).unwrap();
+    assert!((said["answer"].as_f64().unwrap() - 36.0).abs() < 1e-2, "{said}");
+    assert_eq!(lab.json("show-network")["nodes"][7]["status"]["value"], 8.0);
+}
+
+/// Begins a command, and waits until the last node takes part in its aggregation, the first of node 1.
+fn begun(lab: &Lab, line: &str) -> Child {
+    let child = lab.command(line).spawn().unwrap();
+    let starter = Origin { node: NodeId(1), incarnation: 1 };
+    let ask = Request::Aggregation { id: AggregationId { starter, number: 1 }, end: false };
+    let mut client = lab.record().connect(NodeId(8)).unwrap();
+    wait_for("node 8 to take part", || {
+        matches!(client.ask(&ask).unwrap(), Response::Aggregation(Some(_)))
+    });
+    child
+}
+
+#[test]
+fn what_is_missing_after_a_death_is_told() {
+    let lab = Lab::new();
+    lab.start("full -n 8");
+    lab.ok("set-value 1 8");
+    let child = begun(&lab, "aggregate-network average --round 100ms");
+    lab.ok("kill-node 8");
+    let text = finish(child).ok("seven nodes go on");
+    let lines: Vec<&str> = text.lines().collect();
+    assert!(
+        lines[2].starts_with("7 nodes agree after ") && lines[2].ends_with("; exact is 1"),
+        "{text}"
+    );
+    assert!(
+        lines[3].starts_with("missing with node 8: ") && lines[3].ends_with(" of 8 in weights"),
+        "{text}"
+    );
+}
+
+#[test]
+fn ctrl_c_ends_it_and_shows_what_there_is() {
+    let lab = Lab::new();
+    lab.start("full -n 8");
+    let child = begun(&lab, "aggregate-network count --round 1s");
+    signal(i32::try_from(child.id()).unwrap(), Signal::INT);
+    let run = finish(child);
+    assert!(run.code == Some(1) && run.stdout.starts_with("count between "), "{run:?}");
+    assert!(run.stderr.starts_with("error: the aggregation was interrupted\n"), "{run:?}");
+}
+
+#[test]
+fn errors_say_what_why_and_what_next() {
+    let lab = Lab::new();
+    lab.start("circular -n 4 --limit aggregations-max=1");
+    let failed = with_values(&lab, "aggregate-network sum", "exit 3").fails("a command that fails");
+    assert!(
+        failed.contains("node 1 has no value") && failed.contains("exit status: 3"),
+        "{failed}"
+    );
+    let failed = with_values(&lab, "aggregate-network sum", "echo pear").fails("no number");
+    assert!(failed.contains("printed \"pear\": a value is a number"), "{failed}");
+    lab.ok("aggregate-network count");
+    let failed = lab.fails("aggregate-network count");
+    assert!(failed.contains("starts no further aggregation"), "{failed}");
+
+    let run = lab.run("aggregate-network sum --simulated line -n 50 --rounds 5");
+    assert!(run.code == Some(1) && run.stdout.starts_with("sum between "), "{run:?}");
+    assert!(run.stderr.contains("the nodes do not agree\n  why:  after 5 rounds "), "{run:?}");
+    let apart = "aggregate-network count --simulated line -n 50 --partition 26-50 --rounds 9";
+    let run = lab.run(apart);
+    assert!(run.stdout.contains("\nnot heard of by 25 nodes\n"), "{run:?}");
+    assert!(run.stderr.contains("  why:  25 nodes did not hear of it\n"), "{run:?}");
+    for line in [
+        "set-value 1 pear",
+        "set-value 1 1e101",
+        "aggregate-network mean",
+        "aggregate-network sum --loss 10%",
+        "aggregate-network sum --round 9ms",
+    ] {
+        assert_eq!(lab.run(line).code, Some(2), "{line}");
+    }
+}

@@ -1,0 +1,285 @@
+//! `compare-strategies`, `run-experiment` and `merge-results` as people use them.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::Path;
+
+use crate::harness::{Lab, finish, signal, wait_for};
+use rustix::process::Signal;
+
+/// Two lists: four cases.
+const LINKS: &str = r#"
+title = "Links against losses"
+topology = ["random 3", "random 5"]
+num-nodes = 60
+loss = ["0%", "30%"]
+repair = "off"
+seeds = 5
+"#;
+
+fn write(lab: &Lab, name: &str, text: &str) {
+    fs::write(lab.directory().join(name), text).unwrap();
+}
+
+/// All files that follow from the runs.
+fn results(lab: &Lab, folder: &str) -> Vec<String> {
+    let read = |name| fs::read_to_string(lab.directory().join(folder).join(name)).unwrap();
+    ["runs.csv", "messages.csv", "results.json", "report.md", "report.html"].map(read).to_vec()
+}
+
+#[test]
+fn strategies_meet_the_same_and_are_told_in_one_table() {
+    let lab = Lab::new();
+    let line = "compare-strategies random 4 -n 60 --runs 4 --seed 9 --csv all.csv --html all.html";
+    let said = lab.json(line);
+    let cases = said["cases"].as_array().unwrap();
+    let names: Vec<&str> =
+        cases.iter().map(|case| case["values"]["strategy"].as_str().unwrap()).collect();
+    assert_eq!(names, ["flood", "push", "mongering", "push-pull", "tree", "mesh"]);
+    assert!(cases.iter().all(|case| case["figures"]["coverage"]["mean"] == 1.0), "{said}");
+    let flood = &cases[0]["figures"]["copies_per_node"];
+    assert_eq!((&flood["mean"], &flood["theory"]), (&4.0.into(), &4.0.into()));
+    // Each run of the flood is the one that `simulate` does from that seed.
+    let csv = fs::read_to_string(lab.directory().join("all.csv")).unwrap();
+    assert_eq!(csv.lines().count(), 1 + 6 * 4, "{csv}");
+    let alone = lab.json("simulate random 4 -n 60 --seed 10 --warm-up 1");
+    let flood = csv.lines().find(|line| line.split(',').nth(1) == Some("10")).unwrap();
+    let latency = alone["spreads"][0]["time_to_us"]["p100"].to_string();
+    assert!(flood.contains(&format!(",{latency},")), "{latency}: {flood}");
+    let page = fs::read_to_string(lab.directory().join("all.html")).unwrap();
+    assert!(page.contains("<svg") && page.contains("push-pull"));
+    let text =
+        lab.ok("compare-strategies random 4 -n 60 --runs 4 --seed 9 --strategies tree,flood");
+    let rows: Vec<&str> = text.lines().filter(|line| line.contains("100 %       100 %")).collect();
+    assert!(rows[0].starts_with("tree ") && rows[1].starts_with("flood "), "{text}");
+}
+
+#[test]
+fn parts_put_together_are_the_whole() {
+    let lab = Lab::new();
+    write(&lab, "links.toml", LINKS);
+    lab.ok("run-experiment links.toml --out whole");
+    for part in 1..=3 {
+        lab.ok(&format!("run-experiment links.toml --shard {part}/3 --out part-{part}"));
+    }
+    lab.ok("merge-results part-1 part-2 part-3 --out merged");
+    assert_eq!(results(&lab, "merged"), results(&lab, "whole"));
+    // The folder is complete: from the copy in it, all can be done again.
+    lab.ok("run-experiment whole/experiment.toml --out again");
+    assert_eq!(results(&lab, "again")[0], results(&lab, "whole")[0]);
+    let error = lab.run("merge-results part-1 part-3 --out some");
+    assert!(error.code == Some(1) && error.stderr.contains("of 20 runs are missing"), "{error:?}");
+    write(&lab, "other.toml", &LINKS.replace("30%", "20%"));
+    lab.ok("run-experiment other.toml --out other");
+    let error = lab.fails("merge-results part-1 other --out both");
+    assert!(error.contains("different experiments"), "{error}");
+    let error = lab.fails("run-experiment other.toml --out whole");
+    assert!(error.contains("has changed since"), "{error}");
+    fs::create_dir(lab.directory().join("photos")).unwrap();
+    write(&lab, "photos/cat.png", "");
+    let error = lab.fails("run-experiment links.toml --out photos");
+    assert!(error.contains("it holds other things"), "{error}");
+}
+
+#[test]
+fn a_run_that_was_killed_goes_on_where_it_ended() {
+    let lab = Lab::new();
+    write(&lab, "links.toml", LINKS);
+    lab.ok("run-experiment links.toml --out whole");
+    let whole = results(&lab, "whole");
+    // As a kill or a full disk leaves it: some runs, the last row cut short, and messages of a run without its row.
+    let folder = lab.directory().join("killed");
+    fs::create_dir(&folder).unwrap();
+    fs::copy(lab.directory().join("whole/experiment.toml"), folder.join("experiment.toml"))
+        .unwrap();
+    let runs: Vec<&str> = whole[0].lines().collect();
+    fs::write(folder.join("runs.csv"), format!("{}\n{}", runs[..8].join("\n"), &runs[8][..20]))
+        .unwrap();
+    let messages: Vec<&str> = whole[1].lines().collect();
+    fs::write(folder.join("messages.csv"), messages[..11].join("\n") + "\n").unwrap();
+    let run = lab.run("run-experiment links.toml --out killed");
+    assert!(run.stderr.contains("killed holds 7 runs already"), "{run:?}");
+    assert_eq!(results(&lab, "killed"), whole);
+}
+
+#[test]
+fn an_expectation_decides_the_exit_code() {
+    let lab = Lab::new();
+    let expect = |is: &str| {
+        format!(
+            "{LINKS}\n[[expect]]\nfigure = \"coverage\"\nwhere = {{ loss = \"0%\" }}\nis = {is}\n"
+        )
+    };
+    write(&lab, "true.toml", &expect("\"100%\""));
+    let text = lab.ok("run-experiment true.toml");
+    assert_eq!(text.matches("  holds\n").count(), 2, "{text}");
+    write(&lab, "false.toml", &expect("[1, 0.5]"));
+    let run = lab.run("run-experiment false.toml");
+    assert!(run.code == Some(1) && run.stdout.contains("  does not hold\n"), "{run:?}");
+    assert!(run.stderr.starts_with("error: 1 of 2 expectations do not hold\n"), "{run:?}");
+}
+
+#[test]
+fn a_wrong_file_is_refused_with_the_line_and_what_would_be_right() {
+    let lab = Lab::new();
+    for (text, parts) in [
+        ("loss = 0.1\nlos = 0.2\n", &["line 2", "no key \"los\"", " loss, "][..]),
+        ("\nloss = [\"0%\", \"120%\"]\n", &["line 2", "a share is at most 100%"]),
+        ("loss = [\n", &["line "]),
+        ("loss = []\n", &["line 1", "empty list"]),
+        ("strategy = \"swim\"\n", &["line 1", "no strategy called"]),
+        ("topology = \"random 3\"\nnum-nodes = 3\n", &["degree 3"]),
+        ("repair = true\n", &["line 1"]),
+        ("world = \"moon\"\n", &["line 1", "simulated"]),
+        ("[events]\nkill = \"10%\"\n", &["line 1", "at = \"2s\""]),
+        ("[[events]]\nat = \"1s\"\nkil = \"10%\"\n", &["line 3", "no key \"kil\""]),
+        ("[[expect]]\nfigure = \"speed\"\nis = 1\n", &["no figure \"speed\"", "coverage"]),
+        ("[[expect]]\nfigure = \"coverage\"\n", &["says nothing"]),
+        ("[[expect]]\nfigure = \"coverage\"\nmost = 1\n", &["line 3", "at-most"]),
+        (
+            "[[expect]]\nfigure = \"coverage\"\nis = 1\nwhere = { loss = 1 }\n",
+            &["has no list of values"],
+        ),
+        (
+            "world = \"both\"\nhop-times = \"measured\"\nstrategy = \"push-pull\"\n",
+            &["rounds and pauses"],
+        ),
+        ("hop-times = \"measured\"\n", &["world = \"both\""]),
+    ] {
+        write(&lab, "wrong.toml", text);
+        let error = lab.run("run-experiment wrong.toml").misuses(text);
+        for part in parts {
+            assert!(error.contains(part), "{text}: no {part:?} in {error}");
+        }
+    }
+    let error = lab.fails("run-experiment nothing.toml");
+    assert!(error.contains("cannot read the experiment nothing.toml"), "{error}");
+    assert!(!lab.directory().join("wrong-results").exists());
+}
+
+#[test]
+fn events_happen_and_many_keys_make_all_combinations() {
+    let lab = Lab::new();
+    let text = r#"
+topology = "circular"
+num-nodes = 20
+messages = 2
+interval = "1s"
+from = 1
+seeds = 1
+repair = "off"
+overlay = ["fixed", "healing"]
+[[events]]
+at = "500ms"
+kill = ["5%", "8,14"]
+"#;
+    write(&lab, "events.toml", text);
+    let said = lab.json("run-experiment events.toml");
+    let cases = said["cases"].as_array().unwrap();
+    let values: BTreeSet<String> = cases.iter().map(|case| case["values"].to_string()).collect();
+    assert_eq!(values.len(), 4, "{said}");
+    // Cut in two places, the ring leaves out what lies between, unless it closes ranks.
+    let coverage = &cases[1]["figures"]["coverage"]["mean"];
+    assert!(coverage.as_f64().unwrap() < 1.0, "{said}");
+    let said = lab.json("run-experiment events.toml --check");
+    assert_eq!((&said["case_count"], &said["run_count"]), (&4.into(), &4.into()));
+}
+
+/// Both worlds have the same copies, coverage and depth of a flood on the same graph.
+#[test]
+fn the_same_runs_on_processes() {
+    let lab = Lab::new();
+    let ports = lab.ports_origin();
+    let text = "topology = \"circular\"\nnum-nodes = 8\nmessages = 2\ninterval = \"20ms\"\nseeds = 2\n\
+                world = \"both\"\nhop-times = \"measured\"\n";
+    write(&lab, "worlds.toml", text);
+    let said = lab.json(&format!("run-experiment worlds.toml --ports-origin {ports}"));
+    let cases = said["cases"].as_array().unwrap();
+    for case in cases {
+        let mean = |name: &str| case["figures"][name]["mean"].as_f64().unwrap();
+        assert_eq!((mean("coverage"), mean("copies")), (1.0, 32.0), "{case}");
+        assert!(mean("last_delivery_hop") >= 4.0 && mean("time_to_100_us") < 1e6, "{case}");
+    }
+    assert_eq!(cases[1]["values"]["world"], "processes");
+    lab.until_empty();
+}
+
+#[test]
+fn nodes_that_are_added_get_earlier_and_later_messages_in_both_worlds() {
+    let lab = Lab::new();
+    let text = "topology = \"circular\"\nnum-nodes = 4\nmessages = 2\ninterval = \"200ms\"\nseeds = 1\n\
+                world = \"both\"\n[[events]]\nat = \"100ms\"\nadd = 2\n";
+    write(&lab, "grows.toml", text);
+    lab.json(&format!("run-experiment grows.toml --ports-origin {}", lab.ports_origin()));
+    let messages = fs::read_to_string(lab.directory().join("grows-results/messages.csv")).unwrap();
+    assert_eq!(messages.lines().filter(|line| line.contains(",6,6,")).count(), 4, "{messages}");
+    lab.until_empty();
+
+    let run = lab.run("simulate circular --partition 1-4 --add 1 --at 1s");
+    assert!(run.code == Some(2) && run.stderr.contains("on neither side"), "{run:?}");
+    let run = lab.run("simulate circular --partners everybody --add 1");
+    assert!(run.code == Some(2) && run.stderr.contains("--partners neighbours"), "{run:?}");
+}
+
+#[test]
+fn ctrl_c_stops_the_processes_and_shows_what_there_is() {
+    let lab = Lab::new();
+    let ports = lab.ports_origin();
+    let line = format!(
+        "compare-strategies circular -n 8 --world processes --strategies flood --runs 1000 \
+         --ports-origin {ports} --seed 1"
+    );
+    let child = lab.command(&line).spawn().unwrap();
+    let pid = i32::try_from(child.id()).unwrap();
+    wait_for("the first run", || lab.processes().len() > 4);
+    let first = lab.processes();
+    let is_another = |running: &[i32]| {
+        running.len() > 4 && running.iter().all(|other| *other == pid || !first.contains(other))
+    };
+    wait_for("another run", || is_another(&lab.processes()));
+    let is_gone = |node: &i32| *node == pid || !Path::new(&format!("/proc/{node}")).exists();
+    wait_for("the first nodes to leave no zombies", || first.iter().all(is_gone));
+    signal(pid, Signal::INT);
+    let run = finish(child);
+    assert!(run.code == Some(1) && run.stderr.contains("of 1000 runs were done"), "{run:?}");
+    assert!(run.stdout.contains("strategy"), "{run:?}");
+    assert!(run.stdout.contains("on 8 nodes (processes)"), "{run:?}");
+    lab.until_empty();
+}
+
+#[test]
+fn published_numbers_are_what_a_few_runs_find() {
+    let lab = Lab::new();
+    let experiments = Path::new(env!("CARGO_MANIFEST_DIR")).join("experiments");
+    let files: Vec<_> =
+        fs::read_dir(&experiments).unwrap().map(|file| file.unwrap().path()).collect();
+    assert!(files.len() > 5);
+    for file in files {
+        let name = file.file_stem().unwrap().to_str().unwrap();
+        lab.ok(&format!("run-experiment {} --seeds 4 --out {name}", file.display()));
+    }
+}
+
+#[test]
+fn a_message_that_real_nodes_spread_is_replayed() {
+    let lab = Lab::new();
+    lab.start("circular -n 8");
+    let id = lab.ok("send-message 3 banana");
+    lab.until_messages(7, 1);
+    fs::write(lab.directory().join("told.json"), lab.ok("trace-message last --json")).unwrap();
+    lab.ok("stop-network");
+    let said = lab.json("simulate --replay told.json --seed 1 --html both.html");
+    assert_eq!(said["id"], id.trim());
+    for (name, value) in [("coverage", 1.0), ("copies", 16.0)] {
+        let figure = &said["figures"][name];
+        assert_eq!(
+            (&figure["measured"], &figure["simulated"]["mean"]),
+            (&value.into(), &value.into())
+        );
+    }
+    assert!(said["figures"]["time_to_100_us"]["simulated"]["mean"].as_f64() > Some(0.0), "{said}");
+    let page = fs::read_to_string(lab.directory().join("both.html")).unwrap();
+    assert!(page.contains(">measured</li>") && page.contains(">simulated</li>"));
+    let error = lab.run("simulate --replay both.html").misuses("no trace");
+    assert!(error.contains("trace-message last --json"), "{error}");
+}

@@ -1,0 +1,13 @@
+//! Topologies, simulations, experiments, aggregation, their pages, and the benchmark.
+
+#![expect(clippy::unwrap_used, reason = "a test may panic")]
+
+#[path = "../harness/mod.rs"]
+mod harness;
+
+mod aggregate;
+mod bench;
+mod experiments;
+mod page;
+mod simulate;
+mod topology;

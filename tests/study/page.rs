@@ -1,0 +1,442 @@
+//! The page that `trace-message --html` writes, in a real browser: it fetches nothing, shows the
+//! right nodes at any time, answers to mouse and keyboard, and causes no complaint. Pictures of it
+//! are left in `target/page-screenshots`.
+
+mod browser;
+mod reports;
+mod spread;
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::Path;
+
+use crate::harness::{Lab, make_directory};
+use browser::{ARROW_LEFT, ARROW_RIGHT, Browser, END, HOME, url_of};
+use gossip::picture::{Scene, page};
+use gossip_protocol::{Holding, MessageId, NodeId, Wall, What};
+use gossip_sim::analysis::spread::{Faults, Lacks, NodeState, PassedOn, Past, Period, Said, Trace};
+use gossip_sim::topology::{Kind, build};
+use serde_json::Value;
+
+const HOSTILE: &str =
+    "</script><img src=x onerror=alert(1)> <!-- \u{2028}\"'\\ 👩‍👩‍👧‍👦 \u{202e}drawkcab";
+
+/// Two messages on a random network, one with a text that means harm and a node without it.
+fn made_up(nodes: u32) -> (Vec<Trace>, String) {
+    let kind = Kind::Random { degree: Some(3) };
+    let (graph, _) = build(kind, nodes, 7).unwrap();
+    let leaf = |trace: &Trace| {
+        let parents: BTreeSet<_> =
+            trace.nodes.iter().filter_map(|node| node.receipt.as_ref()?.from).collect();
+        let leaf = trace.nodes.iter().rev().find(|node| !parents.contains(&node.node));
+        leaf.unwrap().node.0
+    };
+    let first = spread::trace(&graph, 8, 1, "banana", &[]);
+    let without = leaf(&spread::trace(&graph, 3, 1, HOSTILE, &[]));
+    let second = spread::trace(&graph, 3, 1, HOSTILE, &[without]);
+    let traces = vec![first, second];
+    let page = page(&traces, &Scene { kind: kind.to_string(), ..Scene::default() }).unwrap();
+    (traces, page)
+}
+
+/// The nodes that have it at this time, in microseconds, by the trace.
+fn reached(trace: &Trace, time: f64) -> BTreeSet<u64> {
+    let in_time = trace
+        .nodes
+        .iter()
+        .filter(|node| node.receipt.as_ref().is_some_and(|receipt| receipt.after_us <= time));
+    in_time.map(|node| u64::from(node.node.0)).collect()
+}
+
+/// The nodes that have it by the page.
+fn shown(browser: &Browser) -> BTreeSet<u64> {
+    let nodes = browser.eval("return [...document.querySelectorAll('#graph .node.has')].map((node) => Number(node.dataset.node))");
+    nodes.as_array().unwrap().iter().map(|node| node.as_u64().unwrap()).collect()
+}
+
+/// Drags the time line to a time.
+fn scrub(browser: &Browser, time: f64) {
+    browser.eval(&format!(
+        "const seek = document.getElementById('seek'); seek.value = {time}; seek.dispatchEvent(new Event('input'))"
+    ));
+}
+
+/// The nodes that a link or a first copy runs under without being for them.
+const UNDER_NODES: &str = "
+    const under = new Set();
+    for (const line of document.querySelectorAll('#graph .link, #graph .tree')) {
+        const length = line.getTotalLength();
+        const ends = [line.getPointAtLength(0), line.getPointAtLength(length)];
+        const far = (node, point) => Math.hypot(node.x - point.x, node.y - point.y) > node.d / 2;
+        const points = [];
+        for (let at = 0; at < length; at += 0.1) points.push(line.getPointAtLength(at));
+        for (const node of data.nodes.filter((node) => ends.every((end) => far(node, end)))) {
+            if (!points.every((point) => far(node, point))) under.add(node.n);
+        }
+    }
+    return [...under];
+";
+
+/// Plays from the beginning, fast, until every node that got it has it.
+fn play(browser: &Browser, trace: &Trace) {
+    browser.eval("const speed = document.getElementById('speed'); speed.selectedIndex = speed.options.length - 1");
+    browser.press(HOME);
+    assert_eq!(shown(browser).len(), 1, "only the origin at first");
+    browser.click("play");
+    browser.until("document.getElementById('play').getAttribute('aria-label') === 'Play'");
+    assert_eq!(shown(browser), reached(trace, f64::INFINITY));
+}
+
+/// Asserts that only the file itself was fetched, and that the browser complained of nothing.
+#[track_caller]
+fn assert_quiet(browser: &Browser, file: &Path) {
+    let fetched: BTreeSet<String> = browser.fetched().into_iter().collect();
+    let own = url_of(file);
+    assert!(fetched.iter().all(|url| *url == own || url.starts_with("data:,")), "{fetched:?}");
+    assert!(fetched.contains(&own), "the browser tells what it fetches");
+    let entries = browser.eval("return performance.getEntriesByType('resource').length");
+    assert_eq!(entries, 0, "nothing else is loaded");
+    assert_eq!(browser.complaints(), [] as [String; 0]);
+}
+
+#[test]
+fn the_page_shows_the_nodes_that_have_the_message_at_any_time() {
+    let directory = make_directory();
+    let (traces, page) = made_up(64);
+    let file = directory.join("spread.html");
+    fs::write(&file, page).unwrap();
+    let browser = Browser::start(&directory);
+    browser.open(&file);
+    for (index, trace) in traces.iter().enumerate() {
+        browser.eval(&format!(
+            "const list = document.getElementById('message'); list.selectedIndex = {index}; list.dispatchEvent(new Event('change'))"
+        ));
+        assert_eq!(browser.text("text"), trace.text, "the text as it was sent");
+        let times = trace.nodes.iter().filter_map(|node| Some(node.receipt.as_ref()?.after_us));
+        // Just when something arrives, a moment before, and back again.
+        for time in times.step_by(9).flat_map(|time| [time, (time - 0.01).max(0.0)]) {
+            scrub(&browser, time);
+            assert_eq!(shown(&browser), reached(trace, time), "{} at {time} µs", trace.id);
+        }
+        play(&browser, trace);
+        assert_eq!(browser.eval(UNDER_NODES), serde_json::json!([]), "a line runs under a node");
+    }
+    assert_eq!(browser.text("coverage"), "98.4 %", "63 of 64");
+    browser.press("m");
+    play(&browser, &traces[0]);
+    assert_eq!(browser.text("coverage"), "100 %");
+    assert_eq!(browser.text("have"), "64 of 64");
+    assert_quiet(&browser, &file);
+}
+
+/// When the last node but one got a message, in microseconds.
+const SECOND_LAST: f64 = 1_000.031;
+
+#[test]
+fn at_100_percent_the_last_node_has_the_message_whatever_the_times() {
+    let directory = make_directory();
+    let browser = Browser::start(&directory);
+    let (graph, _) = build(Kind::Random { degree: Some(3) }, 4, 1).unwrap();
+    let mut traces = vec![spread::trace(&graph, 1, 1, "banana", &[])];
+    // Rounded, a way of computing the last time that looks right ends just before it.
+    let (product, sum) = (1_310.742, 13_000.005);
+    assert!(product * 100.0 / 100.0 < product && SECOND_LAST + (sum - SECOND_LAST) < sum);
+    for (last, pace) in [(product, "time"), (sum, "even")] {
+        let receipts = traces[0].nodes.iter_mut().filter_map(|node| node.receipt.as_mut());
+        let mut receipts: Vec<_> = receipts.filter(|receipt| receipt.hops > 0).collect();
+        receipts.sort_by(|a, b| a.after_us.total_cmp(&b.after_us));
+        for (receipt, time) in receipts.iter_mut().zip([500.0, SECOND_LAST, last]) {
+            receipt.after_us = time;
+        }
+        let file = directory.join(format!("{pace}.html"));
+        fs::write(&file, page(&traces, &Scene::default()).unwrap()).unwrap();
+        browser.open_at(&file, "#100");
+        assert_eq!(browser.eval("return document.getElementById('pace').value"), pace);
+        assert_eq!(shown(&browser).len(), 4, "the last comes after {last} µs");
+    }
+}
+
+/// How many labels of the curve cover another one.
+const COLLISIONS: &str = "
+    const boxes = [...document.querySelectorAll('#curve text')].map((label) => label.getBBox());
+    const meet = (a, b) => a.x < b.x + b.width && b.x < a.x + a.width && a.y < b.y + b.height && b.y < a.y + a.height;
+    return boxes.filter((a, at) => boxes.slice(at + 1).some((b) => meet(a, b))).length;
+";
+
+#[test]
+fn after_a_heal_every_quarter_of_the_replay_shows_something() {
+    let directory = make_directory();
+    let (mut traces, _) = made_up(16);
+    traces.truncate(1);
+    // Half of the nodes get it two seconds later, in two parts, from nodes that were asked for it.
+    let receipts = traces[0].nodes.iter_mut().filter_map(|node| node.receipt.as_mut());
+    let mut receipts: Vec<_> = receipts.collect();
+    receipts.sort_by(|a, b| a.after_us.total_cmp(&b.after_us));
+    for (at, receipt) in receipts.into_iter().enumerate().skip(7) {
+        receipt.after_us += if at < 12 { 1.9e6 } else { 3.7e6 };
+        receipt.repaired = true;
+    }
+    let file = directory.join("spread.html");
+    fs::write(&file, page(&traces, &Scene::default()).unwrap()).unwrap();
+    let browser = Browser::start(&directory);
+    browser.open(&file);
+    let caption = browser.text("curve-caption");
+    assert!(caption.contains("on a logarithmic scale of time"), "{caption}");
+    assert_eq!(browser.eval(COLLISIONS), 0, "labels of the time axis");
+    let counts = ["2", "5", "7", END].map(|key| {
+        browser.press(key);
+        shown(&browser).len()
+    });
+    assert!(counts.is_sorted_by(|a, b| a < b) && counts[3] == 16, "{counts:?}");
+}
+
+#[test]
+fn the_page_shows_the_network_as_it_was_at_any_time() {
+    let (graph, _) = build(Kind::Circular, 8, 1).unwrap();
+    let id = MessageId::new(1, 1, 1);
+    let mut said = spread::answers(&graph, id, "banana", &[]);
+    // Node 2 passed it on, node 5 did not; neither can be asked.
+    for node in [2, 5] {
+        said[node - 1] = Said { state: NodeState::Silent, holding: None, ..said[node - 1].clone() };
+    }
+    let Some(Holding::Held(info, _)) = &said[0].holding else { panic!("the origin has it") };
+    let period = |from: u64, until: u64| {
+        let at = |us: u64| Wall(info.sent_at.0 + us * 1_000);
+        Period { from: at(from), until: Some(at(until)) }
+    };
+    let cut = Faults { partitions: vec![vec![vec![(1, 4)], vec![(5, 5)]]], ..Faults::default() };
+    let past = Past {
+        faults: vec![(period(0, 250), cut)],
+        away: vec![(period(150, 280), NodeId(7), NodeState::Paused)],
+        forgotten: Wall(0),
+    };
+    let trace = Trace::of("ring", id, said, &Faults { past, ..Faults::default() }).unwrap();
+    let directory = make_directory();
+    let file = directory.join("spread.html");
+    fs::write(&file, page(&[trace], &Scene { ring: true, ..Scene::default() }).unwrap()).unwrap();
+    let browser = Browser::start(&directory);
+    browser.open(&file);
+    let look = |selector: &str| {
+        let count = format!("return document.querySelectorAll('#graph {selector}').length");
+        browser.eval(&count).as_u64().unwrap()
+    };
+    for (time, cut, paused) in
+        [(100.0, 1, 0), (200.0, 1, 1), (249.0, 1, 1), (250.0, 0, 1), (290.0, 0, 0)]
+    {
+        scrub(&browser, time);
+        assert_eq!([look(".link.cut"), look(".node.off")], [cut, paused], "at {time} µs");
+        assert_eq!([look(".node.unknown"), look(".node.lacks")], [1, 0]);
+    }
+    browser.press(END);
+    assert_eq!(shown(&browser).len(), 7, "node 2 had it, or node 3 would not");
+    assert_eq!(browser.eval("return document.getElementById('untold').hidden"), false);
+    assert_eq!(browser.text("have"), "7 of 7");
+    let legend = browser.text("legend");
+    for words in
+        ["passed it on, does not tell", "unknown: 1", "paused at this time", "cut at this time"]
+    {
+        assert!(legend.contains(words), "{words}: {legend}");
+    }
+    assert!(!legend.contains("without it"), "{legend}");
+    let label = |node: u32| {
+        let of = format!("return document.querySelector('[data-node=\"{node}\"]').ariaLabel");
+        browser.eval(&of).as_str().unwrap().to_owned()
+    };
+    assert!(label(5).contains("Unknown whether it has it: did not answer"), "{}", label(5));
+    assert!(label(2).contains("At the latest"), "{}", label(2));
+    assert!(label(7).contains("paused from 150 µs after sending to 280 µs"), "{}", label(7));
+    assert_quiet(&browser, &file);
+}
+
+/// The whole page was blank.
+#[test]
+fn a_node_is_shown_though_nobody_knows_when_it_got_the_message() {
+    let (graph, _) = build(Kind::Circular, 8, 1).unwrap();
+    let mut trace = spread::trace(&graph, 1, 1, "banana", &[]);
+    let (from, hops) = (Some(NodeId(2)), 2);
+    let three = &mut trace.nodes[2];
+    (three.state, three.lacks, three.receipt) = (NodeState::Down, Some(Lacks::Down), None);
+    three.passed_on = Some(PassedOn { by_us: None, from, hops });
+    let directory = make_directory();
+    let file = directory.join("spread.html");
+    fs::write(&file, page(&[trace], &Scene { ring: true, ..Scene::default() }).unwrap()).unwrap();
+    let browser = Browser::start(&directory);
+    browser.open(&file);
+    browser.press(END);
+    assert_eq!(shown(&browser).len(), 8);
+    let label = "return document.querySelector('[data-node=\"3\"]').ariaLabel";
+    let label = browser.eval(label).as_str().unwrap().to_owned();
+    assert!(label.contains("Nobody knows when, 2 hops from node 2"), "{label}");
+    assert_quiet(&browser, &file);
+}
+
+#[test]
+fn the_page_works_by_keyboard() {
+    let directory = make_directory();
+    let (traces, page) = made_up(16);
+    let file = directory.join("spread.html");
+    fs::write(&file, page).unwrap();
+    let browser = Browser::start(&directory);
+    browser.open(&file);
+    for count in 2..=4 {
+        browser.press(ARROW_RIGHT);
+        assert_eq!(shown(&browser).len(), count, "one delivery further");
+    }
+    browser.press(ARROW_LEFT);
+    assert_eq!(shown(&browser).len(), 3, "one back");
+    browser.press(END);
+    assert_eq!(shown(&browser).len(), 16);
+    browser.press("5");
+    let half =
+        browser.eval("return Number(document.getElementById('seek').value)").as_f64().unwrap();
+    assert_eq!(shown(&browser), reached(&traces[0], half));
+    assert!((4..16).contains(&shown(&browser).len()), "half way");
+    browser.press(" ");
+    browser.until("document.getElementById('play').getAttribute('aria-label') === 'Pause'");
+    browser.press(" ");
+    browser.until("document.getElementById('play').getAttribute('aria-label') === 'Play'");
+    let theme = |browser: &Browser| browser.eval("return document.documentElement.dataset.theme");
+    let before = theme(&browser);
+    browser.press("t");
+    assert_ne!(theme(&browser), before);
+    walk_through_nodes(&browser);
+    browser.press("m");
+    assert_eq!(browser.text("text"), HOSTILE);
+    assert_quiet(&browser, &file);
+}
+
+#[test]
+fn the_legend_switches_on_and_off_what_else_was_sent() {
+    let directory = make_directory();
+    let (traces, page) = made_up(16);
+    let file = directory.join("spread.html");
+    fs::write(&file, page).unwrap();
+    let browser = Browser::start(&directory);
+    browser.open_at(&file, "#100,bare");
+    let visible = "return [...document.querySelectorAll('#graph .marks path')].filter((path) => path.getClientRects().length).length";
+    // Every node but the origin sends one copy back without the text; all other copies have it.
+    assert_eq!(browser.eval(visible), 15, "only the kinds that the address names");
+    let copies = traces[0].sent.iter().filter(|sent| sent.what == What::Text).count();
+    let later = format!("later copy with the text: {}", copies - 15);
+    let legend = browser.text("legend");
+    assert!(legend.contains(&later) && legend.contains("copy without the text: 15"), "{legend}");
+    assert!(!legend.contains("prune"), "{legend}");
+    browser.press(HOME);
+    assert_eq!(browser.eval(visible), 0, "nobody but the origin has sent anything");
+    browser.press("m");
+    browser.press(END);
+    assert_eq!(browser.eval(visible), 14, "of the next message, too, which a node lacks");
+    browser.eval("document.getElementById('show-bare').focus()");
+    browser.press(" ");
+    assert_eq!(browser.eval(visible), 0);
+    browser.click("show-text");
+    assert!(browser.eval(visible).as_u64().unwrap() > 0);
+    assert_quiet(&browser, &file);
+}
+
+/// With the focus in the drawing, arrow keys go from node to node, and details follow.
+fn walk_through_nodes(browser: &Browser) {
+    let tab = "\u{e004}";
+    let focused = "document.activeElement.dataset.node";
+    for _ in 0..10 {
+        if browser.eval(&format!("return {focused} ?? null")) != Value::Null {
+            break;
+        }
+        browser.press(tab);
+    }
+    let first = browser.eval(&format!("return {focused}"));
+    assert!(browser.text("details").starts_with(&format!("Node {}", first.as_str().unwrap())));
+    let outline = browser
+        .eval("return getComputedStyle(document.activeElement.querySelector('.rim')).stroke");
+    assert_ne!(outline, "none", "one sees where the focus is");
+    let walked = [ARROW_LEFT, ARROW_RIGHT].iter().any(|key| {
+        browser.press(key);
+        browser.eval(&format!("return {focused}")) != first
+    });
+    assert!(walked, "to another node");
+    let unnamed = "[...document.querySelectorAll('button, select, input, #graph .node')].filter((one) => !one.getAttribute('aria-label') && !one.labels?.length).length";
+    assert_eq!(browser.eval(&format!("return {unnamed}")), 0, "everything has a name");
+}
+
+/// How much wider the figures are than their place, with numbers as those of a large network.
+const LARGE_NUMBERS: &str = "
+    const row = [...document.querySelectorAll('#figures tbody tr')].at(-1).children;
+    ['26,554,512', '123,495', '64,000'].forEach((text, at) => { row[at + 1].textContent = text; });
+    const place = document.querySelector('aside');
+    return place.scrollWidth - place.clientWidth;
+";
+
+#[test]
+fn the_page_fits_wide_and_narrow_screens_in_light_and_dark() {
+    let directory = make_directory();
+    let pictures = Path::new(env!("CARGO_MANIFEST_DIR")).join("target/page-screenshots");
+    fs::create_dir_all(&pictures).unwrap();
+    let browser = Browser::start(&directory);
+    for nodes in [64, 256] {
+        let (traces, page) = made_up(nodes);
+        let file = directory.join(format!("spread-{nodes}.html"));
+        fs::write(&file, page).unwrap();
+        for (scheme, (name, size)) in ["light", "dark"].into_iter().flat_map(|scheme| {
+            [("wide", (1920, 1080)), ("medium", (1200, 800)), ("narrow", (390, 844))]
+                .map(|size| (scheme, size))
+        }) {
+            browser.screen(size, scheme, "reduce");
+            browser.open(&file);
+            browser.press("5");
+            let theme = browser.eval("return document.documentElement.dataset.theme");
+            assert_eq!(theme, scheme, "as the user prefers");
+            let too_wide = browser.eval("return document.documentElement.scrollWidth - innerWidth");
+            assert!(too_wide.as_i64().unwrap() <= 0, "{name}: something sticks out by {too_wide}");
+            let too_wide = browser.eval(LARGE_NUMBERS);
+            assert!(too_wide.as_i64().unwrap() <= 0, "{name}: the table sticks out by {too_wide}");
+            browser.open(&file);
+            browser.press("5");
+            let png = browser.screenshot();
+            let side = |at: usize| u32::from_be_bytes(png[at..at + 4].try_into().unwrap());
+            assert_eq!((side(16), side(20)), size);
+            let picture = pictures.join(format!("{nodes}-{scheme}-{name}.png"));
+            fs::write(&picture, png).unwrap();
+            println!("{}", picture.display());
+        }
+        // A user who prefers no motion can still play.
+        play(&browser, &traces[0]);
+        assert_quiet(&browser, &file);
+    }
+}
+
+#[test]
+fn a_message_of_a_real_network_is_replayed() {
+    let lab = Lab::new();
+    lab.start("circular -n 16");
+    let id = lab.ok("send-message 8 banana").trim().to_owned();
+    lab.run_words(["send-message", "3", HOSTILE]).ok("send-message");
+    lab.until_messages(16, 2);
+    lab.until("show-network", |said| said["totals"]["counters"]["delivered"] == 32);
+    let line = format!("trace-message {id} last --html spread.html");
+    let said = lab.json(&line);
+    let file = lab.directory().join("spread.html");
+    let directory = make_directory();
+    let browser = Browser::start(&directory);
+    browser.open(&file);
+    assert_eq!(browser.text("text"), "banana");
+    let times: Vec<f64> = said["traces"][0]["nodes"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|node| node["receipt"]["after_us"].as_f64().unwrap())
+        .collect();
+    browser.eval("const pace = document.getElementById('pace'); pace.value = 'time'; pace.dispatchEvent(new Event('change'))");
+    for time in &times {
+        scrub(&browser, *time);
+        let expected = times.iter().filter(|other| *other <= time).count();
+        assert_eq!(shown(&browser).len(), expected, "at {time} µs");
+    }
+    browser.press(END);
+    assert_eq!(browser.text("coverage"), "100 %");
+    browser.press("m");
+    assert_eq!(browser.text("text"), HOSTILE);
+    browser.press(END);
+    assert_eq!(browser.text("have"), "16 of 16");
+    assert_quiet(&browser, &file);
+    lab.ok("stop-network");
+}

@@ -1,0 +1,249 @@
+//! `simulate` as people use it: seeds, where messages start, when it ends, and what its exit code says.
+
+use std::fs;
+
+use crate::harness::{Lab, finish, signal, wait_for};
+use gossip_protocol::MAGIC;
+use rustix::process::Signal;
+use serde_json::Value;
+
+/// The runs of a command line, without what only says which seeds were given.
+fn measured(lab: &Lab, line: &str) -> Value {
+    let mut said = lab.json(line);
+    for name in ["seed", "graph_seed", "noise_seed"] {
+        said[name].take();
+    }
+    said
+}
+
+#[test]
+fn one_seed_gives_one_run_and_each_kind_of_chance_has_a_seed_of_its_own() {
+    let lab = Lab::new();
+    let line = "simulate random 4 -n 200 --messages 3 --loss 10% --jitter 2ms --seed 7";
+    let said = lab.json(line);
+    assert_eq!(said, lab.json(line));
+    assert_eq!(said["graph_seed"], 7, "as `start-network --seed 7` draws its links");
+    // Seeds that were drawn may be given.
+    let again = format!("{line} --graph-seed 7 --noise-seed {}", said["noise_seed"]);
+    assert_eq!(said, lab.json(&again));
+    let origins = |said: &Value| -> Vec<Value> {
+        said["spreads"].as_array().unwrap().iter().map(|one| one["origin"].clone()).collect()
+    };
+    for other in ["--graph-seed 8", "--noise-seed 8"] {
+        let changed = measured(&lab, &format!("{line} {other}"));
+        assert_ne!(changed["latency_percentiles_us"], said["latency_percentiles_us"], "{other}");
+        assert_eq!(origins(&changed), origins(&said), "{other}");
+    }
+    let text = lab.ok(&format!("{line} --graph-seed 8"));
+    assert!(text.contains(", seed 7, graph seed 8\n"), "{text}");
+}
+
+#[test]
+fn messages_start_where_they_are_told_to() {
+    let lab = Lab::new();
+    let said = lab.json("simulate circular -n 9 --messages 4 --from 5");
+    let spreads = said["spreads"].as_array().unwrap();
+    assert!(spreads.len() == 4 && spreads.iter().all(|one| one["origin"] == 5), "{said}");
+    let error = lab.run("simulate circular -n 9 --from 10").misuses("from nowhere");
+    assert!(error.contains("node 10") && error.contains("there are 9 nodes"), "{error}");
+}
+
+#[test]
+fn a_run_fails_where_a_promise_was_made_and_some_node_lacks_a_message() {
+    let lab = Lab::new();
+    let line = "simulate -n 50 --loss 100% --time-limit 200ms --seed 1";
+    let run = lab.run(line);
+    assert!(run.code == Some(1) && run.stdout.contains("coverage   "), "{run:?}");
+    for part in ["error: not every node has every message\n", " was at 1 of 50 nodes\n", "  next: "]
+    {
+        assert!(run.stderr.contains(part), "{part}: {run:?}");
+    }
+    // Nothing was promised here, so there is nothing to wait for either.
+    let said = lab.json(&format!("{line} --repair off"));
+    assert!(said["coverage"] == 0.02 && said["ended"] == "quiet", "{said}");
+}
+
+#[test]
+fn ctrl_c_ends_a_simulation_which_then_shows_what_there_is() {
+    let lab = Lab::new();
+    let child = lab.command("simulate -n 20000 --loss 100%").spawn().unwrap();
+    let pid = child.id();
+    wait_for("the simulation to listen to signals", || {
+        let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
+        let caught = status.lines().find_map(|line| line.strip_prefix("SigCgt:")).unwrap();
+        u64::from_str_radix(caught.trim(), 16).unwrap() >> (Signal::INT.as_raw() - 1) & 1 == 1
+    });
+    signal(i32::try_from(pid).unwrap(), Signal::INT);
+    let run = finish(child);
+    assert_eq!(run.code, Some(1), "{run:?}");
+    assert!(run.stdout.contains("\ninterrupted after "), "{run:?}");
+    assert!(run.stderr.starts_with("error: the simulation was interrupted\n"), "{run:?}");
+}
+
+#[test]
+fn several_seeds_are_run_as_each_by_itself_and_told_together() {
+    let lab = Lab::new();
+    let line = "simulate random 4 -n 100 --loss 10% --strategy push --repair off";
+    let said = lab.json(&format!("{line} --seed 3 --seeds 5"));
+    let runs = said["runs"].as_array().unwrap();
+    assert_eq!(runs.len(), 5);
+    for (run, seed) in runs.iter().zip(3..) {
+        let alone = lab.json(&format!("{line} --seed {seed}"));
+        assert_eq!(run["seed"], seed);
+        for name in ["coverage", "copies", "bytes", "relative_message_redundancy"] {
+            assert_eq!(run[name].as_f64(), alone[name].as_f64(), "{name} from seed {seed}");
+        }
+    }
+    let coverages = runs.iter().map(|run| run["coverage"].as_f64().unwrap());
+    let told = &said["figures"]["coverage"];
+    let mean = coverages.sum::<f64>() / 5.0;
+    assert!((told["mean"].as_f64().unwrap() - mean).abs() < 1e-12, "{told}");
+    assert!(told["margin_95"].as_f64().unwrap() > 0.0 && told["run_count"] == 5, "{told}");
+    let text = lab.ok(&format!("{line} --seed 3 --seeds 5"));
+    assert!(text.contains(", seeds 3 to 7\n") && text.contains(" of 5 runs\n"), "{text}");
+    let run = lab.run("simulate -n 20 --loss 100% --time-limit 100ms --seeds 2 --seed 8");
+    assert_eq!(run.code, Some(1), "{run:?}");
+    assert!(run.stderr.contains("with seed 8, after 100.0 ms ") && !run.stdout.is_empty());
+}
+
+#[test]
+fn things_happen_at_their_time() {
+    let lab = Lab::new();
+    // Cut in two while the second message is sent, which gets across once that is over.
+    let line = "simulate circular -n 20 --from 1 --messages 3 --interval 1s --seed 1 \
+                --partition 11-20 --at 500ms --heal --at 1500ms --kill 2-6 --at 1900ms";
+    let said = lab.json(line);
+    let time = |at: usize| said["spreads"][at]["time_to_us"]["p100"].as_u64().unwrap();
+    assert!(time(0) < 100_000 && time(1) > 500_000, "{said}");
+    assert_eq!((&said["coverage"], &said["ended"]), (&1.0.into(), &"quiet".into()));
+    let incidents = said["incidents"].as_array().unwrap();
+    let kinds: Vec<&Value> = incidents.iter().map(|incident| &incident["kind"]).collect();
+    assert_eq!(kinds, ["partition", "heal", "kill"]);
+    let killed = incidents[2]["ranges"].as_array().unwrap().iter();
+    let killed = killed.map(|ends| 1 + ends[1].as_u64().unwrap() - ends[0].as_u64().unwrap());
+    assert_eq!(killed.sum::<u64>(), 5, "{incidents:?}");
+    assert!(lab.ok(line).contains("\nafter 500.0 ms: nodes 11-20 are cut off from all others\n"));
+    let error = lab.run("simulate --at 2s --kill 10%").misuses("--at before all");
+    assert!(error.contains("--kill 10% --at 2s"), "{error}");
+    lab.run("simulate -n 20 --kill 21").misuses("a node that there is not");
+}
+
+/// The page in a file, as data.
+fn page_data(page: &str) -> Value {
+    let (_, data) = page.split_once("<script id=\"data\" type=\"application/json\">").unwrap();
+    serde_json::from_str(data.split_once("</script>").unwrap().0).unwrap()
+}
+
+#[test]
+fn the_page_tells_what_the_text_tells_also_of_nodes_that_died() {
+    let lab = Lab::new();
+    let said = lab.json(
+        "simulate random 4 -n 24 --seed 4 --from 1 --kill 5-6 --at 2ms --kill 7 --html page.html",
+    );
+    let page = std::fs::read_to_string(lab.directory().join("page.html")).unwrap();
+    let figures = &page_data(&page)["messages"][0]["figures"];
+    assert_eq!((&said["coverage"], &figures["coverage"]["value"]), (&1.0.into(), &1.0.into()));
+    assert_eq!(figures["coverage"]["have"], said["spreads"][0]["reached"], "{said}");
+    for (of_page, told) in [("copies", "copies"), ("bytes", "bytes")] {
+        assert_eq!(figures[of_page]["value"], said[told], "{of_page}");
+    }
+    for share in ["p50", "p90", "p99", "p100"] {
+        let time = figures["time_to_us"][share]["value"].as_f64();
+        assert_eq!(time, said["spreads"][0]["time_to_us"][share].as_f64(), "{share}");
+    }
+    // Theory is the flood's.
+    lab.ok("simulate -n 24 --strategy push-pull --seed 4 --html page.html");
+    let page = std::fs::read_to_string(lab.directory().join("page.html")).unwrap();
+    assert_eq!(page_data(&page)["messages"][0]["figures"]["copies"]["theory"], Value::Null);
+}
+
+#[test]
+fn a_message_that_was_never_sent_is_nowhere() {
+    let lab = Lab::new();
+    for more in ["", " --seeds 2"] {
+        let run = lab.run(&format!("simulate circular -n 32 --kill 5 --from 5 --seed 1{more}"));
+        assert_eq!(run.code, Some(1), "{run:?}");
+        assert!(run.stderr.contains("1 message had not been sent"), "{run:?}");
+        assert!(!run.stdout.contains("100 %") || !more.is_empty(), "{run:?}");
+    }
+    let run = lab.run("simulate -n 20 --kill 5 --at 10s --time-limit 3s").misuses("too late");
+    assert!(run.contains("raise --time-limit"), "{run}");
+    lab.run(&format!("simulate -n 10 --seed {} --seeds 2", u64::MAX)).misuses("no such seeds");
+    lab.ok(&format!("simulate -n 10 --seed {} --seeds 2", u64::MAX - 1));
+    let said = lab.json("simulate -n 10 --seed 1 --messages 61 --interval 1s --time-limit 2min");
+    assert_eq!(said["ended"], "quiet", "longer than a minute: {said}");
+}
+
+#[test]
+fn on_a_full_topology_copies_go_to_everybody() {
+    let lab = Lab::new();
+    for (nodes, links) in [(8, 28), (400, 1_600)] {
+        let said = lab.json(&format!("simulate full -n {nodes} --partners everybody --seed 1"));
+        assert_eq!(said["graph"]["link_count"], links);
+        // The flood: a copy from each to each.
+        assert_eq!(
+            (&said["copies"], &said["last_delivery_hop"]),
+            (&(nodes * (nodes - 1)).into(), &1.into())
+        );
+    }
+    // A node that forgot the message gets its text again, also where nobody may ask for it.
+    let said = lab.json(
+        "simulate random 3 -n 4 --strategy push-pull --repair off --partners everybody --seed 1 \
+         --kill 3 --at 250ms --start 3 --at 300ms",
+    );
+    assert!(said["everywhere_after_us"].as_u64().unwrap() > 300_000, "{said}");
+}
+
+#[test]
+fn a_node_that_starts_again_got_a_message_when_it_first_did() {
+    let lab = Lab::new();
+    let line = "simulate circular -n 10 --seed 1 --from 1 --kill 5 --at 20ms --start 5 --at 6s";
+    let said = lab.json(line);
+    assert_eq!(said["spreads"][0]["time_to_us"]["p100"], 5_000);
+    assert!(said["everywhere_after_us"].as_u64().unwrap() > 6_000_000);
+}
+
+/// The datagrams in a capture, and whether each was lost; little endian, as we write them.
+fn datagrams(capture: &[u8]) -> Vec<(&[u8], bool)> {
+    let mut rest = capture;
+    let mut found = Vec::new();
+    while !rest.is_empty() {
+        let number = |at: usize| u32::from_le_bytes(rest[at..at + 4].try_into().unwrap()) as usize;
+        let (kind, length) = (number(0), number(4));
+        assert_eq!(number(length - 4), length, "each block ends with its length");
+        if kind == 6 {
+            let packet = &rest[28..28 + number(20)];
+            assert!(packet[0] == 0x45 && packet[9] == 17, "UDP in IPv4");
+            found.push((&packet[28..], rest[..length].windows(4).any(|word| word == b"lost")));
+        }
+        rest = &rest[length..];
+    }
+    found
+}
+
+#[test]
+fn a_capture_has_every_datagram_and_the_pictures_are_those_of_real_networks() {
+    let lab = Lab::new();
+    let read = |name: &str| fs::read(lab.directory().join(name)).unwrap();
+    let line =
+        "simulate -n 12 --seed 1 --loss 30% --capture all.pcapng --dot tree.dot --html page.html";
+    let run = lab.run(line);
+    assert!(run.stderr.contains("tree is drawn in tree.dot\n"), "{run:?}");
+    let said = lab.json(line);
+    let capture = read("all.pcapng");
+    let datagrams = datagrams(&capture);
+    assert!(datagrams.iter().all(|(datagram, _)| datagram.starts_with(&MAGIC)));
+    let control = said["control"]["datagrams"].as_u64().unwrap() as usize;
+    let copies = said["copies"].as_u64().unwrap() as usize;
+    assert!((control + 1..=control + copies).contains(&datagrams.len()), "{}", datagrams.len());
+    let lost = datagrams.iter().filter(|(_, is_lost)| *is_lost).count();
+    assert!((1..datagrams.len() / 2).contains(&lost), "{lost} of {}", datagrams.len());
+    let id = said["spreads"][0]["id"].as_str().unwrap().to_owned();
+    for name in ["tree.dot", "page.html"] {
+        let text = String::from_utf8(read(name)).unwrap();
+        assert!(text.contains(&id) && text.contains("message 1"), "{name}: {text:.500}");
+    }
+    lab.run("simulate --capture all.txt").misuses("another ending");
+    lab.run("simulate --messages 2 --dot tree.dot").misuses("two trees");
+    lab.run("simulate -n 10001 --html page.html").misuses("too many to be seen");
+}

@@ -1,0 +1,4 @@
+//! Topologies: generated shapes and files.
+
+mod files;
+mod shapes;

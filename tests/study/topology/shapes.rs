@@ -1,0 +1,404 @@
+//! Topologies as users see them: shapes, errors, reproducibility, and pictures that Graphviz draws.
+//! The rules inside the generators have their tests beside the code.
+
+mod pictures;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::Write as _;
+use std::process::{Command, Stdio};
+
+use crate::harness::finish;
+use gossip::picture;
+use gossip_sim::topology::kind::ALL;
+use gossip_sim::topology::{Adapted, Error, Graph, Kind, build, measure, neighbours, sample};
+
+fn random(degree: u32) -> Kind {
+    Kind::Random { degree: Some(degree) }
+}
+
+const DEFAULT: Kind = Kind::Random { degree: None };
+
+fn built(kind: Kind, nodes: u32, seed: u64) -> Graph {
+    let (graph, _) = build(kind, nodes, seed).unwrap();
+    assert_sound(&graph, nodes, &format!("{kind}, {nodes} nodes, seed {seed}"));
+    graph
+}
+
+/// The hops from node 1 to the node farthest from it; `None` if some cannot be reached.
+fn farthest(graph: &Graph) -> Option<u32> {
+    measure::distances(graph, 1).into_iter().try_fold(0, |most, hops| Some(most.max(hops?)))
+}
+
+/// Asserts what holds for every topology: it is numbered as promised, simple and connected.
+fn assert_sound(graph: &Graph, nodes: u32, which: &str) {
+    let numbers: Vec<u32> = graph.node_weights().copied().collect();
+    assert_eq!(numbers, (1..=nodes).collect::<Vec<u32>>(), "{which}: numbers");
+    let links = links(graph);
+    assert!(links.iter().all(|(a, b)| a < b), "{which}: a node is linked to itself");
+    assert!(links.is_sorted_by(|a, b| a < b), "{which}: two nodes are linked twice");
+    let ends: usize = (1..=nodes).map(|node| neighbours(graph, node).len()).sum();
+    assert_eq!(ends, 2 * links.len(), "{which}: the sum of degrees");
+    assert!(farthest(graph).is_some(), "{which}: not connected");
+}
+
+fn links(graph: &Graph) -> Vec<(u32, u32)> {
+    let ends = graph.edge_indices().map(|link| graph.edge_endpoints(link).unwrap());
+    ends.map(|(a, b)| (graph[a], graph[b])).collect()
+}
+
+fn degrees(graph: &Graph) -> Vec<usize> {
+    graph.node_weights().map(|&node| neighbours(graph, node).len()).collect()
+}
+
+mod shapes {
+    use super::*;
+
+    #[test]
+    fn a_ring_links_each_node_with_the_next() {
+        assert_eq!(links(&built(Kind::Circular, 1, 0)), []);
+        assert_eq!(links(&built(Kind::Circular, 2, 0)), [(1, 2)]);
+        for nodes in [3, 4, 32, 1000] {
+            let ring = built(Kind::Circular, nodes, 0);
+            assert!(degrees(&ring).iter().all(|&degree| degree == 2));
+            assert_eq!(farthest(&ring), Some(nodes / 2));
+        }
+        assert_eq!(neighbours(&built(Kind::Circular, 32, 0), 1), [2, 32]);
+    }
+
+    #[test]
+    fn random_topologies_are_regular_simple_and_connected() {
+        // Every degree that is possible with up to 14 nodes, and larger ones of each sort.
+        let small = (2..=14).flat_map(|nodes| (1..nodes).map(move |degree| (nodes, degree)));
+        let possible = small.filter(|(n, d)| n * d % 2 == 0 && (*d > 1 || *n == 2));
+        let large = [(64, 2), (64, 3), (64, 31), (64, 32), (64, 62), (64, 63), (65, 32), (65, 34)]
+            .into_iter()
+            .chain([(200, 5), (200, 17), (200, 100), (1000, 2), (1000, 3), (1000, 5)]);
+        for (nodes, degree) in possible.chain(large) {
+            for seed in 0..30 {
+                let graph = built(random(degree), nodes, seed);
+                assert!(
+                    degrees(&graph).iter().all(|&d| d == degree as usize),
+                    "degree {degree}, {nodes} nodes, seed {seed}: not regular"
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn large_random_topologies_are_no_trouble() {
+        for (nodes, degree) in [(10_000, 4), (100_000, 4), (100_000, 2), (1000, 499), (400, 399)] {
+            let graph = built(random(degree), nodes, 1);
+            assert!(degrees(&graph).iter().all(|&d| d == degree as usize));
+        }
+    }
+
+    #[test]
+    fn degree_2_gives_one_single_ring() {
+        for seed in 0..200 {
+            // `built` asserts that it is connected: so it is one ring.
+            let ring = built(random(2), 40, seed);
+            assert_eq!(farthest(&ring), Some(20));
+        }
+    }
+
+    #[test]
+    fn every_ring_of_six_is_about_equally_likely() {
+        // There are 5!/2 = 60; 6,000 seeds give 100 of each, with a standard deviation of 10.
+        let mut seen: BTreeMap<Vec<(u32, u32)>, u32> = BTreeMap::new();
+        for seed in 0..6000 {
+            *seen.entry(links(&built(random(2), 6, seed))).or_default() += 1;
+        }
+        assert_eq!(seen.len(), 60);
+        assert!(seen.values().all(|times| (50..=150).contains(times)), "{:?}", seen.values());
+    }
+
+    #[test]
+    fn every_regular_graph_of_six_nodes_and_degree_3_comes_up() {
+        // There are 70: 60 prisms and 10 in which two threes are linked crosswise.
+        let seen: BTreeSet<_> = (0..3000).map(|seed| links(&built(random(3), 6, seed))).collect();
+        assert_eq!(seen.len(), 70);
+    }
+
+    #[test]
+    fn the_default_degree_is_3_and_adapts() {
+        let adapted = |nodes| {
+            let (graph, adapted) = build(DEFAULT, nodes, 9).unwrap();
+            assert_sound(&graph, nodes, "default");
+            let mut degrees = degrees(&graph);
+            degrees.sort_unstable();
+            (degrees, adapted)
+        };
+        assert_eq!(adapted(1), (vec![0], vec![Adapted::Degree { degree: 0 }]));
+        assert_eq!(adapted(2), (vec![1; 2], vec![Adapted::Degree { degree: 1 }]));
+        assert_eq!(adapted(3), (vec![2; 3], vec![Adapted::Degree { degree: 2 }]));
+        assert_eq!(adapted(4), (vec![3; 4], vec![]));
+        assert_eq!(adapted(16), (vec![3; 16], vec![]));
+    }
+
+    #[test]
+    fn with_an_odd_number_of_nodes_one_has_a_link_more_and_is_named() {
+        let mut named = BTreeSet::new();
+        for nodes in [5, 7, 9, 33] {
+            for seed in 0..50 {
+                let (graph, adapted) = build(DEFAULT, nodes, seed).unwrap();
+                assert_sound(&graph, nodes, "default, odd");
+                let [Adapted::OneMore { node }] = adapted[..] else { panic!("{adapted:?}") };
+                let expected: Vec<usize> =
+                    (1..=nodes).map(|other| if other == node { 4 } else { 3 }).collect();
+                assert_eq!(degrees(&graph), expected, "{nodes} nodes, seed {seed}");
+                named.insert((nodes, node));
+            }
+        }
+        assert!((1..=5).all(|node| named.contains(&(5, node))), "any node may be the one");
+    }
+
+    /// Every shape in sizes of many sorts. `built` asserts that it is simple and connected.
+    #[test]
+    fn every_topology_is_sound_in_every_size_that_it_has() {
+        for entry in &ALL {
+            let kind: Kind = entry.name.parse().unwrap();
+            let sizes = (1..=40).chain([64, 100, 343, 1024]);
+            let able = sizes.filter(|nodes| match build(kind, *nodes, 1) {
+                Ok(_) => (0..5).all(|seed| built(kind, *nodes, seed).node_count() > 0),
+                Err(error) => {
+                    let is_size = matches!(error, Error::NoGrid { .. } | Error::TooFew { .. });
+                    assert!(is_size, "{kind}, {nodes} nodes: {error}");
+                    false
+                }
+            });
+            assert!(able.count() >= 5, "{kind}");
+        }
+    }
+
+    #[test]
+    fn a_draw_that_left_nodes_apart_is_told() {
+        // The chance that a node of 30 is alone is (1 - 0.1)^29, 5 %: most draws leave some, and some none.
+        let sparse = Kind::ErdosRenyi { probability: Some(0.1) };
+        let is_told = |seed: &u64| {
+            let (graph, told) = build(sparse, 30, *seed).unwrap();
+            assert_sound(&graph, 30, "sparse");
+            matches!(told[..], [Adapted::DrawnAnew { .. }])
+        };
+        assert!((10..20).contains(&(0..20).filter(is_told).count()));
+        let hopeless = Kind::ErdosRenyi { probability: Some(0.001) };
+        let refused = build(hopeless, 30, 1).map(|_| ()).unwrap_err();
+        assert_eq!(refused, Error::Apart { kind: hopeless, nodes: 30, draws: 1_000 });
+    }
+
+    #[test]
+    fn an_imperfect_grid_has_a_link_more_for_each_node() {
+        let grid = links(&built(Kind::Grid { dimensions: 2 }, 36, 1));
+        let imperfect = links(&built(Kind::ImperfectGrid { dimensions: 2 }, 36, 1));
+        assert!(grid.iter().all(|link| imperfect.contains(link)));
+        let more = imperfect.len() - grid.len();
+        assert!((18..=20).contains(&more), "{more}");
+    }
+
+    #[test]
+    fn powerlaw_topologies_have_hubs_and_no_loose_ends() {
+        assert_eq!(links(&built(Kind::POWERLAW, 4, 0)).len(), 6);
+        // 20 seeds. The usual degree is 6; with 1,000 nodes, the largest hub had 65 to 159
+        // links over 100 seeds.
+        for seed in 0..20 {
+            let graph = built(Kind::POWERLAW, 1000, seed);
+            let mut degrees = degrees(&graph);
+            degrees.sort_unstable();
+            assert_eq!(links(&graph).len(), 3 * 1000 - 6);
+            assert!(degrees[0] == 3 && degrees[500] <= 5, "seed {seed}: most nodes have few");
+            assert!(degrees[999] >= 50, "seed {seed}: the largest hub has {}", degrees[999]);
+        }
+    }
+}
+
+mod seeds {
+    use super::*;
+
+    const KINDS: [Kind; 7] = [
+        Kind::POWERLAW,
+        DEFAULT,
+        Kind::Random { degree: Some(4) },
+        Kind::ErdosRenyi { probability: None },
+        Kind::SmallWorld { nearest: 4, rewired: 0.1 },
+        Kind::Geometric { radius: None },
+        Kind::Islands { islands: 2 },
+    ];
+
+    #[test]
+    fn the_same_seed_gives_the_same_graph() {
+        for kind in KINDS {
+            for nodes in [6, 33, 300] {
+                assert_eq!(links(&built(kind, nodes, 7)), links(&built(kind, nodes, 7)));
+            }
+        }
+    }
+
+    #[test]
+    fn different_seeds_give_different_graphs() {
+        for kind in KINDS {
+            let graphs: BTreeSet<_> = (0..50).map(|seed| links(&built(kind, 33, seed))).collect();
+            assert_eq!(graphs.len(), 50, "{kind}");
+        }
+    }
+
+    /// These change only if a generator does. Then a seed that somebody wrote down means
+    /// another network, which is a change to tell users of.
+    #[test]
+    fn these_seeds_give_these_graphs() {
+        let written = |kind, nodes| {
+            let links = links(&built(kind, nodes, 1));
+            links.iter().map(|(a, b)| format!("{a}-{b}")).collect::<Vec<_>>().join(" ")
+        };
+        assert_eq!(written(random(3), 8), "1-2 1-3 1-6 2-4 2-7 3-5 3-6 4-5 4-8 5-7 6-8 7-8");
+        assert_eq!(
+            written(Kind::POWERLAW, 7),
+            "1-2 1-3 1-4 1-6 2-3 2-4 2-5 2-6 2-7 3-4 3-5 3-7 4-5 4-6 5-7"
+        );
+        assert_eq!(written(DEFAULT, 5), "1-2 1-4 1-5 2-3 2-5 3-4 3-5 4-5");
+        for (name, nodes, links) in [
+            ("erdos-renyi", 8, "1-6 2-3 2-4 2-5 2-7 3-4 3-5 4-7 4-8 5-7 5-8 6-7 6-8 7-8"),
+            (
+                "small-world:4,0.5",
+                8,
+                "1-2 1-6 1-7 1-8 2-3 2-4 2-6 2-8 3-6 3-7 4-5 4-8 5-6 5-7 5-8 7-8",
+            ),
+            ("geometric", 8, "1-3 1-4 1-5 2-3 2-4 3-4 3-5 3-6 3-7 4-6 4-7 5-6 5-7 6-7 6-8 7-8"),
+            ("islands:2", 9, "1-2 1-3 1-4 1-8 2-3 2-4 3-4 5-6 5-8 5-9 6-7 6-9 7-8 7-9 8-9"),
+            (
+                "imperfect-grid",
+                9,
+                "1-2 1-4 1-7 2-3 2-4 2-5 3-6 3-9 4-5 4-7 5-6 5-7 5-8 6-8 6-9 7-8 8-9",
+            ),
+        ] {
+            assert_eq!(written(name.parse().unwrap(), nodes), links, "{name}");
+        }
+        assert_eq!(sample(1000, 5, 4, 1), [434, 219, 886, 591]);
+    }
+}
+
+/// The document lists every topology and its parameters, as the help of commands does.
+#[test]
+fn the_document_describes_every_topology() {
+    let document = include_str!("../../../docs/topologies.md");
+    let rows: Vec<&str> = document.lines().filter(|line| line.starts_with("| `")).collect();
+    assert_eq!(rows.len(), ALL.len(), "{rows:?}");
+    for entry in &ALL {
+        let is_meant = |row: &&&str| row[3..].split(['[', '`', ':']).next() == Some(entry.name);
+        let row = rows.iter().find(is_meant).expect(entry.name);
+        let about = entry
+            .about
+            .replace(", drawn until all are connected", "")
+            .replace(", drawn at random", "");
+        assert!(row.contains(&about), "{row} does not say: {about}");
+        for parameter in entry.parameters {
+            let (least, most) = parameter.range;
+            let range = match parameter.default {
+                Some(_) => format!("{} {least} to {most}", parameter.name),
+                None if parameter.is_whole => format!("{} from {least}", parameter.name),
+                None => format!("{} up to {most}", parameter.name),
+            };
+            let default = parameter.default_text();
+            let default = default.split([',']).next().unwrap().split(" for ").next().unwrap();
+            assert!(row.contains(&range) && row.contains(default), "{row}: {range}, {default}");
+        }
+    }
+}
+
+mod errors {
+    use super::*;
+
+    fn error(kind: Kind, nodes: u32) -> Error {
+        build(kind, nodes, 1).map(|_| ()).unwrap_err()
+    }
+
+    #[test]
+    fn an_impossible_topology_is_refused_with_the_reason() {
+        assert_eq!(error(random(0), 8), Error::NoLinks);
+        assert_eq!(error(random(1), 3), Error::OnlyPairs { nodes: 3 });
+        assert_eq!(error(random(1), 8), Error::OnlyPairs { nodes: 8 });
+        assert_eq!(error(random(1), 1), Error::DegreeTooHigh { degree: 1, nodes: 1 });
+        assert_eq!(error(random(8), 8), Error::DegreeTooHigh { degree: 8, nodes: 8 });
+        assert_eq!(error(random(9), 8), Error::DegreeTooHigh { degree: 9, nodes: 8 });
+        assert_eq!(error(random(3), 5), Error::OddEnds { degree: 3, nodes: 5 });
+        let powerlaw = Error::TooFew { kind: Kind::POWERLAW, nodes: 3, least: 4 };
+        assert_eq!(error(Kind::POWERLAW, 3), powerlaw);
+        let odd = Kind::SmallWorld { nearest: 3, rewired: 0.1 };
+        assert_eq!(error(odd, 16), Error::OddNearest { nearest: 3 });
+        let near = vec![(30, vec![5, 6]), (32, vec![4, 8])];
+        let grid = Kind::Grid { dimensions: 2 };
+        assert_eq!(error(grid, 31), Error::NoGrid { kind: grid, nodes: 31, near });
+        assert_eq!(error(random(60_000), 65_000), Error::TooManyLinks { links: 1_950_000_000 });
+        for kind in [Kind::Circular, Kind::POWERLAW, DEFAULT, random(0), random(3)] {
+            assert_eq!(error(kind, 0), Error::NoNodes);
+        }
+    }
+
+    #[test]
+    fn topologies_at_the_limit_of_the_possible_are_built() {
+        assert_eq!(links(&built(random(1), 2, 1)), [(1, 2)]);
+        assert_eq!(links(&built(random(7), 8, 1)).len(), 28);
+        assert_eq!(links(&built(random(2), 3, 1)).len(), 3);
+        assert_eq!(links(&built(Kind::POWERLAW, 4, 1)).len(), 6);
+    }
+
+    #[test]
+    fn reasons_are_in_lower_case_and_without_a_full_stop() {
+        let reasons = [
+            (Error::NoNodes, "a network has at least one node"),
+            (Error::NoLinks, "no node would have a neighbour to pass messages on to"),
+            (
+                Error::OnlyPairs { nodes: 8 },
+                "nodes would be linked in pairs, which stay apart from one another",
+            ),
+            (
+                Error::DegreeTooHigh { degree: 9, nodes: 8 },
+                "a node has at most 7 others to link to",
+            ),
+            (
+                Error::OddEnds { degree: 3, nodes: 5 },
+                "each link has two ends, and 5 × 3 ends is an odd number",
+            ),
+            (Error::TooFew { kind: Kind::POWERLAW, nodes: 3, least: 4 }, "it has at least 4 nodes"),
+            (Error::TooManyLinks { links: 30_000_000 }, "no more than 20000000 are allowed"),
+        ];
+        for (error, reason) in reasons {
+            assert_eq!(error.to_string(), reason);
+        }
+    }
+}
+
+mod samples {
+    use super::*;
+
+    #[test]
+    fn a_sample_is_of_others_and_each_at_most_once() {
+        for node in 1..=100 {
+            let drawn = sample(100, node, 16, 3);
+            let different: BTreeSet<u32> = drawn.iter().copied().collect();
+            assert_eq!(different.len(), 16);
+            assert!(different.iter().all(|other| (1..=100).contains(other) && *other != node));
+            assert_eq!(drawn, sample(100, node, 16, 3), "same arguments, same sample");
+            assert_ne!(drawn, sample(100, node, 16, 4), "another seed, another sample");
+        }
+    }
+
+    #[test]
+    fn a_sample_of_a_small_network_is_all_others() {
+        assert!(sample(1, 1, 16, 3).is_empty());
+        let mut drawn = sample(9, 4, 16, 3);
+        drawn.sort_unstable();
+        assert_eq!(drawn, [1, 2, 3, 5, 6, 7, 8, 9]);
+    }
+
+    #[test]
+    fn all_others_are_about_equally_likely() {
+        // 1,000 nodes draw 16 each: every node is drawn 16 times on average, with a standard
+        // deviation of 4.
+        let mut times = [0; 1000];
+        for node in 1..=1000 {
+            for other in sample(1000, node, 16, 5) {
+                times[other as usize - 1] += 1;
+            }
+        }
+        assert!(times.iter().all(|times| (2..=40).contains(times)), "{times:?}");
+    }
+}

@@ -1,0 +1,12 @@
+//! The Wireshark dissector and the script that captures: `scripts/gossip.lua`, `scripts/capture`.
+//!
+//! The dissector's output is compared with the program itself: its source, its parser, and its
+//! nodes.
+
+mod capture;
+mod examples;
+mod mutated;
+mod released;
+mod source;
+mod traffic;
+mod tshark;
