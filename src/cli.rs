@@ -21,17 +21,15 @@ mod limit_options;
 mod output;
 mod progress;
 mod render;
+mod study;
 mod survey;
 
 use args::network_choice;
-use command::by_hand::{key_file, run_node};
-use command::networks::{status, wait_network};
 use command::nodes::several;
-use command::study::{aggregate_network, compare_strategies, run_experiment, simulate};
-use command::trace_message::wait_message;
 use command::{
-    fault_lab, get_messages, list_peers, networks, nodes, plot_network, send_message,
-    start_network, trace_message, watch_network,
+    aggregate_network, compare_strategies, fault_lab, get_messages, list_peers, merge_results,
+    networks, new_key, nodes, plot_network, run_experiment, run_node, send_message, simulate,
+    start_network, status, trace_message, wait_message, wait_network, watch_network,
 };
 pub use error::Error;
 use gossip_node::runtime::clock;
@@ -178,8 +176,8 @@ enum Command {
     #[command(after_help = run_experiment::EXAMPLES)]
     RunExperiment(run_experiment::Args),
     /// Put together the results that parts of an experiment left
-    #[command(after_help = run_experiment::MERGE_EXAMPLES)]
-    MergeResults(run_experiment::MergeArgs),
+    #[command(after_help = merge_results::EXAMPLES)]
+    MergeResults(merge_results::Args),
     /// Set what a node brings into aggregations
     #[command(after_help = nodes::VALUE_EXAMPLES)]
     SetValue(nodes::ValueArgs),
@@ -191,8 +189,8 @@ enum Command {
     #[command(after_help = run_node::EXAMPLES)]
     RunNode(run_node::Args),
     /// Make a key file for the nodes of one network
-    #[command(after_help = key_file::EXAMPLES)]
-    NewKey(key_file::Args),
+    #[command(after_help = new_key::EXAMPLES)]
+    NewKey(new_key::Args),
     /// Have a shell complete commands, options, nodes, networks and messages
     #[command(after_help = completions::EXAMPLES)]
     Completions(completions::Args),
@@ -366,9 +364,9 @@ fn carry_out(command: &Command, global: &Global) -> Result<(), Error> {
         Command::Simulate(args) => simulate::run(global, args),
         Command::CompareStrategies(args) => compare_strategies::run(global, args),
         Command::RunExperiment(args) => run_experiment::run(global, args),
-        Command::MergeResults(args) => run_experiment::merge(global, args),
+        Command::MergeResults(args) => merge_results::run(global, args),
         Command::RunNode(args) => run_node::run(global, args),
-        Command::NewKey(args) => key_file::run(global, args),
+        Command::NewKey(args) => new_key::run(global, args),
         Command::Completions(args) => completions::run(args),
         Command::Man(args) => man_pages::run(global, args),
         Command::Help(args) => help::run(args),

@@ -11,6 +11,7 @@
 mod api;
 pub mod cli;
 mod compat;
+mod experiment;
 pub mod network;
 pub mod picture;
 

@@ -22,8 +22,6 @@ use crate::compat::networks::OldNetwork;
 use crate::network::{self, Record, StateDir, StopReport};
 
 pub(crate) mod reconfigure;
-pub(crate) mod status;
-pub(crate) mod wait_network;
 
 use reconfigure::rewiring_text;
 
@@ -124,7 +122,7 @@ pub(crate) fn show(global: &Global, args: &ShowArgs) -> Result<(), Error> {
 }
 
 /// `14 of 16 up, 1 down, 1 removed`.
-fn states_text<T>(nodes: &[Asked<T>]) -> String {
+pub(super) fn states_text<T>(nodes: &[Asked<T>]) -> String {
     let with = |state| nodes.iter().filter(|node| node.state == state).count();
     let mut text = format!("{} of {} up", with(NodeState::Up), nodes.len());
     for state in [NodeState::Silent, NodeState::Paused, NodeState::Down, NodeState::Removed] {

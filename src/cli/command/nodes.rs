@@ -2,7 +2,7 @@
 
 use gossip_protocol::{NodeId, PartnerChoice};
 
-use super::study::aggregate_network::{self, node_values};
+use super::aggregate_network::{self, node_values};
 use crate::api::{Change, NodeChanged};
 use crate::cli::render::{fault_text, nodes_text};
 use crate::cli::{Error, Global, args, launched, output};

@@ -18,8 +18,6 @@ use crate::cli::render::{Style, count, listing};
 use crate::cli::{Error, Global, args, output, survey};
 use crate::network::{Record, StateDir};
 
-pub(crate) mod wait_message;
-
 /// How many of a node's last messages are looked at to find the one that was sent last: they
 /// arrive in another order than they were sent. So few that they fit a page.
 const LAST_MESSAGES: u64 = 4;
@@ -80,12 +78,12 @@ impl Args {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Wanted {
+pub(super) enum Wanted {
     Last,
     Id(MessageId),
 }
 
-fn wanted(text: &str) -> Result<Wanted, String> {
+pub(super) fn wanted(text: &str) -> Result<Wanted, String> {
     if text == "last" {
         return Ok(Wanted::Last);
     }
@@ -102,7 +100,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         show(global, args, &record, &traces)?;
     }
     let Some(expected) = args.expect_coverage else { return Ok(()) };
-    traces.iter().try_for_each(|trace| wait_message::check(trace, expected))
+    traces.iter().try_for_each(|trace| super::wait_message::check(trace, expected))
 }
 
 fn show(global: &Global, args: &Args, record: &Record, traces: &[Trace]) -> Result<(), Error> {
@@ -135,7 +133,7 @@ pub(crate) fn last(record: &Record) -> Result<Option<Trace>, Error> {
 }
 
 /// Asks for each message once, in the order in which they were named.
-fn traces(record: &Record, wanted: &[Wanted]) -> Result<Vec<Trace>, Error> {
+pub(super) fn traces(record: &Record, wanted: &[Wanted]) -> Result<Vec<Trace>, Error> {
     let mut ids: Vec<MessageId> = Vec::new();
     for wanted in wanted {
         let id = match wanted {

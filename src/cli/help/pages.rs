@@ -1,7 +1,7 @@
 //! Pages on subjects that several commands share: `gossip help topologies`.
 
 use crate::cli::args::{strategy_options, topology_choice};
-use crate::cli::command::study::run_experiment;
+use crate::cli::command::run_experiment;
 use crate::cli::limit_options;
 
 /// A page of help.

@@ -1,0 +1,101 @@
+//! How messages spread through a simulated network, told as real nodes tell it: the same pictures are drawn of both.
+
+use std::time::Duration;
+
+use gossip_protocol::{MessageId, NodeId, Spreading, Wall};
+use gossip_sim::analysis::spread::{Faults, NodeState, Past, Period, Said, Trace};
+use gossip_sim::simulator::experiment::{Chosen, Incident, Outcome};
+use gossip_sim::simulator::{Life, Simulation};
+
+use crate::cli::study::processes::others;
+
+/// The trace of each message that a node holds, or held when it died.
+pub(crate) fn traces(
+    simulation: &Simulation,
+    spreading: Spreading,
+    outcome: &Outcome,
+) -> Vec<Trace> {
+    let faults = faults(simulation, outcome);
+    let is_change = |(_, incident): &(_, Incident)| matches!(incident, Incident::SetStrategy(_));
+    let changes = outcome.incidents.iter().any(is_change);
+    let trace = |id: MessageId| {
+        let said = (1..=simulation.nodes()).map(|node| said(simulation, node, id)).collect();
+        let trace = Trace::of("simulated", id, said, &faults);
+        let trace = trace?.spread_by(Some(spreading));
+        Some(if changes { trace.spread_in_several_ways() } else { trace })
+    };
+    outcome.messages.iter().filter_map(|course| trace(course.id)).collect()
+}
+
+/// The answer of a node about its links and a message. A dead one answers as it was when it died.
+fn said(simulation: &Simulation, node: u32, id: MessageId) -> Said {
+    let state = match simulation.life(node) {
+        Life::Up => NodeState::Up,
+        Life::Paused => NodeState::Paused,
+        Life::Left => NodeState::Removed,
+        Life::Waiting | Life::Crashed => NodeState::Down,
+    };
+    let links = simulation.node(node).filter(|_| state == NodeState::Up);
+    Said {
+        node: NodeId(node),
+        state,
+        holding: simulation.node_at_last(node).map(|node| node.holding(id)),
+        peers: links.map(|node| node.peers()).unwrap_or_default(),
+    }
+}
+
+/// The troubles of the network, with their times.
+fn faults(simulation: &Simulation, outcome: &Outcome) -> Faults {
+    let mut past = Past::default();
+    let added = |(_, incident): &(_, Incident)| {
+        if let Incident::Add(added) = incident { *added } else { 0 }
+    };
+    let mut last = simulation.nodes().saturating_sub(
+        outcome.incidents.iter().filter(|(after, _)| *after <= outcome.elapsed).map(added).sum(),
+    );
+    for (after, incident) in &outcome.incidents {
+        let now = simulation.wall(outcome.warm_up + *after);
+        let lasts = Period { from: now, until: None };
+        let mut away = |nodes: &Chosen, state: Option<NodeState>| {
+            for node in numbers(nodes) {
+                let own = past.away.iter_mut().filter(|(_, other, _)| *other == node);
+                own.for_each(|(period, ..)| end(period, now));
+                past.away.extend(state.map(|state| (lasts, node, state)));
+            }
+        };
+        match incident {
+            Incident::Kill(nodes) => away(nodes, Some(NodeState::Down)),
+            Incident::Pause(nodes) => away(nodes, Some(NodeState::Paused)),
+            Incident::Remove(nodes) => away(nodes, Some(NodeState::Removed)),
+            Incident::Start(nodes) | Incident::Resume(nodes) => away(nodes, None),
+            Incident::Add(added) => {
+                let before = Period { from: simulation.wall(Duration::ZERO), until: Some(now) };
+                let nodes = (last + 1..=last + added).map(NodeId);
+                past.away.extend(nodes.map(|node| (before, node, NodeState::Down)));
+                last += added;
+            }
+            Incident::Partition(Chosen::Nodes(nodes)) => {
+                let groups = vec![nodes.clone(), others(nodes, simulation.nodes())];
+                past.faults.push((lasts, Faults { partitions: vec![groups], ..Faults::default() }));
+            }
+            Incident::Heal => past.faults.iter_mut().for_each(|(period, _)| end(period, now)),
+            // Links that lose some datagrams are drawn like others.
+            Incident::Partition(Chosen::Share(_))
+            | Incident::Links { .. }
+            | Incident::Rewire(_)
+            | Incident::SetStrategy(_) => {}
+        }
+    }
+    let in_force = past.faults.iter().filter(|(period, _)| period.until.is_none());
+    let partitions = in_force.flat_map(|(_, faults)| faults.partitions.clone()).collect();
+    Faults { partitions, past, ..Faults::default() }
+}
+
+fn end(period: &mut Period, now: Wall) {
+    period.until.get_or_insert(now);
+}
+
+fn numbers(nodes: &Chosen) -> Vec<NodeId> {
+    let Chosen::Nodes(ranges) = nodes else { return Vec::new() };
+    ranges.iter().flat_map(|(first, last)| (*first..=*last).map(NodeId)).collect()
+}

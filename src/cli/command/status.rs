@@ -1,0 +1,93 @@
+//! `status`: how all networks are, in three lines each.
+
+use gossip_sim::analysis::spread::{NodeState, Overlay, Trace};
+
+use super::networks::{ports_text, states_text};
+use crate::api;
+use crate::cli::command::{plot_network, trace_message};
+use crate::cli::render::spread_text::covered;
+use crate::cli::render::{escape, fault_text, links_text};
+use crate::cli::survey;
+use crate::cli::{Error, Global, output};
+use crate::compat::networks::OldNetwork;
+use crate::network::{Record, StateDir};
+
+pub(crate) const EXAMPLES: &str = "\
+Examples:
+  gossip status
+  gossip status --network ring
+
+Shows all of your networks, or the one that is named: which nodes are up, whether they fell into pieces, the faults in force, and how many nodes
+have the newest message.";
+
+/// Shows each network, or the one that somebody named.
+pub(crate) fn run(global: &Global) -> Result<(), Error> {
+    let state = StateDir::from_env()?;
+    let networks: Vec<_> = match global.is_named {
+        true => vec![(global.network.clone(), state.load(&global.network).map_err(Error::from))],
+        false => {
+            let current =
+                state.list()?.into_iter().map(|(name, record)| (name, record.map_err(Error::from)));
+            let old = OldNetwork::all(&state).into_iter();
+            current.chain(old.map(|old| (old.record.name.clone(), Err(old.unusable())))).collect()
+        }
+    };
+    if networks.is_empty() && !global.json {
+        output::note("you have no networks; `gossip start-network` starts one");
+        return Ok(());
+    }
+    let (mut texts, mut documents) = (Vec::new(), Vec::new());
+    for (name, record) in networks {
+        let (text, document) = match record {
+            Ok(record) => one(&record),
+            Err(error) if global.is_named => return Err(error),
+            Err(error) => {
+                let reason = error.on_one_line();
+                (
+                    format!("{name}  broken: {reason}\n"),
+                    api::Health::Broken { network: name, broken: reason },
+                )
+            }
+        };
+        texts.push(text);
+        documents.push(document);
+    }
+    output::answer(global, &api::Overview { networks: documents }, &texts.join("\n"))
+}
+
+/// A network's three lines, and the same for programs.
+fn one(record: &Record) -> (String, api::Health) {
+    let nodes = survey::all(record, survey::peers);
+    let components =
+        Overlay::of(&plot_network::said(nodes.clone()), &[], &survey::faults(record)).components();
+    let pieces = if components > 1 { format!(", in {components} pieces") } else { String::new() };
+    // A network that does not answer is shown by its first line.
+    let last = trace_message::last(record).ok().flatten();
+    let text = format!(
+        "{}  {}, {}, ports {}\n  faults        {}\n  last message  {}\n",
+        record.name,
+        links_text(record),
+        states_text(&nodes) + &pieces,
+        ports_text(record),
+        faults_text(record),
+        last.as_ref().map_or("none".into(), last_text),
+    );
+    let document = api::Health::Running {
+        network: record.name.clone(),
+        node_count: nodes.len(),
+        up: nodes.iter().filter(|node| node.state == NodeState::Up).count(),
+        components,
+        faults: fault_text::json(&record.faults),
+        last_message: last.as_ref().map(api::Reach::of),
+    };
+    (text, document)
+}
+
+fn faults_text(record: &Record) -> String {
+    let faults: Vec<String> = record.faults.iter().map(fault_text::one).collect();
+    if faults.is_empty() { "none".into() } else { faults.join("; ") }
+}
+
+fn last_text(trace: &Trace) -> String {
+    format!("{} {}: {}", trace.id, escape::excerpt(&trace.text), covered(trace.figures.coverage))
+}

@@ -1,0 +1,1 @@
+//! Experiments: scenarios, sweeps, shards and results, on the simulator or on processes.
