@@ -1,58 +1,38 @@
-//! The source text itself: what must not appear where, and which way dependencies point.
+//! The source layout: which code is pure, and which way dependencies point.
 //!
-//! Lints see one function at a time; these rules are about files and their places.
+//! Cargo enforces the dependencies between crates. These tests cover those inside a crate.
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
+use std::process::Command;
 
 mod cycles;
 
-/// Modules in which the same inputs give the same outputs, always.
-const PURE: [&str; 8] =
-    ["codec", "measurement", "metrics", "picture", "protocol", "sim", "spread", "topology"];
-
-/// The package of the modules `protocol` and `codec`.
 const PROTOCOL: &str = "protocol/src";
 
-/// What that package may depend on: nothing that reads a clock, opens a socket, starts a thread.
+/// The source directories of the three libraries and the program.
+const CRATES: [&str; 4] = [PROTOCOL, "node/src", "sim/src", "src"];
+
+/// Code whose output depends on its input alone.
+const PURE: [&str; 4] = [PROTOCOL, "sim/src", "src/picture", "src/picture.rs"];
+
+/// The protocol's dependencies. None reads a clock, opens a socket or starts a thread.
 const PROTOCOL_DEPENDENCIES: [&str; 7] =
     ["bincode", "blake3", "rand", "schemars", "serde", "smallvec", "thiserror"];
 
-/// The modules of ours that each may use; the map in `docs/architecture.md`.
-const ARROWS: [(&str, &[&str]); 12] = [
-    ("codec", &[]),
-    ("metrics", &[]),
-    ("topology", &[]),
-    ("picture", &["protocol", "spread", "topology"]),
-    ("protocol", &["codec"]),
-    ("sim", &["metrics", "protocol", "topology"]),
-    ("measurement", &["metrics", "protocol", "sim"]),
-    ("spread", &["metrics", "protocol", "topology"]),
-    ("control", &["codec", "protocol"]),
-    ("runtime", &["control", "protocol"]),
-    ("network", &["codec", "control", "protocol", "runtime", "topology"]),
-    (
-        "cli",
-        &[
-            "codec",
-            "control",
-            "measurement",
-            "metrics",
-            "network",
-            "picture",
-            "protocol",
-            "runtime",
-            "sim",
-            "spread",
-            "topology",
-        ],
-    ),
+/// The program's modules, and the others that each may use.
+const PROGRAM: [(&str, &[&str]); 6] = [
+    ("picture", &[]),
+    ("network", &[]),
+    ("experiment", &["compat", "network"]),
+    ("api", &["compat", "experiment", "network"]),
+    ("compat", &["api", "cli", "network"]),
+    ("cli", &["api", "compat", "experiment", "network", "picture"]),
 ];
 
-/// The parts of the protocol's package that each may use. Membership, broadcast and aggregation know nothing
-/// of each other; only the node and the code for tests know them.
+/// The same for the protocol. Only `node` connects membership, broadcast and aggregation.
 const PARTS: [(&str, &[&str]); 9] = [
     ("time", &[]),
     ("ids", &["time"]),
@@ -65,7 +45,7 @@ const PARTS: [(&str, &[&str]); 9] = [
     ("aggregation", &["datagram", "effects", "ids", "report", "time"]),
 ];
 
-/// Words that stand for sockets, threads, clocks, output, files, hidden dice and locks.
+/// Words that stand for sockets, threads, clocks, output, files, hidden randomness and locks.
 const IMPURE: [&str; 37] = [
     "UdpSocket",
     "TcpStream",
@@ -121,19 +101,14 @@ impl Source {
             .join("\n")
     }
 
-    /// The module of `gossip` that it belongs to.
-    fn module(&self) -> String {
-        if let Ok(below) = self.path.strip_prefix(root().join(PROTOCOL)) {
-            let is_codec = below.ends_with("codec.rs");
-            return if is_codec { "codec" } else { "protocol" }.to_owned();
-        }
-        let below = self.path.strip_prefix(root().join("src")).unwrap();
-        let first = below.iter().next().unwrap().to_str().unwrap();
-        first.trim_end_matches(".rs").to_owned()
+    /// Its top-level module in the crate with this source directory.
+    fn module(&self, directory: &str) -> String {
+        let below = self.path.strip_prefix(root().join(directory)).unwrap();
+        below.iter().next().unwrap().to_str().unwrap().trim_end_matches(".rs").to_owned()
     }
 
     fn is_pure(&self) -> bool {
-        PURE.contains(&self.module().as_str())
+        PURE.iter().any(|path| self.path.starts_with(root().join(path)))
     }
 }
 
@@ -157,11 +132,8 @@ fn sources(directory: &str) -> Vec<Source> {
     found
 }
 
-/// The code of both packages.
 fn code_sources() -> Vec<Source> {
-    let mut found = sources("src");
-    found.extend(sources(PROTOCOL));
-    found
+    CRATES.into_iter().flat_map(sources).collect()
 }
 
 /// The words of a text.
@@ -182,9 +154,9 @@ fn pure_modules_touch_nothing_outside() {
         let code = source.code();
         let used: BTreeSet<&str> = words(&code).filter(|word| IMPURE.contains(word)).collect();
         found.extend(used.iter().map(|word| format!("{}: {word}", source.path.display())));
-        for dice in ["rand::rng(", "rand::random", "rand::make_rng", "std::io", "static mut"] {
-            if code.contains(dice) {
-                found.push(format!("{}: {dice}", source.path.display()));
+        for path in ["rand::rng(", "rand::random", "rand::make_rng", "std::io", "static mut"] {
+            if code.contains(path) {
+                found.push(format!("{}: {path}", source.path.display()));
             }
         }
     }
@@ -214,64 +186,78 @@ fn pure_modules_walk_no_hash_map() {
     assert_none("the order of these is not reproducible", &found);
 }
 
-#[test]
-fn dependencies_point_one_way() {
-    let mut found = Vec::new();
-    for source in code_sources() {
-        let module = source.module();
-        let Some((_, allowed)) = ARROWS.iter().find(|(name, _)| *name == module) else {
-            assert!(
-                ["lib", "main"].contains(&module.as_str()),
-                "{module} is in no arrow of tests/tidy.rs"
-            );
-            continue;
-        };
-        let code = source.code();
-        // In its package `crate` is the module.
-        let is_own = module == "protocol";
-        assert!(
-            is_own || !code.contains("crate::{"),
-            "{}: one `use crate::…` per module",
-            source.path.display()
-        );
-        for part in code.split("crate::").skip(1) {
-            let target = words(part).next().unwrap_or_default();
-            if !is_own && target != module && !allowed.contains(&target) {
-                found.push(format!("{} uses {target}", source.path.display()));
-            }
-        }
-    }
-    for source in sources(PROTOCOL) {
-        if source.module() == "codec" && source.code().contains("super::") {
-            found.push(format!("{} uses protocol", source.path.display()));
-        }
-    }
-    assert_none("arrows that turn round", &found);
-}
-
-#[test]
-fn parts_of_the_protocol_know_only_what_is_below_them() {
-    let mut found = Vec::new();
-    let mut seen = BTreeSet::new();
-    for source in sources(PROTOCOL) {
-        let below = source.path.strip_prefix(root().join(PROTOCOL)).unwrap();
-        let first = below.iter().next().unwrap().to_str().unwrap();
-        let part = first.trim_end_matches(".rs").to_owned();
-        let Some((name, allowed)) = PARTS.iter().find(|(name, _)| *name == part) else {
-            assert!(["lib", "node", "testing"].contains(&&*part), "{part} is in no arrow");
+/// Checks each `crate::` path in a crate against `layers`. Modules in `top` may use any other.
+#[track_caller]
+fn assert_layers(directory: &str, layers: &[(&str, &[&str])], top: &[&str]) {
+    let (mut found, mut seen) = (Vec::new(), BTreeSet::new());
+    for source in sources(directory) {
+        let module = source.module(directory);
+        let Some((name, allowed)) = layers.iter().find(|(name, _)| *name == module) else {
+            assert!(top.contains(&module.as_str()), "add {module} to the layers of {directory}");
             continue;
         };
         seen.insert(*name);
         let code = source.code();
+        assert!(!code.contains("crate::{"), "{}: one `use` per module", source.path.display());
         for used in code.split("crate::").skip(1) {
             let target = words(used).next().unwrap_or_default();
-            if target != part && !allowed.contains(&target) {
+            if target != module && !allowed.contains(&target) {
                 found.push(format!("{} uses {target}", source.path.display()));
             }
         }
     }
-    assert_eq!(seen.len(), PARTS.len(), "a part is gone: {seen:?}");
-    assert_none("parts that know too much", &found);
+    assert_eq!(seen.len(), layers.len(), "a module is missing: {seen:?}");
+    assert_none("forbidden dependencies", &found);
+}
+
+#[test]
+fn dependencies_in_the_program_point_one_way() {
+    assert_layers("src", &PROGRAM, &["lib", "main"]);
+}
+
+#[test]
+fn dependencies_in_the_protocol_point_one_way() {
+    assert_layers(PROTOCOL, &PARTS, &["inspect", "lib", "node", "testing"]);
+}
+
+#[test]
+fn the_experiment_engine_uses_no_terminal() {
+    let banned = ["clap", "indicatif", "println", "eprintln", "stdout", "stderr"];
+    let files = sources("src/experiment").into_iter().chain(sources("src/experiment.rs"));
+    let found: Vec<String> = files
+        .filter(|source| words(&source.code()).any(|word| banned.contains(&word)))
+        .map(|source| source.path.display().to_string())
+        .collect();
+    assert_none("files that use the terminal", &found);
+}
+
+/// The packages that `package` needs at run time, each followed by its enabled features.
+fn dependency_tree(package: &str) -> String {
+    let mut cargo = Command::new(env!("CARGO"));
+    cargo.args(["tree", "--frozen", "--edges=normal", "--prefix=none", "--format={p} {f}"]);
+    let output = cargo.args(["--package", package]).current_dir(root()).output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8(output.stdout).unwrap()
+}
+
+#[test]
+fn the_libraries_do_not_compile_the_dependencies_of_the_cli() {
+    for library in ["gossip-network-node", "gossip-network-sim"] {
+        let tree = dependency_tree(library);
+        let names: BTreeSet<&str> =
+            tree.lines().filter_map(|line| line.split(' ').next()).collect();
+        assert!(names.contains("gossip-network-protocol"), "{tree}");
+        for name in ["clap", "plotters", "procfs", "gossip-network"] {
+            assert!(!names.contains(name), "{library} depends on {name}");
+        }
+    }
+}
+
+#[test]
+fn the_program_enables_no_testing_feature() {
+    let tree = dependency_tree("gossip-network");
+    assert!(tree.contains("inspect"), "{tree}");
+    assert!(!tree.lines().any(|line| line.rsplit(' ').next().unwrap().contains("testing")));
 }
 
 #[test]
@@ -290,12 +276,7 @@ fn the_protocol_depends_on_little() {
 #[test]
 fn one_module_knows_each_of_these() {
     let mut found = Vec::new();
-    let known = [
-        ("bincode", "codec.rs"),
-        ("gossip_protocol", "src/lib.rs"), // all others say `crate::protocol`
-        ("Instant", "clock.rs"),
-        ("SystemTime", "clock.rs"),
-    ];
+    let known = [("bincode", "codec.rs"), ("Instant", "clock.rs"), ("SystemTime", "clock.rs")];
     for (word, place) in known {
         for source in code_sources() {
             if !source.path.ends_with(place) && words(&source.code()).any(|used| used == word) {
@@ -357,7 +338,7 @@ fn one_spelling_one_word() {
         let text = source.text.to_lowercase().replace(&format!(".{american}s("), "");
         let unfinished =
             ["todo!", "unimplemented!", "fixme"].iter().any(|word| text.contains(word));
-        if text.contains(american) || (unfinished && !source.path.ends_with("tidy.rs")) {
+        if text.contains(american) || (unfinished && !source.path.ends_with("architecture.rs")) {
             found.push(source.path.display().to_string());
         }
     }
@@ -403,6 +384,8 @@ fn the_top_level_is_what_convention_wants() {
         "README.md",
         "src",
         "protocol",
+        "node",
+        "sim",
         "scripts",
         "tests",
         "LICENSE",

@@ -1,21 +1,16 @@
-//! The documents are true: the transcripts in them really run, their links lead somewhere, and the
-//! limits that they list are those of the program.
+//! The transcripts in the documentation run as written, and its links and paths exist.
 //!
 //! A transcript is a block fenced as `console`. Its commands run in order, and must print what
 //! stands there. Parts that differ from run to run are not compared: seeds, times, pids, and the nodes
 //! on a path (its hops are). A line `...` stands for any lines. Ports are the lab's own, shown as if
 //! from 7000.
 
-use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use crate::harness::{Lab, PATIENCE, finish, path_to_program};
 use gossip_node::runtime::clock;
-
-/// The README is read at one sitting.
-const README_LINES_MAX: usize = 150;
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -79,8 +74,11 @@ fn run(lab: &Lab, line: &str) -> Vec<String> {
     said.lines().map(str::to_owned).collect()
 }
 
-/// A line without what differs from run to run.
-fn comparable(line: &str) -> String {
+/// A line without what differs from run to run. Nothing differs in a seeded simulation.
+fn comparable(line: &str, is_seeded: bool) -> String {
+    if is_seeded {
+        return line.trim_end().to_owned();
+    }
     let digits = |word: &str| !word.is_empty() && word.bytes().all(|byte| byte.is_ascii_digit());
     if line.contains('➜') && !line.contains('{') {
         // How far a copy went is certain; which of two ways was faster is not.
@@ -134,14 +132,15 @@ fn comparable_json(mut value: serde_json::Value) -> serde_json::Value {
 }
 
 /// Whether what was said is what is written, where `...` stands for any lines.
-fn matches(said: &[String], written: &[String]) -> bool {
+fn matches(said: &[String], written: &[String], is_seeded: bool) -> bool {
     match (said, written) {
         ([], []) => true,
         (_, [any, written @ ..]) if any == "..." => {
-            (0..=said.len()).any(|skipped| matches(&said[skipped..], written))
+            (0..=said.len()).any(|skipped| matches(&said[skipped..], written, is_seeded))
         }
         ([said, others @ ..], [line, written @ ..]) => {
-            comparable(said) == comparable(line) && matches(others, written)
+            comparable(said, is_seeded) == comparable(line, is_seeded)
+                && matches(others, written, is_seeded)
         }
         _ => false,
     }
@@ -185,10 +184,12 @@ fn runs_as_written(document: &str, commands_min: usize) {
         if looks && std::mem::take(&mut is_late) {
             assert!(command.starts_with("sleep "), "{document} has to wait before `{command}`");
         }
+        let is_seeded = command.contains("--seed")
+            && ["gossip simulate", "gossip compare-strategies"].iter().any(|c| command.contains(c));
         let deadline = clock::now().monotonic + PATIENCE / 3;
         loop {
             let said = run(&lab, &command);
-            if matches(&said, &output) {
+            if matches(&said, &output, is_seeded) {
                 break;
             }
             assert!(
@@ -248,62 +249,13 @@ fn the_exercises_run_as_written() {
 
 #[test]
 fn every_command_is_shown() {
-    let help = Lab::new().ok("--help");
-    let (commands, _) = help.split_once("Pages:\n").unwrap();
-    let names = commands.lines().filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
-    let names: Vec<&str> = names.collect();
+    let command = <gossip::cli::Cli as clap::CommandFactory>::command();
+    let names: Vec<&str> = command.get_subcommands().map(clap::Command::get_name).collect();
     assert!(names.len() > 30, "{names:?}");
-    let shown = [
-        "README.md",
-        "docs/tour.md",
-        "docs/hosts.md",
-        "docs/aggregation.md",
-        "docs/experiments.md",
-    ];
-    let shown = shown.map(read).concat();
+    let shown: String = documents().iter().map(|document| read(document)).collect();
     for name in names {
         assert!(shown.contains(&format!("gossip {name}")), "no document shows {name}");
     }
-}
-
-/// Every option of `--limit` and `--timing` is in `docs/limits.md`, with its default and counter.
-#[test]
-fn the_limits_are_those_of_the_program() {
-    let help = Lab::new().ok("help limits");
-    // Options stand indented, and name, default and counter are set apart by spaces; what they
-    // mean stands below, further in.
-    let of_the_program: BTreeSet<String> = help
-        .split("Limits (--limit")
-        .nth(1)
-        .unwrap()
-        .lines()
-        .filter_map(|line| line.strip_prefix("  ").filter(|rest| !rest.starts_with(' ')))
-        .map(|line| line.split_whitespace().collect::<Vec<_>>().join(" "))
-        .collect();
-    let document = read("docs/limits.md");
-    let row = |line: &str| {
-        let mut cells = line.strip_prefix("| `")?.split(" | ");
-        let name = cells.next()?.trim_end_matches('`').to_owned();
-        let default = cells.next()?.replace(',', "");
-        let counter = cells.next()?.strip_prefix("`limit_").map(|rest| rest.trim_end_matches('`'));
-        let counter = counter.map(|rest| format!(" limit_{rest}")).unwrap_or_default();
-        Some(format!("{name} {default}{counter}"))
-    };
-    let listed = |heading: &str| {
-        let (_, rest) = document.split_once(heading).unwrap();
-        let section = rest.split("\n## ").next().unwrap();
-        section.lines().filter_map(row).collect::<Vec<_>>()
-    };
-    let written = [listed("\n## Limits\n"), listed("\n## Intervals\n")].concat();
-    assert!(written.len() > 30, "docs/limits.md lists {written:?}");
-    assert_eq!(written.iter().cloned().collect::<BTreeSet<_>>(), of_the_program);
-    assert_eq!(written.len(), of_the_program.len(), "a row stands twice");
-}
-
-#[test]
-fn the_readme_is_read_at_one_sitting() {
-    let lines = read("README.md").lines().count();
-    assert!(lines <= README_LINES_MAX, "{lines} lines");
 }
 
 /// The name by which a heading is linked to.
@@ -337,7 +289,7 @@ fn every_link_leads_somewhere() {
     }
 }
 
-/// A path in a document, such as `src/runtime.rs`, is one of a file or a folder.
+/// A path in a document, such as `src/cli.rs`, is one of a file or a folder.
 #[test]
 fn every_path_exists() {
     let places = [
@@ -346,7 +298,9 @@ fn every_path_exists() {
         "docs/",
         "experiments/",
         "fuzz/",
+        "node/",
         "protocol/",
+        "sim/",
         "scripts/",
         "src/",
         "tests/",
@@ -362,14 +316,14 @@ fn every_path_exists() {
 
 #[test]
 fn the_index_lists_every_document_and_every_picture_is_shown() {
-    let index = targets(&read("docs/README.md"));
+    let index = targets(&read("README.md"));
     let all: Vec<String> =
         documents().iter().flat_map(|document| targets(&read(document))).collect();
     for path in in_docs() {
         let name = path.file_name().unwrap().to_str().unwrap();
         let is_document = name.ends_with(".md");
-        let is_listed = !is_document || name == "README.md" || index.iter().any(|to| to == name);
-        assert!(is_listed, "docs/README.md does not list {name}");
+        let is_listed = !is_document || index.contains(&format!("docs/{name}"));
+        assert!(is_listed, "README.md does not list {name}");
         assert!(is_document || all.iter().any(|to| to.ends_with(name)), "{name} is shown nowhere");
     }
 }

@@ -80,12 +80,10 @@ fn no_file_is_written_through_a_symbolic_link() {
     }
 }
 
+/// `scripts/test` skips tests with `needs_root` in their name for other users, and says so.
 #[test]
-fn root_leaves_the_state_of_a_user_to_that_user() {
-    // Nobody else can act for others.
-    if !geteuid().is_root() {
-        return;
-    }
+fn needs_root_to_leave_the_state_of_a_user_to_that_user() {
+    assert!(geteuid().is_root(), "this test needs root; pass `--skip needs_root` to leave it out");
     const USER: u32 = 12_345;
     let lab = Lab::new();
     chown(lab.directory(), Some(USER), Some(USER)).unwrap();

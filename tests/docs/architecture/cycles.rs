@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Source, assert_none, root, sources};
+use super::{CRATES, Source, assert_none, root, sources};
 
 /// The paths that a `use` names: `a::{b, c::{d, e}}` is `a::b`, `a::c::d` and `a::c::e`.
 fn expanded(tree: &str) -> Vec<String> {
@@ -17,9 +17,9 @@ fn expanded(tree: &str) -> Vec<String> {
     parts.flat_map(expanded).map(|path| format!("{}{path}", before.trim())).collect()
 }
 
-/// The module of a file below `src`: `network::state`.
-fn module_path(source: &Source) -> Vec<String> {
-    let below = source.path.strip_prefix(root().join("src")).unwrap().with_extension("");
+/// The module of a file in a source directory, such as `network::state`.
+fn module_path(source: &Source, directory: &str) -> Vec<String> {
+    let below = source.path.strip_prefix(root().join(directory)).unwrap().with_extension("");
     below.iter().map(|part| part.to_str().unwrap().to_owned()).collect()
 }
 
@@ -43,11 +43,15 @@ fn file_of(own: &[String], path: &str, modules: &BTreeSet<Vec<String>>) -> Vec<S
     target
 }
 
-/// A file may use its own parents: what these hold is shared by all of their children. But for
-/// those, a reader of one file needs none that needs this one.
+/// A module may use its ancestors, which hold what their children share.
 #[test]
-fn no_files_use_each_other_in_a_circle() {
-    let files = sources("src");
+fn there_are_no_import_cycles() {
+    CRATES.into_iter().for_each(assert_no_cycles);
+}
+
+fn assert_no_cycles(directory: &str) {
+    let module_path = |source| module_path(source, directory);
+    let files = sources(directory);
     let modules: BTreeSet<Vec<String>> = files.iter().map(module_path).collect();
     let mut uses: BTreeMap<Vec<String>, BTreeSet<Vec<String>>> = BTreeMap::new();
     for file in &files {
@@ -80,5 +84,5 @@ fn no_files_use_each_other_in_a_circle() {
             format!("{} uses {}", file.join("::"), used.join(", "))
         })
         .collect();
-    assert_none("circles", &found);
+    assert_none("import cycles", &found);
 }
