@@ -1,9 +1,11 @@
-//! What several commands read from their arguments.
+//! Value parsers and options shared by several commands.
 
+use std::fmt::Display;
 use std::net::{Ipv4Addr, SocketAddr};
+use std::ops::{Bound, RangeBounds};
+use std::str::FromStr;
 use std::time::Duration;
 
-use clap::builder::RangedI64ValueParser;
 use gossip_node::runtime::canonical;
 use gossip_protocol::{NodeId, NodeRanges, PeerAddr, RELAYS_MAX};
 use rand::TryRng;
@@ -16,64 +18,64 @@ pub(crate) mod patience;
 pub(crate) mod strategy_options;
 pub(crate) mod topology_choice;
 
-/// The longest name a network may have: it becomes a directory.
+/// The maximum length of a network name, which becomes a directory name.
 const NETWORK_NAME_CHARACTERS_MAX: usize = 64;
 
-/// A network's name. It becomes a directory and part of a file name, so it must be harmless.
+/// Parses a network name. It becomes part of a path, so only safe characters are allowed.
 pub(crate) fn network_name(text: &str) -> Result<String, String> {
     let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
     if text.is_empty() || text.len() > NETWORK_NAME_CHARACTERS_MAX || !text.chars().all(plain) {
         return Err(format!(
-            "a network's name has 1 to {NETWORK_NAME_CHARACTERS_MAX} letters, digits, '-', '_' or '.'"
+            "a network name must have 1 to {NETWORK_NAME_CHARACTERS_MAX} letters, digits, '-', '_' or '.'"
         ));
     }
     if text.starts_with(['.', '-']) {
-        return Err("a network's name begins with a letter, a digit or '_'".into());
+        return Err("a network name must start with a letter, a digit or '_'".into());
     }
     Ok(text.into())
 }
 
-/// How a node may be called, too, in any case: as programs did that came before this one.
+/// An optional, case-insensitive prefix of node numbers, as used by earlier programs.
 const NODE_NAME: &str = "gossip-node-";
 
-/// A node's number, or its name: `Gossip-Node-5`.
+/// Parses a node number (`5`) or name (`Gossip-Node-5`).
 pub(crate) fn node(text: &str) -> Result<NodeId, String> {
     let is_name = text.get(..NODE_NAME.len()).is_some_and(|it| it.eq_ignore_ascii_case(NODE_NAME));
     let number = if is_name { &text[NODE_NAME.len()..] } else { text };
     match number.parse() {
         Ok(0) => Err("nodes are numbered from 1".into()),
         Ok(number) => Ok(NodeId(number)),
-        Err(_) => Err("a node is meant by its number, from 1".into()),
+        Err(_) => Err("expected a node number, 1 or greater".into()),
     }
 }
 
-/// A peer: `N@ADDR`.
+/// Parses a peer: `NODE@IP:PORT`.
 pub(crate) fn peer(text: &str) -> Result<PeerAddr, String> {
-    let shape = "a peer looks like 2@127.0.0.1:7002: its number and its UDP address";
+    let shape = "expected NODE@IP:PORT, such as 2@127.0.0.1:7002; host names are not supported";
     let (number, addr) = text.split_once('@').ok_or(shape)?;
     let addr = canonical(addr.parse().map_err(|_| shape)?);
     Ok(PeerAddr { node: node(number)?, addr })
 }
 
-/// Where to serve metrics: a port on loopback, or an address.
+/// Parses the metrics endpoint: a loopback port or a socket address.
 pub(crate) fn metrics(text: &str) -> Result<SocketAddr, String> {
     let on_loopback = text.parse().map(|port: u16| SocketAddr::from((Ipv4Addr::LOCALHOST, port)));
     let addr = on_loopback.or_else(|_| text.parse()).ok().filter(|addr| addr.port() > 0);
-    addr.ok_or("it is a port on loopback, as 9100, or an address, as 0.0.0.0:9100".into())
+    addr.ok_or("expected a loopback port (9100) or an IP address and port (0.0.0.0:9100)".into())
 }
 
-/// A set of nodes, as `1-8,12`: ranges in ascending order that neither meet nor overlap.
+/// A set of nodes such as `1-8,12`, stored as sorted ranges that neither touch nor overlap.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Nodes(pub(crate) NodeRanges);
 
-/// Nodes: numbers and ranges of numbers, with commas between them.
+/// Parses comma-separated node numbers and ranges.
 pub(crate) fn nodes(text: &str) -> Result<Nodes, String> {
     let mut ranges = text.split(',').map(range).collect::<Result<NodeRanges, String>>()?;
     ranges.sort_unstable();
     Ok(Nodes(joined(ranges)))
 }
 
-/// Ranges in ascending order, with those that meet or overlap made one.
+/// Merges adjacent and overlapping ranges. The input must be sorted.
 pub(crate) fn joined(ranges: impl IntoIterator<Item = (u32, u32)>) -> NodeRanges {
     let mut joined = NodeRanges::new();
     for (first, last) in ranges {
@@ -86,91 +88,118 @@ pub(crate) fn joined(ranges: impl IntoIterator<Item = (u32, u32)>) -> NodeRanges
 }
 
 fn range(text: &str) -> Result<(u32, u32), String> {
-    // A name has dashes of its own.
+    // Try a single node first: `gossip-node-3` contains dashes but is not a range.
     if let Ok(NodeId(number)) = node(text) {
         return Ok((number, number));
     }
     let (first, last) = text.split_once('-').unwrap_or((text, text));
-    let why = |_| "nodes are meant by numbers and ranges from 1 on: 1-8,12".to_owned();
+    let why = |_| "expected node numbers or ranges, 1 or greater, such as 1-8,12".to_owned();
     let number = |text| node(text).map(|node| node.0).map_err(why);
     match (number(first)?, number(last)?) {
         (first, last) if first > last => {
-            Err(format!("{first}-{last} runs backwards: did you mean {last}-{first}?"))
+            Err(format!("the range {first}-{last} is reversed; did you mean {last}-{first}?"))
         }
         range => Ok(range),
     }
 }
 
-/// A relays limit.
-pub(crate) fn relays() -> RangedI64ValueParser<u8> {
-    clap::value_parser!(u8).range(1..=i64::from(RELAYS_MAX))
+/// Returns a parser for integers in `range`. Unlike clap's, its error states the range in words.
+pub(crate) fn integer<T: FromStr + PartialOrd + Display>(
+    range: impl RangeBounds<T> + Clone,
+) -> impl Fn(&str) -> Result<T, String> + Clone {
+    move |text| {
+        let value = text.parse().ok().filter(|value| range.contains(value));
+        value.ok_or_else(|| match (range.start_bound(), range.end_bound()) {
+            (Bound::Included(min), Bound::Included(max)) => {
+                format!("expected an integer from {min} to {max}")
+            }
+            (Bound::Included(min), Bound::Unbounded) => {
+                format!("expected a {}-bit integer, {min} or greater", 8 * size_of::<T>())
+            }
+            _ => "expected an integer within range".into(),
+        })
+    }
 }
 
-/// A share: `20%`, or `0.2`. A bare `1` might mean either 1 % or all, so it means nothing.
+/// Returns the parser for `--relays`.
+pub(crate) fn relays() -> impl Fn(&str) -> Result<u8, String> + Clone {
+    integer(1..=RELAYS_MAX)
+}
+
+/// Parses a fraction: `20%` or `0.2`. A bare `1` is rejected: it could mean 1% or 100%.
 pub(crate) fn share(text: &str) -> Result<f64, String> {
     let (number, whole) = match text.strip_suffix('%') {
         Some(percent) => (percent.trim_end(), 100.0),
         None if text.contains('.') || text == "0" => (text, 1.0),
-        None => return Err("a share is written 20% or 0.2".into()),
+        None => return Err("expected a percentage (20%) or a fraction (0.2)".into()),
     };
     let plain = number.chars().all(|c| c.is_ascii_digit() || c == '.');
     match number.parse::<f64>() {
         Ok(number) if plain && number <= whole => Ok(number / whole),
-        Ok(_) if plain => Err("a share is at most 100%".into()),
-        _ => Err("a share is written 20% or 0.2".into()),
+        Ok(_) if plain => Err("it must be at most 100%".into()),
+        _ => Err("expected a percentage (20%) or a fraction (0.2)".into()),
     }
 }
 
-/// The longest time by which datagrams may be held back: nobody waits for an answer longer.
-const HELD_BACK_MAX: Duration = Duration::from_secs(60);
+/// The maximum injected delay. No timeout waits longer for a reply.
+const DELAY_MAX: Duration = Duration::from_secs(60);
 
-/// How long something is held back: `200us`, `50ms`, `1s`.
+/// Parses an injected delay: `200us`, `50ms`, `1s`.
 pub(crate) fn held_back(text: &str) -> Result<Duration, String> {
     match limit_options::span(text) {
-        Some(span) if span <= HELD_BACK_MAX => Ok(span),
-        Some(_) => Err("datagrams are held back for 60s at most".into()),
-        None => Err("a time is above zero and has a unit: 200us, 50ms or 1s".into()),
+        Some(span) if span <= DELAY_MAX => Ok(span),
+        Some(_) => Err("the maximum delay is 60s".into()),
+        None => Err("expected a positive duration with a unit, such as 200us, 50ms or 1s".into()),
     }
 }
 
-/// The longest time that is simulated.
+/// The maximum simulated time.
 const SIMULATED_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// A time in a simulation: `200us`, `50ms`, `90s`.
+/// Parses a simulated duration: `200us`, `50ms`, `90s`.
 pub(crate) fn simulated(text: &str) -> Result<Duration, String> {
     match limit_options::span(text) {
         Some(span) if span <= SIMULATED_MAX => Ok(span),
-        Some(_) => Err("at most 24h are simulated".into()),
-        None => Err("a time is above zero and has a unit: 50ms, 1s or 2min".into()),
+        Some(_) => Err("the maximum simulated time is 24 hours".into()),
+        None => Err("expected a positive duration with a unit, such as 50ms, 1s or 2min".into()),
     }
 }
 
-/// The seed that was given, or 32 random bits: enough to tell runs apart, and short enough to be
-/// typed again.
+/// Returns the given seed, or 32 random bits: enough to distinguish runs, and short enough to
+/// retype.
 pub(crate) fn seed(given: Option<u64>) -> Result<u64, Error> {
     let draw = || SysRng.try_next_u32().map(u64::from).map_err(no_randomness);
     given.map_or_else(draw, Ok)
 }
 
-/// Bytes that nobody can guess, and that were never drawn before.
+/// Returns cryptographically secure random bytes.
 pub(crate) fn random_bytes<const N: usize>() -> Result<[u8; N], Error> {
     let mut bytes = [0; N];
     SysRng.try_fill_bytes(&mut bytes).map_err(no_randomness)?;
     Ok(bytes)
 }
 
-/// The system gave no random bytes.
+/// The operating system's random number generator failed.
 fn no_randomness(error: impl ToString) -> Error {
     Error::failed(
-        "cannot choose at random",
-        format!("the system gives no random bytes: {}", error.to_string()),
-        "see whether /dev/urandom is there",
+        "cannot generate random numbers",
+        format!("the system's random number generator failed: {}", error.to_string()),
+        "check that /dev/urandom exists",
     )
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_invalid_integer_is_reported_with_the_range() {
+        assert_eq!(integer(1..=16u8)("16"), Ok(16));
+        for text in ["0", "17", "256", "-1", "ten", ""] {
+            assert!(integer(1..=16u8)(text).unwrap_err().contains("from 1 to 16"), "{text:?}");
+        }
+        assert!(integer(1u32..)("0").unwrap_err().contains("1 or greater"));
+    }
 
     #[test]
     fn nodes_are_numbers_and_ranges() {

@@ -1,4 +1,4 @@
-//! Mistakes that newcomers make on the command line, and the three lines that answer each.
+//! Common command-line mistakes, and the advice given for each.
 
 use serde_json::Value;
 
@@ -6,16 +6,16 @@ use crate::harness::{Lab, finish};
 
 /// Command lines, and a part of the advice for each.
 const MISTAKES: [(&[&str], &str); 44] = [
-    (&["start"], "you may mean start-network"),
-    (&["stop"], "you may mean stop-network"),
-    (&["list"], "you may mean list-networks"),
-    (&["show"], "you may mean show-network"),
-    (&["send", "8", "banana"], "you may mean send-message"),
-    (&["messages"], "you may mean get-messages"),
-    (&["peers", "3"], "you may mean list-peers"),
-    (&["sent-message", "8", "banana"], "you may mean send-message"),
-    (&["show-messages", "3"], "you may mean get-messages"),
-    (&["strat-network"], "you may mean start-network"),
+    (&["start"], "did you mean start-network"),
+    (&["stop"], "did you mean stop-network"),
+    (&["list"], "did you mean list-networks"),
+    (&["show"], "did you mean show-network"),
+    (&["send", "8", "banana"], "did you mean send-message"),
+    (&["messages"], "did you mean get-messages"),
+    (&["peers", "3"], "did you mean list-peers"),
+    (&["sent-message", "8", "banana"], "did you mean send-message"),
+    (&["show-messages", "3"], "did you mean get-messages"),
+    (&["strat-network"], "did you mean start-network"),
     (&["bananas"], "`gossip --help` lists all commands"),
     (&["--version-please"], "`gossip --help` lists all commands and options"),
     (&["send-message", "8", "ripe", "bananas"], "`gossip send-message 8 \"ripe bananas\"`"),
@@ -25,18 +25,18 @@ const MISTAKES: [(&[&str], &str); 44] = [
     (&["send-message", "8", "-banana"], "put `--` before it"),
     (&["send-message", "8", ""], "at least one character"),
     (&["get-messages"], "for example `gossip get-messages 8`"),
-    (&["get-messages", "-3"], "leave out the dash: 3"),
+    (&["get-messages", "-3"], "remove the dash: 3"),
     (&["get-messages", "3", "new"], "`gossip help get-messages`"),
-    (&["kill-node", "-3"], "leave out the dash: 3"),
+    (&["kill-node", "-3"], "remove the dash: 3"),
     (&["kill-node", "4", "5"], "`gossip kill-node 4,5`"),
     (&["kill-node", "6-4"], "`gossip help kill-node`"),
     (&["kill-node", "all"], "`gossip help kill-node`"),
-    (&["start-network", "-n", "-5"], "leave out the dash: 5"),
+    (&["start-network", "-n", "-5"], "remove the dash: 5"),
     (&["start-network", "-n", "ten"], "`gossip help start-network`"),
     (&["start-network", "--nodes"], "for example `gossip start-network"),
-    (&["start-network", "circle"], "you may mean circular"),
-    (&["start-network", "RING", "32"], "--num-nodes says how many"),
-    (&["start-network", "--foregruond"], "you may mean --foreground"),
+    (&["start-network", "circle"], "did you mean circular"),
+    (&["start-network", "RING", "32"], "--num-nodes sets the number"),
+    (&["start-network", "--foregruond"], "did you mean --foreground"),
     (&["start-network", "--strategy", "fast"], "`gossip help start-network`"),
     (&["stop-network", "ring"], "`gossip stop-network --network ring`"),
     (&["trace-message"], "for example `gossip trace-message last`"),
@@ -48,7 +48,7 @@ const MISTAKES: [(&[&str], &str); 44] = [
     (&["heal-network", "all"], "`gossip help heal-network`"),
     (&["wait-network"], "for example `gossip wait-network --quiet`"),
     (&["--network", "my net", "status"], "`gossip help status`"),
-    (&["help", "me"], "lists the commands and the pages"),
+    (&["help", "me"], "lists all commands and topics"),
     (&["completions", "tcsh"], "`gossip help completions`"),
 ];
 
@@ -61,12 +61,41 @@ fn mistakes_are_answered_in_three_lines_with_advice() {
         let error = lab.run_words(words).misuses(&line);
         let next = error.lines().last().unwrap();
         assert!(next.contains(advice), "{line}: {error}");
-        // The same for a program.
+        // The same error as JSON.
         let at = words.iter().position(|word| word.starts_with("--")).unwrap_or(0);
         let run = lab.run_words([&words[..at], &["--json"], &words[at..]].concat());
         let document: Value = serde_json::from_str(&run.stderr).unwrap();
         assert_eq!((&document["exit_code"], run.code), (&2.into(), Some(2)), "{line}");
         assert!(document["next"].as_str().unwrap().contains(advice), "{line}: {document}");
+    }
+}
+
+#[test]
+fn an_invalid_value_is_explained_by_its_own_parser() {
+    let lab = Lab::new();
+    let line = "run-node 1 --listen 127.0.0.1:7001 --key-file key --peer 2@localhost:7002";
+    let error = lab.run(line).misuses(line);
+    assert!(error.contains("invalid value '2@localhost:7002' for '--peer'"), "{error}");
+    assert!(error.contains("NODE@IP:PORT") && !error.contains("integer"), "{error}");
+}
+
+#[test]
+fn usage_errors_name_the_offending_argument() {
+    let lab = Lab::new();
+    for (line, parts) in [
+        ("status bananas", ["unexpected argument 'bananas'", "too many"]),
+        ("status --bananas", ["unknown or ambiguous option '--bananas'", "status"]),
+        ("bananas", ["unknown command 'bananas'", "--help"]),
+        ("start-network -n ten", ["invalid value 'ten' for '--num-nodes'", "integer"]),
+        ("start-network --num-nodes", ["missing value for '--num-nodes'", "example"]),
+        ("send-message 1 a --relays 17", ["invalid value '17' for '--relays'", "1 to 16"]),
+        ("get-messages 1 --last 1 --last 2", ["--last", "more than once"]),
+        ("status --json=yes", ["unexpected value 'yes'", "'--json'"]),
+        ("completions tcsh", ["invalid value 'tcsh'", "bash, zsh"]),
+        ("get-messages", ["missing required argument", "get-messages requires <"]),
+    ] {
+        let error = lab.run(line).misuses(line);
+        assert!(parts.iter().all(|part| error.contains(part)), "{line}: {error}");
     }
 }
 
@@ -86,7 +115,7 @@ fn a_newcomer_is_told_what_may_come_next_and_nobody_else_is() {
     assert_eq!(in_terminal("send-message 1 c -q"), "1.3\r\n");
     assert_eq!(in_terminal("send-message 1 d --json"), "{\"format\":1,\"id\":\"1.4\"}\r\n");
     assert_eq!(lab.run("send-message 1 e").stderr, "");
-    // Colours where they are asked for, and remarks where they are not unwanted.
+    // `--color always` forces colour, and `-q` suppresses notes.
     assert!(lab.ok("get-messages 1 --color always").contains("\x1b[1m1.1\x1b[0m"));
     assert!(!lab.run("get-messages 1 unread").stderr.is_empty());
     assert!(lab.run("get-messages 1 unread -q").stderr.is_empty());

@@ -1,173 +1,153 @@
-//! Command lines that mean nothing, told in three lines: the mistake, its reason, and the likely intention.
+//! Usage errors: converts clap's errors by their kind, context and source type.
 
 use std::cmp::Reverse;
 use std::error::Error as _;
 use std::ffi::OsString;
+use std::net::AddrParseError;
+use std::num::{IntErrorKind, ParseFloatError, ParseIntError};
 
 use clap::Command;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 
 use super::Error;
 
-/// The finding of clap, and the words that were typed.
-struct Mistake<'a> {
-    found: &'a clap::Error,
-    /// The command that they name, if they name one.
-    command: Option<&'a Command>,
-    /// The words after it.
-    words: &'a [String],
-}
-
 impl Error {
-    /// Explains a command line that clap refused; `None` where clap only shows help, or the version.
+    /// Converts a clap error. Returns `None` if clap only wants to print help or the version.
     pub(in crate::cli) fn of_parser(
-        found: &clap::Error,
-        all: &Command,
+        error: &clap::Error,
+        root: &Command,
         arguments: &[OsString],
     ) -> Option<Self> {
         use ErrorKind as K;
         let words: Vec<String> =
             arguments.iter().skip(1).map(|word| word.to_string_lossy().into_owned()).collect();
-        let at = words.iter().position(|word| all.find_subcommand(word).is_some());
-        let command = at.and_then(|at| all.find_subcommand(&words[at]));
+        let at = words.iter().position(|word| root.find_subcommand(word).is_some());
+        let command = at.and_then(|at| root.find_subcommand(&words[at]));
         let words = at.map_or(&[][..], |at| &words[at + 1..]);
-        let mistake = Mistake { found, command, words };
-        let (what, why, next) = match found.kind() {
+        let rejected = Rejected { error, command, words };
+        Some(match error.kind() {
             K::DisplayHelp | K::DisplayVersion | K::DisplayHelpOnMissingArgumentOrSubcommand => {
                 return None;
             }
-            K::InvalidSubcommand => mistake.no_command(all),
-            K::MissingSubcommand => (
-                "no command was given".into(),
-                "options alone do nothing".into(),
-                "`gossip --help` lists all commands; `gossip -V` shows the version".into(),
+            K::InvalidSubcommand => rejected.unknown_command(root),
+            K::MissingSubcommand => Self::misused(
+                "no command was given",
+                "options require a command",
+                "`gossip --help` lists all commands; `gossip -V` shows the version",
             ),
-            K::UnknownArgument => mistake.too_much(),
-            K::InvalidValue | K::ValueValidation => mistake.no_value(),
-            K::MissingRequiredArgument | K::TooFewValues | K::WrongNumberOfValues => {
-                mistake.too_little()
-            }
-            K::ArgumentConflict => {
-                let other = mistake.context(ContextKind::PriorArg);
-                let what = format!("{} and {other} do not go together", mistake.argument());
-                (what, "one says otherwise than the other".into(), "leave one of them out".into())
-            }
-            _ => {
-                let text = found.to_string();
-                let what = text.lines().next().unwrap_or_default().trim_start_matches("error: ");
-                (what.to_owned(), "the command line does not allow it".into(), mistake.help())
-            }
-        };
-        Some(Self::misused(what, why, next))
+            K::UnknownArgument => rejected.unexpected_argument(),
+            K::InvalidValue | K::ValueValidation => rejected.invalid_value(),
+            K::TooManyValues => rejected.unexpected_value(),
+            K::MissingRequiredArgument => rejected.missing_argument(),
+            K::TooFewValues | K::WrongNumberOfValues => rejected.wrong_value_count(),
+            K::ArgumentConflict => rejected.conflict(),
+            kind => Self::misused(
+                "invalid arguments",
+                kind.as_str().unwrap_or("the command line could not be parsed"),
+                rejected.help(),
+            ),
+        })
     }
 }
 
-type Told = (String, String, String);
+/// A command line that clap rejected.
+struct Rejected<'a> {
+    error: &'a clap::Error,
+    /// The subcommand, if one was named.
+    command: Option<&'a Command>,
+    /// The arguments after the subcommand.
+    words: &'a [String],
+}
 
-impl Mistake<'_> {
+impl Rejected<'_> {
     fn context(&self, kind: ContextKind) -> String {
-        self.found.get(kind).map(ToString::to_string).unwrap_or_default()
+        self.error.get(kind).map(ToString::to_string).unwrap_or_default()
     }
 
+    /// The offending argument. An option is named without its placeholder: `--peer`, `<NODE>`.
     fn argument(&self) -> String {
-        self.context(ContextKind::InvalidArg)
+        let argument = self.context(ContextKind::InvalidArg);
+        match argument.split_once(' ') {
+            Some((option, _)) if option.starts_with('-') => option.to_owned(),
+            _ => argument,
+        }
     }
 
     fn name(&self) -> &str {
         self.command.map_or("gossip", Command::get_name)
     }
 
-    /// Where to read on.
+    /// A pointer to the relevant help.
     fn help(&self) -> String {
         match self.command {
-            Some(command) => format!("`gossip help {}` shows what it takes", command.get_name()),
+            Some(command) => format!("`gossip help {}` shows the usage", command.get_name()),
             None => "`gossip --help` lists all commands and options".into(),
         }
     }
 
-    /// An example of the command, and where to read on.
+    /// The command's first example, followed by a pointer to its help.
     fn example(&self) -> String {
         let text = self.command.and_then(Command::get_after_help).map(ToString::to_string);
         let example = text.as_deref().and_then(|text| text.lines().nth(1)).map(str::trim);
         example.map_or(self.help(), |example| format!("for example `{example}`; {}", self.help()))
     }
 
-    fn no_command(&self, all: &Command) -> Told {
+    fn unknown_command(&self, root: &Command) -> Error {
         let typed = self.context(ContextKind::InvalidSubcommand);
-        let similar = match self.found.get(ContextKind::SuggestedSubcommand) {
+        let similar = match self.error.get(ContextKind::SuggestedSubcommand) {
             Some(ContextValue::Strings(similar)) => similar.as_slice(),
             _ => &[],
         };
-        let next = match likely(&typed, all, similar) {
-            Some(name) => format!("you may mean {name}: `gossip help {name}` shows how it is used"),
+        let next = match likely(&typed, root, similar) {
+            Some(name) => format!("did you mean {name}? `gossip help {name}` shows the usage"),
             None => "`gossip --help` lists all commands".into(),
         };
-        (format!("there is no command {typed}"), "no command has this name".into(), next)
+        Error::misused(format!("unknown command '{typed}'"), "no command has this name", next)
     }
 
-    /// A word or an option that the command has no place for.
-    fn too_much(&self) -> Told {
-        let (typed, name) = (self.argument(), self.name());
-        let digits =
-            typed.strip_prefix('-').filter(|rest| rest.starts_with(|c: char| c.is_ascii_digit()));
-        if let Some(digits) = digits {
-            let why =
-                "numbers are above zero here, and a word that begins with a dash is an option";
-            return (
-                format!("cannot use {typed}"),
-                why.into(),
-                format!("leave out the dash: {digits}"),
+    fn unexpected_argument(&self) -> Error {
+        let (typed, name) = (self.context(ContextKind::InvalidArg), self.name());
+        let what = format!("unexpected argument '{typed}'");
+        if let Some(rest) = typed.strip_prefix('-') {
+            if rest.starts_with(|c: char| c.is_ascii_digit()) {
+                let why = "negative numbers are not allowed here; a leading dash starts an option";
+                return Error::misused(what, why, format!("remove the dash: {rest}"));
+            }
+            let next = match self.context(ContextKind::SuggestedArg).as_str() {
+                "" => self.help(),
+                similar => format!("did you mean {similar}? {}", self.help()),
+            };
+            return Error::misused(
+                format!("unknown or ambiguous option '{typed}'"),
+                format!("it does not match exactly one option of {name}"),
+                next,
             );
         }
-        if typed.starts_with('-') {
-            let what = format!("{name} has no option {typed}");
-            let similar = self.context(ContextKind::SuggestedArg);
-            return match similar.as_str() {
-                "" => (what, "none has this name, or several begin so".into(), self.help()),
-                similar => (
-                    what,
-                    "none has this name".into(),
-                    format!("you may mean {similar}; {}", self.help()),
-                ),
-            };
-        }
-        let what = format!("{name} has no place for {typed}");
         let next = match (name, self.words) {
             ("send-message", [node, text @ ..]) => {
-                format!(
-                    "put quotes around the text: `gossip send-message {node} \"{}\"`",
-                    text.join(" ")
-                )
+                format!("quote the text: `gossip send-message {node} \"{}\"`", text.join(" "))
             }
             ("kill-node" | "pause-node" | "resume-node" | "start-node" | "remove-node", nodes) => {
-                format!("put commas between nodes: `gossip {name} {}`", nodes.join(","))
+                format!("separate nodes with commas: `gossip {name} {}`", nodes.join(","))
             }
-            _ if name.ends_with("-network")
-                && self.words.len() == 1
-                && !takes_words(self.command) =>
-            {
-                format!("a network is named by an option: `gossip {name} --network {typed}`")
+            (_, [_]) if name.ends_with("-network") && !has_positionals(self.command) => {
+                format!("select a network with --network: `gossip {name} --network {typed}`")
             }
             _ => self.help(),
         };
-        (what, "it takes fewer words".into(), next)
+        Error::misused(what, format!("too many arguments for {name}"), next)
     }
 
-    fn no_value(&self) -> Told {
+    fn invalid_value(&self) -> Error {
         let (argument, value) = (self.argument(), self.context(ContextKind::InvalidValue));
-        if value.is_empty() {
-            return (
-                format!("{argument} lacks its value"),
-                "nothing stands behind it".into(),
-                self.example(),
-            );
-        }
-        let why = match (self.found.source(), self.found.get(ContextKind::ValidValue)) {
-            (Some(reason), _) => in_words(&reason.to_string()),
-            (None, Some(ContextValue::Strings(values))) => {
-                format!("it is one of {}", values.join(", "))
+        let why = match (self.error.source(), self.error.get(ContextKind::ValidValue)) {
+            (Some(source), _) => explain(source),
+            (None, _) if value.is_empty() => {
+                let what = format!("missing value for '{argument}'");
+                return Error::misused(what, "it requires a value", self.example());
             }
-            _ => "it is none of its values".into(),
+            (None, Some(values)) => format!("expected one of {values}"),
+            (None, None) => "it is not one of the possible values".into(),
         };
         let next = match (self.name(), self.words) {
             ("send-message", [text, node]) if *text == value && node.parse::<u32>().is_ok() => {
@@ -175,41 +155,69 @@ impl Mistake<'_> {
             }
             _ => self.help(),
         };
-        (format!("cannot use {value} as {argument}"), why, next)
+        Error::misused(format!("invalid value '{value}' for '{argument}'"), why, next)
     }
 
-    fn too_little(&self) -> Told {
-        let missing = match self.found.get(ContextKind::InvalidArg) {
-            Some(ContextValue::Strings(missing)) => missing.join(" "),
-            Some(argument) => argument.to_string(),
-            None => String::new(),
+    fn unexpected_value(&self) -> Error {
+        let (argument, value) = (self.argument(), self.context(ContextKind::InvalidValue));
+        let what = format!("unexpected value '{value}' for '{argument}'");
+        Error::misused(what, "it was given more values than it takes", self.help())
+    }
+
+    fn missing_argument(&self) -> Error {
+        let why = format!("{} requires {}", self.name(), self.context(ContextKind::InvalidArg));
+        Error::misused("missing required argument", why, self.example())
+    }
+
+    fn wrong_value_count(&self) -> Error {
+        let expected = match self.error.get(ContextKind::MinValues) {
+            Some(min) => format!("at least {min}"),
+            None => self.context(ContextKind::ExpectedNumValues),
         };
-        let what = format!("{} needs to know more", self.name());
-        (what, format!("this is missing, or a part of it: {missing}"), self.example())
+        Error::misused(
+            format!("wrong number of values for '{}'", self.argument()),
+            format!("expected {expected}, got {}", self.context(ContextKind::ActualNumValues)),
+            self.example(),
+        )
+    }
+
+    fn conflict(&self) -> Error {
+        let [argument, other] =
+            [ContextKind::InvalidArg, ContextKind::PriorArg].map(|kind| self.context(kind));
+        if argument == other {
+            let what = format!("'{argument}' was given more than once");
+            return Error::misused(what, "it cannot be repeated", "remove all but one");
+        }
+        let what = format!("'{argument}' cannot be used with '{other}'");
+        Error::misused(what, "they are mutually exclusive", "remove one of them")
     }
 }
 
-fn takes_words(command: Option<&Command>) -> bool {
+fn has_positionals(command: Option<&Command>) -> bool {
     command.is_some_and(|command| command.get_positionals().next().is_some())
 }
 
-/// Puts the standard library's words on numbers into plain ones.
-fn in_words(reason: &str) -> String {
-    let range = reason.split_once(" is not in ").and_then(|(_, range)| range.split_once(".."));
-    match range {
-        Some((least, "")) => format!("only a whole number from {least} on will do"),
-        Some((least, most)) => {
-            format!("only a whole number from {least} to {} will do", most.trim_start_matches('='))
+/// Explains a value parser's error. The standard library's errors are reworded by type; any other
+/// error is shown as it is.
+fn explain(source: &(dyn std::error::Error + 'static)) -> String {
+    if let Some(error) = source.downcast_ref::<ParseIntError>() {
+        return match error.kind() {
+            IntErrorKind::PosOverflow => "the number is too large",
+            _ => "expected a non-negative integer",
         }
-        None if reason.contains("invalid digit") || reason.contains("number ") => {
-            "only a whole number will do".into()
-        }
-        None => reason.to_owned(),
+        .into();
+    }
+    if source.is::<ParseFloatError>() {
+        "expected a number".into()
+    } else if source.is::<AddrParseError>() {
+        "expected IP:PORT, such as 127.0.0.1:7001; host names are not supported".into()
+    } else {
+        source.to_string()
     }
 }
 
-/// The command that somebody probably means: of those with the most words in common the one that people meet first, or
-/// the one whose letters are the most alike, which clap names last.
+/// Guesses the intended command: the first of those that share the most words with `typed`, or else
+/// the closest spelling, which clap lists last.
 fn likely(typed: &str, all: &Command, similar: &[String]) -> Option<String> {
     let singular = |word: &str| word.trim_end_matches('s').to_owned();
     let words: Vec<&str> = typed.split('-').collect();
