@@ -1,4 +1,4 @@
-//! The program's help: the commands by groups, their options at any width, and `gossip help`.
+//! Top-level help, the layout of command help, and `gossip help`.
 
 use clap::{Arg, Command, CommandFactory, FromArgMatches};
 use pages::PAGES;
@@ -11,7 +11,7 @@ pub(crate) mod man_pages;
 pub(crate) mod next_steps;
 mod pages;
 
-/// The commands, in the order in which people meet them.
+/// The command groups, in the order that a new user needs them.
 const GROUPS: [(&str, &[&str]); 8] = [
     (
         "Networks",
@@ -26,11 +26,11 @@ const GROUPS: [(&str, &[&str]); 8] = [
         ],
     ),
     ("Messages", &["send-message", "get-messages", "wait-message"]),
-    ("Look", &["trace-message", "show-network", "list-peers", "watch-network", "plot-network"]),
+    ("Inspect", &["trace-message", "show-network", "list-peers", "watch-network", "plot-network"]),
     ("Nodes", &["add-node", "remove-node", "start-node", "kill-node", "pause-node", "resume-node"]),
-    ("Break", &["inject-faults", "partition-network", "list-faults", "heal-network"]),
+    ("Faults", &["inject-faults", "partition-network", "list-faults", "heal-network"]),
     (
-        "Study",
+        "Analysis",
         &[
             "simulate",
             "compare-strategies",
@@ -40,11 +40,11 @@ const GROUPS: [(&str, &[&str]); 8] = [
             "aggregate-network",
         ],
     ),
-    ("By hand", &["run-node", "new-key"]),
+    ("Deploy", &["run-node", "new-key"]),
     ("Shell", &["completions", "man"]),
 ];
 
-/// One of each kind.
+/// Examples for the top-level help.
 const EXAMPLES: &str = "\
 Examples:
   gossip start-network circular --num-nodes=32
@@ -54,7 +54,7 @@ Examples:
   gossip partition-network 1-16 17-32
   gossip simulate random 5 -n 10000";
 
-/// Options that only `--help` shows, so that `-h` fits a screen.
+/// Options that only `--help` shows, so that `-h` fits on a screen.
 const RARE: [&str; 16] = [
     "undirected",
     "largest_piece",
@@ -74,25 +74,25 @@ const RARE: [&str; 16] = [
     "capture",
 ];
 
-/// Of the faults of simulations, those that `-h` shows.
+/// The simulated faults that `-h` shows.
 const COMMON_FAULTS: [&str; 4] = ["loss", "kill", "partition", "at"];
 
-/// So many lines of examples are in the short help, their heading included.
+/// The maximum number of example lines in `-h`, including the heading.
 const EXAMPLE_LINES: usize = 7;
 
-/// Columns for the names of options and commands.
+/// The width of the column of option and command names.
 const NAME_COLUMNS: usize = 20;
 
-/// On a narrower terminal, descriptions stand below their names.
+/// On terminals narrower than this, descriptions go below their names.
 const BESIDE_MIN: usize = 60;
 
-/// No line of help is longer, however wide the terminal is.
+/// The maximum width of help, however wide the terminal is.
 const WIDTH_MAX: usize = 100;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// A command, or one of topologies, strategies, limits and experiments
-    #[arg(value_name = "COMMAND | PAGE")]
+    /// A command, or one of the topics: topologies, strategies, limits, experiments
+    #[arg(value_name = "COMMAND | TOPIC")]
     topic: Option<String>,
 }
 
@@ -102,7 +102,7 @@ Examples:
   gossip help send-message
   gossip help topologies";
 
-/// The command line, as clap parses it and explains it.
+/// Builds the clap command, with its help laid out for the terminal.
 pub(super) fn command() -> Command {
     let width = output::width().min(WIDTH_MAX);
     let option = |option: Arg| {
@@ -110,11 +110,11 @@ pub(super) fn command() -> Command {
         let is_fault =
             ["Faults", "With --simulated"].map(Some).contains(&option.get_help_heading());
         let is_rare = RARE.contains(&id) || (is_fault && !COMMON_FAULTS.contains(&id));
-        // Their names say it already: on|off.
+        // A value name such as `on|off` already lists the possible values.
         let says_values = option.get_value_names().is_some_and(|names| names[0].contains('|'));
         option.hide_short_help(is_rare).hide_possible_values(says_values)
     };
-    // The first examples alone for `-h`, all that is to be said for `--help`.
+    // `-h` shows only the first examples; `--help` shows the full text.
     let explained = |command: Command| {
         let command = command.mut_args(option);
         let text = command.get_after_help().map(ToString::to_string).unwrap_or_default();
@@ -124,7 +124,7 @@ pub(super) fn command() -> Command {
     };
     let all = Cli::command().mut_args(option);
     let globals: Vec<Arg> = all.get_arguments().cloned().collect();
-    let all = all.mut_subcommands(|command| without_idle(explained(command), &globals));
+    let all = all.mut_subcommands(|command| hide_unused_globals(explained(command), &globals));
     let (short, long) = (short(width), long(&all, width));
     all.term_width(width)
         .override_usage("gossip COMMAND [OPTIONS]")
@@ -133,16 +133,17 @@ pub(super) fn command() -> Command {
         .after_long_help(long)
 }
 
-/// Hides the global options that mean nothing to a command. It still takes them: a script may give the same to all.
-fn without_idle(command: Command, globals: &[Arg]) -> Command {
-    let idle: &[&str] = match command.get_name() {
+/// Hides the global options that a command ignores. It still accepts them, because a script may
+/// pass the same options to every command.
+fn hide_unused_globals(command: Command, globals: &[Arg]) -> Command {
+    let unused: &[&str] = match command.get_name() {
         "completions" | "help" => &["network", "json", "quiet", "verbose", "color"],
         "list-networks" | "simulate" | "compare-strategies" | "run-experiment"
         | "merge-results" | "new-key" | "man" => &["network"],
         _ => &[],
     };
-    let idle = globals.iter().filter(|option| idle.contains(&option.get_id().as_str()));
-    command.args(idle.map(|option| option.clone().hide(true)))
+    let unused = globals.iter().filter(|option| unused.contains(&option.get_id().as_str()));
+    command.args(unused.map(|option| option.clone().hide(true)))
 }
 
 /// Parses a command line.
@@ -154,19 +155,18 @@ pub(super) fn parse<T: Into<std::ffi::OsString> + Clone>(
     Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut command))
 }
 
-/// The names of all commands, group by group, on one screen.
+/// The text of `gossip -h`: command names by group, on one screen.
 fn short(width: usize) -> String {
     let group = |(name, commands): &(&str, &[&str])| {
-        let text = wrapped(&commands.join(", "), width - 10);
-        format!("{name:<10}{}\n", text.replace('\n', &format!("\n{:10}", "")))
+        folded(&format!("{name:<10}{}", commands.join(", ")), width, 10) + "\n"
     };
     let groups: String = GROUPS.iter().map(group).collect();
     format!(
-        "{groups}\n{EXAMPLES}\n\n`gossip --help` says what each command does, `gossip help COMMAND` how."
+        "{groups}\n{EXAMPLES}\n\nRun `gossip --help` for descriptions, or `gossip help COMMAND` for details."
     )
 }
 
-/// A line for each command and option.
+/// The text of `gossip --help`: one line per command, topic and option.
 fn long(all: &Command, width: usize) -> String {
     let row = |name: &str, about: Option<&clap::builder::StyledStr>| {
         let about = about.map(ToString::to_string).unwrap_or_default();
@@ -195,41 +195,29 @@ fn long(all: &Command, width: usize) -> String {
         .map(|page| row(&format!("help {}", page.name), Some(&page.about.into())))
         .collect();
     format!(
-        "{groups}Pages:\n{pages}\nOptions of every command:\n{options}\n{EXAMPLES}\n\n\
-         Results go to stdout, everything else to stderr. Exit codes: 0 done, 1 failed, 2 misused."
+        "{groups}Help topics:\n{pages}\nGlobal options:\n{options}\n{EXAMPLES}\n\n\
+         Results go to stdout, everything else to stderr. Exit codes: 0 success, 1 failure, 2 usage error."
     )
 }
 
-/// Lines that are indented this far describe what stands above them; those that are less so are to be typed.
+/// The indent of a line that describes the line above it. Lines with a smaller indent are literal.
 const DESCRIPTION: &str = "      ";
 
-/// Text whose paragraphs and descriptions fill lines of this width.
+/// Refills paragraphs and wraps descriptions to `width`. Literal lines are left unchanged.
 fn wrapped(text: &str, width: usize) -> String {
-    let mut lines: Vec<String> = Vec::new();
-    let mut is_open = false;
-    for line in text.lines() {
-        let is_described = line.starts_with(DESCRIPTION);
-        let indent = if is_described { DESCRIPTION } else { "" };
-        let stands_alone = !is_described && (line.is_empty() || line.starts_with(' '));
-        let words = if stands_alone { vec![line] } else { line.trim_start().split(' ').collect() };
-        if !is_open || is_described || stands_alone {
-            lines.push(indent.into());
+    let is_prose = |line: &str| !line.is_empty() && !line.starts_with(' ');
+    let lines: Vec<&str> = text.lines().collect();
+    let blocks = lines.chunk_by(|a, b| is_prose(a) && is_prose(b)).map(|block| match block[0] {
+        line if line.starts_with(DESCRIPTION) => {
+            folded(&format!("{DESCRIPTION}{}", line.trim_start()), width, DESCRIPTION.len())
         }
-        is_open = !stands_alone && !is_described;
-        for word in words {
-            let last = lines.last_mut().expect("a line was begun");
-            let length = last.chars().count() + 1 + word.chars().count();
-            match last.trim().is_empty() {
-                true => last.push_str(word),
-                false if length <= width => *last = format!("{last} {word}"),
-                false => lines.push(format!("{indent}{word}")),
-            }
-        }
-    }
-    lines.join("\n")
+        line if is_prose(line) => folded(&block.join(" "), width, 0),
+        literal => literal.to_owned(),
+    });
+    blocks.collect::<Vec<_>>().join("\n")
 }
 
-/// Shows the help of a command, a page, or all there is.
+/// Prints the help for a command or topic, or the top-level help.
 pub(crate) fn run(args: &Args) -> Result<(), Error> {
     let topic = args.topic.as_deref();
     if let Some(page) = PAGES.iter().find(|page| Some(page.name) == topic) {
@@ -240,9 +228,9 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
     match parse(words) {
         Err(help) if !help.use_stderr() => help.print().map_err(|error| Error::output(&error)),
         _ => Err(Error::misused(
-            format!("there is no help on {}", topic.unwrap_or_default()),
-            "it is neither a command nor a page",
-            "`gossip --help` lists the commands and the pages",
+            format!("unknown help topic '{}'", topic.unwrap_or_default()),
+            "no command or topic has this name",
+            "`gossip --help` lists all commands and topics",
         )),
     }
 }
@@ -257,7 +245,7 @@ mod tests {
             GROUPS.iter().flat_map(|(_, names)| names.iter().copied()).collect();
         let all = Cli::command();
         let names = all.get_subcommands().map(Command::get_name).filter(|name| *name != "help");
-        // In the same order, which completions have.
+        // Completions use the declaration order, so the two must agree.
         assert_eq!(grouped, names.collect::<Vec<_>>());
     }
 

@@ -1,35 +1,36 @@
-//! Columns that line up, and fit the terminal.
+//! Tables and line wrapping, measured in terminal columns.
 
 use std::sync::OnceLock;
 
-/// The width of the terminal that tables go to. Pipes and files have none: their readers want a row on one line.
+use textwrap::{Options, WordSeparator, WordSplitter, WrapAlgorithm};
+use unicode_width::UnicodeWidthStr;
+
+/// The terminal's width. Unset for pipes and files, whose readers expect one line per row.
 static WIDTH: OnceLock<usize> = OnceLock::new();
 
-/// Has all tables of this process fit so many columns.
+/// Sets the maximum width of all tables in this process.
 pub(crate) fn fit(width: usize) {
     // A process has one stdout.
     let _ = WIDTH.set(width);
 }
 
-/// How many columns a table may take.
+/// Returns the maximum width of a table.
 pub(crate) fn room() -> usize {
     WIDTH.get().copied().unwrap_or(usize::MAX)
 }
 
-/// Lines up rows under their headings, two spaces between columns. A column whose heading begins
-/// with `>` leans to the right.
-///
-/// Cells hold digits, addresses and words of ours, so a character is a column wide.
+/// Aligns rows under their headings, with two spaces between columns. A column whose heading
+/// starts with `>` is right-aligned.
 pub(crate) fn table<const N: usize>(headings: [&str; N], rows: Vec<[String; N]>) -> String {
     lines(&headings, rows.into_iter().map(Vec::from).collect())
 }
 
-/// The same where the number of columns is not known beforehand; each row has as many cells as there are headings.
+/// Like [`table`], for a variable number of columns. Each row must have one cell per heading.
 pub(crate) fn lines(headings: &[&str], rows: Vec<Vec<String>>) -> String {
     within(room(), headings, rows)
 }
 
-/// A table that is too wide goes on below, with its first column repeated.
+/// Lays out a table. Columns that do not fit continue below, with the first column repeated.
 fn within(room: usize, headings: &[&str], mut rows: Vec<Vec<String>>) -> String {
     let name = |heading: &&str| heading.trim_start_matches('>').to_owned();
     rows.insert(0, headings.iter().map(name).collect());
@@ -52,13 +53,14 @@ fn within(room: usize, headings: &[&str], mut rows: Vec<Vec<String>>) -> String 
             folded(cells.join("  ").trim_end(), room, (widths[0] + 2).min(room / 2)) + "\n"
         };
         let lines: Vec<String> = rows.iter().filter(says_more).map(line).collect();
-        // Headings alone say nothing.
+        // Omit a continuation that has only headings.
         (index == 0 || rows[1..].iter().any(|row| says_more(&row))).then(|| lines.concat())
     };
     parts(&widths, room).iter().enumerate().filter_map(part).collect::<Vec<_>>().join("\n")
 }
 
-/// The columns of each part of a table: the first, and as many others as fit, one at least.
+/// Splits the columns into parts: each has the first column and as many others as fit, at least
+/// one.
 fn parts(widths: &[usize], room: usize) -> Vec<Vec<usize>> {
     let (mut parts, mut part) = (Vec::new(), vec![0]);
     for (column, width) in widths.iter().enumerate().skip(1) {
@@ -72,30 +74,52 @@ fn parts(widths: &[usize], room: usize) -> Vec<Vec<usize>> {
     parts
 }
 
-/// A line, broken between words where it is too long. The further lines are indented.
-pub(crate) fn folded(line: &str, room: usize, indent: usize) -> String {
-    let (mut text, mut used) = (String::new(), 0);
-    for word in line.split_inclusive(' ') {
-        if word != " " && used > indent && used + visible(word.trim_end()) > room {
-            text.truncate(text.trim_end().len());
-            text.push_str(&format!("\n{:indent$}", ""));
-            used = indent;
-        }
-        text.push_str(word);
-        used += visible(word);
+/// Wraps a line at spaces to `width` columns, indenting continuation lines by `indent`.
+///
+/// Words are never split, not even at hyphens, so that options and addresses can be copied.
+pub(crate) fn folded(line: &str, width: usize, indent: usize) -> String {
+    if visible(line) <= width {
+        return line.to_owned();
     }
-    text
+    let text = line.trim_start_matches(' ');
+    let indent = " ".repeat(indent);
+    let options = Options::new(width)
+        .initial_indent(&line[..line.len() - text.len()])
+        .subsequent_indent(&indent)
+        .break_words(false)
+        .word_separator(WordSeparator::AsciiSpace)
+        .word_splitter(WordSplitter::NoHyphenation)
+        .wrap_algorithm(WrapAlgorithm::FirstFit);
+    textwrap::fill(text, options)
 }
 
-/// How many columns a text takes: its colours take none.
+/// Returns the display width of `text` in terminal columns, ignoring ANSI colour codes.
 pub(crate) fn visible(text: &str) -> usize {
-    let codes = text.split('\x1b').skip(1).filter_map(|rest| Some(rest.find('m')? + 2));
-    text.chars().count().saturating_sub(codes.sum())
+    let mut parts = text.split('\x1b');
+    let first = parts.next().unwrap_or_default();
+    let styled = parts.map(|part| part.split_once('m').map_or(part, |(_code, text)| text));
+    first.width() + styled.map(UnicodeWidthStr::width).sum::<usize>()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn width_is_measured_in_terminal_columns() {
+        for (text, width) in [("東京", 4), ("e\u{301}", 1), ("🍌", 2), ("\x1b[1m東m\x1b[0m µs", 6)]
+        {
+            assert_eq!(visible(text), width, "{text:?}");
+        }
+        let rows = vec![["東京", "1"].map(String::from), ["Graz", "2"].map(String::from)];
+        assert_eq!(table(["city", "n"], rows), "city  n\n東京  1\nGraz  2\n");
+        assert_eq!(folded("東京 大阪 京都", 9, 2), "東京 大阪\n  京都");
+    }
+
+    #[test]
+    fn wrapping_keeps_words_and_indentation() {
+        assert_eq!(folded("  --num-nodes is long", 8, 4), "  --num-nodes\n    is\n    long");
+    }
 
     #[test]
     fn a_wide_table_goes_on_below_and_colours_take_no_room() {

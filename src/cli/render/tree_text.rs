@@ -1,40 +1,41 @@
 //! The infection tree as text.
 //!
-//! Nodes without a branch between them share a line: a run that each infected one other, and all
-//! those that one node infected and that infected nobody. Without `--full`, lines are cut to the
-//! width, and the tree to as many levels as fit a screen.
+//! A chain of nodes that each infected one other shares a line, and so do the leaves of one parent.
+//! Without `--full`, lines are truncated to the width, and the tree to the depth that fits on a
+//! screen.
 
 use gossip_sim::analysis::spread::{Branch, Trace, Tree};
 use gossip_sim::topology::file::Labels;
 
+use super::columns::visible;
 use super::time_text::{TimeZone, span_of_us};
 use super::{Style, escape};
 
-/// The most lines that a tree may have. One of 256 nodes fits a page, then.
+/// The maximum height of a tree, chosen so that 256 nodes fit on a page.
 const LINES_MAX: usize = 48;
-/// A run of at least this many nodes tells how far it came.
+/// A chain of at least this many nodes is followed by its hop count.
 const LONG_RUN: usize = 3;
 
-/// How to show traces.
+/// Display options for traces.
 #[derive(Clone, Debug)]
 pub(crate) struct View {
     pub(crate) zone: TimeZone,
     pub(crate) style: Style,
-    /// How many characters fit a line.
+    /// The line width, in columns.
     pub(crate) width: usize,
     /// Show the whole tree.
     pub(crate) full: bool,
-    /// What people call the nodes.
+    /// The nodes' names.
     pub(crate) labels: Labels,
 }
 
-/// The tree, its root in the first line.
+/// Formats the tree, with its root on the first line.
 pub(crate) fn text(trace: &Trace, view: &View) -> String {
     let drawn = Drawn::of(trace.tree(), view);
     if view.full {
         return drawn.to_depth(usize::MAX, usize::MAX).0;
     }
-    // The deepest that fits. A tree whose first level is too wide is cut there, too.
+    // Use the greatest depth that fits. If even the first level is too long, truncate it.
     let mut deepest = None;
     for depth in 1.. {
         let (text, is_whole) = drawn.to_depth(depth, usize::MAX);
@@ -51,8 +52,7 @@ pub(crate) fn text(trace: &Trace, view: &View) -> String {
 
 struct Drawn<'a> {
     tree: Tree,
-    /// For each node, how many hang below it, itself included, and when the last of these got
-    /// the message.
+    /// For each node, the size of its subtree and the time of the subtree's last delivery.
     below: Vec<(usize, f64)>,
     view: &'a View,
 }
@@ -71,15 +71,15 @@ impl<'a> Drawn<'a> {
         Self { tree, below, view }
     }
 
-    /// The tree down to this depth, with at most `lines_max` lines below any node; and whether that
-    /// is all of it.
+    /// Formats the tree down to `depth`, with at most `lines_max` chains below any node. Also
+    /// returns whether the whole tree is shown.
     fn to_depth(&self, depth: usize, lines_max: usize) -> (String, bool) {
         let mut text = format!("{}\n", self.node(&self.tree.branches[0]));
         let is_whole = self.write_below(0, depth, lines_max, "", &mut text);
         (text, is_whole)
     }
 
-    /// A node and those after it as far as there is no branch.
+    /// Returns the chain from a node to the next branch or leaf.
     fn run(&self, from: usize) -> Vec<usize> {
         let next = |at: &usize| match self.tree.branches[*at].children.as_slice() {
             [only] => Some(*only),
@@ -88,8 +88,8 @@ impl<'a> Drawn<'a> {
         std::iter::successors(Some(from), next).collect()
     }
 
-    /// Writes the lines below a node: one for each run, in the order of time, and one for all of
-    /// its leaves. Tells whether nothing was left out.
+    /// Writes the lines below a node: one per chain in order of delivery, and one for all its
+    /// leaves. Returns whether nothing was omitted.
     fn write_below(
         &self,
         at: usize,
@@ -109,7 +109,7 @@ impl<'a> Drawn<'a> {
             lines -= 1;
             if lines == 0 { ("└─ ", "   ") } else { ("├─ ", "│  ") }
         };
-        let room = self.view.width.saturating_sub(before.chars().count() + 3);
+        let room = self.view.width.saturating_sub(visible(before) + 3);
         for head in heads {
             let (fork, bar) = next_line();
             let run = self.run(head);
@@ -141,7 +141,7 @@ impl<'a> Drawn<'a> {
         is_whole
     }
 
-    /// What is not shown.
+    /// Summarises the omitted subtrees.
     fn summary(&self, heads: &[usize]) -> String {
         let nodes: usize = heads.iter().map(|at| self.below[*at].0).sum();
         let latest = heads.iter().map(|at| self.below[*at].1).fold(0.0, f64::max);
@@ -152,13 +152,12 @@ impl<'a> Drawn<'a> {
         self.view.style.dim(&words)
     }
 
-    /// Several nodes on one line: the first ones and the last, if there is no room for all.
+    /// Formats several nodes on one line, eliding the middle if they do not fit.
     fn listed(&self, nodes: &[usize], joiner: &str, ending: &str, room: usize) -> String {
         let branches: Vec<&Branch> = nodes.iter().map(|at| &self.tree.branches[*at]).collect();
-        let plain =
-            |branch: &Branch| node(branch, &self.view.labels, Style::default()).chars().count();
-        let joined = joiner.chars().count();
-        let ending = (ending, ending.chars().count());
+        let plain = |branch: &Branch| visible(&self.node(branch));
+        let joined = visible(joiner);
+        let ending = (ending, visible(ending));
         let whole: usize = branches.iter().map(|branch| plain(branch) + joined).sum();
         let shown = |branches: &[&Branch]| {
             branches.iter().map(|branch| self.node(branch)).collect::<Vec<_>>().join(joiner)
@@ -169,8 +168,8 @@ impl<'a> Drawn<'a> {
         if self.view.full || middle.is_empty() || whole - joined + ending.1 <= room {
             return shown(&branches) + ending.0;
         }
-        // Room for the first, the last, and how many are left out.
-        let gap = format!("… {} more …", middle.len()).chars().count();
+        // Reserve space for the first node, the last node and the elision.
+        let gap = visible(&format!("… {} more …", middle.len()));
         let mut used = plain(first) + plain(last) + gap + 2 * joined + ending.1;
         let fits = middle.iter().take_while(|branch| {
             used += plain(branch) + joined;
@@ -194,7 +193,7 @@ fn node(branch: &Branch, labels: &Labels, style: Style) -> String {
     let number = style.node(branch.node) + &label.unwrap_or_default();
     match branch.after_us {
         Some(_) if branch.hops == 0 => number,
-        None => format!("{number} {}", style.dim("(does not tell)")),
+        None => format!("{number} {}", style.dim("(no report)")),
         Some(us) if branch.repaired => {
             format!("{number} {}", style.dim(&format!("{}, repaired", after(us))))
         }
@@ -257,6 +256,13 @@ mod tests {
         let labels = Labels(vec!["Vienna".into(), "Graz".into()]);
         let shown = text(&trace(binary(3)), &View { labels, ..view(80) });
         assert_eq!(shown, "1 Vienna\n└─ 2 Graz +100 µs, 3 +100 µs\n");
+    }
+
+    #[test]
+    fn wide_names_are_measured_in_columns() {
+        let labels = Labels(vec!["東京都千代田区".into(); 32]);
+        let shown = text(&trace(ring(32)), &View { labels, ..view(100) });
+        assert!(shown.lines().all(|line| visible(line) <= 100), "{shown}");
     }
 
     #[test]
