@@ -1,7 +1,7 @@
-//! The `gossip` command: parse, run, print one error, give the exit code.
+//! The `gossip` executable: parses the command line, runs it, and reports any error.
 //!
-//! A node that `start-network` spawns takes a way of its own past all command-line parsing: a
-//! thousand of them start at once, and each should stay small.
+//! Nodes spawned by `start-network` bypass argument parsing: a thousand may start at once, so each
+//! must stay small.
 
 use std::ffi::OsString;
 use std::io::Write;
@@ -37,7 +37,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// Prints what clap has to say: help and version go to stdout and are no failure.
+/// Prints clap's own output. Help and version go to stdout and exit with 0.
 fn help_or_usage(answer: &clap::Error) -> ExitCode {
     let written = if answer.kind() == ErrorKind::DisplayVersion {
         std::io::stdout().write_all(cli::version().as_bytes())

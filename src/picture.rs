@@ -1,9 +1,9 @@
-//! Pictures of networks: which nodes and links, how each looks, where each lies.
+//! Pictures of networks, as Graphviz DOT or HTML.
 //!
-//! Values only: nothing here writes a file, asks a node or reads a clock. [`topology`] draws a
-//! graph as it was generated, [`overlay()`] the links in use now, [`tree()`] how a message spread, and
-//! [`page()`] replays that in a browser. `layout` says where nodes lie, [`look`] what stands for
-//! what, and [`dot`] writes it all for Graphviz. `bend` leads links round nodes.
+//! This module does no I/O and reads no clock. [`topology`] draws a graph as generated,
+//! [`overlay()`] the links in use now, and [`tree()`] how a message spread. Each returns a
+//! [`Picture`], which [`dot`] writes for Graphviz using the styles in [`look`]. [`page()`] builds
+//! an HTML page that replays a message's spread.
 
 use std::collections::BTreeMap;
 
@@ -25,44 +25,44 @@ pub use overlay_picture::overlay;
 pub use page::page;
 pub use tree_picture::tree;
 
-/// A hub is drawn larger, up to this many times the usual diameter.
+/// The maximum diameter of a hub, relative to an ordinary node.
 const HUB_SCALE_MAX: f64 = 2.0;
 
-/// Nodes that would be only a little larger are drawn like the others.
+/// Nodes that would be enlarged by less than this factor keep the ordinary size.
 const HUB_SCALE_MIN: f64 = 1.2;
 
-/// A picture, ready to be written down.
+/// A picture of a network, ready for [`dot::to_dot`].
 #[derive(Clone, Debug, Default)]
 pub struct Picture {
-    /// Whose picture it is.
+    /// The heading.
     pub title: String,
-    /// What else there is to say, a line each.
+    /// Lines of text below the title.
     pub remarks: Vec<String>,
-    /// What the looks mean, in rows. Empty where nothing needs explaining.
+    /// The rows of the legend. Empty if no legend is needed.
     pub legend: Vec<Vec<Sample>>,
-    /// Whether the nodes lie in a circle, in the order of their numbers.
+    /// Whether to place the nodes on a circle, in numerical order.
     pub ring: bool,
-    /// The nodes, by number.
+    /// The nodes, sorted by number.
     pub nodes: Vec<Node>,
-    /// The links; those that come later lie above.
+    /// The links, in drawing order: later ones are drawn on top.
     pub links: Vec<Link>,
-    /// The links that say where nodes lie; where there are none, those that are drawn. Nodes
-    /// stay where they are while the overlay changes.
+    /// The links that determine the layout, so that nodes keep their positions while the overlay
+    /// changes. If empty, [`links`](Self::links) is used.
     pub frame: Vec<(u32, u32)>,
-    /// The names that stand beside nodes.
+    /// The names shown beside nodes.
     pub labels: Labels,
 }
 
-/// What a picture of a message, or of the links in use, needs to know of its network besides.
+/// The properties of a network that all its pictures share.
 #[derive(Clone, Debug, Default)]
 pub struct Scene {
-    /// Its topology in words.
+    /// The topology's name, for the title.
     pub kind: String,
-    /// Whether it is a ring, and was not rewired since.
+    /// Whether the network is a ring that has not been rewired.
     pub ring: bool,
-    /// The links that were planned: nodes lie where they lay when these were in use.
+    /// The planned links, which determine the layout.
     pub planned: Vec<(u32, u32)>,
-    /// What people call its nodes.
+    /// The nodes' names.
     pub labels: Labels,
 }
 
@@ -75,34 +75,34 @@ impl From<Kind> for Scene {
 /// A node in a picture.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Node {
-    /// Its number.
+    /// The node's number.
     pub number: u32,
-    /// How it looks.
+    /// The node's appearance.
     pub look: NodeLook,
 }
 
 /// A link in a picture.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Link {
-    /// One end; where the look has an arrow, the one that it starts at.
+    /// One end of the link; the tail, if it is drawn as an arrow.
     pub from: u32,
     /// The other end.
     pub to: u32,
-    /// How it looks.
+    /// The link's appearance.
     pub look: LinkLook,
 }
 
-/// How large nodes are, and where they lie, in diameters of a usual node.
+/// The sizes and positions of nodes, in diameters of an ordinary node.
 #[derive(Clone, Debug, PartialEq)]
 struct Arrangement {
     /// The diameter of each node.
     diameters: Vec<f64>,
-    /// The middle of each node.
+    /// The centre of each node.
     places: Vec<Place>,
 }
 
 impl Arrangement {
-    /// Arranges nodes, given by number: for the links of the frame, or else for those drawn.
+    /// Lays out `nodes` for the links in `frame`, or for `drawn` if `frame` is empty.
     fn of(ring: bool, nodes: &[u32], frame: &[(u32, u32)], drawn: &[Link]) -> Self {
         let mut links = frame.to_vec();
         if links.is_empty() {
@@ -120,8 +120,8 @@ impl Arrangement {
         Self { diameters, places }
     }
 
-    /// The links that run under a node they have nothing to do with, unless they are bent: the places of their ends among
-    /// these nodes, given by number, and how far to the side their middle lies, as [`bend::bends`] says.
+    /// Returns the links that must curve to avoid a node: the indices of their ends in `nodes`, and
+    /// their offset from [`bend::bends`].
     fn bent(&self, nodes: &[u32], drawn: &[Link]) -> Vec<(usize, usize, f64)> {
         let index: BTreeMap<u32, usize> = nodes.iter().copied().zip(0..).collect();
         let ends = |link: &Link| {
@@ -137,7 +137,7 @@ impl Arrangement {
     }
 }
 
-/// Hubs are larger.
+/// Returns each node's diameter, which grows with its degree.
 fn diameters(nodes: usize, links: &[(usize, usize)]) -> Vec<f64> {
     let usual = (2.0 * links.len() as f64 / nodes as f64).max(1.0);
     let mut degrees = vec![0u32; nodes];
@@ -151,7 +151,7 @@ fn diameters(nodes: usize, links: &[(usize, usize)]) -> Vec<f64> {
 }
 
 impl Picture {
-    /// Where its nodes lie, and how large they are.
+    /// Computes the layout.
     fn arrangement(&self) -> Arrangement {
         let numbers: Vec<u32> = self.nodes.iter().map(|node| node.number).collect();
         let mut arrangement = Arrangement::of(self.ring, &numbers, &self.frame, &self.links);
@@ -163,7 +163,7 @@ impl Picture {
     }
 }
 
-/// A topology as it was generated.
+/// Draws a topology as it was generated.
 #[must_use]
 pub fn topology(graph: &Graph, scene: &Scene, title: &str) -> Picture {
     let node = |&number: &u32| Node { number, look: NodeLook::Plain };

@@ -1,6 +1,6 @@
-//! What went wrong, why, and what to do next: the one error that people see.
+//! The error shown to users: what happened, why, and what to do next.
 //!
-//! Every layer has an error type of its own; here, and only here, each becomes three lines.
+//! Each layer has its own error type. This module converts them, by type, into those three lines.
 
 use std::io;
 use std::net::SocketAddr;
@@ -19,7 +19,7 @@ mod network_failures;
 mod parser_failures;
 mod topology_failures;
 
-/// Three things about a failure, and how the program ends with it.
+/// A command's error: what happened, why, what to do next, and the exit code.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("error: {}\n  why:  {}\n  next: {}", line(.what), line(.why), line(.next))]
 pub struct Error {
@@ -29,19 +29,19 @@ pub struct Error {
     next: String,
 }
 
-/// The kind of a failure; the number is the exit code.
+/// The kind of error. The discriminant is the exit code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
-    /// The reader of our output has left (`| head`): no failure at all.
+    /// The reader closed stdout (`| head`), which is not a failure.
     ReaderLeft = 0,
-    /// The command line was right, and yet it did not work.
+    /// The arguments were valid, but the operation failed.
     Failed = 1,
-    /// The command line itself was wrong.
+    /// The arguments were invalid.
     Misused = 2,
 }
 
 impl Error {
-    /// The command was right, and yet it failed.
+    /// Creates an error for a failed operation (exit code 1).
     pub(crate) fn failed(
         what: impl Into<String>,
         why: impl Into<String>,
@@ -50,7 +50,7 @@ impl Error {
         Self { kind: Kind::Failed, what: what.into(), why: why.into(), next: next.into() }
     }
 
-    /// The command line alone shows that this cannot work.
+    /// Creates a usage error (exit code 2).
     pub(super) fn misused(
         what: impl Into<String>,
         why: impl Into<String>,
@@ -59,13 +59,14 @@ impl Error {
         Self { kind: Kind::Misused, ..Self::failed(what, why, next) }
     }
 
-    /// Completes what is advised, so that it is about this network when typed as it stands.
+    /// Adds `--network` to the suggested commands, so that they work as printed.
     pub(super) fn advising_on(mut self, network: &str) -> Self {
         self.next = advice_on(&self.next, network);
         self
     }
 
-    /// Writes the three lines to stderr, safe for a terminal; for a program, the same as a document.
+    /// Writes the error to stderr with control characters escaped: as JSON if `is_for_program` is
+    /// true, and otherwise as three lines.
     pub fn print(&self, is_for_program: bool) {
         match self.kind {
             Kind::ReaderLeft => {}
@@ -79,78 +80,79 @@ impl Error {
         }
     }
 
-    /// 1 for a failure, 2 for misuse, 0 where only the reader left.
+    /// Returns 1 for a failure, 2 for a usage error, and 0 if the reader closed stdout.
     #[must_use]
     pub fn exit_code(&self) -> ExitCode {
         ExitCode::from(self.kind as u8)
     }
 
-    /// What happened and why, for a place that has no room for more.
+    /// Returns what happened and why, on one line.
     pub(super) fn on_one_line(&self) -> String {
         format!("{}: {}", self.what, self.why)
     }
 
-    /// Whether only the reader of our output left.
+    /// Whether the reader closed stdout.
     pub(super) fn is_reader_left(&self) -> bool {
         self.kind == Kind::ReaderLeft
     }
 
-    /// Our own output could not be written.
+    /// Writing to stdout failed.
     pub(super) fn output(error: &io::Error) -> Self {
         let left = error.kind() == io::ErrorKind::BrokenPipe;
         Self {
             kind: if left { Kind::ReaderLeft } else { Kind::Failed },
             what: "cannot write the result".into(),
             why: reason(error),
-            next: "see where stdout leads, and whether there is space left".into(),
+            next: "check where stdout is redirected, and that there is free space".into(),
         }
     }
 
-    /// A file that the command line names could not be used.
+    /// An operation on a file named on the command line failed.
     pub(super) fn file(action: &str, path: &Path, error: &io::Error) -> Self {
         Self::failed(
             format!("cannot {action} {}", path.display()),
             reason(error),
             make_room_or(
                 error,
-                "or name a file on another disk",
-                "name another file, or see to its directory and its permissions",
+                "or use a file on another disk",
+                "check the path and its permissions, or use another one",
             ),
         )
     }
 
-    /// A node refused a text.
+    /// A node rejected a message.
     pub(super) fn refused(node: NodeId, refused: &Refused) -> Self {
         let (kind, next) = match refused {
-            Refused::Empty => (Kind::Misused, "give it at least one character".into()),
-            Refused::TooLong { bytes_max, .. } => {
-                (Kind::Failed, format!("shorten it to {bytes_max} bytes, or send it in pieces"))
-            }
-            Refused::Relays { .. } => (Kind::Misused, "choose another number of relays".into()),
-            // Nodes wait before they say so.
+            Refused::Empty => (Kind::Misused, "send at least one character".into()),
+            Refused::TooLong { bytes_max, .. } => (
+                Kind::Failed,
+                format!("shorten it to {bytes_max} bytes, or split it into several messages"),
+            ),
+            Refused::Relays { .. } => (Kind::Misused, "use another value for --relays".into()),
+            // The node has already waited for space before it reports this.
             Refused::Full => (Kind::Failed, "send it again in a moment".into()),
-            Refused::Leaving => (Kind::Failed, "hand it to another node".into()),
+            Refused::Leaving => (Kind::Failed, "send it from another node".into()),
         };
         let what = match refused {
-            // Nobody was asked.
+            // This is detected before any node is contacted.
             Refused::Empty => "cannot send an empty message".into(),
             _ => format!("node {node} did not accept the message"),
         };
         Self { kind, what, why: refused.to_string(), next }
     }
 
-    /// A node's control port gave no good answer.
+    /// A request to a node's control port failed.
     pub(super) fn no_answer(node: NodeId, error: &client::Error) -> Self {
         use client::Error as E;
         let why = match error {
             E::TimedOut(addr, after) => {
                 let after = render::time_text::span(*after);
                 format!(
-                    "its control port {addr} was silent for {after}; it may be stopped or overloaded"
+                    "its control port {addr} timed out after {after}; the node may be paused or overloaded"
                 )
             }
             E::Io(addr, error) if is_loopback_down(addr, error) => {
-                format!("the loopback interface is down, so that {addr} cannot be reached")
+                format!("the loopback interface is down, so {addr} is unreachable")
             }
             E::Io(addr, error) => format!("the connection to {addr} failed: {}", reason(error)),
             error => error.to_string(),
@@ -163,54 +165,58 @@ impl Error {
             }
             E::Io(addr, error) if is_loopback_down(addr, error) => (
                 format!("node {node} did not answer"),
-                "`ip link set lo up`, as root, brings it up; then try again",
+                "run `ip link set lo up` as root, then try again",
             ),
             E::TimedOut(..) | E::Io(..) => (format!("node {node} did not answer"), &*again),
             E::Rubbish(_) => (
-                format!("node {node} gave an answer that makes no sense"),
-                "see which program has that port (`ss -ltnp`); if it took a dead node's port, \
-                 `gossip stop-network` and start again with other --ports-origin",
+                format!("node {node} sent an invalid response"),
+                "check which program uses that port (`ss -ltnp`); if it took a dead node's port, \
+                 run `gossip stop-network` and start again with another --ports-origin",
             ),
             E::NotAllowed(_) => (
-                format!("node {node} does not take our word"),
+                format!("node {node} rejected the control token"),
                 "`gossip list-networks` shows the networks and their ports",
             ),
-            E::OtherVersion(..) => (format!("cannot talk to node {node}"), START_ANEW),
-            E::Busy(_) => (format!("node {node} has no time for us"), "try again in a moment"),
-            E::TooLong => (format!("cannot send that to node {node}"), "send less at a time"),
+            E::OtherVersion(..) => {
+                (format!("node {node} runs an incompatible version"), START_ANEW)
+            }
+            E::Busy(_) => (format!("node {node} is busy"), "try again in a moment"),
+            E::TooLong => {
+                (format!("the request to node {node} is too large"), "send less data at a time")
+            }
         };
         Self::failed(what, why, next)
     }
 
-    /// Some nodes did not hear what all of them should have.
-    pub(super) fn unless_all_heard(deaf: &[NodeId]) -> Result<(), Self> {
-        if deaf.is_empty() {
+    /// Fails if any node did not acknowledge a change sent to all nodes.
+    pub(super) fn unless_all_heard(unresponsive: &[NodeId]) -> Result<(), Self> {
+        if unresponsive.is_empty() {
             return Ok(());
         }
         Err(Self::failed(
-            format!("{} did not hear of it", render::nodes_text(deaf)),
-            "no answer came, though the process is there; all others did what was asked",
-            "`gossip show-network` shows how the nodes are",
+            format!("{} did not acknowledge the change", render::nodes_text(unresponsive)),
+            "the process exists but did not respond; all other nodes applied the change",
+            "`gossip show-network` shows the state of each node",
         ))
     }
 
-    /// The system refused a thread that a command cannot do without.
+    /// A required thread could not be spawned.
     pub(super) fn no_thread(what: &str, error: &io::Error) -> Self {
-        let why = format!("the system allows no more threads: {error}");
+        let why = format!("cannot spawn a thread: {error}");
         Self::failed(what, why, "raise `ulimit -u`")
     }
 
-    /// The system does not tell of this process and its program.
+    /// Information about this process could not be read from `/proc`.
     pub(super) fn no_proc(what: &str, error: &io::Error) -> Self {
-        let why = format!("the system does not tell of this process: {error}");
-        Self::failed(what, why, "see whether /proc is mounted")
+        let why = format!("cannot read information about this process: {error}");
+        Self::failed(what, why, "check that /proc is mounted")
     }
 
-    /// A node answered something that does not belong to the question.
+    /// A node's response does not match the request.
     pub(super) fn other_answer(node: NodeId) -> Self {
         Self::failed(
-            format!("node {node} gave another answer than the one asked for"),
-            "the node and this program are of different builds",
+            format!("node {node} sent an unexpected response"),
+            "the node and this program are different versions",
             START_ANEW,
         )
     }
@@ -226,28 +232,28 @@ impl From<runtime::Error> for Error {
         let (what, next) = match error {
             E::PortTaken(_) => (
                 "cannot start the node",
-                "choose another port; `ss -lunpt` shows the program that has it",
+                "choose another port; `ss -lunpt` shows which program uses it",
             ),
             E::ControlPortTaken(_) => (
                 "cannot start the node",
                 "choose another port with --listen: the control port has the same number; `ss -ltnp` \
-                 shows the program that has it",
+                 shows which program uses it",
             ),
             E::NoAddress(_) => (
                 "cannot start the node",
-                "`ip address` shows those it has; --listen 0.0.0.0:PORT stands for all of them",
+                "`ip address` lists this host's addresses; --listen 0.0.0.0:PORT listens on all of them",
             ),
-            E::NotConfirmed => ("the node ended", "start the network again"),
+            E::NotConfirmed => ("the node stopped", "start the network again"),
             E::NumberTaken(_) => {
-                ("the node ended", "give it another number, or end the other node first")
+                ("the node stopped", "use another node number, or stop the other node first")
             }
-            E::Io(..) => ("the node cannot run", "see to that, and run it again"),
+            E::Io(..) => ("the node cannot run", "fix the cause and run it again"),
         };
         Self::failed(what, why, next)
     }
 }
 
-/// Advice whose commands are about this network when typed as they stand.
+/// Adds `--network` to each `gossip` command quoted in `advice` that needs it.
 pub(super) fn advice_on(advice: &str, network: &str) -> String {
     if network == network_choice::DEFAULT {
         return advice.to_owned();
@@ -261,39 +267,39 @@ pub(super) fn advice_on(advice: &str, network: &str) -> String {
     parts.collect::<Vec<_>>().join("`")
 }
 
-/// Why a node cannot listen at an address.
+/// Explains why a node cannot bind to `addr`.
 pub(super) fn not_listening(addr: SocketAddr, error: &io::Error) -> String {
-    format!("the system refuses {addr}: {}", reason(error))
+    format!("cannot bind to {addr}: {}", reason(error))
 }
 
-/// Whether the system has no way to this very machine.
+/// Whether `error` means that the loopback interface is down.
 fn is_loopback_down(addr: &SocketAddr, error: &io::Error) -> bool {
     addr.ip().is_loopback() && error.kind() == io::ErrorKind::NetworkUnreachable
 }
 
-/// The advice where a node is of another build than this program.
-const START_ANEW: &str = "stop the network with the program that started it, and start it anew";
+/// The advice for a node of a different version.
+const START_ANEW: &str = "stop the network with the program that started it, then start it again";
 
-/// What to do about a file: on a full disk, make room, or go elsewhere.
+/// Returns the advice for a file error: free up space if the disk is full, or else `otherwise`.
 fn make_room_or(error: &io::Error, elsewhere: &str, otherwise: &str) -> String {
     match error.kind() {
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
-            format!("make room there, {elsewhere}")
+            format!("free up disk space, {elsewhere}")
         }
         _ => otherwise.into(),
     }
 }
 
-/// A file's name may hold line ends, and would say things in our name.
+/// Escapes newlines, so that a file name cannot forge a line of the error.
 fn line(text: &str) -> String {
     text.replace('\n', "\\n")
 }
 
-/// What the system says, without the number it says it with.
+/// Formats an I/O error. An OS error is shown in lower case and without its number.
 pub(super) fn reason(error: &io::Error) -> String {
     let text = error.to_string();
-    match text.find(" (os error ") {
-        Some(end) => text[..end].to_lowercase(),
+    match error.raw_os_error() {
+        Some(code) => text.trim_end_matches(&format!(" (os error {code})")).to_lowercase(),
         None => text,
     }
 }

@@ -1,4 +1,4 @@
-//! Ctrl-C, SIGTERM and SIGHUP: noticed once, for all that wait; and other news to wait for.
+//! Signal handling (SIGINT, SIGTERM and SIGHUP) and background notifications.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,41 +12,40 @@ use rustix::process::{WaitOptions, wait};
 
 use crate::cli::Error;
 
-/// How long to look for no children where there were none.
+/// How long to sleep when there are no children to reap.
 const CHILDREN_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Enough to wait.
+/// The stack size of threads that only wait.
 const STACK_BYTES: usize = 64 << 10;
 
-/// Tells that someone wants this program to end.
+/// Reports that a termination signal was received.
 #[derive(Debug)]
 pub(crate) struct Interrupt {
-    /// Becomes true for good.
+    /// Set by the first signal and never cleared.
     pub(crate) seen: Arc<AtomicBool>,
-    /// Gets one message per signal, as far as there is room.
+    /// Receives one message per signal, unless one is already pending.
     pub(crate) signals: Receiver<()>,
 }
 
 impl Interrupt {
-    /// Whether it was asked for.
+    /// Whether a signal was received.
     pub(crate) fn seen(&self) -> bool {
         self.seen.load(Ordering::SeqCst)
     }
 }
 
-/// Leaves SIGHUP and SIGINT without effect where they were ignored before this program began, as by `nohup`. The main
-/// thread blocks them, before there are others, and so do these and all nodes that are started from here:
-/// [`call`] would listen to them.
+/// Keeps SIGHUP and SIGINT ignored if they were at startup, as under `nohup`; [`call`] would
+/// otherwise handle them. Must run before any thread is spawned, so that all threads and nodes
+/// inherit the signal mask.
 pub(super) fn keep_ignored() {
     let ignored = Process::myself().and_then(|me| me.status()).map_or(0, |status| status.sigign);
     let signals = [Signal::SIGHUP, Signal::SIGINT].into_iter();
     let kept: SigSet = signals.filter(|signal| ignored >> (*signal as u32 - 1) & 1 == 1).collect();
-    // It fails for no set of signals.
+    // Blocking cannot fail for a valid signal set.
     let _ = kept.thread_block();
 }
 
-/// Waits for each child that ends, where this is process 1 (of a container): the system gives it the children of all
-/// that have ended, and keeps them in its table until it has waited for them.
+/// Reaps child processes if this is PID 1 of a container, which inherits all orphans.
 pub(crate) fn wait_for_children() {
     if std::process::id() != 1 {
         return;
@@ -56,48 +55,47 @@ pub(crate) fn wait_for_children() {
             thread::park_timeout(CHILDREN_INTERVAL);
         }
     };
-    // Without a thread they stay there, and take no more than that.
+    // Without the thread, zombies only occupy entries in the process table.
     let _ = thread::Builder::new().name("children".into()).stack_size(STACK_BYTES).spawn(run);
 }
 
-/// From here on signals no longer end the program by themselves. Once per process.
+/// Catches termination signals from now on. Call at most once per process.
 pub(crate) fn watch() -> Result<Interrupt, Error> {
     let seen = Arc::new(AtomicBool::new(false));
-    let (tell, signals) = bounded(1);
+    let (sender, signals) = bounded(1);
     let flag = Arc::clone(&seen);
     call(move || {
         flag.store(true, Ordering::SeqCst);
-        let _ = tell.try_send(());
+        let _ = sender.try_send(());
     })?;
     Ok(Interrupt { seen, signals })
 }
 
-/// Has `what` done upon each such signal, in a thread of its own. Once per process.
+/// Runs `what` on a separate thread for each termination signal. Call at most once per process.
 pub(crate) fn call(what: impl FnMut() + Send + 'static) -> Result<(), Error> {
     ctrlc::set_handler(what).map_err(|error| {
         Error::failed(
-            "cannot watch for Ctrl-C",
+            "cannot install the signal handler",
             error.to_string(),
-            "see whether the system lets this user start more threads (`ulimit -u`)",
+            "check this user's thread limit (`ulimit -u`)",
         )
     })
 }
 
-/// A message each time that `wait` returns true. It waits in a thread of its own, for the rest of
-/// this process's life or until it returns false; where there can be no such thread, no message
-/// comes.
+/// Calls `wait` on a background thread until it returns false, and sends a message each time it
+/// returns true. If the thread cannot be spawned, no message ever arrives.
 pub(crate) fn notices(name: &str, mut wait: impl FnMut() -> bool + Send + 'static) -> Receiver<()> {
-    let (tell, told) = bounded(1);
+    let (sender, receiver) = bounded(1);
     let run = move || {
         while wait() {
-            // One that waits tells of all.
-            let _ = tell.try_send(());
+            // One pending message is enough.
+            let _ = sender.try_send(());
         }
-        // The end of the channel would be taken for a message.
-        std::mem::forget(tell);
+        // Receivers would mistake a disconnect for a message.
+        std::mem::forget(sender);
     };
     match thread::Builder::new().name(name.into()).stack_size(STACK_BYTES).spawn(run) {
-        Ok(_) => told,
+        Ok(_) => receiver,
         Err(_) => never(),
     }
 }

@@ -1,7 +1,7 @@
-//! `--limit NAME=VALUE` and `--timing NAME=VALUE`: every limit and interval of a node by name.
+//! `--limit NAME=VALUE` and `--timing NAME=VALUE`, which override a node's limits and timings.
 //!
-//! The names are those of the fields of [`Limits`] and [`Timing`] with hyphens. They are read
-//! through serde, so that a new field is an option by itself.
+//! The names are the fields of [`Limits`] and [`Timing`], with hyphens. They are set through serde,
+//! so a new field becomes an option automatically.
 
 use std::time::Duration;
 
@@ -16,70 +16,70 @@ use crate::cli::{Error, output};
 use crate::compat::settings as compat;
 use crate::network::Settings;
 
-/// The options that change a node's limits and intervals.
+/// The options that override a node's limits and timings.
 #[derive(Debug, Default, clap::Args)]
 pub(crate) struct Changes {
-    /// Change a limit of the nodes; repeat it for several (`gossip help limits` lists them)
+    /// Override a node limit; repeatable (see `gossip help limits`)
     #[arg(long = "limit", value_name = "NAME=VALUE")]
     limits: Vec<String>,
-    /// Change an interval of the nodes, in the same way
+    /// Override a node timeout or interval; repeatable (see `gossip help limits`)
     #[arg(long = "timing", value_name = "NAME=TIME")]
     timing: Vec<String>,
     #[command(flatten)]
     pub(crate) spreading: strategy_options::Choice,
 }
 
-/// Each limit: its field, the counter of `show-network --json` that says that it was hit, and what
-/// it bounds. Without a counter (`-`) are those at which nothing is lost: anything beyond
-/// them goes a little later, or takes the place of another.
+/// One entry per limit: its field, the `show-network --json` counter of how often it was hit, and
+/// its description. Limits without a counter (`-`) lose nothing: the excess is deferred or replaces
+/// another entry.
 const LIMITS: [&str; 18] = [
-    "text_bytes_max limit_text_refused the longest text of a message, in bytes",
-    "short_text_bytes_max - whoever has a longer text says at once that it wants no copy",
-    "packed_datagram_bytes_max - the largest datagram that several frames share, in bytes",
-    "in_flight_max limit_in_flight_held_up messages that a neighbour has yet to acknowledge; \
-     beyond it, senders wait",
-    "path_nodes_max limit_paths_cut nodes on a path; the middle of a longer one is cut out",
-    "paths_max limit_paths_dropped paths that are kept of each message",
-    "messages_max limit_messages_evicted messages that are kept; the oldest are evicted",
-    "retained_bytes_max limit_bytes_evicted bytes that are kept; the oldest messages are evicted",
-    "id_ranges_max limit_ranges_refused ranges of message ids that are known, over all nodes",
-    "neighbours_max limit_neighbours_refused neighbours; a further link is refused",
-    "sample_max - other nodes kept in mind, drawn at random",
-    "wanted_per_peer_max - missing messages asked of one peer at a time",
-    "repair_reply_bytes_max - bytes of missing messages sent in one answer",
-    "repair_replies_max limit_repair_replies_cut missing messages that wait to be sent",
-    "contacts_max limit_contacts_dropped peers kept in mind that are no neighbours",
-    "delayed_datagrams_max limit_delayed_dropped datagrams that injected faults hold back",
-    "aggregations_max limit_aggregations_refused aggregations that a node takes part in",
-    "control_connections_max limit_connections_refused commands that ask a node at the same time",
+    "text_bytes_max limit_text_refused maximum message size, in bytes",
+    "short_text_bytes_max - on receiving a larger message, a node declines further copies at once",
+    "packed_datagram_bytes_max - maximum size of a datagram that packs several frames, in bytes",
+    "in_flight_max limit_in_flight_held_up unacknowledged messages per neighbour; beyond this, \
+     senders wait",
+    "path_nodes_max limit_paths_cut nodes recorded per path; longer paths lose their middle",
+    "paths_max limit_paths_dropped paths stored per message",
+    "messages_max limit_messages_evicted messages stored; the oldest are evicted",
+    "retained_bytes_max limit_bytes_evicted bytes stored; the oldest messages are evicted",
+    "id_ranges_max limit_ranges_refused message ID ranges tracked, across all senders",
+    "neighbours_max limit_neighbours_refused neighbours per node; further links are refused",
+    "sample_max - size of the random sample of other nodes",
+    "wanted_per_peer_max - missing messages requested from one peer at a time",
+    "repair_reply_bytes_max - bytes of missing messages sent per repair reply",
+    "repair_replies_max limit_repair_replies_cut missing messages queued for repair replies",
+    "contacts_max limit_contacts_dropped known peers that are not neighbours",
+    "delayed_datagrams_max limit_delayed_dropped datagrams delayed by injected faults",
+    "aggregations_max limit_aggregations_refused concurrent aggregations per node",
+    "control_connections_max limit_connections_refused concurrent connections to the control port",
 ];
 
-/// Each interval: its field, and what it is.
+/// One entry per timing: its field and its description.
 const TIMING: [&str; 20] = [
-    "summary_interval_min the shortest time between two heartbeats",
-    "summary_interval_max the longest: the heartbeat of an idle network",
-    "recent_window messages are listed by id in heartbeats for this long",
-    "ack_timeout_min how late an acknowledgement is at least before the neighbour is asked",
-    "ack_timeout_max the longest that a message is in flight before the neighbour is asked",
-    "ack_timeout_initial the same, until the time of acknowledgements was measured",
-    "ack_retry_max the longest before the neighbour is asked again",
-    "repair_reply_interval the time between two answers with missing messages",
-    "listing_timeout the wait for a list of ids, before it is asked for again",
-    "suspect_after a neighbour that is silent this long is suspected, and probed",
-    "probe_interval the time between two probes of a suspect",
-    "first_contact_timeout the wait for a neighbour that was never heard from",
-    "stand_in_timeout the wait for a node that is to stand in for a dead neighbour",
-    "unlinked_memory a link that was given up is not made again by this end for this long",
-    "leave_timeout the wait of a node that leaves, for acknowledgements",
-    "late_tick a node that wakes up this late doubts itself, not its neighbours",
-    "dead_probe_interval_min the shortest time between two probes of a dead peer",
-    "dead_probe_interval_max the longest",
-    "shuffle_interval the time between two exchanges of addresses with a random node",
-    "probes after this many unanswered probes a suspect is declared dead",
+    "summary_interval_min minimum interval between heartbeats",
+    "summary_interval_max maximum interval between heartbeats, reached when idle",
+    "recent_window how long heartbeats list a message by its ID",
+    "ack_timeout_min minimum wait for an acknowledgement before probing the neighbour",
+    "ack_timeout_max maximum wait for an acknowledgement before probing the neighbour",
+    "ack_timeout_initial acknowledgement timeout until the RTT has been measured",
+    "ack_retry_max maximum interval between repeated probes for an acknowledgement",
+    "repair_reply_interval interval between repair replies",
+    "listing_timeout wait for a list of message IDs before requesting it again",
+    "suspect_after silence after which a neighbour is suspected and probed",
+    "probe_interval interval between probes of a suspected neighbour",
+    "first_contact_timeout wait for the first response from a new neighbour",
+    "stand_in_timeout wait for a node asked to replace a dead neighbour",
+    "unlinked_memory how long a node refrains from restoring a dropped link",
+    "leave_timeout how long a leaving node waits for acknowledgements",
+    "late_tick a node that wakes up this late assumes that it stalled, not its neighbours",
+    "dead_probe_interval_min minimum interval between probes of a dead peer",
+    "dead_probe_interval_max maximum interval between probes of a dead peer",
+    "shuffle_interval interval between address exchanges with a random node",
+    "probes unanswered probes after which a suspected neighbour is declared dead",
 ];
 
 impl Changes {
-    /// The settings asked for, for a network of this many nodes; defaults where nothing was.
+    /// Returns the defaults with the overrides applied, validated for a network of `nodes` nodes.
     pub(crate) fn settings(&self, nodes: u32, partners: PartnerChoice) -> Result<Settings, Error> {
         let (limits, timing) = (self.limits(nodes)?, self.timing()?);
         Ok(Settings { limits, timing, spreading: self.spreading.given(partners), metrics: None })
@@ -92,11 +92,11 @@ impl Changes {
         let ranges = limits.id_ranges_max;
         if (ranges as u64) < u64::from(nodes) {
             let why = format!(
-                "id-ranges-max is {ranges} and there are {nodes} nodes: the messages of each take \
-                 one range at least, or they are refused"
+                "id-ranges-max is {ranges} and there are {nodes} nodes: each sender needs \
+                 at least one range, or its messages are refused"
             );
-            let next = "raise id-ranges-max, well above the number of nodes";
-            return Err(Error::misused("cannot use these limits", why, next));
+            let next = "raise id-ranges-max well above the number of nodes";
+            return Err(Error::misused("invalid limits", why, next));
         }
         Ok(limits)
     }
@@ -109,39 +109,39 @@ impl Changes {
     }
 }
 
-/// What the protocol finds wrong with limits or intervals, in the words of the options.
+/// Converts a validation error, spelling field names as they appear on the command line.
 fn contradiction(error: &ConfigError) -> Error {
-    let intervals = |why, next| Error::misused("cannot use these intervals", why, next);
+    let intervals = |why, next| Error::misused("invalid timings", why, next);
     let mut why = hyphened(&error.to_string());
     let next = match *error {
         ConfigError::Order { least, low, most, high } => {
             let (least, most) = (hyphened(least), hyphened(most));
             let (low, high) = (exact(low), exact(high));
             let why = format!(
-                "{least} is {low} and {most} {high}: the least must not be longer than the most"
+                "{least} is {low} and {most} is {high}: the minimum must not exceed the maximum"
             );
             let next = format!("lower {least}, or raise {most} with another --timing");
             return intervals(why, next);
         }
         ConfigError::TooLong { interval, most, .. } => {
             let why = format!("{} is at most {}", hyphened(interval), exact(most));
-            return intervals(why, "choose a shorter one".into());
+            return intervals(why, "use a shorter duration".into());
         }
         ConfigError::TooLarge { limit: "text_bytes_max" | "packed_datagram_bytes_max", .. } => {
-            why.push_str(": more does not fit a datagram");
-            "choose a smaller one"
+            why.push_str(": more does not fit in a datagram");
+            "use a smaller value"
         }
-        ConfigError::TooLarge { .. } => "choose a smaller one",
-        ConfigError::TooSmall { .. } | ConfigError::TooShort { .. } => "choose a larger one",
+        ConfigError::TooLarge { .. } => "use a smaller value",
+        ConfigError::TooSmall { .. } | ConfigError::TooShort { .. } => "use a larger value",
         ConfigError::Zero { .. }
         | ConfigError::NodeZero
         | ConfigError::IncarnationZero
-        | ConfigError::Peer { .. } => "choose 1 or more",
+        | ConfigError::Peer { .. } => "use a value of 1 or more",
     };
-    Error::misused("cannot use these limits", why, next)
+    Error::misused("invalid limits", why, next)
 }
 
-/// The names that may be used, their defaults and what they mean, for the long help.
+/// The text of `gossip help limits`: each name with its default and description.
 pub(crate) fn listing() -> String {
     let (limits, timing) = (fields(&Limits::default()), fields(&Timing::default()));
     let row = |name: &str, value: &Value, counter: &str, words: &str| {
@@ -158,22 +158,22 @@ pub(crate) fn listing() -> String {
         row(name, &timing[name], "", words)
     };
     format!(
-        "Limits (--limit NAME=VALUE), their defaults, and which counter of show-network --json says\n\
-         how often a node hit one. At those without a counter nothing is lost: anything beyond them\n\
-         goes a little later, or takes the place of another.\n{}\n\
-         Intervals (--timing NAME=TIME, such as 250ms or 2s) and their defaults. None that ends with\n\
-         -min may be longer than its -max:\n{}",
+        "Limits (--limit NAME=VALUE), with their defaults and the counter in `show-network --json`\n\
+         that shows how often a node hit each one. Limits without a counter lose nothing: the\n\
+         excess is deferred or replaces another entry.\n{}\n\
+         Timings (--timing NAME=TIME, such as 250ms or 2s), with their defaults. A -min value must\n\
+         not exceed the matching -max value.\n{}",
         LIMITS.iter().map(limit).collect::<String>(),
         TIMING.iter().map(interval).collect::<String>(),
     )
 }
 
-/// A field's name, as it is typed.
+/// Converts a field name to its command-line spelling.
 fn hyphened(name: &str) -> String {
     name.replace('_', "-")
 }
 
-/// `defaults` with the changes made.
+/// Returns `defaults` with `changes` applied.
 fn changed<T: Serialize + DeserializeOwned>(
     option: &str,
     defaults: &T,
@@ -181,35 +181,36 @@ fn changed<T: Serialize + DeserializeOwned>(
 ) -> Result<T, Error> {
     let mut fields = fields(defaults);
     for change in &compat::rename(option, changes, output::warn) {
-        make(&mut fields, change).map_err(|why| {
-            let what = format!("cannot use --{option} {change}");
+        apply(&mut fields, change).map_err(|why| {
+            let what = format!("invalid value '{change}' for '--{option}'");
             let next = "`gossip help limits` lists all names and their defaults";
             Error::misused(what, why, next)
         })?;
     }
     serde_json::from_value(Value::Object(fields)).map_err(|error| {
-        Error::misused(format!("cannot use --{option}"), error.to_string(), "choose smaller values")
+        Error::misused(
+            format!("invalid value for '--{option}'"),
+            error.to_string(),
+            "use smaller values",
+        )
     })
 }
 
-fn make(fields: &mut Map<String, Value>, change: &str) -> Result<(), String> {
-    let (name, value) =
-        change.split_once('=').ok_or("it is not of the form NAME=VALUE".to_string())?;
+fn apply(fields: &mut Map<String, Value>, change: &str) -> Result<(), String> {
+    let (name, value) = change.split_once('=').ok_or("expected NAME=VALUE".to_string())?;
     let field = fields.get_mut(&name.replace('-', "_"));
-    let field = field.ok_or_else(|| format!("there is nothing called {name}"))?;
+    let field = field.ok_or_else(|| format!("unknown name '{name}'"))?;
     *field = if field.is_object() {
-        let span = span(value).ok_or_else(|| {
-            format!("{value} is no time above zero in us, ms, s or min, such as 250ms or 1.5s")
-        })?;
+        let span = span(value).ok_or("expected a positive duration, such as 250ms or 1.5s")?;
         json!(span)
     } else {
         let number = value.replace('_', "").parse::<u64>().ok().filter(|number| *number > 0);
-        json!(number.ok_or_else(|| format!("{value} is no whole number above zero"))?)
+        json!(number.ok_or("expected a positive integer")?)
     };
     Ok(())
 }
 
-/// Structs of ours are JSON objects.
+/// Returns the fields of a struct by name.
 fn fields(of: &impl Serialize) -> Map<String, Value> {
     match serde_json::to_value(of) {
         Ok(Value::Object(fields)) => fields,
@@ -221,7 +222,7 @@ fn shown(value: &Value) -> String {
     serde_json::from_value(value.clone()).map_or_else(|_| value.to_string(), exact)
 }
 
-/// `250ms`, `1.5s`, `2min`; nothing else, and not zero.
+/// Parses a non-zero duration such as `250ms`, `1.5s` or `2min`.
 pub(crate) fn span(text: &str) -> Option<Duration> {
     gossip_protocol::parse_duration(text).ok().filter(|span| !span.is_zero())
 }
@@ -297,16 +298,16 @@ mod tests {
     #[test]
     fn a_least_interval_is_not_longer_than_the_most() {
         for (change, why) in [
-            ("summary-interval-min=1251ms", "1251ms and summary-interval-max 1250ms"),
-            ("summary-interval-max=99500us", "100ms and summary-interval-max 99500us"),
-            ("ack-timeout-min=11s", "11s and ack-timeout-max 2s"),
-            ("dead-probe-interval-max=1ms", "1s and dead-probe-interval-max 1ms"),
+            ("summary-interval-min=1251ms", "1251ms and summary-interval-max is 1250ms"),
+            ("summary-interval-max=99500us", "100ms and summary-interval-max is 99500us"),
+            ("ack-timeout-min=11s", "11s and ack-timeout-max is 2s"),
+            ("dead-probe-interval-max=1ms", "1s and dead-probe-interval-max is 1ms"),
         ] {
             let error = timing(change).unwrap_err().to_string();
             assert!(error.contains(why) && error.lines().count() == 3, "{change}: {error}");
         }
         assert!(timing("summary-interval-min=1250ms").is_ok());
-        // All there are: a new pair is named here, or this fails.
+        // Fails if a new min/max pair is not covered above.
         let names = fields(&Timing::default());
         let pairs = names.keys().filter(|name| {
             name.strip_suffix("_min").is_some_and(|stem| names.contains_key(&format!("{stem}_max")))
@@ -338,7 +339,8 @@ mod tests {
         assert_eq!(limits, listed);
         let of_limits = LIMITS.iter().map(|line| word(line, 1)).filter(|name| *name != "-");
         let mut of_limits: Vec<&str> = of_limits.collect();
-        // One more of the same limit, one whose limit is that of a datagram, and two of sessions.
+        // Counters without an entry of their own: a second one for `in_flight_max`, one bounded by
+        // the datagram size, and two for sessions.
         of_limits.extend(["limit_in_flight_evicted", "limit_control_dropped"]);
         of_limits.extend(["limit_sessions_refused", "limit_waiting_dropped"]);
         of_limits.sort_unstable();
@@ -352,10 +354,10 @@ mod tests {
     fn the_help_lists_every_name_with_its_default_and_meaning() {
         let listing = listing();
         for line in [
-            "  messages-max                100000      limit_messages_evicted\n      messages that",
-            "  sample-max                  16\n      other nodes kept in mind, drawn at random\n",
-            "  suspect-after               2s\n      a neighbour that is silent this long",
-            "  summary-interval-max        1250ms\n      the longest: the heartbeat",
+            "  messages-max                100000      limit_messages_evicted\n      messages stored",
+            "  sample-max                  16\n      size of the random sample of other nodes\n",
+            "  suspect-after               2s\n      silence after which a neighbour",
+            "  summary-interval-max        1250ms\n      maximum interval between",
         ] {
             assert!(listing.contains(line), "{listing}");
         }

@@ -1,4 +1,4 @@
-//! The two ways out: results to stdout, everything for people in trouble to stderr.
+//! Output: results go to stdout, and errors, warnings and hints to stderr.
 
 use std::io::{self, IsTerminal, Write};
 use std::path::Path;
@@ -14,11 +14,11 @@ use crate::cli::interrupt::{self, Interrupt};
 use crate::cli::render::{Style, columns, count, escape};
 use crate::cli::{Error, Global};
 
-/// The width of what is written to a file or a pipe.
+/// The line width if stdout is not a terminal.
 const WIDTH_ELSEWHERE: usize = 100;
-/// A pipe that has any room takes so much at once (`PIPE_BUF` on Linux).
-const PIECE_BYTES: usize = 4096;
-/// Narrower than this nothing can be laid out.
+/// A writable pipe accepts this many bytes without blocking (`PIPE_BUF` on Linux).
+const CHUNK_BYTES: usize = 4096;
+/// The minimum width that the layout supports.
 const WIDTH_MIN: usize = 40;
 
 /// When to use colours.
@@ -29,17 +29,17 @@ pub(crate) enum Colour {
     Never,
 }
 
-/// How much the command line wants to be told, and when in colours.
+/// Verbosity and colour, from the command line.
 pub(crate) struct Manners {
     pub(crate) quiet: bool,
     pub(crate) verbose: bool,
     pub(crate) colour: Colour,
 }
 
-/// Set once.
+/// Set once, at startup.
 static MANNERS: OnceLock<Manners> = OnceLock::new();
 
-/// Has all output keep to the command line.
+/// Applies the output options to the whole process.
 pub(crate) fn behave(manners: Manners) {
     // A process has one command line.
     let _ = MANNERS.set(manners);
@@ -48,40 +48,39 @@ pub(crate) fn behave(manners: Manners) {
     }
 }
 
-/// Whether nothing is wanted but answers and errors.
+/// Whether `-q` was given.
 pub(crate) fn is_quiet() -> bool {
     MANNERS.get().is_some_and(|manners| manners.quiet)
 }
 
-/// Writes a result, whole, to stdout.
+/// Writes a result to stdout and flushes it.
 pub(crate) fn result(text: &str) -> Result<(), Error> {
     bytes(text.as_bytes())
 }
 
-/// Writes a result as [`result`] does, and gives up between two pieces once somebody wants this
-/// program to end: the reader may have stopped reading (a pager, for instance), and would hold
-/// it up for good. Where lines end is of no account then.
+/// Like [`result`], but stops early on an interrupt, possibly in the middle of a line. A stalled
+/// reader such as a pager would otherwise block the program forever.
 pub(crate) fn result_until(text: &str, interrupt: &Interrupt) -> Result<(), Error> {
-    const LOOK_INTERVAL: Timespec = Timespec { tv_sec: 0, tv_nsec: 100_000_000 };
-    for piece in text.as_bytes().chunks(PIECE_BYTES) {
+    const POLL_INTERVAL: Timespec = Timespec { tv_sec: 0, tv_nsec: 100_000_000 };
+    for chunk in text.as_bytes().chunks(CHUNK_BYTES) {
         let has_room = || {
             let stdout = io::stdout();
             let mut waiting = [PollFd::new(&stdout, PollFlags::OUT)];
-            // Where poll cannot tell, the write will.
-            !matches!(poll(&mut waiting, Some(&LOOK_INTERVAL)), Ok(0) | Err(Errno::INTR))
+            // If `poll` fails, the write reports the error.
+            !matches!(poll(&mut waiting, Some(&POLL_INTERVAL)), Ok(0) | Err(Errno::INTR))
         };
         while !has_room() {
             if interrupt.seen() {
                 return Ok(());
             }
         }
-        bytes(piece)?;
+        bytes(chunk)?;
     }
     Ok(())
 }
 
-/// Results of a program that goes on where they cannot be written, since the disk is full, say, or the reader has left:
-/// these lines are lost, and stderr is told how many.
+/// Output that survives write errors, such as a full disk or a closed pipe. Lines that cannot be
+/// written are dropped, and their count is reported on stderr.
 #[derive(Debug, Default)]
 pub(crate) struct Lossy {
     lost: u64,
@@ -90,20 +89,23 @@ pub(crate) struct Lossy {
 impl Lossy {
     /// Writes whole lines.
     pub(crate) fn write(&mut self, lines: &str) {
-        // A part of a line that was lost may be there.
+        // The failed write may have left a partial line.
         let gap = if self.lost == 0 { "" } else { "\n" };
         match result(&format!("{gap}{lines}")) {
-            Ok(()) => self.tell_lost(),
+            Ok(()) => self.report_lost(),
             Err(error) => {
                 if self.lost == 0 {
-                    note(&format!("{}; lines are lost until that ends", error.on_one_line()));
+                    note(&format!(
+                        "{}; dropping lines until writing succeeds again",
+                        error.on_one_line()
+                    ));
                 }
                 self.lost += lines.lines().count() as u64;
             }
         }
     }
 
-    fn tell_lost(&mut self) {
+    fn report_lost(&mut self) {
         if self.lost > 0 {
             note(&format!("{} lost", count(std::mem::take(&mut self.lost), "line")));
         }
@@ -112,39 +114,38 @@ impl Lossy {
 
 impl Drop for Lossy {
     fn drop(&mut self) {
-        self.tell_lost();
+        self.report_lost();
     }
 }
 
-/// Writes a result that is no text.
+/// Writes raw bytes to stdout.
 pub(crate) fn bytes(bytes: &[u8]) -> Result<(), Error> {
     let mut stdout = io::stdout().lock();
     stdout.write_all(bytes).and_then(|()| stdout.flush()).map_err(|error| Error::output(&error))
 }
 
-/// Writes a JSON document and a line end to stdout.
+/// Writes a JSON document and a newline to stdout.
 pub(crate) fn json(document: &impl Document) -> Result<(), Error> {
     result(&escape::json(&document.written()))
 }
 
-/// Writes a result: as a document where programs read it, and else as text.
+/// Writes a result: `document` with `--json`, and otherwise `text`.
 pub(crate) fn answer(global: &Global, document: &impl Document, text: &str) -> Result<(), Error> {
     if global.json { json(document) } else { result(&fitted(text)) }
 }
 
-/// Text of ours, with lines broken between words where the terminal would break them anywhere.
+/// Wraps text at word boundaries to the terminal's width.
 pub(crate) fn fitted(text: &str) -> String {
     let lines = text.split('\n').map(|line| columns::folded(line, columns::room(), 4));
     lines.collect::<Vec<_>>().join("\n")
 }
 
-/// Whether this name means stdout, as it does everywhere.
+/// Whether `path` is `-`, which means stdout.
 pub(crate) fn is_stdout(path: &Path) -> bool {
     path == Path::new("-")
 }
 
-/// Fails where stdout would get `what`, by an option, and something else by a flag: neither could
-/// be read then.
+/// Fails if two outputs would both go to stdout, where neither could be parsed.
 pub(crate) fn alone_on_stdout(
     (what, option, path): (&str, &str, Option<&Path>),
     (other, flag, given): (&str, &str, bool),
@@ -155,13 +156,13 @@ pub(crate) fn alone_on_stdout(
     Err(Error::misused(
         format!("cannot write both {what} and {other} to stdout"),
         format!("{option} is -, and {flag} was given"),
-        format!("name a file, or leave {flag} out"),
+        format!("write to a file, or remove {flag}"),
     ))
 }
 
-/// Whether stdout was closed when this program began (`>&-`). What is written is lost without an error then,
-/// since std opens the null device in its place, to read and to write. A program that started this one may have
-/// given it the same, and reads as little; a shell's `> /dev/null` is open to write only.
+/// Whether stdout was closed at startup (`>&-`). Writes are then lost silently, because std opens
+/// `/dev/null` read-write in its place. A parent process that passes the same does not read the
+/// output either. A shell's `> /dev/null` differs in being write-only.
 pub(crate) fn is_closed() -> bool {
     let stdout = io::stdout();
     let is_null = match (fs::fstat(&stdout), fs::stat("/dev/null")) {
@@ -171,12 +172,12 @@ pub(crate) fn is_closed() -> bool {
     is_null && fs::fcntl_getfl(&stdout).is_ok_and(|flags| flags.contains(OFlags::RDWR))
 }
 
-/// Writes a remark to stderr. It may quote what a user typed, so it is made safe for terminals.
+/// Writes a note to stderr. Control characters are escaped, since it may quote user input.
 pub(crate) fn note(text: &str) {
     if is_quiet() {
         return;
     }
-    // Nobody is left to be told if this cannot be written.
+    // A failure to write to stderr cannot be reported.
     let _ = writeln!(io::stderr().lock(), "{}", escape::lines(text));
 }
 
@@ -185,46 +186,46 @@ pub(crate) fn warn(text: &str) {
     note(&format!("warning: {text}"));
 }
 
-/// Writes a remark that only `-v` asks for.
+/// Writes a note if `-v` was given.
 pub(crate) fn detail(text: impl FnOnce() -> String) {
     if MANNERS.get().is_some_and(|manners| manners.verbose) {
         note(&text());
     }
 }
 
-/// Writes a word on what may come next to stderr, where a person reads all of it.
+/// Writes a hint to stderr if both stdout and stderr are terminals.
 pub(crate) fn hint(text: &str) {
     let stderr = io::stderr();
     if !is_quiet() && io::stdout().is_terminal() && stderr.is_terminal() {
         let style = Style { colour: wants_colour(&stderr) };
-        // Nobody is left to be told if this cannot be written.
+        // A failure to write to stderr cannot be reported.
         let _ = writeln!(stderr.lock(), "{}", style.dim(&escape::lines(text)));
     }
 }
 
-/// Writes an error to stderr, for a program.
+/// Writes an error to stderr as JSON.
 pub(crate) fn error_document(document: &impl Document) {
-    // Nobody is left to be told if this cannot be written.
+    // A failure to write to stderr cannot be reported.
     let _ = write!(io::stderr().lock(), "{}", escape::json(&document.written()));
 }
 
-/// Writes an error to stderr, its first word in red where that is wanted.
+/// Writes an error to stderr, with `error:` in red if colour is enabled.
 pub(crate) fn error(text: &str) {
     let safe = escape::lines(text);
     let shown = match safe.strip_prefix("error:") {
         Some(rest) if wants_colour(&io::stderr()) => format!("\x1b[1;31merror:\x1b[0m{rest}"),
         _ => safe,
     };
-    // Nobody is left to be told if this cannot be written.
+    // A failure to write to stderr cannot be reported.
     let _ = writeln!(io::stderr().lock(), "{shown}");
 }
 
-/// How results may stand out.
+/// Returns the style for stdout.
 pub(crate) fn style() -> Style {
     Style { colour: wants_colour(&io::stdout()) }
 }
 
-/// Whether a stream wants colour: a terminal that understands it, and nobody said no.
+/// Whether to use colour on `stream`, according to `--color`, `NO_COLOR` and `TERM`.
 pub(crate) fn wants_colour(stream: &impl IsTerminal) -> bool {
     match MANNERS.get().map(|manners| manners.colour) {
         Some(Colour::Always) => return true,
@@ -236,7 +237,7 @@ pub(crate) fn wants_colour(stream: &impl IsTerminal) -> bool {
     stream.is_terminal() && !said_no && !dumb
 }
 
-/// How many characters fit a line of the terminal; where there is none, as many as read well.
+/// Returns the terminal's width in columns, or a readable default.
 pub(crate) fn width() -> usize {
     terminal_width().unwrap_or(WIDTH_ELSEWHERE)
 }
@@ -246,14 +247,14 @@ fn terminal_width() -> Option<usize> {
     (columns > 0).then(|| usize::from(columns).max(WIDTH_MIN))
 }
 
-/// Tells when nobody reads stdout any more, as after `| head`: a program that has nothing to write for
-/// a while would not notice. Costs a thread that waits for the rest of this process's life.
+/// Notifies when the reader closes stdout (`| head`), which an idle program would not otherwise
+/// notice. Uses one thread for the rest of the process's life.
 pub(crate) fn reader_left() -> Receiver<()> {
     let mut has_left = false;
     interrupt::notices("reader", move || {
         while !has_left {
             let stdout = io::stdout();
-            // Of a pipe without a reader the system tells unasked.
+            // `poll` reports a pipe without a reader even if no events are requested.
             let mut waiting = [PollFd::new(&stdout, PollFlags::empty())];
             match poll(&mut waiting, None) {
                 Err(Errno::INTR) => {}
@@ -261,7 +262,7 @@ pub(crate) fn reader_left() -> Receiver<()> {
                     has_left = true;
                     return true;
                 }
-                // Then a write will tell.
+                // The next write will detect it instead.
                 _ => return false,
             }
         }

@@ -1,4 +1,4 @@
-//! A progress bar for what takes over a moment; only on a terminal, and only on stderr.
+//! A progress bar on stderr, shown only on a terminal and only for slow operations.
 
 use std::time::Duration;
 
@@ -8,31 +8,31 @@ use indicatif::{ProgressBar, ProgressStyle};
 
 use crate::cli::output;
 
-/// A bar for less time than this would flicker by, and say nothing.
-const PATIENCE: Duration = Duration::from_millis(500);
+/// The delay before the bar appears, so that fast operations do not flicker.
+const DELAY: Duration = Duration::from_millis(500);
 
-/// Shows how far something has come, and takes itself away when dropped.
+/// A progress bar that clears itself when dropped.
 #[derive(Debug)]
 pub(crate) struct Progress {
     template: &'static str,
     what: &'static str,
     since: Monotonic,
-    /// `indicatif` draws on stderr, and nothing at all where that is no terminal.
+    /// `indicatif` draws on stderr, and only if it is a terminal.
     bar: Option<ProgressBar>,
 }
 
 impl Progress {
-    /// The progress of a start or a stop, node by node.
+    /// Counts nodes as they start or stop.
     pub(crate) fn of_nodes(what: &'static str) -> Self {
         Self::new("{msg} {wide_bar} {pos} of {len} nodes", what)
     }
 
-    /// A count of messages, whose number nobody knows beforehand.
+    /// Counts messages, whose total is unknown.
     pub(crate) fn of_messages() -> Self {
         Self::new("{spinner} {human_pos} messages, {per_sec}", "")
     }
 
-    /// How much of some work is done, whatever that consists of.
+    /// Shows a percentage.
     pub(crate) fn of_work(what: &'static str) -> Self {
         Self::new("{msg} {wide_bar} {percent} %", what)
     }
@@ -41,9 +41,9 @@ impl Progress {
         Self { template, what, since: clock::now().monotonic, bar: None }
     }
 
-    /// Takes note of how far things are; a total of 0 is not known.
+    /// Updates the progress. A total of 0 means unknown.
     pub(crate) fn show(&mut self, done: impl Into<u64>, total: impl Into<u64>) {
-        if output::is_quiet() || (self.bar.is_none() && self.time() < PATIENCE) {
+        if output::is_quiet() || (self.bar.is_none() && self.time() < DELAY) {
             return;
         }
         let bar = self.bar.get_or_insert_with(|| {

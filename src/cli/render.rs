@@ -1,4 +1,4 @@
-//! What commands print: plain functions from data to text or JSON. No side effects.
+//! Formats data as text or JSON for the commands to print.
 
 use gossip_protocol::NodeId;
 use gossip_sim::analysis::spread::NodeState;
@@ -20,7 +20,7 @@ pub(crate) mod spread_text;
 pub(crate) mod time_text;
 pub(crate) mod tree_text;
 
-/// Makes text stand out, or not.
+/// Applies ANSI styles if colour is enabled.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Style {
     /// Whether to use colours at all.
@@ -28,22 +28,22 @@ pub(crate) struct Style {
 }
 
 impl Style {
-    /// For what the eye should find first.
+    /// Emphasises text.
     pub(crate) fn bold(self, text: &str) -> String {
         self.wrap("1", text)
     }
 
-    /// For what may be passed over.
+    /// De-emphasises text.
     pub(crate) fn dim(self, text: &str) -> String {
         self.wrap("2", text)
     }
 
-    /// A node's number, in the colour that it has in pictures and pages, too.
+    /// Formats a node number in the colour that it also has in pictures.
     pub(crate) fn node(self, node: NodeId) -> String {
         self.wrap(&format!("1;38;5;{}", terminal_colour(node.0)), &node.to_string())
     }
 
-    /// Words on a node's state: red where it is down, yellow where it may come back by itself.
+    /// Colours text by node state: red if down, yellow if the node may recover.
     pub(crate) fn state(self, state: NodeState, text: &str) -> String {
         match state {
             NodeState::Up => text.into(),
@@ -58,9 +58,9 @@ impl Style {
     }
 }
 
-/// `random 3`, as it is typed.
+/// Formats a network's topology as on the command line: `random 3`.
 pub(crate) fn kind_text(record: &Record) -> String {
-    kind(record).map_or("made by hand".into(), |kind| topology_text(kind, &record.particulars))
+    kind(record).map_or("started manually".into(), |kind| topology_text(kind, &record.particulars))
 }
 
 /// `random 3`, `file:geant.gml`.
@@ -71,13 +71,13 @@ pub(crate) fn topology_text(kind: Kind, particulars: &Particulars) -> String {
     }
 }
 
-/// The same where nothing else says whether the links were drawn anew since.
+/// Like [`kind_text`], with `, rewired` appended if the network was rewired.
 pub(crate) fn links_text(record: &Record) -> String {
     let rewired = if record.rewired.is_some() { ", rewired" } else { "" };
     kind_text(record) + rewired
 }
 
-/// The same for programs; null where nodes were started by hand.
+/// Returns the topology for JSON, or `None` if the nodes were started manually.
 pub(crate) fn kind_json(record: &Record) -> Option<api::Topology> {
     kind(record).map(|kind| topology_json(kind, &record.particulars))
 }
@@ -87,13 +87,13 @@ pub(crate) fn topology_json(kind: Kind, particulars: &Particulars) -> api::Topol
     api::Topology { kind, file: (kind == Kind::FromFile).then(|| particulars.file.clone()) }
 }
 
-/// The kind of a network, with the degree that was chosen where none was given.
+/// Returns a network's topology with the default degree filled in.
 fn kind(record: &Record) -> Option<Kind> {
     let nodes = u32::try_from(record.nodes.len()).unwrap_or(u32::MAX);
     record.kind.map(|kind| kind.for_nodes(nodes))
 }
 
-/// `99.6 %`, and `100 %` only for all.
+/// Formats a fraction as `99.6 %`, never rounding up to `100 %`.
 pub(crate) fn percent(share: f64) -> String {
     match share {
         share if share >= 1.0 => "100 %".into(),
@@ -109,7 +109,7 @@ pub(crate) fn count(number: impl Into<u64>, noun: &str) -> String {
     }
 }
 
-/// The one word for a state: people are told the same as programs.
+/// Returns a state's JSON name, so that text and JSON use the same word.
 pub(crate) fn word(state: &impl Serialize) -> String {
     let value = serde_json::to_value(state).unwrap_or_default();
     value.as_str().unwrap_or_default().to_owned()

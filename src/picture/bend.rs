@@ -1,32 +1,32 @@
-//! Links that go round nodes: a straight line that runs under a node which it has nothing to do with looks as if it
-//! ended there.
+//! Curves links around nodes. A straight link that passes under an unrelated node appears to end
+//! there.
 //!
-//! Such a link is bent into a parabola, no more than it takes. Where nodes lie, `layout` says; nothing is moved here.
+//! Such a link becomes the flattest parabola that clears the node. Nodes are never moved.
 
 use super::layout::Place;
 
-/// What is left free between a bent link and a node, in diameters of a usual node.
+/// The clearance between a curved link and a node, in node diameters.
 const CLEAR: f64 = 0.12;
 
-/// How much farther out each try is than the one before.
+/// The increment between candidate offsets.
 const STEP: f64 = 0.2;
 
-/// The farthest that a link is bent, and the share of its length that this may be.
+/// The maximum offset: in node diameters, and as a fraction of the link's length.
 const BEND_MAX: f64 = 4.0;
-const BEND_SHARE_MAX: f64 = 0.4;
+const BEND_FRACTION_MAX: f64 = 0.4;
 
-/// The straight pieces that a bent link is measured by.
-const PIECES: u32 = 24;
+/// The number of line segments that approximate a curve.
+const SEGMENTS: u32 = 24;
 
-/// The most pairs of a link and a node that are looked at, which takes a tenth of a second. With more of them no single link
-/// can be followed with the eye, and all stay straight.
+/// The maximum number of link-node pairs to test, which takes about 0.1 s. Beyond it, individual
+/// links cannot be followed by eye anyway, so all stay straight.
 const PAIRS_MAX: usize = 20_000_000;
 
-/// A node as seen from a link: how far along it, how far to its side, and the radius to stay clear of.
+/// A node relative to a link: distance along it, distance to its side, and the radius to avoid.
 type Near = (f64, f64, f64);
 
-/// How far to the side the middle of each link lies, in the direction that a quarter turn from right to down leads to;
-/// 0 for links that are straight. Links and diameters are those of nodes by index.
+/// Returns the sideways offset of each link's midpoint, or 0 for a straight link. Positive offsets
+/// are a quarter turn clockwise from the link's direction. `links` holds node indices.
 pub(super) fn bends(places: &[Place], diameters: &[f64], links: &[(usize, usize)]) -> Vec<f64> {
     if places.len().saturating_mul(links.len()) > PAIRS_MAX {
         return vec![0.0; links.len()];
@@ -38,7 +38,7 @@ fn bend(places: &[Place], diameters: &[f64], (a, b): (usize, usize)) -> f64 {
     let (from, to) = (places[a], places[b]);
     let (dx, dy) = (to.0 - from.0, to.1 - from.1);
     let length = dx.hypot(dy);
-    let most = BEND_MAX.min(BEND_SHARE_MAX * length);
+    let most = BEND_MAX.min(BEND_FRACTION_MAX * length);
     let near = |(node, place): (usize, &Place)| {
         let (x, y) = (place.0 - from.0, place.1 - from.1);
         let (along, aside) = ((x * dx + y * dy) / length, (y * dx - x * dy) / length);
@@ -47,36 +47,36 @@ fn bend(places: &[Place], diameters: &[f64], (a, b): (usize, usize)) -> f64 {
         (is_near && node != a && node != b).then_some((along, aside, radius))
     };
     let near: Vec<Near> = places.iter().enumerate().filter_map(near).collect();
-    let mut best = (0.0, room(&near, length, 0.0));
+    let mut best = (0.0, clearance(&near, length, 0.0));
     let tries = (1..).map(|step| f64::from(step) * STEP).take_while(|bend| *bend <= most);
     for bend in tries.flat_map(|bend| [bend, -bend]) {
         if best.1 >= 0.0 {
             break;
         }
-        let room = room(&near, length, bend);
-        if room > best.1 {
-            best = (bend, room);
+        let clearance = clearance(&near, length, bend);
+        if clearance > best.1 {
+            best = (bend, clearance);
         }
     }
     best.0
 }
 
-/// How much more than what it must a link leaves free between itself and the nodes; negative where it is too close to one.
-fn room(near: &[Near], length: f64, bend: f64) -> f64 {
-    let pieces = if bend == 0.0 { 1 } else { PIECES };
-    let point = |piece: u32| {
-        let share = f64::from(piece) / f64::from(pieces);
-        (length * share, 4.0 * bend * share * (1.0 - share))
+/// Returns the link's spare distance from the nearest node, which is negative if it is too close.
+fn clearance(near: &[Near], length: f64, bend: f64) -> f64 {
+    let segments = if bend == 0.0 { 1 } else { SEGMENTS };
+    let point = |segment: u32| {
+        let t = f64::from(segment) / f64::from(segments);
+        (length * t, 4.0 * bend * t * (1.0 - t))
     };
-    let to_piece = |(x, y): (f64, f64), piece: u32| {
-        let (start, end) = (point(piece), point(piece + 1));
+    let to_segment = |(x, y): (f64, f64), segment: u32| {
+        let (start, end) = (point(segment), point(segment + 1));
         let (dx, dy) = (end.0 - start.0, end.1 - start.1);
-        let share = ((x - start.0) * dx + (y - start.1) * dy) / (dx * dx + dy * dy).max(1e-12);
-        let share = share.clamp(0.0, 1.0);
-        (x - start.0 - share * dx).hypot(y - start.1 - share * dy)
+        let t = ((x - start.0) * dx + (y - start.1) * dy) / (dx * dx + dy * dy).max(1e-12);
+        let t = t.clamp(0.0, 1.0);
+        (x - start.0 - t * dx).hypot(y - start.1 - t * dy)
     };
     let free = |&(x, y, radius): &Near| {
-        let distances = (0..pieces).map(|piece| to_piece((x, y), piece));
+        let distances = (0..segments).map(|segment| to_segment((x, y), segment));
         distances.fold(f64::INFINITY, f64::min) - radius
     };
     near.iter().map(free).fold(f64::INFINITY, f64::min)
@@ -126,7 +126,7 @@ mod tests {
         let places = layout::ring(32);
         let links: Vec<_> = (0..32).map(|node| (node, (node + 1) % 32)).collect();
         assert_eq!(bends(&places, &[1.0; 32], &links), [0.0; 32]);
-        // One that closes the gap of a dead node goes round that.
+        // A link that bypasses a dead node curves around it.
         let bent = bends(&places, &[1.0; 32], &[(0, 2)])[0];
         assert_eq!(under(&places, &[(0, 2)], &[0.0]), 1);
         assert!(bent != 0.0 && under(&places, &[(0, 2)], &[bent]) == 0);

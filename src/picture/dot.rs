@@ -1,11 +1,11 @@
-//! A picture as Graphviz DOT, made to be drawn by plain `dot -Tpng FILE`.
+//! Writes a picture as Graphviz DOT, to be rendered with plain `dot -Tpng FILE`.
 //!
-//! Every node gets its place here, pinned, so that any number of nodes is drawn at once and the
-//! same way everywhere: Graphviz' own engines take seconds for a few hundred nodes, and draw a
-//! ring as it likes. (Only `layout=neato` understands pinned places.)
+//! Node positions are pinned, so that rendering is fast and identical everywhere: Graphviz's own
+//! layout engines take seconds for a few hundred nodes and do not preserve rings. Only
+//! `layout=neato` honours pinned positions.
 //!
-//! Links are thin and pale, and lie below the nodes, so that a number can always be read. Up to
-//! a hundred links also go round the nodes that they don't belong to; a ring has such links where nodes made them.
+//! Links are thin, pale and drawn below the nodes, so that numbers stay legible. In pictures with
+//! up to 100 links, they are also routed around unrelated nodes.
 //!
 //! `dot-writer` writes the syntax but escapes nothing, so every label goes through `quoted` or
 //! `html_escaped` first.
@@ -15,7 +15,7 @@ use dot_writer::{Attributes, DotWriter, Scope, Shape, Style};
 use super::look::{Colour, Ends, Line, LinkLook, NodeLook, Sample};
 use super::{Arrangement, Link, Node, Picture, layout};
 
-/// The picture as DOT.
+/// Returns the picture as DOT source.
 #[must_use]
 pub fn to_dot(picture: &Picture) -> String {
     let drawing = Drawing::of(picture);
@@ -49,26 +49,26 @@ const BARE: bool = false;
 
 const FONT: &str = "Helvetica";
 
-/// The most links that are led round nodes. 96 take 2 s, and 400 would take 100.
+/// The maximum number of links to route around nodes: 96 take 2 s, and 400 would take 100 s.
 const ROUTED_LINKS_MAX: usize = 100;
 
-/// The size of a node's number.
+/// The font size of a node's number.
 const NUMBER_POINTS: f64 = 11.0;
 
-/// The longest side of the picture; larger ones are scaled down. A PNG has 96 pixels an inch.
+/// The longest side of the picture; larger ones are scaled down. A PNG has 96 pixels per inch.
 const PICTURE_INCHES_MAX: f64 = 30.0;
 
 /// The title's size on a picture of up to this many inches; it grows with larger ones.
 const TITLE_POINTS: f64 = 14.0;
 const TITLE_INCHES: f64 = 11.0;
 
-/// A row of shades may get as wide as this many cells.
+/// The maximum number of cells in a row of shades.
 const LEGEND_CELLS: usize = 9;
 
 struct Drawing<'a> {
     picture: &'a Picture,
     arrangement: Arrangement,
-    /// The usual diameter.
+    /// The diameter of an ordinary node.
     inches: f64,
     /// The size of the title.
     points: f64,
@@ -131,7 +131,7 @@ impl<'a> Drawing<'a> {
     fn write_node(&self, graph: &mut Scope<'_, '_>, index: usize, node: &Node) {
         let (style, plain) = (node.look.style_of(node.number), NodeLook::Plain.style());
         let (x, y) = self.arrangement.places[index];
-        // The exclamation mark pins the node there. Up is up in Graphviz.
+        // The exclamation mark pins the node. Graphviz's y axis points up.
         let position = format!("{},{}!", decimal(x * self.inches), decimal(-y * self.inches));
         let mut attributes = graph.node_named(node.number.to_string());
         attributes.set("pos", &position, QUOTED);
@@ -178,7 +178,7 @@ impl<'a> Drawing<'a> {
         format!("<FONT POINT-SIZE=\"{}\">{html}</FONT>", decimal(self.points * 0.8))
     }
 
-    /// One thing in the legend. Signs in a line of text, since Graphviz draws tables apart.
+    /// Formats one legend entry. It uses inline symbols, because Graphviz spaces tables apart.
     fn sample(&self, sample: &Sample) -> String {
         let line = |colour: Colour, sign: &str, words: &str| {
             let (colour, words) = (colour.hex(), html_escaped(words));
@@ -206,7 +206,7 @@ impl<'a> Drawing<'a> {
             }
             Sample::Shades(words, shades) => {
                 let cells = shades.iter().map(|(on, text)| self.shade(*on, text));
-                // Graphviz widens all cells alike: empty ones keep few shades from growing.
+                // Graphviz stretches all cells equally, so pad a short row with empty cells.
                 let beside = "<TD></TD>".repeat(LEGEND_CELLS.saturating_sub(shades.len()) / 2);
                 format!(
                     "<TABLE BORDER=\"0\" CELLSPACING=\"2\" CELLPADDING=\"2\"><TR>\
@@ -262,19 +262,18 @@ fn decimal(value: f64) -> String {
     rounded.to_string()
 }
 
-/// For a quoted DOT string that is a label: neither the quotes, nor Graphviz' own escapes
-/// (`\N`), nor its HTML entities (`&lt;`) may find anything in it.
+/// Escapes a quoted DOT label against quotes, Graphviz escapes (`\N`) and HTML entities (`&lt;`).
 fn quoted(text: &str) -> String {
     visible(text).replace('\\', "\\\\").replace('"', "\\\"").replace('&', "&amp;")
 }
 
-/// For a DOT label between angle brackets, or a page.
+/// Escapes text for an HTML page or an HTML-like DOT label.
 pub(super) fn html_escaped(text: &str) -> String {
     let text = visible(text).replace('&', "&amp;").replace('"', "&quot;");
     text.replace('<', "&lt;").replace('>', "&gt;")
 }
 
-/// Without characters that XML cannot hold: each becomes a space.
+/// Replaces characters that XML does not allow with spaces.
 fn visible(text: &str) -> String {
     text.replace(|c: char| c.is_control() || matches!(c, '\u{fffe}' | '\u{ffff}'), " ")
 }

@@ -1,14 +1,13 @@
-//! Where nodes lie in a picture: a ring as a ring, everything else so that distances in the
-//! picture are like distances in hops.
+//! Graph layout: a ring is drawn as a circle, and any other graph so that distances in the picture
+//! approximate distances in hops.
 //!
-//! The unit is the diameter of a usual node; the origin is the middle, and y points down, as on
-//! a screen. The same arguments give the same places, so the page and the drawing of one network
-//! look alike, and so do two drawings of it.
+//! The unit is the diameter of an ordinary node, the origin is the centre, and y points down. The
+//! layout is deterministic, so all pictures of one network look alike.
 //!
 //! The method is stress minimisation by stochastic gradient descent (Zheng, Pawar and Goodman,
-//! "Graph drawing by stochastic gradient descent", 2018): pair after pair of nodes, in random
-//! order, is moved towards its distance in hops, ever more gently. Then nodes that would cover
-//! one another are pushed apart.
+//! "Graph drawing by stochastic gradient descent", 2018): pairs of nodes are moved towards their
+//! hop distance, in random order and with a decreasing step. Overlapping nodes are then pushed
+//! apart.
 
 use std::f64::consts::PI;
 
@@ -17,11 +16,11 @@ use rand::rngs::Xoshiro256PlusPlus;
 use rand::seq::{self, SliceRandom};
 use rand::{RngExt, SeedableRng};
 
-/// A place: to the right, and down.
+/// A position `(x, y)`, with y pointing down.
 pub(super) type Place = (f64, f64);
 
-/// The most pairs of nodes that are looked at, which takes a second. Where there are more, each
-/// node is paired with as many others as that allows, drawn at random.
+/// The maximum number of node pairs, which takes about a second. In larger graphs, each node is
+/// paired with a random sample of the others.
 const PAIRS_MAX: usize = 1_000_000;
 
 /// How often each pair is moved.
@@ -33,19 +32,19 @@ const LAST_STEP: f64 = 0.1;
 /// The gap that is left between two nodes.
 const GAP: f64 = 0.35;
 
-/// The room that a node has on average, in diameters each way: enough for links to be seen.
+/// The average spacing of nodes, in diameters: enough to keep links visible.
 const ROOM: f64 = 2.3;
 
-/// Nodes in pieces that no link joins are drawn as if this many hops lay between them.
+/// The extra hop distance assumed between nodes in different components.
 const HOPS_APART: u32 = 2;
 
-/// Places in a circle: the first at the top, then clockwise.
+/// Returns positions on a circle, clockwise from the top.
 pub(super) fn ring(count: usize) -> Vec<Place> {
     if count < 2 {
         return vec![(0.0, 0.0); count];
     }
     let step = 2.0 * PI / count as f64;
-    // Neighbours are a chord apart; many have to move closer.
+    // Neighbours are one chord apart; large rings use a smaller gap.
     let gap = if count <= 64 { 0.75 } else { 0.35 };
     let radius = ((1.0 + gap) / (2.0 * (step / 2.0).sin())).max(2.5);
     let place = |index| {
@@ -55,9 +54,9 @@ pub(super) fn ring(count: usize) -> Vec<Place> {
     (0..count).map(place).collect()
 }
 
-/// Places for nodes with these diameters and links, both by index from 0, each link once.
+/// Lays out nodes with the given diameters. `links` holds node indices, each link once.
 ///
-/// Where the links make up a single ring, that is how it is drawn.
+/// A graph that is a single cycle is drawn as a circle.
 pub(super) fn spread(diameters: &[f64], links: &[(usize, usize)]) -> Vec<Place> {
     let neighbours = neighbours(diameters.len(), links);
     if let Some(order) = around(&neighbours) {
@@ -67,10 +66,10 @@ pub(super) fn spread(diameters: &[f64], links: &[(usize, usize)]) -> Vec<Place> 
         }
         return places;
     }
-    // Not the network's seed: a picture says nothing about chance.
+    // A fixed seed, so that the layout depends only on the graph.
     let mut rng = Xoshiro256PlusPlus::seed_from_u64(1);
     let mut pairs = pairs(&neighbours, &mut rng);
-    // At first anywhere in a square; no two in the same place.
+    // Start from distinct random positions in a square.
     let mut anywhere = || (rng.random_range(-1.0..1.0), rng.random_range(-1.0..1.0));
     let mut places: Vec<Place> = diameters.iter().map(|_| anywhere()).collect();
     descend(&mut places, &mut pairs, &mut rng);
@@ -93,7 +92,7 @@ fn neighbours(count: usize, links: &[(usize, usize)]) -> Vec<Vec<usize>> {
     neighbours
 }
 
-/// The nodes in the order of the ring that they are, if they are one.
+/// Returns the nodes in cycle order if the graph is a single cycle.
 fn around(neighbours: &[Vec<usize>]) -> Option<Vec<usize>> {
     if neighbours.len() < 3 || neighbours.iter().any(|list| list.len() != 2) {
         return None;
@@ -108,7 +107,7 @@ fn around(neighbours: &[Vec<usize>]) -> Option<Vec<usize>> {
     (order.len() == neighbours.len()).then_some(order)
 }
 
-/// Every pair of nodes; of very many, a sample in which each node comes up alike.
+/// Returns all pairs of nodes, or a uniform sample if there are more than [`PAIRS_MAX`].
 fn pairs(neighbours: &[Vec<usize>], rng: &mut Xoshiro256PlusPlus) -> Vec<Pair> {
     let count = neighbours.len();
     let all = count * count.saturating_sub(1) / 2;
@@ -149,7 +148,7 @@ fn descend(places: &mut [Place], pairs: &mut [Pair], rng: &mut Xoshiro256PlusPlu
     }
 }
 
-/// From hops to diameters, so that the nodes have room.
+/// Scales positions from hops to diameters.
 fn enlarge(places: &mut [Place], diameters: &[f64]) {
     let ((left, top), (right, bottom)) = extent(places);
     let area = (right - left).max(1.0) * (bottom - top).max(1.0);
@@ -161,7 +160,7 @@ fn enlarge(places: &mut [Place], diameters: &[f64]) {
     }
 }
 
-/// The longest side lies: screens are wide.
+/// Rotates the layout so that its long axis is horizontal, to suit wide screens.
 fn turn(places: &mut [Place]) {
     let (xx, yy, xy) = places
         .iter()
@@ -172,7 +171,7 @@ fn turn(places: &mut [Place]) {
     }
 }
 
-/// Moves nodes that are too close away from each other, until none are or patience ends.
+/// Pushes overlapping nodes apart, for a bounded number of passes.
 fn push_apart(places: &mut [Place], diameters: &[f64]) {
     let mut order: Vec<usize> = (0..places.len()).collect();
     let widest = diameters.iter().copied().fold(1.0, f64::max) + GAP;
@@ -180,7 +179,7 @@ fn push_apart(places: &mut [Place], diameters: &[f64]) {
         let mut moved = false;
         order.sort_by(|a, b| places[*a].0.total_cmp(&places[*b].0));
         for (at, &a) in order.iter().enumerate() {
-            // Sorted from left to right: a node too far right is no neighbour, nor are those after it.
+            // The nodes are sorted by x, so stop at the first that is too far to the right.
             let near = order[at + 1..].iter().take_while(|b| places[**b].0 - places[a].0 < widest);
             for &b in near.collect::<Vec<_>>() {
                 moved |= push(places, a, b, (diameters[a] + diameters[b]) / 2.0 + GAP);
@@ -192,7 +191,7 @@ fn push_apart(places: &mut [Place], diameters: &[f64]) {
     }
 }
 
-/// Moves two nodes to at least this distance. Tells whether that was needed.
+/// Moves two nodes at least `wanted` apart. Returns whether they were moved.
 fn push(places: &mut [Place], a: usize, b: usize, wanted: f64) -> bool {
     let (x, y) = (places[a].0 - places[b].0, places[a].1 - places[b].1);
     let length = x.hypot(y);
@@ -214,7 +213,7 @@ fn centre(places: &mut [Place]) {
     }
 }
 
-/// The corners of the smallest upright rectangle around places: top left, bottom right.
+/// Returns the top left and bottom right corners of the bounding box.
 pub(super) fn extent(places: &[Place]) -> (Place, Place) {
     let Some(&first) = places.first() else { return ((0.0, 0.0), (0.0, 0.0)) };
     places.iter().fold((first, first), |(low, high), place| {

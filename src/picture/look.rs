@@ -1,68 +1,68 @@
-//! What stands for what: colours, lines and dashes, the same in every picture.
+//! The colours and line styles of nodes and links, shared by all pictures.
 //!
-//! Nothing is told by colour alone: whatever is out of order also has another line. The colours
-//! are told apart with any kind of colour vision, and numbers can be read on each of them.
+//! Colour is never the only cue: every abnormal state also has its own line style. The palette is
+//! colour-blind safe, and node numbers are legible on every fill.
 
 use gossip_sim::analysis::spread::NodeState;
 
 use super::{Link, Node};
 
-/// How a node looks.
+/// The appearance of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NodeLook {
-    /// Nothing special.
+    /// An ordinary node.
     Plain,
-    /// In this group of a partition, counted from 0.
+    /// A member of the partition group with this zero-based index.
     Group(usize),
     /// Silent, paused, down or removed.
     Out(NodeState),
-    /// Reached, at this share of the way from the first to the last.
+    /// Received the message; the colour encodes its hop count.
     Shade(Colour),
-    /// Where a message started, in this shade.
+    /// The origin of the message.
     Origin(Colour),
-    /// As a shade, by the word of others: it does not tell.
+    /// Relayed the message according to other nodes, but did not report it itself.
     PassedOn(Colour),
-    /// Without the message.
+    /// Did not receive the message.
     Without,
-    /// Nobody knows whether it has the message.
+    /// It is unknown whether the node received the message.
     Unknown,
 }
 
-/// How a link looks.
+/// The appearance of a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LinkLook {
-    /// Nothing special.
+    /// An ordinary link.
     Plain,
-    /// Made by the nodes themselves.
+    /// Created by the nodes rather than planned.
     Made,
-    /// One of its ends suspects the other, or takes it for dead.
+    /// One end suspects the other or has declared it dead.
     Suspected,
-    /// It was planned, and is not in use.
+    /// Planned, but no longer in use.
     Gone,
-    /// A fault mistreats what crosses it.
+    /// Degraded by an injected fault.
     Faulty,
-    /// A fault, such as a partition, lets nothing cross it.
+    /// Blocked by a fault, such as a partition.
     Cut,
-    /// The first copy of a message crossed it, from its first end to its second.
+    /// Carried the first copy of the message, from [`Link::from`] to [`Link::to`].
     Tree,
-    /// Nothing is known to have crossed it.
+    /// Not known to have carried the message.
     Pale,
-    /// Later copies of a message crossed it.
+    /// Carried only duplicate copies of the message.
     Later,
-    /// Nothing but the word crossed it that there is a message.
+    /// Carried only an announcement of the message.
     Announced,
-    /// One end asked the other for no more copies.
+    /// One end asked the other to stop sending copies.
     Pruned,
 }
 
-/// Something in a legend.
+/// An entry in a legend.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Sample {
-    /// A node that looks so.
+    /// A node appearance and its caption.
     Node(NodeLook, String),
-    /// A link that looks so.
+    /// A link appearance and its caption.
     Link(LinkLook, String),
-    /// Words, then a row of shades with a word on each.
+    /// A caption, followed by a row of labelled colours.
     Shades(String, Vec<(Colour, String)>),
 }
 
@@ -70,29 +70,26 @@ pub enum Sample {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Colour(pub u32);
 
-/// Whether a line is whole.
+/// A line style.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Line {
-    /// It is.
     Solid,
-    /// It has short gaps.
     Dashed,
-    /// It is gaps mostly.
     Dotted,
 }
 
 /// How to draw a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct NodeStyle {
-    /// Its face.
+    /// The fill colour.
     pub(super) fill: Colour,
-    /// Its rim.
+    /// The outline colour.
     pub(super) rim: Colour,
-    /// Its number.
+    /// The colour of the node's number.
     pub(super) text: Colour,
-    /// How the rim is drawn.
+    /// The outline style.
     pub(super) line: Line,
-    /// Whether it has two rims.
+    /// Whether the outline is doubled.
     pub(super) double: bool,
 }
 
@@ -105,49 +102,50 @@ pub(super) struct LinkStyle {
     pub(super) width: f64,
     /// How it is drawn.
     pub(super) line: Line,
-    /// The signs at its ends.
+    /// The markers at its ends.
     pub(super) ends: Ends,
 }
 
-/// The signs at the ends of a link.
+/// The markers at the ends of a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Ends {
     /// Nothing.
     Plain,
-    /// The head of an arrow at the second.
+    /// An arrowhead at the second end.
     Arrow,
-    /// A bar across each.
+    /// A bar across each end.
     Bars,
 }
 
 const WHITE: Colour = Colour(0xffffff);
 const BLACK: Colour = Colour(0x000000);
 
-/// The faces of a partition's groups; more groups begin anew.
+/// The fill colours of partition groups, reused cyclically.
 const GROUPS: [u32; 4] = [0xcfe2f7, 0xfbdfb6, 0xcdecda, 0xf0d3e8];
 
-/// Viridis (Smith and van der Walt, 2015) at eleven points: dark to bright, even to the eye, and
-/// in the same order for those who see fewer colours.
+/// Viridis (Smith and van der Walt, 2015) at eleven points: dark to bright, perceptually uniform
+/// and colour-blind safe.
 const SHADES: [u32; 11] = [
     0x440154, 0x482475, 0x414487, 0x355f8d, 0x2a788e, 0x21918c, 0x22a884, 0x44bf70, 0x7ad151,
     0xbddf26, 0xfde725,
 ];
 
-/// The colours of nodes, by their numbers among a terminal's 256. All can be read on black and on white, and those that follow
-/// each other are far apart.
+/// Node colours, as indices into the 256-colour terminal palette. All are legible on black and on
+/// white, and consecutive ones differ strongly.
 const OF_NODES: [u8; 32] = [
     32, 166, 28, 164, 136, 63, 30, 197, 64, 135, 130, 33, 168, 29, 99, 100, 162, 31, 202, 97, 65,
     199, 67, 167, 62, 137, 133, 66, 161, 69, 101, 165,
 ];
 
-/// A node's own colour, as a terminal numbers it. After 32 nodes the colours begin anew.
+/// Returns a node's colour as an index into the 256-colour terminal palette. Colours repeat after
+/// 32 nodes.
 #[must_use]
 pub fn terminal_colour(node: u32) -> u8 {
     OF_NODES[node.saturating_sub(1) as usize % OF_NODES.len()]
 }
 
 impl Colour {
-    /// A node's own colour, exactly as terminals show it: theirs from 16 on are a cube of six levels.
+    /// Returns a node's terminal colour as RGB. Palette entries from 16 form a 6×6×6 cube.
     pub(super) fn of_node(node: u32) -> Self {
         let place = usize::from(terminal_colour(node) - 16);
         let level = |step: usize| [0, 95, 135, 175, 215, 255][place / step % 6];
@@ -171,9 +169,8 @@ impl Colour {
         Self(mix(0) << 16 | mix(1) << 8 | mix(2))
     }
 
-    /// Black or white, whichever can be read better on it: black from the luminance on at which
-    /// both stand out alike, as WCAG 2 defines it (0.05 is added to each of two luminances, and
-    /// the larger divided by the smaller).
+    /// Returns black or white, whichever has the higher WCAG 2 contrast ratio against this colour.
+    /// The ratio is `(lighter + 0.05) / (darker + 0.05)`, in relative luminance.
     pub(super) fn text(self) -> Self {
         if self.luminance() <= (1.05_f64 * 0.05).sqrt() - 0.05 { WHITE } else { BLACK }
     }
@@ -195,7 +192,8 @@ impl Colour {
 }
 
 impl NodeLook {
-    /// How to draw this node: its rim has its own colour, unless the rim tells that something is out of order.
+    /// Returns the style for one node. Its outline has the node's colour unless it marks an
+    /// abnormal state.
     pub(super) fn style_of(self, node: u32) -> NodeStyle {
         let style = self.style();
         let is_well = style.line == Line::Solid && self != Self::Out(NodeState::Down);
@@ -256,10 +254,10 @@ impl LinkLook {
     }
 }
 
-/// A sample of each look in the picture: those of nodes that are out, after those in `words`.
+/// Returns legend entries for the node looks in use: those in `words`, then the inactive states.
 pub(super) fn node_samples(nodes: &[Node], words: &[(NodeLook, &str)]) -> Vec<Sample> {
     let out = [
-        (NodeLook::Out(NodeState::Silent), "does not answer"),
+        (NodeLook::Out(NodeState::Silent), "not responding"),
         (NodeLook::Out(NodeState::Paused), "paused"),
         (NodeLook::Out(NodeState::Down), "down"),
         (NodeLook::Out(NodeState::Removed), "removed"),
@@ -269,7 +267,7 @@ pub(super) fn node_samples(nodes: &[Node], words: &[(NodeLook, &str)]) -> Vec<Sa
     words.iter().chain(&out).filter(seen).map(sample).collect()
 }
 
-/// A sample of each of these looks that is in the picture.
+/// Returns legend entries for those looks in `words` that are in use.
 pub(super) fn link_samples(links: &[Link], words: &[(LinkLook, &str)]) -> Vec<Sample> {
     let seen = |(look, _): &&(LinkLook, &str)| links.iter().any(|link| link.look == *look);
     let sample = |&(look, words): &(LinkLook, &str)| Sample::Link(look, words.into());
@@ -281,7 +279,7 @@ mod tests {
     use super::*;
 
     impl Colour {
-        /// How well two colours stand out against each other, as WCAG 2 defines it: from 1 to 21.
+        /// The WCAG 2 contrast ratio of two colours, from 1 to 21.
         fn contrast(self, other: Self) -> f64 {
             let (a, b) = (self.luminance(), other.luminance());
             (a.max(b) + 0.05) / (a.min(b) + 0.05)

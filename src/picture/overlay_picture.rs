@@ -1,5 +1,4 @@
-//! The overlay as it is now: which links are in use, which the nodes made themselves, which are
-//! gone; which nodes are down or paused; what faults do to links.
+//! Draws the current overlay: planned, added and lost links, node states, and faults.
 
 use std::collections::BTreeMap;
 
@@ -9,9 +8,9 @@ use gossip_sim::analysis::spread::{self, Faults, NodeState, Overlay};
 use super::look::{self, Colour, LinkLook, NodeLook, Sample};
 use super::{Link, Node, Picture, Scene, counted};
 
-/// The overlay of a network as a picture.
+/// Draws the current overlay of a network.
 ///
-/// `remarks` say in words which faults are in force.
+/// `remarks` describe the active faults and appear below the title.
 #[must_use]
 pub fn overlay(
     network: &str,
@@ -28,7 +27,7 @@ pub fn overlay(
     let nodes: Vec<Node> = overlay.nodes.iter().map(node).collect();
     let link = |link: &spread::Link| Link { from: link.u.0, to: link.v.0, look: look(link) };
     let mut links: Vec<Link> = overlay.shown().map(link).collect();
-    // Links worth seeing lie above the others.
+    // Draw heavier links on top.
     links.sort_by(|a, b| a.look.style().width.total_cmp(&b.look.style().width));
     Picture {
         title: title(network, scene, overlay),
@@ -56,8 +55,8 @@ fn title(network: &str, scene: &Scene, overlay: &Overlay) -> String {
     format!("{network}: {}, {nodes}, {used}{components}", scene.kind)
 }
 
-/// How a link looks; the most important look comes first. Links that the nodes made are all seen:
-/// `plot-network` says how many there are.
+/// Returns the most important look that applies. Links created by the nodes outrank suspicion and
+/// faults, so that the picture agrees with the count that `plot-network` prints.
 fn look(link: &spread::Link) -> LinkLook {
     match () {
         () if link.state == spread::LinkState::Cut => LinkLook::Cut,
@@ -69,7 +68,7 @@ fn look(link: &spread::Link) -> LinkLook {
     }
 }
 
-/// Every look there is that is not plain, explained.
+/// Builds the legend for the looks in use.
 fn legend(nodes: &[Node], links: &[Link]) -> Vec<Vec<Sample>> {
     let group = |node: &Node| match node.look {
         NodeLook::Group(group) => Some((group, node.look.style().fill)),
@@ -81,14 +80,14 @@ fn legend(nodes: &[Node], links: &[Link]) -> Vec<Vec<Sample>> {
     let of_nodes = look::node_samples(nodes, &[]);
     let words = [
         (LinkLook::Plain, "link"),
-        (LinkLook::Made, "made by the nodes themselves"),
+        (LinkLook::Made, "created by the nodes"),
         (LinkLook::Suspected, "suspected"),
-        (LinkLook::Faulty, "mistreated by a fault"),
+        (LinkLook::Faulty, "degraded by a fault"),
         (LinkLook::Cut, "cut by a fault"),
         (LinkLook::Gone, "no longer in use"),
     ];
     let mut of_links = look::link_samples(links, &words);
-    // Plain links alone need no words.
+    // Plain links alone need no legend.
     if links.iter().all(|link| link.look == LinkLook::Plain) {
         of_links.clear();
     }
@@ -106,7 +105,7 @@ mod tests {
 
     use super::*;
 
-    /// A ring of four, of which node 3 died and the others closed ranks.
+    /// A ring of four in which node 3 died and its neighbours linked to each other.
     struct Ring {
         said: Vec<Said>,
         planned: Vec<(u32, u32)>,

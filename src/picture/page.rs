@@ -1,7 +1,7 @@
-//! One page that replays how messages spread: everything in it, and no network needed.
+//! A self-contained HTML page that replays how messages spread.
 //!
-//! Its source lies beside this file, in `page/`: the document, its looks, and the script in
-//! five parts. Here they are put together with the data, which cannot break out of its place.
+//! The template, style sheet and scripts are in `page/`. This module combines them with the escaped
+//! data.
 
 use std::collections::BTreeMap;
 
@@ -23,10 +23,11 @@ const SCRIPT: [&str; 5] = [
     include_str!("page/player.js"),
 ];
 
-/// How many shades stand for hops; the page takes the nearest.
+/// The number of shades for hop counts; the page picks the nearest.
 const SHADES: u32 = 64;
 
-/// The page for these messages of one network; `None` where there are none.
+/// Returns an HTML page that replays `traces`, which must be from one network, or `None` if there
+/// are none. The page loads no external resources.
 #[must_use]
 pub fn page(traces: &[Trace], scene: &Scene) -> Option<String> {
     let first = traces.first()?;
@@ -44,7 +45,7 @@ pub fn page(traces: &[Trace], scene: &Scene) -> Option<String> {
     ))
 }
 
-/// Puts the parts into their places, from left to right: none is looked for in another one.
+/// Replaces the placeholders in order. Inserted text is never searched for placeholders.
 pub(super) fn filled(document: &str, parts: &[(&str, &str)]) -> String {
     let mut page = String::new();
     let mut rest = document;
@@ -57,8 +58,8 @@ pub(super) fn filled(document: &str, parts: &[(&str, &str)]) -> String {
     page + rest
 }
 
-/// JSON inside a script element: without `<` there is nothing that could end it, nor begin a
-/// comment. U+2028 and U+2029 are line ends to older scripts.
+/// Escapes JSON for a `<script>` element. Without `<`, it can neither close the element nor open a
+/// comment. Older JavaScript treats U+2028 and U+2029 as line terminators.
 fn script_escaped(data: &Value) -> String {
     data.to_string()
         .replace('<', "\\u003c")
@@ -96,7 +97,7 @@ fn message(trace: &Trace, index: &BTreeMap<u32, usize>) -> Value {
     let nodes = &trace.nodes;
     let receipt = |node: &TraceNode| {
         node.arrival().map(|(after_us, hops)| {
-            // A node that was started again tells of a later copy.
+            // A restarted node reports a later copy.
             let (told, again) = match (&node.receipt, node.passed_on) {
                 (receipt, None) => (receipt.as_ref(), None),
                 (receipt, Some(_)) => (None, receipt.as_ref().map(|receipt| receipt.after_us)),
@@ -122,9 +123,9 @@ fn message(trace: &Trace, index: &BTreeMap<u32, usize>) -> Value {
     };
     let why = |node: &TraceNode| {
         let has = match node.has {
-            Has::No => "Without it",
-            Has::Unknown => "Unknown whether it has it",
-            Has::Yes => "It does not tell",
+            Has::No => "Not received",
+            Has::Unknown => "Delivery unknown",
+            Has::Yes => "No report",
         };
         node.lacks.map(|lacks| format!("{has}: {}", lacks.words()))
     };
@@ -164,7 +165,7 @@ mod tests {
         page(&[trace], &Scene { ring: true, ..Scene::default() }).unwrap()
     }
 
-    /// What a browser would take for the data.
+    /// Extracts the data as a browser would.
     fn data_in(page: &str) -> Value {
         let (_, rest) = page.split_once("<script id=\"data\" type=\"application/json\">").unwrap();
         let (data, _) = rest.split_once("</script>").unwrap();

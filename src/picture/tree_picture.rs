@@ -1,4 +1,4 @@
-//! The infection tree of a message, on the links of its network.
+//! Draws a message's infection tree on the links of its network.
 
 use std::collections::BTreeSet;
 
@@ -11,11 +11,11 @@ use super::{Link, Node, Picture, Scene};
 /// The most shades that the legend shows.
 const SHADES_MAX: u32 = 9;
 
-/// The most of a text that stands below the title.
+/// The maximum number of characters of the message shown below the title.
 const TEXT_CHARS_MAX: usize = 60;
 
-/// The tree as a picture: nodes shaded by hop, the links that first copies took bold. Everything is as it
-/// was when the last node got the message.
+/// Draws a message's infection tree, with nodes shaded by hop count and the links of first copies
+/// in bold. Nodes and links are shown in their state at the last delivery.
 #[must_use]
 pub fn tree(trace: &Trace, scene: &Scene) -> Picture {
     let hops = trace.nodes.iter().filter_map(TraceNode::arrival).map(|(_, hops)| hops);
@@ -38,12 +38,12 @@ pub fn tree(trace: &Trace, scene: &Scene) -> Picture {
     }
 }
 
-/// The links of the overlay, and over them those that first copies took.
+/// Returns the overlay's links, followed by those that carried first copies.
 pub(super) fn links(trace: &Trace) -> Vec<Link> {
     let steps = steps(trace);
     let infected = |(u, v): (u32, u32)| steps.contains(&(u, v)) || steps.contains(&(v, u));
     let end = trace.last_us();
-    // Of all that crossed a link, the first of these is drawn.
+    // If a link carried several kinds of frame, the first match below decides its look.
     let crossed: BTreeSet<(u32, u32, What)> = trace
         .sent
         .iter()
@@ -118,7 +118,7 @@ fn title(trace: &Trace, scene: &Scene, most: u32) -> String {
     )
 }
 
-/// `850 µs`, `1.3 ms`, `12.5 s`: with as many digits as everywhere.
+/// Formats a duration with the same precision as the CLI: `850 µs`, `1.3 ms`, `12.5 s`.
 fn span(us: f64) -> String {
     match us {
         us if us < 999.5 => format!("{us:.0} µs"),
@@ -145,10 +145,8 @@ fn legend(nodes: &[Node], links: &[Link], most: u32) -> Vec<Vec<Sample>> {
         origin.map(|node| Sample::Node(node.look, format!("origin, node {}", node.number)));
     let mut second: Vec<Sample> = origin.into_iter().collect();
     let passed_on = nodes.iter().find(|node| matches!(node.look, NodeLook::PassedOn(_)));
-    second.extend(
-        passed_on.map(|node| Sample::Node(node.look, "passed it on, does not tell".into())),
-    );
-    let words = [(NodeLook::Without, "without it"), (NodeLook::Unknown, "unknown")];
+    second.extend(passed_on.map(|node| Sample::Node(node.look, "relayed, no report".into())));
+    let words = [(NodeLook::Without, "not received"), (NodeLook::Unknown, "unknown")];
     second.extend(look::node_samples(nodes, &words));
     let words = [
         (LinkLook::Tree, "first copy"),
@@ -156,7 +154,7 @@ fn legend(nodes: &[Node], links: &[Link], most: u32) -> Vec<Vec<Sample>> {
         (LinkLook::Announced, "announcement"),
         (LinkLook::Pruned, "pruned"),
         (LinkLook::Pale, "other link"),
-        (LinkLook::Gone, "out of use by now"),
+        (LinkLook::Gone, "no longer in use"),
         (LinkLook::Cut, "cut by a fault"),
     ];
     second.extend(look::link_samples(links, &words));
@@ -200,7 +198,7 @@ mod tests {
         assert_eq!(picture.nodes[4].look, NodeLook::Without);
         assert_eq!(picture.remarks[0].chars().count(), TEXT_CHARS_MAX + 3);
         let samples: Vec<&Sample> = picture.legend.iter().flatten().collect();
-        assert!(samples.contains(&&Sample::Node(NodeLook::Without, "without it".into())));
+        assert!(samples.contains(&&Sample::Node(NodeLook::Without, "not received".into())));
     }
 
     #[test]
@@ -222,7 +220,7 @@ mod tests {
         }
     }
 
-    /// The look of the link from node 4 to node 5, and of node 5, which is not known to have the message.
+    /// Returns the looks of link 4-5 and of node 5, whose delivery is unknown.
     fn looks(cut: (f64, Option<f64>), away_from_us: Option<f64>) -> (LinkLook, NodeLook) {
         let mut trace = trace(ring(8, 1));
         let span = |(from_us, until_us)| Span { from_us, until_us };

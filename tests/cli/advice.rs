@@ -1,4 +1,4 @@
-//! Errors that are hard to understand without help: each names its cause, and what to do.
+//! Errors with non-obvious causes: each must name the cause and the remedy.
 
 use std::net::{TcpListener, UdpSocket};
 

@@ -1,4 +1,4 @@
-//! Which network and which nodes are meant, where the command line says little.
+//! How the network and the nodes are selected when the command line does not name them.
 
 use std::net::UdpSocket;
 
@@ -8,7 +8,7 @@ use crate::harness::{Lab, finish, namespace};
 
 #[test]
 fn a_network_takes_other_ports_where_the_usual_ones_are_taken() {
-    // The usual ports are the same for all, but not in here.
+    // The default ports are shared by all tests, so use a private network namespace.
     namespace::inside(|| {
         let lab = Lab::new();
         let _taken = UdpSocket::bind(("127.0.0.1", 7002)).unwrap();
@@ -20,7 +20,7 @@ fn a_network_takes_other_ports_where_the_usual_ones_are_taken() {
         assert!(run.stderr.ends_with("; the network has ports 7101 to 7103 instead\n"), "{run:?}");
         assert_eq!(lab.json("list-networks")["networks"][0]["ports"], json!([7101, 7103]));
         assert_eq!(lab.json("start-network -n 2 --network two")["ports"], json!([7201, 7202]));
-        // Ports that somebody asked for are those, or none.
+        // Explicit ports are never replaced.
         let error = lab.fails("start-network -n 2 --network three --ports-origin 7000");
         assert!(error.contains("cannot use port 7002"), "{error}");
     });
@@ -41,7 +41,7 @@ fn the_environment_names_the_network() {
     named("ring", "send-message 1 apple --network none").fails("an option says more");
     named("", "send-message 1 apple").ok("an empty name is none");
     let error = named("../up", "show-network").misuses("no name");
-    assert!(error.contains("GOSSIP_NETWORK names no network"), "{error}");
+    assert!(error.contains("invalid network name in GOSSIP_NETWORK"), "{error}");
 }
 
 #[test]
@@ -55,7 +55,7 @@ fn one_command_is_for_several_nodes() {
         "node 1 was not paused\nnode 2 was not paused\nnode 3 resumed\n"
     );
     assert_eq!(lab.json("remove-node 8")["removed"], true);
-    // One that cannot be killed keeps no other from it; one that is not there does.
+    // A node that cannot be killed does not stop the others; an unknown node does.
     let run = lab.run("kill-node 7-8,6");
     assert_eq!((run.code, run.stdout.as_str()), (Some(1), "node 6 killed\nnode 7 killed\n"));
     assert!(run.stderr.contains("node 8 is not part of the network any more"), "{run:?}");

@@ -1,11 +1,11 @@
-//! The program's help, and how much room it takes.
+//! The content and size of the help.
 
 use crate::harness::Lab;
 
 /// The names of all commands.
 pub(crate) fn commands(lab: &Lab) -> Vec<String> {
     let help = lab.ok("--help");
-    let (commands, _) = help.split_once("Pages:\n").unwrap();
+    let (commands, _) = help.split_once("Help topics:\n").unwrap();
     let names = commands.lines().filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
     names.map(str::to_owned).collect()
 }
@@ -56,7 +56,7 @@ fn pages_hold_what_several_commands_share() {
         assert!(lab.ok(&format!("help {page}")).contains(part), "{page}: {part}");
     }
     let error = lab.run("help bananas").misuses("no such page");
-    assert!(error.contains("there is no help on bananas"), "{error}");
+    assert!(error.contains("unknown help topic 'bananas'"), "{error}");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! What each command prints with `--json` is valid by its schema, as a validator that is not ours judges it.
+//! Checks each command's `--json` output against its schema, with an independent validator.
 
 use std::collections::BTreeSet;
 use std::fs;

@@ -1,10 +1,10 @@
-//! Where results go: `-`, names of other things than files, full disks, read-only directories.
+//! Output destinations: `-`, special files, full disks and read-only directories.
 
 use std::fs;
 
 use crate::harness::{Lab, Run, finish};
 
-/// Runs a shell script where mounts are its own, with `$GOSSIP` the program.
+/// Runs a shell script in a private mount namespace, with `$GOSSIP` set to the program.
 fn among_mounts_of_its_own(lab: &Lab, script: &str) -> Run {
     let mut unshare = lab.tool("unshare");
     if !rustix::process::geteuid().is_root() {
@@ -56,7 +56,7 @@ fn a_dash_is_stdout_and_nothing_else_goes_there() {
     }
 }
 
-/// The ending of a file's name, and how such a file begins.
+/// A file extension, and the magic bytes of that format.
 const PICTURES: [(&str, &[u8]); 8] = [
     ("dot", b"// To see it"),
     ("svg", b"<?xml"),
@@ -114,7 +114,7 @@ fn a_full_disk_spoils_no_older_drawing_and_leaves_no_partial_one() {
         rm rest; cat *";
     let run = among_mounts_of_its_own(&lab, script);
     assert_eq!((run.code, run.stdout.as_str()), (Some(0), "an old page\n"), "{run:?}");
-    let full = "  why:  no space left on device\n  next: make room there, ";
+    let full = "  why:  no space left on device\n  next: free up disk space, ";
     assert_eq!(run.stderr.matches(full).count(), 4, "{}", run.stderr);
 }
 
@@ -223,7 +223,7 @@ fn messages_that_nobody_can_see_are_not_marked_as_read() {
     }
     let unread = || lab.json("show-network")["nodes"][1]["unread_count"].as_u64();
     assert_eq!(unread(), Some(1));
-    // Whoever types this knows that nothing is shown.
+    // An explicit redirection to /dev/null counts as reading.
     assert_eq!(shell("> /dev/null").code, Some(0));
     assert_eq!(unread(), Some(0));
 }

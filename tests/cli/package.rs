@@ -1,4 +1,4 @@
-//! The packages that `scripts/package` makes: installed, used, and removed again without a trace.
+//! Installs, uses and removes the packages that `scripts/package` builds.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -29,7 +29,7 @@ fn what_is_installed_works_and_can_be_removed() {
         files(&made).into_iter().find(is_it).unwrap()
     };
 
-    // A system of its own, with nothing installed: without the C library, too, so that is not looked for.
+    // An empty root. It has no C library either, so dependencies are not checked.
     let root = lab.directory().join("root");
     fs::create_dir_all(root.join("var/lib/dpkg/info")).unwrap();
     fs::create_dir_all(root.join("var/lib/dpkg/updates")).unwrap();

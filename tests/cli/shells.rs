@@ -1,4 +1,4 @@
-//! Shells that complete what is typed, in a terminal; and man pages.
+//! Shell completion in real shells, and man pages.
 
 use std::fs;
 use std::io::Write;
@@ -7,7 +7,7 @@ use std::process::Stdio;
 use crate::harness::{Lab, finish, path_to_program};
 use crate::help::commands;
 
-/// Types into an interactive shell that has read the completions, and gives all that the terminal showed.
+/// Types into an interactive shell with completions loaded, and returns the terminal's output.
 fn typed(lab: &Lab, shell: &str, keys: &str) -> String {
     let mut terminal = lab.tool("script");
     terminal.args(["-qec", shell, "/dev/null"]).env("PATH", path_to_program()).env("TERM", "xterm");
@@ -53,5 +53,5 @@ fn each_command_has_a_man_page() {
         assert!(page.contains(&format!("\n  gossip {command}")), "{page}");
     }
     fs::write(lab.directory().join("file"), "").unwrap();
-    assert!(lab.fails("man file").contains("cannot make file"));
+    assert!(lab.fails("man file").contains("cannot create file"));
 }

@@ -1,4 +1,4 @@
-//! What a person sees on a terminal: colours, and lines that fit.
+//! Terminal output: colours and line widths.
 
 use crate::harness::{Lab, finish, path_to_program};
 use crate::help::commands;

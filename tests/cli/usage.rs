@@ -1,4 +1,4 @@
-//! The program as users type it: help, misuse, failures that need no running node.
+//! Help, usage errors, and failures that need no running node.
 
 use std::fs;
 use std::io::{Read, Write};
@@ -121,14 +121,14 @@ fn impossible_numbers_are_refused_with_three_lines_before_anything_starts() {
         ("random 3 -n 9", "degree 3 with 9", "odd"),
         ("powerlaw -n 3", "powerlaw", "4 nodes"),
         ("--ports-origin 65530", "16 nodes", "65535"),
-        ("--limit messages-max", "--limit messages-max", "NAME=VALUE"),
-        ("--limit apples=3", "--limit apples=3", "nothing called apples"),
-        ("--limit messages-max=0", "--limit", "above zero"),
-        ("--timing probe-interval=5", "--timing", "no time above zero"),
-        ("--timing ack-timeout-min=11s", "these intervals", "11s and ack-timeout-max 2s"),
+        ("--limit messages-max", "'messages-max' for '--limit'", "NAME=VALUE"),
+        ("--limit apples=3", "'apples=3' for '--limit'", "unknown name 'apples'"),
+        ("--limit messages-max=0", "--limit", "positive integer"),
+        ("--timing probe-interval=5", "--timing", "positive duration"),
+        ("--timing ack-timeout-min=11s", "invalid timings", "11s and ack-timeout-max is 2s"),
         (
             "--limit id-ranges-max=3 -n 4",
-            "these limits",
+            "invalid limits",
             "id-ranges-max is 3 and there are 4 nodes",
         ),
     ] {
@@ -163,8 +163,8 @@ fn no_networks_is_an_answer_too() {
 #[test]
 fn a_message_is_checked_before_a_network_is_looked_for() {
     let lab = Lab::new();
-    // One rule: a text that begins with a dash needs `--` before it. Then the command gets as far as looking for
-    // the network.
+    // A text that starts with a dash needs `--` before it. The command then goes on to look for the
+    // network.
     for text in ["--relying=3", "--hello", "-hello", "-world", "-5 degrees", "- milk", "-- dash"] {
         let error = lab.run_words(["send-message", "1", text]).misuses(text);
         assert!(
@@ -174,7 +174,7 @@ fn a_message_is_checked_before_a_network_is_looked_for() {
         let error = lab.run_words(["send-message", "1", "--", text]).fails(text);
         assert!(error.contains("no network"), "{text}: {error}");
     }
-    // An option may be cut short, as long as it is clear which is meant.
+    // An option may be abbreviated if the prefix is unambiguous.
     for option in ["-r3", "--relays=3", "--relay=3"] {
         assert!(lab.fails(&format!("send-message 1 {option} apple")).contains("no network"));
     }
@@ -393,7 +393,7 @@ fn a_control_port_that_answers_rubbish_is_called_that() {
     with_control_port(rubbish, |lab| {
         for line in ASK_A_NODE {
             let error = lab.fails(line);
-            assert!(error.contains("makes no sense"), "{line}: {error}");
+            assert!(error.contains("invalid response"), "{line}: {error}");
         }
         assert_eq!(lab.json("show-network")["nodes"][0]["state"], "silent");
     });
@@ -419,7 +419,7 @@ fn a_control_port_that_never_answers_is_waited_for_only_so_long() {
     };
     with_control_port(silent, |lab| {
         let error = lab.fails("list-peers 1");
-        assert!(error.contains("was silent for"), "{error}");
+        assert!(error.contains("timed out after"), "{error}");
         assert!(lab.ok("show-network").contains("silent"));
     });
 }

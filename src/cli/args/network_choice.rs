@@ -1,4 +1,4 @@
-//! Which network a command is about, where the command line may not say so.
+//! Selects the network that a command acts on.
 
 use std::env;
 use std::ffi::OsString;
@@ -8,18 +8,18 @@ use crate::cli::{Error, args};
 use crate::compat::networks::OldNetwork;
 use crate::network::StateDir;
 
-/// Names the network for all commands of a shell.
+/// The environment variable that sets the default for `--network`.
 pub(crate) const VARIABLE: &str = "GOSSIP_NETWORK";
 
-/// The name of a network that nobody named.
+/// The network name used if none is given.
 pub(crate) const DEFAULT: &str = "default";
 
-/// The network that a command line or the environment names, or that of the usual name.
+/// Returns the name from the command line or the environment, or else [`DEFAULT`].
 pub(crate) fn named(given: Option<&str>) -> Result<String, Error> {
     Ok(chosen(given)?.unwrap_or_else(|| DEFAULT.into()))
 }
 
-/// The same for a command that needs one that runs: where none is named, the only one is meant.
+/// Like [`named`], but if no name is given and only one network is running, selects that one.
 pub(crate) fn running(given: Option<&str>) -> Result<String, Error> {
     match chosen(given)? {
         Some(name) => Ok(name),
@@ -34,7 +34,7 @@ pub(crate) fn running(given: Option<&str>) -> Result<String, Error> {
     }
 }
 
-/// Whether the environment names one.
+/// Whether [`VARIABLE`] is set and not empty.
 pub(crate) fn is_in_environment() -> bool {
     variable().is_some()
 }
@@ -48,24 +48,24 @@ fn chosen(given: Option<&str>) -> Result<Option<String>, Error> {
     let name = name.to_string_lossy();
     args::network_name(&name).map(Some).map_err(|why| {
         Error::misused(
-            format!("{VARIABLE} names no network"),
+            format!("invalid network name in {VARIABLE}"),
             why,
             format!("`unset {VARIABLE}`, or set it to a name that `gossip list-networks` shows"),
         )
     })
 }
 
-/// `default` if it runs or if nothing does, otherwise the only running network.
+/// Returns `default` if it is running or nothing is, and otherwise the only running network.
 fn only(mut running: Vec<String>) -> Result<String, Error> {
     if running.iter().any(|name| name == DEFAULT) {
         return Ok(DEFAULT.into());
     }
     if running.len() > 1 {
         return Err(Error::misused(
-            "it is not clear which network is meant",
-            format!("{} run", listing(&running)),
+            "more than one network is running",
+            format!("none was selected, and {} are running", listing(&running)),
             format!(
-                "add `--network {}`, or `export {VARIABLE}={0}` for all commands to come",
+                "add `--network {}`, or `export {VARIABLE}={0}` for all later commands",
                 running[0]
             ),
         ));
@@ -84,7 +84,7 @@ mod tests {
         assert_eq!(of(&["ring"]).as_deref(), Ok("ring"));
         assert_eq!(of(&["default", "ring"]).as_deref(), Ok("default"));
         let error = of(&["grid", "ring"]).unwrap_err().to_string();
-        assert!(error.contains("grid and ring run"), "{error}");
+        assert!(error.contains("grid and ring are running"), "{error}");
         assert!(error.contains("add `--network grid`"), "{error}");
     }
 }

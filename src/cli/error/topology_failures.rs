@@ -1,4 +1,5 @@
-//! Topologies that cannot be built. Their numbers come from the command line, so this is misuse.
+//! Errors for topologies that cannot be built. Most are usage errors, since the parameters come
+//! from the command line.
 
 use gossip_sim::topology::Error as E;
 use gossip_sim::topology::file::Unread;
@@ -9,18 +10,18 @@ use super::super::render::count;
 use super::{Error, Kind};
 
 impl Error {
-    /// Words that stand where a topology is expected mean none; `verb` says what cannot be done then.
+    /// `words` is not a valid topology. `verb` names the action that failed.
     pub(in crate::cli) fn no_topology(verb: &str, words: &str, error: &KindError) -> Self {
         let next = match (error.meant(), likely(words)) {
             (None, Some(name)) => {
-                format!("you may mean {name}; `gossip help topologies` lists them all")
+                format!("did you mean {name}? `gossip help topologies` lists them all")
             }
             (None, None) => {
                 let names: Vec<&str> = ALL.iter().map(|entry| entry.name).collect();
                 format!("use one of {}, or file:PATH", names.join(", "))
             }
             (Some(entry), _) if entry.parameters.is_empty() => {
-                format!("use {}; --num-nodes says how many nodes there are", entry.name)
+                format!("use {}; --num-nodes sets the number of nodes", entry.name)
             }
             (Some(entry), _) => {
                 let default = |parameter: &topology::kind::Parameter| {
@@ -28,37 +29,37 @@ impl Error {
                 };
                 let defaults: Vec<String> = entry.parameters.iter().map(default).collect();
                 format!(
-                    "use {}, or leave out what is in brackets: {}",
+                    "use {}, or omit the part in brackets: {}",
                     entry.usage(),
                     defaults.join(", ")
                 )
             }
         };
-        let what = format!("cannot {verb} a network of topology `{words}`");
+        let what = format!("cannot {verb} a network with topology `{words}`");
         Self::misused(what, error.to_string(), next)
     }
 }
 
-/// How many letters a name and a slip of the pen have in common.
+/// How many leading letters a mistyped name must share with a topology for it to be suggested.
 const COMMON_LETTERS_MIN: usize = 3;
 
-/// The topology that begins as this word does.
+/// Returns the topology whose name starts like `word`.
 fn likely(word: &str) -> Option<&'static str> {
     let beginning = word.get(..COMMON_LETTERS_MIN)?.to_lowercase();
     ALL.iter().map(|entry| entry.name).find(|name| name.starts_with(&beginning))
 }
 
 impl Error {
-    /// A file describes nothing that could be a network.
+    /// A topology file is invalid.
     pub(in crate::cli) fn unread(name: &str, error: &Unread) -> Self {
         let next = match error {
             Unread::Syntax { .. } => {
-                "correct that line; a file is an edge list, DOT, GML or GraphML, and its beginning says which"
+                "fix that line; the format (edge list, DOT, GML or GraphML) is detected from the content"
             }
-            Unread::Empty => "name a file that has links",
-            Unread::Directed(_) => "--undirected takes them as links both ways",
-            Unread::Pieces(_) => "--largest-piece takes the largest",
-            Unread::TooManyLinks => "take a part of it",
+            Unread::Empty => "use a file with at least one link",
+            Unread::Directed(_) => "add --undirected to treat the links as bidirectional",
+            Unread::Pieces(_) => "add --largest-piece to use the largest connected component",
+            Unread::TooManyLinks => "use a smaller graph",
         };
         Self::misused(format!("cannot read a topology from {name}"), error.to_string(), next)
     }
@@ -72,15 +73,15 @@ impl From<E> for Error {
         let of = |kind: topology::Kind, nodes: u32| {
             format!("cannot build the topology {kind} with {}", count(nodes, "node"))
         };
-        let from_two_on = || format!("use a degree from 2 on; {DEGREE_DEFAULT} is the default");
+        let raise_degree = || format!("use a degree of 2 or more; {DEGREE_DEFAULT} is the default");
         let (what, next) = match error {
             E::NoNodes => ("cannot start a network of 0 nodes".into(), "raise --num-nodes".into()),
-            E::NoLinks => ("cannot build a random topology of degree 0".into(), from_two_on()),
-            E::OnlyPairs { nodes } => (random(1, nodes), from_two_on()),
+            E::NoLinks => ("cannot build a random topology of degree 0".into(), raise_degree()),
+            E::OnlyPairs { nodes } => (random(1, nodes), raise_degree()),
             E::DegreeTooHigh { degree, nodes } => {
                 let next = match nodes.saturating_sub(1) {
-                    0 => "raise --num-nodes, or leave out the degree".into(),
-                    // Two nodes may be a pair; of more, pairs would stay apart.
+                    0 => "raise --num-nodes, or omit the degree".into(),
+                    // Degree 1 connects only two nodes; with more, it leaves disconnected pairs.
                     others @ (1 | 2) => format!("use degree {others}, or raise --num-nodes"),
                     others => format!("use a degree from 2 to {others}, or raise --num-nodes"),
                 };
@@ -88,15 +89,15 @@ impl From<E> for Error {
             }
             E::OddEnds { degree, nodes } => (
                 random(degree, nodes),
-                "make the degree or --num-nodes even, or leave out the degree".into(),
+                "make the degree or --num-nodes even, or omit the degree".into(),
             ),
             E::TooFew { kind, nodes, least } => {
                 (of(kind, nodes), format!("use --num-nodes={least} or more"))
             }
             E::NoGrid { kind, nodes, ref near } => (of(kind, nodes), sizes(kind, near)),
-            E::IsRead => ("cannot build a topology".into(), "name the file: file:PATH".into()),
+            E::IsRead => ("cannot build a topology".into(), "specify the file as file:PATH".into()),
             E::OddNearest { nearest } => (
-                format!("cannot build a small world of the {nearest} nearest nodes"),
+                format!("cannot build a small-world topology with {nearest} nearest neighbours"),
                 format!("use {} or {}", nearest - 1, nearest + 1),
             ),
             E::Apart { kind, nodes, .. } => (of(kind, nodes), denser(kind)),
@@ -120,28 +121,28 @@ fn sizes(kind: topology::Kind, near: &[(u32, Vec<u32>)]) -> String {
     format!("use --num-nodes={}", sizes.join(" or "))
 }
 
-/// What would connect the nodes.
+/// Returns the advice that makes a disconnected topology connected.
 fn denser(kind: topology::Kind) -> String {
     match kind {
-        topology::Kind::ErdosRenyi { .. } => "raise P, or leave it out for one that will do".into(),
-        topology::Kind::Geometric { .. } => "raise R, or leave it out for one that will do".into(),
+        topology::Kind::ErdosRenyi { .. } => "raise P, or omit it to use a suitable default".into(),
+        topology::Kind::Geometric { .. } => "raise R, or omit it to use a suitable default".into(),
         _ => "raise K, or lower BETA".into(),
     }
 }
 
-/// How many nodes are up is nothing that the command line tells, so some of this is no misuse.
+/// Errors that depend on how many nodes are up are failures rather than usage errors.
 fn of_bounds(Bounds { min, max }: Bounds, nodes: u32, why: NoBounds) -> Error {
     let peers = if min == max { count(min, "peer") } else { format!("{min} to {max} peers") };
     let others = nodes.saturating_sub(1);
     let (kind, why, next) = match why {
         NoBounds::NoLinks => (
             Kind::Misused,
-            "a node without any would hear of nothing".into(),
+            "a node without peers would receive no messages".into(),
             "raise --min-peers".into(),
         ),
         NoBounds::Crossed => (
             Kind::Misused,
-            format!("at least {min} and at most {max} cannot both be"),
+            format!("the minimum ({min}) exceeds the maximum ({max})"),
             "lower --min-peers or raise --max-peers".into(),
         ),
         NoBounds::TooHigh => (
@@ -151,7 +152,7 @@ fn of_bounds(Bounds { min, max }: Bounds, nodes: u32, why: NoBounds) -> Error {
         ),
         NoBounds::OnlyPairs => (
             Kind::Failed,
-            format!("{nodes} nodes are up, and would be linked in pairs, which stay apart"),
+            format!("{nodes} nodes are up, and would form disconnected pairs"),
             "raise --max-peers to 2 or more".into(),
         ),
         NoBounds::OddEnds => (

@@ -1,4 +1,4 @@
-//! Completions for shells: commands and options, and the nodes, networks and messages of the moment.
+//! Shell completion of commands and options, and of existing nodes, networks and messages.
 
 use std::collections::BTreeMap;
 use std::env;
@@ -18,7 +18,7 @@ use crate::cli::render::{escape, links_text};
 use crate::cli::{Error, output};
 use crate::network::{NodeRecord, Record, StateDir};
 
-/// In it a shell says its name when it wants to know what may follow.
+/// The environment variable that a shell sets to its name to request completions.
 const VARIABLE: &str = "GOSSIP_COMPLETE";
 
 pub(crate) const EXAMPLES: &str = "\
@@ -27,36 +27,36 @@ Examples:
   gossip completions fish > ~/.config/fish/completions/gossip.fish
   source <(gossip completions zsh)    # in ~/.zshrc, after compinit
 
-Shells ask the program itself, so that they know the nodes, networks and messages of the moment.";
+The script calls gossip, so it also completes existing nodes, networks and message IDs.";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// The shell
+    /// The shell to generate the script for
     #[arg(value_parser = ["bash", "zsh", "fish", "powershell"])]
     shell: String,
 }
 
-/// Prints the script that has a shell ask this program.
+/// Prints the completion script for a shell.
 pub(crate) fn run(args: &Args) -> Result<(), Error> {
     let shells = Shells::builtins();
-    let shell = shells.completer(&args.shell).expect("clap lets no other shell pass");
+    let shell = shells.completer(&args.shell).expect("clap accepts only supported shells");
     let mut script = Vec::new();
     let written = shell.write_registration(VARIABLE, "gossip", "gossip", "gossip", &mut script);
     written.map_err(|error| Error::output(&error))?;
     output::bytes(&script)
 }
 
-/// Answers a shell, if one asks what may follow on its command line. Says whether one did.
+/// Prints completions if a shell requested them, and returns whether one did.
 ///
 /// # Errors
 ///
-/// If the shell is none that is known, or does not listen.
+/// Fails if the shell is not supported or the completions cannot be written.
 pub fn answer_shell(arguments: &[OsString]) -> Result<bool, clap::Error> {
     let directory = env::current_dir().ok();
     CompleteEnv::with_factory(command).var(VARIABLE).try_complete(arguments, directory.as_deref())
 }
 
-/// All commands, with the values that exist at the moment.
+/// Builds the clap command with dynamic completions.
 fn command() -> Command {
     let all = super::command().mut_arg("network", |arg| with(arg, networks));
     all.mut_subcommands(|command| {
@@ -108,7 +108,7 @@ fn networks() -> Vec<CompletionCandidate> {
     listed.into_iter().map(one).collect()
 }
 
-/// The network that the command line is about, as far as it was typed.
+/// Loads the network selected by the partial command line.
 fn record() -> Option<Record> {
     let words: Vec<String> = env::args().skip_while(|word| word != "--").collect();
     let pairs = words.iter().zip(words.iter().skip(1).map(Some).chain(iter::once(None)));
@@ -125,13 +125,13 @@ fn nodes(is_meant: fn(&Record, &NodeRecord) -> bool) -> Vec<CompletionCandidate>
     let meant = record.nodes.iter().filter(|node| is_meant(&record, node));
     let one = |(at, node): (usize, &NodeRecord)| {
         let name = record.particulars.labels.of(node.node.0).map(|name| escape::text(name).into());
-        // By number, and not by its digits.
+        // Sort numerically rather than lexically.
         CompletionCandidate::new(node.node.to_string()).help(name).display_order(Some(at))
     };
     meant.enumerate().map(one).collect()
 }
 
-/// The last messages, each with its text.
+/// Returns the IDs of the latest messages, each with its text.
 fn messages() -> Vec<CompletionCandidate> {
     let newest =
         record().and_then(|record| trace_message::latest(&record).ok()).unwrap_or_default();
@@ -140,5 +140,8 @@ fn messages() -> Vec<CompletionCandidate> {
     let one = |(id, text): (MessageId, String)| {
         CompletionCandidate::new(format!("{id}")).help(Some(escape::excerpt(&text).into()))
     };
-    named([("last", "the newest")]).into_iter().chain(newest.into_iter().map(one)).collect()
+    named([("last", "the most recent message")])
+        .into_iter()
+        .chain(newest.into_iter().map(one))
+        .collect()
 }

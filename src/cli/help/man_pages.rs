@@ -1,4 +1,4 @@
-//! `man`: a page for each command, from the definitions that `--help` shows.
+//! `gossip man`: generates man pages from the same definitions as `--help`.
 
 use std::fs;
 use std::io;
@@ -16,22 +16,22 @@ pub(crate) const EXAMPLES: &str = "\
 Examples:
   gossip man ~/.local/share/man/man1
 
-Then `man gossip` shows the program, and `man gossip-send-message` a command.";
+Then run `man gossip` for an overview, or `man gossip-send-message` for one command.";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// The directory to write them to; it is made if need be
+    /// The output directory, created if it does not exist
     #[arg(value_name = "DIR")]
     directory: PathBuf,
 }
 
-/// Writes all pages, over those that are there.
+/// Writes all man pages, overwriting existing ones.
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let directory = &args.directory;
     let mut all = super::command();
     all.build();
     let commands: Vec<&Command> = [&all].into_iter().chain(all.get_subcommands()).collect();
-    fs::create_dir_all(directory).map_err(|error| Error::file("make", directory, &error))?;
+    fs::create_dir_all(directory).map_err(|error| Error::file("create", directory, &error))?;
     for command in &commands {
         write(directory, command)?;
     }
@@ -61,15 +61,15 @@ fn page(command: &Command, man: &Man) -> io::Result<Vec<u8>> {
     Ok(text)
 }
 
-/// Paragraphs are filled, and indented lines, which are to be typed, stay as they are.
+/// Converts help text to roff. Paragraphs are filled; indented lines are kept verbatim.
 fn explanation(text: &str) -> Roff {
     let mut roff = Roff::new();
-    roff.control("SH", ["USE"]);
-    let mut is_typed = false;
+    roff.control("SH", ["USAGE"]);
+    let mut is_literal = false;
     for line in text.lines() {
-        if line.starts_with(' ') != is_typed {
-            is_typed = !is_typed;
-            roff.control(if is_typed { "nf" } else { "fi" }, []);
+        if line.starts_with(' ') != is_literal {
+            is_literal = !is_literal;
+            roff.control(if is_literal { "nf" } else { "fi" }, []);
         }
         match line {
             "" => roff.control("PP", []),

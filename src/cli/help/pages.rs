@@ -1,10 +1,10 @@
-//! Pages on subjects that several commands share: `gossip help topologies`.
+//! Help topics shared by several commands, such as `gossip help topologies`.
 
 use crate::cli::args::{strategy_options, topology_choice};
 use crate::cli::command::run_experiment;
 use crate::cli::limit_options;
 
-/// A page of help.
+/// A help topic.
 pub(super) struct Page {
     pub(super) name: &'static str,
     pub(super) about: &'static str,
@@ -14,22 +14,22 @@ pub(super) struct Page {
 pub(super) const PAGES: [Page; 4] = [
     Page {
         name: "topologies",
-        about: "Which nodes may be linked, by name",
+        about: "Network topologies and their parameters",
         text: topology_choice::listing,
     },
     Page {
         name: "strategies",
-        about: "How messages may spread, by name",
+        about: "Broadcast strategies and their parameters",
         text: strategy_options::listing,
     },
     Page {
         name: "limits",
-        about: "Limits and intervals of nodes, and their defaults",
+        about: "Node limits and timings, with their defaults",
         text: limit_options::listing,
     },
     Page {
         name: "experiments",
-        about: "The file that `gossip run-experiment` reads",
+        about: "The file format of `gossip run-experiment`",
         text: || run_experiment::FILE_HELP.into(),
     },
 ];

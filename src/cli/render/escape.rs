@@ -1,9 +1,8 @@
-//! Foreign text made safe for a terminal.
+//! Escapes untrusted text for display on a terminal.
 //!
-//! A message may hold anything that is UTF-8. Printed raw it could move the cursor, change
-//! colours, answer questions in the reader's name, or show its letters in another order than they
-//! are in. So everything that acts instead of being seen is shown as an escape sequence, and the
-//! backslash too, so that each printed form has exactly one meaning.
+//! A message may contain any UTF-8. Printed raw, it could move the cursor, change colours, inject
+//! input or reorder its characters. Control and invisible characters are therefore escaped, and so
+//! is the backslash, which keeps the output unambiguous.
 
 use std::fmt::Write;
 use std::io;
@@ -14,7 +13,7 @@ use serde_json::ser::{Formatter, Serializer};
 
 use super::count;
 
-/// One message's text, on one line.
+/// Escapes a message's text so that it fits on one line.
 pub(crate) fn text(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     let mut before = Before::Other;
@@ -33,18 +32,17 @@ pub(crate) fn text(text: &str) -> String {
     escaped
 }
 
-/// The most characters that an [`excerpt`] has of a text.
+/// The maximum length of an [`excerpt`], in characters.
 const EXCERPT_CHARS: usize = 200;
 
-/// The beginning of a message's text, where the message is only named: in a heading, or in the line
-/// of an event.
+/// Escapes and truncates a message's text, for headings and event lines.
 pub(crate) fn excerpt(whole: &str) -> String {
     let Some((end, _)) = whole.char_indices().nth(EXCERPT_CHARS) else { return text(whole) };
     let (shown, rest) = whole.split_at(end);
     format!("{}… ({} more)", text(shown), count(rest.chars().count() as u64, "character"))
 }
 
-/// Our own words around what a user typed: line ends stay, and so do backslashes.
+/// Escapes text that quotes user input. Newlines and backslashes are kept.
 pub(crate) fn lines(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for c in text.chars() {
@@ -57,13 +55,13 @@ pub(crate) fn lines(text: &str) -> String {
     escaped
 }
 
-/// A JSON document on one line. Whole numbers that many readers would round, above 2^53, stand in quotes.
+/// Formats a JSON document on one line. Integers above 2^53, which many parsers round, are quoted.
 ///
-/// `serde_json` escapes what JSON demands (C0 controls, quotes); the rest of what could drive a
-/// terminal is legal there, and can only stand inside a string, so it is escaped afterwards.
+/// `serde_json` escapes only what JSON requires (C0 controls and quotes). Other control characters
+/// can occur only inside strings, so they are escaped afterwards.
 pub(crate) fn json(value: &Value) -> String {
     let mut plain = Vec::new();
-    // Writing to memory does not fail, nor does a value that is JSON already.
+    // Serializing a `Value` to memory cannot fail.
     let _ = value.serialize(&mut Serializer::with_formatter(&mut plain, Exact));
     let plain = String::from_utf8_lossy(&plain);
     let mut escaped = String::with_capacity(plain.len() + 1);
@@ -80,7 +78,7 @@ pub(crate) fn json(value: &Value) -> String {
     escaped
 }
 
-/// Writes numbers so that every reader of JSON gets them as they are.
+/// Quotes integers that a double cannot represent exactly.
 struct Exact;
 
 impl Formatter for Exact {
@@ -93,7 +91,7 @@ fn push_code(to: &mut String, c: char) {
     let _ = write!(to, "\\u{{{:x}}}", u32::from(c));
 }
 
-/// Whether a character does something to the text around it, or cannot be seen at all.
+/// Whether a character is invisible or affects the text around it.
 fn acts(c: char) -> bool {
     c.is_control()
         || matches!(c,
@@ -115,13 +113,13 @@ fn acts(c: char) -> bool {
             | '\u{e0000}'..='\u{e0fff}') // tags, further selectors
 }
 
-/// What stood before a character: joiners and selectors are part of an emoji or a word where
-/// they follow one, and invisible anywhere else.
+/// The class of the previous character. Joiners and variation selectors are kept only as part of an
+/// emoji or a word.
 #[derive(Clone, Copy)]
 enum Before {
-    /// Something one sees, beyond ASCII: it may take a joiner or a selector.
+    /// A visible non-ASCII character, which a joiner or selector may follow.
     Visible,
-    /// A digit, `#` or `*`: begins a keycap, so it may take a selector.
+    /// A digit, `#` or `*`, which a selector may follow to form a keycap.
     Keycap,
     /// A selector after something visible.
     Selector,
@@ -143,7 +141,7 @@ impl Before {
     fn allows(self, c: char, next: Option<char>) -> bool {
         match c {
             '\u{fe0e}' | '\u{fe0f}' => matches!(self, Self::Visible | Self::Keycap),
-            // Joins two that are seen: an emoji family, or letters of an Indic or Persian word.
+            // Joins two visible characters, as in a family emoji or an Indic or Persian word.
             '\u{200c}' | '\u{200d}' => {
                 matches!(self, Self::Visible | Self::Selector)
                     && next.is_some_and(|next| !next.is_ascii() && !acts(next))

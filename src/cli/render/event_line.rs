@@ -1,4 +1,4 @@
-//! The lines of `watch-network` and `run-node`: time, kind, node and words in columns, or a document.
+//! The output lines of `watch-network` and `run-node`, as columns or JSON.
 
 use clap::ValueEnum;
 use gossip_protocol::{Event, NodeId, Wall};
@@ -8,10 +8,10 @@ use super::time_text::{self, TimeZone};
 use super::{Style, columns, count, escape, event_text, word};
 use crate::api::{self, Document, Happened};
 
-/// On a narrower terminal, the words stand below the columns.
+/// On terminals narrower than this, the description goes on its own line.
 const BESIDE_MIN: usize = 72;
 
-/// What a line is about.
+/// The category of an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ValueEnum)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Kind {
@@ -23,11 +23,11 @@ pub(crate) enum Kind {
     Warning,
 }
 
-/// Something that happened.
+/// An event to print.
 #[derive(Debug)]
 pub(crate) struct Line {
     pub(crate) at: Wall,
-    /// `None` where it is about the whole network.
+    /// `None` if the event concerns the whole network.
     pub(crate) node: Option<NodeId>,
     pub(crate) what: Happened,
     pub(crate) words: String,
@@ -42,11 +42,11 @@ impl Line {
         Self { at, node: Some(node), what, words: words.into() }
     }
 
-    /// Tells of events that came too fast.
+    /// Reports events that were dropped because they arrived too fast.
     pub(crate) fn lost(at: Wall, node: NodeId, lost: Option<u64>) -> Self {
         let words = match lost {
-            Some(lost) => format!("was too fast: {} not shown", count(lost, "event")),
-            None => "was too fast for too long: nobody counted what is not shown".into(),
+            Some(lost) => format!("produced events too fast: {} not shown", count(lost, "event")),
+            None => "produced events too fast: an unknown number not shown".into(),
         };
         Self::new(at, node, Happened::Lost { count: lost }, &words)
     }
@@ -74,13 +74,13 @@ impl Line {
     }
 }
 
-/// How lines are written.
+/// The output format of event lines.
 #[derive(Debug)]
 pub(crate) struct Form {
     pub(crate) json: bool,
     pub(crate) zone: TimeZone,
     pub(crate) style: Style,
-    /// The digits of the highest number of a node.
+    /// The number of digits in the highest node number.
     pub(crate) digits: usize,
 }
 
@@ -126,6 +126,6 @@ mod tests {
     fn numbers_line_up_and_times_have_microseconds() {
         let form = Form { json: false, zone: TimeZone::UTC, style: Style::default(), digits: 2 };
         let line = Line::of(Wall(41_200_000), NodeId(2), &Event::PeerDead { node: NodeId(3) });
-        assert_eq!(form.text(line), "00:00:00.041200  peer     node  2  takes node 3 for dead\n");
+        assert_eq!(form.text(line), "00:00:00.041200  peer     node  2  declared node 3 dead\n");
     }
 }

@@ -1,4 +1,4 @@
-//! What happens at nodes, in words and for programs.
+//! Describes node events as text and JSON.
 
 use std::time::Duration;
 
@@ -8,12 +8,12 @@ use super::time_text::{self, Detail, TimeZone};
 use super::{count, escape};
 use crate::api::Happened;
 
-/// A line of a log: `14:03:22  node 9  got 8.1 from 8, 1 hop, 412 µs: banana`
+/// Formats a log line: `14:03:22  node 9  got 8.1 from 8, 1 hop, 412 µs: banana`.
 pub(crate) fn text(zone: &TimeZone, at: Wall, node: NodeId, event: &Event) -> String {
     format!("{}  node {node}  {}\n", time_text::local(at, zone, Detail::Time), words(event))
 }
 
-/// What happened, to be said after the number of the node.
+/// Describes an event as a phrase that follows the node's number.
 pub(crate) fn words(event: &Event) -> String {
     match event {
         Event::Accepted { id, payload } => format!("sends {id}: {}", shown(payload)),
@@ -23,23 +23,23 @@ pub(crate) fn words(event: &Event) -> String {
             format!("got {id} from {from}, {hops}, {latency}: {}", shown(payload))
         }
         Event::PeerSuspected { node } => format!("suspects node {node}, which is silent"),
-        Event::PeerDead { node } => format!("takes node {node} for dead"),
-        Event::PeerLeft { node } => format!("heard node {node} leave"),
+        Event::PeerDead { node } => format!("declared node {node} dead"),
+        Event::PeerLeft { node } => format!("saw node {node} leave"),
         Event::PeerAlive { node } => format!("hears from node {node}"),
-        Event::LinkMade { node } => format!("linked up with node {node}"),
-        Event::LinkDropped { node } => format!("gave up its link to node {node}"),
+        Event::LinkMade { node } => format!("linked to node {node}"),
+        Event::LinkDropped { node } => format!("dropped its link to node {node}"),
         Event::LinkBroken { node } => {
-            format!("gave up its link to node {node}, which lives, but cannot be reached")
+            format!("dropped its link to node {node}, which is alive but unreachable")
         }
         Event::MessageStuck { id, node } => {
-            format!("does not get {id} through to node {node}, and tries ever more rarely")
+            format!("cannot deliver {id} to node {node}; retrying with backoff")
         }
         Event::LimitHit { limit } => format!("reached a limit: {}", escape::text(limit)),
         Event::IncarnationRaised { before, known, now } => format!(
-            "is incarnation {now} now, not {before}: others know its incarnation {known}, so a clock was wrong at a start"
+            "raised its incarnation from {before} to {now}: peers know incarnation {known}, so the clock was wrong at one of its starts"
         ),
         Event::NumberTaken { addr } => format!("found another node with its number, at {addr}"),
-        Event::OtherKey { addr } => format!("ignores a node at {addr}, which has another key"),
+        Event::OtherKey { addr } => format!("ignores a node at {addr}, which has a different key"),
     }
 }
 
@@ -48,7 +48,7 @@ fn shown(payload: &[u8]) -> String {
     escape::excerpt(&String::from_utf8_lossy(payload))
 }
 
-/// An event in the words of documents.
+/// Converts an event to its JSON form.
 pub(crate) fn happened(event: &Event) -> Happened {
     let text = String::from_utf8_lossy(event.payload()).into_owned();
     match *event {
@@ -107,7 +107,7 @@ mod tests {
         let event = Event::PeerDead { node: NodeId(3) };
         assert_eq!(
             text(&TimeZone::UTC, AT, NodeId(2), &event),
-            "12:03:22  node 2  takes node 3 for dead\n"
+            "12:03:22  node 2  declared node 3 dead\n"
         );
         let document = json!(happened(&event));
         assert_eq!(document["peer"], 3);

@@ -8,13 +8,13 @@ use super::time_text::{exact, micros};
 use crate::api;
 use crate::network::Fault;
 
-/// A numbered line each.
+/// Formats faults as numbered lines.
 pub(crate) fn list(faults: &[Fault]) -> String {
     let line = |(index, fault)| format!("{}  {}\n", index + 1, one(fault));
     faults.iter().enumerate().map(line).collect()
 }
 
-/// `from 1-8 to 9-16,20: 20% lost, 50ms later`, or `partition: 1-8 | 9-16`.
+/// `from 1-8 to 9-16,20: 20% lost, 50ms delay`, or `partition: 1-8 | 9-16`.
 pub(crate) fn one(fault: &Fault) -> String {
     match fault {
         Fault::Effect(FaultRule { from, to, effect }) => {
@@ -27,7 +27,7 @@ pub(crate) fn one(fault: &Fault) -> String {
     }
 }
 
-/// `20% lost, 50ms later`; empty where nothing happens.
+/// Formats an effect as `20% lost, 50ms delay`, or as an empty string if it does nothing.
 pub(crate) fn effect_text(effect: &Effect) -> String {
     let share =
         |share: f64, word: &str| (share > 0.0).then(|| format!("{} {word}", percent(share)));
@@ -36,9 +36,9 @@ pub(crate) fn effect_text(effect: &Effect) -> String {
     };
     let parts = [
         share(effect.loss, "lost"),
-        span("", effect.delay, " later"),
+        span("", effect.delay, " delay"),
         span("up to ", effect.jitter, " jitter"),
-        share(effect.duplicate, "sent twice"),
+        share(effect.duplicate, "duplicated"),
         share(effect.reorder, "reordered"),
         share(effect.corrupt, "corrupted"),
     ];
@@ -51,12 +51,12 @@ fn percent(share: f64) -> String {
     format!("{}%", rounded.trim_end_matches('0').trim_end_matches('.'))
 }
 
-/// `1-8,12`; no ranges mean all nodes.
+/// Formats ranges as `1-8,12`. An empty list means all nodes.
 pub(crate) fn ranges(ranges: &[(u32, u32)]) -> String {
     ranges_or(ranges, "all")
 }
 
-/// The same with another word for no ranges.
+/// Like [`ranges`], but returns `none` for an empty list.
 pub(crate) fn ranges_or(ranges: &[(u32, u32)], none: &str) -> String {
     let one = |(first, last): &(u32, u32)| match first == last {
         true => first.to_string(),
@@ -68,13 +68,13 @@ pub(crate) fn ranges_or(ranges: &[(u32, u32)], none: &str) -> String {
     }
 }
 
-/// The same for programs: shares as fractions, times in microseconds, nodes as ranges with both
-/// ends, null for all nodes.
+/// Converts faults to JSON: probabilities as fractions, durations in microseconds, and nodes as
+/// inclusive ranges, or null for all nodes.
 pub(crate) fn json(faults: &[Fault]) -> Vec<api::Fault> {
     faults.iter().map(one_json).collect()
 }
 
-/// One of them.
+/// Converts one fault to JSON.
 pub(crate) fn one_json(fault: &Fault) -> api::Fault {
     let some = |ranges: &Vec<(u32, u32)>| (!ranges.is_empty()).then(|| ranges.clone());
     match fault {
@@ -119,7 +119,7 @@ mod tests {
         ];
         assert_eq!(
             list(&faults),
-            "1  from 1-8 to 9-16,20: 20% lost, 50ms later, up to 200us jitter, 7% sent twice, \
+            "1  from 1-8 to 9-16,20: 20% lost, 50ms delay, up to 200us jitter, 7% duplicated, \
              0.5% reordered, 100% corrupted\n\
              2  from all to all: 30% lost\n\
              3  partition: 1-4,9 | 5-8\n"

@@ -1,11 +1,11 @@
-//! What a graph is like, in one line and as JSON: the degrees of its nodes, and how far these are apart.
+//! Graph metrics (degrees, diameter and mean path length) as text and JSON.
 
 use gossip_sim::topology::measure::Figures;
 
 use crate::api;
 use crate::cli::render::count;
 
-/// `degrees 2 to 4 (mean 3.27), diameter 9, mean path 3.67`. Estimates are called so.
+/// Formats `degrees 2 to 4 (mean 3.27), diameter 9, mean path 3.67`. Estimates are labelled.
 pub(crate) fn line(figures: &Figures) -> String {
     let &Figures { nodes, degree_min, degree_max, diameter, mean_path, sample, .. } = figures;
     let degrees = if degree_min == degree_max {
@@ -22,7 +22,7 @@ pub(crate) fn line(figures: &Figures) -> String {
     }
 }
 
-/// The same for programs.
+/// Converts the metrics to JSON.
 pub(crate) fn document(figures: &Figures) -> api::Graph {
     api::Graph {
         link_count: figures.links,
@@ -35,7 +35,7 @@ pub(crate) fn document(figures: &Figures) -> api::Graph {
     }
 }
 
-/// A text with the number of links and that line below its first.
+/// Inserts the link count and the metrics after the first line of `text`.
 pub(crate) fn below_headline(text: &str, figures: &Figures) -> String {
     let (headline, rest) = text.split_once('\n').unwrap_or((text, ""));
     let links = count(figures.links as u64, "link");

@@ -1,9 +1,9 @@
-//! How messages spread, as `trace-message` shows it.
+//! Formats message traces for `trace-message`.
 
 use gossip_protocol::{NodeId, StrategyChoice, What};
 use gossip_sim::analysis::spread::{Coverage, Faults, Figure, Has, Lacks, Point, Trace};
 
-use super::columns::table;
+use super::columns::{table, visible};
 use super::time_text::{self, Detail, span_of_us};
 use super::tree_text::{self, View};
 use super::{count, escape, fault_text, listing, percent};
@@ -11,19 +11,20 @@ use crate::api::{Traced, Traces};
 use crate::cli::args;
 use crate::compat;
 
-/// The curve's height in lines, and its usual width. It takes three fifths of a wider terminal.
+/// The coverage curve's height in lines and default width. On a wider terminal it takes three
+/// fifths of the width.
 const CURVE_LINES: usize = 5;
 const CURVE_COLUMNS: usize = 60;
-/// Bars, by the eighths of a line that they fill.
+/// Block characters, indexed by the eighths of a line that they fill.
 const BARS: [char; 9] = [' ', '▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
 
-/// For people: one message after the other.
+/// Formats traces as text, one after another.
 pub(crate) fn text(traces: &[Trace], view: &View) -> String {
     let shown: Vec<String> = traces.iter().map(|trace| one(trace, view)).collect();
     shown.join("\n")
 }
 
-/// For programs: `{"network": …, "traces": […]}`, whatever the number of messages.
+/// Converts traces to JSON. The shape is the same for any number of messages.
 pub(crate) fn document(network: &str, traces: &[Trace], faults: &Faults) -> Traces {
     let traced = |trace: &Trace| Traced {
         trace: trace.clone(),
@@ -39,7 +40,7 @@ fn one(trace: &Trace, view: &View) -> String {
         headline(trace, view),
         format!("{}\n{}", heading("infection tree"), tree_text::text(trace, view)),
         format!("{}\n{}", heading("coverage over time"), curve(trace, view)),
-        figures(trace),
+        metrics(trace),
     ];
     if !trace.lacking().is_empty() {
         parts.push(lacking(trace));
@@ -50,11 +51,11 @@ fn one(trace: &Trace, view: &View) -> String {
 fn headline(trace: &Trace, view: &View) -> String {
     let sent_at = time_text::local(trace.sent_at, &view.zone, Detail::TimeAndDate);
     let other = trace.strategy.filter(|strategy| *strategy != StrategyChoice::default());
-    // Only the flood heeds the limit.
+    // Only the flood uses the relay limit.
     let mut by = other.map_or_else(
         || {
             let copies = if trace.relays == 1 { "copy" } else { "copies" };
-            format!("at most {} {copies} a link each way", trace.relays)
+            format!("at most {} {copies} per link and direction", trace.relays)
         },
         |strategy| format!("by {strategy}"),
     );
@@ -75,7 +76,7 @@ fn curve(trace: &Trace, view: &View) -> String {
     let columns = view.width.saturating_sub(10).clamp(10, CURVE_COLUMNS.max(view.width * 3 / 5));
     let levels: Vec<usize> = (0..columns).map(|at| level(points, at, columns)).collect();
     let coverage = trace.figures.coverage;
-    // No share can be told where it is not known of all nodes.
+    // A percentage needs the state of every node; otherwise label the axis with counts.
     let [most, none] = match coverage.value {
         Some(_) => ["100 %".into(), "0 %".into()],
         None => [coverage.nodes.to_string(), "0".into()],
@@ -95,12 +96,12 @@ fn curve(trace: &Trace, view: &View) -> String {
     let last = points.last().map_or(0.0, |point| point.after_us);
     let (middle, end) = (span_of_us(last / 2.0), span_of_us(last));
     let half = columns / 2;
-    let rest = columns.saturating_sub(half + middle.chars().count());
+    let rest = columns.saturating_sub(half + visible(&middle));
     text.push_str(&format!("       {:<half$}{middle}{end:>rest$}\n", "0"));
     text
 }
 
-/// The share of nodes at one column, in eighths of a line. Even one node shows.
+/// Returns the coverage at one column, in eighths of a line and at least 1.
 fn level(points: &[Point], column: usize, columns: usize) -> usize {
     let end = points.last().map_or(0.0, |point| point.after_us);
     let time = end * (column as f64 / columns.saturating_sub(1).max(1) as f64);
@@ -110,8 +111,8 @@ fn level(points: &[Point], column: usize, columns: usize) -> usize {
     ((coverage * most as f64).floor() as usize).clamp(1, most)
 }
 
-/// Everything measured, beside what it can be compared with.
-fn figures(trace: &Trace) -> String {
+/// Formats the measured metrics beside their lower bounds and theoretical values.
+fn metrics(trace: &Trace) -> String {
     let figures = &trace.figures;
     let number = |value: f64| match value.fract() {
         0.0 => format!("{value:.0}"),
@@ -132,9 +133,9 @@ fn figures(trace: &Trace) -> String {
     rows.push(row("deepest path kept", figures.deepest_path, number));
     rows.push(row("copies", figures.copies, number));
     if figures.repairs > 0 {
-        rows.push(plain("  of them by repair", &figures.repairs.to_string()));
+        rows.push(plain("  sent by repair", &figures.repairs.to_string()));
     }
-    rows.push(plain("  with the text", &figures.with_text.to_string()));
+    rows.push(plain("  with payload", &figures.with_text.to_string()));
     for (name, what) in [
         ("announcements", What::Announcement),
         ("requests", What::Request),
@@ -151,19 +152,19 @@ fn figures(trace: &Trace) -> String {
         rows.push(row("relative message redundancy", redundancy, hundredths));
     }
     rows.push(row("bytes of the copies", figures.bytes, number));
-    let headings = ["", ">measured", ">floor", ">ratio", ">theory", ">ratio", ">estimate"];
+    let headings = ["", ">measured", ">bound", ">ratio", ">theory", ">ratio", ">estimate"];
     let mut text =
         format!("{:<27}  {}\n{}", "coverage", covered(figures.coverage), table(headings, rows));
     if !figures.all_told {
         text.push_str(
-            "not all nodes that may have passed it on told of it: copies and bytes are of those that did\n",
+            "some nodes that may have relayed it did not report: copies and bytes are incomplete\n",
         );
     }
     text
 }
 
-/// `32 of 32, 100 %`. Without a share where not all is known: `7 of 7, 1 unknown`, and where nodes are on other machines,
-/// `8 of 8 known here`.
+/// Formats coverage: `32 of 32, 100 %`. The percentage is omitted for a partial view: `7 of 7, 1
+/// unknown`, or `8 of 8 known here` if some nodes are on other hosts.
 pub(crate) fn covered(coverage: Coverage) -> String {
     let Coverage { have, nodes, unknown, all_known, value } = coverage;
     let here = if all_known { "" } else { " known here" };
@@ -192,17 +193,17 @@ fn row(name: &str, figure: Figure, shown: fn(f64) -> String) -> [String; 7] {
     ]
 }
 
-/// The nodes that do not tell that they have it: what is known of them, and a line for each reason.
+/// Lists the nodes that did not report the message, grouped by status and reason.
 fn lacking(trace: &Trace) -> String {
     let lacking = trace.lacking();
     let mut text = String::new();
     for (has, is_out, words) in [
-        (Has::No, false, "without it"),
-        (Has::No, true, "gone without it, and not counted"),
-        (Has::Unknown, false, "unknown whether they have it"),
-        (Has::Yes, false, "passed it on, and do not tell"),
+        (Has::No, false, "not received"),
+        (Has::No, true, "left before receiving it (not counted)"),
+        (Has::Unknown, false, "delivery unknown"),
+        (Has::Yes, false, "relayed it, but did not report"),
     ] {
-        // All nodes that lack it for one reason are in one state.
+        // All nodes with the same reason are in the same state.
         let own = lacking
             .iter()
             .filter(|((other, _), nodes)| *other == has && trace.is_out(nodes[0]) == is_out);
@@ -218,7 +219,8 @@ fn lacking(trace: &Trace) -> String {
     text
 }
 
-/// The nodes that count and do not tell that they have it, on one line: `without it: 4-7, cut off by a fault`.
+/// Lists the counted nodes that did not report the message, on one line: `not received: 4-7
+/// (REASON)`.
 pub(crate) fn lacking_line(trace: &Trace) -> String {
     let lacking = trace.lacking();
     let counted =
@@ -227,7 +229,7 @@ pub(crate) fn lacking_line(trace: &Trace) -> String {
         let ranges = args::joined(nodes.iter().map(|node| (node.0, node.0)));
         format!("{} ({})", fault_text::ranges(&ranges), why.words())
     };
-    format!("without it: {}", listing(&counted.map(reason).collect::<Vec<_>>()))
+    format!("not received: {}", listing(&counted.map(reason).collect::<Vec<_>>()))
 }
 
 fn hundredths(value: f64) -> String {
@@ -248,7 +250,7 @@ pub(crate) mod tests {
     use super::super::time_text::TimeZone;
     use super::*;
 
-    /// A node that is up and has message 1.1 by this path, a hop every 100 µs.
+    /// A node that is up and received message 1.1 along `path`, at 100 µs per hop.
     pub(crate) fn held(path: &[u32], peers: &[u32]) -> Said {
         let hops = u32::try_from(path.len() - 1).unwrap();
         let info = MessageInfo {
@@ -289,7 +291,7 @@ pub(crate) mod tests {
         Said { node: NodeId(node), state: NodeState::Up, holding: Some(Holding::Unknown), peers }
     }
 
-    /// A ring, gone round both ways.
+    /// A ring in which the message travelled in both directions.
     pub(crate) fn ring(nodes: u32) -> Vec<Said> {
         let path = |node: u32| -> Vec<u32> {
             match (node - 1) * 2 <= nodes {
@@ -325,7 +327,7 @@ pub(crate) mod tests {
         ];
         let expected = format!(
             "1.1  ba\\u{{1b}}[2Jnana\\u{{202e}}\n\
-             sent by node 1 at 12:03:22 2026-07-31, at most 1 copy a link each way\n\n\
+             sent by node 1 at 12:03:22 2026-07-31, at most 1 copy per link and direction\n\n\
              infection tree\n\
              1\n\
              ├─ 2 +100 µs ➜ 3 +200 µs ➜ 4 +300 µs ➜ 5 +400 µs  (4 hops)\n\
@@ -350,10 +352,10 @@ pub(crate) mod tests {
         }
         said[7] = Said { state: NodeState::Down, holding: None, ..up(8, &[]) };
         let shown = text(&[trace(said)], &view(80));
-        assert!(shown.contains("unknown whether they have it: 1 node\n  evicted: "), "{shown}");
-        assert!(shown.contains("passed it on, and do not tell: 3 nodes\n  evicted: "), "{shown}");
+        assert!(shown.contains("delivery unknown: 1 node\n  evicted: "), "{shown}");
+        assert!(shown.contains("relayed it, but did not report: 3 nodes\n  evicted: "), "{shown}");
         assert!(shown.contains(": 3-4\n  down: 8\n"), "{shown}");
-        assert!(shown.contains("not all nodes that may have passed it on told of it"), "{shown}");
+        assert!(shown.contains("copies and bytes are incomplete"), "{shown}");
     }
 
     #[test]
@@ -362,10 +364,9 @@ pub(crate) mod tests {
         said[4].holding = Some(Holding::Unknown);
         let spreading = Spreading { repair: false, ..Spreading::default() };
         let shown = text(&[trace(said).spread_by(Some(spreading))], &view(80));
-        assert!(shown.contains("at most 1 copy a link each way, repair off\n"), "{shown}");
-        let lacking =
-            "without it: 1 node\n  no copy came, and repair is off: it may never get one: 5\n";
-        assert!(shown.ends_with(lacking), "{shown}");
+        assert!(shown.contains("at most 1 copy per link and direction, repair off\n"), "{shown}");
+        let (_, reason) = shown.split_once("not received: 1 node\n  ").unwrap();
+        assert!(reason.contains("repair is off") && reason.ends_with(": 5\n"), "{shown}");
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Points in time and spans, as people and programs read them.
+//! Formats timestamps and durations.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use gossip_protocol::Wall;
 use jiff::Timestamp;
 pub(crate) use jiff::tz::TimeZone;
 
-/// How much of a point in time to show: how often `-t` was given.
+/// How much of a timestamp to show, set by repeating `-t`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd)]
 pub(crate) enum Detail {
     /// Nothing.
@@ -30,7 +30,7 @@ impl Detail {
     }
 }
 
-/// A point in time, in a time zone.
+/// Formats a timestamp in a time zone.
 pub(crate) fn local(at: Wall, zone: &TimeZone, detail: Detail) -> String {
     let form = match detail {
         Detail::None => "",
@@ -56,7 +56,7 @@ fn moment(at: Wall) -> Timestamp {
     moment.expect("every `Wall` lies between the years 1970 and 2554")
 }
 
-/// A short span as people say it: `412 µs`, `3.1 ms`, `2.4 s`, `5 min 10 s`.
+/// Formats a rounded duration: `412 µs`, `3.1 ms`, `2.4 s`, `5 min 10 s`.
 pub(crate) fn span(span: Duration) -> String {
     let us = (span.as_nanos() + 500) / 1_000;
     // Rounded first: 999.96 ms would otherwise show as `1000.0 ms`.
@@ -75,7 +75,7 @@ pub(crate) fn span(span: Duration) -> String {
     }
 }
 
-/// A span as one would type it: `1s`, `50ms`, `200us`.
+/// Formats a duration in command-line syntax: `1s`, `50ms`, `200us`.
 pub(crate) fn exact(span: Duration) -> String {
     match micros(span) {
         us if us % 1_000_000 == 0 => format!("{}s", us / 1_000_000),
@@ -84,12 +84,12 @@ pub(crate) fn exact(span: Duration) -> String {
     }
 }
 
-/// A span measured in microseconds, as people say it.
+/// Like [`span`], for a number of microseconds.
 pub(crate) fn span_of_us(us: f64) -> String {
     span(Duration::from_nanos((us * 1e3).round() as u64))
 }
 
-/// A span for programs: whole microseconds.
+/// Converts a duration to whole microseconds, saturating.
 pub(crate) fn micros(span: Duration) -> u64 {
     u64::try_from(span.as_micros()).unwrap_or(u64::MAX)
 }

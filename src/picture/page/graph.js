@@ -312,14 +312,14 @@ function describe(message, index) {
   else if (receipt) {
     const hops = receipt.hops === 1 ? "1 hop" : `${receipt.hops} hops`;
     const from = receipt.from === null ? "" : ` from node ${called(receipt.from)}`;
-    const time = receipt.t === null ? "Nobody knows when" : `${span(receipt.t)} after sending`;
+    const time = receipt.t === null ? "Time unknown" : `${span(receipt.t)} after sending`;
     const when = receipt.told || receipt.t === null ? time : `At the latest ${time}`;
     sentences.push(`${when}, ${hops}${from}${receipt.repaired ? ", by repair" : ""}`);
   }
-  if (receipt?.again != null) sentences.push(`Started again, it got the message back ${span(receipt.again)} after sending`);
+  if (receipt?.again != null) sentences.push(`After a restart, it received the message again ${span(receipt.again)} after sending`);
   if (message.why[index]) sentences.push(message.why[index]);
   for (const [from, until, state] of message.away[index]) {
-    const since = from > 0 ? `from ${span(from)} after sending` : "from before the sending";
+    const since = from > 0 ? `from ${span(from)} after sending` : "since before sending";
     sentences.push(`${state} ${since} ${until === null ? "until now" : `to ${span(until)}`}`);
   }
   return sentences;

@@ -3,8 +3,8 @@
 /** Each kind in words, in the order in which they lie above each other. */
 const KINDS = {
   eager: "tree or mesh, as of now",
-  text: "later copy with the text",
-  bare: "copy without the text",
+  text: "later copy with payload",
+  bare: "copy without payload",
   announcement: "announcement",
   request: "request",
   graft: "graft",

@@ -221,21 +221,21 @@ function showLegend() {
   entry("node origin", "origin");
   entry("tree on", "first copy");
   entry("link", "link, as of now");
-  if (message.receipts.some((receipt) => receipt && !receipt.told)) entry("node passed has", "passed it on, does not tell");
+  if (message.receipts.some((receipt) => receipt && !receipt.told)) entry("node passed has", "relayed, no report");
   const isAway = (index) => holds(message.away[index], spread.end);
-  if (message.has.some((has, index) => has === "no" && !isAway(index))) entry("node lacks", "without it");
+  if (message.has.some((has, index) => has === "no" && !isAway(index))) entry("node lacks", "not received");
   const unknown = message.has.filter((has) => has === "unknown").length;
   if (unknown) entry("node unknown", `unknown: ${unknown}`);
   const during = ([from]) => from <= spread.end;
   const away = new Set(message.away.flat().filter(during).map(([, , state]) => state));
   if (away.size) entry("node off", `${[...away].join(", ")} at this time`);
-  if (message.links.some(([, , was]) => !was)) entry("link out", "out of use by now");
+  if (message.links.some(([, , was]) => !was)) entry("link out", "no longer in use");
   if (message.links.some(([, , , cut]) => cut.some(during))) entry("link cut", "cut at this time");
   box.append(...graph.marks.switches());
-  if (!message.sent_known && message.figures.all_told) box.append("Some of what was sent is no longer known.");
-  if (!message.past_known) box.append("What was cut or paused then is no longer known.");
-  const estimate = curve.estimate.length ? "; dotted: an estimate, every hop as long as the median hop" : "";
-  const scale = curve.log ? ", on a logarithmic scale of time" : "";
+  if (!message.sent_known && message.figures.all_told) box.append("Some transmissions are no longer on record.");
+  if (!message.past_known) box.append("Faults and pauses at that time are no longer on record.");
+  const estimate = curve.estimate.length ? "; dotted: estimate from the median hop latency" : "";
+  const scale = curve.log ? ", on a logarithmic time axis" : "";
   element("curve-caption").textContent = `Coverage over time${scale}${estimate}`;
 }
 
