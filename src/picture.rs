@@ -19,7 +19,7 @@ mod page;
 pub mod results_page;
 mod tree_picture;
 
-use layout::Place;
+use layout::Position;
 use look::{LinkLook, NodeLook, Sample};
 pub use overlay_picture::overlay;
 pub use page::page;
@@ -40,7 +40,7 @@ pub struct Picture {
     pub remarks: Vec<String>,
     /// The rows of the legend. Empty if no legend is needed.
     pub legend: Vec<Vec<Sample>>,
-    /// Whether to place the nodes on a circle, in numerical order.
+    /// Whether to position the nodes on a circle, in numerical order.
     pub ring: bool,
     /// The nodes, sorted by number.
     pub nodes: Vec<Node>,
@@ -98,7 +98,7 @@ struct Arrangement {
     /// The diameter of each node.
     diameters: Vec<f64>,
     /// The centre of each node.
-    places: Vec<Place>,
+    positions: Vec<Position>,
 }
 
 impl Arrangement {
@@ -115,9 +115,9 @@ impl Arrangement {
         links.sort_unstable();
         links.dedup();
         let diameters = diameters(nodes.len(), &links);
-        let places =
+        let positions =
             if ring { layout::ring(nodes.len()) } else { layout::spread(&diameters, &links) };
-        Self { diameters, places }
+        Self { diameters, positions }
     }
 
     /// Returns the links that must curve to avoid a node: the indices of their ends in `nodes`, and
@@ -131,7 +131,7 @@ impl Arrangement {
         let mut links: Vec<(usize, usize)> = drawn.iter().filter_map(ends).collect();
         links.sort_unstable();
         links.dedup();
-        let bends = bend::bends(&self.places, &self.diameters, &links);
+        let bends = bend::bends(&self.positions, &self.diameters, &links);
         let bent = links.into_iter().zip(bends).filter(|(_, bend)| *bend != 0.0);
         bent.map(|((a, b), bend)| (a, b, bend)).collect()
     }
@@ -205,8 +205,8 @@ mod tests {
     }
 
     #[test]
-    fn links_to_nowhere_are_no_reason_to_fall_over() {
+    fn links_to_unknown_nodes_are_ignored() {
         let arrangement = Arrangement::of(false, &[3, 7], &[(3, 7), (3, 9)], &[]);
-        assert_eq!(arrangement.places.len(), 2);
+        assert_eq!(arrangement.positions.len(), 2);
     }
 }

@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn a_share_is_a_percentage_or_a_fraction() {
+    fn fractions_parse_with_or_without_percent() {
         for (text, expected) in [
             ("20%", 0.2),
             ("20 %", 0.2),
@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn datagrams_are_held_back_for_a_time_with_a_unit() {
+    fn a_delay_needs_a_unit() {
         assert_eq!(held_back("50ms"), Ok(Duration::from_millis(50)));
         assert_eq!(held_back("1s"), Ok(Duration::from_secs(1)));
         assert_eq!(held_back("200us"), Ok(Duration::from_micros(200)));

@@ -324,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn no_error_shows_its_insides() {
+    fn errors_contain_no_debug_output() {
         let addr = "127.0.0.1:7007".parse().unwrap();
         let io = || io::Error::from_raw_os_error(13);
         let errors = [

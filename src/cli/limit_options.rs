@@ -296,7 +296,7 @@ mod tests {
     }
 
     #[test]
-    fn a_least_interval_is_not_longer_than_the_most() {
+    fn a_minimum_must_not_exceed_its_maximum() {
         for (change, why) in [
             ("summary-interval-min=1251ms", "1251ms and summary-interval-max is 1250ms"),
             ("summary-interval-max=99500us", "100ms and summary-interval-max is 99500us"),

@@ -94,10 +94,10 @@ fn kind(record: &Record) -> Option<Kind> {
 }
 
 /// Formats a fraction as `99.6 %`, never rounding up to `100 %`.
-pub(crate) fn percent(share: f64) -> String {
-    match share {
-        share if share >= 1.0 => "100 %".into(),
-        share => format!("{:.1} %", ((share * 1e3).round() / 10.0).min(99.9)),
+pub(crate) fn percent(fraction: f64) -> String {
+    match fraction {
+        fraction if fraction >= 1.0 => "100 %".into(),
+        fraction => format!("{:.1} %", ((fraction * 1e3).round() / 10.0).min(99.9)),
     }
 }
 

@@ -3,7 +3,7 @@
 //!
 //! Such a link becomes the flattest parabola that clears the node. Nodes are never moved.
 
-use super::layout::Place;
+use super::layout::Position;
 
 /// The clearance between a curved link and a node, in node diameters.
 const CLEAR: f64 = 0.12;
@@ -27,26 +27,30 @@ type Near = (f64, f64, f64);
 
 /// Returns the sideways offset of each link's midpoint, or 0 for a straight link. Positive offsets
 /// are a quarter turn clockwise from the link's direction. `links` holds node indices.
-pub(super) fn bends(places: &[Place], diameters: &[f64], links: &[(usize, usize)]) -> Vec<f64> {
-    if places.len().saturating_mul(links.len()) > PAIRS_MAX {
+pub(super) fn bends(
+    positions: &[Position],
+    diameters: &[f64],
+    links: &[(usize, usize)],
+) -> Vec<f64> {
+    if positions.len().saturating_mul(links.len()) > PAIRS_MAX {
         return vec![0.0; links.len()];
     }
-    links.iter().map(|link| bend(places, diameters, *link)).collect()
+    links.iter().map(|link| bend(positions, diameters, *link)).collect()
 }
 
-fn bend(places: &[Place], diameters: &[f64], (a, b): (usize, usize)) -> f64 {
-    let (from, to) = (places[a], places[b]);
+fn bend(positions: &[Position], diameters: &[f64], (a, b): (usize, usize)) -> f64 {
+    let (from, to) = (positions[a], positions[b]);
     let (dx, dy) = (to.0 - from.0, to.1 - from.1);
     let length = dx.hypot(dy);
     let most = BEND_MAX.min(BEND_FRACTION_MAX * length);
-    let near = |(node, place): (usize, &Place)| {
-        let (x, y) = (place.0 - from.0, place.1 - from.1);
+    let near = |(node, position): (usize, &Position)| {
+        let (x, y) = (position.0 - from.0, position.1 - from.1);
         let (along, aside) = ((x * dx + y * dy) / length, (y * dx - x * dy) / length);
         let radius = diameters[node] / 2.0 + CLEAR;
         let is_near = (-radius..length + radius).contains(&along) && aside.abs() < most + radius;
         (is_near && node != a && node != b).then_some((along, aside, radius))
     };
-    let near: Vec<Near> = places.iter().enumerate().filter_map(near).collect();
+    let near: Vec<Near> = positions.iter().enumerate().filter_map(near).collect();
     let mut best = (0.0, clearance(&near, length, 0.0));
     let tries = (1..).map(|step| f64::from(step) * STEP).take_while(|bend| *bend <= most);
     for bend in tries.flat_map(|bend| [bend, -bend]) {
@@ -90,17 +94,21 @@ mod tests {
     use super::*;
 
     /// How many of these links run under a node that is neither of their ends.
-    fn under(places: &[Place], links: &[(usize, usize)], bends: &[f64]) -> usize {
+    fn under(positions: &[Position], links: &[(usize, usize)], bends: &[f64]) -> usize {
         let is_under = |((a, b), bend): (&(usize, usize), &f64)| {
-            let ((x, y), to) = (places[*a], places[*b]);
+            let ((x, y), to) = (positions[*a], positions[*b]);
             let (dx, dy) = (to.0 - x, to.1 - y);
             let length = dx.hypot(dy);
             (0..=200).any(|step| {
-                let share = f64::from(step) / 200.0;
-                let aside = 4.0 * bend * share * (1.0 - share) / length;
-                let at = (x + share * dx - aside * dy, y + share * dy + aside * dx);
-                let covers = |place: &Place| (place.0 - at.0).hypot(place.1 - at.1) < 0.5;
-                places.iter().enumerate().any(|(n, place)| n != *a && n != *b && covers(place))
+                let fraction = f64::from(step) / 200.0;
+                let aside = 4.0 * bend * fraction * (1.0 - fraction) / length;
+                let at = (x + fraction * dx - aside * dy, y + fraction * dy + aside * dx);
+                let covers =
+                    |position: &Position| (position.0 - at.0).hypot(position.1 - at.1) < 0.5;
+                positions
+                    .iter()
+                    .enumerate()
+                    .any(|(n, position)| n != *a && n != *b && covers(position))
             })
         };
         links.iter().zip(bends).filter(|link| is_under(*link)).count()
@@ -113,31 +121,31 @@ mod tests {
             let (graph, _) = build(Kind::Random { degree: Some(3) }, 32, seed).unwrap();
             let ends = graph.edge_indices().filter_map(|link| graph.edge_endpoints(link));
             let links: Vec<_> = ends.map(|(a, b)| (a.index(), b.index())).collect();
-            let places = layout::spread(&[1.0; 32], &links);
-            straight += under(&places, &links, &vec![0.0; links.len()]);
-            let bends = bends(&places, &[1.0; 32], &links);
-            assert_eq!(under(&places, &links, &bends), 0, "seed {seed}");
+            let positions = layout::spread(&[1.0; 32], &links);
+            straight += under(&positions, &links, &vec![0.0; links.len()]);
+            let bends = bends(&positions, &[1.0; 32], &links);
+            assert_eq!(under(&positions, &links, &bends), 0, "seed {seed}");
         }
         assert!(straight > 20, "{straight}");
     }
 
     #[test]
     fn links_with_nothing_in_their_way_are_straight() {
-        let places = layout::ring(32);
+        let positions = layout::ring(32);
         let links: Vec<_> = (0..32).map(|node| (node, (node + 1) % 32)).collect();
-        assert_eq!(bends(&places, &[1.0; 32], &links), [0.0; 32]);
+        assert_eq!(bends(&positions, &[1.0; 32], &links), [0.0; 32]);
         // A link that bypasses a dead node curves around it.
-        let bent = bends(&places, &[1.0; 32], &[(0, 2)])[0];
-        assert_eq!(under(&places, &[(0, 2)], &[0.0]), 1);
-        assert!(bent != 0.0 && under(&places, &[(0, 2)], &[bent]) == 0);
+        let bent = bends(&positions, &[1.0; 32], &[(0, 2)])[0];
+        assert_eq!(under(&positions, &[(0, 2)], &[0.0]), 1);
+        assert!(bent != 0.0 && under(&positions, &[(0, 2)], &[bent]) == 0);
     }
 
     #[test]
     fn nodes_in_one_place_and_very_many_links_do_no_harm() {
         assert_eq!(bends(&[(0.0, 0.0); 3], &[1.0; 3], &[(0, 1)]), [0.0]);
         let many = vec![(0, 2); PAIRS_MAX / 3 + 1];
-        let places = [(0.0, 0.0), (2.0, 0.0), (4.0, 0.0)];
-        assert!(bends(&places, &[1.0; 3], &many).iter().all(|bend| *bend == 0.0));
-        assert!(bends(&places, &[1.0; 3], &many[..1])[0] != 0.0);
+        let positions = [(0.0, 0.0), (2.0, 0.0), (4.0, 0.0)];
+        assert!(bends(&positions, &[1.0; 3], &many).iter().all(|bend| *bend == 0.0));
+        assert!(bends(&positions, &[1.0; 3], &many[..1])[0] != 0.0);
     }
 }

@@ -80,7 +80,7 @@ impl<'a> Drawing<'a> {
         // Wide enough for the highest number in 11 point.
         let highest = picture.nodes.iter().map(|node| node.number).max().unwrap_or(1);
         let inches = 0.2 + 0.09 * highest.to_string().len() as f64;
-        let ((left, top), (right, bottom)) = layout::extent(&arrangement.places);
+        let ((left, top), (right, bottom)) = layout::extent(&arrangement.positions);
         let longest = (right - left).max(bottom - top) * inches;
         let points = TITLE_POINTS * (longest / TITLE_INCHES).max(1.0);
         Self { picture, arrangement, inches, points }
@@ -130,7 +130,7 @@ impl<'a> Drawing<'a> {
     /// Writes `7 [pos="1,2!"];`, plus the attributes that differ from the defaults.
     fn write_node(&self, graph: &mut Scope<'_, '_>, index: usize, node: &Node) {
         let (style, plain) = (node.look.style_of(node.number), NodeLook::Plain.style());
-        let (x, y) = self.arrangement.places[index];
+        let (x, y) = self.arrangement.positions[index];
         // The exclamation mark pins the node. Graphviz's y axis points up.
         let position = format!("{},{}!", decimal(x * self.inches), decimal(-y * self.inches));
         let mut attributes = graph.node_named(node.number.to_string());

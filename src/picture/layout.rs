@@ -17,7 +17,7 @@ use rand::seq::{self, SliceRandom};
 use rand::{RngExt, SeedableRng};
 
 /// A position `(x, y)`, with y pointing down.
-pub(super) type Place = (f64, f64);
+pub(super) type Position = (f64, f64);
 
 /// The maximum number of node pairs, which takes about a second. In larger graphs, each node is
 /// paired with a random sample of the others.
@@ -39,7 +39,7 @@ const ROOM: f64 = 2.3;
 const HOPS_APART: u32 = 2;
 
 /// Returns positions on a circle, clockwise from the top.
-pub(super) fn ring(count: usize) -> Vec<Place> {
+pub(super) fn ring(count: usize) -> Vec<Position> {
     if count < 2 {
         return vec![(0.0, 0.0); count];
     }
@@ -47,37 +47,37 @@ pub(super) fn ring(count: usize) -> Vec<Place> {
     // Neighbours are one chord apart; large rings use a smaller gap.
     let gap = if count <= 64 { 0.75 } else { 0.35 };
     let radius = ((1.0 + gap) / (2.0 * (step / 2.0).sin())).max(2.5);
-    let place = |index| {
+    let position = |index| {
         let (sin, cos) = (step * index as f64).sin_cos();
         (radius * sin, -radius * cos)
     };
-    (0..count).map(place).collect()
+    (0..count).map(position).collect()
 }
 
 /// Lays out nodes with the given diameters. `links` holds node indices, each link once.
 ///
 /// A graph that is a single cycle is drawn as a circle.
-pub(super) fn spread(diameters: &[f64], links: &[(usize, usize)]) -> Vec<Place> {
+pub(super) fn spread(diameters: &[f64], links: &[(usize, usize)]) -> Vec<Position> {
     let neighbours = neighbours(diameters.len(), links);
     if let Some(order) = around(&neighbours) {
-        let mut places = vec![(0.0, 0.0); order.len()];
-        for (place, node) in ring(order.len()).into_iter().zip(order) {
-            places[node] = place;
+        let mut positions = vec![(0.0, 0.0); order.len()];
+        for (position, node) in ring(order.len()).into_iter().zip(order) {
+            positions[node] = position;
         }
-        return places;
+        return positions;
     }
     // A fixed seed, so that the layout depends only on the graph.
     let mut rng = Xoshiro256PlusPlus::seed_from_u64(1);
     let mut pairs = pairs(&neighbours, &mut rng);
     // Start from distinct random positions in a square.
     let mut anywhere = || (rng.random_range(-1.0..1.0), rng.random_range(-1.0..1.0));
-    let mut places: Vec<Place> = diameters.iter().map(|_| anywhere()).collect();
-    descend(&mut places, &mut pairs, &mut rng);
-    enlarge(&mut places, diameters);
-    turn(&mut places);
-    push_apart(&mut places, diameters);
-    centre(&mut places);
-    places
+    let mut positions: Vec<Position> = diameters.iter().map(|_| anywhere()).collect();
+    descend(&mut positions, &mut pairs, &mut rng);
+    enlarge(&mut positions, diameters);
+    turn(&mut positions);
+    push_apart(&mut positions, diameters);
+    centre(&mut positions);
+    positions
 }
 
 /// Two nodes, and how many hops they are apart.
@@ -130,7 +130,7 @@ fn pairs(neighbours: &[Vec<usize>], rng: &mut Xoshiro256PlusPlus) -> Vec<Pair> {
     pairs
 }
 
-fn descend(places: &mut [Place], pairs: &mut [Pair], rng: &mut Xoshiro256PlusPlus) {
+fn descend(positions: &mut [Position], pairs: &mut [Pair], rng: &mut Xoshiro256PlusPlus) {
     let farthest = pairs.iter().map(|pair| pair.2).fold(1.0, f64::max);
     let first_step = farthest * farthest;
     let shrink = (LAST_STEP / first_step).ln() / f64::from(ROUNDS - 1);
@@ -138,51 +138,52 @@ fn descend(places: &mut [Place], pairs: &mut [Pair], rng: &mut Xoshiro256PlusPlu
         let step = first_step * (shrink * f64::from(round)).exp();
         pairs.shuffle(rng);
         for &(a, b, hops) in &*pairs {
-            let (x, y) = (places[a].0 - places[b].0, places[a].1 - places[b].1);
+            let (x, y) = (positions[a].0 - positions[b].0, positions[a].1 - positions[b].1);
             let length = x.hypot(y).max(1e-9);
             // Near pairs count more: the weight of a pair is 1 / hops².
-            let share = (step / (hops * hops)).min(1.0) * (length - hops) / (2.0 * length);
-            places[a] = (places[a].0 - share * x, places[a].1 - share * y);
-            places[b] = (places[b].0 + share * x, places[b].1 + share * y);
+            let fraction = (step / (hops * hops)).min(1.0) * (length - hops) / (2.0 * length);
+            positions[a] = (positions[a].0 - fraction * x, positions[a].1 - fraction * y);
+            positions[b] = (positions[b].0 + fraction * x, positions[b].1 + fraction * y);
         }
     }
 }
 
 /// Scales positions from hops to diameters.
-fn enlarge(places: &mut [Place], diameters: &[f64]) {
-    let ((left, top), (right, bottom)) = extent(places);
+fn enlarge(positions: &mut [Position], diameters: &[f64]) {
+    let ((left, top), (right, bottom)) = extent(positions);
     let area = (right - left).max(1.0) * (bottom - top).max(1.0);
     let wanted: f64 = diameters.iter().map(|diameter| (ROOM * diameter).powi(2)).sum();
     // A link is long enough to be seen, however few nodes there are.
     let scale = (wanted / area).sqrt().max(ROOM);
-    for place in places {
-        *place = (place.0 * scale, place.1 * scale);
+    for position in positions {
+        *position = (position.0 * scale, position.1 * scale);
     }
 }
 
 /// Rotates the layout so that its long axis is horizontal, to suit wide screens.
-fn turn(places: &mut [Place]) {
-    let (xx, yy, xy) = places
+fn turn(positions: &mut [Position]) {
+    let (xx, yy, xy) = positions
         .iter()
         .fold((0.0, 0.0, 0.0), |(xx, yy, xy), (x, y)| (xx + x * x, yy + y * y, xy + x * y));
     let (sin, cos) = (0.5 * f64::atan2(2.0 * xy, xx - yy)).sin_cos();
-    for place in places {
-        *place = (place.0 * cos + place.1 * sin, place.1 * cos - place.0 * sin);
+    for position in positions {
+        *position = (position.0 * cos + position.1 * sin, position.1 * cos - position.0 * sin);
     }
 }
 
 /// Pushes overlapping nodes apart, for a bounded number of passes.
-fn push_apart(places: &mut [Place], diameters: &[f64]) {
-    let mut order: Vec<usize> = (0..places.len()).collect();
+fn push_apart(positions: &mut [Position], diameters: &[f64]) {
+    let mut order: Vec<usize> = (0..positions.len()).collect();
     let widest = diameters.iter().copied().fold(1.0, f64::max) + GAP;
     for _ in 0..500 {
         let mut moved = false;
-        order.sort_by(|a, b| places[*a].0.total_cmp(&places[*b].0));
+        order.sort_by(|a, b| positions[*a].0.total_cmp(&positions[*b].0));
         for (at, &a) in order.iter().enumerate() {
             // The nodes are sorted by x, so stop at the first that is too far to the right.
-            let near = order[at + 1..].iter().take_while(|b| places[**b].0 - places[a].0 < widest);
+            let near =
+                order[at + 1..].iter().take_while(|b| positions[**b].0 - positions[a].0 < widest);
             for &b in near.collect::<Vec<_>>() {
-                moved |= push(places, a, b, (diameters[a] + diameters[b]) / 2.0 + GAP);
+                moved |= push(positions, a, b, (diameters[a] + diameters[b]) / 2.0 + GAP);
             }
         }
         if !moved {
@@ -192,33 +193,33 @@ fn push_apart(places: &mut [Place], diameters: &[f64]) {
 }
 
 /// Moves two nodes at least `wanted` apart. Returns whether they were moved.
-fn push(places: &mut [Place], a: usize, b: usize, wanted: f64) -> bool {
-    let (x, y) = (places[a].0 - places[b].0, places[a].1 - places[b].1);
+fn push(positions: &mut [Position], a: usize, b: usize, wanted: f64) -> bool {
+    let (x, y) = (positions[a].0 - positions[b].0, positions[a].1 - positions[b].1);
     let length = x.hypot(y);
     if length > wanted - 1e-3 {
         return false;
     }
     let (x, y) = if length > 1e-9 { (x / length, y / length) } else { (1.0, 0.0) };
     let half = (wanted - length) / 2.0;
-    places[a] = (places[a].0 + half * x, places[a].1 + half * y);
-    places[b] = (places[b].0 - half * x, places[b].1 - half * y);
+    positions[a] = (positions[a].0 + half * x, positions[a].1 + half * y);
+    positions[b] = (positions[b].0 - half * x, positions[b].1 - half * y);
     true
 }
 
-fn centre(places: &mut [Place]) {
-    let ((left, top), (right, bottom)) = extent(places);
+fn centre(positions: &mut [Position]) {
+    let ((left, top), (right, bottom)) = extent(positions);
     let (x, y) = ((left + right) / 2.0, (top + bottom) / 2.0);
-    for place in places {
-        *place = (place.0 - x, place.1 - y);
+    for position in positions {
+        *position = (position.0 - x, position.1 - y);
     }
 }
 
 /// Returns the top left and bottom right corners of the bounding box.
-pub(super) fn extent(places: &[Place]) -> (Place, Place) {
-    let Some(&first) = places.first() else { return ((0.0, 0.0), (0.0, 0.0)) };
-    places.iter().fold((first, first), |(low, high), place| {
-        let low = (low.0.min(place.0), low.1.min(place.1));
-        (low, (high.0.max(place.0), high.1.max(place.1)))
+pub(super) fn extent(positions: &[Position]) -> (Position, Position) {
+    let Some(&first) = positions.first() else { return ((0.0, 0.0), (0.0, 0.0)) };
+    positions.iter().fold((first, first), |(low, high), position| {
+        let low = (low.0.min(position.0), low.1.min(position.1));
+        (low, (high.0.max(position.0), high.1.max(position.1)))
     })
 }
 
@@ -226,8 +227,8 @@ pub(super) fn extent(places: &[Place]) -> (Place, Place) {
 mod tests {
     use super::*;
 
-    fn apart(places: &[Place], a: usize, b: usize) -> f64 {
-        (places[a].0 - places[b].0).hypot(places[a].1 - places[b].1)
+    fn apart(positions: &[Position], a: usize, b: usize) -> f64 {
+        (positions[a].0 - positions[b].0).hypot(positions[a].1 - positions[b].1)
     }
 
     fn grid(side: usize) -> Vec<(usize, usize)> {
@@ -238,9 +239,9 @@ mod tests {
 
     #[test]
     fn links_that_are_a_ring_are_drawn_as_one_in_their_order() {
-        let places = spread(&[1.0; 4], &[(0, 2), (2, 1), (1, 3), (3, 0)]);
-        assert!(apart(&places, 0, 1) > 1.3 * apart(&places, 0, 2), "{places:?}");
-        assert!(places[0].1 < places[1].1, "the first is at the top");
+        let positions = spread(&[1.0; 4], &[(0, 2), (2, 1), (1, 3), (3, 0)]);
+        assert!(apart(&positions, 0, 1) > 1.3 * apart(&positions, 0, 2), "{positions:?}");
+        assert!(positions[0].1 < positions[1].1, "the first is at the top");
         // Two rings are not one.
         let two = [(0, 1), (1, 2), (2, 0), (3, 4), (4, 5), (5, 3)];
         assert!(around(&neighbours(6, &two)).is_none());
@@ -248,22 +249,22 @@ mod tests {
 
     #[test]
     fn a_grid_unfolds() {
-        let places = spread(&[1.0; 49], &grid(7));
+        let positions = spread(&[1.0; 49], &grid(7));
         // Corners of the grid lie outside, and opposite ones far apart.
-        assert!(apart(&places, 0, 48) > 5.0 * apart(&places, 0, 1));
-        assert!(apart(&places, 6, 42) > 5.0 * apart(&places, 0, 1));
+        assert!(apart(&positions, 0, 48) > 5.0 * apart(&positions, 0, 1));
+        assert!(apart(&positions, 6, 42) > 5.0 * apart(&positions, 0, 1));
     }
 
     #[test]
-    fn no_node_covers_another_not_even_in_pieces_or_among_very_many() {
+    fn nodes_never_overlap() {
         let grid = grid(35);
         for (count, links) in [(1, &[][..]), (2, &[]), (9, &[(0, 1), (4, 5)]), (1225, &grid)] {
             let diameters: Vec<f64> = (0..count).map(|n| 1.0 + f64::from(n % 3) / 2.0).collect();
-            let places = spread(&diameters, links);
+            let positions = spread(&diameters, links);
             for a in 0..diameters.len() {
                 for b in a + 1..diameters.len() {
                     let touching = (diameters[a] + diameters[b]) / 2.0;
-                    assert!(apart(&places, a, b) > touching, "{count} nodes: {a} and {b}");
+                    assert!(apart(&positions, a, b) > touching, "{count} nodes: {a} and {b}");
                 }
             }
         }
@@ -272,12 +273,12 @@ mod tests {
     #[test]
     fn a_large_grid_unfolds_from_a_sample_of_pairs() {
         let side = 50;
-        let places = spread(&vec![1.0; side * side], &grid(side));
-        assert!(apart(&places, 0, side * side - 1) > 25.0 * apart(&places, 0, 1));
+        let positions = spread(&vec![1.0; side * side], &grid(side));
+        assert!(apart(&positions, 0, side * side - 1) > 25.0 * apart(&positions, 0, 1));
     }
 
     #[test]
-    fn the_same_links_give_the_same_places() {
+    fn the_layout_is_deterministic() {
         assert_eq!(spread(&[1.0; 100], &grid(10)), spread(&[1.0; 100], &grid(10)));
     }
 }

@@ -163,9 +163,9 @@ impl Colour {
         let at = f64::from(step.min(steps)) / f64::from(steps.max(1)) * last as f64;
         // `at` is from 0 to 10.
         let low = (at as usize).min(last - 1);
-        let share = at - low as f64;
+        let fraction = at - low as f64;
         let (a, b) = (Self(SHADES[low]).parts(), Self(SHADES[low + 1]).parts());
-        let mix = |part: usize| (a[part] * (1.0 - share) + b[part] * share) as u32;
+        let mix = |part: usize| (a[part] * (1.0 - fraction) + b[part] * fraction) as u32;
         Self(mix(0) << 16 | mix(1) << 8 | mix(2))
     }
 

@@ -73,7 +73,7 @@ fn data(first: &Trace, traces: &[Trace], scene: &Scene) -> Value {
     let drawn: Vec<Link> = traces.iter().flat_map(tree_picture::links).collect();
     let arrangement = Arrangement::of(scene.ring, &numbers, &scene.planned, &drawn);
     let node = |at: usize| {
-        let (x, y) = arrangement.places[at];
+        let (x, y) = arrangement.positions[at];
         let [x, y, d] = [x, y, arrangement.diameters[at]].map(|value| (value * 1e3).round() / 1e3);
         let (label, colour) = (scene.labels.of(numbers[at]), Colour::of_node(numbers[at]).hex());
         json!({ "n": numbers[at], "x": x, "y": y, "d": d, "label": label, "colour": colour })

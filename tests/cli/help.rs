@@ -60,7 +60,7 @@ fn pages_hold_what_several_commands_share() {
 }
 
 #[test]
-fn options_that_mean_nothing_to_a_command_are_not_offered() {
+fn unused_global_options_are_hidden() {
     let lab = Lab::new();
     assert!(lab.ok("help kill-node").contains("--network"));
     assert!(!lab.ok("help simulate").contains("--network"));

@@ -100,7 +100,7 @@ fn usage_errors_name_the_offending_argument() {
 }
 
 #[test]
-fn a_newcomer_is_told_what_may_come_next_and_nobody_else_is() {
+fn hints_appear_only_on_a_terminal() {
     let lab = Lab::new();
     lab.start("circular -n 2");
     let in_terminal = |line: &str| {

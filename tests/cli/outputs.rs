@@ -5,7 +5,7 @@ use std::fs;
 use crate::harness::{Lab, Run, finish};
 
 /// Runs a shell script in a private mount namespace, with `$GOSSIP` set to the program.
-fn among_mounts_of_its_own(lab: &Lab, script: &str) -> Run {
+fn in_mount_namespace(lab: &Lab, script: &str) -> Run {
     let mut unshare = lab.tool("unshare");
     if !rustix::process::geteuid().is_root() {
         unshare.args(["--user", "--map-root-user"]);
@@ -69,7 +69,7 @@ const PICTURES: [(&str, &[u8]); 8] = [
 ];
 
 #[test]
-fn the_ending_of_a_name_says_what_is_in_the_file() {
+fn the_file_extension_selects_the_format() {
     let lab = Lab::new();
     lab.start("circular -n 3 --plot first.PDF");
     lab.ok("send-message 1 apple");
@@ -112,7 +112,7 @@ fn a_full_disk_spoils_no_older_drawing_and_leaves_no_partial_one() {
         if $GOSSIP new-key my.key; then exit 5; fi
         if $GOSSIP plot-network x.dot; then exit 6; fi
         rm rest; cat *";
-    let run = among_mounts_of_its_own(&lab, script);
+    let run = in_mount_namespace(&lab, script);
     assert_eq!((run.code, run.stdout.as_str()), (Some(0), "an old page\n"), "{run:?}");
     let full = "  why:  no space left on device\n  next: free up disk space, ";
     assert_eq!(run.stderr.matches(full).count(), 4, "{}", run.stderr);
@@ -127,7 +127,7 @@ fn a_network_is_stopped_also_if_its_state_cannot_be_written() {
         if $GOSSIP stop-network; then exit 4; fi
         if $GOSSIP show-network; then exit 5; fi
         $GOSSIP list-networks";
-    let run = among_mounts_of_its_own(&lab, script);
+    let run = in_mount_namespace(&lab, script);
     assert_eq!((run.code, run.stdout.as_str()), (Some(0), ""), "{run:?}");
     let stopped = "error: network default is stopped, but what is remembered of it stays\n  \
                    why:  3 nodes ended; ";

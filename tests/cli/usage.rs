@@ -381,7 +381,7 @@ fn with_control_port(serve: impl FnOnce(TcpListener) + Send + 'static, test: imp
 const ASK_A_NODE: [&str; 3] = ["send-message 1 apple", "get-messages 1", "list-peers 1"];
 
 #[test]
-fn a_control_port_that_answers_rubbish_is_called_that() {
+fn an_invalid_control_response_is_reported() {
     let rubbish = |listener: TcpListener| {
         for stream in listener.incoming() {
             let mut stream = stream.unwrap();
@@ -413,7 +413,7 @@ fn a_control_port_that_hangs_up_is_an_error() {
 }
 
 #[test]
-fn a_control_port_that_never_answers_is_waited_for_only_so_long() {
+fn a_silent_control_port_times_out() {
     let silent = |listener: TcpListener| {
         let _kept: Vec<_> = listener.incoming().collect();
     };

@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn of_several_networks_none_is_taken_by_chance() {
+    fn several_networks_need_an_explicit_choice() {
         let of = |names: &[&str]| only(names.iter().map(ToString::to_string).collect());
         assert_eq!(of(&[]).as_deref(), Ok("default"));
         assert_eq!(of(&["ring"]).as_deref(), Ok("ring"));

@@ -169,7 +169,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sizes_that_would_do_are_named_with_their_sides() {
+    fn valid_grid_sizes_are_suggested() {
         let grid = topology::Kind::Grid { dimensions: 2 };
         let error = topology::build(grid, 31, 1).map(|_| ()).unwrap_err();
         assert_eq!(

@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn characters_that_drive_a_terminal_are_shown_as_codes() {
+    fn control_characters_are_escaped() {
         assert_eq!(text("a\nb\tc\rd"), "a\\nb\\tc\\rd");
         assert_eq!(text("\x1b[31mred"), "\\u{1b}[31mred");
         assert_eq!(text("\u{9b}31m\u{7f}\0"), "\\u{9b}31m\\u{7f}\\u{0}");
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn json_reads_back_and_holds_nothing_that_acts() {
+    fn json_round_trips_without_control_characters() {
         let foreign = "a\x1b[0m\u{9b}\u{202e}\u{7f}\u{feff}\u{e0041}\n\\\"🍌";
         let document = json_line(&json!({ "text": foreign }));
         assert!(!document.trim_end().chars().any(acts), "{document}");
@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn our_own_words_keep_their_lines() {
+    fn lines_keeps_newlines_and_backslashes() {
         assert_eq!(lines("error: a\n  why:  \x1b b\\c"), "error: a\n  why:  \\u{1b} b\\c");
     }
 }

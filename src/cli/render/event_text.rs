@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn the_peer_is_told_apart_from_the_node_that_tells() {
+    fn the_peer_is_distinct_from_the_reporting_node() {
         let event = Event::PeerDead { node: NodeId(3) };
         assert_eq!(
             text(&TimeZone::UTC, AT, NodeId(2), &event),

@@ -29,25 +29,26 @@ pub(crate) fn one(fault: &Fault) -> String {
 
 /// Formats an effect as `20% lost, 50ms delay`, or as an empty string if it does nothing.
 pub(crate) fn effect_text(effect: &Effect) -> String {
-    let share =
-        |share: f64, word: &str| (share > 0.0).then(|| format!("{} {word}", percent(share)));
+    let fraction = |fraction: f64, word: &str| {
+        (fraction > 0.0).then(|| format!("{} {word}", percent(fraction)))
+    };
     let span = |before: &str, span: Duration, after: &str| {
         (!span.is_zero()).then(|| format!("{before}{}{after}", exact(span)))
     };
     let parts = [
-        share(effect.loss, "lost"),
+        fraction(effect.loss, "lost"),
         span("", effect.delay, " delay"),
         span("up to ", effect.jitter, " jitter"),
-        share(effect.duplicate, "duplicated"),
-        share(effect.reorder, "reordered"),
-        share(effect.corrupt, "corrupted"),
+        fraction(effect.duplicate, "duplicated"),
+        fraction(effect.reorder, "reordered"),
+        fraction(effect.corrupt, "corrupted"),
     ];
     parts.into_iter().flatten().collect::<Vec<_>>().join(", ")
 }
 
 /// `20%`, `0.5%`.
-fn percent(share: f64) -> String {
-    let rounded = format!("{:.4}", share * 100.0);
+fn percent(fraction: f64) -> String {
+    let rounded = format!("{:.4}", fraction * 100.0);
     format!("{}%", rounded.trim_end_matches('0').trim_end_matches('.'))
 }
 

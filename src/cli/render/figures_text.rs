@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn exact_figures_and_estimates_are_told_apart() {
+    fn estimates_are_labelled() {
         let of = |kind, nodes| line(&Figures::of(&build(kind, nodes, 1).unwrap().0));
         let grid = Kind::Grid { dimensions: 2 };
         assert_eq!(of(grid, 30), "degrees 2 to 4 (mean 3.27), diameter 9, mean path 3.67");

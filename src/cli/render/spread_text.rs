@@ -169,7 +169,7 @@ pub(crate) fn covered(coverage: Coverage) -> String {
     let Coverage { have, nodes, unknown, all_known, value } = coverage;
     let here = if all_known { "" } else { " known here" };
     match (value, unknown) {
-        (Some(share), _) => format!("{have} of {nodes}, {}", percent(share)),
+        (Some(fraction), _) => format!("{have} of {nodes}, {}", percent(fraction)),
         (None, 0) => format!("{have} of {nodes}{here}"),
         (None, _) => format!("{have} of {nodes}{here}, {unknown} unknown"),
     }
