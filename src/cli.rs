@@ -23,6 +23,7 @@ mod progress;
 mod render;
 mod study;
 mod survey;
+mod verbose;
 
 use args::network_choice;
 use command::nodes::several;
@@ -275,6 +276,7 @@ pub fn run(cli: &Cli) -> Result<(), Error> {
     interrupt::keep_ignored();
     let GlobalOptions { network, json, quiet, verbose, color } = &cli.global;
     output::behave(output::Manners { quiet: *quiet, verbose: *verbose, colour: *color });
+    crate::network::query::set_logger(verbose::log_query);
     let began = clock::monotonic();
     let is_named = network.is_some() || network_choice::is_in_environment();
     let choose =
@@ -292,7 +294,9 @@ pub fn run(cli: &Cli) -> Result<(), Error> {
         return Err(old.unusable());
     }
     let done = carry_out(&cli.command, &global);
-    output::detail(|| format!("the command took {}", survey::since(began)));
+    output::detail(|| {
+        format!("the command took {}", render::time_text::span(clock::monotonic().since(began)))
+    });
     done.map_err(|error| error.advising_on(&global.network))?;
     if let Some(next) = next_steps::after(&cli.command).filter(|_| !global.json) {
         output::hint(&error::advice_on(next, &global.network));

@@ -27,10 +27,12 @@ mod host;
 mod launcher;
 mod members;
 mod node_config;
+pub(crate) mod query;
 mod relink;
 mod state;
 #[cfg(test)]
 mod testing_state;
+pub(crate) mod trace;
 
 pub use changes::Changes;
 pub use failure::{Error, ProcessLimit, TooFewFiles, Transport};

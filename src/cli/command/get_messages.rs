@@ -8,9 +8,9 @@ use gossip_protocol::{MessageId, MessageInfo, MessageQuery, NodeId, PathInfo, Wh
 use crate::api;
 use crate::cli::render::time_text::{self, Detail, TimeZone};
 use crate::cli::render::{Style, count, escape};
-use crate::cli::survey::{self, Said};
 use crate::cli::{Error, Global, args, output};
 use crate::network::StateDir;
+use crate::network::query::{self, Reply};
 
 /// Far less than a frame holds.
 const IDS_PER_REQUEST: usize = 10_000;
@@ -107,7 +107,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     }
     let record = StateDir::from_env()?.load(&global.network)?;
     let query = MessageQuery { which: args.which, last: args.last, after: None };
-    let mut messages = survey::one(&record, args.node, |client| fetch(client, query))?;
+    let mut messages = query::one(&record, args.node, |client| fetch(client, query))?;
     messages.sort_by_key(|message| (message.sent_at, message.id));
     show(global, args, &messages)?;
     // Only now: a message that a full disk or a closed pipe swallowed was not shown.
@@ -116,12 +116,13 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     if args.keep_unread || args.which == Which::Read || unread.is_empty() {
         return Ok(());
     }
-    survey::one(&record, args.node, |client| {
+    query::one(&record, args.node, |client| {
         for ids in unread.chunks(IDS_PER_REQUEST) {
             client.ask(&Request::MarkShown(ids.to_vec()))?;
         }
         Ok(Some(()))
-    })
+    })?;
+    Ok(())
 }
 
 /// Prints messages, as text or JSON.
@@ -197,7 +198,7 @@ fn json(node: NodeId, messages: &[MessageInfo], paths: Paths) -> api::MessageLis
 }
 
 /// Fetches all pages, one after the other.
-fn fetch(client: &mut Client, mut query: MessageQuery) -> Said<Vec<MessageInfo>> {
+fn fetch(client: &mut Client, mut query: MessageQuery) -> Reply<Vec<MessageInfo>> {
     let mut messages = Vec::new();
     loop {
         let Response::Messages(page) = client.ask(&Request::Messages(query))? else {

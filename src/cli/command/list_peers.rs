@@ -7,7 +7,8 @@ use gossip_protocol::{NodeId, PeerInfo, PeerState};
 use crate::api;
 use crate::cli::render::columns::table;
 use crate::cli::render::{nodes_text, word};
-use crate::cli::{Error, Global, args, output, survey};
+use crate::cli::{Error, Global, args, output};
+use crate::network::query;
 use crate::network::{Record, StateDir};
 
 pub(crate) const EXAMPLES: &str = "\
@@ -35,7 +36,7 @@ pub(crate) struct Args {
 /// Shows the node's neighbours, past ones included, and what lies behind them.
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let record = StateDir::from_env()?.load(&global.network)?;
-    let peers = survey::one(&record, args.node, survey::peers)?;
+    let peers = query::one(&record, args.node, query::peers)?;
     if !global.json && peers.is_empty() {
         output::note(&format!("node {} has no neighbours", args.node));
         return Ok(());
@@ -122,7 +123,7 @@ impl Search {
     fn ask(&mut self, record: &Record, nodes: &[NodeId]) -> Vec<(NodeId, Vec<PeerInfo>)> {
         let running =
             |node: &NodeId| record.find(*node).ok().filter(|node| record.is_running(node));
-        let mut told = record.ask_each(nodes.iter().filter_map(running), survey::peers);
+        let mut told = record.ask_each(nodes.iter().filter_map(running), query::peers);
         self.unreached.extend(nodes.iter().filter(|node| !told.contains_key(node)));
         nodes.iter().filter_map(|node| told.remove_entry(node)).collect()
     }

@@ -16,9 +16,9 @@ use crate::cli::render::time_text::{self, Detail, TimeZone};
 use crate::cli::render::{
     Style, count, escape, fault_text, kind_json, kind_text, links_text, nodes_text, word,
 };
-use crate::cli::survey::{self, Asked};
 use crate::cli::{Error, Global, output};
 use crate::compat::networks::OldNetwork;
+use crate::network::query::{self, NodeAnswer};
 use crate::network::{self, Record, StateDir, StopReport};
 
 pub(crate) mod reconfigure;
@@ -110,7 +110,7 @@ pub(crate) struct ShowArgs {
 /// Asks every live node how it is, and shows them all.
 pub(crate) fn show(global: &Global, args: &ShowArgs) -> Result<(), Error> {
     let record = StateDir::from_env()?.load(&global.network)?;
-    let nodes = survey::all(&record, |client| match client.ask(&Request::Status)? {
+    let nodes = query::all(&record, |client| match client.ask(&Request::Status)? {
         Response::Status(status) => Ok(Some(*status)),
         _ => Ok(None),
     });
@@ -122,7 +122,7 @@ pub(crate) fn show(global: &Global, args: &ShowArgs) -> Result<(), Error> {
 }
 
 /// `14 of 16 up, 1 down, 1 removed`.
-pub(super) fn states_text<T>(nodes: &[Asked<T>]) -> String {
+pub(super) fn states_text<T>(nodes: &[NodeAnswer<T>]) -> String {
     let with = |state| nodes.iter().filter(|node| node.state == state).count();
     let mut text = format!("{} of {} up", with(NodeState::Up), nodes.len());
     for state in [NodeState::Silent, NodeState::Paused, NodeState::Down, NodeState::Removed] {
@@ -190,12 +190,12 @@ fn seed(record: &Record) -> Option<u64> {
 }
 
 /// A node's process, where there is one.
-fn pid(node: &Asked<Status>) -> Option<u32> {
+fn pid(node: &NodeAnswer<Status>) -> Option<u32> {
     node.state.lives().then_some(node.record.process.pid)
 }
 
 /// A network's facts, a line each.
-fn facts(record: &Record, nodes: &[Asked<Status>], zone: &TimeZone) -> String {
+fn facts(record: &Record, nodes: &[NodeAnswer<Status>], zone: &TimeZone) -> String {
     let started = time_text::local(Wall(record.started_at), zone, Detail::DateFirst);
     let seed = seed(record).map_or_else(String::new, |seed| format!(", seed {seed}"));
     format!(
@@ -208,8 +208,8 @@ fn facts(record: &Record, nodes: &[Asked<Status>], zone: &TimeZone) -> String {
 }
 
 /// Each node, and the nodes that it is linked to.
-fn links_table(nodes: &[Asked<Status>], style: Style) -> String {
-    let row = |node: &Asked<Status>| {
+fn links_table(nodes: &[NodeAnswer<Status>], style: Style) -> String {
+    let row = |node: &NodeAnswer<Status>| {
         let linked = node.answer.as_ref().map(|status| {
             let numbers: BTreeSet<u32> = linked(status).map(|node| node.0).collect();
             fault_text::ranges_or(&args::joined(numbers.into_iter().map(|one| (one, one))), "none")
@@ -224,12 +224,12 @@ fn links_table(nodes: &[Asked<Status>], style: Style) -> String {
 }
 
 /// A table of the nodes, then the sums.
-fn nodes_table(record: &Record, nodes: &[Asked<Status>], style: Style) -> String {
+fn nodes_table(record: &Record, nodes: &[NodeAnswer<Status>], style: Style) -> String {
     let labels = &record.particulars.labels;
     let name = if labels.0.is_empty() { "" } else { "name" };
     let headings = [">node", "address", ">pid", "state", ">peers", ">messages", ">unread", name];
     let shown = |value: Option<u64>| value.map_or("-".into(), |value| value.to_string());
-    let row = |node: &Asked<Status>| {
+    let row = |node: &NodeAnswer<Status>| {
         let status = node.answer.as_ref();
         [
             style.node(node.record.node),
@@ -251,15 +251,15 @@ fn nodes_table(record: &Record, nodes: &[Asked<Status>], style: Style) -> String
 }
 
 /// The sum over the nodes that answered.
-fn sum(nodes: &[Asked<Status>], of: fn(&Status) -> u64) -> u64 {
+fn sum(nodes: &[NodeAnswer<Status>], of: fn(&Status) -> u64) -> u64 {
     nodes.iter().filter_map(|node| node.answer.as_ref()).map(of).sum()
 }
 
 /// The same for programs, with everything that the nodes count.
-fn show_json(record: &Record, nodes: &[Asked<Status>]) -> api::NetworkShown {
+fn show_json(record: &Record, nodes: &[NodeAnswer<Status>]) -> api::NetworkShown {
     let mut counters = Counters::default();
     nodes.iter().flat_map(|node| &node.answer).for_each(|status| counters.add(&status.counters));
-    let node_json = |node: &Asked<Status>| {
+    let node_json = |node: &NodeAnswer<Status>| {
         let status = node.answer.as_ref();
         api::NodeShown {
             node: node.record.node,
@@ -380,7 +380,7 @@ pub(crate) mod tests {
         assert!(error.contains("ring: left are nodes 2 and 3"), "{error}");
     }
 
-    fn show_text(record: &Record, nodes: &[Asked<Status>]) -> String {
+    fn show_text(record: &Record, nodes: &[NodeAnswer<Status>]) -> String {
         facts(record, nodes, &TimeZone::UTC) + &nodes_table(record, nodes, Style::default())
     }
 
@@ -417,8 +417,8 @@ pub(crate) mod tests {
     fn a_node_that_does_not_answer_is_shown_as_such() {
         let record = record();
         let nodes = [
-            Asked { record: &record.nodes[0], state: NodeState::Silent, answer: None },
-            Asked { record: &record.nodes[1], state: NodeState::Down, answer: None },
+            NodeAnswer { record: &record.nodes[0], state: NodeState::Silent, answer: None },
+            NodeAnswer { record: &record.nodes[1], state: NodeState::Down, answer: None },
         ];
         let text = show_text(&record, &nodes);
         assert_eq!(
@@ -442,7 +442,7 @@ pub(crate) mod tests {
     fn nodes_have_their_names() {
         let mut record = record();
         record.particulars.labels = Labels(vec!["Vienna".into(), "Graz".into()]);
-        let node = Asked { record: &record.nodes[1], state: NodeState::Down, answer: None };
+        let node = NodeAnswer { record: &record.nodes[1], state: NodeState::Down, answer: None };
         let text = show_text(&record, &[node]);
         let row = "   2  127.0.0.1:7002    -  down       -         -       -  Graz\n";
         assert!(text.contains("unread  name\n") && text.contains(row), "{text}");
@@ -486,7 +486,7 @@ pub(crate) mod tests {
     #[test]
     fn no_secret_is_ever_shown() {
         let record = record();
-        let nodes = [Asked { record: &record.nodes[0], state: NodeState::Up, answer: None }];
+        let nodes = [NodeAnswer { record: &record.nodes[0], state: NodeState::Up, answer: None }];
         let documents = [json!(show_json(&record, &nodes)).to_string(), show_text(&record, &nodes)];
         for document in documents {
             assert!(!document.contains("key") && !document.contains("7,7"), "{document}");

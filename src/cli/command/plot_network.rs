@@ -10,7 +10,9 @@ use serde::Serialize;
 
 use crate::api;
 use crate::cli::render::{escape, fault_text, kind_json, links_text, word};
-use crate::cli::{Error, Global, output, survey};
+use crate::cli::{Error, Global, output};
+use crate::network::query;
+use crate::network::trace;
 use crate::network::{NodeRecord, Record, StateDir};
 use crate::picture::{self, Picture, Scene, dot};
 
@@ -126,8 +128,8 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     format.check()?;
     let record = StateDir::from_env()?.load(&global.network)?;
     let file = PlotFile::open(&path, "the overlay")?;
-    let (scene, faults) = (scene(&record), survey::faults(&record));
-    let overlay = Overlay::of(&said(survey::all(&record, survey::peers)), &scene.planned, &faults);
+    let (scene, faults) = (scene(&record), trace::faults(&record));
+    let overlay = Overlay::of(&said(query::all(&record, query::peers)), &scene.planned, &faults);
     let remarks = record.faults.iter().map(|fault| format!("in force: {}", fault_text::one(fault)));
     let picture = picture::overlay(&record.name, &scene, &overlay, &faults, remarks.collect());
     file.write(&format.draw(&picture)?)?;
@@ -140,8 +142,8 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
 }
 
 /// What the nodes say of their links.
-pub(crate) fn said(nodes: Vec<survey::Asked<'_, Vec<PeerInfo>>>) -> Vec<Said> {
-    let said = |node: survey::Asked<'_, _>| Said {
+pub(crate) fn said(nodes: Vec<query::NodeAnswer<'_, Vec<PeerInfo>>>) -> Vec<Said> {
+    let said = |node: query::NodeAnswer<'_, _>| Said {
         node: node.record.node,
         state: node.state,
         holding: None,

@@ -8,8 +8,9 @@ use gossip_node::control::{Request, Response};
 use gossip_protocol::{NodeId, Refused};
 
 use crate::api;
-use crate::cli::{Error, Global, args, output, survey};
+use crate::cli::{Error, Global, args, output};
 use crate::network::StateDir;
+use crate::network::query;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -58,7 +59,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     }
     let record = StateDir::from_env()?.load(&global.network)?;
     let request = Request::Send { texts: vec![text.into()], relays: args.relays };
-    let sent = survey::one(&record, args.node, |client| match client.ask(&request)? {
+    let sent = query::one(&record, args.node, |client| match client.ask(&request)? {
         Response::Sent { ids, refused } => Ok(ids.first().map(|id| Ok(*id)).or(refused.map(Err))),
         _ => Ok(None),
     })?;

@@ -4,12 +4,13 @@ use gossip_sim::analysis::spread::{NodeState, Overlay, Trace};
 
 use super::networks::{ports_text, states_text};
 use crate::api;
-use crate::cli::command::{plot_network, trace_message};
+use crate::cli::command::plot_network;
 use crate::cli::render::spread_text::covered;
 use crate::cli::render::{escape, fault_text, links_text};
-use crate::cli::survey;
 use crate::cli::{Error, Global, output};
 use crate::compat::networks::OldNetwork;
+use crate::network::query;
+use crate::network::trace;
 use crate::network::{Record, StateDir};
 
 pub(crate) const EXAMPLES: &str = "\
@@ -57,12 +58,12 @@ pub(crate) fn run(global: &Global) -> Result<(), Error> {
 
 /// A network's three lines, and the same for programs.
 fn one(record: &Record) -> (String, api::Health) {
-    let nodes = survey::all(record, survey::peers);
+    let nodes = query::all(record, query::peers);
     let components =
-        Overlay::of(&plot_network::said(nodes.clone()), &[], &survey::faults(record)).components();
+        Overlay::of(&plot_network::said(nodes.clone()), &[], &trace::faults(record)).components();
     let pieces = if components > 1 { format!(", in {components} pieces") } else { String::new() };
     // A network that does not answer is shown by its first line.
-    let last = trace_message::last(record).ok().flatten();
+    let last = trace::last(record).ok().flatten();
     let text = format!(
         "{}  {}, {}, ports {}\n  faults        {}\n  last message  {}\n",
         record.name,

@@ -4,13 +4,14 @@ use std::time::Duration;
 
 use gossip_sim::analysis::spread::Trace;
 
-use super::trace_message::{Wanted, traces, wanted};
+use super::trace_message::wanted;
 use crate::api;
 use crate::cli::args::{self, patience};
 use crate::cli::render::percent;
 use crate::cli::render::spread_text::{covered, lacking_line};
 use crate::cli::{Error, Global, output};
 use crate::network::StateDir;
+use crate::network::trace::{self, Selector};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -25,7 +26,7 @@ then it says which nodes lack it, and why. A node that cannot be asked counts as
 pub(crate) struct Args {
     /// The message: its id as send-message prints it, or `last` for the newest
     #[arg(value_name = "ID", value_parser = wanted)]
-    id: Wanted,
+    id: Selector,
     /// The share of nodes that should have it
     #[arg(long, value_name = "SHARE", default_value = "100%", value_parser = args::share)]
     coverage: f64,
@@ -41,8 +42,8 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let trace = patience::until(args.timeout, || {
         let record = state.load(&global.network)?;
         // The first one that was the last is meant, whatever is sent meanwhile.
-        let trace = traces(&record, &[id])?.remove(0);
-        id = Wanted::Id(trace.id);
+        let trace = trace::select(&record, &[id])?.remove(0);
+        id = Selector::Id(trace.id);
         check(&trace, args.coverage).map(|()| trace)
     })?;
     let coverage = trace.figures.coverage;

@@ -9,8 +9,8 @@ use gossip_protocol::{NodeId, PeerState, Status};
 use crate::api;
 use crate::cli::args::patience;
 use crate::cli::render::{count, nodes_text};
-use crate::cli::survey::{self, Asked};
 use crate::cli::{Error, Global, output};
+use crate::network::query::{self, NodeAnswer};
 use crate::network::{Record, StateDir};
 
 pub(crate) const EXAMPLES: &str = "\
@@ -42,7 +42,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let mut before = None;
     let up = patience::until(args.timeout, || {
         let record = state.load(&global.network)?;
-        let nodes = survey::all(&record, |client| match client.ask(&Request::Status)? {
+        let nodes = query::all(&record, |client| match client.ask(&Request::Status)? {
             Response::Status(status) => Ok(Some(*status)),
             _ => Ok(None),
         });
@@ -81,7 +81,7 @@ fn too_few(record: &Record, up: usize, wanted: usize) -> Error {
 /// so they have to say the same twice.
 fn check_quiet(
     record: &Record,
-    nodes: &[Asked<Status>],
+    nodes: &[NodeAnswer<Status>],
     before: &mut Option<Vec<(NodeId, u64)>>,
 ) -> Result<(), Error> {
     let answers = || nodes.iter().filter_map(|node| node.answer.as_ref());

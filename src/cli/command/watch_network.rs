@@ -18,7 +18,8 @@ use crate::cli::interrupt::{self, Interrupt};
 use crate::cli::render::count;
 use crate::cli::render::event_line::{Form, Kind, Line};
 use crate::cli::render::time_text::TimeZone;
-use crate::cli::{Error, Global, output, survey};
+use crate::cli::{Error, Global, output};
+use crate::network::query;
 use crate::network::{self, ProcessId, Record, StateDir, TooFewFiles, Trouble};
 
 mod acts;
@@ -119,7 +120,7 @@ pub(crate) fn watch(
     let reader_left = output::reader_left();
     let expected = record.nodes.iter().filter(|node| record.is_running(node)).count();
     if expected == 0 {
-        return Err(survey::no_answer(&record));
+        return Err(query::QueryError::no_response(&record).into());
     }
     let (tell, told) = bounded(WAITING_MAX);
     let mut watch = Watch {

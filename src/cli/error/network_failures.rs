@@ -10,6 +10,8 @@ use super::super::render::{count, listing, time_text};
 use super::{Error, Kind, make_room_or, reason};
 use crate::network::Error as E;
 use crate::network::FAULTS_MAX;
+use crate::network::query::QueryError;
+use crate::network::trace::TraceError;
 
 impl From<E> for Error {
     fn from(error: E) -> Self {
@@ -20,6 +22,66 @@ impl From<E> for Error {
             _ => Kind::Failed,
         };
         Self { kind, what: error.to_string(), why: why(&error), next: next(&error) }
+    }
+}
+
+impl From<QueryError> for Error {
+    fn from(error: QueryError) -> Self {
+        let what = error.to_string();
+        match error {
+            QueryError::Network(error) => error.into(),
+            QueryError::UnexpectedResponse(node) => Self::other_answer(node),
+            QueryError::NoResponse { nodes, paused, .. } => {
+                let nodes = count(nodes as u64, "node");
+                let why = match paused {
+                    0 => "the query timed out on every node that is up".to_owned(),
+                    1 => format!("1 of {nodes} is paused"),
+                    paused => format!("{paused} of {nodes} are paused"),
+                };
+                let next = "`gossip show-network` shows which nodes are up; `gossip resume-node` \
+                            resumes a paused node";
+                Self::failed(what, why, next)
+            }
+        }
+    }
+}
+
+impl From<TraceError> for Error {
+    fn from(error: TraceError) -> Self {
+        let what = error.to_string();
+        let (why, next) = match error {
+            TraceError::Query(error) => return error.into(),
+            TraceError::NoMessages { network } => (
+                format!("no running node of network {network} stores any messages"),
+                "send one with `gossip send-message 1 banana`".into(),
+            ),
+            TraceError::Ambiguous { id, candidates } => (
+                format!(
+                    "node {} numbers its messages from 1 after each restart, so it matches {}",
+                    id.origin.node,
+                    listing(&candidates)
+                ),
+                "use one of the full ids".into(),
+            ),
+            TraceError::Evicted { nodes, .. } => (
+                format!(
+                    "{} evicted it because of the retention limits",
+                    count(nodes as u64, "node")
+                ),
+                "start the network with a higher `--limit messages-max=…` or `retained-bytes-max`"
+                    .into(),
+            ),
+            TraceError::Unknown { id, responded, origin_is_up } => (
+                format!("{} responded, and none has seen it", count(responded as u64, "node")),
+                if origin_is_up {
+                    let origin = id.origin.node;
+                    format!("`gossip get-messages {origin}` lists the messages on node {origin}")
+                } else {
+                    "`gossip show-network` lists all nodes and their message counts".into()
+                },
+            ),
+        };
+        Self::failed(what, why, next)
     }
 }
 
