@@ -13,24 +13,34 @@ use clap::{CommandFactory, Parser, Subcommand};
 mod args;
 mod command;
 mod error;
-mod follow;
+mod event_stream;
+mod faults;
 mod help;
 mod interrupt;
+mod key_file;
 pub mod launched;
 mod limit_options;
+mod message_options;
+mod network_text;
+mod node_changes;
 mod output;
+mod plot;
 mod progress;
 mod render;
+mod stop;
 mod study;
 mod survey;
+#[cfg(test)]
+mod test_record;
 mod verbose;
 
 use args::network_choice;
-use command::nodes::several;
 use command::{
-    aggregate_network, compare_strategies, fault_lab, get_messages, list_peers, merge_results,
-    networks, new_key, nodes, plot_network, run_experiment, run_node, send_message, simulate,
-    start_network, status, trace_message, wait_message, wait_network, watch_network,
+    add_node, aggregate_network, compare_strategies, get_messages, heal_network, inject_faults,
+    kill_node, list_faults, list_networks, list_peers, merge_results, new_key, partition_network,
+    pause_node, plot_network, remove_node, resume_node, rewire_network, run_experiment, run_node,
+    send_message, set_strategy, set_value, show_network, simulate, start_network, start_node,
+    status, stop_network, trace_message, wait_message, wait_network, watch_network,
 };
 pub use error::Error;
 use gossip_node::runtime::clock;
@@ -97,19 +107,19 @@ enum Command {
     #[command(after_help = status::EXAMPLES)]
     Status,
     /// Show your networks on this machine; other users' are theirs to see
-    #[command(after_help = networks::LIST_EXAMPLES)]
+    #[command(after_help = list_networks::EXAMPLES)]
     ListNetworks,
     /// Wait until nodes are up, or no message is under way
     #[command(after_help = wait_network::EXAMPLES)]
     WaitNetwork(wait_network::Args),
     /// Link the nodes of a network anew, at random
-    #[command(alias = "restructure-network", after_help = networks::reconfigure::REWIRE_EXAMPLES)]
-    RewireNetwork(networks::reconfigure::RewireArgs),
+    #[command(alias = "restructure-network", after_help = rewire_network::EXAMPLES)]
+    RewireNetwork(rewire_network::Args),
     /// Have all nodes spread messages in another way
-    #[command(after_help = networks::reconfigure::STRATEGY_EXAMPLES)]
-    SetStrategy(networks::reconfigure::StrategyArgs),
+    #[command(after_help = set_strategy::EXAMPLES)]
+    SetStrategy(set_strategy::Args),
     /// Stop a network and all its nodes
-    #[command(after_help = networks::STOP_EXAMPLES)]
+    #[command(after_help = stop_network::EXAMPLES)]
     StopNetwork,
     /// Hand a message to one node, for all to get
     #[command(after_help = send_message::EXAMPLES)]
@@ -124,47 +134,47 @@ enum Command {
     #[command(after_help = trace_message::EXAMPLES)]
     TraceMessage(trace_message::Args),
     /// Show a network and each of its nodes
-    #[command(after_help = networks::SHOW_EXAMPLES)]
-    ShowNetwork(networks::ShowArgs),
+    #[command(after_help = show_network::EXAMPLES)]
+    ShowNetwork(show_network::Args),
     /// Show a node's neighbours, as it sees them, and theirs
     #[command(after_help = list_peers::EXAMPLES)]
     ListPeers(list_peers::Args),
     /// Show what happens at every node, as it happens
     #[command(after_help = watch_network::EXAMPLES)]
-    WatchNetwork(watch_network::Args),
+    WatchNetwork(event_stream::Filter),
     /// Draw a network as it is now
     #[command(after_help = plot_network::EXAMPLES)]
     PlotNetwork(plot_network::Args),
     /// Add a node to a network that runs
-    #[command(after_help = nodes::ADD_EXAMPLES)]
-    AddNode(nodes::AddArgs),
+    #[command(after_help = add_node::EXAMPLES)]
+    AddNode(add_node::Args),
     /// Tell nodes to leave their network
-    #[command(after_help = nodes::REMOVE_EXAMPLES)]
-    RemoveNode(several::NodesArgs),
+    #[command(after_help = remove_node::EXAMPLES)]
+    RemoveNode(node_changes::NodesArgs),
     /// Bring back nodes that were removed or died
-    #[command(after_help = nodes::START_EXAMPLES)]
-    StartNode(several::NodesArgs),
+    #[command(after_help = start_node::EXAMPLES)]
+    StartNode(node_changes::NodesArgs),
     /// End nodes at once, as a crash would
-    #[command(after_help = nodes::KILL_EXAMPLES)]
-    KillNode(several::NodesArgs),
+    #[command(after_help = kill_node::EXAMPLES)]
+    KillNode(node_changes::NodesArgs),
     /// Stop nodes where they are
-    #[command(after_help = nodes::PAUSE_EXAMPLES)]
-    PauseNode(several::NodesArgs),
+    #[command(after_help = pause_node::EXAMPLES)]
+    PauseNode(node_changes::NodesArgs),
     /// Let paused nodes go on
-    #[command(after_help = nodes::RESUME_EXAMPLES)]
-    ResumeNode(several::NodesArgs),
+    #[command(after_help = resume_node::EXAMPLES)]
+    ResumeNode(node_changes::NodesArgs),
     /// Have nodes lose, delay, double, reorder or corrupt what they send
-    #[command(after_help = fault_lab::INJECT_EXAMPLES)]
-    InjectFaults(fault_lab::InjectArgs),
+    #[command(after_help = inject_faults::EXAMPLES)]
+    InjectFaults(inject_faults::Args),
     /// Cut a network into groups that hear nothing of each other
-    #[command(after_help = fault_lab::PARTITION_EXAMPLES)]
-    PartitionNetwork(fault_lab::PartitionArgs),
+    #[command(after_help = partition_network::EXAMPLES)]
+    PartitionNetwork(partition_network::Args),
     /// Show the faults that are in force
-    #[command(after_help = fault_lab::LIST_EXAMPLES)]
+    #[command(after_help = list_faults::EXAMPLES)]
     ListFaults,
     /// Take faults away, partitions and others: all, or one
-    #[command(after_help = fault_lab::HEAL_EXAMPLES)]
-    HealNetwork(fault_lab::HealArgs),
+    #[command(after_help = heal_network::EXAMPLES)]
+    HealNetwork(heal_network::Args),
     /// Let messages spread through a simulated network, and measure how
     #[command(after_help = simulate::EXAMPLES)]
     #[command(override_usage = simulate::USAGE)]
@@ -180,8 +190,8 @@ enum Command {
     #[command(after_help = merge_results::EXAMPLES)]
     MergeResults(merge_results::Args),
     /// Set what a node brings into aggregations
-    #[command(after_help = nodes::VALUE_EXAMPLES)]
-    SetValue(nodes::ValueArgs),
+    #[command(after_help = set_value::EXAMPLES)]
+    SetValue(set_value::Args),
     /// Have all nodes compute a figure over their values
     #[command(after_help = aggregate_network::EXAMPLES)]
     #[command(mut_args(aggregate_network::only_simulated))]
@@ -339,32 +349,32 @@ impl Command {
 fn carry_out(command: &Command, global: &Global) -> Result<(), Error> {
     match command {
         Command::StartNetwork(args) => start_network::run(global, args),
-        Command::StopNetwork => networks::stop(global),
+        Command::StopNetwork => stop_network::run(global),
         Command::SendMessage(args) => send_message::run(global, args),
         Command::GetMessages(args) => get_messages::run(global, args),
-        Command::RemoveNode(args) => several::remove(global, args),
-        Command::AddNode(args) => nodes::add(global, args),
-        Command::StartNode(args) => several::start(global, args),
-        Command::KillNode(args) => several::kill(global, args),
-        Command::PauseNode(args) => several::pause(global, args),
-        Command::ResumeNode(args) => several::resume(global, args),
-        Command::SetValue(args) => nodes::set_value(global, args),
+        Command::RemoveNode(args) => remove_node::run(global, args),
+        Command::AddNode(args) => add_node::run(global, args),
+        Command::StartNode(args) => start_node::run(global, args),
+        Command::KillNode(args) => kill_node::run(global, args),
+        Command::PauseNode(args) => pause_node::run(global, args),
+        Command::ResumeNode(args) => resume_node::run(global, args),
+        Command::SetValue(args) => set_value::run(global, args),
         Command::AggregateNetwork(args) => aggregate_network::run(global, args),
-        Command::RewireNetwork(args) => networks::reconfigure::rewire(global, args),
-        Command::SetStrategy(args) => networks::reconfigure::set_strategy(global, args),
-        Command::InjectFaults(args) => fault_lab::inject(global, args),
-        Command::PartitionNetwork(args) => fault_lab::partition(global, args),
-        Command::HealNetwork(args) => fault_lab::heal(global, args),
-        Command::ListFaults => fault_lab::list(global),
+        Command::RewireNetwork(args) => rewire_network::run(global, args),
+        Command::SetStrategy(args) => set_strategy::run(global, args),
+        Command::InjectFaults(args) => inject_faults::run(global, args),
+        Command::PartitionNetwork(args) => partition_network::run(global, args),
+        Command::HealNetwork(args) => heal_network::run(global, args),
+        Command::ListFaults => list_faults::run(global),
         Command::ListPeers(args) => list_peers::run(global, args),
-        Command::ShowNetwork(args) => networks::show(global, args),
+        Command::ShowNetwork(args) => show_network::run(global, args),
         Command::Status => status::run(global),
         Command::WaitNetwork(args) => wait_network::run(global, args),
         Command::WaitMessage(args) => wait_message::run(global, args),
         Command::PlotNetwork(args) => plot_network::run(global, args),
         Command::TraceMessage(args) => trace_message::run(global, args),
         Command::WatchNetwork(args) => watch_network::run(global, args),
-        Command::ListNetworks => networks::list(global),
+        Command::ListNetworks => list_networks::run(global),
         Command::Simulate(args) => simulate::run(global, args),
         Command::CompareStrategies(args) => compare_strategies::run(global, args),
         Command::RunExperiment(args) => run_experiment::run(global, args),

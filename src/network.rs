@@ -18,30 +18,30 @@ use rand::rngs::SysRng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-mod asking;
 mod changes;
-mod ending;
-mod failure;
-mod fault_record;
+mod error;
+mod fan_out;
+mod faults;
 mod host;
 mod launcher;
-mod members;
+mod membership;
 mod node_config;
 pub(crate) mod query;
-mod relink;
+mod reconfigure;
 mod state;
+mod stop;
 #[cfg(test)]
-mod testing_state;
+mod test_support;
 pub(crate) mod trace;
 
 pub use changes::Changes;
-pub use failure::{Error, ProcessLimit, TooFewFiles, Transport};
-pub use fault_record::{FAULTS_MAX, Fault, History, Matter, TROUBLES_MAX, Trouble};
-pub use host::allowance::allow_files;
+pub use error::{Error, ProcessLimit, TooFewFiles, Transport};
+pub use faults::{FAULTS_MAX, Fault, History, Matter, TROUBLES_MAX, Trouble};
+pub use host::limits::allow_files;
 pub use host::node_log::{CappedLog, LOG_BYTES_MAX};
 pub use host::process_id::Holder;
-use host::{allowance, node_log, ports};
-pub use relink::Rewired;
+use host::{limits, node_log, ports};
+pub use reconfigure::Rewired;
 pub(crate) use state::NetworkDir;
 use state::place;
 pub use state::place::Elsewhere;
@@ -246,9 +246,9 @@ impl StateDir {
     ) -> Result<Record, Error> {
         let dir = self.network(&spec.name)?;
         let count = u32::try_from(spec.graph.node_count()).unwrap_or(u32::MAX);
-        let addrs = allowance::addresses(spec.ports_origin, count)?;
-        allowance::window()?;
-        allowance::check_processes(count)?;
+        let addrs = limits::addresses(spec.ports_origin, count)?;
+        limits::window()?;
+        limits::check_processes(count)?;
 
         let lock = dir.create_and_lock(&|| interrupted.load(Ordering::Relaxed))?;
         refuse_running(&dir)?;
@@ -256,7 +256,7 @@ impl StateDir {
         let (key, launch) = (Key(random_bytes()?), random_bytes()?);
         let nodes =
             node_config::configs(&spec.graph, &addrs, (key, launch), spec.seed, &spec.settings);
-        let (program, faults) = (&spec.program, fault_record::link_rules(&spec.particulars));
+        let (program, faults) = (&spec.program, faults::link_rules(&spec.particulars));
         let mut launcher = launcher::Launcher {
             dir: &dir,
             program,

@@ -1,21 +1,34 @@
-//! The commands: one file each, with its arguments and a `run` function.
+//! One module per command, with its arguments, its help text and a `run` function.
 
+pub(crate) mod add_node;
 pub(crate) mod aggregate_network;
 pub(crate) mod compare_strategies;
-pub(crate) mod fault_lab;
 pub(crate) mod get_messages;
+pub(crate) mod heal_network;
+pub(crate) mod inject_faults;
+pub(crate) mod kill_node;
+pub(crate) mod list_faults;
+pub(crate) mod list_networks;
 pub(crate) mod list_peers;
 pub(crate) mod merge_results;
-pub(crate) mod networks;
 pub(crate) mod new_key;
-pub(crate) mod nodes;
+pub(crate) mod partition_network;
+pub(crate) mod pause_node;
 pub(crate) mod plot_network;
+pub(crate) mod remove_node;
+pub(crate) mod resume_node;
+pub(crate) mod rewire_network;
 pub(crate) mod run_experiment;
 pub(crate) mod run_node;
 pub(crate) mod send_message;
+pub(crate) mod set_strategy;
+pub(crate) mod set_value;
+pub(crate) mod show_network;
 pub(crate) mod simulate;
 pub(crate) mod start_network;
+pub(crate) mod start_node;
 pub(crate) mod status;
+pub(crate) mod stop_network;
 pub(crate) mod trace_message;
 pub(crate) mod wait_message;
 pub(crate) mod wait_network;

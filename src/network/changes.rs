@@ -60,7 +60,7 @@ impl Changes {
 #[cfg(test)]
 mod tests {
     use super::super::ProcessId;
-    use super::super::testing_state::{TempDir, record, remember};
+    use super::super::test_support::{TempDir, record, remember};
     use super::*;
 
     #[test]

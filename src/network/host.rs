@@ -6,7 +6,7 @@ use std::time::Duration;
 use gossip_node::runtime::clock;
 use gossip_protocol::Monotonic;
 
-pub(super) mod allowance;
+pub(super) mod limits;
 pub(super) mod node_log;
 pub(super) mod ports;
 pub(super) mod process_id;

@@ -27,7 +27,7 @@ use rustix::process::Signal;
 
 use super::state::NetworkDir;
 use super::{
-    Error, NodeRecord, ProcessId, Progress, Started, allowance, asking, fault_record, metrics_addr,
+    Error, NodeRecord, ProcessId, Progress, Started, fan_out, faults, limits, metrics_addr,
     node_log, ports,
 };
 
@@ -88,7 +88,7 @@ impl Launcher<'_> {
         &mut self,
         nodes: &[(Config, SocketAddr)],
     ) -> Result<(Vec<NodeRecord>, Children), Error> {
-        let window = allowance::window()?;
+        let window = limits::window()?;
         let mut children = Children::default();
         let mut starting: Vec<Starting> = Vec::new();
         let mut records: Vec<NodeRecord> = Vec::with_capacity(nodes.len());
@@ -120,7 +120,8 @@ impl Launcher<'_> {
     /// Asks every node to confirm, without which it would end by itself.
     pub(super) fn confirm(&self, nodes: &[NodeRecord], key: &Key) -> Result<(), Error> {
         let asked = nodes.iter().map(|node| (node.node, node.addr, Request::Confirm));
-        let answers = asking::each(asked, key, CONFIRM_TIMEOUT, |client, order| client.ask(&order));
+        let answers =
+            fan_out::each(asked, key, CONFIRM_TIMEOUT, |client, order| client.ask(&order));
         let mut confirmed = 0;
         while confirmed < nodes.len() {
             self.check_interrupted()?;
@@ -137,7 +138,7 @@ impl Launcher<'_> {
     fn check_answer(
         &self,
         nodes: &[NodeRecord],
-        (asked, answer): asking::Answer<Response>,
+        (asked, answer): fan_out::Answer<Response>,
     ) -> Result<(), Error> {
         let node = nodes.iter().find(|node| node.node == asked);
         let node = node.expect("only these nodes were asked");
@@ -163,7 +164,7 @@ impl Launcher<'_> {
         let log = self.dir.open_log(config.node)?;
         let options = Options {
             config: config.clone(),
-            faults: fault_record::of_sender(self.faults, config.node),
+            faults: faults::of_sender(self.faults, config.node),
             listen: *addr,
             confirm_within: Some(confirm_within(total)),
         };
@@ -319,7 +320,7 @@ mod tests {
 
     use gossip_protocol::testing::start;
 
-    use super::super::testing_state::{TempDir, script};
+    use super::super::test_support::{TempDir, script};
     use super::super::{Settings, node_config};
     use super::*;
 

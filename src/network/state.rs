@@ -296,7 +296,7 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
 
     use super::super::ProcessId;
-    use super::super::testing_state::{TempDir, record, remember};
+    use super::super::test_support::{TempDir, record, remember};
     use super::*;
 
     fn never() -> bool {

@@ -7,9 +7,9 @@ use gossip_node::control::{Request, Response};
 use gossip_protocol::{
     Holding, MessageId, MessageInfo, MessageQuery, Origin, PeerInfo, Wall, Which,
 };
-use gossip_sim::analysis::spread::{Faults, NodeState, Period, Said, Trace};
+use gossip_sim::analysis::spread::{Faults, NodeState, Overlay, Period, Said, Trace};
 
-use super::query::{self, QueryError, Reply};
+use super::query::{self, NodeAnswer, QueryError, Reply};
 use super::{Fault, Matter, Record, Trouble};
 
 /// How many recent messages to request from each node when looking for the newest one. Messages
@@ -183,6 +183,21 @@ fn with_strategy(record: &Record, trace: Trace) -> Trace {
     let (spreading, until) = record.spreading_at(trace.sent_at);
     let trace = trace.spread_by(Some(spreading));
     if until.is_some_and(|until| until <= last) { trace.spread_in_several_ways() } else { trace }
+}
+
+/// The overlay that the nodes' neighbour lists describe. `planned` are the links they started with.
+pub(crate) fn overlay(
+    nodes: &[NodeAnswer<'_, Vec<PeerInfo>>],
+    planned: &[(u32, u32)],
+    faults: &Faults,
+) -> Overlay {
+    let observations = nodes.iter().map(|node| Said {
+        node: node.record.node,
+        state: node.state,
+        holding: None,
+        peers: node.answer.clone().unwrap_or_default(),
+    });
+    Overlay::of(&observations.collect::<Vec<_>>(), planned, faults)
 }
 
 /// The network's active faults and its fault history, in the form that the analysis takes.

@@ -14,13 +14,12 @@ use gossip_protocol::{
 };
 use gossip_sim::topology::Kind;
 
-use super::new_key;
 use crate::cli::args::strategy_options;
 use crate::cli::error::not_listening;
 use crate::cli::render::event_line::{Form, Line};
 use crate::cli::render::event_text;
 use crate::cli::render::time_text::TimeZone;
-use crate::cli::{Error, Global, args, interrupt, limit_options, output};
+use crate::cli::{Error, Global, args, interrupt, key_file, limit_options, output};
 use crate::network::{self, NodeRecord, ProcessId, StateDir};
 
 pub(crate) const EXAMPLES: &str = "\
@@ -141,7 +140,7 @@ fn config(args: &Args) -> Result<Config, Error> {
     strategy_options::warn(&settings.spreading);
     let incarnation = args.incarnation.unwrap_or_else(|| incarnation_at(clock::now().wall));
     let start = Start { incarnation, nonce: args::random_bytes()? };
-    let (key, seed) = (new_key::read(&args.key_file)?, args::seed(args.seed)?);
+    let (key, seed) = (key_file::read(&args.key_file)?, args::seed(args.seed)?);
     Ok(Config {
         neighbours: args.peers.clone(),
         limits: settings.limits.into(),

@@ -7,15 +7,16 @@ use gossip_protocol::PartnerChoice;
 use gossip_sim::topology::Kind;
 use gossip_sim::topology::measure::Figures;
 
-use super::plot_network::{self, Format, PlotFile};
-use super::{networks, watch_network};
 use crate::api;
 use crate::cli::args::strategy_options::{self, FULL_WATCHED_MAX};
 use crate::cli::args::topology_choice;
 use crate::cli::interrupt::{self, Interrupt};
+use crate::cli::plot::{self, Format, PlotFile};
 use crate::cli::progress::Progress;
 use crate::cli::render::{count, escape, figures_text, kind_json, kind_text};
-use crate::cli::{Error, Global, args, launched, limit_options, output};
+use crate::cli::{
+    Error, Global, args, event_stream, launched, limit_options, network_text, output, stop,
+};
 use crate::network::{self, Record, StartSpec, StateDir};
 use crate::picture::Picture;
 
@@ -101,7 +102,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     if let Some((plot, picture)) = plot {
         match plot.write(&picture) {
             Err(error) if !error.is_reader_left() => {
-                return networks::stop_if_running(&global.network).and(Err(error));
+                return stop::if_running(&global.network).and(Err(error));
             }
             _ => {}
         }
@@ -120,9 +121,9 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     interrupt::wait_for_children();
     let ready = |_| "Ctrl-C stops the network".to_owned();
     let shown =
-        said.and_then(|()| watch_network::watch(global, &interrupt, &Default::default(), &ready));
+        said.and_then(|()| event_stream::watch(global, &interrupt, &Default::default(), &ready));
     // Whatever ended it: a network in the foreground does not outlive its command.
-    let stopped = networks::stop_if_running(&global.network);
+    let stopped = stop::if_running(&global.network);
     shown.and(stopped)
 }
 
@@ -148,7 +149,7 @@ fn started(spec: &mut StartSpec, may_move: bool, interrupt: &Interrupt) -> Resul
             started => {
                 if let (Ok(record), Some(error)) = (&started, taken) {
                     let (why, ports) =
-                        (Error::from(error).on_one_line(), networks::ports_text(record));
+                        (Error::from(error).on_one_line(), network_text::ports_text(record));
                     output::note(&format!("{why}; the network has ports {ports} instead"));
                 }
                 return Ok(started?);
@@ -193,11 +194,11 @@ fn started_text(record: &Record, figures: &Figures, plot: Option<&str>) -> Strin
         kind_text(record),
         count(record.nodes.len() as u64, "node"),
         count(figures.links as u64, "link"),
-        networks::ports_text(record),
+        network_text::ports_text(record),
         record.seed,
         figures_text::line(figures),
     );
-    if let Some(urls) = networks::metrics_text(record) {
+    if let Some(urls) = network_text::metrics_text(record) {
         text.push_str(&format!("metrics are at {urls}\n"));
     }
     if let Some(plot) = plot {
@@ -214,7 +215,7 @@ fn started_json(record: &Record, figures: &Figures, plot: Option<&str>) -> api::
         node_count: record.nodes.len(),
         link_count: figures.links,
         graph: figures_text::document(figures),
-        ports: networks::ports(record),
+        ports: network_text::ports(record),
         spreading: strategy_options::of_record(record),
         seed: record.seed,
         plot: plot.map(Into::into),
@@ -230,7 +231,7 @@ fn wanted(network: &str, args: &Args) -> (topology_choice::TopologyWords, Option
     if file.is_some_and(|word| topology.begin_with(word)) {
         plot = Some(None);
     }
-    let by_default = || plot_network::default_file(network, Format::Dot);
+    let by_default = || plot::default_file(network, Format::Dot);
     (topology, plot.map(|file| file.unwrap_or_else(by_default)))
 }
 
@@ -240,9 +241,9 @@ mod tests {
     use gossip_sim::topology;
     use serde_json::json;
 
-    use super::networks::tests::record;
     use super::*;
     use crate::cli::args::network_choice::DEFAULT;
+    use crate::cli::test_record::record;
     use crate::cli::{Cli, Command};
 
     /// What is known of two linked nodes.

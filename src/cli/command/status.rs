@@ -1,10 +1,9 @@
 //! `status`: how all networks are, in three lines each.
 
-use gossip_sim::analysis::spread::{NodeState, Overlay, Trace};
+use gossip_sim::analysis::spread::{NodeState, Trace};
 
-use super::networks::{ports_text, states_text};
 use crate::api;
-use crate::cli::command::plot_network;
+use crate::cli::network_text::{ports_text, states_text};
 use crate::cli::render::spread_text::covered;
 use crate::cli::render::{escape, fault_text, links_text};
 use crate::cli::{Error, Global, output};
@@ -59,8 +58,7 @@ pub(crate) fn run(global: &Global) -> Result<(), Error> {
 /// A network's three lines, and the same for programs.
 fn one(record: &Record) -> (String, api::Health) {
     let nodes = query::all(record, query::peers);
-    let components =
-        Overlay::of(&plot_network::said(nodes.clone()), &[], &trace::faults(record)).components();
+    let components = trace::overlay(&nodes, &[], &trace::faults(record)).components();
     let pieces = if components > 1 { format!(", in {components} pieces") } else { String::new() };
     // A network that does not answer is shown by its first line.
     let last = trace::last(record).ok().flatten();

@@ -5,7 +5,8 @@ use std::io;
 use gossip_protocol::MessageId;
 use gossip_sim::analysis::spread::Trace;
 
-use super::plot_network::{self, Pictures};
+use crate::cli::message_options::{check_coverage, selector};
+use crate::cli::plot::{self, Pictures};
 use crate::cli::render::Style;
 use crate::cli::render::spread_text as render;
 use crate::cli::render::time_text::TimeZone;
@@ -51,7 +52,7 @@ are those of the copies' frames, exactly, as their senders counted them.";
 pub(crate) struct Args {
     /// Which messages: ids as send-message prints them, or `last` for the newest. `1.1` is enough for
     /// `1.1@1795902959123456`, where no other message begins so
-    #[arg(value_name = "ID", required = true, value_parser = wanted)]
+    #[arg(value_name = "ID", required = true, value_parser = selector)]
     ids: Vec<Selector>,
     /// Show the whole tree, whatever its size
     #[arg(long)]
@@ -70,24 +71,17 @@ impl Args {
     }
 }
 
-pub(super) fn wanted(text: &str) -> Result<Selector, String> {
-    if text == "last" {
-        return Ok(Selector::Last);
-    }
-    text.parse().map(Selector::Id).map_err(|error| format!("{error}; `last` is the newest message"))
-}
-
 /// Shows how messages spread.
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     args.pictures.check(args.ids.len(), global.json)?;
     let record = StateDir::from_env()?.load(&global.network)?;
     let traces = trace::select(&record, &args.ids)?;
-    args.pictures.write(&plot_network::scene(&record), &traces)?;
+    args.pictures.write(&plot::scene(&record), &traces)?;
     if !args.pictures.to_stdout() {
         show(global, args, &record, &traces)?;
     }
     let Some(expected) = args.expect_coverage else { return Ok(()) };
-    traces.iter().try_for_each(|trace| super::wait_message::check(trace, expected))
+    traces.iter().try_for_each(|trace| check_coverage(trace, expected))
 }
 
 fn show(global: &Global, args: &Args, record: &Record, traces: &[Trace]) -> Result<(), Error> {
@@ -106,17 +100,4 @@ fn show(global: &Global, args: &Args, record: &Record, traces: &[Trace]) -> Resu
 
 pub(crate) fn traces_of(record: &Record, ids: &[MessageId]) -> Result<Vec<Trace>, Error> {
     Ok(trace::gather(record, ids)?)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_message_is_meant_by_its_id_or_as_the_last_one() {
-        assert_eq!(wanted("last"), Ok(Selector::Last));
-        assert_eq!(wanted("8.1@2"), Ok(Selector::Id(MessageId::new(8, 2, 1))));
-        assert!(wanted("8").unwrap_err().contains("looks like 8.1"));
-        assert!(wanted("newest").unwrap_err().contains("`last`"));
-    }
 }

@@ -2,13 +2,10 @@
 
 use std::time::Duration;
 
-use gossip_sim::analysis::spread::Trace;
-
-use super::trace_message::wanted;
 use crate::api;
 use crate::cli::args::{self, patience};
-use crate::cli::render::percent;
-use crate::cli::render::spread_text::{covered, lacking_line};
+use crate::cli::message_options::{check_coverage, selector};
+use crate::cli::render::spread_text::covered;
 use crate::cli::{Error, Global, output};
 use crate::network::StateDir;
 use crate::network::trace::{self, Selector};
@@ -25,7 +22,7 @@ then it says which nodes lack it, and why. A node that cannot be asked counts as
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     /// The message: its id as send-message prints it, or `last` for the newest
-    #[arg(value_name = "ID", value_parser = wanted)]
+    #[arg(value_name = "ID", value_parser = selector)]
     id: Selector,
     /// The share of nodes that should have it
     #[arg(long, value_name = "SHARE", default_value = "100%", value_parser = args::share)]
@@ -44,28 +41,10 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         // The first one that was the last is meant, whatever is sent meanwhile.
         let trace = trace::select(&record, &[id])?.remove(0);
         id = Selector::Id(trace.id);
-        check(&trace, args.coverage).map(|()| trace)
+        check_coverage(&trace, args.coverage).map(|()| trace)
     })?;
     let coverage = trace.figures.coverage;
     let document =
         api::MessageAwaited { network: global.network.clone(), reach: api::Reach::of(&trace) };
     output::answer(global, &document, &format!("{}  {}\n", trace.id, covered(coverage)))
-}
-
-/// Fails where fewer nodes have the message than should, and says which do not.
-pub(crate) fn check(trace: &Trace, expected: f64) -> Result<(), Error> {
-    let coverage = trace.figures.coverage;
-    // One that may have it or not is no proof.
-    let least = coverage.have as f64 / (coverage.nodes + coverage.unknown) as f64;
-    if least >= expected {
-        return Ok(());
-    }
-    let id = trace.id;
-    Err(Error::failed(
-        format!("message {id} has not reached {} of the nodes", percent(expected)),
-        format!("{} have it; {}", covered(coverage), lacking_line(trace)),
-        format!(
-            "`gossip trace-message {id}` shows how it spread; `gossip list-faults` shows what may hold it up"
-        ),
-    ))
 }

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use clap::ArgGroup;
-use gossip_node::control::{Request, Response};
 use gossip_protocol::{NodeId, PeerState, Status};
 
 use crate::api;
@@ -42,10 +41,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let mut before = None;
     let up = patience::until(args.timeout, || {
         let record = state.load(&global.network)?;
-        let nodes = query::all(&record, |client| match client.ask(&Request::Status)? {
-            Response::Status(status) => Ok(Some(*status)),
-            _ => Ok(None),
-        });
+        let nodes = query::all(&record, query::status);
         let up = nodes.iter().filter(|node| node.answer.is_some()).count();
         if let Some(wanted) = args.nodes.filter(|wanted| up < *wanted) {
             return Err(too_few(&record, up, wanted));

@@ -92,7 +92,7 @@ pub(in crate::network) fn tail(path: &Path, lines_max: usize) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::super::super::testing_state::TempDir;
+    use super::super::super::test_support::TempDir;
     use super::*;
 
     fn open(path: &Path) -> File {

@@ -146,7 +146,7 @@ fn parse_stat(line: &[u8]) -> Option<(char, u64)> {
 mod tests {
     use gossip_node::runtime::clock;
 
-    use super::super::super::testing_state::{Helper, soon};
+    use super::super::super::test_support::{Helper, soon};
     use super::*;
 
     #[test]

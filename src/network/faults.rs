@@ -280,7 +280,7 @@ impl StateDir {
 mod tests {
     use std::time::Duration;
 
-    use super::super::testing_state::{Helper, TempDir, record, remember};
+    use super::super::test_support::{Helper, TempDir, record, remember};
     use super::*;
 
     fn partition(groups: &[&[(u32, u32)]]) -> Fault {

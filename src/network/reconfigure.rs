@@ -160,7 +160,7 @@ impl Record {
 #[cfg(test)]
 mod tests {
     use super::super::ProcessId;
-    use super::super::testing_state::{Helper, TempDir, record, remember};
+    use super::super::test_support::{Helper, TempDir, record, remember};
     use super::*;
 
     #[test]

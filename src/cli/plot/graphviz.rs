@@ -8,10 +8,8 @@ use std::time::Duration;
 use crossbeam_channel::bounded;
 use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 
-use super::Format;
 use crate::cli::Error;
 use crate::cli::error::reason;
-use crate::cli::render::word;
 
 /// The program, found where programs are.
 const PROGRAM: &str = "dot";
@@ -20,8 +18,8 @@ const PROGRAM: &str = "dot";
 const WITHIN: Duration = Duration::from_secs(60);
 
 /// Has Graphviz draw DOT text.
-pub(crate) fn draw(dot: &str, format: Format) -> Result<Vec<u8>, Error> {
-    ask(PROGRAM, &[&format!("-T{}", word(&format))], dot, format, WITHIN)
+pub(crate) fn draw(dot: &str, format: &str) -> Result<Vec<u8>, Error> {
+    ask(PROGRAM, &[&format!("-T{format}")], dot, format, WITHIN)
 }
 
 /// Runs the program on a text, and gives what it writes. It does not outlive this.
@@ -29,7 +27,7 @@ fn ask(
     program: &str,
     arguments: &[&str],
     text: &str,
-    format: Format,
+    format: &str,
     within: Duration,
 ) -> Result<Vec<u8>, Error> {
     let (why, next) = match exchange(program, arguments, text, within) {
@@ -54,7 +52,7 @@ fn ask(
             (why, "install Graphviz, or write dot, which needs no Graphviz")
         }
     };
-    Err(Error::failed(format!("cannot draw the picture as {}", word(&format)), why, next))
+    Err(Error::failed(format!("cannot draw the picture as {format}"), why, next))
 }
 
 /// How the program ended, and what it wrote; `None` when time was up.
@@ -88,7 +86,7 @@ mod tests {
     use super::*;
 
     fn error(program: &str, arguments: &[&str], within: Duration) -> String {
-        ask(program, arguments, "graph {}", Format::Svg, within).unwrap_err().to_string()
+        ask(program, arguments, "graph {}", "svg", within).unwrap_err().to_string()
     }
 
     #[test]
@@ -110,7 +108,7 @@ mod tests {
     #[test]
     fn more_than_a_pipe_holds_goes_both_ways() {
         let text = "x".repeat(1 << 20);
-        let back = ask("cat", &[], &text, Format::Svg, WITHIN).unwrap();
+        let back = ask("cat", &[], &text, "svg", WITHIN).unwrap();
         assert_eq!(back, text.as_bytes());
     }
 }

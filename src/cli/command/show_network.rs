@@ -1,137 +1,42 @@
-//! Commands about a network as a whole: `stop-network`, `show-network` and `list-networks`; others have files of their own,
-//! and those that change it are in `reconfigure`.
+//! `gossip show-network`.
 
 use std::collections::BTreeSet;
-use std::net::SocketAddr;
 
-use gossip_node::control::{Request, Response};
 use gossip_protocol::{Counters, NodeId, PeerInfo, PeerState, Status, Wall};
 use gossip_sim::analysis::spread::NodeState;
 
 use crate::api;
 use crate::cli::args::{self, strategy_options};
-use crate::cli::progress::Progress;
+use crate::cli::network_text::{metrics_addr, metrics_text, rewiring_text, states_text};
 use crate::cli::render::columns::table;
 use crate::cli::render::time_text::{self, Detail, TimeZone};
-use crate::cli::render::{
-    Style, count, escape, fault_text, kind_json, kind_text, links_text, nodes_text, word,
-};
+use crate::cli::render::{Style, count, escape, fault_text, kind_json, kind_text, word};
 use crate::cli::{Error, Global, output};
-use crate::compat::networks::OldNetwork;
 use crate::network::query::{self, NodeAnswer};
-use crate::network::{self, Record, StateDir, StopReport};
+use crate::network::{Record, StateDir};
 
-pub(crate) mod reconfigure;
-
-use reconfigure::rewiring_text;
-
-pub(crate) const STOP_EXAMPLES: &str = "\
-Examples:
-  gossip stop-network
-  gossip stop-network --network ring";
-
-pub(crate) const SHOW_EXAMPLES: &str = "\
+pub(crate) const EXAMPLES: &str = "\
 Examples:
   gossip show-network
   gossip show-network --links
   gossip show-network --json | jq .totals.counters";
 
-pub(crate) const LIST_EXAMPLES: &str = "\
-Examples:
-  gossip list-networks
-  gossip list-networks --json";
-
-/// Stops the network, and says what could not be stopped.
-pub(crate) fn stop(global: &Global) -> Result<(), Error> {
-    let report = stopped(&global.network)?;
-    let document = api::NetworkStopped {
-        network: global.network.clone(),
-        asked: report.asked.clone(),
-        signalled: report.signalled.clone(),
-        gone: report.gone.clone(),
-        left: report.left.clone(),
-    };
-    output::answer(global, &document, &stopped_text(&global.network, &report))?;
-    left_error(&global.network, &report)
-}
-
-/// Stops the network, unless another command has done so meanwhile, or does so now.
-pub(crate) fn stop_if_running(network: &str) -> Result<(), Error> {
-    let report = match stopped(network) {
-        Err(network::Error::NotRunning(..)) => return Ok(()),
-        report => report?,
-    };
-    output::note(&format!("network {network} stopped"));
-    left_error(network, &report)
-}
-
-/// Stops a network while a progress bar grows.
-fn stopped(network: &str) -> Result<StopReport, network::Error> {
-    let mut progress = Progress::of_nodes("stopping");
-    let mut show = |now: network::Progress| progress.show(now.done, now.total);
-    match OldNetwork::named(network) {
-        Some(old) => old.stop(&mut show),
-        None => StateDir::from_env()?.stop(network, &mut show),
-    }
-}
-
-/// Nodes that are still there are a failure: their ports stay taken.
-fn left_error(network: &str, report: &StopReport) -> Result<(), Error> {
-    if report.left.is_empty() {
-        return Ok(());
-    }
-    let nodes = nodes_text(&report.left);
-    Err(Error::failed(
-        format!("could not stop all of network {network}: left are {nodes}"),
-        "they did not end when asked, and the system did not let us end them",
-        "see who owns those processes (`gossip show-network`), and stop them by hand",
-    ))
-}
-
-fn stopped_text(network: &str, report: &StopReport) -> String {
-    let ended = report.asked.len() + report.signalled.len();
-    let mut text = format!("network {network} stopped: {}", count(ended as u64, "node"));
-    if !report.signalled.is_empty() {
-        text.push_str(&format!("; {} had to be killed", nodes_text(&report.signalled)));
-    }
-    if !report.gone.is_empty() {
-        text.push_str(&format!("; {} gone before", count(report.gone.len() as u64, "node")));
-    }
-    text + "\n"
-}
-
 #[derive(Debug, clap::Args)]
-pub(crate) struct ShowArgs {
+pub(crate) struct Args {
     /// Show which nodes each is linked to, instead of its address and messages
     #[arg(long)]
     links: bool,
 }
 
 /// Asks every live node how it is, and shows them all.
-pub(crate) fn show(global: &Global, args: &ShowArgs) -> Result<(), Error> {
+pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let record = StateDir::from_env()?.load(&global.network)?;
-    let nodes = query::all(&record, |client| match client.ask(&Request::Status)? {
-        Response::Status(status) => Ok(Some(*status)),
-        _ => Ok(None),
-    });
+    let nodes = query::all(&record, query::status);
     let style = output::style();
     let nodes_table =
         if args.links { links_table(&nodes, style) } else { nodes_table(&record, &nodes, style) };
     let text = facts(&record, &nodes, &TimeZone::system()) + &nodes_table;
     output::answer(global, &show_json(&record, &nodes), &text)
-}
-
-/// `14 of 16 up, 1 down, 1 removed`.
-pub(super) fn states_text<T>(nodes: &[NodeAnswer<T>]) -> String {
-    let with = |state| nodes.iter().filter(|node| node.state == state).count();
-    let mut text = format!("{} of {} up", with(NodeState::Up), nodes.len());
-    for state in [NodeState::Silent, NodeState::Paused, NodeState::Down, NodeState::Removed] {
-        match with(state) {
-            0 => {}
-            number => text.push_str(&format!(", {number} {}", word(&state))),
-        }
-    }
-    text
 }
 
 /// Remarks on a network, a line each: how it spreads messages, links that differ, that it was rewired, its faults.
@@ -161,16 +66,6 @@ fn remarks(record: &Record) -> String {
         text.push_str(&format!("{heading:<10}{}\n", fault_text::one(fault)));
     }
     text
-}
-
-fn metrics_addr(record: &Record, node: NodeId) -> Option<SocketAddr> {
-    network::metrics_addr(record.settings.metrics?, node)
-}
-
-/// Where the nodes serve metrics, if they do.
-pub(crate) fn metrics_text(record: &Record) -> Option<String> {
-    let first = metrics_addr(record, NodeId(1))?;
-    Some(format!("http://{first}/metrics for node 1, a port further for each next node"))
 }
 
 /// The neighbours over links that a status tells of as being in use.
@@ -296,121 +191,17 @@ fn show_json(record: &Record, nodes: &[NodeAnswer<Status>]) -> api::NetworkShown
     }
 }
 
-/// Shows every network that this machine's user has, broken ones included.
-pub(crate) fn list(global: &Global) -> Result<(), Error> {
-    let state = StateDir::from_env()?;
-    let mut networks = state.list()?;
-    for old in OldNetwork::all(&state) {
-        output::warn(&old.unusable().on_one_line());
-        networks.push((old.record.name.clone(), Ok(old.record)));
-    }
-    for network::Elsewhere { name, host, directory } in state.elsewhere() {
-        output::note(&format!(
-            "network {name} of host {host} was started at another boot or in another container, and is left alone: {}",
-            directory.display()
-        ));
-    }
-    networks.sort_by(|(one, _), (other, _)| one.cmp(other));
-    if networks.is_empty() && !global.json {
-        output::note("you have no networks; `gossip start-network` starts one");
-        return Ok(());
-    }
-    let listed = networks.into_iter().map(|(name, record)| listed(&name, record));
-    let (rows, documents): (Vec<_>, Vec<_>) = listed.unzip();
-    let text = table(["network", "topology", "nodes", "ports"], rows);
-    output::answer(global, &api::NetworkList { networks: documents }, &text)
-}
-
-/// A network's row, and the same for programs; for a broken one, the reason.
-fn listed(name: &str, record: Result<Record, network::Error>) -> ([String; 4], api::Listed) {
-    match record {
-        Ok(record) => {
-            let all = record.nodes.len();
-            let up = record.nodes.iter().filter(|node| record.is_running(node)).count();
-            let up_text = format!("{up} of {all} up");
-            let document = api::Listed::Running {
-                network: name.into(),
-                topology: kind_json(&record),
-                rewired: record.rewired,
-                node_count: all,
-                up,
-                ports: ports(&record),
-            };
-            ([name.into(), links_text(&record), up_text, ports_text(&record)], document)
-        }
-        Err(error) => {
-            let reason = Error::from(error).on_one_line();
-            let row = [name.into(), format!("broken: {reason}"), String::new(), String::new()];
-            (row, api::Listed::Broken { network: name.into(), broken: reason })
-        }
-    }
-}
-
-/// The first and the last of its nodes' ports.
-pub(crate) fn ports(record: &Record) -> Option<(u16, u16)> {
-    let ports = || record.nodes.iter().map(|node| node.addr.port());
-    Some((ports().min()?, ports().max()?))
-}
-
-/// `7001 to 7016`.
-pub(crate) fn ports_text(record: &Record) -> String {
-    match ports(record) {
-        None => "none".into(),
-        Some((first, last)) if first == last => first.to_string(),
-        Some((first, last)) => format!("{first} to {last}"),
-    }
-}
-
 #[cfg(test)]
-pub(crate) mod tests {
-    use gossip_protocol::Key;
-    use gossip_sim::topology::Kind;
+mod tests {
     use gossip_sim::topology::file::Labels;
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::network::{Fault, NodeRecord, ProcessId, Rewiring, Settings};
-
-    #[test]
-    fn nodes_that_could_not_be_stopped_are_a_failure_that_names_them() {
-        let mut report = StopReport { asked: vec![NodeId(1)], ..StopReport::default() };
-        assert_eq!(left_error("ring", &report), Ok(()));
-        report.left = vec![NodeId(2), NodeId(3)];
-        let error = left_error("ring", &report).unwrap_err().to_string();
-        assert!(error.contains("ring: left are nodes 2 and 3"), "{error}");
-    }
+    use crate::cli::test_record::record;
+    use crate::network::{Fault, Rewiring};
 
     fn show_text(record: &Record, nodes: &[NodeAnswer<Status>]) -> String {
         facts(record, nodes, &TimeZone::UTC) + &nodes_table(record, nodes, Style::default())
-    }
-
-    /// Two nodes of a ring.
-    pub(crate) fn record() -> Record {
-        let node = |number: u32| NodeRecord {
-            node: NodeId(number),
-            addr: ([127, 0, 0, 1], 7000 + u16::try_from(number).unwrap()).into(),
-            incarnation: 1,
-            process: ProcessId { pid: 100 + number, started: 1 },
-            removed: false,
-            peers: vec![NodeId(3 - number)],
-        };
-        Record {
-            history: Default::default(),
-            version: 1,
-            name: "default".into(),
-            kind: Some(Kind::Circular),
-            seed: 42,
-            particulars: Default::default(),
-            key: Key([7; 32]),
-            ports_origin: 7000,
-            started_at: 1_785_499_402_000_000_000,
-            place: String::new(),
-            host: String::new(),
-            settings: Settings::default(),
-            rewired: None,
-            faults: Vec::new(),
-            nodes: vec![node(1), node(2)],
-        }
     }
 
     #[test]
@@ -463,24 +254,6 @@ pub(crate) mod tests {
         let document = json!(show_json(&record, &[]));
         assert_eq!(document["faults"][1]["groups"], json!([[[1, 1]], [[2, 2]]]));
         assert_eq!(document["rewired"]["max_peers"], 4);
-    }
-
-    #[test]
-    fn a_broken_network_is_listed_with_the_reason() {
-        let broken = network::Error::StateBroken("/x/network.json".into(), "cut short".into());
-        let (row, document) = listed("old", Err(broken));
-        let document = json!(document);
-        let reason = "cannot read /x/network.json: it is cut short";
-        assert_eq!(row, ["old", &format!("broken: {reason}"), "", ""]);
-        assert_eq!(document, json!({ "network": "old", "broken": reason }));
-        let (row, document) = listed("default", Ok(record()));
-        let document = json!(document);
-        assert_eq!(row, ["default", "circular", "0 of 2 up", "7001 to 7002"]);
-        assert_eq!(document["ports"], json!([7001, 7002]));
-        let rewired = Some(Rewiring { min_peers: 2, max_peers: 4, seed: 7 });
-        let (row, document) = listed("default", Ok(Record { rewired, ..record() }));
-        let document = json!(document);
-        assert_eq!((&*row[1], &document["rewired"]["seed"]), ("circular, rewired", &json!(7)));
     }
 
     #[test]

@@ -11,8 +11,7 @@ use rustix::process::Signal;
 
 use super::state::{Lock, NetworkDir};
 use super::{
-    Error, History, Matter, NodeRecord, Progress, Record, StateDir, StopReport, asking,
-    fault_record,
+    Error, History, Matter, NodeRecord, Progress, Record, StateDir, StopReport, fan_out, faults,
 };
 
 /// How long one node may take to answer.
@@ -125,7 +124,7 @@ impl StateDir {
         let (record, resumed) = self.signal_node(name, node, Signal::CONT)?;
         self.remember(name, |history| history.end_of(node, at));
         // It goes on in any case; one that does not answer has other troubles.
-        let rules = fault_record::of_sender(&record.sending_rules(), node);
+        let rules = faults::of_sender(&record.sending_rules(), node);
         let strategy = record.settings.spreading.strategy;
         for request in [Request::SetFaults(rules), Request::SetStrategy(strategy)] {
             let _ = record.ask(resumed.addr, &request, ASK_TIMEOUT);
@@ -256,7 +255,8 @@ fn numbers(nodes: &[NodeRecord]) -> Vec<NodeId> {
 fn heard(nodes: &[NodeRecord], record: &Record, request: &Request) -> BTreeSet<NodeId> {
     let mut heard = BTreeSet::new();
     let nodes = nodes.iter().map(|node| (node.node, node.addr, request.clone()));
-    let answers = asking::each(nodes, &record.key, ASK_TIMEOUT, |client, order| client.ask(&order));
+    let answers =
+        fan_out::each(nodes, &record.key, ASK_TIMEOUT, |client, order| client.ask(&order));
     let mut patience = clock::now().monotonic + QUIET_MAX;
     while let Ok((node, answer)) = answers.recv_timeout(patience.since(clock::now().monotonic)) {
         // A node that ends at once may hang up before its answer is through.
@@ -273,7 +273,7 @@ mod tests {
     use std::fs;
 
     use super::super::ProcessId;
-    use super::super::testing_state::{Helper, TempDir, record, remember};
+    use super::super::test_support::{Helper, TempDir, record, remember};
     use super::*;
 
     fn ids(numbers: &[u32]) -> Vec<NodeId> {
@@ -376,6 +376,6 @@ mod tests {
         // Only a process that runs notices that its input ended.
         let process = helper.process();
         helper.close_input();
-        assert!(process.wait_gone(super::super::testing_state::soon()));
+        assert!(process.wait_gone(super::super::test_support::soon()));
     }
 }

@@ -147,7 +147,7 @@ fn number_in(path: &Path) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::super::testing_state::TempDir;
+    use super::super::super::test_support::TempDir;
     use super::*;
 
     #[test]

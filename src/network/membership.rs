@@ -9,7 +9,7 @@ use gossip_node::runtime::clock;
 use gossip_protocol::{Incarnation, Key, NodeId, PeerAddr, Start, Wall};
 
 use super::launcher::Launcher;
-use super::relink::Gap;
+use super::reconfigure::Gap;
 use super::state::{LOCK_WITHIN, NetworkDir};
 use super::{
     Error, Matter, NodeRecord, ProcessId, Record, StateDir, Trouble, node_config, ports,
@@ -256,7 +256,7 @@ fn registered(dir: &NetworkDir, node: NodeId) -> Result<Option<Record>, Error> {
 mod tests {
     use std::fs;
 
-    use super::super::testing_state::{Helper, TempDir, record, remember, script};
+    use super::super::test_support::{Helper, TempDir, record, remember, script};
     use super::*;
 
     const KEY: Key = Key([9; 32]);

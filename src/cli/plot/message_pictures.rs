@@ -5,7 +5,8 @@ use std::path::{Path, PathBuf};
 
 use gossip_sim::analysis::spread::Trace;
 
-use super::{Format, PlotFile, warn_misnamed};
+use super::file::PlotFile;
+use super::format::{Format, warn_misnamed};
 use crate::cli::{Error, output};
 use crate::picture::{self, Scene};
 

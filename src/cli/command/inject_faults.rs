@@ -1,0 +1,73 @@
+//! `gossip inject-faults`.
+
+use std::time::Duration;
+
+use gossip_protocol::{Effect, FaultRule};
+
+use crate::cli::args::{self, Nodes};
+use crate::cli::{Error, Global, faults, output};
+use crate::network::Fault;
+
+pub(crate) const EXAMPLES: &str = "\
+Examples:
+  gossip inject-faults --loss 20%
+  gossip inject-faults --from 1-8 --to 9-16,20 --delay 50ms --jitter 20ms
+  gossip inject-faults --to 4 --duplicate 5% --reorder 10% --corrupt 1%
+
+The nodes themselves mistreat what they send, so this needs no root, and works at once. It adds
+to the faults in force, and a fault one way says nothing about the way back. Nodes that are
+started later have the same faults. `gossip heal-network` takes them all away.";
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Args {
+    /// The nodes whose sending is mistreated [default: all]
+    #[arg(long, value_name = "NODES", value_parser = args::nodes)]
+    from: Option<Nodes>,
+    /// The nodes they send to [default: all]
+    #[arg(long, value_name = "NODES", value_parser = args::nodes)]
+    to: Option<Nodes>,
+    /// The share of datagrams that is lost
+    #[arg(long, value_name = "SHARE", value_parser = args::share)]
+    loss: Option<f64>,
+    /// How much later each datagram is sent
+    #[arg(long, value_name = "TIME", value_parser = args::held_back)]
+    delay: Option<Duration>,
+    /// At most how much later still, drawn for each datagram
+    #[arg(long, value_name = "TIME", value_parser = args::held_back)]
+    jitter: Option<Duration>,
+    /// The share of datagrams that is sent twice
+    #[arg(long, value_name = "SHARE", value_parser = args::share)]
+    duplicate: Option<f64>,
+    /// The share of datagrams that is held back for 10 ms, so that others pass them
+    #[arg(long, value_name = "SHARE", value_parser = args::share)]
+    reorder: Option<f64>,
+    /// The share of datagrams in which a bit is flipped
+    #[arg(long, value_name = "SHARE", value_parser = args::share)]
+    corrupt: Option<f64>,
+}
+
+/// Adds a fault.
+pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
+    let ranges = |nodes: &Option<Nodes>| nodes.as_ref().map_or(Vec::new(), |nodes| nodes.0.clone());
+    let effect = Effect {
+        loss: args.loss.unwrap_or_default(),
+        delay: args.delay.unwrap_or_default(),
+        jitter: args.jitter.unwrap_or_default(),
+        duplicate: args.duplicate.unwrap_or_default(),
+        reorder: args.reorder.unwrap_or_default(),
+        corrupt: args.corrupt.unwrap_or_default(),
+        bandwidth: None,
+    };
+    if effect == Effect::default() {
+        return Err(Error::misused(
+            "this fault would do nothing",
+            "no share and no time above zero is given",
+            "give at least one of --loss, --delay, --jitter, --duplicate, --reorder and --corrupt",
+        ));
+    }
+    let (from, to) = (ranges(&args.from), ranges(&args.to));
+    if matches!(*from, [(first, last)] if first == last && from == to) {
+        output::warn("this fault has no effect: a node sends nothing to itself");
+    }
+    faults::add(global, Fault::Effect(FaultRule { from, to, effect }))
+}

@@ -1,0 +1,61 @@
+//! `gossip partition-network`.
+
+use gossip_protocol::NodeRanges;
+
+use crate::cli::args::{self, Nodes};
+use crate::cli::{Error, Global, faults};
+use crate::network::Fault;
+
+pub(crate) const EXAMPLES: &str = "\
+Examples:
+  gossip partition-network 1-8 9-16
+  gossip partition-network 1-4,9 5-8 10-16
+
+Everything between the groups is dropped, both ways. A node in none of them still talks to all,
+and so joins them. `gossip heal-network` takes the partition away.";
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Args {
+    /// Two groups of nodes or more, such as 1-8 9-16
+    #[arg(value_name = "NODES", required = true, num_args = 2.., value_parser = args::nodes)]
+    groups: Vec<Nodes>,
+}
+
+/// Adds a partition.
+pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
+    let groups: Vec<NodeRanges> = args.groups.iter().map(|group| group.0.clone()).collect();
+    if let Some(node) = in_two_groups(&groups) {
+        return Err(Error::misused(
+            "cannot cut the network there",
+            format!("node {node} is in two of the groups"),
+            "name each node once",
+        ));
+    }
+    faults::add(global, Fault::Partition(groups))
+}
+
+/// A node that several groups name.
+fn in_two_groups(groups: &[NodeRanges]) -> Option<u32> {
+    let mut ranges: Vec<(u32, u32)> = groups.iter().flatten().copied().collect();
+    ranges.sort_unstable();
+    ranges.windows(2).find(|pair| pair[1].0 <= pair[0].1).map(|pair| pair[1].0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_is_in_one_group_only() {
+        let cut = |groups: &[&str]| {
+            let groups: Vec<_> = groups.iter().map(|text| args::nodes(text).unwrap().0).collect();
+            in_two_groups(&groups)
+        };
+        assert_eq!(cut(&["1-8", "9-16"]), None);
+        assert_eq!(cut(&["1-4,9", "5-8", "10-16"]), None);
+        assert_eq!(cut(&["1-8", "8-16"]), Some(8));
+        assert_eq!(cut(&["9-16", "1-12"]), Some(9));
+        assert_eq!(cut(&["1-16", "3", "20"]), Some(3));
+        assert_eq!(cut(&["7", "7"]), Some(7));
+    }
+}

@@ -1,0 +1,16 @@
+//! Adds a fault to a network and reports it, for `inject-faults` and `partition-network`.
+
+use super::render::fault_text;
+use super::{Error, Global, output};
+use crate::api;
+use crate::network::{Fault, StateDir};
+
+pub(crate) fn add(global: &Global, fault: Fault) -> Result<(), Error> {
+    let text = format!("{}\n", fault_text::one(&fault));
+    let (faults, deaf) = StateDir::from_env()?.inject_fault(&global.network, fault)?;
+    let faults = fault_text::json(&faults);
+    let document =
+        api::FaultList { network: global.network.clone(), faults, unreached: Some(deaf.clone()) };
+    output::answer(global, &document, &text)?;
+    Error::unless_all_heard(&deaf)
+}

@@ -1,0 +1,48 @@
+//! The message selector and the coverage check of `trace-message` and `wait-message`.
+
+use gossip_sim::analysis::spread::Trace;
+
+use super::Error;
+use super::render::percent;
+use super::render::spread_text::{covered, lacking_line};
+use crate::network::trace::Selector;
+
+pub(crate) fn selector(text: &str) -> Result<Selector, String> {
+    if text == "last" {
+        return Ok(Selector::Last);
+    }
+    text.parse().map(Selector::Id).map_err(|error| format!("{error}; `last` is the newest message"))
+}
+
+/// Fails where fewer nodes have the message than should, and says which do not.
+pub(crate) fn check_coverage(trace: &Trace, expected: f64) -> Result<(), Error> {
+    let coverage = trace.figures.coverage;
+    // One that may have it or not is no proof.
+    let least = coverage.have as f64 / (coverage.nodes + coverage.unknown) as f64;
+    if least >= expected {
+        return Ok(());
+    }
+    let id = trace.id;
+    Err(Error::failed(
+        format!("message {id} has not reached {} of the nodes", percent(expected)),
+        format!("{} have it; {}", covered(coverage), lacking_line(trace)),
+        format!(
+            "`gossip trace-message {id}` shows how it spread; `gossip list-faults` shows what may hold it up"
+        ),
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use gossip_protocol::MessageId;
+
+    use super::*;
+
+    #[test]
+    fn a_message_is_meant_by_its_id_or_as_the_last_one() {
+        assert_eq!(selector("last"), Ok(Selector::Last));
+        assert_eq!(selector("8.1@2"), Ok(Selector::Id(MessageId::new(8, 2, 1))));
+        assert!(selector("8").unwrap_err().contains("looks like 8.1"));
+        assert!(selector("newest").unwrap_err().contains("`last`"));
+    }
+}

@@ -1,0 +1,59 @@
+//! Descriptions of a network that several commands print.
+
+use std::net::SocketAddr;
+
+use gossip_protocol::NodeId;
+use gossip_sim::analysis::spread::NodeState;
+
+use super::render::{count, word};
+use crate::network::query::NodeAnswer;
+use crate::network::{self, Record, Rewiring};
+
+/// `14 of 16 up, 1 down, 1 removed`.
+pub(crate) fn states_text<T>(nodes: &[NodeAnswer<T>]) -> String {
+    let with = |state| nodes.iter().filter(|node| node.state == state).count();
+    let mut text = format!("{} of {} up", with(NodeState::Up), nodes.len());
+    for state in [NodeState::Silent, NodeState::Paused, NodeState::Down, NodeState::Removed] {
+        match with(state) {
+            0 => {}
+            number => text.push_str(&format!(", {number} {}", word(&state))),
+        }
+    }
+    text
+}
+
+pub(crate) fn metrics_addr(record: &Record, node: NodeId) -> Option<SocketAddr> {
+    network::metrics_addr(record.settings.metrics?, node)
+}
+
+/// Where the nodes serve metrics, if they do.
+pub(crate) fn metrics_text(record: &Record) -> Option<String> {
+    let first = metrics_addr(record, NodeId(1))?;
+    Some(format!("http://{first}/metrics for node 1, a port further for each next node"))
+}
+
+/// The first and the last of its nodes' ports.
+pub(crate) fn ports(record: &Record) -> Option<(u16, u16)> {
+    let ports = || record.nodes.iter().map(|node| node.addr.port());
+    Some((ports().min()?, ports().max()?))
+}
+
+/// `7001 to 7016`.
+pub(crate) fn ports_text(record: &Record) -> String {
+    match ports(record) {
+        None => "none".into(),
+        Some((first, last)) if first == last => first.to_string(),
+        Some((first, last)) => format!("{first} to {last}"),
+    }
+}
+
+/// `2 to 4 peers given to each, seed 7`: what they have changes, and old links go a moment later.
+pub(crate) fn rewiring_text(rewiring: &Rewiring) -> String {
+    let Rewiring { min_peers, max_peers, seed } = rewiring;
+    let range = if min_peers == max_peers {
+        count(*min_peers, "peer")
+    } else {
+        format!("{min_peers} to {max_peers} peers")
+    };
+    format!("{range} given to each, seed {seed}")
+}

@@ -1,0 +1,79 @@
+//! Applies a change to one or more nodes and reports the result.
+
+use gossip_protocol::NodeId;
+
+use super::args::{self, Nodes};
+use super::render::nodes_text;
+use super::{Error, Global, output};
+use crate::api::{self, Change, NodeChanged};
+use crate::network::{NodeRecord, StateDir};
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct NodesArgs {
+    /// The numbers of the nodes: 4, 4-6 or 1,3
+    #[arg(value_name = "NODES", value_parser = args::nodes)]
+    nodes: Nodes,
+}
+
+impl NodesArgs {
+    /// The nodes that are meant. Where there may be several, the network must have both ends of each range.
+    fn selected(&self, state: &StateDir, network: &str) -> Result<Vec<NodeId>, Error> {
+        let Nodes(ranges) = &self.nodes;
+        if let [(only, last)] = ranges.as_slice()
+            && only == last
+        {
+            return Ok(vec![NodeId(*only)]);
+        }
+        let record = state.load(network)?;
+        for (first, last) in ranges {
+            record.find(NodeId(*first))?;
+            record.find(NodeId(*last))?;
+        }
+        let is_selected =
+            |node: &NodeId| ranges.iter().any(|(first, last)| (first..=last).contains(&&node.0));
+        Ok(record.nodes.iter().map(|record| record.node).filter(is_selected).collect())
+    }
+}
+
+/// Does something with each node, and says so at once. A failure keeps it from no other node, and is the command's.
+pub(crate) fn each(
+    global: &Global,
+    args: &NodesArgs,
+    act: impl Fn(&StateDir, NodeId) -> Result<(Change, String), Error>,
+) -> Result<(), Error> {
+    let state = StateDir::from_env()?;
+    let nodes = args.selected(&state, &global.network)?;
+    let (mut documents, mut failure) = (Vec::new(), None);
+    for node in &nodes {
+        match act(&state, *node) {
+            Ok((change, _)) if global.json => documents.push(changed(global, *node, change)),
+            Ok((_, text)) => output::result(&text)?,
+            Err(error) if failure.is_none() => failure = Some(error),
+            Err(error) => output::note(&error.on_one_line()),
+        }
+    }
+    match documents.pop() {
+        Some(only) if nodes.len() == 1 => output::json(&only)?,
+        Some(last) => {
+            documents.push(last);
+            output::json(&api::NodesChanged { network: global.network.clone(), nodes: documents })?;
+        }
+        None => {}
+    }
+    failure.map_or(Ok(()), Err)
+}
+
+pub(crate) fn changed(global: &Global, node: NodeId, change: Change) -> NodeChanged {
+    NodeChanged { network: global.network.clone(), node, change }
+}
+
+pub(crate) fn started_json(started: &NodeRecord) -> Change {
+    let NodeRecord { addr, incarnation, process, peers, .. } = started.clone();
+    Change::Started { addr, pid: process.pid, incarnation, peers }
+}
+
+pub(crate) fn started_text(started: &NodeRecord) -> String {
+    let NodeRecord { node, addr, incarnation, peers, .. } = started;
+    let again = if *incarnation > 1 { " again" } else { "" };
+    format!("node {node} runs{again} at {addr}, linked to {}\n", nodes_text(peers))
+}

@@ -1,0 +1,44 @@
+//! Draws networks and messages to files: options, formats and Graphviz.
+
+use gossip_sim::topology::Kind;
+
+use super::render::links_text;
+use crate::network::{NodeRecord, Record};
+use crate::picture::Scene;
+
+mod file;
+mod format;
+mod graphviz;
+mod message_pictures;
+
+pub(crate) use file::PlotFile;
+pub(crate) use format::{Format, default_file, wrong_extension};
+pub(crate) use message_pictures::Pictures;
+
+/// What every picture of a network needs to know of it.
+pub(crate) fn scene(record: &Record) -> Scene {
+    let planned = |node: &NodeRecord| -> Vec<(u32, u32)> {
+        node.peers.iter().map(|peer| (node.node.0, peer.0)).collect()
+    };
+    Scene {
+        kind: links_text(record),
+        // Whether it began as a ring, and was not rewired since.
+        ring: record.kind == Some(Kind::Circular) && record.rewired.is_none(),
+        planned: record.nodes.iter().flat_map(planned).collect(),
+        labels: record.particulars.labels.clone(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::test_record::record;
+    use crate::network::Rewiring;
+
+    #[test]
+    fn a_ring_that_was_rewired_is_called_so() {
+        let rewired = Some(Rewiring { min_peers: 2, max_peers: 4, seed: 7 });
+        assert_eq!(scene(&record()).kind, "circular");
+        assert_eq!(scene(&Record { rewired, ..record() }).kind, "circular, rewired");
+    }
+}

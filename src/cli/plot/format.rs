@@ -1,0 +1,108 @@
+//! Image formats, and the file names that go with them.
+
+use std::path::{Path, PathBuf};
+
+use clap::ValueEnum;
+use serde::Serialize;
+
+use super::graphviz;
+use crate::cli::render::word;
+use crate::cli::{Error, output};
+use crate::picture::{Picture, dot};
+
+/// What a picture is written as.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Format {
+    /// Graphviz' own language
+    #[value(alias = "gv")]
+    Dot,
+    /// A drawing for browsers
+    Svg,
+    /// A drawing in pixels
+    Png,
+    /// The same, with losses
+    #[value(alias = "jpeg")]
+    Jpg,
+    /// The same, in few colours
+    Gif,
+    /// A drawing for printers
+    Pdf,
+    /// The same as PostScript
+    Ps,
+    /// The same to be put into documents
+    Eps,
+}
+
+impl Format {
+    /// The format that a file's extension names, or DOT.
+    pub(crate) fn of(path: &Path) -> Self {
+        Self::named(path).unwrap_or(Self::Dot)
+    }
+
+    fn named(path: &Path) -> Option<Self> {
+        Self::from_str(path.extension()?.to_str()?, true).ok()
+    }
+
+    /// Warns if the extension of `path` suggests other contents.
+    pub(crate) fn warn_if_misnamed(self, path: &Path) {
+        if path.extension().is_some() && Self::named(path) != Some(self) {
+            warn_misnamed(&word(&self), path);
+        }
+    }
+
+    /// Fails where this machine cannot make such pictures.
+    pub(crate) fn check(self) -> Result<(), Error> {
+        if self == Self::Dot {
+            Ok(())
+        } else {
+            graphviz::draw(&dot::empty_graph(), &word(&self)).map(|_| ())
+        }
+    }
+
+    /// The picture in this format.
+    pub(crate) fn draw(self, picture: &Picture) -> Result<Vec<u8>, Error> {
+        let text = dot::to_dot(picture);
+        if self == Self::Dot { Ok(text.into_bytes()) } else { graphviz::draw(&text, &word(&self)) }
+    }
+}
+
+pub(super) fn warn_misnamed(format: &str, path: &Path) {
+    output::warn(&format!("writing {format} to {}, despite its extension", path.display()));
+}
+
+/// The error for a name that would say something else than what is in the file.
+pub(crate) fn wrong_extension(what: &str, path: &Path, extensions: &str) -> Error {
+    Error::misused(
+        format!("cannot write {what} to {}", path.display()),
+        "the ending of a file's name says what is in it, and this one says something else",
+        format!("use a name that ends with one of these: {extensions}"),
+    )
+}
+
+/// The file that is written where none is named.
+pub(crate) fn default_file(network: &str, format: Format) -> PathBuf {
+    PathBuf::from(format!("gossip-{network}.{}", word(&format)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_says_what_is_in_the_file() {
+        let of = |name| Format::of(Path::new(name));
+        for (name, format) in [
+            ("a.svg", Format::Svg),
+            ("a.b/c.PNG", Format::Png),
+            ("a.jpeg", Format::Jpg),
+            ("a.eps", Format::Eps),
+        ] {
+            assert_eq!(of(name), format);
+        }
+        for other in ["a.dot", "a.gv", "svg", "-", "/dev/stdout", ".svg", "a.txt", "a.svg.gz"] {
+            assert_eq!(of(other), Format::Dot, "{other}");
+        }
+        assert_eq!(default_file("ring", Format::Png), Path::new("gossip-ring.png"));
+    }
+}
