@@ -1,8 +1,8 @@
-//! The command line: what may be typed, and which function does it.
+//! The command line: argument definitions and dispatch.
 //!
-//! One file per command. Plain functions from data to text make their output: in the command's
-//! file, or in `render` where several commands show the same. Each failure becomes one [`Error`]
-//! with three parts. No sockets in here.
+//! Each command has a file in `command` that parses its arguments, calls the library and renders
+//! the result. Code that several commands share is in the other modules. Every failure becomes an
+//! [`Error`] that says what happened, why, and what to do next.
 
 use std::ffi::OsString;
 use std::io;
@@ -23,6 +23,7 @@ mod limit_options;
 mod message_options;
 mod network_text;
 mod node_changes;
+mod node_value;
 mod output;
 mod plot;
 mod progress;
@@ -53,7 +54,7 @@ use crate::network::StateDir;
 
 const ABOUT: &str = "Start, watch, break and measure gossip networks on real UDP sockets";
 
-/// The whole command line.
+/// The parsed command line.
 #[derive(Debug, Parser)]
 #[command(name = "gossip", version, propagate_version = true, about = ABOUT)]
 #[command(infer_long_args = true, disable_help_subcommand = true)]
@@ -64,36 +65,36 @@ pub struct Cli {
     command: Command,
 }
 
-/// The options of every command, before or after its name.
+/// Options that every command accepts, before or after its name.
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "Global options")]
 struct GlobalOptions {
-    /// The network meant [default: $GOSSIP_NETWORK, the only running one, or "default"]
+    /// Network to use [default: $GOSSIP_NETWORK, the only running one, or "default"]
     #[arg(long, global = true, value_name = "NAME", value_parser = args::network_name)]
     network: Option<String>,
-    /// Print one JSON document instead of text, errors included
+    /// Print results and errors as JSON
     #[arg(long, global = true)]
     json: bool,
-    /// Say nothing but the answer, and errors
+    /// Print only results and errors
     #[arg(short, global = true)]
     quiet: bool,
 
-    /// Say on stderr which nodes are asked, and how long it takes
+    /// Log node queries and their timing to stderr
     #[arg(short, global = true)]
     verbose: bool,
-    /// Whether to use colours: on terminals, always or never
+    /// When to use colours; auto uses them on terminals
     #[arg(long, global = true, value_name = "auto|always|never", default_value = "auto")]
     color: output::Colour,
 }
 
-/// The part of the command line that every command heeds.
+/// The resolved global options.
 #[derive(Debug)]
 struct Global {
-    /// The network that it is about, or that it starts.
+    /// The network to use or start.
     network: String,
-    /// Whether somebody named it.
+    /// Whether the user named the network explicitly.
     is_named: bool,
-    /// Whether a program reads the answer.
+    /// Whether to print JSON.
     json: bool,
 }
 
@@ -103,79 +104,79 @@ enum Command {
     #[command(after_help = start_network::EXAMPLES)]
     #[command(override_usage = start_network::USAGE)]
     StartNetwork(start_network::Args),
-    /// Show in three lines how each network is
+    /// Summarise the health of each network
     #[command(after_help = status::EXAMPLES)]
     Status,
-    /// Show your networks on this machine; other users' are theirs to see
+    /// List your networks on this machine
     #[command(after_help = list_networks::EXAMPLES)]
     ListNetworks,
-    /// Wait until nodes are up, or no message is under way
+    /// Wait until nodes are up or no message is in flight
     #[command(after_help = wait_network::EXAMPLES)]
     WaitNetwork(wait_network::Args),
-    /// Link the nodes of a network anew, at random
+    /// Replace a network's links with random ones
     #[command(alias = "restructure-network", after_help = rewire_network::EXAMPLES)]
     RewireNetwork(rewire_network::Args),
-    /// Have all nodes spread messages in another way
+    /// Change the broadcast strategy of all nodes
     #[command(after_help = set_strategy::EXAMPLES)]
     SetStrategy(set_strategy::Args),
     /// Stop a network and all its nodes
     #[command(after_help = stop_network::EXAMPLES)]
     StopNetwork,
-    /// Hand a message to one node, for all to get
+    /// Broadcast a message from one node
     #[command(after_help = send_message::EXAMPLES)]
     SendMessage(send_message::Args),
-    /// Show the messages a node holds, and the paths they took
+    /// List a node's messages and the paths they took
     #[command(after_help = get_messages::EXAMPLES)]
     GetMessages(get_messages::Args),
-    /// Wait until nodes have a message
+    /// Wait until a message has reached the nodes
     #[command(after_help = wait_message::EXAMPLES)]
     WaitMessage(wait_message::Args),
-    /// Show how messages spread, and the cost, beside theory
+    /// Show how a message spread and what it cost
     #[command(after_help = trace_message::EXAMPLES)]
     TraceMessage(trace_message::Args),
-    /// Show a network and each of its nodes
+    /// Show a network's settings and nodes
     #[command(after_help = show_network::EXAMPLES)]
     ShowNetwork(show_network::Args),
-    /// Show a node's neighbours, as it sees them, and theirs
+    /// List a node's neighbours
     #[command(after_help = list_peers::EXAMPLES)]
     ListPeers(list_peers::Args),
-    /// Show what happens at every node, as it happens
+    /// Stream events from all nodes
     #[command(after_help = watch_network::EXAMPLES)]
     WatchNetwork(event_stream::Filter),
-    /// Draw a network as it is now
+    /// Draw a network's current overlay
     #[command(after_help = plot_network::EXAMPLES)]
     PlotNetwork(plot_network::Args),
-    /// Add a node to a network that runs
+    /// Add a node to a running network
     #[command(after_help = add_node::EXAMPLES)]
     AddNode(add_node::Args),
-    /// Tell nodes to leave their network
+    /// Shut down nodes gracefully
     #[command(after_help = remove_node::EXAMPLES)]
     RemoveNode(node_changes::NodesArgs),
-    /// Bring back nodes that were removed or died
+    /// Restart nodes that were removed or crashed
     #[command(after_help = start_node::EXAMPLES)]
     StartNode(node_changes::NodesArgs),
-    /// End nodes at once, as a crash would
+    /// Kill nodes to simulate a crash
     #[command(after_help = kill_node::EXAMPLES)]
     KillNode(node_changes::NodesArgs),
-    /// Stop nodes where they are
+    /// Suspend nodes
     #[command(after_help = pause_node::EXAMPLES)]
     PauseNode(node_changes::NodesArgs),
-    /// Let paused nodes go on
+    /// Resume paused nodes
     #[command(after_help = resume_node::EXAMPLES)]
     ResumeNode(node_changes::NodesArgs),
-    /// Have nodes lose, delay, double, reorder or corrupt what they send
+    /// Drop, delay, duplicate, reorder or corrupt datagrams
     #[command(after_help = inject_faults::EXAMPLES)]
     InjectFaults(inject_faults::Args),
-    /// Cut a network into groups that hear nothing of each other
+    /// Split a network into isolated groups
     #[command(after_help = partition_network::EXAMPLES)]
     PartitionNetwork(partition_network::Args),
-    /// Show the faults that are in force
+    /// List the active faults
     #[command(after_help = list_faults::EXAMPLES)]
     ListFaults,
-    /// Take faults away, partitions and others: all, or one
+    /// Remove one or all faults and partitions
     #[command(after_help = heal_network::EXAMPLES)]
     HealNetwork(heal_network::Args),
-    /// Let messages spread through a simulated network, and measure how
+    /// Simulate a network and measure how messages spread
     #[command(after_help = simulate::EXAMPLES)]
     #[command(override_usage = simulate::USAGE)]
     Simulate(simulate::Args),
@@ -183,32 +184,32 @@ enum Command {
     #[command(after_help = compare_strategies::EXAMPLES)]
     #[command(override_usage = compare_strategies::USAGE)]
     CompareStrategies(compare_strategies::Args),
-    /// Run what a file describes, and leave tables and a page
+    /// Run an experiment file and write tables and a report
     #[command(after_help = run_experiment::EXAMPLES)]
     RunExperiment(run_experiment::Args),
-    /// Put together the results that parts of an experiment left
+    /// Merge the results of an experiment's shards
     #[command(after_help = merge_results::EXAMPLES)]
     MergeResults(merge_results::Args),
-    /// Set what a node brings into aggregations
+    /// Set a node's input value for aggregation
     #[command(after_help = set_value::EXAMPLES)]
     SetValue(set_value::Args),
-    /// Have all nodes compute a figure over their values
+    /// Compute an aggregate over all node values
     #[command(after_help = aggregate_network::EXAMPLES)]
     #[command(mut_args(aggregate_network::only_simulated))]
     AggregateNetwork(aggregate_network::Args),
-    /// Run one node in the foreground, by hand
+    /// Run a single node in the foreground
     #[command(after_help = run_node::EXAMPLES)]
     RunNode(run_node::Args),
-    /// Make a key file for the nodes of one network
+    /// Generate a key file for a network
     #[command(after_help = new_key::EXAMPLES)]
     NewKey(new_key::Args),
-    /// Have a shell complete commands, options, nodes, networks and messages
+    /// Generate a shell completion script
     #[command(after_help = completions::EXAMPLES)]
     Completions(completions::Args),
-    /// Write a man page for each command
+    /// Generate man pages
     #[command(after_help = man_pages::EXAMPLES)]
     Man(man_pages::Args),
-    /// Show how a command is used, or a page on what several share
+    /// Show help for a command or topic
     #[command(after_help = help::HELP_EXAMPLES)]
     Help(help::Args),
 }
@@ -217,13 +218,13 @@ enum Command {
 ///
 /// # Errors
 ///
-/// Those of clap, which may also be the help that was asked for.
+/// Returns clap's error if the arguments are invalid, or if they ask for help or the version.
 pub fn parse(arguments: &[OsString]) -> Result<Cli, clap::Error> {
     help::parse(arguments)
 }
 
-/// The error for a text of `send-message` that begins with a dash, where clap did not understand the command
-/// line: it may know a part of the word, and advise something else, or take `-hello` for `-h`.
+/// The error for a `send-message` text that starts with a dash. Clap would suggest an unrelated
+/// option, or parse `-hello` as `-h`.
 fn dashed_text(arguments: &[OsString]) -> Option<Error> {
     let words = arguments.iter().filter_map(|word| word.to_str()).take_while(|word| *word != "--");
     let words = words.skip_while(|word| *word != "send-message");
@@ -231,7 +232,7 @@ fn dashed_text(arguments: &[OsString]) -> Option<Error> {
     all.build();
     let options: Vec<_> = all.find_subcommand("send-message")?.get_arguments().collect();
     let is_option = |word: &str| match word.strip_prefix("--") {
-        // An option may be cut short.
+        // Options may be abbreviated.
         Some(name) => options.iter().filter_map(|one| one.get_long()).any(|long| {
             name.split('=').next().is_some_and(|name| !name.is_empty() && long.starts_with(name))
         }),
@@ -245,25 +246,25 @@ fn dashed_text(arguments: &[OsString]) -> Option<Error> {
     let text = words.skip(1).find(is_text)?;
     Some(Error::misused(
         format!("send-message has no option {text}"),
-        "a word that begins with a dash is taken for an option",
-        "to send it as a text, put `--` before it; `gossip send-message --help` lists the options",
+        "an argument that starts with a dash is parsed as an option",
+        "to send it as text, put `--` before it; `gossip send-message --help` lists the options",
     ))
 }
 
-/// The error for a command line that clap did not understand; `None` where it only has something to show.
+/// Converts a clap error; `None` if it is only help or the version.
 #[must_use]
 pub fn misuse(found: &clap::Error, arguments: &[OsString]) -> Option<Error> {
     dashed_text(arguments).or_else(|| Error::of_parser(found, &help::command(), arguments))
 }
 
-/// Whether a program reads what this one says, as far as the words tell: they may mean nothing.
+/// Whether the arguments contain `--json`. Works even if they do not parse.
 #[must_use]
 pub fn is_for_programs(arguments: &[OsString]) -> bool {
     let words = arguments.iter().filter_map(|word| word.to_str()).take_while(|word| *word != "--");
     words.into_iter().any(|word| word.len() > 2 && "--json".starts_with(word))
 }
 
-/// Says that the help or the version could not be written, unless only its reader left.
+/// Reports that the help or version could not be written. A broken pipe is not an error.
 #[must_use]
 pub fn unwritten(error: &io::Error) -> ExitCode {
     let error = Error::output(error);
@@ -271,17 +272,17 @@ pub fn unwritten(error: &io::Error) -> ExitCode {
     error.exit_code()
 }
 
-/// What `-V` says, after any command: they are one program.
+/// The output of `-V`, which is the same for every command.
 #[must_use]
 pub fn version() -> String {
     format!("gossip {}\n", env!("CARGO_PKG_VERSION"))
 }
 
-/// Does what the command line says.
+/// Runs the command.
 ///
 /// # Errors
 ///
-/// [`Error`], ready to be printed. It tells of changes that the command made before it failed.
+/// Returns a printable [`Error`], which mentions any changes made before the failure.
 pub fn run(cli: &Cli) -> Result<(), Error> {
     interrupt::keep_ignored();
     let GlobalOptions { network, json, quiet, verbose, color } = &cli.global;
@@ -295,7 +296,7 @@ pub fn run(cli: &Cli) -> Result<(), Error> {
     if *verbose && cli.command.needs_a_network() {
         let directory = StateDir::from_env()?.directory(&global.network)?;
         output::detail(|| {
-            format!("network {} is remembered in {}", global.network, directory.display())
+            format!("network {} has its state in {}", global.network, directory.display())
         });
     }
     if cli.command.uses_nodes(&global)
@@ -303,7 +304,7 @@ pub fn run(cli: &Cli) -> Result<(), Error> {
     {
         return Err(old.unusable());
     }
-    let done = carry_out(&cli.command, &global);
+    let done = dispatch(&cli.command, &global);
     output::detail(|| {
         format!("the command took {}", render::time_text::span(clock::monotonic().since(began)))
     });
@@ -325,7 +326,7 @@ impl Command {
         }
     }
 
-    /// Whether it is about a network that runs.
+    /// Whether it requires a running network.
     fn needs_a_network(&self) -> bool {
         match self {
             Self::AggregateNetwork(args) => !args.is_simulated(),
@@ -346,7 +347,7 @@ impl Command {
     }
 }
 
-fn carry_out(command: &Command, global: &Global) -> Result<(), Error> {
+fn dispatch(command: &Command, global: &Global) -> Result<(), Error> {
     match command {
         Command::StartNetwork(args) => start_network::run(global, args),
         Command::StopNetwork => stop_network::run(global),
@@ -387,14 +388,15 @@ fn carry_out(command: &Command, global: &Global) -> Result<(), Error> {
     }
 }
 
-/// Has a panic written as one line: a backtrace is of no use to a user.
+/// Installs a panic hook that prints one line and no backtrace.
 pub fn write_panics_on_one_line() {
     std::panic::set_hook(Box::new(|panic| {
         let payload = panic.payload();
         let owned = payload.downcast_ref::<String>().map(String::as_str);
-        let text = owned.or_else(|| payload.downcast_ref::<&str>().copied()).unwrap_or("no words");
+        let text =
+            owned.or_else(|| payload.downcast_ref::<&str>().copied()).unwrap_or("no message");
         let place = panic.location().map(ToString::to_string).unwrap_or_default();
-        output::error(&format!("error: a bug in gossip itself, at {place}: {text}"));
+        output::error(&format!("error: internal error (a bug in gossip) at {place}: {text}"));
     }));
 }
 

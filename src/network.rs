@@ -1,6 +1,8 @@
-//! Networks of processes on this machine: launch, find, stop; the state directory.
+//! Starts, finds, queries and stops networks of node processes on this machine.
 //!
-//! No protocol in here, and no terminal text: errors are typed, and `cli` words them.
+//! A [`StateDir`] holds one [`Record`] per network and has the methods that change networks. Use
+//! [`Record::connect`] to talk to a node. Errors are typed; the command line adds their
+//! explanations.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -47,181 +49,182 @@ use state::place;
 pub use state::place::Elsewhere;
 pub use state::{NAME_CHARS_MAX, RECORD_VERSION};
 
-/// How long a command waits for a node's answer.
+/// The timeout for a request to a node's control port.
 pub const CONTROL_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The answer of a spawned `gossip run-node --launched` on its standard output (bincode, whole),
-/// before it closes it. On its standard input it reads `runtime::Options`, and the address for its metrics, if any.
+/// The startup result of a `gossip run-node --launched` process. The process reads
+/// `runtime::Options` and an optional metrics address from stdin, writes this value to stdout as
+/// bincode, and closes stdout.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Started {
-    /// Both sockets are bound and the loop runs.
+    /// Both sockets are bound and the event loop is running.
     Ready,
-    /// A port is taken.
+    /// The address is already in use.
     PortTaken(SocketAddr),
-    /// Anything else, in words.
+    /// Startup failed for another reason.
     Failed(String),
-    /// It cannot serve metrics, for this reason.
+    /// The metrics endpoint could not be started, for this reason.
     NoMetrics(String),
 }
 
-/// What `start-network` was asked for.
+/// The parameters of [`StateDir::start`].
 #[derive(Clone, Debug)]
 pub struct StartSpec {
     /// The network's name.
     pub name: String,
     /// The kind of topology.
     pub kind: Kind,
-    /// Its nodes and links.
+    /// The nodes and links.
     pub graph: Graph,
-    /// What else a file says of them.
+    /// Node labels and link properties from a topology file.
     pub particulars: Particulars,
-    /// Node N owns port origin + N.
+    /// Node N uses port `ports_origin + N`.
     pub ports_origin: u16,
-    /// Where all randomness comes from.
+    /// The seed from which the nodes' RNG seeds are derived.
     pub seed: u64,
-    /// The binary to execute; it must understand `run-node --launched`.
+    /// The executable for nodes. It must support `run-node --launched`.
     pub program: PathBuf,
-    /// What its nodes may use, and when they act.
+    /// The settings of all nodes.
     pub settings: Settings,
 }
 
-/// What all nodes of a network may use, and when they act.
+/// Settings shared by all nodes of a network.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Settings {
-    /// Their limits. The launcher raises the one on neighbours for a node that begins with more.
+    /// Resource limits. The neighbour limit is raised for a node that starts with more neighbours.
     pub limits: Limits,
-    /// Their intervals.
+    /// Protocol intervals and timeouts.
     pub timing: Timing,
-    /// How they spread messages.
+    /// The broadcast strategy and its options.
     pub spreading: Spreading,
-    /// Node N serves metrics at this address, N ports further on.
+    /// The base address for metrics: node N listens on its port plus N.
     #[serde(default)]
     pub metrics: Option<SocketAddr>,
 }
 
-/// Where a node serves metrics; `None` where there is no such port.
+/// Returns a node's metrics address, or `None` if the port would exceed 65535.
 #[must_use]
 pub fn metrics_addr(origin: SocketAddr, node: NodeId) -> Option<SocketAddr> {
     Some(SocketAddr::new(origin.ip(), origin.port().checked_add(node.0.try_into().ok()?)?))
 }
 
-/// A network as the state directory remembers it: `<state>/<name>/network.json`.
+/// The stored description of a network: `network.json` in its state directory.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Record {
     /// The version of this file's format.
     pub version: u32,
     /// The network's name.
     pub name: String,
-    /// How its topology was made; `None` where nodes were started by hand.
+    /// The kind of topology; `None` if the nodes were started manually.
     pub kind: Option<Kind>,
     /// The seed of its topology and of its nodes.
     pub seed: u64,
-    /// What a file says of its nodes and links, where its topology comes from one.
+    /// Node labels and link properties, if the topology came from a file.
     #[serde(default)]
     pub particulars: Particulars,
-    /// Its secret.
+    /// The shared secret key.
     pub key: Key,
-    /// Node N owns port origin + N.
+    /// Node N uses port `ports_origin + N`.
     pub ports_origin: u16,
-    /// When it was started: nanoseconds since the Unix epoch.
+    /// The start time, in nanoseconds since the Unix epoch.
     pub started_at: u64,
-    /// The boot and pid namespace it runs in: numbers of processes mean nothing beyond them.
+    /// Identifies the boot and pid namespace in which the recorded pids are valid.
     pub place: String,
-    /// The host it was started on, as that calls itself.
+    /// The name of the host on which the network was started.
     pub host: String,
-    /// What its nodes may use, also those that are started later.
+    /// The settings of all nodes, including those started later.
     pub settings: Settings,
-    /// Its links were chosen anew since it was started, this way.
+    /// The most recent rewiring, if any.
     #[serde(default)]
     pub rewired: Option<Rewiring>,
-    /// The faults in force, also for nodes that are started later.
+    /// The active faults, which also apply to nodes started later.
     #[serde(default)]
     pub faults: Vec<Fault>,
-    /// What was the matter with it, and when.
+    /// Past and current faults, outages and strategies.
     #[serde(default)]
     pub history: History,
-    /// Its nodes, by number.
+    /// The nodes, sorted by id.
     pub nodes: Vec<NodeRecord>,
 }
 
-/// How the links of a network were chosen anew.
+/// The parameters with which a network was rewired.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Rewiring {
-    /// The fewest neighbours of a node.
+    /// The minimum number of neighbours assigned to a node.
     pub min_peers: u32,
-    /// The most.
+    /// The maximum number of neighbours assigned to a node.
     pub max_peers: u32,
-    /// The seed of the choice.
+    /// The seed of the random graph.
     pub seed: u64,
 }
 
 /// One node of a [`Record`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct NodeRecord {
-    /// Its number.
+    /// The id.
     pub node: NodeId,
     /// Its UDP address.
     pub addr: SocketAddr,
-    /// Which start of it this is.
+    /// The incarnation, which increases with each restart.
     pub incarnation: Incarnation,
     /// Its process.
     pub process: ProcessId,
-    /// It was removed, and not started again since.
+    /// Whether the node was removed and has not been restarted.
     pub removed: bool,
-    /// The neighbours it was started with, or told to have since.
+    /// The neighbours assigned at startup or by a later command.
     pub peers: Vec<NodeId>,
 }
 
-/// A process, told apart from any later one with the same number.
+/// Identifies a process even if its pid is later reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProcessId {
-    /// Its number.
+    /// The pid.
     pub pid: u32,
     /// When it started, in clock ticks since the boot.
     pub started: u64,
 }
 
-/// Where networks are remembered: `$XDG_STATE_HOME/gossip`, or `~/.local/state/gossip`.
+/// The state directory: `$XDG_STATE_HOME/gossip`, or `~/.local/state/gossip`.
 #[derive(Clone, Debug)]
 pub struct StateDir(PathBuf);
 
-/// How far a start or a stop has come.
+/// The progress of starting or stopping a network.
 #[derive(Clone, Copy, Debug)]
 pub struct Progress {
-    /// Nodes that answer, or that are gone.
+    /// The number of nodes started or stopped so far.
     pub done: u32,
-    /// Nodes in all.
+    /// The total number of nodes.
     pub total: u32,
 }
 
-/// A network's name, and its record if that can be understood.
+/// A network's name, with its record or the error from reading it.
 pub type Listed = (String, Result<Record, Error>);
 
-/// What became of the nodes of a stopped network.
+/// The outcome of [`StateDir::stop`] for each node.
 #[derive(Clone, Debug, Default)]
 pub struct StopReport {
-    /// Ended when asked.
+    /// Nodes that exited on request.
     pub asked: Vec<NodeId>,
-    /// Had to be signalled.
+    /// Nodes that had to be terminated by a signal.
     pub signalled: Vec<NodeId>,
-    /// Were gone already.
+    /// Nodes that had already exited.
     pub gone: Vec<NodeId>,
-    /// Could not be ended.
+    /// Nodes that could not be terminated.
     pub left: Vec<NodeId>,
 }
 
 impl StateDir {
-    /// The directory that the environment names. Creates nothing.
+    /// Locates the state directory from the environment, without creating it.
     ///
     /// # Errors
     ///
-    /// If neither `XDG_STATE_HOME` nor `HOME` names an absolute directory.
+    /// Fails if neither `XDG_STATE_HOME` nor `HOME` is an absolute path.
     pub fn from_env() -> Result<Self, Error> {
         let variable = |name| std::env::var_os(name).map(PathBuf::from);
         Self::from_variables(variable("XDG_STATE_HOME"), variable("HOME"))
     }
 
-    /// A directory of one's own choice.
+    /// Uses `path` as the state directory.
     #[must_use]
     pub fn at(path: &Path) -> Self {
         Self(path.to_owned())
@@ -231,13 +234,13 @@ impl StateDir {
         &self.0
     }
 
-    /// Starts a network; returns when every node answers. On failure, or when `interrupted`
-    /// becomes true, nothing is left running, and nothing of the state.
+    /// Starts a network and waits until every node responds. On failure, or if `interrupted`
+    /// becomes true, all started processes and the state are removed.
     ///
     /// # Errors
     ///
-    /// All that can be known beforehand (ports, limits of the system, a network of the
-    /// same name) is found before anything is started.
+    /// Fails if a port is in use, a system limit is too low or a network with this name is running;
+    /// these are checked before any process starts. Also fails if a node does not start.
     pub fn start(
         &self,
         spec: &StartSpec,
@@ -277,25 +280,25 @@ impl StateDir {
                 nodes,
                 ..Record::new(&spec.name, key)
             };
-            // Before any node confirms, so that `stop` finds them all if something fails from here on.
+            // Write the record before any node confirms, so that `stop` can find them all.
             dir.write(&record)?;
             launcher.confirm(&record.nodes, &key)?;
-            children.let_go();
+            children.release();
             Ok(record)
         });
         if started.is_err() {
-            // A person needs to know why the start failed, not what came after.
+            // Report why the start failed, not a later cleanup error.
             let _ = dir.remove(&lock);
         }
         started
     }
 
-    /// The record of a network that runs. State whose processes are all gone is cleaned up and
-    /// reported as not running.
+    /// Loads the record of a running network. If all its processes have exited, removes the stale
+    /// state.
     ///
     /// # Errors
     ///
-    /// If it does not run, or its state cannot be read.
+    /// Fails if the network is not running or its state cannot be read.
     pub fn load(&self, name: &str) -> Result<Record, Error> {
         let dir = self.network(name)?;
         match dir.read()? {
@@ -303,23 +306,23 @@ impl StateDir {
             Some(_) => {}
             None => return Err(dir.not_running()),
         }
-        // With the lock held, to be sure; where another command has it, cleaning up can wait.
+        // Check again under the lock. If another command holds it, leave the cleanup for later.
         if let Ok(lock) = dir.lock(Duration::ZERO, &|| false) {
             match dir.read()? {
                 Some(record) if record.any_up() => return Ok(record),
-                // Where it cannot be cleaned up, it is gone all the same.
+                // The network is not running even if the cleanup fails.
                 _ => drop(dir.remove(&lock)),
             }
         }
         Err(dir.not_running())
     }
 
-    /// The names of networks that run, or whose state cannot be understood. Cleans nothing up, so that the next command can
-    /// tell a network that has ended from one that never was.
+    /// Returns the names of networks that are running or have unreadable state. Keeps stale state,
+    /// so that a later command can distinguish a network that exited from one that never existed.
     ///
     /// # Errors
     ///
-    /// If the directory cannot be read.
+    /// Fails if the state directory cannot be read.
     pub fn running(&self) -> Result<Vec<String>, Error> {
         let mut names = self.names()?;
         names.retain(|name| match self.network(name).and_then(|dir| dir.read()) {
@@ -329,11 +332,11 @@ impl StateDir {
         Ok(names)
     }
 
-    /// All networks that run, by name, and those whose state cannot be understood.
+    /// Lists the networks that are running or have unreadable state, sorted by name.
     ///
     /// # Errors
     ///
-    /// If the directory cannot be read.
+    /// Fails if the state directory cannot be read.
     pub fn list(&self) -> Result<Vec<Listed>, Error> {
         let mut networks = Vec::new();
         for name in self.names()? {
@@ -347,22 +350,22 @@ impl StateDir {
 }
 
 impl Record {
-    /// A node in any state.
+    /// Finds a node in any state.
     ///
     /// # Errors
     ///
-    /// If there is none of this number.
+    /// Fails if the node does not exist.
     pub fn find(&self, node: NodeId) -> Result<&NodeRecord, Error> {
         let found = self.nodes.iter().find(|record| record.node == node);
         let known = || Some((self.nodes.first()?.node, self.nodes.last()?.node));
         found.ok_or_else(|| Error::UnknownNode(node, known()))
     }
 
-    /// A node that is up.
+    /// Finds a node whose process exists.
     ///
     /// # Errors
     ///
-    /// If there is none of this number, or it was removed, or is down.
+    /// Fails if the node does not exist, was removed or is down.
     pub fn find_up(&self, node: NodeId) -> Result<&NodeRecord, Error> {
         let found = self.find(node)?;
         match (found.removed, self.is_up(found)) {
@@ -372,14 +375,14 @@ impl Record {
         }
     }
 
-    /// A connection to a node's control port; checks that the node exists and runs.
+    /// Connects to a node's control port.
     ///
     /// # Errors
     ///
-    /// As [`Record::find_up`], and if it is paused or does not answer as it should.
+    /// Fails like [`Record::find_up`], and if the node is paused or the handshake fails.
     pub fn connect(&self, node: NodeId) -> Result<Client, Error> {
         let found = self.find_up(node)?;
-        // The system would accept the connection for it, and nobody answer.
+        // The kernel would accept the connection, but nothing would respond.
         if found.process.is_stopped() {
             return Err(Error::NodePaused(node));
         }
@@ -388,30 +391,30 @@ impl Record {
             .map_err(|source| Error::Control(node, source))
     }
 
-    /// Whether the node's process is there.
+    /// Whether the node's process exists.
     #[must_use]
     pub fn is_up(&self, node: &NodeRecord) -> bool {
         node.process.is_alive()
     }
 
-    /// Whether the node's process is there and stopped, so that it answers nothing.
+    /// Whether the node's process exists and is suspended.
     #[must_use]
     pub fn is_paused(&self, node: &NodeRecord) -> bool {
         self.is_up(node) && node.process.is_stopped()
     }
 
-    /// Whether the node can be expected to answer.
+    /// Whether the node is up and neither removed nor paused.
     #[must_use]
     pub fn is_running(&self, node: &NodeRecord) -> bool {
         self.is_up(node) && !node.removed && !node.process.is_stopped()
     }
 
-    /// Whether any node's process is there.
+    /// Whether any node's process exists.
     pub(crate) fn any_up(&self) -> bool {
         self.nodes.iter().any(|node| self.is_up(node))
     }
 
-    /// What is remembered of a network that begins now, and whose nodes are started by hand.
+    /// The record of a new, empty network of manually started nodes.
     fn new(name: &str, key: Key) -> Self {
         Self {
             version: RECORD_VERSION,
@@ -446,8 +449,7 @@ impl Progress {
     }
 }
 
-/// Two networks of one name cannot be. A record that cannot be understood may be of one that
-/// runs, so it is in the way too.
+/// Fails if the name is in use. An unreadable record counts, because its network may be running.
 fn refuse_running(dir: &state::NetworkDir) -> Result<(), Error> {
     let Some(record) = dir.read()? else { return Ok(()) };
     let up = record.nodes.iter().filter(|node| record.is_up(node)).count();

@@ -1,7 +1,6 @@
-//! `watch-network`: what happens at every node, as it happens, until somebody has seen enough.
+//! Streams the events of all nodes, for `watch-network` and `start-network --foreground`.
 //!
-//! The nodes push their events. Which nodes there are, the network's record says, whose changes
-//! the system tells of; so nothing here asks again and again.
+//! Nothing is polled: nodes push their events, and inotify reports changes to the network's record.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,40 +23,41 @@ mod follow;
 mod history;
 mod reorder;
 
-use follow::Told;
+use follow::Update;
 pub(crate) use follow::yield_to_nodes;
 
-/// How many events may wait to be written. Further ones are lost, and counted.
+/// The capacity of the event queue. Further events are dropped and counted.
 const WAITING_MAX: usize = 16_384;
 /// About how many bytes are written at once.
 const BATCH_BYTES: usize = 512 << 10;
-/// How long the line of an event is, about, without the text of a message.
+/// The approximate length of an event line without its message text.
 const LINE_BYTES: usize = 60;
-/// How long to let lines gather before the next are written.
+/// How long lines accumulate between writes.
 const PAUSE: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Default, clap::Args)]
 pub(crate) struct Filter {
-    /// End after this many events
+    /// Exit after COUNT events
     #[arg(short = 'n', long, value_name = "COUNT")]
     #[arg(value_parser = clap::value_parser!(u64).range(1..))]
     count: Option<u64>,
 
-    /// Only what happens at these nodes: 4, 4-6 or 1,3
+    /// Show only events at these nodes, such as 4, 4-6 or 1,3
     #[arg(long, value_name = "NODES", value_parser = args::nodes)]
     node: Option<Nodes>,
 
-    /// Only what happens to this message
+    /// Show only events about this message
     #[arg(long, value_name = "ID")]
     message: Option<MessageId>,
 
-    /// Only events of these kinds, with commas between them
+    /// Show only these kinds of event, comma-separated
     #[arg(long, value_name = "KIND", value_delimiter = ',')]
     kind: Vec<Kind>,
 }
 
 impl Filter {
-    /// Whether a line passes all filters. Faults concern every node, and lost events may have been of any kind.
+    /// Whether a line passes all filters. Faults concern every node, and lost events may have been
+    /// of any kind.
     fn shows(&self, line: &Line) -> bool {
         let is_there = self.node.as_ref().zip(line.node).is_none_or(|(Nodes(ranges), node)| {
             ranges.iter().any(|(first, last)| (*first..=*last).contains(&node.0))
@@ -69,7 +69,8 @@ impl Filter {
             | Happened::MessageStuck { id, .. } => id,
             _ => "",
         };
-        // `8.1` stands for `8.1@2`, too: nobody knows the incarnation of a node that is run by hand.
+        // `8.1` stands for `8.1@2`, too: nobody knows the incarnation of a node that is run by
+        // hand.
         let is_meant = |wanted: String| id == wanted || id.starts_with(&(wanted + "@"));
         is_there
             && self.message.is_none_or(|wanted| is_meant(wanted.to_string()))
@@ -77,9 +78,8 @@ impl Filter {
     }
 }
 
-/// Shows events until a signal comes, until there were enough of them, until nobody reads any
-/// more, or until no node is left. `ready` says, of the number of nodes, that all of those that
-/// run are heard from now on.
+/// Prints events until a signal arrives, the count is reached, stdout is closed or no node is left.
+/// `ready` formats the note printed once all running nodes are subscribed to, given their number.
 pub(crate) fn watch(
     global: &Global,
     interrupt: &Interrupt,
@@ -87,8 +87,8 @@ pub(crate) fn watch(
     ready: &dyn Fn(u64) -> String,
 ) -> Result<(), Error> {
     let state = StateDir::from_env()?;
-    // First the changes, then the record: so none is missed in between.
-    // Without news of it, nodes that come later are met by what others say of them.
+    // Watch before loading the record, so that no change is missed. If a notification is lost, new
+    // nodes are still discovered through their neighbours' events.
     let mut changes = state.changes(&global.network)?;
     let changes = interrupt::notices("changes", move || changes.wait());
     let record = state.load(&global.network)?;
@@ -98,7 +98,7 @@ pub(crate) fn watch(
     if expected == 0 {
         return Err(query::QueryError::no_response(&record).into());
     }
-    let (tell, told) = bounded(WAITING_MAX);
+    let (sender, updates) = bounded(WAITING_MAX);
     let mut watch = Watch {
         global,
         ready,
@@ -111,7 +111,7 @@ pub(crate) fn watch(
         },
         waiting: Vec::new(),
         troubles: record.history.troubles.clone(),
-        tell,
+        sender,
         followed: BTreeMap::new(),
         left: filter.count.unwrap_or(u64::MAX),
         expected,
@@ -119,7 +119,7 @@ pub(crate) fn watch(
         stranger: false,
     };
     watch.follow(record)?;
-    watch.until_over(&state, &told, [&changes, &reader_left], interrupt)
+    watch.until_over(&state, &updates, [&changes, &reader_left], interrupt)
 }
 
 struct Watch<'a> {
@@ -131,8 +131,8 @@ struct Watch<'a> {
     waiting: Vec<Line>,
     /// The network's history, as it was last seen.
     troubles: Vec<Trouble>,
-    /// The channel that each follower tells into.
-    tell: Sender<(NodeId, Told)>,
+    /// The channel that all follower threads send to.
+    sender: Sender<(NodeId, Update)>,
     /// The nodes that are followed.
     followed: BTreeMap<NodeId, ProcessId>,
     /// How many more events to show.
@@ -141,7 +141,7 @@ struct Watch<'a> {
     expected: usize,
     /// How many of them did.
     joined: u64,
-    /// A node was heard of that is not followed.
+    /// An event mentioned a node that is not followed.
     stranger: bool,
 }
 
@@ -149,21 +149,21 @@ impl Watch<'_> {
     fn until_over(
         &mut self,
         state: &StateDir,
-        told: &Receiver<(NodeId, Told)>,
+        updates: &Receiver<(NodeId, Update)>,
         [changes, reader_left]: [&Receiver<()>; 2],
         interrupt: &Interrupt,
     ) -> Result<(), Error> {
-        // While a pause runs, all that is told gathers: few large writes do.
+        // Events accumulate during a pause, so that writes are few and large.
         let (mut pause, no_pause, nothing) = (None, never(), never());
         loop {
             select! {
                 recv(interrupt.signals) -> _ => {}
                 recv(reader_left) -> _ => return Ok(()),
                 recv(changes) -> _ => self.look_for_nodes(state)?,
-                recv(if pause.is_none() { told } else { &nothing }) -> first => self.take(first),
+                recv(if pause.is_none() { updates } else { &nothing }) -> first => self.take(first),
                 recv(pause.as_ref().unwrap_or(&no_pause)) -> _ => {
                     pause = None;
-                    self.take(told.try_iter());
+                    self.take(updates.try_iter());
                     self.show(clock::now().wall, interrupt)?;
                 }
             }
@@ -177,8 +177,8 @@ impl Watch<'_> {
                 pause = Some(after(PAUSE));
             }
         }
-        // What has come by now, in as many batches as that takes.
-        let mut rest = told.try_iter().take(told.len()).peekable();
+        // Drain the events that are already queued.
+        let mut rest = updates.try_iter().take(updates.len()).peekable();
         while rest.peek().is_some() {
             self.take(&mut rest);
         }
@@ -195,22 +195,22 @@ impl Watch<'_> {
         let record = Arc::new(record);
         for node in record.nodes.iter().filter(|node| record.is_running(node)) {
             if self.followed.get(&node.node) != Some(&node.process) {
-                follow::start(&record, node, &self.tell)?;
+                follow::start(&record, node, &self.sender)?;
                 self.followed.insert(node.node, node.process);
             }
         }
         Ok(())
     }
 
-    /// Takes in what was told, up to about a batch's size.
-    fn take(&mut self, told: impl IntoIterator<Item = (NodeId, Told)>) {
+    /// Queues lines for updates, up to about one batch.
+    fn take(&mut self, updates: impl IntoIterator<Item = (NodeId, Update)>) {
         let (begins, mut bytes) = (self.expected > 0, 0);
-        for (node, told) in told {
+        for (node, update) in updates {
             bytes += LINE_BYTES;
-            if let Told::Event { event, .. } = &told {
+            if let Update::Event { event, .. } = &update {
                 bytes += event.payload().len();
             }
-            let line = self.line(node, &told);
+            let line = self.line(node, &update);
             self.waiting.extend(line);
             if bytes >= BATCH_BYTES {
                 break;
@@ -224,7 +224,7 @@ impl Watch<'_> {
     /// Writes the lines that are due at this time.
     fn show(&mut self, now: Wall, interrupt: &Interrupt) -> Result<(), Error> {
         let mut text = String::new();
-        for line in reorder::ripe(&mut self.waiting, now) {
+        for line in reorder::due(&mut self.waiting, now) {
             if self.left > 0 && self.filter.shows(&line) {
                 let is_remark =
                     matches!(line.what, Happened::Joined | Happened::Gone | Happened::Lost { .. });
@@ -235,23 +235,23 @@ impl Watch<'_> {
         output::result_until(&text, interrupt)
     }
 
-    /// Takes note of what was told, and gives the line that shows it.
-    fn line(&mut self, node: NodeId, told: &Told) -> Option<Line> {
-        Some(match told {
-            Told::Followed(_) if self.expected > 0 => {
+    /// Applies an update and returns its line, if any.
+    fn line(&mut self, node: NodeId, update: &Update) -> Option<Line> {
+        Some(match update {
+            Update::Followed(_) if self.expected > 0 => {
                 self.expected -= 1;
                 self.joined += 1;
                 return None;
             }
-            Told::Followed(at) => Line::new(*at, node, Happened::Joined, "joined"),
-            Told::Gone(process, at) => {
+            Update::Followed(at) => Line::new(*at, node, Happened::Joined, "joined"),
+            Update::Gone(process, at) => {
                 self.expected = self.expected.saturating_sub(1);
                 // It may have been started again, and be followed anew.
                 self.followed.retain(|other, life| *other != node || life != process);
                 Line::new(*at, node, Happened::Gone, "is gone")
             }
-            Told::Lost(lost) => Line::lost(clock::now().wall, node, *lost),
-            Told::Event { at, event } => {
+            Update::Lost(lost) => Line::lost(clock::now().wall, node, *lost),
+            Update::Event { at, event } => {
                 // A node that was paused as we began, for instance.
                 if let Event::PeerAlive { node } | Event::LinkMade { node } = event {
                     self.stranger |= !self.followed.contains_key(node);
@@ -264,7 +264,7 @@ impl Watch<'_> {
     /// Follows nodes that came, or came back, and notes what commands did.
     fn look_for_nodes(&mut self, state: &StateDir) -> Result<(), Error> {
         self.stranger = false;
-        // Where it cannot be read, or is gone, those that are followed say the rest.
+        // If the record is unreadable or gone, keep following the known nodes.
         let Ok(record) = state.load(&self.global.network) else { return Ok(()) };
         self.waiting.extend(history::between(&self.troubles, &record.history.troubles));
         self.troubles.clone_from(&record.history.troubles);
@@ -279,7 +279,7 @@ fn allow(record: &Record) -> Result<(), Error> {
     network::allow_files(nodes).map_err(|TooFewFiles { needed, limit }| {
         Error::failed(
             format!("cannot watch {nodes} nodes at once"),
-            format!("{needed} files must be open for that, and the system allows {limit}"),
+            format!("{needed} open files are needed, but the limit is {limit}"),
             format!("`ulimit -n {needed}` raises that limit"),
         )
     })

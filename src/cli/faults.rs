@@ -7,10 +7,13 @@ use crate::network::{Fault, StateDir};
 
 pub(crate) fn add(global: &Global, fault: Fault) -> Result<(), Error> {
     let text = format!("{}\n", fault_text::one(&fault));
-    let (faults, deaf) = StateDir::from_env()?.inject_fault(&global.network, fault)?;
+    let (faults, unreached) = StateDir::from_env()?.inject_fault(&global.network, fault)?;
     let faults = fault_text::json(&faults);
-    let document =
-        api::FaultList { network: global.network.clone(), faults, unreached: Some(deaf.clone()) };
+    let document = api::FaultList {
+        network: global.network.clone(),
+        faults,
+        unreached: Some(unreached.clone()),
+    };
     output::answer(global, &document, &text)?;
-    Error::unless_all_heard(&deaf)
+    Error::unless_all_heard(&unreached)
 }

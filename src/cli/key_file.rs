@@ -13,20 +13,20 @@ use gossip_protocol::Key;
 
 use super::{Error, output};
 
-/// Longer files hold no key, and are not read to their end.
+/// The most bytes read from a key file.
 const KEY_FILE_BYTES_MAX: u64 = 1024;
 
 pub(crate) fn write(path: &Path, key: &Key) -> io::Result<()> {
     let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
     let written = file.write_all(format!("{}\n", to_hex(key)).as_bytes());
     if written.is_err() {
-        // Half a key is of no use to anybody, and in the way of a whole one.
+        // A partial file would block the next attempt.
         let _ = fs::remove_file(path);
     }
     written
 }
 
-/// Reads a key file; says so on stderr if others can read it too.
+/// Reads a key file, with a warning if other users can read it.
 pub(crate) fn read(path: &Path) -> Result<Key, Error> {
     let mut text = String::new();
     let mut read = || -> io::Result<bool> {
@@ -56,8 +56,8 @@ pub(crate) fn to_hex(key: &Key) -> String {
 fn no_key(path: &Path) -> Error {
     Error::failed(
         format!("there is no key in {}", path.display()),
-        "a key file holds one line of 64 hexadecimal digits",
-        "make one with `gossip new-key FILE`, and give the same to every node",
+        "a key file must contain one line of 64 hexadecimal digits",
+        "create one with `gossip new-key FILE`, and use the same file for every node",
     )
 }
 

@@ -1,8 +1,8 @@
 //! `run-node --launched`: a node that `start-network` spawned.
 //!
-//! It reads what it is to be from its standard input, answers on its standard output, and runs.
-//! A thousand of these start at once and each should stay small, so nothing here parses a
-//! command line, opens a terminal or installs a signal handler.
+//! The process reads its configuration from stdin, reports the result on stdout, and runs the node.
+//! A thousand may start at once, so to stay small it parses no command line, opens no terminal and
+//! installs no signal handler.
 
 use std::env;
 use std::ffi::OsString;
@@ -25,10 +25,10 @@ use crate::cli::render::time_text::TimeZone;
 use crate::cli::{Error, output};
 use crate::network::{CappedLog, Started};
 
-/// A specification is far smaller; a process that sends more does not mean us.
+/// An upper bound on the configuration, far above any valid size.
 const SPEC_BYTES_MAX: u64 = 1 << 20;
 
-/// Whether these arguments, the program's name first, ask for a launched node.
+/// Whether the arguments, including the program name, are `run-node --launched`.
 #[must_use]
 pub fn is_meant_by(arguments: &[OsString]) -> bool {
     match arguments {
@@ -39,10 +39,10 @@ pub fn is_meant_by(arguments: &[OsString]) -> bool {
     }
 }
 
-/// Becomes the node, and returns when it ends.
+/// Runs the node until it exits.
 #[must_use]
 pub fn run() -> ExitCode {
-    leave_caller();
+    detach();
     let (node, runtime) = match prepare() {
         Ok(ready) => ready,
         Err(failed) => {
@@ -50,8 +50,8 @@ pub fn run() -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
-    if answer(&Started::Ready).and_then(|()| let_go()).is_err() {
-        // Nobody waits for this node any more.
+    if answer(&Started::Ready).and_then(|()| close_pipes()).is_err() {
+        // The launcher is gone.
         return ExitCode::FAILURE;
     }
     match live(node, runtime) {
@@ -63,9 +63,9 @@ pub fn run() -> ExitCode {
     }
 }
 
-/// Closes what the launcher's caller had open, and leaves its directory: a lock would stay taken, and a disk in use, for as long
-/// as the node lives. Nothing is open yet but these.
-fn leave_caller() {
+/// Closes inherited file descriptors and leaves the working directory, which would otherwise keep
+/// locks held and file systems busy while the node runs. Call it before opening anything.
+fn detach() {
     let files = fs::read_dir("/proc/self/fd").into_iter().flatten().flatten();
     let numbers = files.filter_map(|file| file.file_name().to_str()?.parse::<i32>().ok());
     // The directory itself is among them, and closed by now.
@@ -73,16 +73,20 @@ fn leave_caller() {
         let _ = close(number);
     }
     let _ = env::set_current_dir("/");
-    // A log that is longer than `ulimit -f` allows is an error, as on a full disk, and does not end the node.
+    // Exceeding `ulimit -f` should fail the write, like a full disk, and not kill the node.
     let _ = SigSet::from(Signal::SIGXFSZ).thread_block();
 }
 
 fn prepare() -> Result<(NodeId, Runtime), Started> {
     let mut bytes = Vec::new();
     let read = io::stdin().lock().take(SPEC_BYTES_MAX).read_to_end(&mut bytes);
-    read.map_err(|error| Started::Failed(format!("cannot read what to be: {error}")))?;
-    let (options, metrics): (Options, Option<SocketAddr>) = codec::decode(&bytes)
-        .map_err(|error| Started::Failed(format!("cannot understand what to be: {error}")))?;
+    read.map_err(|error| {
+        Started::Failed(format!("cannot read the node's configuration: {error}"))
+    })?;
+    let (options, metrics): (Options, Option<SocketAddr>) =
+        codec::decode(&bytes).map_err(|error| {
+            Started::Failed(format!("cannot decode the node's configuration: {error}"))
+        })?;
     let node = options.config.node;
     match Runtime::bind(options) {
         Ok(runtime) => {
@@ -106,24 +110,24 @@ fn answer(started: &Started) -> io::Result<()> {
     stdout.flush()
 }
 
-/// Closes the pipes to the launcher: its end of the answer is the end of the file.
-fn let_go() -> io::Result<()> {
+/// Closes the pipes to the launcher, which reads the response until end of file.
+fn close_pipes() -> io::Result<()> {
     let nowhere = OpenOptions::new().read(true).write(true).open("/dev/null")?;
     dup2_stdin(&nowhere)?;
     dup2_stdout(&nowhere)?;
     Ok(())
 }
 
-/// Runs the node. News of its neighbours and limits go to the log; messages do not.
+/// Runs the node, logging every event except accepted and delivered messages.
 fn live(node: NodeId, runtime: Runtime) -> Result<(), runtime::Error> {
     let mut log = CappedLog::stderr().ok();
-    let mut on_event = |at, told: &Event| {
-        if matches!(told, Event::Accepted { .. } | Event::Delivered { .. }) {
+    let mut on_event = |at, event: &Event| {
+        if matches!(event, Event::Accepted { .. } | Event::Delivered { .. }) {
             return;
         }
         if let Some(log) = &mut log {
             // In UTC: reading the local zone would cost every node memory for this alone.
-            log.tell(&event_text::text(&TimeZone::UTC, at, node, told));
+            log.tell(&event_text::text(&TimeZone::UTC, at, node, event));
         }
     };
     runtime.run_with_notices(&mut on_event, &mut |_, notice| {
@@ -131,7 +135,7 @@ fn live(node: NodeId, runtime: Runtime) -> Result<(), runtime::Error> {
     })
 }
 
-/// What a node's process executes: the same program as this one.
+/// The executable for node processes: the current one.
 pub(crate) fn this_program() -> Result<PathBuf, Error> {
     env::current_exe().map_err(|error| Error::no_proc("cannot start any node", &error))
 }

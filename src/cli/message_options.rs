@@ -14,10 +14,10 @@ pub(crate) fn selector(text: &str) -> Result<Selector, String> {
     text.parse().map(Selector::Id).map_err(|error| format!("{error}; `last` is the newest message"))
 }
 
-/// Fails where fewer nodes have the message than should, and says which do not.
+/// Fails if coverage is below `expected`, and names the nodes that lack the message.
 pub(crate) fn check_coverage(trace: &Trace, expected: f64) -> Result<(), Error> {
     let coverage = trace.figures.coverage;
-    // One that may have it or not is no proof.
+    // Nodes in an unknown state count as lacking the message.
     let least = coverage.have as f64 / (coverage.nodes + coverage.unknown) as f64;
     if least >= expected {
         return Ok(());
@@ -27,7 +27,8 @@ pub(crate) fn check_coverage(trace: &Trace, expected: f64) -> Result<(), Error> 
         format!("message {id} has not reached {} of the nodes", percent(expected)),
         format!("{} have it; {}", covered(coverage), lacking_line(trace)),
         format!(
-            "`gossip trace-message {id}` shows how it spread; `gossip list-faults` shows what may hold it up"
+            "`gossip trace-message {id}` shows how it spread; `gossip list-faults` shows faults \
+             that may delay it"
         ),
     ))
 }

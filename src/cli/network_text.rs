@@ -26,13 +26,13 @@ pub(crate) fn metrics_addr(record: &Record, node: NodeId) -> Option<SocketAddr> 
     network::metrics_addr(record.settings.metrics?, node)
 }
 
-/// Where the nodes serve metrics, if they do.
+/// The nodes' metrics URLs, if enabled.
 pub(crate) fn metrics_text(record: &Record) -> Option<String> {
     let first = metrics_addr(record, NodeId(1))?;
-    Some(format!("http://{first}/metrics for node 1, a port further for each next node"))
+    Some(format!("http://{first}/metrics for node 1, and consecutive ports for the others"))
 }
 
-/// The first and the last of its nodes' ports.
+/// The lowest and highest port of the network's nodes.
 pub(crate) fn ports(record: &Record) -> Option<(u16, u16)> {
     let ports = || record.nodes.iter().map(|node| node.addr.port());
     Some((ports().min()?, ports().max()?))
@@ -47,7 +47,7 @@ pub(crate) fn ports_text(record: &Record) -> String {
     }
 }
 
-/// `2 to 4 peers given to each, seed 7`: what they have changes, and old links go a moment later.
+/// Describes the requested bounds and seed. Actual degrees change as old links are dropped.
 pub(crate) fn rewiring_text(rewiring: &Rewiring) -> String {
     let Rewiring { min_peers, max_peers, seed } = rewiring;
     let range = if min_peers == max_peers {
@@ -55,5 +55,5 @@ pub(crate) fn rewiring_text(rewiring: &Rewiring) -> String {
     } else {
         format!("{min_peers} to {max_peers} peers")
     };
-    format!("{range} given to each, seed {seed}")
+    format!("{range} assigned per node, seed {seed}")
 }

@@ -10,13 +10,13 @@ use crate::network::{NodeRecord, StateDir};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct NodesArgs {
-    /// The numbers of the nodes: 4, 4-6 or 1,3
+    /// Node ids, such as 4, 4-6 or 1,3
     #[arg(value_name = "NODES", value_parser = args::nodes)]
     nodes: Nodes,
 }
 
 impl NodesArgs {
-    /// The nodes that are meant. Where there may be several, the network must have both ends of each range.
+    /// The selected nodes. Both ends of every range must exist.
     fn selected(&self, state: &StateDir, network: &str) -> Result<Vec<NodeId>, Error> {
         let Nodes(ranges) = &self.nodes;
         if let [(only, last)] = ranges.as_slice()
@@ -35,7 +35,8 @@ impl NodesArgs {
     }
 }
 
-/// Does something with each node, and says so at once. A failure keeps it from no other node, and is the command's.
+/// Applies `act` to each node and prints each result immediately. Continues after a failure, and
+/// returns the first one.
 pub(crate) fn each(
     global: &Global,
     args: &NodesArgs,

@@ -15,7 +15,7 @@ pub(crate) use file::PlotFile;
 pub(crate) use format::{Format, default_file, wrong_extension};
 pub(crate) use message_pictures::Pictures;
 
-/// What every picture of a network needs to know of it.
+/// The properties of a network that all drawings use.
 pub(crate) fn scene(record: &Record) -> Scene {
     let planned = |node: &NodeRecord| -> Vec<(u32, u32)> {
         node.peers.iter().map(|peer| (node.node.0, peer.0)).collect()

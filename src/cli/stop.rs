@@ -6,7 +6,7 @@ use super::{Error, output};
 use crate::compat::networks::OldNetwork;
 use crate::network::{self, StateDir, StopReport};
 
-/// Stops a network while a progress bar grows.
+/// Stops a network while showing a progress bar.
 pub(crate) fn with_progress(network: &str) -> Result<StopReport, network::Error> {
     let mut progress = Progress::of_nodes("stopping");
     let mut show = |now: network::Progress| progress.show(now.done, now.total);
@@ -16,7 +16,7 @@ pub(crate) fn with_progress(network: &str) -> Result<StopReport, network::Error>
     }
 }
 
-/// Stops the network, unless another command has done so meanwhile, or does so now.
+/// Stops the network, unless another command already has.
 pub(crate) fn if_running(network: &str) -> Result<(), Error> {
     let report = match with_progress(network) {
         Err(network::Error::NotRunning(..)) => return Ok(()),
@@ -26,16 +26,16 @@ pub(crate) fn if_running(network: &str) -> Result<(), Error> {
     check_complete(network, &report)
 }
 
-/// Nodes that are still there are a failure: their ports stay taken.
+/// Fails if any node is still running, because its ports remain in use.
 pub(crate) fn check_complete(network: &str, report: &StopReport) -> Result<(), Error> {
     if report.left.is_empty() {
         return Ok(());
     }
     let nodes = nodes_text(&report.left);
     Err(Error::failed(
-        format!("could not stop all of network {network}: left are {nodes}"),
-        "they did not end when asked, and the system did not let us end them",
-        "see who owns those processes (`gossip show-network`), and stop them by hand",
+        format!("could not stop {nodes} of network {network}"),
+        "the processes ignored the stop request and could not be killed",
+        "find their pids with `gossip show-network`, and kill them as their owner",
     ))
 }
 
@@ -51,6 +51,6 @@ mod tests {
         assert_eq!(check_complete("ring", &report), Ok(()));
         report.left = vec![NodeId(2), NodeId(3)];
         let error = check_complete("ring", &report).unwrap_err().to_string();
-        assert!(error.contains("ring: left are nodes 2 and 3"), "{error}");
+        assert!(error.contains("nodes 2 and 3 of network ring"), "{error}");
     }
 }

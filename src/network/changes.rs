@@ -1,4 +1,4 @@
-//! Being told when a network's record changes: nodes added, started, removed, faults.
+//! Notifications of changes to a network's record, such as new nodes or faults.
 
 use std::mem::MaybeUninit;
 
@@ -8,19 +8,19 @@ use rustix::io::Errno;
 
 use super::{Error, StateDir};
 
-/// Enough for some dozens of changes.
+/// Holds a few dozen inotify events.
 const BUFFER_BYTES: usize = 4_096;
 
-/// Tells of changes as they come. The system says so: nothing is polled.
+/// Watches a network's record with inotify.
 #[derive(Debug)]
 pub struct Changes(OwnedFd);
 
 impl StateDir {
-    /// Changes to a network's record from now on.
+    /// Starts watching a network's record for changes.
     ///
     /// # Errors
     ///
-    /// If there is no such network, or the system watches no more files for this user.
+    /// Fails if the network does not exist or an inotify limit is reached.
     pub fn changes(&self, name: &str) -> Result<Changes, Error> {
         let dir = self.network(name)?;
         let failed = |error: Errno| match error {
@@ -38,8 +38,7 @@ impl StateDir {
 }
 
 impl Changes {
-    /// Waits for the next change, or for several at once; false where there will be none, since
-    /// the network's state is gone.
+    /// Blocks until one or more changes occur. Returns `false` if the network's state was removed.
     pub fn wait(&mut self) -> bool {
         let mut buffer = [MaybeUninit::uninit(); BUFFER_BYTES];
         let mut reader = inotify::Reader::new(&self.0, &mut buffer);

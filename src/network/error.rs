@@ -1,4 +1,4 @@
-//! Everything that can go wrong with networks, their processes and their state.
+//! Errors from managing networks.
 
 use std::fmt;
 use std::io;
@@ -14,158 +14,156 @@ use gossip_sim::topology;
 
 use super::host::process_id::Holder;
 
-/// What went wrong with a network, its processes or its state.
+/// An error from managing a network, its processes or its state.
 ///
-/// `Display` says what happened; the fields are what a caller needs to say why.
+/// `Display` says what happened; the fields hold the details needed to explain why.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The name cannot be a network's: it becomes a directory.
-    #[error("cannot use {0} as the name of a network")]
+    /// The name is not valid as a directory name.
+    #[error("invalid network name '{0}'")]
     Name(String),
-    /// Neither `XDG_STATE_HOME` nor `HOME` names an absolute directory.
-    #[error("there is no place to remember networks in")]
+    /// Neither `XDG_STATE_HOME` nor `HOME` is an absolute path.
+    #[error("cannot locate the state directory")]
     NoHome,
-    /// No network of this name runs here; other places remember one, which was started on these hosts. These networks do
-    /// run here.
+    /// The network is not running here. Holds its name, the hosts that have a network of that name
+    /// in another boot or container, and the networks that are running here.
     #[error("no network {0} is running")]
     NotRunning(String, Vec<String>, Vec<String>),
-    /// A network of this name runs already, with this number of nodes up.
-    #[error("network {0} is running already")]
+    /// A network with this name is already running, with this many nodes up.
+    #[error("network {0} is already running")]
     AlreadyRunning(String, u32),
-    /// The network has no node of this number, but only those between two others, if any.
+    /// The node does not exist. Also holds the lowest and highest existing id, if any.
     #[error("there is no node {0}")]
     UnknownNode(NodeId, Option<(NodeId, NodeId)>),
-    /// The network has no fault of this number, but only so many.
+    /// The fault does not exist. Also holds the number of active faults.
     #[error("there is no fault {0}")]
     UnknownFault(NonZeroUsize, usize),
-    /// The node's process, which had this number, is gone.
+    /// The node's process, which had this pid, has exited.
     #[error("node {0} is down")]
     NodeDown(NodeId, u32),
     /// The node was removed.
-    #[error("node {0} is not part of the network any more")]
+    #[error("node {0} is no longer part of the network")]
     NodeRemoved(NodeId),
-    /// The node's process is stopped, and answers nothing until it goes on.
+    /// The node's process is suspended.
     #[error("node {0} is paused")]
     NodePaused(NodeId),
-    /// The node is up, as this process, where it must not be.
+    /// The node is already running with this pid.
     #[error("cannot start node {0}")]
     NodeUp(NodeId, u32),
-    /// The network has another key.
+    /// The network uses a different key.
     #[error("cannot join network {0}")]
     OtherKey(String),
-    /// The state file is not what this program writes, for this reason: cut short, say.
+    /// The state file is invalid for this reason, such as truncation.
     #[error("cannot read {0}")]
     StateBroken(PathBuf, String),
-    /// A part of the state may be changed by other users, for this reason.
+    /// Other users could modify this part of the state, for this reason.
     #[error("cannot trust {0}")]
     StateOpen(PathBuf, String),
-    /// The state file has this version, which belongs to another version of this program.
+    /// The state file has this unsupported format version.
     #[error("cannot read {0}")]
     StateVersion(PathBuf, u32),
-    /// The system refused a file or directory of the state.
+    /// An I/O operation on the state failed.
     #[error("cannot {doing} {path}")]
     State {
         /// The file or directory.
         path: PathBuf,
-        /// What was to be done with it.
+        /// The operation that failed, as a verb.
         doing: &'static str,
-        /// What the system said.
+        /// The underlying error.
         source: io::Error,
     },
     /// A network was stopped, and its state could not be removed.
-    #[error("network {name} is stopped, but what is remembered of it stays")]
+    #[error("network {name} was stopped, but its state could not be removed")]
     StateStays {
-        /// Its name.
+        /// The network's name.
         name: String,
-        /// How many nodes were ended.
+        /// The number of nodes that were stopped.
         ended: u64,
-        /// The file or directory that stays.
+        /// The file or directory that could not be removed.
         path: PathBuf,
-        /// What the system said.
+        /// The underlying error.
         source: io::Error,
     },
-    /// Another command, which can be seen or not, works on the same network for too long.
+    /// Timed out waiting for the network's lock. Includes the holder if it is known.
     #[error("network {0} is busy")]
     Locked(String, Option<Holder>),
-    /// There is no such topology.
+    /// The topology could not be built.
     #[error(transparent)]
     Topology(#[from] topology::Error),
-    /// The ports from this origin on, for nodes up to this number, would go beyond 65535.
-    #[error("cannot give {} ports of their own", nodes_text(*.1))]
+    /// This port origin plus this node id exceeds 65535.
+    #[error("not enough ports for {}", nodes_text(*.1))]
     Ports(u16, u32),
-    /// A port is taken.
+    /// A port is already in use.
     #[error("cannot use port {}", addr.port())]
     PortTaken {
         /// Its address.
         addr: SocketAddr,
         /// The kind of port.
         transport: Transport,
-        /// The process that has it, where it can be seen.
+        /// The process that uses it, if known.
         holder: Option<Holder>,
     },
-    /// The system does not let us have a port.
+    /// A port could not be bound for another reason.
     #[error("cannot use port {}", .0.port())]
     PortRefused(SocketAddr, #[source] io::Error),
-    /// The system does not allow the processes of this number of nodes, because of this limit
-    /// where it can be seen.
+    /// A process limit, included if known, does not allow this many nodes.
     #[error("cannot start {}", nodes_text(*.0))]
     TooManyProcesses(u32, Option<ProcessLimit>),
-    /// Too few files may be open at once.
+    /// The limit on open files is too low.
     #[error("cannot start any node")]
     TooFewFiles(#[from] TooFewFiles),
-    /// This program could not be started as a node.
+    /// The node executable could not be spawned.
     #[error("cannot run {0}")]
     Spawn(PathBuf, #[source] io::Error),
-    /// A node ended while it was being started, with this status where the system told; its log
-    /// ends so.
+    /// A node exited during startup. Includes its exit status, if known, and the end of its log.
     #[error("node {0} could not start")]
     NodeDied(NodeId, Option<ExitStatus>, String),
-    /// A node could not start, and said why.
+    /// A node reported this startup error.
     #[error("node {0} could not start")]
     NodeFailed(NodeId, String),
-    /// A node cannot have the address for its metrics, and said why.
+    /// A node could not bind its metrics address, for this reason.
     #[error("node {0} cannot serve metrics")]
     NoMetrics(NodeId, String),
-    /// A node did not say within this time that it runs; its log ends so.
+    /// A node was not ready within this timeout. Includes the end of its log.
     #[error("node {0} could not start")]
     NotReady(NodeId, Duration, String),
-    /// A node's control port gave no proper answer.
+    /// A request to the node's control port failed.
     #[error("node {0} did not answer")]
     Control(NodeId, #[source] client::Error),
-    /// Something answers on the node's control port that is not that node.
+    /// A different program or node responds on the node's control port.
     #[error("node {0} did not answer")]
     Impostor(NodeId, SocketAddr),
-    /// The start was interrupted; nothing is left of it.
+    /// The start was interrupted and rolled back.
     #[error("the start was interrupted")]
     Interrupted,
-    /// The node's process could not be ended, or not be proven to be the node's.
-    #[error("node {0} could not be ended")]
+    /// The process with this pid could not be terminated, or not verified to be the node.
+    #[error("node {0} could not be terminated")]
     NotEnded(NodeId, u32),
-    /// The node's process could not be signalled, or not be proven to be the node's.
-    #[error("node {0} got no signal")]
+    /// The process with this pid could not be signalled, or not verified to be the node.
+    #[error("cannot send a signal to node {0}")]
     NotSignalled(NodeId, u32),
-    /// No other node of this network runs that one could be linked to.
-    #[error("there is nobody to link to in network {0}")]
+    /// The network has no other running node to use as a neighbour.
+    #[error("no neighbour is available in network {0}")]
     NoPeers(String),
-    /// The network has as many faults as it may.
-    #[error("cannot put one more fault on network {0}")]
+    /// The network already has [`FAULTS_MAX`](super::FAULTS_MAX) faults.
+    #[error("cannot add another fault to network {0}")]
     TooManyFaults(String),
-    /// The network's nodes were started by hand, at addresses that follow no rule.
+    /// The network's nodes were started manually, so addresses cannot be assigned automatically.
     #[error("cannot start a node of network {0}")]
     ByHand(String),
-    /// All nodes of the network have ended.
+    /// All nodes of the network have exited.
     #[error("no node of network {0} is up")]
     AllEnded(String),
-    /// The system watches no more files for this user, because of this limit.
+    /// The user has reached this inotify limit.
     #[error("cannot watch the network's state")]
     TooManyWatches(&'static str),
-    /// The system gave no randomness for a key, or no thread, or no account of this process.
+    /// A system call failed, for example to get random bytes, spawn a thread or read `/proc`.
     #[error("cannot {0}")]
     System(&'static str, #[source] io::Error),
 }
 
 impl Error {
-    /// What to make of an error of the system about a file or directory of the state.
+    /// Returns a function that wraps an I/O error on the state.
     pub(super) fn state(doing: &'static str, path: &Path) -> impl Fn(io::Error) -> Self {
         move |source| Self::State { path: path.to_owned(), doing, source }
     }
@@ -189,27 +187,27 @@ impl fmt::Display for Transport {
     }
 }
 
-/// A limit of the system on processes.
+/// A system limit on the number of processes.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{name} allows {max} processes and threads; {used} are there, {needed} more are needed")]
+#[error("{name} allows {max} processes and threads; {used} exist and {needed} more are needed")]
 pub struct ProcessLimit {
-    /// What the system calls it, or where it is written.
+    /// The limit's name, or the file that defines it.
     pub name: String,
     /// How many processes and threads it allows.
     pub max: u64,
-    /// How many there are already.
+    /// How many already exist.
     pub used: u64,
     /// How many the nodes need.
     pub needed: u64,
 }
 
-/// More files would have to be open at once than may be (`ulimit -n`).
+/// The limit on open files (`ulimit -n`) is too low.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{needed} files must be open at once, and the system allows {limit}")]
 pub struct TooFewFiles {
-    /// How many would have to be.
+    /// The number of open files needed.
     pub needed: u64,
-    /// How many may be.
+    /// The current limit.
     pub limit: u64,
 }
 

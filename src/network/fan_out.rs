@@ -1,4 +1,4 @@
-//! Asking many nodes at once.
+//! Sends control requests to many nodes concurrently.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -19,13 +19,12 @@ const WORKERS: usize = 32;
 /// One node's answer.
 pub(super) type Answer<T> = (NodeId, Result<T, client::Error>);
 
-/// Has a conversation with each node, given its UDP address and what it is about, in no particular
-/// order; the channel ends after the last answer.
+/// Runs an exchange with each node, given its UDP address and an argument. Results arrive in any
+/// order, and the channel closes after the last one.
 ///
-/// A few workers take node by node, so that a thousand nodes are asked quickly, and one that is
-/// stopped delays nobody but itself. A caller that loses patience drops the receiver: the workers
-/// end with the conversation they are at, each wait of which `timeout` bounds, and nobody waits
-/// for them.
+/// A fixed pool of workers keeps a thousand nodes fast, and a suspended node blocks only one
+/// worker. Dropping the receiver cancels the rest: each worker exits after its current exchange, in
+/// which every wait is bounded by `timeout`.
 pub(super) fn each<Q: Send + 'static, T: Send + 'static>(
     nodes: impl IntoIterator<Item = (NodeId, SocketAddr, Q)>,
     key: &Key,
@@ -66,8 +65,8 @@ impl Record {
         Client::connect(ports::control_addr(addr), &Token::of(&self.key), timeout)?.ask(request)
     }
 
-    /// Has the same conversation with each of these nodes, over one connection each. Returns what
-    /// those of them said that gave a good answer.
+    /// Runs `say` with each of these nodes concurrently, on one connection each. Returns the
+    /// results of the nodes for which it returned `Ok(Some(_))`.
     pub fn ask_each<'a, T: Send + 'static>(
         &self,
         nodes: impl IntoIterator<Item = &'a NodeRecord>,
@@ -78,12 +77,12 @@ impl Record {
         answers.iter().filter_map(|(node, answer)| Some((node, answer.ok()??))).collect()
     }
 
-    /// Has each node do something; names those that did not.
-    pub(super) fn tell_each(&self, orders: Vec<(NodeId, SocketAddr, Request)>) -> Vec<NodeId> {
+    /// Sends each node a request, and returns the live nodes that did not acknowledge it.
+    pub(super) fn send_each(&self, orders: Vec<(NodeId, SocketAddr, Request)>) -> Vec<NodeId> {
         let answers = each(orders, &self.key, CONTROL_TIMEOUT, |client, order| client.ask(&order));
         let failed = answers.iter().filter(|(_, answer)| !matches!(answer, Ok(Response::Done)));
         let mut deaf: Vec<NodeId> = failed.map(|(node, _)| node).collect();
-        // One that ended meanwhile has nothing to be told any more.
+        // A node that exited in the meantime needs no update.
         deaf.retain(|node| self.find(*node).is_ok_and(|node| self.is_up(node)));
         deaf.sort_unstable();
         deaf

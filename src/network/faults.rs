@@ -1,10 +1,10 @@
-//! Faults put on a network while it runs.
+//! Fault injection for running networks.
 //!
-//! The record remembers what was asked for, the nodes apply the rules that follow from it. A
-//! node that is started later begins with them; one that was paused gets them as it goes on.
+//! The record stores the requested faults, and the nodes apply the rules derived from them. A node
+//! started later gets the rules at startup; a paused node gets them when it resumes.
 //!
-//! It also remembers when each fault was in force, and when nodes were paused or gone: pictures of
-//! messages show the network as it was when they spread.
+//! The record also stores when each fault was active and when nodes were paused or down, so that a
+//! trace can show the network as it was when the message spread.
 
 use std::num::NonZeroUsize;
 
@@ -17,53 +17,53 @@ use serde::{Deserialize, Serialize};
 
 use super::{Error, NodeRecord, Record, StateDir};
 
-/// The most faults in force at a time: each costs every datagram a look.
+/// The maximum number of active faults. Every datagram is checked against each of them.
 pub const FAULTS_MAX: usize = 64;
 
-/// The most troubles that are remembered, some 100 KB of them.
+/// The maximum number of incidents in a [`History`], about 100 KB.
 pub const TROUBLES_MAX: usize = 1_000;
 
-/// Something that was the matter with a network.
+/// The kind of an incident.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Matter {
-    /// A fault was in force.
+    /// A fault was active.
     Fault(Fault),
     /// A node was paused.
     Paused(NodeId),
-    /// A node was not there: not added yet, or killed by `kill-node` and not started again yet. Of one that ends by
-    /// itself only the moment is known at which it was started again.
+    /// A node was not yet added, or was killed by `kill-node` and not yet restarted. For a node
+    /// that exited on its own, only the restart time is known.
     Down(NodeId),
-    /// The same after `remove-node`.
+    /// A node was removed by `remove-node` and not yet restarted.
     Removed(NodeId),
 }
 
-/// A matter, and when it was so: surely throughout this time, and maybe for a moment before and after,
-/// as nodes hear of a fault one after the other.
+/// An incident and its period. Nodes are updated one after another, so a fault may also have
+/// applied briefly before and after this period.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Trouble {
-    /// What was the matter.
+    /// What happened.
     pub matter: Matter,
-    /// Since when.
+    /// The start time.
     pub from: Wall,
-    /// Until when; `None` where it lasts.
+    /// The end time; `None` while the incident is ongoing.
     pub until: Option<Wall>,
 }
 
-/// The troubles of a network, as far as they came from commands.
+/// The incidents that commands caused in a network.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct History {
-    /// Those that last, and those that are over, by their beginning.
+    /// Ongoing and past incidents, sorted by start time.
     pub troubles: Vec<Trouble>,
-    /// Some that were over by then have been forgotten.
+    /// Incidents that ended by this time may have been discarded.
     pub forgotten: Wall,
-    /// The strategies that messages were spread by before the present one, each with when it was replaced.
+    /// Earlier strategies, each with the time at which it was replaced.
     #[serde(default)]
     pub strategies: Vec<(Wall, StrategyChoice)>,
 }
 
 impl History {
-    /// Begins a trouble now; for a node, it takes the place of another.
+    /// Starts an incident now, replacing any ongoing incident of the same node.
     pub(super) fn begin(&mut self, matter: Matter) {
         let from = clock::now().wall;
         if let Some(node) = matter.node() {
@@ -72,7 +72,7 @@ impl History {
         self.add(Trouble::of(matter, from));
     }
 
-    /// Adds a trouble. Where there are too many, the one that ended first is forgotten.
+    /// Adds an incident. At the limit, discards the one that ended first.
     pub(super) fn add(&mut self, trouble: Trouble) {
         self.troubles.push(trouble);
         let ended = |at: &usize| self.troubles[*at].until;
@@ -82,7 +82,7 @@ impl History {
         }
     }
 
-    /// Ends those troubles that last and are meant.
+    /// Ends the ongoing incidents that match.
     pub(super) fn end(&mut self, at: Wall, is_meant: impl Fn(&Matter) -> bool) {
         let lasting = self.troubles.iter_mut().filter(|trouble| trouble.until.is_none());
         for trouble in lasting.filter(|trouble| is_meant(&trouble.matter)) {
@@ -90,20 +90,20 @@ impl History {
         }
     }
 
-    /// Whether a node is gone by now, as far as commands did it.
+    /// Whether a command has killed or removed the node.
     pub(super) fn is_gone(&self, node: NodeId) -> bool {
         let gone = [Matter::Down(node), Matter::Removed(node)];
         self.troubles.iter().any(|it| it.until.is_none() && gone.contains(&it.matter))
     }
 
-    /// Ends whatever was the matter with a node itself.
+    /// Ends the node's ongoing incident, if any.
     pub(super) fn end_of(&mut self, node: NodeId, at: Wall) {
         self.end(at, |matter| matter.node() == Some(node));
     }
 }
 
 impl Trouble {
-    /// One that lasts.
+    /// An ongoing incident.
     pub(super) fn of(matter: Matter, from: Wall) -> Self {
         Self { matter, from, until: None }
     }
@@ -119,19 +119,19 @@ impl Matter {
     }
 }
 
-/// One fault, as it was asked for.
+/// A fault as the user requested it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Fault {
-    /// Datagrams from some nodes to some others are mistreated.
+    /// Applies an effect, such as loss or delay, to datagrams between two sets of nodes.
     Effect(FaultRule),
-    /// Nothing passes between these groups of nodes, either way. A node in none of them is cut
-    /// off from nobody.
+    /// Drops all datagrams between these groups, in both directions. Nodes in no group are
+    /// unaffected.
     Partition(Vec<NodeRanges>),
 }
 
 impl Fault {
-    /// The rules that make nodes do it.
+    /// The rules that implement this fault.
     fn rules(&self) -> Vec<FaultRule> {
         let groups = match self {
             Self::Effect(rule) => return vec![rule.clone()],
@@ -156,24 +156,24 @@ impl Fault {
 }
 
 impl Record {
-    /// The rules of all faults in force.
+    /// Returns the rules of all active faults.
     #[must_use]
     pub fn fault_rules(&self) -> Vec<FaultRule> {
         self.faults.iter().flat_map(Fault::rules).collect()
     }
 
-    /// The rules for all that nodes send: the traits of their links, which last, and the faults in force.
+    /// The rules for outgoing datagrams: permanent link properties and active faults.
     pub(super) fn sending_rules(&self) -> Vec<FaultRule> {
         [link_rules(&self.particulars), self.fault_rules()].concat()
     }
 }
 
-/// The rules that a node has to know: few, even where each link has traits of its own.
+/// The rules that apply to one node, which are few even if every link has its own properties.
 pub(super) fn of_sender(rules: &[FaultRule], node: NodeId) -> Vec<FaultRule> {
     rules.iter().filter(|rule| rule.concerns_sender(node)).cloned().collect()
 }
 
-/// The traits of links, as rules for their ends: one for all neighbours of a node whose links are alike.
+/// Converts link properties to rules, with one rule for all links of a node that are alike.
 pub(super) fn link_rules(particulars: &Particulars) -> Vec<FaultRule> {
     let mut rules: Vec<FaultRule> = Vec::new();
     let mut both_ways: Vec<(u32, u32, LinkTraits)> = Vec::new();
@@ -194,13 +194,12 @@ pub(super) fn link_rules(particulars: &Particulars) -> Vec<FaultRule> {
 }
 
 impl StateDir {
-    /// Puts a fault on a network, beside those that are in force. Returns all of them, and the
-    /// nodes that should have heard of it and did not.
+    /// Adds a fault. Returns all active faults and the nodes that did not acknowledge the change.
     ///
     /// # Errors
     ///
-    /// If the network does not run, the fault names nodes that it does not have, or there are
-    /// [`FAULTS_MAX`] already. Nothing changed then.
+    /// Fails without changing anything if the network is not running, the fault names unknown
+    /// nodes, or [`FAULTS_MAX`] faults are already active.
     pub fn inject_fault(
         &self,
         name: &str,
@@ -219,18 +218,19 @@ impl StateDir {
         })
     }
 
-    /// Takes all faults from a network, or the one of this number, from 1. Returns those taken away, and the nodes that
-    /// should have heard of it and did not.
+    /// Removes all faults, or the one with this 1-based number. Returns the removed faults and the
+    /// nodes that did not acknowledge the change.
     ///
     /// # Errors
     ///
-    /// If the network does not run, has no fault of this number, or its state cannot be changed.
+    /// Fails if the network is not running, the fault does not exist or the state cannot be
+    /// written.
     pub fn heal(
         &self,
         name: &str,
         number: Option<NonZeroUsize>,
     ) -> Result<(Vec<Fault>, Vec<NodeId>), Error> {
-        // The nodes are told even where no faults were known: one may have missed the last time.
+        // Update the nodes even if no fault is recorded: one may have missed the previous update.
         self.change_faults(name, |record| {
             let now = clock::now().wall;
             let Some(number) = number else {
@@ -242,7 +242,7 @@ impl StateDir {
             }
             let fault = record.faults.remove(number.get() - 1);
             let matter = Matter::Fault(fault.clone());
-            // Another one that is just like it may go on.
+            // An identical fault may remain active.
             let mut lasting = record.history.troubles.iter_mut().filter(|it| it.until.is_none());
             if let Some(trouble) = lasting.find(|trouble| trouble.matter == matter) {
                 trouble.until = Some(now);
@@ -259,17 +259,17 @@ impl StateDir {
         let (dir, _lock, mut record) = self.lock_running(name)?;
         let before = record.faults.len();
         let faults = change(&mut record)?;
-        // Before any node is told, so that `heal` finds the fault if something fails from here on.
+        // Write the record first, so that `heal` finds the fault if a later step fails.
         dir.write(&record)?;
         let rules = record.sending_rules();
         let nodes = record.nodes.iter().filter(|node| record.is_running(node));
         let question = |node: &NodeRecord| {
             (node.node, node.addr, Request::SetFaults(of_sender(&rules, node.node)))
         };
-        let deaf = record.tell_each(nodes.map(question).collect());
+        let deaf = record.send_each(nodes.map(question).collect());
         if let Some(new) = faults.get(before) {
             record.history.begin(Matter::Fault(new.clone()));
-            // Without it, the fault is in force all the same, and nobody knows since when.
+            // If this fails, the fault is still active and only its start time is lost.
             let _ = dir.write(&record);
         }
         Ok((faults, deaf))

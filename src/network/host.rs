@@ -1,4 +1,4 @@
-//! What this machine allows and shows: limits, ports, processes, and the logs of nodes.
+//! Access to the host: resource limits, ports, processes and node logs.
 
 use std::thread;
 use std::time::Duration;
@@ -11,16 +11,16 @@ pub(super) mod node_log;
 pub(super) mod ports;
 pub(super) mod process_id;
 
-/// How often to look at what the system tells nobody of.
-pub(super) const LOOK_INTERVAL: Duration = Duration::from_millis(10);
+/// The polling interval for conditions that have no notification.
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Looks again and again until it is so; false if it is not at the deadline.
+/// Polls until the condition holds; returns `false` at the deadline.
 fn wait_until(deadline: Monotonic, is_so: impl Fn() -> bool) -> bool {
     while !is_so() {
         if clock::now().monotonic >= deadline {
             return false;
         }
-        thread::park_timeout(LOOK_INTERVAL);
+        thread::park_timeout(POLL_INTERVAL);
     }
     true
 }

@@ -1,10 +1,9 @@
-//! Starting the processes of nodes.
+//! Spawns node processes.
 //!
-//! Each process gets what it is built from on its standard input, and says on its standard
-//! output that its sockets are bound. One thread starts them and listens to all of them; the
-//! number of those that it waits for at a time is bounded, and so are open files. Then every node
-//! is asked to confirm over its control port. A node that nobody asks ends by itself: so even a
-//! launcher that is killed half way leaves nothing behind.
+//! Each process reads its configuration from stdin and reports on stdout once its sockets are
+//! bound. One thread spawns and polls them, a bounded number at a time to limit open files. Each
+//! node is then confirmed over its control port. An unconfirmed node exits on its own, so a
+//! launcher that is killed midway leaves nothing running.
 
 use std::fs::File;
 use std::io::{self, Read, Seek, Write};
@@ -37,7 +36,7 @@ const READY_WITHIN: Duration = Duration::from_secs(20);
 /// How long a node waits to be asked for confirmation before it ends by itself.
 const CONFIRM_WITHIN_MIN: Duration = Duration::from_secs(30);
 
-/// Time added to that for each node in all: several times what starting one takes.
+/// Extra confirmation time per node in the network: several times the cost of starting one.
 const CONFIRM_WITHIN_PER_NODE: Duration = Duration::from_millis(40);
 
 /// How long one node may take to confirm.
@@ -49,7 +48,7 @@ const INTERRUPT_INTERVAL: Duration = Duration::from_millis(50);
 /// How long a process that closed its standard output without an answer may take to end.
 const LAST_BREATH: Duration = Duration::from_secs(1);
 
-/// The longest answer that is taken for one.
+/// The maximum size of a startup response.
 const ANSWER_BYTES_MAX: usize = 64 << 10;
 
 /// How much of a node's log is shown when it could not start.
@@ -67,7 +66,7 @@ pub(super) struct Launcher<'a> {
     pub(super) progress: &'a mut dyn FnMut(Progress),
 }
 
-/// Processes that end with this value, unless they are let go.
+/// Child processes that are killed on drop unless they are released.
 #[derive(Debug, Default)]
 pub(super) struct Children(Vec<Child>);
 
@@ -154,8 +153,8 @@ impl Launcher<'_> {
         }
     }
 
-    /// Starts one process. Its instructions are in a file in memory: unlike a pipe, that takes
-    /// all of them at once, so that a child that does not read holds up nobody.
+    /// Spawns one process. Its stdin is a memfd, which unlike a pipe cannot block the launcher if
+    /// the child does not read.
     fn spawn(
         &self,
         (config, addr): &(Config, SocketAddr),
@@ -174,11 +173,12 @@ impl Launcher<'_> {
         let spec = codec::encode(&(options, metrics.transpose()?));
         let spec = in_memory(&spec).map_err(|error| self.not_spawned(error, total))?;
         // No `pre_exec`: without it std starts processes without copying this one's memory. A group
-        // of its own keeps Ctrl-C and the terminal's hangup from the node; the session is shared, or
-        // nodes could not let one another go first (`runtime::step_back`).
+        // of its own keeps Ctrl-C and the terminal's hangup from the node; the session is shared,
+        // or nodes could not let one another go first (`runtime::step_back`).
         let spawned = Command::new(self.program)
             .process_group(0)
-            // It reads no more than the first two: the name is for a person that looks for the process.
+            // It reads no more than the first two: the name is for a person that looks for the
+            // process.
             .args(["run-node", "--launched", "--network", &self.dir.name])
             .stdin(spec)
             .stdout(Stdio::piped())
@@ -256,7 +256,7 @@ fn confirm_within(nodes: usize) -> Duration {
     CONFIRM_WITHIN_MIN.max(CONFIRM_WITHIN_PER_NODE.saturating_mul(nodes))
 }
 
-/// A file that is nowhere but in memory, to be read from its beginning.
+/// An in-memory file, positioned at its start.
 fn in_memory(bytes: &[u8]) -> io::Result<File> {
     let mut file = File::from(memfd_create("node", MemfdFlags::CLOEXEC)?);
     file.write_all(bytes)?;
@@ -264,8 +264,7 @@ fn in_memory(bytes: &[u8]) -> io::Result<File> {
     Ok(file)
 }
 
-/// Waits until one of the processes says something, but not for long, and takes out those that
-/// have answered, or closed their standard output.
+/// Polls the pending processes briefly, and returns those that responded or closed stdout.
 fn listen(starting: &mut Vec<Starting>) -> Result<Vec<Starting>, Error> {
     let mut fds: Vec<PollFd> =
         starting.iter().map(|one| PollFd::new(&one.stdout, PollFlags::IN)).collect();
@@ -280,7 +279,7 @@ fn listen(starting: &mut Vec<Starting>) -> Result<Vec<Starting>, Error> {
 }
 
 impl Starting {
-    /// Takes in what it says; true when the answer is whole, or there will be no more of it.
+    /// Reads available output; returns `true` once the response is complete or stdout is closed.
     fn hear(&mut self) -> bool {
         let mut bytes = [0; 4_096];
         match self.stdout.read(&mut bytes) {
@@ -297,7 +296,7 @@ impl Starting {
 
 impl Children {
     /// Lets the processes run on, even when this one ends.
-    pub(super) fn let_go(mut self) {
+    pub(super) fn release(mut self) {
         self.0.clear();
     }
 }
@@ -324,8 +323,8 @@ mod tests {
     use super::super::{Settings, node_config};
     use super::*;
 
-    /// Says in its log which process it is, takes its instructions, and is ready: `Started::Ready`. Then
-    /// it stays until it is ended.
+    /// Says in its log which process it is, takes its instructions, and is ready: `Started::Ready`.
+    /// Then it stays until it is ended.
     const READY: &str = r"echo $$ >&2; cat > /dev/null; printf '\000'; kill -STOP $$";
 
     /// Launches nodes with a script in place of the program.
@@ -405,7 +404,8 @@ mod tests {
         // The node that comes second finds the first one's mark. All by the shell itself: a process
         // of the script's own would outlive it.
         let text = format!(
-            "set -C; true 2> /dev/null > '{}' || {{ echo $$ >&2; echo 'no air' >&2; exit 3; }}; {READY}",
+            "set -C; true 2> /dev/null > '{}' || {{ echo $$ >&2; echo 'no air' >&2; exit 3; }}; \
+             {READY}",
             temp.path().join("mark").display()
         );
         match launch(&temp, &text, 4, &mut |_, _| {}) {

@@ -1,4 +1,4 @@
-//! Nodes that come one at a time: started by hand, started again, or added.
+//! Adds single nodes to a network: registering, restarting and adding.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -17,12 +17,11 @@ use super::{
 };
 
 impl StateDir {
-    /// Adds a node that was started by hand, in this very process, to a network's record, which
-    /// it creates where there is none.
+    /// Registers a node that runs in the current process, creating the network's record if needed.
     ///
     /// # Errors
     ///
-    /// If the network has another key, or such a node that is up.
+    /// Fails if the network uses a different key or a node with this id is up.
     pub fn register(&self, name: &str, key: &Key, node: NodeRecord) -> Result<(), Error> {
         let dir = self.network(name)?;
         let _lock = dir.create_and_lock(&|| false)?;
@@ -45,13 +44,13 @@ impl StateDir {
         dir.write(&record)
     }
 
-    /// Takes a node that runs in this very process out again. The last one takes the network's
-    /// state with it. Does nothing where another command has taken it out already, or is
-    /// waiting for it to end.
+    /// Unregisters a node that runs in the current process. The last node also removes the
+    /// network's state. Does nothing if another command has removed the node or is waiting for it
+    /// to exit.
     ///
     /// # Errors
     ///
-    /// If the state cannot be changed.
+    /// Fails if the state cannot be written.
     pub fn unregister(&self, name: &str, node: NodeId) -> Result<(), Error> {
         let dir = self.network(name)?;
         let unwanted = || matches!(registered(&dir, node), Ok(None));
@@ -68,13 +67,13 @@ impl StateDir {
         if record.any_up() { dir.write(&record) } else { dir.remove(&lock) }
     }
 
-    /// Starts a node again that was removed or died: a new incarnation, at the same address. On
-    /// a ring it gets its old place, elsewhere those of its old neighbours that run, and others
-    /// in the stead of the rest.
+    /// Restarts a removed or crashed node as a new incarnation at the same address. On a ring it
+    /// returns to its old position. Otherwise it gets those of its old neighbours that are running,
+    /// and replacements for the rest.
     ///
     /// # Errors
     ///
-    /// If there is no such node, or it is up, or cannot be started.
+    /// Fails if the node does not exist, is already up or cannot be started.
     pub fn start_node(
         &self,
         name: &str,
@@ -96,13 +95,13 @@ impl StateDir {
         start_one(&dir, record.clone(), life, peers, gap, program)
     }
 
-    /// Adds a node with the next number, at the next port that is free. Told no peers, it gets as many as nodes of this
-    /// network usually have, drawn from those that run; on a ring, it gets between the last and
-    /// the first.
+    /// Adds a node with the next id on the next free port. Without `peers`, it gets the network's
+    /// average number of neighbours, chosen at random from the running nodes; on a ring, it is
+    /// inserted between the last node and the first.
     ///
     /// # Errors
     ///
-    /// If one of the peers is not up, or the node cannot be started.
+    /// Fails if one of the peers is not up or the node cannot be started.
     pub fn add_node(
         &self,
         name: &str,
@@ -140,7 +139,8 @@ fn start_one(
     program: &Path,
 ) -> Result<NodeRecord, Error> {
     ports::check_free(addr)?;
-    // A full disk is found out before the node runs: others would meet it at once, and wait for it ever after.
+    // Detect a full disk before the node starts; otherwise its neighbours would wait for it
+    // forever.
     dir.write(&record)?;
     let began = clock::now().wall;
     let settings = &record.settings;
@@ -170,7 +170,7 @@ fn start_one(
         dir.write(&before)?;
         return Err(error);
     }
-    children.let_go();
+    children.release();
     if let Some(gap) = gap {
         record.insert(started.peer_addr(), &gap);
         dir.write(&record)?;
@@ -179,7 +179,7 @@ fn start_one(
 }
 
 impl Record {
-    /// Puts a node that began at this time in its place, in the stead of one with the same number.
+    /// Inserts a node that started at this time, replacing any node with the same id.
     fn put(&mut self, node: NodeRecord, began: Wall) {
         let nodes = self.nodes.len();
         self.nodes.retain(|other| other.node != node.node);
@@ -193,8 +193,8 @@ impl Record {
         self.nodes.insert(at, node);
     }
 
-    /// The next number, and its address: the port that follows from the number, or the next one that no program has
-    /// and no node of this network, dead ones included.
+    /// The next node id and its address: the port derived from the id, or the next port that
+    /// neither another program nor any node of this network, even a dead one, uses.
     fn next_node(
         &self,
         is_taken: impl Fn(SocketAddr) -> bool,
@@ -217,8 +217,8 @@ impl Record {
         Ok((NodeId(number), addr))
     }
 
-    /// Neighbours for a node: those of its old ones that run, and as many others as it takes to
-    /// have as many again. A node that had none gets as many as others have on average.
+    /// Chooses neighbours: the node's old ones that are running, topped up to the same count. A
+    /// node that had none gets the average number.
     fn choose_peers(
         &self,
         node: NodeId,
@@ -245,7 +245,7 @@ impl Record {
     }
 }
 
-/// The record, if a node is in it as this process, and nobody is about to take it out.
+/// The record, if it lists the node as this process and no command is removing it.
 fn registered(dir: &NetworkDir, node: NodeId) -> Result<Option<Record>, Error> {
     let me = ProcessId::current().map_err(|source| Error::System("read /proc", source))?;
     let is_me = |there: &NodeRecord| there.process == me && !there.removed;

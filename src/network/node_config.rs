@@ -1,5 +1,4 @@
-//! The configuration of each node of a network. Follows from a graph, random bytes of its launch and
-//! a seed alone.
+//! Derives each node's configuration from the graph, the launch's random bytes and the seed.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -71,7 +70,8 @@ pub(super) fn config(
     Config { neighbours, sample, ..config }
 }
 
-/// The nonce of a node's first start. No other launch has the same bytes, so no other start has this nonce.
+/// The nonce of a node's first start. No other launch has the same bytes, so no other start has
+/// this nonce.
 fn nonce(launch: &[u8; 16], node: NodeId) -> [u8; 16] {
     let mut hasher = blake3::Hasher::new_derive_key("gossip-network 2026 start nonce v1");
     hasher.update(launch);
@@ -81,12 +81,12 @@ fn nonce(launch: &[u8; 16], node: NodeId) -> [u8; 16] {
     bytes
 }
 
-/// Where the randomness of one life of one node comes from.
+/// The RNG seed of one incarnation of a node.
 fn node_seed(seed: u64, node: NodeId, incarnation: Incarnation) -> u64 {
     derive("gossip-network 2026 node seed v1", seed, node, incarnation)
 }
 
-/// Where the choice of the nodes it knows beside its neighbours comes from.
+/// The seed for sampling the nodes that it knows besides its neighbours.
 pub(super) fn sample_seed(seed: u64, node: NodeId, incarnation: Incarnation) -> u64 {
     derive("gossip-network 2026 sample seed v1", seed, node, incarnation)
 }

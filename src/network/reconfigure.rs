@@ -1,8 +1,7 @@
-//! New links for a network that runs: at random, and on a ring, which stays a ring. And another strategy for what goes over them.
+//! Changes the links or the broadcast strategy of a running network.
 //!
-//! The nodes of a circular network lie in the order of their numbers, and closing ranks keeps
-//! them so. So the place of a node that comes (back) is known, and the two nodes there give up the
-//! link between them.
+//! A ring is ordered by node id, and overlay repair preserves that order. So the position of a new
+//! or restarted node is known, and the two nodes on either side drop their direct link.
 
 use gossip_node::control::{Request, Response};
 use gossip_node::runtime::clock;
@@ -15,24 +14,24 @@ use super::{CONTROL_TIMEOUT, Error, NodeRecord, Record, Rewiring, StateDir};
 /// The outcome of a rewiring.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rewired {
-    /// What was chosen.
+    /// The bounds and seed that were used.
     pub rewiring: Rewiring,
-    /// How many nodes it is about: those that run.
+    /// The number of running nodes that were rewired.
     pub nodes: u32,
     /// How many links they have.
     pub links: u64,
-    /// The nodes that should have heard of it and did not.
+    /// The nodes that did not acknowledge the change.
     pub deaf: Vec<NodeId>,
 }
 
 impl StateDir {
-    /// Gives the nodes that run new neighbours, chosen at random. Each node keeps its old links
-    /// until the new ones stand, so that no message is lost. Nodes that are paused or down keep
-    /// theirs, and look for others when they find these gone.
+    /// Assigns random new neighbours to the running nodes. Each node keeps its old links until the
+    /// new ones are established, so no message is lost. Nodes that are paused or down keep their
+    /// old neighbours, and look for others when they find those links gone.
     ///
     /// # Errors
     ///
-    /// If the network does not run, or there is no connected graph within the bounds.
+    /// Fails if the network is not running or no connected graph satisfies the bounds.
     pub fn rewire(
         &self,
         name: &str,
@@ -59,33 +58,34 @@ impl StateDir {
             record.set_peers(node.node, &peers);
             questions.push((node.node, node.addr, Request::Rewire(peers)));
         }
-        // First, so that nodes started from here on know of it.
+        // Write the record first, so that nodes started from now on get the change.
         dir.write(&record)?;
-        let deaf = record.tell_each(questions);
+        let deaf = record.send_each(questions);
         Ok(Rewired { rewiring, nodes, links: graph.edge_count() as u64, deaf })
     }
 }
 
 impl StateDir {
-    /// Has all nodes spread messages in another way, also those that start later. Says which of them should have heard of it and did not.
+    /// Sets the broadcast strategy of all nodes, including those started later. Returns the nodes
+    /// that did not acknowledge the change.
     ///
     /// # Errors
     ///
-    /// If the network does not run.
+    /// Fails if the network is not running.
     pub fn set_strategy(&self, name: &str, strategy: StrategyChoice) -> Result<Vec<NodeId>, Error> {
         let (dir, _lock, mut record) = self.lock_running(name)?;
         let before = std::mem::replace(&mut record.settings.spreading.strategy, strategy);
         record.history.strategies.push((clock::now().wall, before));
-        // First, so that nodes started from here on know of it.
+        // Write the record first, so that nodes started from now on get the change.
         dir.write(&record)?;
         let running = record.nodes.iter().filter(|node| record.is_up(node));
         let order = |node: &NodeRecord| (node.node, node.addr, Request::SetStrategy(strategy));
-        Ok(record.tell_each(running.map(order).collect()))
+        Ok(record.send_each(running.map(order).collect()))
     }
 }
 
 impl Record {
-    /// How messages were spread at this time, and when another strategy took over, if one did.
+    /// Returns the strategy in use at `at`, and the time it was replaced, if it was.
     #[must_use]
     pub fn spreading_at(&self, at: Wall) -> (Spreading, Option<Wall>) {
         let mut former = self.history.strategies.iter();
@@ -103,8 +103,8 @@ impl Record {
     }
 }
 
-/// The two nodes of a ring between which there is a place, and whether their link is to go: in
-/// a ring of three everybody is linked to everybody.
+/// Two adjacent ring nodes between which a node is inserted, and whether to drop their link. A ring
+/// of three keeps it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Gap {
     pub(super) ends: [PeerAddr; 2],
@@ -112,8 +112,7 @@ pub(super) struct Gap {
 }
 
 impl Record {
-    /// Where on the ring a node of this number belongs; `None` where there is no ring, or not
-    /// enough of it.
+    /// The position of this node id on the ring; `None` if there is no ring or too little of it.
     pub(super) fn gap(&self, node: NodeId) -> Option<Gap> {
         if self.kind != Some(Kind::Circular) || self.rewired.is_some() {
             return None;
@@ -126,10 +125,10 @@ impl Record {
         Some(Gap { ends: [before.peer_addr(), after.peer_addr()], part: others.len() > 2 })
     }
 
-    /// Has the two ends of a gap take a node in, and part.
+    /// Asks the two ends of a gap to link to the node and drop their direct link.
     ///
-    /// The node links up with both by itself. An end that cannot be told keeps its old links,
-    /// too; then the overlay has to mend what is too much.
+    /// The node connects to both on its own. An unreachable end keeps its old links, and overlay
+    /// repair removes the excess.
     pub(super) fn insert(&mut self, node: PeerAddr, gap: &Gap) {
         let [one, other] = gap.ends;
         for (end, other) in [(one, other), (other, one)] {

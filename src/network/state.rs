@@ -1,8 +1,8 @@
 //! The state directory: the records of networks, and the locks of commands that change them.
 //!
-//! One directory per network and place (`state::place`): `network.json`, `lock`, and `logs/`. The record is written whole
-//! to a file beside it and renamed, so that a reader sees the old one or the new one. Readers
-//! take no lock; a command that changes something holds it throughout.
+//! Each network has a directory per host context (see `state::place`) with `network.json`, `lock`
+//! and `logs/`. The record is replaced by an atomic rename, so readers need no lock. A command that
+//! changes the network holds the lock throughout.
 
 use std::fs::{self, File, TryLockError};
 use std::io::{self, ErrorKind, Write};
@@ -15,7 +15,7 @@ use gossip_node::runtime::clock;
 use gossip_protocol::NodeId;
 use serde::Deserialize;
 
-use super::host::LOOK_INTERVAL;
+use super::host::POLL_INTERVAL;
 use super::{Error, Holder, Record, StateDir};
 
 pub(super) mod place;
@@ -28,7 +28,7 @@ use trusted_files::{
 /// The version of `network.json`.
 pub const RECORD_VERSION: u32 = 1;
 
-/// The longest name of a network.
+/// The maximum length of a network name.
 pub const NAME_CHARS_MAX: usize = 64;
 
 /// How long to wait for another command that works on the same network.
@@ -47,7 +47,7 @@ pub(crate) struct NetworkDir {
     pub(crate) path: PathBuf,
 }
 
-/// The right to change a network's state, given up when dropped.
+/// An exclusive lock on a network's state, released on drop.
 #[derive(Debug)]
 pub(crate) struct Lock {
     _file: File,
@@ -66,11 +66,11 @@ impl StateDir {
         Ok(Self(state.ok_or(Error::NoHome)?.join("gossip")))
     }
 
-    /// Where a network of this name is remembered, if one runs here.
+    /// Returns the state directory of a network, which need not exist.
     ///
     /// # Errors
     ///
-    /// If no network can have this name.
+    /// Fails if the name is invalid.
     pub fn directory(&self, name: &str) -> Result<PathBuf, Error> {
         Ok(self.network(name)?.path)
     }
@@ -90,7 +90,7 @@ impl StateDir {
         if record.any_up() { Ok((dir, lock, record)) } else { Err(Error::AllEnded(dir.name)) }
     }
 
-    /// The names of all networks that are remembered for this place, in order.
+    /// The sorted names of all networks recorded for this boot and pid namespace.
     pub(super) fn names(&self) -> Result<Vec<String>, Error> {
         let failed = Error::state("read", &self.0);
         let entries = match fs::read_dir(&self.0) {
@@ -110,12 +110,12 @@ impl StateDir {
     }
 }
 
-/// That a file is gone already is as good as removing it.
+/// Treats a missing file as successfully removed.
 fn unless_gone(removed: io::Result<()>) -> io::Result<()> {
     removed.or_else(|error| if error.kind() == ErrorKind::NotFound { Ok(()) } else { Err(error) })
 }
 
-/// A name becomes a directory: it must not lead elsewhere, nor hide.
+/// A name is used as a directory, so it must not escape the state directory or be hidden.
 fn check_name(name: &str) -> Result<(), Error> {
     let fits = !name.is_empty() && name.len() <= NAME_CHARS_MAX && !name.starts_with('.');
     let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
@@ -159,7 +159,7 @@ impl NetworkDir {
         let me = rustix::process::geteuid();
         // The superuser may look after the networks of others.
         if owner != me.as_raw() && !me.is_root() {
-            let reason = format!("it belongs to user {owner}, and this is user {}", me.as_raw());
+            let reason = format!("it is owned by user {owner}, but you are user {}", me.as_raw());
             return Err(Error::StateOpen(path, reason));
         }
         Ok(Some(text))
@@ -170,9 +170,9 @@ impl NetworkDir {
         let Some(text) = self.read_bytes()? else { return Ok(None) };
         let path = self.record_file();
         let record = parse(&text, &path)?;
-        // Its numbers of processes mean nothing here.
+        // Its pids are not valid here.
         if record.place != place::here() {
-            let reason = format!("a copy of what host {} remembered", record.host);
+            let reason = format!("a copy of a record from host {}", record.host);
             return Err(Error::StateBroken(path, reason));
         }
         Ok(Some(record))
@@ -188,7 +188,7 @@ impl NetworkDir {
         fs::rename(&new, &path).map_err(Error::state("write", &path))
     }
 
-    /// Creates the directory and takes the lock; else as [`NetworkDir::lock`].
+    /// Creates the directory, then locks it like [`NetworkDir::lock`].
     pub(super) fn create_and_lock(&self, give_up: &dyn Fn() -> bool) -> Result<Lock, Error> {
         loop {
             let logs = self.path.join("logs");
@@ -209,8 +209,8 @@ impl NetworkDir {
         self.lock(LOCK_WITHIN, &|| false)
     }
 
-    /// Takes the lock, waiting for it: the system's own wait has no deadline, so this one looks
-    /// again and again. It ends as [`Error::Interrupted`] when `give_up` says so.
+    /// Takes the lock, polling because `flock` has no timeout. Fails with [`Error::Interrupted`] if
+    /// `give_up` returns true.
     pub(super) fn lock(&self, within: Duration, give_up: &dyn Fn() -> bool) -> Result<Lock, Error> {
         let path = self.path.join("lock");
         let deadline = clock::now().monotonic + within;
@@ -223,13 +223,13 @@ impl NetworkDir {
                     TryLockError::WouldBlock if clock::now().monotonic >= deadline => {
                         return Err(self.locked(&path));
                     }
-                    TryLockError::WouldBlock => thread::park_timeout(LOOK_INTERVAL),
+                    TryLockError::WouldBlock => thread::park_timeout(POLL_INTERVAL),
                 }
             }
             // The command that held it may have removed the network, and this file with it: then
             // the lock guards nothing any more.
             if is_at(&file, &path) {
-                // At worst (on a full disk, say) a command that waits in vain is not told by whom.
+                // If this fails, a command that times out on the lock cannot name the holder.
                 let _ = sign(&file);
                 return Ok(Lock { _file: file });
             }
@@ -243,7 +243,7 @@ impl NetworkDir {
         Error::Locked(self.name.clone(), pid.and_then(Holder::of))
     }
 
-    /// Forgets the network. The lock's file goes last: as long as it is there, it guards.
+    /// Removes the network's state. The lock file goes last, so that it protects the removal.
     pub(super) fn remove(&self, _lock: &Lock) -> Result<(), Error> {
         let logs = self.path.join("logs");
         unless_gone(fs::remove_dir_all(&logs)).map_err(Error::state("remove", &logs))?;
@@ -271,7 +271,7 @@ impl NetworkDir {
 
 fn parse(text: &[u8], path: &Path) -> Result<Record, Error> {
     let broken = |error: serde_json::Error| {
-        Error::StateBroken(path.to_owned(), format!("cut short or changed: {error}"))
+        Error::StateBroken(path.to_owned(), format!("truncated or corrupt: {error}"))
     };
     let Versioned { version } = serde_json::from_slice(text).map_err(broken)?;
     if version != RECORD_VERSION {
@@ -285,7 +285,7 @@ fn is_at(file: &File, path: &Path) -> bool {
     (open.dev(), open.ino()) == (there.dev(), there.ino())
 }
 
-/// Writes into the lock's file which process holds it, for commands that wait in vain.
+/// Writes this process's id into the lock file, for the errors of commands that time out.
 fn sign(mut file: &File) -> io::Result<()> {
     file.set_len(0)?;
     writeln!(file, "{}", std::process::id())

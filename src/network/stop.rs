@@ -1,4 +1,5 @@
-//! Ending nodes: first they are asked, then signalled, and only if proven to be ours.
+//! Stops, removes, kills, pauses and resumes nodes. A process is signalled only after it has been
+//! verified to be the node.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -17,7 +18,7 @@ use super::{
 /// How long one node may take to answer.
 const ASK_TIMEOUT: Duration = Duration::from_millis(800);
 
-/// Asking ends when no node has answered for this long: the others are not going to.
+/// Stop waiting for responses after this long without any.
 const QUIET_MAX: Duration = Duration::from_secs(1);
 
 /// How long nodes may take to end after they were asked to.
@@ -26,22 +27,24 @@ const STOP_WITHIN: Duration = Duration::from_millis(1_500);
 /// The same for one that also says goodbye to its neighbours.
 const LEAVE_WITHIN: Duration = Duration::from_secs(5);
 
-/// How long a process may take after a polite signal.
+/// How long a process may take to exit after SIGTERM.
 const TERM_WITHIN: Duration = Duration::from_secs(1);
 
-/// How long the system may take to end a process that has no say in it.
+/// How long a process may take to exit after SIGKILL.
 const KILL_WITHIN: Duration = Duration::from_secs(5);
 
-/// How long the system may take to stop a process where it is.
+/// How long a process may take to stop after SIGSTOP.
 const PAUSE_WITHIN: Duration = Duration::from_secs(5);
 
 impl StateDir {
-    /// Stops a network: asks each node, then signals those that are provably ours.
+    /// Stops a network. Asks each node to exit, then signals the remaining processes that are
+    /// verified to be its nodes.
     ///
     /// # Errors
     ///
-    /// If it does not run, or its state cannot be read: then nothing is signalled. What could
-    /// not be ended is no error but in the report, and stays in the state.
+    /// Fails without signalling anything if the network is not running or its state cannot be read.
+    /// Nodes that cannot be terminated are not an error: they are listed in the report and stay in
+    /// the state.
     pub fn stop(
         &self,
         name: &str,
@@ -53,7 +56,7 @@ impl StateDir {
             let _ = dir.remove(&lock);
             return Err(dir.not_running());
         };
-        // If it cannot be written they are signalled, no more.
+        // If this fails, manually started nodes wait for the lock and get signalled instead.
         let _ = dir.mark_removed(&record, |_| true);
 
         let report = dir.stop(&record, &lock, progress)?;
@@ -66,12 +69,13 @@ impl StateDir {
         Ok(report)
     }
 
-    /// Tells a node to leave, waits until its process is gone, and marks it as removed. Says whether
-    /// the node did not answer and was killed: then its neighbours find out by themselves.
+    /// Asks a node to leave, waits for its process to exit and marks it as removed. Returns `true`
+    /// if the node did not respond and was killed, in which case its neighbours must detect the
+    /// failure.
     ///
     /// # Errors
     ///
-    /// If there is no such node up, or its process could not be ended.
+    /// Fails if the node is not up or its process cannot be terminated.
     pub fn remove_node(&self, name: &str, node: NodeId) -> Result<bool, Error> {
         let dir = self.network(name)?;
         let _lock = dir.lock_existing()?;
@@ -88,11 +92,11 @@ impl StateDir {
         Err(Error::NotEnded(node, pid))
     }
 
-    /// Ends a node's process at once, as a crash would. Its neighbours have to find out.
+    /// Kills a node's process to simulate a crash. Its neighbours are not notified.
     ///
     /// # Errors
     ///
-    /// If there is no such node up, or its process could not be ended.
+    /// Fails if the node is not up or its process cannot be terminated.
     pub fn kill_node(&self, name: &str, node: NodeId) -> Result<(), Error> {
         let (_, killed) = self.signal_node(name, node, Signal::KILL)?;
         let gone = killed.process.wait_gone(clock::now().monotonic + KILL_WITHIN);
@@ -100,11 +104,11 @@ impl StateDir {
         gone.then_some(()).ok_or(Error::NotEnded(node, killed.process.pid))
     }
 
-    /// Stops a node's process where it is; [`StateDir::resume_node`] lets it go on.
+    /// Suspends a node's process until [`StateDir::resume_node`] is called.
     ///
     /// # Errors
     ///
-    /// If there is no such node up, or its process could not be signalled.
+    /// Fails if the node is not up or its process cannot be signalled.
     pub fn pause_node(&self, name: &str, node: NodeId) -> Result<(), Error> {
         let (_, paused) = self.signal_node(name, node, Signal::STOP)?;
         let stopped = paused.process.wait_stopped(clock::now().monotonic + PAUSE_WITHIN);
@@ -112,18 +116,18 @@ impl StateDir {
         stopped.then_some(()).ok_or(Error::NotSignalled(node, paused.process.pid))
     }
 
-    /// Lets a paused node go on, under the faults and with the strategy that are in force by now. Says whether it was
-    /// paused; nothing changes for one that runs.
+    /// Resumes a paused node and sends it the current faults and strategy. Returns `false`, and
+    /// changes nothing, if the node was not paused.
     ///
     /// # Errors
     ///
-    /// If there is no such node up, or its process could not be signalled.
+    /// Fails if the node is not up or its process cannot be signalled.
     pub fn resume_node(&self, name: &str, node: NodeId) -> Result<bool, Error> {
         let at = clock::now().wall;
         let was_paused = self.load(name)?.find_up(node)?.process.is_stopped();
         let (record, resumed) = self.signal_node(name, node, Signal::CONT)?;
         self.remember(name, |history| history.end_of(node, at));
-        // It goes on in any case; one that does not answer has other troubles.
+        // The node has resumed even if it does not acknowledge the update.
         let rules = faults::of_sender(&record.sending_rules(), node);
         let strategy = record.settings.spreading.strategy;
         for request in [Request::SetFaults(rules), Request::SetStrategy(strategy)] {
@@ -187,8 +191,8 @@ impl NetworkDir {
         Ok(report)
     }
 
-    /// Writes down when something happened to a node. Where that fails, it has happened all the same, and
-    /// its time is not known. Call it with the lock held.
+    /// Records when something happened to a node. If that fails, only the time is lost. Requires
+    /// the lock.
     fn remember(&self, change: impl FnOnce(&mut History)) {
         if let Ok(Some(mut record)) = self.read() {
             change(&mut record.history);
@@ -206,7 +210,7 @@ impl NetworkDir {
     }
 }
 
-/// Ends nodes of a network, one way or another.
+/// Terminates nodes, escalating from a request to signals.
 fn end(
     record: &Record,
     nodes: Vec<NodeRecord>,
@@ -236,7 +240,7 @@ fn end(
     let within = if *request == Request::Leave { LEAVE_WITHIN } else { STOP_WITHIN };
     let asked = wait(&mut up, within, &heard);
     let mut signalled = Vec::new();
-    // A stopped process takes no notice of the first.
+    // A suspended process does not handle SIGTERM.
     for (signal, within) in [(Signal::TERM, TERM_WITHIN), (Signal::KILL, KILL_WITHIN)] {
         let sent =
             |node: &&NodeRecord| matches!(node.process.signal(signal), Ok(()) | Err(Errno::SRCH));
@@ -251,7 +255,7 @@ fn numbers(nodes: &[NodeRecord]) -> Vec<NodeId> {
     nodes.iter().map(|node| node.node).collect()
 }
 
-/// Asks all the nodes, and says which of them heard it.
+/// Sends the request to all nodes and returns those that received it.
 fn heard(nodes: &[NodeRecord], record: &Record, request: &Request) -> BTreeSet<NodeId> {
     let mut heard = BTreeSet::new();
     let nodes = nodes.iter().map(|node| (node.node, node.addr, request.clone()));

@@ -1,4 +1,4 @@
-//! What the unit tests of this module share: directories and processes that go when they do.
+//! Test fixtures: directories and processes that are cleaned up on drop.
 
 use std::fs;
 use std::io::{Read, Write};

@@ -207,11 +207,14 @@ fn missing_nodes_are_named() {
     lab.ok("remove-node 3");
     for command in ["kill-node", "pause-node", "resume-node"] {
         assert!(lab.fails(&format!("{command} 2")).contains("node 2 is down"), "{command}");
-        assert!(lab.fails(&format!("{command} 3")).contains("node 3 is not part"), "{command}");
-        assert!(lab.fails(&format!("{command} 5")).contains("numbers from 1 to 4"), "{command}");
+        assert!(
+            lab.fails(&format!("{command} 3")).contains("node 3 is no longer part"),
+            "{command}"
+        );
+        assert!(lab.fails(&format!("{command} 5")).contains("range from 1 to 4"), "{command}");
         assert!(refused(&lab, &format!("{command} 0")).contains("from 1"), "{command}");
     }
-    assert!(lab.fails("start-node 1").contains("it is up already"));
+    assert!(lab.fails("start-node 1").contains("it is already running"));
     assert!(lab.fails("start-node 5").contains("there is no node 5"));
 }
 
@@ -231,7 +234,7 @@ fn rewiring_loses_no_message() {
     assert_eq!(json!(ends / 2), said["link_count"]);
     assert!(made.iter().all(|(_, peers)| (2..=5).contains(&peers.len())), "{made:?}");
     assert_eq!(shown["rewired"], json!({ "min_peers": 2, "max_peers": 5, "seed": 7 }));
-    assert!(lab.ok("show-network").contains("rewired   2 to 5 peers given to each, seed 7\n"));
+    assert!(lab.ok("show-network").contains("rewired   2 to 5 peers assigned per node, seed 7\n"));
     for node in 1..=12 {
         let said = lab.until_messages(node, 2);
         assert_eq!(texts(&said), ["before", "during"], "node {node}");
@@ -301,7 +304,7 @@ fn impossible_links_are_refused() {
     assert_eq!(lab.json("show-network")["rewired"], Value::Null);
     lab.ok("kill-node 1");
     lab.ok("remove-node 2");
-    assert!(lab.fails("rewire-network").contains("there is nobody to link to"));
+    assert!(lab.fails("rewire-network").contains("no neighbour is available"));
 }
 
 #[test]
@@ -364,13 +367,13 @@ fn a_partition_holds_until_it_is_healed() {
     assert_eq!(rules.len(), 1);
     assert_eq!((&rules[0].from, &rules[0].to), (&vec![(1, 3)], &vec![(4, 6)]));
 
-    assert_eq!(lab.ok("heal-network"), "network default healed: 1 fault taken away\n");
+    assert_eq!(lab.ok("heal-network"), "network default healed: 1 fault removed\n");
     assert!(rules_of(&lab, 3).is_empty());
     for node in 1..=6 {
         let said = lab.until_messages(node, 2);
         assert_eq!(texts(&said).into_iter().collect::<BTreeSet<_>>(), ["here", "there"].into());
     }
-    assert_eq!(lab.ok("heal-network"), "network default healed: 0 faults taken away\n");
+    assert_eq!(lab.ok("heal-network"), "network default healed: 0 faults removed\n");
 }
 
 #[test]
@@ -443,9 +446,9 @@ fn faults_that_make_no_sense_are_refused() {
         assert!(said.contains(why), "{line}: {said}");
     }
     for (line, why) in [
-        ("inject-faults", "no share and no time"),
-        ("inject-faults --from 1 --loss 0%", "no share and no time"),
-        ("partition-network 1-3 3-4", "node 3 is in two of the groups"),
+        ("inject-faults", "no fraction or duration"),
+        ("inject-faults --from 1 --loss 0%", "no fraction or duration"),
+        ("partition-network 1-3 3-4", "node 3 is in more than one group"),
     ] {
         let error = lab.run(line).misuses(line);
         assert!(error.contains(why), "{line}: {error}");

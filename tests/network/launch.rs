@@ -162,7 +162,7 @@ fn one_of_several_starts_at_once_wins_and_its_network_is_whole() {
     for run in runs {
         if run.code != Some(0) {
             let error = run.fails("the later start");
-            assert!(error.contains("is running already"), "{error}");
+            assert!(error.contains("is already running"), "{error}");
         }
     }
     assert_eq!(lab.json("show-network")["totals"]["up"], 8);
@@ -271,7 +271,7 @@ fn nodes_run_by_hand_are_a_network_too() {
     lab.ok("new-key other.key");
     let error =
         lab.fails(&format!("run-node 3 --listen 127.0.0.1:{} --key-file other.key", origin + 3));
-    assert!(error.contains("another key"), "{error}");
+    assert!(error.contains("different key"), "{error}");
 
     let mut events = Lines::of(nodes[1].stdout.take().unwrap());
     for (node, what) in nodes.iter().zip([Signal::INT, Signal::TERM]) {

@@ -33,7 +33,7 @@ fn the_quick_start_works_as_written() {
     let dot = fs::read_to_string(lab.directory().join("gossip-default.dot")).unwrap();
     assert!(dot.contains("graph"), "{dot}");
     let error = lab.fails("start-network random 5");
-    assert!(error.contains("is running already") && error.contains("stop-network"), "{error}");
+    assert!(error.contains("is already running") && error.contains("stop-network"), "{error}");
     assert_eq!(lab.ok("stop-network"), "network default stopped: 16 nodes\n");
 
     lab.start("random 5");
@@ -279,7 +279,7 @@ fn a_node_that_was_killed_is_called_down() {
     lab.until("show-network", |said| said["nodes"][2]["state"] == "down");
     for line in ["send-message 3 apple", "get-messages 3", "list-peers 3", "remove-node 3"] {
         let error = lab.fails(line);
-        assert!(error.contains(&format!("its process {pid} is gone")), "{line}: {error}");
+        assert!(error.contains(&format!("(pid {pid}) has exited")), "{line}: {error}");
     }
     assert_eq!(lab.json("list-networks")["networks"][0]["up"], 3);
     let said = lab.json("stop-network");
@@ -301,7 +301,7 @@ fn a_stopped_node_is_called_paused_and_still_ends() {
     }
     signal(pid_of(&lab, 3), Signal::STOP);
     let said = lab.ok("remove-node 3");
-    assert_eq!(said, "node 3 did not leave network default by itself, and was killed\n");
+    assert_eq!(said, "node 3 did not leave network default gracefully and was killed\n");
     let said = lab.json("stop-network");
     assert_eq!((&said["signalled"], &said["left"]), (&json!([2]), &json!([])));
     lab.until_empty();

@@ -76,9 +76,7 @@ fn a_log_that_cannot_be_written_costs_lines_and_no_node() {
     log.set_len(0).unwrap();
     lab.ok("start-node 2");
     wait_for("the log to say that lines are missing", || {
-        fs::read_to_string(&path)
-            .unwrap()
-            .contains("(lines lost here, since they could not be written: ")
+        fs::read_to_string(&path).unwrap().contains("(lines dropped because of write errors: ")
     });
     assert_eq!(lab.json("show-network")["totals"]["up"], 3);
 }

@@ -39,7 +39,7 @@ fn each_line_is_a_message() {
     let run = feed(&lab, "send-message 1 -", "apple\n\nripe bananas\r\näpfel".as_bytes());
     assert_eq!((run.code, run.stdout.as_str()), (Some(0), "1.1\n1.2\n1.3\n"));
     assert!(run.stderr.starts_with("3 messages accepted in "), "{}", run.stderr);
-    assert!(run.stderr.ends_with(" a second\n"), "{}", run.stderr);
+    assert!(run.stderr.ends_with(" per second\n"), "{}", run.stderr);
     let said = lab.until_messages(2, 3);
     let texts: Vec<&str> =
         said["messages"].as_array().unwrap().iter().map(|m| m["text"].as_str().unwrap()).collect();
@@ -61,9 +61,8 @@ fn sending_ends_at_a_line_that_is_no_message_and_names_it() {
     lab.start("circular -n 3");
     let run = feed(&lab, "send-message 1 -", b"apple\n\n\xff\xfe\nplum\n");
     assert_eq!((run.code, run.stdout.as_str()), (Some(1), "1.1\n"));
-    let expected = "error: cannot send line 3\n  why:  a message is text in UTF-8, and these bytes \
-                    are not\n  next: mend it, and send it and the lines after it: those before it \
-                    were accepted\n";
+    let expected = "error: cannot send line 3\n  why:  the text is not valid UTF-8\n  next: fix \
+                    the line and resend from there; the earlier lines were accepted\n";
     assert!(run.stderr.starts_with("1 message accepted"), "{}", run.stderr);
     assert!(run.stderr.ends_with(expected), "{}", run.stderr);
 
@@ -114,7 +113,7 @@ fn sending_ends_without_an_error_when_nobody_reads_the_ids() {
     assert_eq!(run.code, Some(0));
     assert!(run.stderr.starts_with("2 messages accepted"), "{}", run.stderr);
     assert!(!run.stderr.contains("error"), "{}", run.stderr);
-    assert!(run.stderr.contains("nobody reads their ids any more"), "{}", run.stderr);
+    assert!(run.stderr.contains("stdout was closed"), "{}", run.stderr);
     lab.until_messages(2, 2);
 }
 

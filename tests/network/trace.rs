@@ -288,7 +288,7 @@ fn a_message_that_cannot_be_traced_is_an_error_in_words() {
     lab.start("circular -n 2 --limit messages-max=32");
     assert!(lab.fails("trace-message last").contains("there is no message to trace"));
     let unknown = lab.fails("trace-message 2.9");
-    assert!(unknown.contains("there is no message 2.9") && unknown.contains("the 2 nodes"));
+    assert!(unknown.contains("there is no message 2.9") && unknown.contains("2 nodes responded"));
     assert!(unknown.contains("`gossip get-messages 2`"), "{unknown}");
 
     let nobody = lab.fails("trace-message 9.1");
@@ -301,14 +301,14 @@ fn a_message_that_cannot_be_traced_is_an_error_in_words() {
     let last = send(&lab, "2 last");
     whole(&lab, &last);
     let error = lab.fails(&format!("trace-message {gone}"));
-    assert!(error.contains("is no longer held by any node"), "{error}");
-    assert!(error.contains("2 nodes know of it"), "{error}");
+    assert!(error.contains("is no longer stored on any node"), "{error}");
+    assert!(error.contains("2 nodes evicted it"), "{error}");
 
     lab.ok("pause-node 1");
     lab.ok("pause-node 2");
     for line in ["trace-message last", "trace-message 1.1", "watch-network"] {
         let error = lab.fails(line);
-        assert!(error.contains("no node of network default answers"), "{line}: {error}");
+        assert!(error.contains("no node of network default responded"), "{line}: {error}");
         assert!(error.contains("2 of 2 nodes are paused"), "{line}: {error}");
     }
     let wrong = lab.run("trace-message newest");
@@ -331,7 +331,7 @@ fn a_short_id_is_enough_where_one_message_begins_so() {
         }
     }
     let error = lab.fails("trace-message 2.1");
-    assert!(error.starts_with("error: 2.1 may mean 2 messages\n"), "{error}");
+    assert!(error.starts_with("error: message id 2.1 is ambiguous\n"), "{error}");
     assert!(error.contains("2.1@2 and 2.1@3\n"), "{error}");
     assert!(lab.fails("trace-message 2.2").starts_with("error: there is no message 2.2\n"));
 }

@@ -47,7 +47,10 @@ fn a_script_waits_for_nodes_and_for_quiet() {
     lab.ok("pause-node 4");
     assert_eq!(lab.json("wait-network --nodes 3")["up"], 3);
     let error = lab.fails("wait-network --nodes 4 --timeout 1ms");
-    assert!(error.contains("fewer than 4 nodes up") && error.contains("3 of 4 answer"), "{error}");
+    assert!(
+        error.contains("fewer than 4 nodes up") && error.contains("3 of 4 responded"),
+        "{error}"
+    );
     assert_eq!(lab.run("wait-network").code, Some(2), "for what?");
 }
 
@@ -101,5 +104,5 @@ fn status_counts_the_pieces_of_a_network() {
     lab.until("status", |said| said["networks"][0]["components"] == 1);
     lab.ok("partition-network 1-2 3-4");
     lab.until("status", |said| said["networks"][0]["components"] == 2);
-    assert!(lab.ok("status").contains("4 of 4 up, in 2 pieces, "));
+    assert!(lab.ok("status").contains("4 of 4 up, in 2 components, "));
 }

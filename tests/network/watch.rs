@@ -144,7 +144,7 @@ fn people_see_one_line_for_each_event() {
     let mut child = lab.command("watch-network").spawn().unwrap();
     let mut shown = Lines::of(child.stdout.take().unwrap());
     let note = Lines::of(child.stderr.take().unwrap()).next("the note that it watches");
-    assert_eq!(note, "watching 2 nodes of network default; Ctrl-C ends it");
+    assert_eq!(note, "watching 2 nodes of network default; press Ctrl-C to stop");
     lab.run_words(["send-message", "1", "two\nlines\x1b[2J"]).ok("send");
     // Either node may tell first, and other events may come between.
     shown.until("node 1 to send it", |line| {
@@ -253,7 +253,7 @@ fn more_nodes_than_files_may_be_open_cannot_be_watched() {
     shell.args(["-c", &format!("ulimit -n 40; exec '{gossip}' watch-network")]);
     let error = finish(shell.spawn().unwrap()).fails("watch-network");
     assert!(error.contains("cannot watch 40 nodes at once"), "{error}");
-    assert!(error.contains("the system allows 40"), "{error}");
+    assert!(error.contains("the limit is 40"), "{error}");
 }
 
 /// More than wait for a slow reader.

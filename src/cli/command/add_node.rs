@@ -12,18 +12,18 @@ Examples:
   gossip add-node
   gossip add-node --peers 3,7
 
-The node gets the next number and the next free port, and fetches the messages that its network
-holds. Told no peers, it is linked to as many as is usual there; on a ring, it is put between the last node and
-the first, whose own link goes.";
+The node gets the next id and the next free port, and fetches the messages that the network
+stores. Without --peers, it gets the network's average number of neighbours. On a ring, it is
+inserted between the last node and the first, and their direct link is removed.";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// The nodes to link it to, with commas between them; chosen by itself when not given
+    /// Comma-separated neighbours [default: chosen automatically]
     #[arg(long, value_name = "N,N…", value_delimiter = ',', value_parser = args::node)]
     peers: Vec<NodeId>,
 }
 
-/// Starts a new node, and returns when it answers.
+/// Starts a new node and waits until it responds.
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let peers = (!args.peers.is_empty()).then_some(args.peers.as_slice());
     let program = launched::this_program()?;
@@ -34,24 +34,25 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         &changed(global, added.node, started_json(&added)),
         &started_text(&added),
     )?;
-    // The node runs, whether its network's record can be read again or not.
+    // The node has started, so a failure to reload the record is not an error.
     if let Ok(record) = state.load(&global.network) {
         open_partitions(&record.faults, added.node).iter().for_each(|note| output::note(note));
         if record.settings.spreading.partners == PartnerChoice::Everybody {
-            let note = "nodes that run already do not draw this one as a partner: from them it gets messages by repair alone";
+            let note = "existing nodes will not select this node as a partner; it receives their \
+                messages only through repair";
             output::note(note);
         }
     }
     Ok(())
 }
 
-/// What to say of each partition in force, none of which has a place for a new node.
+/// A warning for each active partition, because the new node is in none of its groups.
 fn open_partitions(faults: &[Fault], node: NodeId) -> Vec<String> {
     let partitions = faults.iter().filter(|fault| matches!(fault, Fault::Partition(_)));
     let note = |fault| {
         format!(
-            "node {node} is in no group of the {}: messages may cross it there; \
-             `gossip partition-network` with node {node} in a group prevents that",
+            "node {node} is in no group of the {}: messages may cross the partition through it; \
+             to prevent that, run `gossip partition-network` with node {node} in a group",
             fault_text::one(fault)
         )
     };

@@ -1,4 +1,4 @@
-//! `get-messages`.
+//! `gossip get-messages`.
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use gossip_node::control::client::Client;
@@ -12,7 +12,7 @@ use crate::cli::{Error, Global, args, output};
 use crate::network::StateDir;
 use crate::network::query::{self, Reply};
 
-/// Far less than a frame holds.
+/// Keeps a request well below the control protocol's frame limit.
 const IDS_PER_REQUEST: usize = 10_000;
 
 pub(crate) const EXAMPLES: &str = "\
@@ -24,26 +24,26 @@ Examples:
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// The number of the node that is asked
+    /// Node to query
     #[arg(value_name = "N", value_parser = args::node)]
     node: NodeId,
-    /// Which messages: `unread` and `all` mark as read what they show
+    /// Which messages to list; `unread` and `all` mark them as read
     #[arg(value_parser = which(), default_value = "all", hide_possible_values = true)]
     #[arg(value_name = "unread | read | all")]
     which: Which,
-    /// Show the shortest paths; -pp the longest; -p -pp (or -ppp) both
+    /// Show only the shortest paths; -pp the longest; -p -pp (or -ppp) both
     #[arg(short = 'p', action = clap::ArgAction::Count)]
     paths: u8,
-    /// Show all paths that the node kept, as without -p; it says how many it did not keep
+    /// Show all stored paths (the default) and the number of dropped ones
     #[arg(short = 'A', long)]
     all_paths: bool,
-    /// Show when it was sent; -tt with the date and how long it took to get here; -ttt in full
+    /// Show the send time; -tt adds the date and latency; -ttt the full timestamp
     #[arg(short, long, action = clap::ArgAction::Count)]
     time: u8,
-    /// Leave them unread, whatever is shown
+    /// Do not mark messages as read
     #[arg(long)]
     keep_unread: bool,
-    /// Only the last K messages that arrived
+    /// Show only the last K messages received
     #[arg(long, value_name = "K", value_parser = clap::value_parser!(u64).range(1..))]
     last: Option<u64>,
 }
@@ -100,9 +100,9 @@ impl Paths {
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     if output::is_closed() {
         return Err(Error::failed(
-            "cannot show any message, and marked none as read",
-            "stdout is closed, or leads nowhere",
-            "leave `>&-` out; `> /dev/null` marks messages as read without a look at them",
+            "cannot print messages; none were marked as read",
+            "stdout is closed",
+            "remove `>&-`; to mark messages as read without printing them, use `> /dev/null`",
         ));
     }
     let record = StateDir::from_env()?.load(&global.network)?;
@@ -110,7 +110,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let mut messages = query::one(&record, args.node, |client| fetch(client, query))?;
     messages.sort_by_key(|message| (message.sent_at, message.id));
     show(global, args, &messages)?;
-    // Only now: a message that a full disk or a closed pipe swallowed was not shown.
+    // Mark messages as read only after they were written successfully.
     let unread = messages.iter().filter(|message| message.unread).map(|message| message.id);
     let unread: Vec<MessageId> = unread.collect();
     if args.keep_unread || args.which == Which::Read || unread.is_empty() {
@@ -168,7 +168,7 @@ fn text(info: &MessageInfo, paths: Paths, detail: Detail, zone: &TimeZone, style
     text
 }
 
-/// How many copies came whose paths are not kept. At its origin a message has a path without a copy.
+/// The number of copies whose paths were dropped. The origin has one path without a copy.
 fn paths_dropped(info: &MessageInfo) -> u64 {
     let copies = u64::from(info.copies_received) + u64::from(info.hops == 0);
     copies.saturating_sub(info.paths.len() as u64)
@@ -180,7 +180,7 @@ fn path_text(path: &PathInfo, style: Style) -> String {
     path.path.iter().map(hop).collect::<Vec<_>>().join(" ➜ ")
 }
 
-/// The same for programs: the node, and its messages with the chosen paths.
+/// The JSON document.
 fn json(node: NodeId, messages: &[MessageInfo], paths: Paths) -> api::MessageList {
     let message = |info: &MessageInfo| api::Message {
         id: info.id.to_string(),
@@ -206,7 +206,7 @@ fn fetch(client: &mut Client, mut query: MessageQuery) -> Reply<Vec<MessageInfo>
         };
         messages.extend(page.messages);
         match page.next {
-            // A node that repeats itself must not keep us here for ever.
+            // Guard against a cursor that does not advance.
             Some(next) if query.after.is_none_or(|after| next > after) => query.after = Some(next),
             Some(_) => return Ok(None),
             None => return Ok(Some(messages)),
@@ -217,7 +217,7 @@ fn fetch(client: &mut Client, mut query: MessageQuery) -> Reply<Vec<MessageInfo>
 fn none(which: Which, node: NodeId) -> String {
     match which {
         Which::Unread => format!("no unread messages at node {node}"),
-        Which::Read => format!("no messages at node {node} that were read before"),
+        Which::Read => format!("no read messages at node {node}"),
         Which::All => format!("no messages at node {node}"),
     }
 }

@@ -12,24 +12,27 @@ Examples:
   gossip heal-network
   gossip heal-network 2
 
-Takes all faults away, or only the one that has this number in `gossip list-faults`. Those after it
-move up by one.";
+Removes all faults, or only the one with this number in `gossip list-faults`. The remaining
+faults are renumbered.";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// The number of a fault, as in `gossip list-faults` [default: all]
+    /// Fault number from `gossip list-faults` [default: all]
     #[arg(value_name = "FAULT")]
     fault: Option<NonZeroUsize>,
 }
 
-/// Takes faults away.
+/// Removes one or all faults.
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
-    let (healed, deaf) = StateDir::from_env()?.heal(&global.network, args.fault)?;
+    let (healed, unreached) = StateDir::from_env()?.heal(&global.network, args.fault)?;
     let faults = count(healed.len() as u64, "fault");
-    let text = format!("network {} healed: {faults} taken away\n", global.network);
+    let text = format!("network {} healed: {faults} removed\n", global.network);
     let healed = fault_text::json(&healed);
-    let document =
-        api::NetworkHealed { network: global.network.clone(), healed, unreached: deaf.clone() };
+    let document = api::NetworkHealed {
+        network: global.network.clone(),
+        healed,
+        unreached: unreached.clone(),
+    };
     output::answer(global, &document, &text)?;
-    Error::unless_all_heard(&deaf)
+    Error::unless_all_heard(&unreached)
 }

@@ -14,34 +14,34 @@ Examples:
   gossip inject-faults --from 1-8 --to 9-16,20 --delay 50ms --jitter 20ms
   gossip inject-faults --to 4 --duplicate 5% --reorder 10% --corrupt 1%
 
-The nodes themselves mistreat what they send, so this needs no root, and works at once. It adds
-to the faults in force, and a fault one way says nothing about the way back. Nodes that are
-started later have the same faults. `gossip heal-network` takes them all away.";
+Nodes apply faults to the datagrams they send, so this takes effect immediately and needs no root
+privileges. A fault affects one direction only and adds to the active faults. It also applies to
+nodes started later. `gossip heal-network` removes all faults.";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// The nodes whose sending is mistreated [default: all]
+    /// Senders affected [default: all]
     #[arg(long, value_name = "NODES", value_parser = args::nodes)]
     from: Option<Nodes>,
-    /// The nodes they send to [default: all]
+    /// Receivers affected [default: all]
     #[arg(long, value_name = "NODES", value_parser = args::nodes)]
     to: Option<Nodes>,
-    /// The share of datagrams that is lost
+    /// Fraction of datagrams to drop
     #[arg(long, value_name = "SHARE", value_parser = args::share)]
     loss: Option<f64>,
-    /// How much later each datagram is sent
+    /// Delay to add to each datagram
     #[arg(long, value_name = "TIME", value_parser = args::held_back)]
     delay: Option<Duration>,
-    /// At most how much later still, drawn for each datagram
+    /// Maximum random delay to add on top of --delay
     #[arg(long, value_name = "TIME", value_parser = args::held_back)]
     jitter: Option<Duration>,
-    /// The share of datagrams that is sent twice
+    /// Fraction of datagrams to send twice
     #[arg(long, value_name = "SHARE", value_parser = args::share)]
     duplicate: Option<f64>,
-    /// The share of datagrams that is held back for 10 ms, so that others pass them
+    /// Fraction of datagrams to delay by 10 ms, so that others overtake them
     #[arg(long, value_name = "SHARE", value_parser = args::share)]
     reorder: Option<f64>,
-    /// The share of datagrams in which a bit is flipped
+    /// Fraction of datagrams in which to flip a bit
     #[arg(long, value_name = "SHARE", value_parser = args::share)]
     corrupt: Option<f64>,
 }
@@ -61,7 +61,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     if effect == Effect::default() {
         return Err(Error::misused(
             "this fault would do nothing",
-            "no share and no time above zero is given",
+            "no fraction or duration is greater than zero",
             "give at least one of --loss, --delay, --jitter, --duplicate, --reorder and --corrupt",
         ));
     }

@@ -9,10 +9,10 @@ Examples:
   gossip kill-node 4
   gossip kill-node 4-6
 
-Ends the node's process at once (SIGKILL), as a crash would: its neighbours have to find out by
-themselves. `gossip start-node 4` brings it back.";
+Sends SIGKILL to the node's process to simulate a crash, so its neighbours have to detect the
+failure. `gossip start-node 4` restarts it.";
 
-/// Ends nodes at once.
+/// Kills the nodes.
 pub(crate) fn run(global: &Global, args: &NodesArgs) -> Result<(), Error> {
     each(global, args, |state, node| {
         state.kill_node(&global.network, node)?;

@@ -10,7 +10,7 @@ Examples:
   gossip list-faults
   gossip list-faults --json | jq '.faults[].loss'";
 
-/// Shows the faults in force.
+/// Lists the active faults.
 pub(crate) fn run(global: &Global) -> Result<(), Error> {
     let faults = StateDir::from_env()?.load(&global.network)?.faults;
     if faults.is_empty() && !global.json {

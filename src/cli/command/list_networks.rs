@@ -13,7 +13,7 @@ Examples:
   gossip list-networks
   gossip list-networks --json";
 
-/// Shows every network that this machine's user has, broken ones included.
+/// Lists the user's networks, including those with unreadable state.
 pub(crate) fn run(global: &Global) -> Result<(), Error> {
     let state = StateDir::from_env()?;
     let mut networks = state.list()?;
@@ -23,7 +23,8 @@ pub(crate) fn run(global: &Global) -> Result<(), Error> {
     }
     for network::Elsewhere { name, host, directory } in state.elsewhere() {
         output::note(&format!(
-            "network {name} of host {host} was started at another boot or in another container, and is left alone: {}",
+            "network {name} of host {host} was started in another boot or container and is \
+             ignored: {}",
             directory.display()
         ));
     }
@@ -38,7 +39,7 @@ pub(crate) fn run(global: &Global) -> Result<(), Error> {
     output::answer(global, &api::NetworkList { networks: documents }, &text)
 }
 
-/// A network's row, and the same for programs; for a broken one, the reason.
+/// A network's table row and JSON entry. For unreadable state, both give the reason.
 fn listed(name: &str, record: Result<Record, network::Error>) -> ([String; 4], api::Listed) {
     match record {
         Ok(record) => {

@@ -1,4 +1,4 @@
-//! `list-peers`.
+//! `gossip list-peers`.
 
 use std::collections::BTreeMap;
 
@@ -17,23 +17,23 @@ Examples:
   gossip list-peers 5 --json
   gossip list-peers 5 --depth 3
 
-With a depth of 2 or more it asks the neighbours, too, and their neighbours, and shows a tree:
-each node under the one that told of it, at its fewest hops from here. Nodes that died or left
-are shown where they were last seen, and not followed. With --json each comes with its hops and
-the node that told of it.";
+With --depth 2 or more, the neighbours are queried recursively and shown as a tree. Each node
+appears once, at its shortest distance, under the node that reported it. Nodes that died or left
+appear where they were last seen and are not queried. With --json, each entry includes its hop
+count and the node that reported it.";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// The number of the node that is asked
+    /// Node to query
     #[arg(value_name = "N", value_parser = args::node)]
     node: NodeId,
-    /// How many links to follow
+    /// Maximum number of hops to explore
     #[arg(long, value_name = "D", default_value_t = 1)]
     #[arg(value_parser = clap::value_parser!(u32).range(1..))]
     depth: u32,
 }
 
-/// Shows the node's neighbours, past ones included, and what lies behind them.
+/// Lists the node's current and former neighbours, recursively up to the depth.
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let record = StateDir::from_env()?.load(&global.network)?;
     let peers = query::one(&record, args.node, query::peers)?;
@@ -60,9 +60,9 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
 #[derive(Debug)]
 struct Reached {
     peer: PeerInfo,
-    /// The fewest links to it.
+    /// Its distance in hops.
     hops: u32,
-    /// The node that told of it, one link nearer.
+    /// The node that reported it, one hop closer.
     via: NodeId,
 }
 
@@ -72,14 +72,14 @@ impl Reached {
     }
 }
 
-/// A breadth-first search along the links that nodes tell of.
+/// A breadth-first search over the links that nodes report.
 struct Search {
     from: NodeId,
     /// Found over links in use, which can be followed.
     found: BTreeMap<NodeId, Reached>,
-    /// Told of as dead or gone, or not yet heard from.
+    /// Reported as dead, removed or not yet connected.
     lost: BTreeMap<NodeId, Reached>,
-    /// Could not be asked.
+    /// Did not respond.
     unreached: Vec<NodeId>,
 }
 
@@ -89,10 +89,10 @@ impl Search {
     }
 
     fn follow(&mut self, record: &Record, peers: Vec<PeerInfo>, depth: u32) {
-        let mut told = vec![(self.from, peers)];
+        let mut reported = vec![(self.from, peers)];
         for hops in 1..=depth {
             let mut next = Vec::new();
-            for (via, peers) in told {
+            for (via, peers) in reported {
                 for peer in peers {
                     next.extend(self.note(Reached { peer, hops, via }));
                 }
@@ -100,18 +100,18 @@ impl Search {
             if hops == depth || next.is_empty() {
                 break;
             }
-            told = self.ask(record, &next);
+            reported = self.ask(record, &next);
         }
         self.lost.retain(|node, _| !self.found.contains_key(node));
     }
 
-    /// Takes down a node; returns it if it is to be asked in turn.
+    /// Records a node; returns its id if it should be queried next.
     fn note(&mut self, reached: Reached) -> Option<NodeId> {
         let node = reached.peer.node;
         if node == self.from || self.found.contains_key(&node) {
             return None;
         }
-        // A link in the making may never stand: behind a partition, say.
+        // A pending link may never be established, for example across a partition.
         if matches!(reached.peer.state, PeerState::Alive | PeerState::Suspected) {
             self.found.insert(node, reached);
             return Some(node);
@@ -123,9 +123,9 @@ impl Search {
     fn ask(&mut self, record: &Record, nodes: &[NodeId]) -> Vec<(NodeId, Vec<PeerInfo>)> {
         let running =
             |node: &NodeId| record.find(*node).ok().filter(|node| record.is_running(node));
-        let mut told = record.ask_each(nodes.iter().filter_map(running), query::peers);
-        self.unreached.extend(nodes.iter().filter(|node| !told.contains_key(node)));
-        nodes.iter().filter_map(|node| told.remove_entry(node)).collect()
+        let mut reported = record.ask_each(nodes.iter().filter_map(running), query::peers);
+        self.unreached.extend(nodes.iter().filter(|node| !reported.contains_key(node)));
+        nodes.iter().filter_map(|node| reported.remove_entry(node)).collect()
     }
 
     fn show(self, global: &Global, depth: u32) -> Result<(), Error> {
@@ -134,7 +134,7 @@ impl Search {
         reached.sort_by_key(|one| (one.hops, one.peer.node));
         if !unreached.is_empty() && !global.json {
             let nodes = nodes_text(&unreached);
-            output::note(&format!("{nodes} did not answer, and the nodes behind are not shown"));
+            output::note(&format!("{nodes} did not answer, so the tree may be incomplete"));
         }
         let peers = reached.iter().map(Reached::json).collect();
         let document =
@@ -143,25 +143,30 @@ impl Search {
     }
 }
 
-/// A tree: each node under the one that told of it.
+/// Renders each node under the node that reported it.
 fn tree_text(from: NodeId, reached: &[Reached]) -> String {
-    let mut told: BTreeMap<NodeId, Vec<&Reached>> = BTreeMap::new();
+    let mut reported: BTreeMap<NodeId, Vec<&Reached>> = BTreeMap::new();
     for one in reached {
-        told.entry(one.via).or_default().push(one);
+        reported.entry(one.via).or_default().push(one);
     }
     let mut text = format!("{from}\n");
-    branch(from, "", &told, &mut text);
+    branch(from, "", &reported, &mut text);
     text
 }
 
-fn branch(from: NodeId, indent: &str, told: &BTreeMap<NodeId, Vec<&Reached>>, text: &mut String) {
-    let below = told.get(&from).map_or(&[][..], Vec::as_slice);
+fn branch(
+    from: NodeId,
+    indent: &str,
+    reported: &BTreeMap<NodeId, Vec<&Reached>>,
+    text: &mut String,
+) {
+    let below = reported.get(&from).map_or(&[][..], Vec::as_slice);
     for (index, Reached { peer, .. }) in below.iter().enumerate() {
         let last = index + 1 == below.len();
         let (tie, bar) = if last { ("└─ ", "   ") } else { ("├─ ", "│  ") };
         let PeerInfo { node, addr, state, .. } = peer;
         text.push_str(&format!("{indent}{tie}{node}  {addr}  {}\n", word(state)));
-        branch(*node, &format!("{indent}{bar}"), told, text);
+        branch(*node, &format!("{indent}{bar}"), reported, text);
     }
 }
 
@@ -185,20 +190,20 @@ mod tests {
         }
     }
 
-    fn told(search: &mut Search, via: u32, hops: u32, node: u32, state: PeerState) -> bool {
+    fn reported(search: &mut Search, via: u32, hops: u32, node: u32, state: PeerState) -> bool {
         search.note(Reached { peer: peer(node, state), hops, via: NodeId(via) }).is_some()
     }
 
     #[test]
     fn each_node_is_followed_once_and_over_links_in_use() {
         let mut search = Search::new(NodeId(1));
-        assert!(told(&mut search, 1, 1, 2, PeerState::Alive));
-        assert!(told(&mut search, 1, 1, 3, PeerState::Suspected));
-        assert!(!told(&mut search, 1, 1, 4, PeerState::Dead));
-        assert!(!told(&mut search, 2, 2, 1, PeerState::Alive), "back to the start");
-        assert!(!told(&mut search, 2, 2, 3, PeerState::Alive), "found before");
+        assert!(reported(&mut search, 1, 1, 2, PeerState::Alive));
+        assert!(reported(&mut search, 1, 1, 3, PeerState::Suspected));
+        assert!(!reported(&mut search, 1, 1, 4, PeerState::Dead));
+        assert!(!reported(&mut search, 2, 2, 1, PeerState::Alive), "back to the start");
+        assert!(!reported(&mut search, 2, 2, 3, PeerState::Alive), "found before");
         // Dead to one and alive to another: it can be followed.
-        assert!(told(&mut search, 3, 2, 4, PeerState::Alive));
+        assert!(reported(&mut search, 3, 2, 4, PeerState::Alive));
     }
 
     #[test]

@@ -14,16 +14,16 @@ Examples:
   gossip new-key farm.key
   gossip run-node 1 --listen 192.0.2.1:7001 --peer 2@192.0.2.2:7002 --key-file farm.key
 
-Only nodes with the same key talk to each other. Keep the file to yourself.";
+Nodes communicate only if they have the same key. Keep the file secret.";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// The file to make, - for stdout; an existing one is left alone
+    /// File to create, or - for stdout; never overwrites a file
     #[arg(value_name = "FILE")]
     file: PathBuf,
 }
 
-/// Makes a key that nobody can guess, readable only by this user.
+/// Generates a random key in a file that only the current user can read.
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let key = Key(args::random_bytes()?);
     let json = ("JSON", "--json", global.json);
@@ -33,9 +33,9 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     }
     write(&args.file, &key).map_err(|error| match error.kind() {
         io::ErrorKind::AlreadyExists => Error::failed(
-            format!("cannot make a key in {}", args.file.display()),
-            "the file exists, and nodes that use it would be locked out",
-            "name another file, or remove this one first",
+            format!("cannot create key file {}", args.file.display()),
+            "the file exists, and replacing it would lock out the nodes that use it",
+            "choose another file, or remove this one first",
         ),
         _ => Error::file("write a key to", &args.file, &error),
     })?;

@@ -11,12 +11,13 @@ Examples:
   gossip partition-network 1-8 9-16
   gossip partition-network 1-4,9 5-8 10-16
 
-Everything between the groups is dropped, both ways. A node in none of them still talks to all,
-and so joins them. `gossip heal-network` takes the partition away.";
+All datagrams between the groups are dropped, in both directions. A node that is in no group can
+still reach every node, and so bridges the partition. `gossip heal-network` removes the
+partition.";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// Two groups of nodes or more, such as 1-8 9-16
+    /// Two or more groups of nodes, such as 1-8 9-16
     #[arg(value_name = "NODES", required = true, num_args = 2.., value_parser = args::nodes)]
     groups: Vec<Nodes>,
 }
@@ -26,15 +27,15 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let groups: Vec<NodeRanges> = args.groups.iter().map(|group| group.0.clone()).collect();
     if let Some(node) = in_two_groups(&groups) {
         return Err(Error::misused(
-            "cannot cut the network there",
-            format!("node {node} is in two of the groups"),
-            "name each node once",
+            "invalid partition",
+            format!("node {node} is in more than one group"),
+            "put each node in only one group",
         ));
     }
     faults::add(global, Fault::Partition(groups))
 }
 
-/// A node that several groups name.
+/// Finds a node that is in more than one group.
 fn in_two_groups(groups: &[NodeRanges]) -> Option<u32> {
     let mut ranges: Vec<(u32, u32)> = groups.iter().flatten().copied().collect();
     ranges.sort_unstable();

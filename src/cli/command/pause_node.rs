@@ -9,10 +9,10 @@ Examples:
   gossip pause-node 4
   gossip pause-node 1,3
 
-Stops the node's process where it is (SIGSTOP), as if the machine had frozen: after a while the
-others take it for dead. `gossip resume-node 4` lets it go on, and catch up.";
+Sends SIGSTOP to the node's process to simulate a frozen machine. After a timeout, its neighbours
+declare it dead. After `gossip resume-node 4`, it continues and catches up.";
 
-/// Stops nodes where they are.
+/// Suspends the nodes.
 pub(crate) fn run(global: &Global, args: &NodesArgs) -> Result<(), Error> {
     each(global, args, |state, node| {
         state.pause_node(&global.network, node)?;

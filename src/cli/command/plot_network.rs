@@ -20,15 +20,15 @@ Examples:
   gossip plot-network --format png
   gossip plot-network - | dot -Tpdf > overlay.pdf
 
-The links are those in use now, as the nodes that answer see them. Links that the nodes made
-themselves stand out, and so do nodes that are down or paused, partitions and other faults.
-All formats but dot are drawn by Graphviz (`dot`).";
+Draws the links currently in use, as reported by the nodes that respond. Highlights links that
+the nodes created themselves, nodes that are down or paused, partitions and other faults. Every
+format except dot requires Graphviz (`dot`).";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// Where to write the picture, - for stdout [default: gossip-<network>.<format>]
+    /// Output file, or - for stdout [default: gossip-<network>.<format>]
     file: Option<PathBuf>,
-    /// What to write [default: what FILE ends with, or dot]
+    /// Output format [default: the extension of FILE, or dot]
     #[arg(long, value_enum)]
     format: Option<Format>,
 }
@@ -56,7 +56,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     output::answer(global, &document, &text(&record, &overlay, &path))
 }
 
-/// One line: where the picture is, and what is remarkable in it.
+/// One line with the file name and the node and link counts.
 fn text(record: &Record, overlay: &Overlay, file: &str) -> String {
     let links = |is: fn(&&Link) -> bool| overlay.shown().filter(is).count();
     let up = overlay.nodes.iter().filter(|(_, state)| *state == NodeState::Up).count();
@@ -74,7 +74,7 @@ fn text(record: &Record, overlay: &Overlay, file: &str) -> String {
     format!("the overlay of network {} is drawn in {file}: {}\n", record.name, facts.join(", "))
 }
 
-/// The same for programs, link by link.
+/// The JSON document.
 fn document(record: &Record, overlay: &Overlay, file: &str, format: Format) -> api::NetworkDrawn {
     let node_json = |&(node, state): &(NodeId, NodeState)| api::NodeDrawn { node, state };
     let link_json = |link: &Link| api::LinkDrawn {

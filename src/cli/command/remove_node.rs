@@ -9,16 +9,17 @@ Examples:
   gossip remove-node 9
   gossip remove-node 4-6,9
 
-The node says goodbye to its neighbours, which close ranks, and ends. A node that does not answer
-(paused, for instance) is killed, and its neighbours find out by themselves.";
+The node notifies its neighbours, which link to each other, and exits. A node that does not
+respond (because it is paused, for example) is killed, and its neighbours have to detect the
+failure.";
 
-/// Has nodes leave, and returns when they are gone.
+/// Asks the nodes to leave and waits until they exit.
 pub(crate) fn run(global: &Global, args: &NodesArgs) -> Result<(), Error> {
     let network = &global.network;
     each(global, args, |state, node| {
         let killed = state.remove_node(network, node)?;
         let text = if killed {
-            format!("node {node} did not leave network {network} by itself, and was killed\n")
+            format!("node {node} did not leave network {network} gracefully and was killed\n")
         } else {
             format!("node {node} left network {network}\n")
         };

@@ -9,9 +9,9 @@ Examples:
   gossip resume-node 4
   gossip resume-node 1,3
 
-Changes nothing for a node that is not paused.";
+Has no effect on a node that is not paused.";
 
-/// Lets paused nodes go on; says so of one that was not paused.
+/// Resumes the nodes, and reports any that were not paused.
 pub(crate) fn run(global: &Global, args: &NodesArgs) -> Result<(), Error> {
     let network = &global.network;
     each(global, args, |state, node| {

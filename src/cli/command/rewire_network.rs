@@ -11,24 +11,24 @@ Examples:
   gossip rewire-network
   gossip rewire-network --min-peers 3 --max-peers 5 --seed 7
 
-Links the nodes anew, at random, so that all of them are connected. Each keeps its old links
-until the new ones stand: no message is lost. A ring is a ring no more after this. Nodes that are
-paused or down are left out, and find their way back when they go on.";
+Replaces the topology with a random connected graph, even if it was a ring. Each node keeps its
+old links until the new ones are established, so no message is lost. Nodes that are paused or
+down are skipped, and reconnect when they return.";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// The fewest peers of a node [default: 2]
+    /// Minimum neighbours per node [default: 2]
     #[arg(long, value_name = "A")]
     min_peers: Option<u32>,
-    /// The most peers of a node [default: 2 more than the fewest]
+    /// Maximum neighbours per node [default: the minimum plus 2]
     #[arg(long, value_name = "B")]
     max_peers: Option<u32>,
-    /// Reproduce a choice; drawn and shown when not given
+    /// Seed for the new links [default: random, and printed]
     #[arg(long, value_name = "S")]
     seed: Option<u64>,
 }
 
-/// Has every node take new neighbours.
+/// Assigns new neighbours to every running node.
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let seed = args::seed(args.seed)?;
     let bounds = (args.min_peers, args.max_peers);

@@ -1,4 +1,4 @@
-//! `run-node`: one node in the foreground, by hand, across hosts if need be.
+//! `gossip run-node`: runs one node in the foreground. Its peers may be on other hosts.
 
 use std::collections::BTreeSet;
 use std::iter;
@@ -27,10 +27,10 @@ Examples:
   gossip run-node 1 --listen 127.0.0.1:7001 --peer 2@127.0.0.1:7002 --key-file my.key
   gossip run-node 2 --listen 127.0.0.1:7002 --peer 1@127.0.0.1:7001 --key-file my.key
 
-The file comes from `gossip new-key`. Ctrl-C has the node leave. All other commands work with
-nodes run by hand on this machine, too.";
+Create the key file with `gossip new-key`. On Ctrl-C, the node leaves the network. The other
+commands also work with nodes started this way on this machine.";
 
-/// The most lines that are written at once.
+/// The maximum number of lines per write.
 const LINES_MAX: usize = 1_000;
 
 /// The most warnings that wait for a blocked stderr.
@@ -38,22 +38,22 @@ const NOTICES_MAX: usize = 64;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// The node's number
+    /// Node id
     #[arg(value_name = "N", value_parser = args::node)]
     node: NodeId,
-    /// The UDP address to listen on; the control port is the same number on loopback
+    /// UDP address to listen on; the control port uses the same port number on loopback
     #[arg(long, value_name = "ADDR")]
     listen: SocketAddr,
-    /// A neighbour to begin with; repeat it for several
+    /// Initial neighbour; can be repeated
     #[arg(long = "peer", value_name = "N@ADDR", value_parser = args::peer)]
     peers: Vec<PeerAddr>,
-    /// The file with the network's key
+    /// File that contains the network key
     #[arg(long, value_name = "FILE")]
     key_file: PathBuf,
-    /// Where the node's randomness comes from; drawn when not given
+    /// Seed for the node's RNG [default: random]
     #[arg(long, value_name = "S")]
     seed: Option<u64>,
-    /// Which start of this node it is; it must be higher each time [default: microseconds since 1970]
+    /// Incarnation number; must increase with each restart [default: microseconds since 1970]
     #[arg(long, value_name = "I", value_parser = clap::value_parser!(u64).range(1..=INCARNATION_MAX))]
     incarnation: Option<Incarnation>,
     /// Serve /metrics, /health and /ready over HTTP: PORT on loopback, or IP:PORT
@@ -64,10 +64,10 @@ pub(crate) struct Args {
     changes: limit_options::Changes,
 }
 
-/// The largest incarnation that may be given: every reader of JSON takes it as it is.
+/// The largest integer that every JSON parser represents exactly.
 const INCARNATION_MAX: u64 = (1 << 53) - 1;
 
-/// Runs the node until it is told to end.
+/// Runs the node until it is asked to stop.
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let config = config(args)?;
     let options = Options {
@@ -93,7 +93,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let state = StateDir::from_env()?;
     state.register(&global.network, &config.key, record)?;
     let done = live(global, args.node, runtime);
-    // A record that stays behind names a process that is gone, which anybody can see.
+    // A leftover entry is harmless: its process is visibly gone.
     let _ = state.unregister(&global.network, args.node);
     done
 }
@@ -103,7 +103,7 @@ fn live(global: &Global, node: NodeId, mut runtime: Runtime) -> Result<(), Error
     let stopper = runtime.stopper();
     interrupt::call(move || stopper.stop())?;
     output::note(&format!(
-        "node {node} listens on {}, with a receive buffer of {} KiB; Ctrl-C has it leave",
+        "node {node} listens on {}, with a receive buffer of {} KiB; press Ctrl-C to leave",
         runtime.local_addr(),
         runtime.receive_buffer_bytes() / 1024,
     ));
@@ -113,7 +113,7 @@ fn live(global: &Global, node: NodeId, mut runtime: Runtime) -> Result<(), Error
     let ended = runtime.run_with_notices(&mut |_, _| {}, &mut |_, notice| {
         let _ = notices.try_send(notice);
     });
-    // One that panicked has said so.
+    // The panic hook has already reported any panic.
     let _ = printer.join();
     Ok(ended?)
 }
@@ -123,17 +123,17 @@ fn config(args: &Args) -> Result<Config, Error> {
     if let Some(twice) = args.peers.iter().find(|peer| !numbers.insert(peer.node)) {
         return Err(Error::misused(
             "cannot run this node",
-            format!("number {} is given to two nodes", twice.node),
-            "give each node of a network a number of its own",
+            format!("node id {} is used twice", twice.node),
+            "give each node a unique id",
         ));
     }
     let nodes = u32::try_from(numbers.len()).unwrap_or(u32::MAX);
     let partners = args.changes.spreading.switches.partners(Kind::FromFile, nodes);
     if partners == PartnerChoice::Everybody {
         return Err(Error::misused(
-            "a node that is run by hand cannot send copies to everybody",
-            "it knows only the peers that it is given, and whom these tell it of",
-            "leave out --partners; the nodes of start-network know each other",
+            "run-node cannot select partners from the whole network",
+            "the node knows only its --peer neighbours and the nodes that they report",
+            "omit --partners, or use start-network, whose nodes all know each other",
         ));
     }
     let settings = args.changes.settings(nodes, partners)?;
@@ -150,8 +150,8 @@ fn config(args: &Args) -> Result<Config, Error> {
     })
 }
 
-/// Writes events as they come, in a thread of its own: a reader may pause, the node may not. Where the reader has left, or
-/// the disk is full, lines are lost and counted, and the node goes on.
+/// Prints events on a separate thread, so that a slow reader cannot block the node. After a broken
+/// pipe or on a full disk, lines are dropped and counted.
 fn print(json: bool, node: NodeId, events: Events) -> Result<JoinHandle<()>, Error> {
     let write = move || {
         let form = Form { json, zone: TimeZone::system(), style: output::style(), digits: 1 };
@@ -167,7 +167,7 @@ fn print(json: bool, node: NodeId, events: Events) -> Result<JoinHandle<()>, Err
             lost.into_iter().chain(event).map(|line| form.text(line)).collect::<String>()
         };
         while let Ok(first) = events.wait(Duration::MAX) {
-            // All that wait are written at once: a call to the system for each would take too long.
+            // Batch pending events: one system call per event would be too slow.
             let others = iter::from_fn(|| events.take()).take(LINES_MAX);
             let text: String = iter::once(first).chain(others).map(lines).collect();
             out.write(&text);

@@ -1,4 +1,4 @@
-//! `send-message`: one message, or one per line of stdin.
+//! `gossip send-message`.
 
 use std::ffi::OsString;
 
@@ -19,36 +19,36 @@ Examples:
   seq 1000 | gossip send-message 4 -
   gossip send-message 8 -- \"-5 degrees\"
 
-Prints the message's id: 8.1 is the first message of node 8. It returns once the node has
-accepted the message; every live node gets it from then on. A text that begins with a dash needs
--- before it, as above.
+Prints the message id: 8.1 is the first message of node 8. The command returns once the node has
+accepted the message, which then spreads to every live node. Put -- before a text that starts
+with a dash.
 
-With - for TEXT, each line of stdin is a message, sent as it comes; empty lines are passed over.
-Prints the id of each (with --json one document at the end: node, count, first, last, seconds,
-rate), and at the end on stderr how many there were, and the rate. A node that is handed more
-than its network carries takes its time to accept it. A line that is no message (not UTF-8, or
-too long) ends it, and is named; all before it were sent.";
+If TEXT is -, each non-empty line of stdin is sent as a message as soon as it is read. The
+command prints each id, then the count and rate on stderr. With --json, it prints one summary
+document at the end instead of the ids. Sending slows down if the network cannot keep up. An
+invalid line (not UTF-8, or too long) stops the command with an error that gives the line number;
+all earlier lines have been sent.";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// The number of the node that gets the message first
+    /// Node that sends the message
     #[arg(value_name = "N", value_parser = args::node)]
     node: NodeId,
-    /// The message: UTF-8, up to 60,000 bytes; - reads one message per line from stdin
+    /// Message text (UTF-8, up to 60,000 bytes), or - to send each line of stdin
     #[arg(value_name = "TEXT")]
     text: OsString,
-    /// The copies a node may send on each link, 1 to 16
+    /// Maximum copies that a node sends on each link, 1 to 16
     #[arg(short, long, value_name = "R", default_value_t = 1, value_parser = args::relays())]
     relays: u8,
 }
 
-/// Hands the message over, and prints the id that it got.
+/// Sends the message and prints its id.
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let text = args.text.to_str().ok_or_else(|| {
         Error::misused(
             "cannot send this message",
-            "a message is text in UTF-8, and these bytes are not",
-            "convert it (`iconv -t utf-8`), or encode it as text, with `base64` for instance",
+            "the text is not valid UTF-8",
+            "convert it (`iconv -t utf-8`), or encode it, for example with `base64`",
         )
     })?;
     if text == "-" {

@@ -23,12 +23,12 @@ Examples:
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// Show which nodes each is linked to, instead of its address and messages
+    /// Show each node's neighbours instead of its address and message counts
     #[arg(long)]
     links: bool,
 }
 
-/// Asks every live node how it is, and shows them all.
+/// Queries every running node and prints the network's state.
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let record = StateDir::from_env()?.load(&global.network)?;
     let nodes = query::all(&record, query::status);
@@ -39,10 +39,10 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     output::answer(global, &show_json(&record, &nodes), &text)
 }
 
-/// Remarks on a network, a line each: how it spreads messages, links that differ, that it was rewired, its faults.
+/// One line each for the strategy, link properties, metrics, rewiring and faults.
 fn remarks(record: &Record) -> String {
     let mut text = String::new();
-    // Nodes that were started by hand have each been told by itself.
+    // Manually started nodes each have their own strategy.
     if record.kind.is_some() {
         text.push_str(&format!(
             "strategy  {}\n",
@@ -52,7 +52,7 @@ fn remarks(record: &Record) -> String {
     if let links @ 1.. = record.particulars.links.len() as u64 {
         let links = count(links, "link");
         text.push_str(&format!(
-            "links     {links} with a latency, jitter, loss or bandwidth of their own\n"
+            "links     {links} with custom latency, jitter, loss or bandwidth\n"
         ));
     }
     if let Some(urls) = metrics_text(record) {
@@ -68,28 +68,28 @@ fn remarks(record: &Record) -> String {
     text
 }
 
-/// The neighbours over links that a status tells of as being in use.
+/// The neighbours whose links are in use.
 fn linked(status: &Status) -> impl Iterator<Item = NodeId> {
     let in_use = |peer: &&PeerInfo| matches!(peer.state, PeerState::Alive | PeerState::Suspected);
     status.peers.iter().filter(in_use).map(|peer| peer.node)
 }
 
-/// How many they are.
+/// The number of links in use.
 fn links(status: &Status) -> u64 {
     linked(status).count() as u64
 }
 
-/// The seed of its topology; none where nodes were started by hand.
+/// The topology's seed; `None` if the nodes were started manually.
 fn seed(record: &Record) -> Option<u64> {
     record.kind.map(|_| record.seed)
 }
 
-/// A node's process, where there is one.
+/// The node's pid, if its process exists.
 fn pid(node: &NodeAnswer<Status>) -> Option<u32> {
     node.state.lives().then_some(node.record.process.pid)
 }
 
-/// A network's facts, a line each.
+/// The header lines above the table.
 fn facts(record: &Record, nodes: &[NodeAnswer<Status>], zone: &TimeZone) -> String {
     let started = time_text::local(Wall(record.started_at), zone, Detail::DateFirst);
     let seed = seed(record).map_or_else(String::new, |seed| format!(", seed {seed}"));
@@ -102,7 +102,7 @@ fn facts(record: &Record, nodes: &[NodeAnswer<Status>], zone: &TimeZone) -> Stri
     )
 }
 
-/// Each node, and the nodes that it is linked to.
+/// A table of each node's neighbours.
 fn links_table(nodes: &[NodeAnswer<Status>], style: Style) -> String {
     let row = |node: &NodeAnswer<Status>| {
         let linked = node.answer.as_ref().map(|status| {
@@ -150,7 +150,7 @@ fn sum(nodes: &[NodeAnswer<Status>], of: fn(&Status) -> u64) -> u64 {
     nodes.iter().filter_map(|node| node.answer.as_ref()).map(of).sum()
 }
 
-/// The same for programs, with everything that the nodes count.
+/// The JSON document, including all counters.
 fn show_json(record: &Record, nodes: &[NodeAnswer<Status>]) -> api::NetworkShown {
     let mut counters = Counters::default();
     nodes.iter().flat_map(|node| &node.answer).for_each(|status| counters.add(&status.counters));
@@ -248,7 +248,7 @@ mod tests {
         record.faults = vec![cut.clone(), cut];
         assert_eq!(
             remarks(&record),
-            "strategy  flood\nrewired   2 to 4 peers given to each, seed 7\nfaults    partition: 1 | 2\n          \
+            "strategy  flood\nrewired   2 to 4 peers assigned per node, seed 7\nfaults    partition: 1 | 2\n          \
              partition: 1 | 2\n"
         );
         let document = json!(show_json(&record, &[]));

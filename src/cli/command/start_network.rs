@@ -1,4 +1,4 @@
-//! `start-network`.
+//! `gossip start-network`.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -29,33 +29,33 @@ Examples:
   gossip start-network small-world:4,0.1 -n 30
   gossip start-network circular --num-nodes=32 --network ring
 
-The value of --plot may be left out: `--plot circular` plots a ring to the default file. For a
-file of such a name write ./circular.";
+The file name after --plot is optional: `--plot circular` starts a ring and plots it to the
+default file. To plot to a file named like a topology, write ./circular.";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     #[command(flatten)]
     topology: topology_choice::TopologyWords,
-    /// How many nodes [default: 16, or those of a file]
+    /// Number of nodes [default: 16, or as many as the topology file has]
     #[arg(short, long, alias = "nodes", value_name = "N")]
     num_nodes: Option<u32>,
-    /// Draw the topology: DOT, or what Graphviz makes of it if FILE ends with .svg or .png; - is
-    /// stdout, which gets nothing else then
-    /// [default FILE: gossip-<network>.dot]
+    /// Draw the topology as DOT, or with Graphviz if FILE ends in .svg or .png; - writes only the
+    /// drawing to stdout [default FILE: gossip-<network>.dot]
     #[arg(short = 'P', long, value_name = "FILE", num_args = 0..=1)]
     plot: Option<Option<PathBuf>>,
-    /// Node N owns UDP port P+N (gossip) and TCP port P+N (control) [default: 7000, or the next hundred that
-    /// are free]
+    /// Node N uses UDP port P+N (gossip) and TCP port P+N (control) [default: 7000, or the next
+    /// free hundred]
     #[arg(long, value_name = "P")]
     ports_origin: Option<u16>,
-    /// Reproduce a graph and the protocol's randomness; drawn and shown when not given
+    /// Seed for the graph and the protocol [default: random, and printed]
     #[arg(long, value_name = "S")]
     seed: Option<u64>,
-    /// Node N serves /metrics, /health and /ready over HTTP on port P+N: P on loopback, or IP:P
+    /// Serve /metrics, /health and /ready over HTTP, node N on port P+N; ADDR is P (loopback) or
+    /// IP:P
     #[arg(long, value_name = "ADDR", value_parser = args::metrics)]
     metrics: Option<SocketAddr>,
 
-    /// Stay, show what happens at every node, and stop the network on Ctrl-C
+    /// Stay in the foreground, stream events, and stop the network on Ctrl-C
     #[arg(long)]
     foreground: bool,
     #[command(flatten)]
@@ -63,13 +63,13 @@ pub(crate) struct Args {
 }
 
 impl Args {
-    /// Whether the network ends with this command.
+    /// Whether the network stops when this command exits.
     pub(crate) fn stays(&self) -> bool {
         self.foreground
     }
 }
 
-/// Starts a network, and returns when every node answers.
+/// Starts a network and waits until every node responds.
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let (topology, plot_path) = wanted(&global.network, args);
     let (kind, nodes) = (topology.kind("start")?, args.num_nodes.unwrap_or(NODES_DEFAULT));
@@ -78,8 +78,8 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let plot_path = plot_path.as_deref();
     let drawing = ("the topology", "the file of --plot", plot_path);
     output::alone_on_stdout(drawing, ("JSON", "--json", global.json))?;
-    // In the foreground, stdout is for what happens at the nodes.
-    output::alone_on_stdout(drawing, ("what happens", "--foreground", args.foreground))?;
+    // In the foreground, stdout carries the event stream.
+    output::alone_on_stdout(drawing, ("the events", "--foreground", args.foreground))?;
     let seed = args::seed(args.seed)?;
     let chosen = topology.chosen("start", (args.num_nodes, NODES_DEFAULT), switches, seed)?;
     let settings = args.changes.settings(chosen.nodes(), chosen.partners)?;
@@ -122,17 +122,18 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let ready = |_| "Ctrl-C stops the network".to_owned();
     let shown =
         said.and_then(|()| event_stream::watch(global, &interrupt, &Default::default(), &ready));
-    // Whatever ended it: a network in the foreground does not outlive its command.
+    // A foreground network never outlives its command, even after an error.
     let stopped = stop::if_running(&global.network);
     shown.and(stopped)
 }
 
-/// Where ports begin if that is not said, and how much further on others are tried, and up to where.
+/// The default port origin, the step to the next origin to try, and the last origin to try.
 const PORTS_ORIGIN: u16 = 7000;
 const PORTS_STEP: u16 = 100;
 const PORTS_ORIGIN_MAX: u16 = 9900;
 
-/// Starts the network while a progress bar grows. Where it may, it goes on to other ports if some are taken, and says so.
+/// Starts the network with a progress bar. If a port is in use and `may_move` is set, retries with
+/// higher ports and reports the change.
 fn started(spec: &mut StartSpec, may_move: bool, interrupt: &Interrupt) -> Result<Record, Error> {
     let state = StateDir::from_env()?;
     let mut taken = None;
@@ -158,10 +159,10 @@ fn started(spec: &mut StartSpec, may_move: bool, interrupt: &Interrupt) -> Resul
     }
 }
 
-/// How many nodes where that is not said.
+/// The default number of nodes.
 const NODES_DEFAULT: u32 = 16;
 
-/// Refuses a full topology whose links would keep the machine busy though no message is sent.
+/// Rejects a full topology so large that heartbeats alone would load the machine.
 fn check_full(kind: Kind, nodes: u32, partners: PartnerChoice) -> Result<(), Error> {
     let is_watched = kind == Kind::Full && partners == PartnerChoice::Neighbours;
     if !is_watched || nodes <= FULL_WATCHED_MAX {
@@ -170,15 +171,15 @@ fn check_full(kind: Kind, nodes: u32, partners: PartnerChoice) -> Result<(), Err
     let links = u64::from(nodes) * u64::from(nodes - 1) / 2;
     Err(Error::misused(
         format!("cannot start a full topology of {nodes} nodes"),
-        format!("each of {links} links would be kept alive by datagrams"),
+        format!("all {links} links would need heartbeats"),
         format!(
-            "lower --num-nodes to {FULL_WATCHED_MAX}, or leave out --partners: copies go to any node then, and each \
-             node watches a few others"
+            "lower --num-nodes to {FULL_WATCHED_MAX}, or omit --partners, so that nodes send to \
+             any node but monitor only a few"
         ),
     ))
 }
 
-/// Opens the file and draws what goes into it, before anything is started.
+/// Opens the file and renders the drawing before any node starts.
 fn open_plot(path: &Path, picture: &Picture) -> Result<(PlotFile, Vec<u8>), Error> {
     let format = Format::of(path);
     format.warn_if_misnamed(path);
@@ -186,7 +187,7 @@ fn open_plot(path: &Path, picture: &Picture) -> Result<(PlotFile, Vec<u8>), Erro
     Ok((file, format.draw(picture)?))
 }
 
-/// The network just started, in a few lines.
+/// The summary printed after a start.
 fn started_text(record: &Record, figures: &Figures, plot: Option<&str>) -> String {
     let mut text = format!(
         "network {} runs: {}, {}, {}, ports {}, seed {}\n{}\n",
@@ -207,7 +208,7 @@ fn started_text(record: &Record, figures: &Figures, plot: Option<&str>) -> Strin
     text
 }
 
-/// The same for programs.
+/// The JSON document.
 fn started_json(record: &Record, figures: &Figures, plot: Option<&str>) -> api::NetworkStarted {
     api::NetworkStarted {
         network: record.name.clone(),
@@ -222,7 +223,7 @@ fn started_json(record: &Record, figures: &Figures, plot: Option<&str>) -> api::
     }
 }
 
-/// The topology that the loose words of the command line name, and the file that it is drawn in.
+/// Resolves the topology arguments and the plot file.
 fn wanted(network: &str, args: &Args) -> (topology_choice::TopologyWords, Option<PathBuf>) {
     let mut topology = args.topology.clone();
     let mut plot = args.plot.clone();

@@ -8,11 +8,11 @@ Examples:
   gossip start-node 9
   gossip start-node 4-6
 
-Brings back nodes that were removed, killed or died: with the same number and address, as a new
-incarnation with an empty store, which fetches what it missed. Its messages are numbered anew:
-9.1@2 is the first message of node 9 after its second start.";
+Restarts nodes that were removed, were killed or crashed. A node keeps its id and address. It
+starts as a new incarnation with an empty store and fetches the messages it missed. Its message
+numbers start over: 9.1@2 is the first message of node 9's second incarnation.";
 
-/// Starts nodes again, and returns when they answer.
+/// Restarts the nodes and waits until they respond.
 pub(crate) fn run(global: &Global, args: &NodesArgs) -> Result<(), Error> {
     let program = launched::this_program()?;
     each(global, args, |state, node| {

@@ -1,4 +1,4 @@
-//! `status`: how all networks are, in three lines each.
+//! `gossip status`.
 
 use gossip_sim::analysis::spread::{NodeState, Trace};
 
@@ -17,10 +17,10 @@ Examples:
   gossip status
   gossip status --network ring
 
-Shows all of your networks, or the one that is named: which nodes are up, whether they fell into pieces, the faults in force, and how many nodes
-have the newest message.";
+Summarises each of your networks, or the one given with --network: how many nodes are up, whether
+the overlay has split into components, the active faults, and the coverage of the newest message.";
 
-/// Shows each network, or the one that somebody named.
+/// Summarises every network, or only the named one.
 pub(crate) fn run(global: &Global) -> Result<(), Error> {
     let state = StateDir::from_env()?;
     let networks: Vec<_> = match global.is_named {
@@ -55,12 +55,13 @@ pub(crate) fn run(global: &Global) -> Result<(), Error> {
     output::answer(global, &api::Overview { networks: documents }, &texts.join("\n"))
 }
 
-/// A network's three lines, and the same for programs.
+/// A network's summary as text and as JSON.
 fn one(record: &Record) -> (String, api::Health) {
     let nodes = query::all(record, query::peers);
     let components = trace::overlay(&nodes, &[], &trace::faults(record)).components();
-    let pieces = if components > 1 { format!(", in {components} pieces") } else { String::new() };
-    // A network that does not answer is shown by its first line.
+    let pieces =
+        if components > 1 { format!(", in {components} components") } else { String::new() };
+    // The first line already shows if no node responds.
     let last = trace::last(record).ok().flatten();
     let text = format!(
         "{}  {}, {}, ports {}\n  faults        {}\n  last message  {}\n",

@@ -10,7 +10,7 @@ Examples:
   gossip stop-network
   gossip stop-network --network ring";
 
-/// Stops the network, and says what could not be stopped.
+/// Stops the network and reports any nodes that could not be stopped.
 pub(crate) fn run(global: &Global) -> Result<(), Error> {
     let report = stop::with_progress(&global.network)?;
     let document = api::NetworkStopped {
@@ -31,7 +31,7 @@ fn stopped_text(network: &str, report: &StopReport) -> String {
         text.push_str(&format!("; {} had to be killed", nodes_text(&report.signalled)));
     }
     if !report.gone.is_empty() {
-        text.push_str(&format!("; {} gone before", count(report.gone.len() as u64, "node")));
+        text.push_str(&format!("; {} had already exited", count(report.gone.len() as u64, "node")));
     }
     text + "\n"
 }

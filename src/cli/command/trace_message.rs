@@ -1,4 +1,4 @@
-//! `trace-message`.
+//! `gossip trace-message`.
 
 use std::io;
 
@@ -27,37 +27,38 @@ Examples:
   gossip trace-message last --expect-coverage 95%
   gossip trace-message last --json | jq '.traces[0].figures'
 
-Asks all live nodes when, from whom and over which path they got a message. Times count from its
-sending. The tree shows who infected whom: a run of nodes without a branch on one line, nodes that
-infected nobody behind one another; without --full it is cut to what fits a screen.
+Queries every live node for when it received the message, from which neighbour and over which
+path. Times are relative to when the message was sent. The tree shows which node infected which;
+unbranched chains and sibling leaves share a line. Without --full, the tree is truncated to fit a
+screen.
 
-Nodes that were added or started again after the sending got the message when they came: they count
-like all others, so times to reach the last few of the nodes may be minutes.
+Nodes that were added or restarted later received the message when they joined. They count like
+any other node, so the time to reach the last few nodes can be minutes.
 
-Coverage is that of the nodes that this machine has a record of, each counted once, also one that
-was started again. A node that cannot be asked had the message if a copy passed it on its way to
-another; if not, it is unknown, and so is the share then. `known here` means that there are others.
+Coverage counts each node recorded on this machine once, even if it was restarted. A node that
+cannot be queried counts as reached if it appears on the path of a copy. Otherwise its state is
+unknown, and so is the percentage. `known here` means that the network has further nodes.
 
-A figure's floor is what no protocol can do without: as many hops as links lie between the origin
-and the farthest node, each as fast as the fastest; one copy for each node but the origin, and a
-frame for each copy. Its theory is the flood without loss over the links in use: 2·|E|·R copies
-where every node has two neighbours or more, fewer by an exact number where there are leaves. That
-is more than the 2·|E| − (n − 1) copies of a flood that sends nothing back to where a message came
-from: here a node that gets a second copy does so, and that acknowledges the first. An estimate is
-neither, and may be above or below: each hop takes as long as the median one. Where copies were
-repaired or went into a cut, or links have changed since, what would be untrue is left out. Bytes
-are those of the copies' frames, exactly, as their senders counted them.";
+The lower bound of a metric holds for any protocol: the distance in hops from the origin to the
+farthest node, each hop as fast as the fastest one observed; one copy per node other than the
+origin; one frame per copy. The theory is a lossless flood over the links in use: 2·|E|·R copies
+if every node has at least two neighbours, with an exact correction for leaves. A flood that
+never sends a message back to its sender needs only 2·|E| − (n − 1) copies, but here a node that
+receives a second copy does send one back, which acknowledges the first. An estimate assumes that
+every hop takes the median time, and can be too high or too low. Values that do not apply,
+because of repair, a partition or changed links, are omitted. Bytes are the exact frame sizes of
+the copies, as counted by their senders.";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// Which messages: ids as send-message prints them, or `last` for the newest. `1.1` is enough for
-    /// `1.1@1795902959123456`, where no other message begins so
+    /// Message ids as printed by send-message, or `last` for the newest. `1.1` is short for
+    /// `1.1@1795902959123456` if that is unambiguous
     #[arg(value_name = "ID", required = true, value_parser = selector)]
     ids: Vec<Selector>,
-    /// Show the whole tree, whatever its size
+    /// Show the whole tree without truncation
     #[arg(long)]
     full: bool,
-    /// Exit with 1 where fewer of the nodes have a message
+    /// Exit with 1 if a message's coverage is below this fraction
     #[arg(long, value_name = "SHARE", value_parser = args::share)]
     expect_coverage: Option<f64>,
     #[command(flatten)]
@@ -65,7 +66,7 @@ pub(crate) struct Args {
 }
 
 impl Args {
-    /// Whether it makes pictures.
+    /// Whether `--dot` or `--html` was given.
     pub(crate) fn draws(&self) -> bool {
         self.pictures.are_wanted()
     }

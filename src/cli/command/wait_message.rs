@@ -1,4 +1,4 @@
-//! `wait-message`: until a message is where it should be.
+//! `gossip wait-message`.
 
 use std::time::Duration;
 
@@ -16,29 +16,29 @@ Examples:
   gossip wait-message 8.1 --coverage 95% --timeout 30s
   gossip wait-message $(gossip send-message 8 banana)
 
-The exit code is 0 once so many nodes have the message, and 1 where they still do not when the time is up:
-then it says which nodes lack it, and why. A node that cannot be asked counts as one without it.";
+Exits with 0 as soon as the message reaches the coverage. On timeout, exits with 1 and reports
+which nodes lack the message and why. A node that cannot be queried counts as lacking it.";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// The message: its id as send-message prints it, or `last` for the newest
+    /// Message id as printed by send-message, or `last` for the newest
     #[arg(value_name = "ID", value_parser = selector)]
     id: Selector,
-    /// The share of nodes that should have it
+    /// Fraction of nodes that must have the message
     #[arg(long, value_name = "SHARE", default_value = "100%", value_parser = args::share)]
     coverage: f64,
-    /// How long to wait
+    /// Maximum time to wait
     #[arg(long, value_name = "TIME", default_value = "5s", value_parser = patience::time)]
     timeout: Duration,
 }
 
-/// Waits, and says how many nodes have the message.
+/// Waits for the coverage and prints it.
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let state = StateDir::from_env()?;
     let mut id = args.id;
     let trace = patience::until(args.timeout, || {
         let record = state.load(&global.network)?;
-        // The first one that was the last is meant, whatever is sent meanwhile.
+        // Resolve `last` once, so that later messages do not change the target.
         let trace = trace::select(&record, &[id])?.remove(0);
         id = Selector::Id(trace.id);
         check_coverage(&trace, args.coverage).map(|()| trace)

@@ -1,4 +1,4 @@
-//! `wait-network`: until nodes are up, or nothing is under way between them.
+//! `gossip wait-network`.
 
 use std::time::Duration;
 
@@ -17,25 +17,25 @@ Examples:
   gossip wait-network --quiet
   gossip wait-network --nodes 16 --timeout 30s
 
-The exit code is 0 once it is so, and 1 where it still is not when the time is up. A network is quiet
-when no node waits for a message, nor for a living neighbour to acknowledge one.";
+Exits with 0 as soon as the condition holds, and with 1 on timeout. A network is quiet when no
+node is missing a message or waiting for an acknowledgement from a live neighbour.";
 
 #[derive(Debug, clap::Args)]
 #[group(skip)]
 #[command(group = ArgGroup::new("condition").required(true).multiple(true).args(["idle", "nodes"]))]
 pub(crate) struct Args {
-    /// Until no message is under way
+    /// Wait until no message is in flight
     #[arg(long = "quiet")]
     idle: bool,
-    /// Until at least N nodes answer
+    /// Wait until at least N nodes respond
     #[arg(long, value_name = "N")]
     nodes: Option<usize>,
-    /// How long to wait
+    /// Maximum time to wait
     #[arg(long, value_name = "TIME", default_value = "5s", value_parser = patience::time)]
     timeout: Duration,
 }
 
-/// Waits, and says how many nodes answer.
+/// Waits for the condition and prints how many nodes are up.
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let state = StateDir::from_env()?;
     let mut before = None;
@@ -68,13 +68,13 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
 fn too_few(record: &Record, up: usize, wanted: usize) -> Error {
     Error::failed(
         format!("network {} has fewer than {} up", record.name, count(wanted as u64, "node")),
-        format!("{up} of {} answer", record.nodes.len()),
-        "`gossip show-network` shows which do not",
+        format!("{up} of {} responded", record.nodes.len()),
+        "`gossip show-network` shows the state of each node",
     )
 }
 
-/// Fails unless nothing is under way. Nodes are asked one after the other, and a message might pass between them unseen:
-/// so they have to say the same twice.
+/// Fails if any message is in flight. Nodes are not queried at the same instant, so a message could
+/// slip between them; two consecutive polls must therefore agree.
 fn check_quiet(
     record: &Record,
     nodes: &[NodeAnswer<Status>],
@@ -88,13 +88,14 @@ fn check_quiet(
         return Ok(());
     }
     let why = match busy.as_slice() {
-        [] => "new messages keep coming".into(),
-        busy => format!("messages are under way from or to {}", nodes_text(busy)),
+        [] => "new messages are still arriving".into(),
+        busy => format!("messages are in flight to or from {}", nodes_text(busy)),
     };
     Err(Error::failed(
         format!("network {} is not quiet", record.name),
         why,
-        "`gossip watch-network` shows what happens; `gossip list-faults` shows what may hold messages up",
+        "`gossip watch-network` shows live events; `gossip list-faults` shows faults that may \
+         delay messages",
     ))
 }
 

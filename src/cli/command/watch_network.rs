@@ -12,21 +12,21 @@ Examples:
   gossip watch-network --message 8.1 --count 16
   gossip watch-network --json | jq -c 'select(.event == \"delivered\") | [.node, .id, .hops]'
 
-One line for each event: a message accepted or delivered (with its hops, and the time since its
-sending), a peer suspected, dead, heard from (again) or gone, a link made or given up, a limit hit
-for the first time; and what commands do: faults, heals, pauses, kills and starts. Nodes that are
-added or started later are watched, too. With --json each line is a document, with all of a long text.
+Prints one line per event: a message accepted or delivered (with hop count and latency); a peer
+suspected, dead, alive or gone; a link added or dropped; a limit reached for the first time; and
+the faults, heals, pauses, kills and starts caused by commands. Nodes that start later are
+watched too. With --json, each line is a JSON document and long texts are not truncated.
 
-Nodes push what happens, and never wait for subscribers: on a busy machine watching comes last.
-Events that come too fast are not shown, and a line says how many they were. Ctrl-C ends it.";
+Nodes never wait for a watcher, which runs at low priority. If events arrive too fast, some are
+dropped and a line reports how many. Press Ctrl-C to stop.";
 
-/// Shows events until Ctrl-C, or until there were enough of them.
+/// Prints events until Ctrl-C or until `--count` is reached.
 pub(crate) fn run(global: &Global, args: &Filter) -> Result<(), Error> {
     StateDir::from_env()?.load(&global.network)?;
     event_stream::yield_to_nodes();
     let ready = |followed| {
         let nodes = count(followed, "node");
-        format!("watching {nodes} of network {}; Ctrl-C ends it", global.network)
+        format!("watching {nodes} of network {}; press Ctrl-C to stop", global.network)
     };
     event_stream::watch(global, &interrupt::watch()?, args, &ready)
 }

@@ -1,6 +1,6 @@
-//! What can go wrong with networks, processes and their state: why, and what to do next.
+//! Converts the errors of [`crate::network`] into CLI errors.
 //!
-//! What happened, the network's own error says.
+//! Their `Display` text says what happened; this module adds the reason and the next step.
 
 use std::path::Path;
 
@@ -9,9 +9,9 @@ use gossip_protocol::NodeId;
 use super::super::render::{count, listing, time_text};
 use super::{Error, Kind, make_room_or, reason};
 use crate::network::Error as E;
-use crate::network::FAULTS_MAX;
 use crate::network::query::QueryError;
 use crate::network::trace::TraceError;
+use crate::network::{FAULTS_MAX, NAME_CHARS_MAX};
 
 impl From<E> for Error {
     fn from(error: E) -> Self {
@@ -87,40 +87,43 @@ impl From<TraceError> for Error {
 
 fn why(error: &E) -> String {
     match error {
-        E::Name(_) => "it becomes a directory: letters, digits, '-', '_' and '.', not first".into(),
-        E::NoHome => "neither XDG_STATE_HOME nor HOME names a directory from the root on".into(),
+        E::Name(_) => format!(
+            "a name is used as a directory, so it must be 1 to {NAME_CHARS_MAX} letters, digits, \
+             '-', '_' or '.', and must not start with '.'"
+        ),
+        E::NoHome => "neither XDG_STATE_HOME nor HOME is set to an absolute path".into(),
         E::NotRunning(_, hosts, running) => not_running(hosts, running),
         E::AlreadyRunning(_, 1) => "1 of its nodes is up".into(),
         E::AlreadyRunning(_, up) => format!("{up} of its nodes are up"),
         E::UnknownNode(_, known) => numbers(*known),
         E::UnknownFault(_, 0) => "the network has no faults".into(),
         E::UnknownFault(_, known) => format!("the network has {}", count(*known as u64, "fault")),
-        E::NodeDown(_, pid) => format!("its process {pid} is gone"),
+        E::NodeDown(_, pid) => format!("its process (pid {pid}) has exited"),
         E::NodeRemoved(_) => "it was removed".into(),
-        E::NodePaused(_) => "its process is stopped where it was, and answers nothing".into(),
-        E::NodeUp(_, pid) => format!("it is up already, as process {pid}"),
-        E::OtherKey(_) => "a network of this name runs here with another key".into(),
+        E::NodePaused(_) => "its process is suspended and cannot respond".into(),
+        E::NodeUp(_, pid) => format!("it is already running as process {pid}"),
+        E::OtherKey(_) => "a network with this name is running here with a different key".into(),
         E::StateBroken(_, reason) => format!("it is {reason}"),
         E::StateOpen(_, reason) => reason.clone(),
         E::StateVersion(_, version) => {
-            format!("it has version {version}, from another version of gossip")
+            format!("it has format version {version}, which another release of gossip wrote")
         }
         E::StateStays { ended, path, source, .. } => {
             let (ended, path) = (count(*ended, "node"), path.display());
-            format!("{ended} ended; {path} cannot be removed: {}", reason(source))
+            format!("{ended} stopped; {path} cannot be removed: {}", reason(source))
         }
-        E::Locked(_, holder) => format!("another command works on it{}", after(": ", holder)),
+        E::Locked(_, holder) => format!("another command holds its lock{}", after(": ", holder)),
         E::Topology(error) => error.to_string(),
-        E::Ports(origin, nodes) => format!("ports end at 65535, and {origin} + {nodes} is beyond"),
+        E::Ports(origin, nodes) => format!("{origin} + {nodes} exceeds the highest port, 65535"),
         E::PortTaken { addr, transport, holder } => {
-            format!("{transport} port {addr} is taken{}", after(" by ", holder))
+            format!("{transport} port {addr} is in use{}", after(" by ", holder))
         }
-        E::PortRefused(addr, source) => format!("the system refuses {addr}: {}", reason(source)),
-        E::TooManyProcesses(_, None) => "the system allows no more processes".into(),
+        E::PortRefused(addr, source) => format!("cannot bind {addr}: {}", reason(source)),
+        E::TooManyProcesses(_, None) => "the system's process limit has been reached".into(),
         E::TooManyProcesses(_, Some(limit)) => limit.to_string(),
         E::TooFewFiles(files) => files.to_string(),
         E::NodeDied(_, status, said) => {
-            format!("its process ended{}{}", after(": ", status), log_end(said))
+            format!("its process exited{}{}", after(": ", status), log_end(said))
         }
         E::NodeFailed(_, reason) | E::NoMetrics(_, reason) => reason.clone(),
         E::NotReady(_, within, said) => {
@@ -128,47 +131,54 @@ fn why(error: &E) -> String {
         }
         E::Control(_, error) => error.to_string(),
         E::Impostor(_, addr) => format!("the program that answers on {addr} is not that node"),
-        E::Interrupted => "a signal came".into(),
+        E::Interrupted => "interrupted by a signal".into(),
         E::NotEnded(_, pid) => {
-            format!("process {pid} is still there, or cannot be proven to be that node")
+            format!("process {pid} is still running, or could not be verified to be that node")
         }
-        E::NotSignalled(_, pid) => format!("the system did not let process {pid} have one"),
-        E::NoPeers(_) => "no other node of it is up and running".into(),
+        E::NotSignalled(_, pid) => format!(
+            "the system refused to signal process {pid}, or it could not be verified to be \
+             that node"
+        ),
+        E::NoPeers(_) => "no other node is running".into(),
         E::TooManyFaults(_) => {
-            format!("it has {FAULTS_MAX} already, each of which costs every datagram")
+            format!("it already has the maximum of {FAULTS_MAX} faults")
         }
-        E::ByHand(_) => "its nodes were started by hand, at addresses that follow no rule".into(),
-        E::AllEnded(_) => "they have all ended, and its messages went with them".into(),
+        E::ByHand(_) => "its nodes were started with run-node, so their addresses cannot be \
+            assigned automatically"
+            .into(),
+        E::AllEnded(_) => "all nodes have exited, and their messages are lost".into(),
         E::TooManyWatches(limit) => {
-            format!("programs of this user watch as many files as {limit} allows")
+            format!("this user has reached the inotify limit {limit}")
         }
         E::State { source, .. } | E::Spawn(_, source) | E::System(_, source) => reason(source),
     }
 }
 
-/// Why a network does not run here. Other places remember one of its name, which was started on these hosts.
+/// Why a network is not running here. `hosts` have a network of that name in the shared state.
 fn not_running(hosts: &[String], running: &[String]) -> String {
     if hosts.is_empty() && !running.is_empty() {
         let verb = if running.len() == 1 { "runs" } else { "run" };
         return format!("only {} {verb} here", listing(running));
     }
     if hosts.is_empty() {
-        return "nothing in the state directory tells of it, or its nodes are all gone".into();
+        return "there is no record of it in the state directory, or all its nodes have exited"
+            .into();
     }
     format!(
-        "one of this name was started on host {}, at another boot or in another container, and can \
-         be seen only there",
+        "a network with this name was started on host {}, in another boot or container, and is \
+         visible only there",
         hosts.join(" and on host ")
     )
 }
 
-/// The advice where a start failed and cleaned up.
+/// The next step after a failed start that was rolled back.
 const NOTHING_LEFT: &str = "nothing was left running; try again";
 
-/// The advice where others may write to the state.
+/// The next step if other users can write to the state.
 fn close_state(path: &Path) -> String {
     format!(
-        "see who made it; `chmod go-w {}` if you did, or set XDG_STATE_HOME to a directory of yours",
+        "check who owns it; if you do, run `chmod go-w {}`; otherwise set XDG_STATE_HOME to a \
+         directory that you own",
         path.display()
     )
 }
@@ -177,93 +187,103 @@ fn next(error: &E) -> String {
     let nodes = "`gossip show-network` shows all nodes";
     match error {
         E::Name(_) => "choose another --network".into(),
-        E::NoHome => "set one of them".into(),
+        E::NoHome => "set HOME or XDG_STATE_HOME to an absolute path".into(),
         E::NotRunning(..) | E::AllEnded(_) => {
-            "`gossip start-network` starts it; `gossip list-networks` shows those that run".into()
+            "`gossip start-network` starts it; `gossip list-networks` lists the running networks"
+                .into()
         }
-        E::AlreadyRunning(..) => "`gossip stop-network` stops it; with --network NAME another one \
-                                  runs beside it"
-            .into(),
+        E::AlreadyRunning(..) => {
+            "`gossip stop-network` stops it; use --network NAME to start a second network".into()
+        }
         E::OtherKey(_) => "use that network's key file, or another --network NAME".into(),
-        E::Locked(..) => "try again when that one is done".into(),
+        E::Locked(..) => "try again when that command has finished".into(),
         E::TooManyFaults(_) => "`gossip heal-network` removes them all".into(),
-        E::ByHand(_) => "start this one by hand, too: `gossip run-node --help`".into(),
+        E::ByHand(_) => "start this node with run-node too; see `gossip run-node --help`".into(),
         E::UnknownNode(..) | E::NoPeers(_) => nodes.into(),
-        E::UnknownFault(..) => "`gossip list-faults` shows them with their numbers".into(),
+        E::UnknownFault(..) => "`gossip list-faults` lists the faults with their numbers".into(),
         E::NodeDown(node, _) | E::NodeRemoved(node) => {
-            format!("`gossip start-node {node}` brings it back; {nodes}")
+            format!("`gossip start-node {node}` restarts it; {nodes}")
         }
-        E::NodePaused(node) => format!("`gossip resume-node {node}` lets it go on; {nodes}"),
+        E::NodePaused(node) => format!("`gossip resume-node {node}` resumes it; {nodes}"),
         E::NodeUp(node, _) => {
-            format!("choose another number, or end it first (`gossip remove-node {node}`)")
+            format!(
+                "choose another node id, or remove the node first (`gossip remove-node {node}`)"
+            )
         }
-        E::NotSignalled(_, pid) | E::NotEnded(_, pid) => format!("see whose it is: `ps -fp {pid}`"),
-        E::Impostor(..) => format!("see which program has that port (`ss -ltnp`); {nodes}"),
+        E::NotSignalled(_, pid) | E::NotEnded(_, pid) => {
+            format!("check who owns the process with `ps -fp {pid}`")
+        }
+        E::Impostor(..) => format!("check which program uses that port (`ss -ltnp`); {nodes}"),
         E::StateBroken(path, _) => remove_state(path),
         E::StateOpen(path, _) => close_state(path),
         E::StateVersion(path, _) => {
-            format!("stop that network with the gossip that started it; or {}", remove_state(path))
+            format!(
+                "stop that network with the release of gossip that started it; or {}",
+                remove_state(path)
+            )
         }
         E::State { source, .. } => make_room_or(
             source,
             "or set XDG_STATE_HOME to a directory on another disk",
-            "see to its permissions, or set XDG_STATE_HOME to a directory that can be written",
+            "check its permissions, or set XDG_STATE_HOME to a writable directory",
         ),
         E::StateStays { .. } => {
-            "nothing; the next network of this name needs a directory that can be written".into()
+            "make the directory writable before you start another network with this name".into()
         }
         E::Topology(error) => Error::from(error.clone()).next,
         E::Control(node, error) => Error::no_answer(*node, error).next,
         E::Ports(..) => "start it with a lower --ports-origin, or with fewer nodes".into(),
         E::PortTaken { .. } => {
             "stop that program, or start the network with another --ports-origin; \
-                                `gossip list-networks` shows our own"
+                                `gossip list-networks` shows the ports of your networks"
                 .into()
         }
         E::PortRefused(..) => {
-            "choose others with --ports-origin: those below 1024 are privileged".into()
+            "choose another --ports-origin; ports below 1024 are privileged".into()
         }
         E::TooManyProcesses(..) => "lower --num-nodes, or raise that limit".into(),
         E::TooFewFiles(files) => format!("`ulimit -n {}` raises that limit", files.needed),
-        E::Spawn(..) => "see whether the program is still there, and may be run".into(),
+        E::Spawn(..) => "check that the file still exists and is executable".into(),
         E::NodeDied(..) | E::NodeFailed(..) | E::Interrupted => NOTHING_LEFT.into(),
         E::NoMetrics(..) => "choose another --metrics; `ss -ltn` shows ports in use".into(),
         E::NotReady(..) => format!("{NOTHING_LEFT}, with fewer nodes if this machine is too busy"),
-        E::TooManyWatches(limit) => format!("end one of them, or raise it (`sysctl {limit}`)"),
-        E::System(..) => "see what the system is short of, and try again".into(),
+        E::TooManyWatches(limit) => {
+            format!("close a program that watches files, or raise the limit (`sysctl {limit}`)")
+        }
+        E::System(..) => "check the system's resource limits, then try again".into(),
     }
 }
 
-/// What is known, after these words; nothing where nothing is.
+/// `words` followed by the value, or nothing if there is no value.
 fn after(words: &str, known: &Option<impl ToString>) -> String {
     known.as_ref().map(|known| format!("{words}{}", known.to_string())).unwrap_or_default()
 }
 
 fn numbers(known: Option<(NodeId, NodeId)>) -> String {
     match known {
-        Some((first, last)) if first == last => format!("the network has node {first} only"),
-        Some((first, last)) => format!("the network's nodes have numbers from {first} to {last}"),
+        Some((first, last)) if first == last => format!("the network has only node {first}"),
+        Some((first, last)) => format!("the network's node ids range from {first} to {last}"),
         None => "the network has no nodes".into(),
     }
 }
 
-/// What to do about a record that nobody can read: its network may well run. Its nodes have its
-/// name on their command lines.
+/// The next step for an unreadable record. Its nodes may still be running, and can be found by the
+/// network name on their command lines.
 fn remove_state(path: &Path) -> String {
     if !path.ends_with("network.json") {
-        return format!("`rm -r {}`: nothing of the network is kept in it", path.display());
+        return format!("remove it with `rm -r {}`; it holds no network state", path.display());
     }
     let directory = path.parent().unwrap_or(path);
     let name = directory.file_name().unwrap_or_default().to_string_lossy();
     let name = name.split('@').next().unwrap_or_default();
     format!(
-        "`pgrep -af 'run-node --launched --network {name}$'` shows its nodes, and those of networks of \
-         that name in containers: `kill` its own, then `rm -r {}`",
+        "`pgrep -af 'run-node --launched --network {name}$'` lists its nodes, and those of \
+         same-named networks in containers; `kill` only this network's nodes, then run `rm -r {}`",
         directory.display()
     )
 }
 
-/// The last words of a node's log, on the same line.
+/// The end of a node's log, joined into one line.
 fn log_end(said: &str) -> String {
     let said: Vec<&str> = said.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
     if said.is_empty() { String::new() } else { format!("; its log ends: {}", said.join(" | ")) }
@@ -304,7 +324,7 @@ mod tests {
             E::NodeUp(node, 9),
             E::OtherKey("ring".into()),
             E::StateBroken(path(), "end of file".into()),
-            E::StateOpen(path(), "others may write to it (mode 777)".into()),
+            E::StateOpen(path(), "other users can write to it (mode 777)".into()),
             E::StateVersion(path(), 9),
             E::State { path: path(), doing: "write", source: source() },
             E::StateStays { name: "ring".into(), ended: 1, path: path(), source: source() },
@@ -352,9 +372,9 @@ mod tests {
         assert_eq!(
             error.to_string(),
             "error: cannot use port 7007\n  \
-             why:  TCP port 127.0.0.1:7007 is taken by process 9 (nginx)\n  \
+             why:  TCP port 127.0.0.1:7007 is in use by process 9 (nginx)\n  \
              next: stop that program, or start the network with another --ports-origin; \
-             `gossip list-networks` shows our own"
+             `gossip list-networks` shows the ports of your networks"
         );
     }
 

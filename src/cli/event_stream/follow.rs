@@ -1,8 +1,7 @@
-//! Following one node: a thread waits for what the node pushes, and hands it on.
+//! Subscribes to one node's events on a dedicated thread.
 //!
-//! One channel brings together what the followers of all nodes tell, so that one thread writes it,
-//! whole lines in the order of arrival. No node ever waits for any of them: events that come
-//! too fast are lost and counted, here or there.
+//! All followers send to one channel, so a single thread writes whole lines in order of arrival.
+//! Nodes never wait for a follower: excess events are dropped and counted at either end.
 
 use std::sync::Arc;
 use std::thread;
@@ -15,22 +14,21 @@ use gossip_protocol::{Event, NodeId, Wall};
 use crate::cli::Error;
 use crate::network::{NodeRecord, ProcessId, Record};
 
-/// A follower does little: small stacks let a thousand of them be.
+/// A small stack, so that a thousand followers are cheap.
 const STACK_BYTES: usize = 128 << 10;
 
-/// What is told of one node.
+/// An update from one node's follower.
 #[derive(Debug)]
-pub(crate) enum Told {
-    /// Its events are pushed to us from then on.
+pub(crate) enum Update {
+    /// The subscription started at this time.
     Followed(Wall),
     Event {
         at: Wall,
         event: Event,
     },
-    /// How many events were lost before those that follow, since they came too fast; `None`: nobody
-    /// knows how many, since we were stopped for long.
+    /// This many events were dropped; `None` if unknown because the watcher was suspended.
     Lost(Option<u64>),
-    /// The node hung up, or did not answer at all. Its process tells its lives apart.
+    /// The node disconnected or never responded. The process identifies its incarnation.
     Gone(ProcessId, Wall),
 }
 
@@ -38,76 +36,77 @@ pub(crate) enum Told {
 pub(crate) fn start(
     record: &Arc<Record>,
     node: &NodeRecord,
-    tell: &Sender<(NodeId, Told)>,
+    sender: &Sender<(NodeId, Update)>,
 ) -> Result<(), Error> {
-    let (record, tell) = (Arc::clone(record), tell.clone());
+    let (record, sender) = (Arc::clone(record), sender.clone());
     let (number, process) = (node.node, node.process);
     let named = thread::Builder::new().name(format!("node-{number}")).stack_size(STACK_BYTES);
     let followed = named.spawn(move || {
-        follow(&record, number, &tell);
-        let _ = tell.send((number, Told::Gone(process, clock::now().wall)));
+        follow(&record, number, &sender);
+        let _ = sender.send((number, Update::Gone(process, clock::now().wall)));
     });
     followed.map(drop).map_err(|error| {
         Error::failed(
             "cannot follow every node",
             format!("the system allows no more threads: {error}"),
-            "raise `ulimit -u`, or look at single nodes with `gossip get-messages N`",
+            "raise `ulimit -u`, or query single nodes with `gossip get-messages N`",
         )
     })
 }
 
-/// Hands on a node's events until it is gone.
-fn follow(record: &Record, node: NodeId, tell: &Sender<(NodeId, Told)>) -> Option<()> {
-    let mut teller = Teller { node, tell, lost: 0 };
+/// Forwards a node's events until it exits.
+fn follow(record: &Record, node: NodeId, sender: &Sender<(NodeId, Update)>) -> Option<()> {
+    let mut forwarder = Forwarder { node, sender, lost: 0 };
     let subscribe = || record.connect(node).ok()?.subscribe().ok();
     let mut events = subscribe()?;
-    tell.send((node, Told::Followed(clock::now().wall))).ok()?;
+    sender.send((node, Update::Followed(clock::now().wall))).ok()?;
     yield_to_nodes();
     loop {
         match events.wait() {
             Ok(Response::Event { at, event, lost }) => {
-                teller.lost += lost;
-                teller.tell(Told::Event { at: Wall(at), event });
+                forwarder.lost += lost;
+                forwarder.forward(Update::Event { at: Wall(at), event });
             }
-            Ok(Response::Lost(lost)) => teller.lost += lost,
+            Ok(Response::Lost(lost)) => forwarder.lost += lost,
             Ok(Response::Done) => {}
             Ok(_) => return None,
-            // It is gone, or gave us up, as it does when we were stopped for long.
+            // The node exited, or disconnected us because this process was suspended for too long.
             Err(_) => {
                 let runs = record.is_running(record.find(node).ok()?);
                 events = runs.then(subscribe)??;
-                tell.send((node, Told::Lost(None))).ok()?;
+                sender.send((node, Update::Lost(None))).ok()?;
             }
         }
-        teller.tell_lost();
+        forwarder.send_lost();
     }
 }
 
-/// Tells without ever waiting.
-struct Teller<'a> {
+/// Forwards updates without blocking.
+struct Forwarder<'a> {
     node: NodeId,
-    tell: &'a Sender<(NodeId, Told)>,
-    /// How many events were not told since the last one.
+    sender: &'a Sender<(NodeId, Update)>,
+    /// The number of events dropped since the last one was forwarded.
     lost: u64,
 }
 
-impl Teller<'_> {
-    fn tell(&mut self, told: Told) {
-        self.tell_lost();
-        if self.lost > 0 || self.tell.try_send((self.node, told)).is_err() {
+impl Forwarder<'_> {
+    fn forward(&mut self, update: Update) {
+        self.send_lost();
+        if self.lost > 0 || self.sender.try_send((self.node, update)).is_err() {
             self.lost += 1;
         }
     }
 
-    fn tell_lost(&mut self) {
-        if self.lost > 0 && self.tell.try_send((self.node, Told::Lost(Some(self.lost)))).is_ok() {
+    fn send_lost(&mut self) {
+        if self.lost > 0 && self.sender.try_send((self.node, Update::Lost(Some(self.lost)))).is_ok()
+        {
             self.lost = 0;
         }
     }
 }
 
-/// Has threads that only show what happens wait for those that do the work. On Linux this is about
-/// the calling thread and those that it starts from now on.
+/// Lowers the scheduling priority so that nodes run first. On Linux this affects the calling thread
+/// and the threads it spawns afterwards.
 pub(crate) fn yield_to_nodes() {
     #[cfg(target_os = "linux")]
     let _ = rustix::process::setpriority_process(None, 19);

@@ -1,4 +1,5 @@
-//! What commands did to a network, from the changes to its history. Nodes cannot tell of it: they are the victims.
+//! Derives events from changes to the network's history. Nodes cannot report being killed or
+//! paused.
 
 use gossip_protocol::Wall;
 
@@ -7,17 +8,17 @@ use crate::cli::render::event_line::Line;
 use crate::cli::render::fault_text;
 use crate::network::{Matter, Trouble};
 
-/// A line for each trouble that began or ended between two looks at the history.
+/// One line for each incident that began or ended between two snapshots of the history.
 pub(super) fn between(before: &[Trouble], now: &[Trouble]) -> Vec<Line> {
     let mut lines = Vec::new();
     for Trouble { matter, from, until } in now.iter().filter(|one| !before.contains(one)) {
         let is_new = !before.iter().any(|old| (old.from, &old.matter) == (*from, matter));
-        // The start of a node that nobody killed leaves a note that it was not there before.
+        // Starting a node that no command killed records a past absence, which is not a kill.
         let is_note = matches!(matter, Matter::Down(_)) && until.is_some();
         if is_new && !is_note {
             lines.push(line(*from, matter, true));
         }
-        // A paused node that is killed does not go on: the next trouble takes over at that very moment.
+        // Killing a paused node does not resume it: the next incident begins at the same instant.
         let is_over =
             |until: &Wall| now.iter().all(|next| next.from != *until || next.until == Some(*until));
         lines.extend(until.filter(is_over).map(|until| line(until, matter, false)));
@@ -36,11 +37,11 @@ fn line(at: Wall, matter: &Matter, begins: bool) -> Line {
             return Line { at, node: None, what, words };
         }
         (Matter::Paused(node), true) => (node, Happened::Paused, "is paused"),
-        (Matter::Paused(node), false) => (node, Happened::Resumed, "is resumed"),
+        (Matter::Paused(node), false) => (node, Happened::Resumed, "was resumed"),
         (Matter::Down(node), true) => (node, Happened::Killed, "was killed"),
         (Matter::Removed(node), true) => (node, Happened::Removed, "was removed"),
         (Matter::Down(node) | Matter::Removed(node), false) => {
-            (node, Happened::Started, "is started")
+            (node, Happened::Started, "was started")
         }
     };
     Line::new(at, *node, what, words)

@@ -9,8 +9,8 @@ use rustix::io::Errno;
 
 use crate::cli::{Error, output};
 
-/// A file opened before anything is started, so that a name that cannot be written is found out
-/// in time. Until something is written its old content stays, and a new one goes when dropped.
+/// An output file, opened early so that an unwritable path fails before any work is done. Existing
+/// contents are kept until [`PlotFile::write`]; a new file is deleted if dropped unwritten.
 #[derive(Debug)]
 pub(crate) struct PlotFile {
     path: PathBuf,
@@ -18,47 +18,46 @@ pub(crate) struct PlotFile {
     what: &'static str,
     /// `None`: stdout.
     file: Option<File>,
-    /// We made it, and the picture is not in it yet.
-    unfinished_of_ours: bool,
+    /// The file is new and has not been written yet.
+    remove_on_drop: bool,
 }
 
 impl PlotFile {
     /// Opens a file for the picture of `what`; `-` is stdout.
     pub(crate) fn open(path: &Path, what: &'static str) -> Result<Self, Error> {
         if output::is_stdout(path) {
-            return Ok(Self { path: path.into(), what, file: None, unfinished_of_ours: false });
+            return Ok(Self { path: path.into(), what, file: None, remove_on_drop: false });
         }
         let failed = |error| Error::file(&format!("write {what} to"), path, &error);
-        let (opened, unfinished_of_ours) = match File::create_new(path) {
+        let (opened, remove_on_drop) = match File::create_new(path) {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
                 (OpenOptions::new().write(true).open(path), false)
             }
             opened => (opened, true),
         };
         let file = Some(opened.map_err(failed)?);
-        Ok(Self { path: path.into(), what, file, unfinished_of_ours })
+        Ok(Self { path: path.into(), what, file, remove_on_drop })
     }
 
-    /// Writes the picture, in place of whatever was there.
+    /// Replaces the file's contents.
     pub(crate) fn write(mut self, picture: &[u8]) -> Result<(), Error> {
         let Some(file) = &mut self.file else { return output::bytes(picture) };
         let written = replace(file, picture);
         written
             .map_err(|error| Error::file(&format!("write {} to", self.what), &self.path, &error))?;
-        self.unfinished_of_ours = false;
+        self.remove_on_drop = false;
         Ok(())
     }
 }
 
-/// Writes a file anew. On a full disk the old content stays as it was: there the room is asked
-/// for beforehand.
+/// Overwrites a file. Space is reserved first, so a full disk leaves the old contents intact.
 fn replace(file: &mut File, picture: &[u8]) -> io::Result<()> {
-    // A file that is not regular (a pipe, /dev/stdout) has no old content to take away.
+    // Pipes and devices have nothing to truncate.
     let is_regular = file.metadata()?.is_file();
     let bytes = picture.len() as u64;
     if is_regular && bytes > 0 {
         let reserved = fallocate(&*file, FallocateFlags::KEEP_SIZE, 0, bytes);
-        // Other errors mean that this file system cannot tell.
+        // Other errors mean that the file system does not support reserving space.
         if let Err(full @ (Errno::NOSPC | Errno::DQUOT | Errno::FBIG)) = reserved {
             return Err(full.into());
         }
@@ -69,7 +68,7 @@ fn replace(file: &mut File, picture: &[u8]) -> io::Result<()> {
 
 impl Drop for PlotFile {
     fn drop(&mut self) {
-        if self.unfinished_of_ours {
+        if self.remove_on_drop {
             // At worst an empty file stays behind.
             let _ = fs::remove_file(&self.path);
         }

@@ -10,27 +10,27 @@ use crate::cli::render::word;
 use crate::cli::{Error, output};
 use crate::picture::{Picture, dot};
 
-/// What a picture is written as.
+/// An output format for drawings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Format {
-    /// Graphviz' own language
+    /// Graphviz source
     #[value(alias = "gv")]
     Dot,
-    /// A drawing for browsers
+    /// SVG image
     Svg,
-    /// A drawing in pixels
+    /// PNG image
     Png,
-    /// The same, with losses
+    /// JPEG image
     #[value(alias = "jpeg")]
     Jpg,
-    /// The same, in few colours
+    /// GIF image
     Gif,
-    /// A drawing for printers
+    /// PDF document
     Pdf,
-    /// The same as PostScript
+    /// PostScript
     Ps,
-    /// The same to be put into documents
+    /// Encapsulated PostScript
     Eps,
 }
 
@@ -51,7 +51,7 @@ impl Format {
         }
     }
 
-    /// Fails where this machine cannot make such pictures.
+    /// Fails if the format needs Graphviz and that does not work.
     pub(crate) fn check(self) -> Result<(), Error> {
         if self == Self::Dot {
             Ok(())
@@ -71,16 +71,16 @@ pub(super) fn warn_misnamed(format: &str, path: &Path) {
     output::warn(&format!("writing {format} to {}, despite its extension", path.display()));
 }
 
-/// The error for a name that would say something else than what is in the file.
+/// The error for a file extension that does not match the contents.
 pub(crate) fn wrong_extension(what: &str, path: &Path, extensions: &str) -> Error {
     Error::misused(
         format!("cannot write {what} to {}", path.display()),
-        "the ending of a file's name says what is in it, and this one says something else",
-        format!("use a name that ends with one of these: {extensions}"),
+        "the file extension does not match the format",
+        format!("use one of these extensions: {extensions}"),
     )
 }
 
-/// The file that is written where none is named.
+/// The default output file.
 pub(crate) fn default_file(network: &str, format: Format) -> PathBuf {
     PathBuf::from(format!("gossip-{network}.{}", word(&format)))
 }

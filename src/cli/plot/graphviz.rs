@@ -1,4 +1,4 @@
-//! Graphviz, where it is installed.
+//! Renders DOT by running Graphviz.
 
 use std::io::{self, Write};
 use std::process::{Command, Output, Stdio};
@@ -11,72 +11,72 @@ use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 use crate::cli::Error;
 use crate::cli::error::reason;
 
-/// The program, found where programs are.
+/// Looked up in `PATH`.
 const PROGRAM: &str = "dot";
 
-/// How long a drawing may take. A thousand nodes take some three seconds.
-const WITHIN: Duration = Duration::from_secs(60);
+/// The rendering timeout. A thousand nodes take about three seconds.
+const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Has Graphviz draw DOT text.
+/// Renders DOT text in `format`, a value for `dot -T`.
 pub(crate) fn draw(dot: &str, format: &str) -> Result<Vec<u8>, Error> {
-    ask(PROGRAM, &[&format!("-T{format}")], dot, format, WITHIN)
+    run(PROGRAM, &[&format!("-T{format}")], dot, format, TIMEOUT)
 }
 
-/// Runs the program on a text, and gives what it writes. It does not outlive this.
-fn ask(
+/// Runs `program` with `text` on stdin and returns its stdout. Kills it on timeout.
+fn run(
     program: &str,
     arguments: &[&str],
     text: &str,
     format: &str,
-    within: Duration,
+    timeout: Duration,
 ) -> Result<Vec<u8>, Error> {
-    let (why, next) = match exchange(program, arguments, text, within) {
+    let (why, next) = match exchange(program, arguments, text, timeout) {
         Ok(Some(output)) if output.status.success() => return Ok(output.stdout),
         Ok(Some(output)) => {
-            let said = String::from_utf8_lossy(&output.stderr);
-            let first = said.lines().map(str::trim).find(|line| !line.is_empty());
-            let why = format!("Graphviz failed: {}", first.unwrap_or("it does not say why"));
-            (why, "write dot, and see whether another version of Graphviz draws it")
+            let stderr = String::from_utf8_lossy(&output.stderr);
+            let first = stderr.lines().map(str::trim).find(|line| !line.is_empty());
+            let why = format!("Graphviz failed: {}", first.unwrap_or("no error message"));
+            (why, "write a .dot file instead, and try another version of Graphviz on it")
         }
         Ok(None) => {
-            let why = format!("Graphviz did not finish within {} s", within.as_secs());
-            (why, "write dot, and draw it at leisure: dot -Tsvg FILE > picture.svg")
+            let why = format!("Graphviz did not finish timeout {} s", timeout.as_secs());
+            (why, "write a .dot file instead, and render it yourself: dot -Tsvg FILE > picture.svg")
         }
         Err(error) => {
             let why = match error.kind() {
                 io::ErrorKind::NotFound => {
-                    format!("Graphviz is not installed: there is no program called {program}")
+                    format!("Graphviz is not installed: {program} was not found in PATH")
                 }
-                _ => format!("Graphviz ({program}) does not run: {}", reason(&error)),
+                _ => format!("Graphviz ({program}) could not be started: {}", reason(&error)),
             };
-            (why, "install Graphviz, or write dot, which needs no Graphviz")
+            (why, "install Graphviz, or write a .dot file instead")
         }
     };
     Err(Error::failed(format!("cannot draw the picture as {format}"), why, next))
 }
 
-/// How the program ended, and what it wrote; `None` when time was up.
+/// The program's exit status and output; `None` on timeout.
 fn exchange(
     program: &str,
     arguments: &[&str],
     text: &str,
-    within: Duration,
+    timeout: Duration,
 ) -> io::Result<Option<Output>> {
     let mut command = Command::new(program);
     command.args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn()?;
-    // Of this very process, whatever becomes of its number once it has ended.
+    // A pidfd stays valid even if the pid is reused after the process exits.
     let process = pidfd_open(Pid::from_child(&child), PidfdFlags::empty())?;
     let stdin = child.stdin.take();
     let text = text.to_owned();
-    // Whether it reads all of it is its own affair: how it ends tells.
+    // A write error is ignored: the exit status reports any failure.
     let write = move || stdin.map(|mut stdin| stdin.write_all(text.as_bytes()));
     thread::Builder::new().name("dot-in".into()).spawn(write)?;
-    let (tell, told) = bounded(1);
-    // In a thread of its own, since a pipe has no deadline. Nobody listens when time is up.
-    let read = move || tell.send(child.wait_with_output());
+    let (sender, receiver) = bounded(1);
+    // Pipe reads have no timeout, so wait on a separate thread.
+    let read = move || sender.send(child.wait_with_output());
     thread::Builder::new().name("dot-out".into()).spawn(read)?;
-    let answered = told.recv_timeout(within);
+    let answered = receiver.recv_timeout(timeout);
     let _ = pidfd_send_signal(&process, Signal::KILL); // it has ended, or has had its time
     answered.ok().transpose()
 }
@@ -85,19 +85,19 @@ fn exchange(
 mod tests {
     use super::*;
 
-    fn error(program: &str, arguments: &[&str], within: Duration) -> String {
-        ask(program, arguments, "graph {}", "svg", within).unwrap_err().to_string()
+    fn error(program: &str, arguments: &[&str], timeout: Duration) -> String {
+        run(program, arguments, "graph {}", "svg", timeout).unwrap_err().to_string()
     }
 
     #[test]
     fn each_failure_of_graphviz_is_said_in_three_lines() {
         let slow = Duration::from_millis(20);
         for (text, why) in [
-            (error("no-such-graphviz", &[], WITHIN), "no program called no-such-graphviz"),
-            (error("/", &[], WITHIN), "does not run: permission denied"),
-            (error("sh", &["-c", "echo oh no >&2; exit 3"], WITHIN), "Graphviz failed: oh no"),
-            (error("false", &[], WITHIN), "it does not say why"),
-            (error("sleep", &["600"], slow), "did not finish within 0 s"),
+            (error("no-such-graphviz", &[], TIMEOUT), "no-such-graphviz was not found"),
+            (error("/", &[], TIMEOUT), "could not be started: permission denied"),
+            (error("sh", &["-c", "echo oh no >&2; exit 3"], TIMEOUT), "Graphviz failed: oh no"),
+            (error("false", &[], TIMEOUT), "no error message"),
+            (error("sleep", &["600"], slow), "did not finish timeout 0 s"),
         ] {
             assert!(text.starts_with("error: cannot draw the picture as svg\n"), "{text}");
             assert!(text.contains(why), "{text}");
@@ -108,7 +108,7 @@ mod tests {
     #[test]
     fn more_than_a_pipe_holds_goes_both_ways() {
         let text = "x".repeat(1 << 20);
-        let back = ask("cat", &[], &text, "svg", WITHIN).unwrap();
+        let back = run("cat", &[], &text, "svg", TIMEOUT).unwrap();
         assert_eq!(back, text.as_bytes());
     }
 }

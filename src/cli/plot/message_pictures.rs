@@ -1,4 +1,4 @@
-//! The pictures of a message: what `trace-message --dot` and `--html` write.
+//! The `--dot` and `--html` options, which draw how a message spread.
 
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
@@ -12,11 +12,11 @@ use crate::picture::{self, Scene};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Pictures {
-    /// Draw the infection tree: DOT, or what Graphviz makes of it if FILE ends with .svg, .png,
-    /// .jpg, .gif, .pdf, .ps or .eps; - is stdout, which gets nothing else then
+    /// Draw the infection tree as DOT, or with Graphviz if FILE ends in .svg, .png, .jpg, .gif,
+    /// .pdf, .ps or .eps; - writes only the drawing to stdout
     #[arg(long, value_name = "FILE")]
     dot: Option<PathBuf>,
-    /// Write a page that replays the spread in a browser, without any network; - is stdout
+    /// Write a self-contained HTML page that replays the spread; - for stdout
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
 }
@@ -37,7 +37,7 @@ impl Pictures {
         [&self.dot, &self.html].into_iter().flatten().any(|path| output::is_stdout(path))
     }
 
-    /// Finds out what cannot work before any node is asked.
+    /// Validates the options before any node is queried.
     pub(crate) fn check(&self, messages: usize, json: bool) -> Result<(), Error> {
         let json = ("JSON", "--json", json);
         output::alone_on_stdout(("the drawing", "--dot", self.dot.as_deref()), json)?;
@@ -52,15 +52,15 @@ impl Pictures {
         if self.html.as_ref().is_some_and(|html| is_same(dot, html)) {
             return Err(Error::misused(
                 format!("cannot write both the drawing and the page to {}", dot.display()),
-                "--dot and --html name the same file, and one would take the place of the other",
-                "give each a file of its own",
+                "--dot and --html name the same file",
+                "use two different files",
             ));
         }
         if messages > 1 {
             return Err(Error::misused(
                 "cannot draw several messages at once",
-                format!("there are {messages} messages, and a drawing shows the tree of one"),
-                "draw one after the other, or use --html, whose page shows any of them",
+                format!("--dot draws one message, but {messages} were given"),
+                "draw them one at a time, or use --html, which supports several messages",
             ));
         }
         let format = Format::of(dot);
@@ -68,7 +68,7 @@ impl Pictures {
         format.check()
     }
 
-    /// Writes those that were asked for, and says so beside the result.
+    /// Writes the requested files and reports their names on stderr.
     pub(crate) fn write(&self, scene: &Scene, traces: &[Trace]) -> Result<(), Error> {
         if let (Some(path), [trace]) = (&self.dot, traces) {
             let file = PlotFile::open(path, "the infection tree")?;
@@ -77,20 +77,20 @@ impl Pictures {
         }
         if let Some((path, page)) = self.html.as_ref().zip(picture::page(traces, scene)) {
             PlotFile::open(path, "the page")?.write(page.as_bytes())?;
-            note(path, "the page is in", "; any browser shows it");
+            note(path, "the page is in", "; open it in a browser");
         }
         Ok(())
     }
 }
 
-/// Says where something is, unless it went to stdout.
+/// Reports the output file, unless it is stdout.
 fn note(path: &Path, before: &str, after: &str) {
     if !output::is_stdout(path) {
         output::note(&format!("{before} {}{after}", path.display()));
     }
 }
 
-/// Whether two names mean the same file, as far as the names alone can tell.
+/// Whether two paths are the same, without consulting the file system.
 fn is_same(one: &Path, other: &Path) -> bool {
     let plain = |path: &Path| path.strip_prefix(".").unwrap_or(path).to_owned();
     plain(one) == plain(other)

@@ -1,7 +1,7 @@
-//! What the system allows, checked before anything is started.
+//! Checks resource limits before any node is started.
 //!
-//! Every check reads what can be read and passes over what cannot: the system has the last word
-//! when a process is really started.
+//! Limits that cannot be read are skipped; the kernel still enforces them when a process is
+//! spawned.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -49,12 +49,11 @@ fn window_within(limit: u64, open: u64) -> Result<usize, Error> {
     }
 }
 
-/// Sees to it that this process may have `more` files open, as far as the system lets it raise
-/// that limit by itself.
+/// Raises the soft limit on open files, if necessary, so that this process can open `more` files.
 ///
 /// # Errors
 ///
-/// If it does not.
+/// Fails if the limit cannot be raised far enough.
 pub fn allow_files(more: u64) -> Result<(), TooFewFiles> {
     let limit = getrlimit(Resource::Nofile);
     let needed = open_files().saturating_add(more).saturating_add(FILES_BESIDE / 4);
@@ -86,7 +85,7 @@ pub(in crate::network) fn check_processes(nodes: u32) -> Result<(), Error> {
     Ok(())
 }
 
-/// `ulimit -u`, which the system does not hold against root.
+/// `ulimit -u`, which does not apply to root.
 fn user_limit() -> Option<(String, u64, u64)> {
     let uid = getuid();
     if uid.is_root() {

@@ -1,21 +1,20 @@
-//! The logs of nodes, which lie beside the state and never grow beyond a limit.
+//! Size-limited node logs, stored in the network's state directory.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::os::fd::AsFd;
 use std::path::Path;
 
-/// The most bytes in one log.
+/// The maximum size of a node's log.
 pub const LOG_BYTES_MAX: u64 = 1 << 20;
 
-/// The first line of a log that was full and begins again.
-const BEGUN_AGAIN: &[u8] = b"(the log was full and begins again here)\n";
+/// The first line of a log after truncation.
+const TRUNCATED: &[u8] = b"(the log was full and has been truncated)\n";
 
-/// Writes to a log that begins again when it is full.
+/// A log writer that truncates the file when it reaches its size limit.
 ///
-/// The file must be open for appending, as a launched node's standard error is: then a panic, say,
-/// that is written to it past this value comes after what is there. A terminal or a pipe is
-/// written to as it is.
+/// The file must be in append mode, as a launched node's stderr is, so that other writers such as
+/// the panic hook do not overwrite lines. Terminals and pipes are never truncated.
 #[derive(Debug)]
 pub struct CappedLog {
     file: File,
@@ -31,7 +30,7 @@ impl CappedLog {
     ///
     /// # Errors
     ///
-    /// If the system does not say what kind of file it is.
+    /// Fails if the file's metadata cannot be read.
     pub fn new(file: File, bytes_max: u64) -> io::Result<Self> {
         let metadata = file.metadata()?;
         let bytes = metadata.is_file().then_some(metadata.len());
@@ -42,19 +41,19 @@ impl CappedLog {
     ///
     /// # Errors
     ///
-    /// If it is closed.
+    /// Fails if stderr is closed.
     pub fn stderr() -> io::Result<Self> {
         let stderr = io::stderr().as_fd().try_clone_to_owned()?;
         Self::new(File::from(stderr), LOG_BYTES_MAX)
     }
 
-    /// Writes a line. One that cannot be written (the disk is full, say) is lost, and the next that can be says how
-    /// many were.
+    /// Writes a line. If the write fails, for example on a full disk, the line is dropped and the
+    /// next successful write reports the number of dropped lines.
     pub fn tell(&mut self, line: &str) {
         let gap = match self.lost {
             0 => String::new(),
             // A part of a line may be there.
-            lost => format!("\n(lines lost here, since they could not be written: {lost})\n"),
+            lost => format!("\n(lines dropped because of write errors: {lost})\n"),
         };
         self.lost = match self.write_all((gap + line).as_bytes()) {
             Ok(()) => 0,
@@ -69,8 +68,8 @@ impl Write for CappedLog {
         let length = text.len() as u64;
         if bytes > 0 && bytes.saturating_add(length) > self.bytes_max {
             self.file.set_len(0)?;
-            self.file.write_all(BEGUN_AGAIN)?;
-            self.bytes = Some(BEGUN_AGAIN.len() as u64);
+            self.file.write_all(TRUNCATED)?;
+            self.bytes = Some(TRUNCATED.len() as u64);
         }
         let written = self.file.write(text)?;
         self.bytes = self.bytes.map(|bytes| bytes + written as u64);

@@ -1,4 +1,4 @@
-//! Ports: whether they are free, and which process has them otherwise.
+//! Checks whether ports are free and finds the process that uses one.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
@@ -14,10 +14,9 @@ pub(in crate::network) fn control_addr(addr: SocketAddr) -> SocketAddr {
     SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), addr.port())
 }
 
-/// Tries out both ports of a node, and leaves them free.
+/// Binds and releases both ports of a node.
 ///
-/// This promises nothing for the moment after, but it finds what is usually wrong before any
-/// process is started, and knows which of the two it is.
+/// This is racy, but catches most conflicts before any process starts and identifies the transport.
 pub(in crate::network) fn check_free(addr: SocketAddr) -> Result<(), Error> {
     refused(addr, Transport::Udp, UdpSocket::bind(addr).map(drop))?;
     let control = control_addr(addr);

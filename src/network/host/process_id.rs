@@ -1,7 +1,7 @@
-//! Processes: told apart for good, signalled only when proven to be the one meant.
+//! Identifies processes reliably, and signals them only after verifying their identity.
 //!
-//! A pid alone proves nothing: numbers are used again, and a pid file that outlives its process
-//! gets an innocent one killed. Pid and start time together name one process of one boot.
+//! Pids are reused, so a stale pid could get an unrelated process killed. The pid and the start
+//! time together identify one process within a boot.
 
 use std::fmt;
 use std::fs;
@@ -16,12 +16,12 @@ use rustix::process::{Pid, PidfdFlags, Signal, kill_process, pidfd_open, pidfd_s
 use super::wait_until;
 use crate::network::ProcessId;
 
-/// A process that is in the way.
+/// A process that holds a port or lock.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Holder {
-    /// Its number.
+    /// The pid.
     pub pid: u32,
-    /// The name the system has for it.
+    /// The command name, as reported by the kernel.
     pub command: String,
 }
 
@@ -43,33 +43,33 @@ impl fmt::Display for Holder {
 }
 
 impl ProcessId {
-    /// This very process.
+    /// Identifies the current process.
     ///
     /// # Errors
     ///
-    /// If `/proc` cannot be read.
+    /// Fails if `/proc` cannot be read.
     pub fn current() -> io::Result<Self> {
         Self::of(std::process::id())
     }
 
-    /// The process that has this number now.
+    /// Identifies the process that currently has this pid.
     ///
     /// # Errors
     ///
-    /// If there is none, or `/proc` cannot be read.
+    /// Fails if the process does not exist or `/proc` cannot be read.
     pub fn of(pid: u32) -> io::Result<Self> {
         let (_, started) = stat(pid)?;
         Ok(Self { pid, started })
     }
 
-    /// Whether the process is still there. One that ended and was not yet waited for counts as
-    /// gone; one that cannot be seen at all counts as there, so that nobody forgets about it.
+    /// Whether the process exists. A zombie counts as exited. A process whose state cannot be read
+    /// counts as alive, so that its record is kept.
     #[must_use]
     pub fn is_alive(&self) -> bool {
         self.look().unwrap_or(true)
     }
 
-    /// Whether the process is stopped: there, but doing nothing until it is told to go on.
+    /// Whether the process is suspended by a signal.
     #[must_use]
     pub fn is_stopped(&self) -> bool {
         matches!(stat(self.pid), Ok(('T' | 't', started)) if started == self.started)
@@ -80,8 +80,8 @@ impl ProcessId {
         wait_until(deadline, || self.is_stopped() || !self.is_alive()) && self.is_stopped()
     }
 
-    /// Sends a signal, if this is provably the process meant. Else nothing was sent: that process
-    /// is gone (ESRCH), or the system refused it, or would not say whose process it is.
+    /// Sends a signal after verifying the process's identity. On error nothing was sent: the
+    /// process has exited (ESRCH), permission was denied, or its identity could not be read.
     ///
     /// The order matters: a pidfd opened first pins the process, so that what is proven of the
     /// number afterwards holds for the process that gets the signal.

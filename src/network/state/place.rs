@@ -1,8 +1,7 @@
-//! Whose a network is: the numbers of its processes mean something in one boot of one machine only, and in one pid
-//! namespace (a container has its own).
+//! Identifies the boot and pid namespace (the "place") in which a network's pids are valid.
 //!
-//! Machines may share a home, and containers a directory. There each place has directories of its own, named
-//! `NETWORK@PLACE`, and leaves those of others alone.
+//! Machines can share a home directory, and containers a volume. Each place therefore uses its own
+//! directories, named `NETWORK@PLACE`, and never changes those of other places.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -13,14 +12,14 @@ use serde::Deserialize;
 use super::super::StateDir;
 use super::trusted_files::read_file;
 
-/// A network of another place: of another machine, container or boot.
+/// A network that was started on another machine, in another container or in an earlier boot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Elsewhere {
     /// Its name.
     pub name: String,
-    /// The host that it was started on, as that called itself.
+    /// The name of the host on which it was started.
     pub host: String,
-    /// Where it is remembered.
+    /// Its state directory.
     pub directory: PathBuf,
 }
 
@@ -72,7 +71,8 @@ pub(super) fn elsewhere(state: &Path) -> Vec<Elsewhere> {
 }
 
 impl StateDir {
-    /// The networks of other machines, containers and boots that are remembered here, too. No command changes them.
+    /// Lists the networks of other machines, containers and boots in this state directory. No
+    /// command changes them.
     #[must_use]
     pub fn elsewhere(&self) -> Vec<Elsewhere> {
         elsewhere(&self.0)

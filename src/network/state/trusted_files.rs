@@ -1,6 +1,6 @@
-//! Files and directories of the state: used only where nobody else could have put or linked them there.
+//! Opens state files and directories only if no other user could have created or linked them.
 //!
-//! Root may look after the networks of another user. All that it makes there belongs to that user.
+//! Root may manage another user's networks. Everything it creates there is owned by that user.
 
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io::{self, ErrorKind, Read};
@@ -38,8 +38,9 @@ fn other_owner(directory: &Path) -> Option<(u32, u32)> {
     (found.uid() != 0).then(|| (found.uid(), found.gid()))
 }
 
-/// Refuses directories that belong to another user, as a whole or by the symbolic link that leads there: what
-/// is put there could be replaced. Root may use those that belong to the owner of the directory above.
+/// Refuses directories that belong to another user, as a whole or by the symbolic link that leads
+/// there: what is put there could be replaced. Root may use those that belong to the owner of the
+/// directory above.
 pub(super) fn check_owner(directories: &[&Path]) -> Result<(), Error> {
     let me = geteuid().as_raw();
     for directory in directories {
@@ -47,7 +48,7 @@ pub(super) fn check_owner(directories: &[&Path]) -> Result<(), Error> {
         for found in [fs::symlink_metadata(directory), fs::metadata(directory)] {
             let owner = found.map_err(Error::state("look at", directory))?.uid();
             if owner != me && above.is_none_or(|(user, _)| owner != user) {
-                let reason = format!("it belongs to user {owner}, and this is user {me}");
+                let reason = format!("it is owned by user {owner}, but you are user {me}");
                 return Err(Error::StateOpen(directory.to_path_buf(), reason));
             }
         }
@@ -55,8 +56,8 @@ pub(super) fn check_owner(directories: &[&Path]) -> Result<(), Error> {
     directories.iter().try_for_each(|directory| check_closed(directory))
 }
 
-/// Refuses a directory that others may write to: a record there may be theirs, and name any process. One that is
-/// not there is closed.
+/// Refuses a directory that others may write to: a record there may be theirs, and name any
+/// process. One that is not there is closed.
 pub(super) fn check_closed(directory: &Path) -> Result<(), Error> {
     let found = match fs::metadata(directory) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
@@ -65,7 +66,7 @@ pub(super) fn check_closed(directory: &Path) -> Result<(), Error> {
     match found.mode() & 0o777 {
         mode if mode & 0o022 == 0 => Ok(()),
         mode => {
-            let reason = format!("others may write to it (mode {mode:o})");
+            let reason = format!("other users can write to it (mode {mode:o})");
             Err(Error::StateOpen(directory.to_owned(), reason))
         }
     }
@@ -80,8 +81,8 @@ fn linked(path: &Path) -> Error {
     Error::StateBroken(path.to_owned(), "a symbolic link".into())
 }
 
-/// Opens a file, if there is one. It must be an ordinary one: a pipe would keep us waiting, a device may never end,
-/// and a symbolic link may lead to any file of this user's.
+/// Opens a file if it exists. It must be a regular file: a pipe could block, a device could be
+/// endless, and a symbolic link could point to any of the user's files.
 pub(super) fn open(
     options: &mut OpenOptions,
     path: &Path,
@@ -95,7 +96,8 @@ pub(super) fn open(
         |error: &io::Error| is(error, Errno::NXIO) || error.kind() == ErrorKind::IsADirectory;
     match opened.and_then(|file| Ok((file.metadata()?, file))) {
         Ok((found, file)) if found.is_file() => {
-            // Just made, so it is empty. One that holds something, or has a second name, may be any file of root's.
+            // Just made, so it is empty. One that holds something, or has a second name, may be any
+            // file of root's.
             if found.uid() == 0
                 && found.len() == 0
                 && found.nlink() == 1
@@ -108,7 +110,7 @@ pub(super) fn open(
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
         Err(error) if is(&error, Errno::LOOP) => Err(linked(path)),
         Err(error) if !is_other(&error) => Err(Error::state(doing, path)(error)),
-        _ => Err(Error::StateBroken(path.to_owned(), "no ordinary file".into())),
+        _ => Err(Error::StateBroken(path.to_owned(), "not a regular file".into())),
     }
 }
 

@@ -1,7 +1,7 @@
 //! `send-message N -`: each line of stdin is a message.
 //!
-//! Lines that are there already travel together, a lone one goes at once. The node answers when
-//! it has accepted them, which slows a sender that is faster than the network.
+//! Buffered lines are sent as one batch; a single line is sent immediately. The node responds once
+//! it has accepted a batch, which applies backpressure to a fast sender.
 
 use std::io::{self, BufRead, BufReader, Read};
 use std::thread;
@@ -20,36 +20,35 @@ use crate::cli::render::{self, time_text};
 use crate::cli::{Error, Global, output};
 use crate::network::{self, Record, StateDir};
 
-/// The most messages, and about the most bytes, handed over at a time.
+/// The maximum number of messages, and the approximate maximum size, of a batch.
 const TEXTS_MAX: usize = 256;
 const BYTES_MAX: usize = 256 << 10;
-/// The longest line worth handing over: the node knows its own limit, which is lower.
+/// Longer lines are rejected locally. The node enforces its own, lower limit.
 const LINE_BYTES_MAX: usize = UDP_PAYLOAD_BYTES_MAX;
-/// How often a node is told that somebody is still there while no line comes: it hangs up on
-/// a client that is silent for longer than ten seconds.
+/// The keep-alive interval while stdin is idle. Nodes disconnect clients after ten idle seconds.
 const KEEP_ALIVE: Duration = Duration::from_secs(3);
 
-/// Lines that were there at the same time.
+/// Lines that were available together.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Batch {
-    /// Each with its number, from 1.
+    /// Each line with its 1-based number.
     lines: Vec<(u64, String)>,
-    /// The line behind them that is no message, or cannot be read.
-    bad: Option<(u64, Bad)>,
+    /// The invalid or unreadable line that ended the batch.
+    bad: Option<(u64, LineError)>,
 }
 
-/// Why a line is no message.
+/// Why a line cannot be sent.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-enum Bad {
-    #[error("a message is text in UTF-8, and these bytes are not")]
+enum LineError {
+    #[error("the text is not valid UTF-8")]
     NotUtf8,
-    #[error("it is longer than {LINE_BYTES_MAX} bytes, and no datagram carries more")]
+    #[error("it is longer than {LINE_BYTES_MAX} bytes, the maximum size of a datagram")]
     TooLong,
     #[error("{0}")]
     Unreadable(String),
 }
 
-/// Messages on their way to a node, and what was accepted so far.
+/// The state of a transfer to one node.
 struct Sending<'a> {
     global: &'a Global,
     record: &'a Record,
@@ -62,7 +61,7 @@ struct Sending<'a> {
     last: Option<MessageId>,
 }
 
-/// Hands over all lines, prints their ids, and says how fast it went.
+/// Sends all lines, and prints their ids and the rate.
 pub(super) fn run(global: &Global, node: NodeId, relays: u8) -> Result<(), Error> {
     let record = StateDir::from_env()?.load(&global.network)?;
     let mut client = record.connect(node)?;
@@ -79,16 +78,19 @@ pub(super) fn run(global: &Global, node: NodeId, relays: u8) -> Result<(), Error
         first: None,
         last: None,
     };
-    let result = sending.hand_over(&mut client, &batches);
+    let result = sending.send_all(&mut client, &batches);
     let Sending { progress, count, first, last, .. } = sending;
     let took = progress.time();
     drop(progress);
     let seconds = took.as_secs_f64();
     let rate = count as f64 / seconds.max(1e-6);
     let messages = render::count(count, "message");
-    output::note(&format!("{messages} accepted in {}: {rate:.0} a second", time_text::span(took)));
+    output::note(&format!(
+        "{messages} accepted in {}: {rate:.0} per second",
+        time_text::span(took)
+    ));
     if result.as_ref().is_err_and(Error::is_reader_left) {
-        output::note("nobody reads their ids any more: the rest of stdin was not sent");
+        output::note("stdout was closed, so the rest of stdin was not sent");
     } else if global.json {
         output::json(&api::LinesSent {
             node,
@@ -103,8 +105,8 @@ pub(super) fn run(global: &Global, node: NodeId, relays: u8) -> Result<(), Error
 }
 
 impl Sending<'_> {
-    /// Hands over batch by batch until stdin ends, or somebody wants it to end.
-    fn hand_over(&mut self, client: &mut Client, batches: &Receiver<Batch>) -> Result<(), Error> {
+    /// Sends batches until stdin ends or a signal arrives.
+    fn send_all(&mut self, client: &mut Client, batches: &Receiver<Batch>) -> Result<(), Error> {
         loop {
             channel::select! {
                 recv(batches) -> batch => match batch {
@@ -119,8 +121,9 @@ impl Sending<'_> {
             if self.interrupt.seen() {
                 return Err(Error::failed(
                     "stopped before the end of stdin",
-                    "somebody asked for it",
-                    "all messages accepted so far reach every live node; send the others again",
+                    "interrupted by a signal",
+                    "send the remaining lines again; the accepted messages will reach every live \
+                     node",
                 ));
             }
         }
@@ -161,7 +164,7 @@ impl Sending<'_> {
         output::result_until(&text, self.interrupt)
     }
 
-    /// Why a node that answered before does not now, where its process tells.
+    /// Explains a lost connection by the state of the node's process, if possible.
     fn unanswered(&self, error: &client::Error) -> Error {
         // The record is as old as this command: the node may have left meanwhile.
         let now = StateDir::from_env().and_then(|state| state.load(&self.record.name));
@@ -174,7 +177,7 @@ impl Sending<'_> {
     }
 }
 
-/// Reads lines in a thread of its own, so that a signal is heard while none come.
+/// Reads stdin on a separate thread, so that signals are handled while it blocks.
 fn read_stdin() -> Result<Receiver<Batch>, Error> {
     let (put, batches) = channel::bounded(2);
     let read = move || {
@@ -192,8 +195,8 @@ fn read_stdin() -> Result<Receiver<Batch>, Error> {
     Ok(batches)
 }
 
-/// The next line, waited for, and those that are there already; `None` at the end. `number` is
-/// that of the last line read.
+/// Blocks for one line and adds any that are already buffered; `None` at end of input. `number` is
+/// the number of the last line read.
 fn next_batch(input: &mut BufReader<impl Read>, number: &mut u64) -> Option<Batch> {
     let mut batch = Batch::default();
     let mut bytes = 0;
@@ -216,16 +219,16 @@ fn next_batch(input: &mut BufReader<impl Read>, number: &mut u64) -> Option<Batc
     }
 }
 
-/// The next line that is not empty, without its end; `None` behind the last.
-fn next_line(input: &mut impl BufRead, number: &mut u64) -> Result<Option<String>, Bad> {
+/// The next non-empty line without its terminator; `None` at end of input.
+fn next_line(input: &mut impl BufRead, number: &mut u64) -> Result<Option<String>, LineError> {
     let mut line = Vec::new();
     loop {
         line.clear();
         *number += 1;
-        // Its end may take two bytes more.
+        // Allow two more bytes for CRLF.
         let mut bounded = input.take(LINE_BYTES_MAX as u64 + 2);
         let read = bounded.read_until(b'\n', &mut line);
-        if read.map_err(|error| Bad::Unreadable(reason(&error)))? == 0 {
+        if read.map_err(|error| LineError::Unreadable(reason(&error)))? == 0 {
             return Ok(None);
         }
         // Some editors begin a file with a byte order mark, which is no part of its text.
@@ -234,35 +237,35 @@ fn next_line(input: &mut impl BufRead, number: &mut u64) -> Result<Option<String
         let text = text.strip_suffix(b"\n").unwrap_or(text);
         let text = text.strip_suffix(b"\r").unwrap_or(text);
         if text.len() > LINE_BYTES_MAX {
-            return Err(Bad::TooLong);
+            return Err(LineError::TooLong);
         }
         if !text.is_empty() {
-            let text = std::str::from_utf8(text).map_err(|_| Bad::NotUtf8)?;
+            let text = std::str::from_utf8(text).map_err(|_| LineError::NotUtf8)?;
             return Ok(Some(text.to_owned()));
         }
     }
 }
 
-const GO_ON: &str = "mend it, and send it and the lines after it: those before it were accepted";
+const FIX_AND_RESEND: &str = "fix the line and resend from there; the earlier lines were accepted";
 
-impl Bad {
+impl LineError {
     fn at_line(&self, number: u64) -> Error {
         let (what, next) = match self {
             Self::Unreadable(_) => (
                 format!("cannot read line {number} of stdin"),
-                "see where stdin comes from; the lines before it were accepted",
+                "check the source of stdin; the earlier lines were accepted",
             ),
-            _ => (format!("cannot send line {number}"), GO_ON),
+            _ => (format!("cannot send line {number}"), FIX_AND_RESEND),
         };
         Error::failed(what, self.to_string(), next)
     }
 }
 
-/// The node does not take a line.
+/// The error for a line that the node rejected.
 fn refused_line(node: NodeId, number: u64, refused: &Refused) -> Error {
     let next = match refused {
-        Refused::Leaving => "hand this line and those after it to another node",
-        _ => GO_ON,
+        Refused::Leaving => "send this line and the rest from another node",
+        _ => FIX_AND_RESEND,
     };
     Error::failed(format!("node {node} did not accept line {number}"), refused.to_string(), next)
 }
@@ -285,7 +288,7 @@ mod tests {
         all
     }
 
-    fn batch(texts: &[&str], numbers: &[u64], bad: Option<(u64, Bad)>) -> Batch {
+    fn batch(texts: &[&str], numbers: &[u64], bad: Option<(u64, LineError)>) -> Batch {
         let lines = numbers.iter().copied().zip(texts.iter().map(ToString::to_string)).collect();
         Batch { lines, bad }
     }
@@ -335,13 +338,13 @@ mod tests {
 
     #[test]
     fn a_line_that_is_no_message_ends_the_reading_and_is_named() {
-        let bad = batch(&["apple"], &[1], Some((3, Bad::NotUtf8)));
+        let bad = batch(&["apple"], &[1], Some((3, LineError::NotUtf8)));
         assert_eq!(batches(&b"apple\n\n\xff\nplum\n"[..]), [bad]);
         let long = format!("{}\n", "x".repeat(LINE_BYTES_MAX + 1));
-        assert_eq!(batches(long.as_bytes()), [batch(&[], &[], Some((1, Bad::TooLong)))]);
+        assert_eq!(batches(long.as_bytes()), [batch(&[], &[], Some((1, LineError::TooLong)))]);
         let longest = format!("{}\r\n", "x".repeat(LINE_BYTES_MAX));
         assert_eq!(batches(longest.as_bytes()).len(), 1);
-        let error = Bad::NotUtf8.at_line(3).to_string();
+        let error = LineError::NotUtf8.at_line(3).to_string();
         assert!(error.starts_with("error: cannot send line 3\n") && error.lines().count() == 3);
     }
 }
