@@ -1,0 +1,28 @@
+//! `gossip remove-node`.
+
+use crate::api::Change;
+use crate::cli::node_changes::{NodesArgs, each};
+use crate::cli::{Error, Global};
+
+pub(crate) const EXAMPLES: &str = "\
+Examples:
+  gossip remove-node 9
+  gossip remove-node 4-6,9
+
+The node notifies its neighbours, which link to each other, and exits. A node that does not
+respond (because it is paused, for example) is killed, and its neighbours have to detect the
+failure.";
+
+/// Asks the nodes to leave and waits until they exit.
+pub(crate) fn run(global: &Global, args: &NodesArgs) -> Result<(), Error> {
+    let network = &global.network;
+    each(global, args, |state, node| {
+        let killed = state.remove_node(network, node)?;
+        let text = if killed {
+            format!("node {node} did not leave network {network} gracefully and was killed\n")
+        } else {
+            format!("node {node} left network {network}\n")
+        };
+        Ok((Change::Removed { removed: true, killed }, text))
+    })
+}

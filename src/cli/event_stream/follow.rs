@@ -1,0 +1,113 @@
+//! Subscribes to one node's events on a dedicated thread.
+//!
+//! All followers send to one channel, so a single thread writes whole lines in order of arrival.
+//! Nodes never wait for a follower: excess events are dropped and counted at either end.
+
+use std::sync::Arc;
+use std::thread;
+
+use crossbeam_channel::Sender;
+use gossip_node::control::Response;
+use gossip_node::runtime::clock;
+use gossip_protocol::{Event, NodeId, Wall};
+
+use crate::cli::Error;
+use crate::network::{NodeRecord, ProcessId, Record};
+
+/// A small stack, so that a thousand followers are cheap.
+const STACK_BYTES: usize = 128 << 10;
+
+/// An update from one node's follower.
+#[derive(Debug)]
+pub(crate) enum Update {
+    /// The subscription started at this time.
+    Followed(Wall),
+    Event {
+        at: Wall,
+        event: Event,
+    },
+    /// This many events were dropped; `None` if unknown because the watcher was suspended.
+    Lost(Option<u64>),
+    /// The node disconnected or never responded. The process identifies its incarnation.
+    Gone(ProcessId, Wall),
+}
+
+/// Follows a node in a thread of its own until it is gone.
+pub(crate) fn start(
+    record: &Arc<Record>,
+    node: &NodeRecord,
+    sender: &Sender<(NodeId, Update)>,
+) -> Result<(), Error> {
+    let (record, sender) = (Arc::clone(record), sender.clone());
+    let (number, process) = (node.node, node.process);
+    let named = thread::Builder::new().name(format!("node-{number}")).stack_size(STACK_BYTES);
+    let followed = named.spawn(move || {
+        follow(&record, number, &sender);
+        let _ = sender.send((number, Update::Gone(process, clock::now().wall)));
+    });
+    followed.map(drop).map_err(|error| {
+        Error::failed(
+            "cannot follow every node",
+            format!("the system allows no more threads: {error}"),
+            "raise `ulimit -u`, or query single nodes with `gossip get-messages N`",
+        )
+    })
+}
+
+/// Forwards a node's events until it exits.
+fn follow(record: &Record, node: NodeId, sender: &Sender<(NodeId, Update)>) -> Option<()> {
+    let mut forwarder = Forwarder { node, sender, lost: 0 };
+    let subscribe = || record.connect(node).ok()?.subscribe().ok();
+    let mut events = subscribe()?;
+    sender.send((node, Update::Followed(clock::now().wall))).ok()?;
+    yield_to_nodes();
+    loop {
+        match events.wait() {
+            Ok(Response::Event { at, event, lost }) => {
+                forwarder.lost += lost;
+                forwarder.forward(Update::Event { at: Wall(at), event });
+            }
+            Ok(Response::Lost(lost)) => forwarder.lost += lost,
+            Ok(Response::Done) => {}
+            Ok(_) => return None,
+            // The node exited, or disconnected us because this process was suspended for too long.
+            Err(_) => {
+                let runs = record.is_running(record.find(node).ok()?);
+                events = runs.then(subscribe)??;
+                sender.send((node, Update::Lost(None))).ok()?;
+            }
+        }
+        forwarder.send_lost();
+    }
+}
+
+/// Forwards updates without blocking.
+struct Forwarder<'a> {
+    node: NodeId,
+    sender: &'a Sender<(NodeId, Update)>,
+    /// The number of events dropped since the last one was forwarded.
+    lost: u64,
+}
+
+impl Forwarder<'_> {
+    fn forward(&mut self, update: Update) {
+        self.send_lost();
+        if self.lost > 0 || self.sender.try_send((self.node, update)).is_err() {
+            self.lost += 1;
+        }
+    }
+
+    fn send_lost(&mut self) {
+        if self.lost > 0 && self.sender.try_send((self.node, Update::Lost(Some(self.lost)))).is_ok()
+        {
+            self.lost = 0;
+        }
+    }
+}
+
+/// Lowers the scheduling priority so that nodes run first. On Linux this affects the calling thread
+/// and the threads it spawns afterwards.
+pub(crate) fn yield_to_nodes() {
+    #[cfg(target_os = "linux")]
+    let _ = rustix::process::setpriority_process(None, 19);
+}

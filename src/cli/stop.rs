@@ -1,0 +1,56 @@
+//! Stops a network with a progress bar, for `stop-network` and `start-network --foreground`.
+
+use super::progress::Progress;
+use super::render::nodes_text;
+use super::{Error, output};
+use crate::compat::networks::OldNetwork;
+use crate::network::{self, StateDir, StopReport};
+
+/// Stops a network while showing a progress bar.
+pub(crate) fn with_progress(network: &str) -> Result<StopReport, network::Error> {
+    let mut progress = Progress::of_nodes("stopping");
+    let mut show = |now: network::Progress| progress.show(now.done, now.total);
+    match OldNetwork::named(network) {
+        Some(old) => old.stop(&mut show),
+        None => StateDir::from_env()?.stop(network, &mut show),
+    }
+}
+
+/// Stops the network, unless another command already has.
+pub(crate) fn if_running(network: &str) -> Result<(), Error> {
+    let report = match with_progress(network) {
+        Err(network::Error::NotRunning(..)) => return Ok(()),
+        report => report?,
+    };
+    output::note(&format!("network {network} stopped"));
+    check_complete(network, &report)
+}
+
+/// Fails if any node is still running, because its ports remain in use.
+pub(crate) fn check_complete(network: &str, report: &StopReport) -> Result<(), Error> {
+    if report.left.is_empty() {
+        return Ok(());
+    }
+    let nodes = nodes_text(&report.left);
+    Err(Error::failed(
+        format!("could not stop {nodes} of network {network}"),
+        "the processes ignored the stop request and could not be killed",
+        "find their pids with `gossip show-network`, and kill them as their owner",
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use gossip_protocol::NodeId;
+
+    use super::*;
+
+    #[test]
+    fn nodes_that_could_not_be_stopped_are_a_failure_that_names_them() {
+        let mut report = StopReport { asked: vec![NodeId(1)], ..StopReport::default() };
+        assert_eq!(check_complete("ring", &report), Ok(()));
+        report.left = vec![NodeId(2), NodeId(3)];
+        let error = check_complete("ring", &report).unwrap_err().to_string();
+        assert!(error.contains("nodes 2 and 3 of network ring"), "{error}");
+    }
+}

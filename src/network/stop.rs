@@ -1,0 +1,385 @@
+//! Stops, removes, kills, pauses and resumes nodes. A process is signalled only after it has been
+//! verified to be the node.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use gossip_node::control::{Request, client};
+use gossip_node::runtime::clock;
+use gossip_protocol::NodeId;
+use rustix::io::Errno;
+use rustix::process::Signal;
+
+use super::state::{Lock, NetworkDir};
+use super::{
+    Error, History, Matter, NodeRecord, Progress, Record, StateDir, StopReport, fan_out, faults,
+};
+
+/// How long one node may take to answer.
+const ASK_TIMEOUT: Duration = Duration::from_millis(800);
+
+/// Stop waiting for responses after this long without any.
+const QUIET_MAX: Duration = Duration::from_secs(1);
+
+/// How long nodes may take to end after they were asked to.
+const STOP_WITHIN: Duration = Duration::from_millis(1_500);
+
+/// The same for one that also says goodbye to its neighbours.
+const LEAVE_WITHIN: Duration = Duration::from_secs(5);
+
+/// How long a process may take to exit after SIGTERM.
+const TERM_WITHIN: Duration = Duration::from_secs(1);
+
+/// How long a process may take to exit after SIGKILL.
+const KILL_WITHIN: Duration = Duration::from_secs(5);
+
+/// How long a process may take to stop after SIGSTOP.
+const PAUSE_WITHIN: Duration = Duration::from_secs(5);
+
+impl StateDir {
+    /// Stops a network. Asks each node to exit, then signals the remaining processes that are
+    /// verified to be its nodes.
+    ///
+    /// # Errors
+    ///
+    /// Fails without signalling anything if the network is not running or its state cannot be read.
+    /// Nodes that cannot be terminated are not an error: they are listed in the report and stay in
+    /// the state.
+    pub fn stop(
+        &self,
+        name: &str,
+        progress: &mut dyn FnMut(Progress),
+    ) -> Result<StopReport, Error> {
+        let dir = self.network(name)?;
+        let lock = dir.lock_existing()?;
+        let Some(record) = dir.read()? else {
+            let _ = dir.remove(&lock);
+            return Err(dir.not_running());
+        };
+        // If this fails, manually started nodes wait for the lock and get signalled instead.
+        let _ = dir.mark_removed(&record, |_| true);
+
+        let report = dir.stop(&record, &lock, progress)?;
+        if !report.left.is_empty() {
+            let mut record = record;
+            record.nodes.retain(|node| report.left.contains(&node.node));
+            // The report says the same.
+            let _ = dir.write(&record);
+        }
+        Ok(report)
+    }
+
+    /// Asks a node to leave, waits for its process to exit and marks it as removed. Returns `true`
+    /// if the node did not respond and was killed, in which case its neighbours must detect the
+    /// failure.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the node is not up or its process cannot be terminated.
+    pub fn remove_node(&self, name: &str, node: NodeId) -> Result<bool, Error> {
+        let dir = self.network(name)?;
+        let _lock = dir.lock_existing()?;
+        let record = dir.read()?.ok_or_else(|| dir.not_running())?;
+        let leaving = record.find_up(node)?.clone();
+        dir.mark_removed(&record, |other| other == node)?;
+        let pid = leaving.process.pid;
+        let report = end(&record, vec![leaving], &Request::Leave, &mut |_| {});
+        if report.left.is_empty() {
+            dir.remember(|history| history.begin(Matter::Removed(node)));
+            return Ok(!report.signalled.is_empty());
+        }
+        dir.write(&record)?;
+        Err(Error::NotEnded(node, pid))
+    }
+
+    /// Kills a node's process to simulate a crash. Its neighbours are not notified.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the node is not up or its process cannot be terminated.
+    pub fn kill_node(&self, name: &str, node: NodeId) -> Result<(), Error> {
+        let (_, killed) = self.signal_node(name, node, Signal::KILL)?;
+        let gone = killed.process.wait_gone(clock::now().monotonic + KILL_WITHIN);
+        self.remember(name, |history| history.begin(Matter::Down(node)));
+        gone.then_some(()).ok_or(Error::NotEnded(node, killed.process.pid))
+    }
+
+    /// Suspends a node's process until [`StateDir::resume_node`] is called.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the node is not up or its process cannot be signalled.
+    pub fn pause_node(&self, name: &str, node: NodeId) -> Result<(), Error> {
+        let (_, paused) = self.signal_node(name, node, Signal::STOP)?;
+        let stopped = paused.process.wait_stopped(clock::now().monotonic + PAUSE_WITHIN);
+        self.remember(name, |history| history.begin(Matter::Paused(node)));
+        stopped.then_some(()).ok_or(Error::NotSignalled(node, paused.process.pid))
+    }
+
+    /// Resumes a paused node and sends it the current faults and strategy. Returns `false`, and
+    /// changes nothing, if the node was not paused.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the node is not up or its process cannot be signalled.
+    pub fn resume_node(&self, name: &str, node: NodeId) -> Result<bool, Error> {
+        let at = clock::now().wall;
+        let was_paused = self.load(name)?.find_up(node)?.process.is_stopped();
+        let (record, resumed) = self.signal_node(name, node, Signal::CONT)?;
+        self.remember(name, |history| history.end_of(node, at));
+        // The node has resumed even if it does not acknowledge the update.
+        let rules = faults::of_sender(&record.sending_rules(), node);
+        let strategy = record.settings.spreading.strategy;
+        for request in [Request::SetFaults(rules), Request::SetStrategy(strategy)] {
+            let _ = record.ask(resumed.addr, &request, ASK_TIMEOUT);
+        }
+        Ok(was_paused)
+    }
+
+    /// Takes the lock, and else as [`NetworkDir::remember`].
+    fn remember(&self, name: &str, change: impl FnOnce(&mut History)) {
+        let dir = self.network(name);
+        let locked = dir.and_then(|dir| Ok((dir.lock_existing()?, dir)));
+        if let Ok((_lock, dir)) = locked {
+            dir.remember(change);
+        }
+    }
+
+    fn signal_node(
+        &self,
+        name: &str,
+        node: NodeId,
+        signal: Signal,
+    ) -> Result<(Record, NodeRecord), Error> {
+        let record = self.load(name)?;
+        let found = record.find_up(node)?.clone();
+        let pid = found.process.pid;
+        match found.process.signal(signal) {
+            Ok(()) => Ok((record, found)),
+            Err(Errno::SRCH) => Err(Error::NodeDown(node, pid)),
+            Err(_) => Err(Error::NotSignalled(node, pid)),
+        }
+    }
+}
+
+/// The nodes are gone, and that matters more than what could not be removed after them.
+fn stays(name: &str, ended: u64, error: Error) -> Error {
+    match error {
+        Error::State { path, source, .. } => {
+            Error::StateStays { name: name.to_owned(), ended, path, source }
+        }
+        error => error,
+    }
+}
+
+impl NetworkDir {
+    /// Ends the nodes of `record`, and removes this directory if none is left.
+    pub(crate) fn stop(
+        &self,
+        record: &Record,
+        lock: &Lock,
+        progress: &mut dyn FnMut(Progress),
+    ) -> Result<StopReport, Error> {
+        // Nodes that were removed earlier are not reported again.
+        let concerned = |node: &&NodeRecord| !node.removed || record.is_up(node);
+        let nodes = record.nodes.iter().filter(concerned).cloned().collect();
+        let report = end(record, nodes, &Request::Stop, progress);
+        if report.left.is_empty() {
+            let ended = (report.asked.len() + report.signalled.len()) as u64;
+            self.remove(lock).map_err(|error| stays(&self.name, ended, error))?;
+        }
+        Ok(report)
+    }
+
+    /// Records when something happened to a node. If that fails, only the time is lost. Requires
+    /// the lock.
+    fn remember(&self, change: impl FnOnce(&mut History)) {
+        if let Ok(Some(mut record)) = self.read() {
+            change(&mut record.history);
+            let _ = self.write(&record);
+        }
+    }
+
+    /// Marks nodes as removed before they are asked to end. Nodes started by hand take themselves
+    /// out of the record as they end, and would wait for the lock that is held meanwhile: this
+    /// tells them that there is no need to.
+    fn mark_removed(&self, record: &Record, which: impl Fn(NodeId) -> bool) -> Result<(), Error> {
+        let mut marked = record.clone();
+        marked.nodes.iter_mut().for_each(|node| node.removed |= which(node.node));
+        self.write(&marked)
+    }
+}
+
+/// Terminates nodes, escalating from a request to signals.
+fn end(
+    record: &Record,
+    nodes: Vec<NodeRecord>,
+    request: &Request,
+    progress: &mut dyn FnMut(Progress),
+) -> StopReport {
+    let total = nodes.len();
+    let (mut up, gone): (Vec<_>, Vec<_>) = nodes.into_iter().partition(|node| record.is_up(node));
+    let mut done = gone.len();
+    progress(Progress::new(done, total));
+    // Waits for some of the nodes, one after the other: they all end at the same time. Takes out
+    // all that are gone.
+    let mut wait = |up: &mut Vec<NodeRecord>, within, waited_for: &BTreeSet<NodeId>| {
+        let now = clock::now().monotonic;
+        let is_gone = |node: &mut NodeRecord| {
+            let is_waited_for = waited_for.contains(&node.node);
+            node.process.wait_gone(if is_waited_for { now + within } else { now })
+        };
+        let gone = up.extract_if(.., is_gone).map(|node| {
+            done += 1;
+            progress(Progress::new(done, total));
+            node.node
+        });
+        gone.collect::<Vec<_>>()
+    };
+    let heard = heard(&up, record, request);
+    let within = if *request == Request::Leave { LEAVE_WITHIN } else { STOP_WITHIN };
+    let asked = wait(&mut up, within, &heard);
+    let mut signalled = Vec::new();
+    // A suspended process does not handle SIGTERM.
+    for (signal, within) in [(Signal::TERM, TERM_WITHIN), (Signal::KILL, KILL_WITHIN)] {
+        let sent =
+            |node: &&NodeRecord| matches!(node.process.signal(signal), Ok(()) | Err(Errno::SRCH));
+        let sent = up.iter().filter(sent).map(|node| node.node).collect();
+        signalled.extend(wait(&mut up, within, &sent));
+    }
+    signalled.sort_unstable();
+    StopReport { asked, signalled, gone: numbers(&gone), left: numbers(&up) }
+}
+
+fn numbers(nodes: &[NodeRecord]) -> Vec<NodeId> {
+    nodes.iter().map(|node| node.node).collect()
+}
+
+/// Sends the request to all nodes and returns those that received it.
+fn heard(nodes: &[NodeRecord], record: &Record, request: &Request) -> BTreeSet<NodeId> {
+    let mut heard = BTreeSet::new();
+    let nodes = nodes.iter().map(|node| (node.node, node.addr, request.clone()));
+    let answers =
+        fan_out::each(nodes, &record.key, ASK_TIMEOUT, |client, order| client.ask(&order));
+    let mut patience = clock::now().monotonic + QUIET_MAX;
+    while let Ok((node, answer)) = answers.recv_timeout(patience.since(clock::now().monotonic)) {
+        // A node that ends at once may hang up before its answer is through.
+        if matches!(answer, Ok(_) | Err(client::Error::Closed(_) | client::Error::Io(..))) {
+            heard.insert(node);
+            patience = clock::now().monotonic + QUIET_MAX;
+        }
+    }
+    heard
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::super::ProcessId;
+    use super::super::test_support::{Helper, TempDir, record, remember};
+    use super::*;
+
+    fn ids(numbers: &[u32]) -> Vec<NodeId> {
+        numbers.iter().copied().map(NodeId).collect()
+    }
+
+    #[test]
+    fn nodes_that_cannot_be_asked_are_signalled_and_bystanders_are_not() {
+        let temp = TempDir::new();
+        let (polite, stubborn, paused) = (Helper::cat(), Helper::stubborn(), Helper::cat());
+        let bystander = Helper::cat();
+        // The bystander has the number of a node that ended earlier.
+        let ended = ProcessId { started: bystander.process().started - 1, ..bystander.process() };
+        let processes = [polite.process(), stubborn.process(), ended, paused.process()];
+        let dir = remember(&temp.state(), &record("default", &processes));
+        temp.state().pause_node("default", NodeId(4)).unwrap();
+
+        let mut done = 0;
+        let mut progress = |progress: Progress| done = progress.done;
+        let report = temp.state().stop("default", &mut progress).unwrap();
+
+        assert_eq!(report.signalled, ids(&[1, 2, 4]));
+        assert_eq!(report.gone, ids(&[3]));
+        assert!(report.asked.is_empty() && report.left.is_empty());
+        assert_eq!(done, 4);
+        assert!(bystander.process().is_alive());
+        assert!(!polite.process_is_alive() && !stubborn.process_is_alive());
+        assert!(!dir.record_file().exists());
+        assert!(matches!(temp.state().stop("default", &mut |_| {}), Err(Error::NotRunning(..))));
+    }
+
+    #[test]
+    fn a_record_that_was_copied_from_another_place_gets_nobody_killed() {
+        let temp = TempDir::new();
+        let bystander = Helper::cat();
+        let mut copied = record("default", &[bystander.process()]);
+        copied.place = "another".to_owned();
+        let dir = remember(&temp.state(), &copied);
+        let stopped = temp.state().stop("default", &mut |_| {});
+        assert!(matches!(stopped, Err(Error::StateBroken(..))), "{stopped:?}");
+        assert!(bystander.process().is_alive() && dir.record_file().exists());
+    }
+
+    #[test]
+    fn a_state_file_that_was_cut_short_gets_nobody_killed() {
+        let temp = TempDir::new();
+        let helper = Helper::cat();
+        let dir = remember(&temp.state(), &record("default", &[helper.process()]));
+        let whole = fs::read(dir.record_file()).unwrap();
+        fs::write(dir.record_file(), &whole[..whole.len() - 1]).unwrap();
+        let stopped = temp.state().stop("default", &mut |_| {});
+        assert!(matches!(stopped, Err(Error::StateBroken(..))));
+        assert!(helper.process().is_alive());
+        assert!(dir.record_file().exists());
+    }
+
+    #[test]
+    fn a_removed_node_stays_in_the_record() {
+        let temp = TempDir::new();
+        let (one, two) = (Helper::cat(), Helper::cat());
+        remember(&temp.state(), &record("default", &[one.process(), two.process()]));
+        let state = temp.state();
+        state.remove_node("default", NodeId(1)).unwrap();
+        assert!(!one.process_is_alive() && two.process().is_alive());
+        assert!(state.load("default").unwrap().find(NodeId(1)).unwrap().removed);
+        let again = state.remove_node("default", NodeId(1));
+        assert!(matches!(again, Err(Error::NodeRemoved(NodeId(1)))));
+        let unknown = state.remove_node("default", NodeId(3));
+        let known = Some((NodeId(1), NodeId(2)));
+        assert!(matches!(unknown, Err(Error::UnknownNode(_, found)) if found == known));
+        let report = state.stop("default", &mut |_| {}).unwrap();
+        assert_eq!(report.signalled, ids(&[2]));
+        assert!(report.gone.is_empty());
+    }
+
+    #[test]
+    fn state_whose_processes_are_gone_is_cleaned_up() {
+        let temp = TempDir::new();
+        let state = temp.state();
+        let helper = Helper::cat();
+        let dir = remember(&state, &record("default", &[helper.process()]));
+        assert_eq!(state.list().unwrap().len(), 1);
+        state.kill_node("default", NodeId(1)).unwrap();
+        assert!(matches!(state.load("default"), Err(Error::NotRunning(..))));
+        assert!(!dir.record_file().exists());
+        assert!(state.list().unwrap().is_empty());
+    }
+
+    #[test]
+    fn a_paused_node_goes_on_when_resumed() {
+        let temp = TempDir::new();
+        let state = temp.state();
+        let helper = Helper::cat();
+        remember(&state, &record("default", &[helper.process()]));
+        let paused = || state.load("default").unwrap().history.troubles[0].clone();
+        state.pause_node("default", NodeId(1)).unwrap();
+        assert_eq!((paused().matter, paused().until), (Matter::Paused(NodeId(1)), None));
+        assert!(state.resume_node("default", NodeId(1)).unwrap());
+        assert!(paused().until >= Some(paused().from));
+        // Only a process that runs notices that its input ended.
+        let process = helper.process();
+        helper.close_input();
+        assert!(process.wait_gone(super::super::test_support::soon()));
+    }
+}
