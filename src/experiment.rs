@@ -1,1 +1,42 @@
-//! Experiments: scenarios, sweeps, shards and results, on the simulator or on processes.
+//! The experiment engine: scenarios, sweeps, shards and results, on the simulator or on processes.
+//!
+//! A [`Scenario`] describes a run, except for its seed. Command-line flags and experiment files
+//! both produce one. A [`Case`] is a validated scenario with its topology and [`Backend`]. A
+//! [`Runner`] executes cases with a range of seeds, and a [`Comparison`] summarizes the runs.
+//!
+//! An [`ExperimentFile`] expands to one case per combination of its lists. [`batch`] runs it, or
+//! one [`Shard`] of it, into a results [`folder`], and merges such folders.
+//!
+//! Nothing here parses arguments or writes to a terminal. Errors are typed, and progress and
+//! cancellation go through an [`Observer`].
+
+pub(crate) mod batch;
+mod case;
+pub(crate) mod comparison;
+pub(crate) mod error;
+pub(crate) mod expectation;
+mod file;
+pub(crate) mod folder;
+mod memory;
+mod observer;
+mod processes;
+pub(crate) mod replay;
+mod runner;
+pub(crate) mod scenario;
+mod shard;
+pub(crate) mod simulator;
+pub(crate) mod spreading;
+mod sweep;
+pub(crate) mod timeline;
+pub(crate) mod topology;
+pub(crate) mod trace;
+pub(crate) mod value;
+
+pub(crate) use case::{Backend, Case, PlannedRun, Run, Shortfall, check_seeds};
+pub(crate) use comparison::Comparison;
+pub(crate) use error::Error;
+pub(crate) use file::{ExperimentFile, SEEDS_MAX};
+pub(crate) use observer::Observer;
+pub(crate) use runner::Runner;
+pub(crate) use scenario::Scenario;
+pub(crate) use shard::Shard;

@@ -1,4 +1,4 @@
-//! The documents of simulations, experiments and aggregations.
+//! The JSON documents of simulations, experiments and aggregations.
 
 use std::collections::BTreeMap;
 
@@ -10,26 +10,36 @@ use serde::Serialize;
 use super::networks::{Graph, Spreading, Topology};
 use crate::compat;
 
-/// A network and its conditions.
+/// The network, workload and link conditions of a run.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct Conditions {
+    /// The topology.
     pub(crate) topology: Topology,
+    /// The number of nodes at the start.
     pub(crate) node_count: u32,
+    /// The number of measured messages.
     pub(crate) message_count: u32,
-    /// Messages that went before, and are not measured.
+    /// The number of unmeasured messages sent first.
     pub(crate) warm_up: u32,
-    /// The origin of all messages; null where each drew its own.
+    /// The origin of all messages; null if each had a random one.
     pub(crate) from: Option<u32>,
+    /// The time between messages.
     pub(crate) interval_us: u64,
+    /// The most copies of a message that the flood sends on one link.
     pub(crate) relays: u8,
+    /// The strategy and its switches.
     pub(crate) spreading: Spreading,
+    /// The initial one-way delay of a link.
     pub(crate) delay_us: u64,
+    /// The initial maximum random delay added to a datagram.
     pub(crate) jitter_us: u64,
+    /// The initial fraction of datagrams lost, from 0 to 1.
     pub(crate) loss: f64,
-    /// `covered` or `quiet`.
+    /// The stop condition: `covered` or `quiet`.
     pub(crate) until: &'static str,
-    /// Whether links stood from the beginning, so that control traffic lacks the greetings of the start.
+    /// Whether links started established, so that control traffic excludes the initial handshakes.
     pub(crate) greetings_left_out: bool,
+    /// The time after which the run ends, complete or not.
     pub(crate) time_limit_us: u64,
 }
 
@@ -40,253 +50,351 @@ pub(crate) struct Simulation {
     pub(crate) conditions: Conditions,
     #[serde(flatten)]
     pub(crate) run: Simulated,
+    /// Metrics of the initial graph.
     pub(crate) graph: Graph,
     #[serde(flatten)]
     #[schemars(skip)]
     pub(crate) deprecated: compat::json::SimulationFields,
 }
 
-/// What was measured in a run.
+/// The measurements of one run.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct Simulated {
+    /// The seed that reproduces the run.
     pub(crate) seed: u64,
+    /// The seed of the graph.
     pub(crate) graph_seed: u64,
+    /// The seed of partners, timers, losses and delays.
     pub(crate) noise_seed: u64,
+    /// The faults and events, in order of time.
     pub(crate) incidents: Vec<Incident>,
-    /// Null where some living node lacks a message.
+    /// When every live node had every message; null if that never happened.
     pub(crate) everywhere_after_us: Option<u64>,
-    /// `quiet`, `covered`, `time_limit` or `interrupted`.
+    /// Why the run ended: `quiet`, `covered`, `time_limit` or `interrupted`.
     pub(crate) ended: &'static str,
-    /// No copy was under way at the end.
+    /// Whether no copy was in flight at the end.
     pub(crate) quiet: bool,
+    /// When the last copy arrived; null if none did.
     pub(crate) last_copy_us: Option<u64>,
-    /// Messages that were never sent.
+    /// The number of messages that were never sent.
     pub(crate) unsent: u32,
-    /// Simulated time.
+    /// The simulated duration of the run.
     pub(crate) elapsed_us: u64,
+    /// The fraction of nodes reached, over all messages; null if none was sent.
     pub(crate) coverage: Option<f64>,
-    /// Over all deliveries: `p50`, `p90`, `p99` and `max`.
+    /// Delivery latency over all messages: `p50`, `p90`, `p99` and `max`.
     pub(crate) latency_percentiles_us: BTreeMap<String, Option<u64>>,
+    /// The most hops that a first copy took.
     pub(crate) last_delivery_hop: u32,
+    /// m / (n - 1) - 1 for m copies with a payload and n nodes reached; null if nothing was
+    /// delivered.
     pub(crate) relative_message_redundancy: Option<f64>,
-    /// Copies sent, repairs included.
+    /// The number of copies sent, including repairs.
     pub(crate) copies: u64,
+    /// The number of copies sent by repair.
     pub(crate) repairs: u64,
-    /// Copies that held the text.
+    /// The number of copies that carried the payload.
     pub(crate) with_text: u64,
-    /// Of all copies, as frames.
+    /// The size of all copies, as frames.
     pub(crate) bytes: u64,
+    /// The control traffic.
     pub(crate) control: Traffic,
+    /// One entry per measured message.
     pub(crate) spreads: Vec<Spread>,
 }
 
-/// The datagrams that held no copy.
+/// The datagrams that carried no copy of a message.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct Traffic {
+    /// The number of datagrams.
     pub(crate) datagrams: u64,
+    /// Their total size.
     pub(crate) bytes: u64,
 }
 
 /// How one simulated message spread.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct Spread {
+    /// The message's id.
     pub(crate) id: String,
+    /// The node that sent it.
     pub(crate) origin: NodeId,
+    /// When it was sent, from the start of measuring.
     pub(crate) sent_after_us: u64,
-    /// The nodes that got it.
+    /// The number of nodes that received it.
     pub(crate) reached: u64,
-    /// The nodes that should have.
+    /// The number of nodes that should have received it.
     pub(crate) node_count: u64,
-    /// Until a share of them had it: `p50`, `p90`, `p99` and `p100`.
+    /// The time until a percentage of those nodes had it: `p50`, `p90`, `p99` and `p100`; null if
+    /// never.
     pub(crate) time_to_us: BTreeMap<String, Option<u64>>,
+    /// The most hops that a first copy took.
     pub(crate) last_delivery_hop: u32,
+    /// The coverage curve.
     pub(crate) coverage_over_time: Vec<Step>,
 }
 
-/// The coverage at a time after the sending.
+/// A point of a coverage curve.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct Step {
+    /// The time since the message was sent.
     pub(crate) after_us: u64,
+    /// The fraction of nodes reached by then.
     pub(crate) coverage: f64,
 }
 
-/// Something that was done to a simulated network.
+/// A fault or event in a simulated network.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct Incident {
+    /// When it took effect, from the start of measuring.
     pub(crate) after_us: u64,
-    /// `add`, `kill`, `start`, `pause`, `resume`, `remove`, `partition`, `heal`, `rewire`, `set_strategy` or `links`.
+    /// `add`, `kill`, `start`, `pause`, `resume`, `remove`, `partition`, `heal`, `rewire`,
+    /// `set_strategy` or `links`.
     pub(crate) kind: &'static str,
     #[serde(flatten)]
     pub(crate) detail: Detail,
 }
 
-/// What there is to say of an incident.
+/// The details of a fault or event.
 #[derive(Debug, Serialize, JsonSchema)]
 #[serde(untagged)]
 pub(crate) enum Detail {
-    /// These nodes, both ends of each range included.
-    Nodes { ranges: NodeRanges },
-    /// Nodes that each run draws anew.
-    Share { share: f64 },
-    /// For `add`: how many nodes.
-    Add { added: u32 },
+    /// Specific nodes.
+    Nodes {
+        /// Inclusive ranges of node numbers.
+        ranges: NodeRanges,
+    },
+    /// A random selection, which differs between runs.
+    Share {
+        /// The fraction of nodes, from 0 to 1.
+        share: f64,
+    },
+    /// For `add`.
+    Add {
+        /// The number of nodes added.
+        added: u32,
+    },
     /// For `rewire`.
-    Rewire { min_peers: u32, max_peers: u32 },
+    Rewire {
+        /// The minimum number of neighbours.
+        min_peers: u32,
+        /// The maximum number of neighbours.
+        max_peers: u32,
+    },
     /// For `set_strategy`.
-    Strategy { strategy: String },
+    Strategy {
+        /// The new strategy.
+        strategy: String,
+    },
     /// For `links`.
-    Links { delay_us: u64, jitter_us: u64, loss: f64, duplicate: f64, reorder: f64, corrupt: f64 },
+    Links {
+        /// The one-way delay.
+        delay_us: u64,
+        /// The maximum random delay added.
+        jitter_us: u64,
+        /// The fraction of datagrams lost.
+        loss: f64,
+        /// The fraction of datagrams duplicated.
+        duplicate: f64,
+        /// The fraction of datagrams reordered.
+        reorder: f64,
+        /// The fraction of datagrams corrupted.
+        corrupt: f64,
+    },
     /// For `heal`.
     Heal {},
 }
 
-/// Runs from several seeds.
+/// The runs of one scenario with consecutive seeds.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct Simulations {
     #[serde(flatten)]
     pub(crate) conditions: Conditions,
+    /// The scheduled faults and events, in order of time.
     pub(crate) incidents: Vec<Incident>,
-    /// The runs in which every node got every message.
+    /// The number of runs in which every node received every message.
     pub(crate) everywhere: usize,
+    /// Each metric's mean; null if no run has the metric.
     pub(crate) figures: BTreeMap<&'static str, Option<Mean>>,
+    /// The completed runs, by seed.
     pub(crate) runs: Vec<Run>,
 }
 
-/// One of several runs. Each figure is a further field: a number, or null.
+/// One of several runs. Each metric is an additional field: a number, or null.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct Run {
+    /// The run's seed.
     pub(crate) seed: u64,
     #[serde(flatten)]
     pub(crate) values: BTreeMap<&'static str, Option<serde_json::Number>>,
 }
 
-/// A figure over several runs.
+/// A metric's mean over several runs.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct Mean {
+    /// The arithmetic mean.
     pub(crate) mean: f64,
-    /// Half the width of the 95 % confidence interval.
+    /// The half-width of the 95% confidence interval; null for a single run.
     pub(crate) margin_95: Option<f64>,
-    /// The runs that have this figure.
+    /// The number of runs that have this metric.
     pub(crate) run_count: usize,
-    /// What a published law says, where it was compared with one.
+    /// The value that a model predicts; null if none applies.
     pub(crate) theory: Option<f64>,
 }
 
-/// A real message beside simulations of it.
+/// A real message compared with simulations of it.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct Replay {
+    /// The message's id.
     pub(crate) id: String,
+    /// The seed of the first simulated run.
     pub(crate) seed: u64,
+    /// The number of simulated runs.
     pub(crate) run_count: u64,
+    /// The observed fraction of copies lost, which the simulations use.
     pub(crate) loss: f64,
+    /// The compared metrics, by name.
     pub(crate) figures: BTreeMap<&'static str, Replayed>,
 }
 
-/// A figure in both worlds.
+/// A metric of a real message and of its simulations.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct Replayed {
+    /// The real value; null if undefined.
     pub(crate) measured: Option<f64>,
+    /// The mean of the simulations; null unless all runs have the metric.
     pub(crate) simulated: Option<Mean>,
 }
 
-/// Strategies under the same conditions.
+/// Strategies compared under the same conditions.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct Comparison {
     #[serde(flatten)]
     pub(crate) conditions: Conditions,
+    /// One entry per strategy and world.
     pub(crate) cases: Vec<Case>,
 }
 
-/// One combination of the things that vary.
+/// One combination of the options that vary.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct Case {
+    /// The value of each option that varies.
     pub(crate) values: BTreeMap<String, String>,
+    /// The number of completed runs.
     pub(crate) run_count: usize,
+    /// Each metric's mean; null if no run has the metric.
     pub(crate) figures: BTreeMap<&'static str, Option<Mean>>,
 }
 
-/// The results of an experiment; `results.json` holds the same.
+/// The results of an experiment, as also written to `results.json`.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct Results {
+    /// The experiment's title.
     pub(crate) title: String,
     /// The version of `gossip`.
     pub(crate) program: &'static str,
+    /// The number of runs planned per case.
     pub(crate) seed_count: u32,
-    /// The first.
+    /// The seed of each case's first run.
     pub(crate) seed: u64,
+    /// The number of completed runs.
     pub(crate) run_count: usize,
+    /// One entry per combination.
     pub(crate) cases: Vec<Case>,
+    /// One entry per expectation and case; empty while runs are missing.
     pub(crate) expectations: Vec<Expectation>,
 }
 
-/// A figure beside what was expected of it.
+/// The result of checking an expectation in one case.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct Expectation {
     /// An index into `cases`.
     pub(crate) case: usize,
+    /// The metric's name.
     pub(crate) figure: &'static str,
-    /// `mean`, or a percentile such as `p95`.
+    /// The statistic: `mean`, `min`, `max`, or a percentile such as `p95`.
     pub(crate) of: String,
+    /// The statistic's value; null if too many runs lack the metric.
     pub(crate) measured: Option<f64>,
+    /// The condition, as text.
     pub(crate) wanted: String,
-    /// The value in the paper.
+    /// The published value, if the file gives one.
     pub(crate) printed: Option<f64>,
+    /// Whether the condition is met.
     pub(crate) holds: bool,
 }
 
-/// A shard of an experiment that is done.
+/// One shard of an experiment.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct Part {
+    /// The shard's number, from 1.
     pub(crate) part: u64,
+    /// The number of shards.
     pub(crate) part_count: u64,
+    /// The number of runs in its results folder.
     pub(crate) run_count: usize,
 }
 
-/// What an experiment would run.
+/// The runs that an experiment would execute.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct Plan {
+    /// The experiment's title.
     pub(crate) title: String,
+    /// The number of cases.
     pub(crate) case_count: usize,
+    /// The number of runs in the selected shard.
     pub(crate) run_count: usize,
+    /// The estimated wall-clock time on this machine.
     pub(crate) estimated_us: u64,
 }
 
-/// A figure that all nodes computed together.
+/// An aggregate that the nodes computed by gossip.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct Aggregation {
+    /// The aggregate function.
     pub(crate) figure: Aggregate,
-    /// Null unless the nodes agree.
+    /// The result; null unless the nodes agree.
     pub(crate) answer: Option<f64>,
-    /// By the values at the start, where all are known.
+    /// The true aggregate of the initial values; null unless all are known.
     pub(crate) exact: Option<f64>,
+    /// The lowest final estimate; null if there is none.
     pub(crate) lowest: Option<f64>,
+    /// The highest final estimate; null if there is none.
     pub(crate) highest: Option<f64>,
+    /// How partners combined their estimates.
     pub(crate) mixing: Mixing,
+    /// The length of a round.
     pub(crate) round_us: u64,
+    /// The number of rounds until agreement, or all rounds if there is none.
     pub(crate) rounds_taken: usize,
+    /// The number of participating nodes that responded.
     pub(crate) node_count: usize,
-    /// They do not answer any more.
+    /// The nodes that stopped responding.
     pub(crate) silent: Vec<NodeId>,
-    /// They did not hear of it.
+    /// The nodes that the aggregation never reached.
     pub(crate) left_out: Vec<NodeId>,
-    /// All that the nodes brought in.
+    /// The total initial mass.
     pub(crate) whole: Mass,
-    /// The part of it that no answering node holds.
+    /// The mass that no responding node holds; null if unknown, and for `min` and `max`.
     pub(crate) missing_mass: Option<Mass>,
+    /// The estimates in each round.
     pub(crate) rounds: Vec<Round>,
     #[serde(flatten)]
     pub(crate) world: World,
 }
 
-/// The estimates when a round began.
+/// The estimates at the start of a round.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct Round {
+    /// The round's number, from 0.
     pub(crate) round: usize,
+    /// The lowest estimate; null if there is none.
     pub(crate) lowest: Option<f64>,
+    /// The highest estimate; null if there is none.
     pub(crate) highest: Option<f64>,
-    /// As a share of that at the start.
+    /// The variance relative to round 0; null if undefined.
     pub(crate) variance: Option<f64>,
-    /// The same by the published law, where it holds.
+    /// The relative variance that the published model predicts; null if it does not apply.
     pub(crate) law: Option<f64>,
 }
 
@@ -295,9 +403,17 @@ pub(crate) struct Round {
 #[serde(untagged)]
 pub(crate) enum World {
     /// On processes.
-    Processes { network: String },
+    Processes {
+        /// The name of the network.
+        network: String,
+    },
     /// In the simulator.
-    Simulated { topology: Topology, seed: u64 },
+    Simulated {
+        /// The topology.
+        topology: Topology,
+        /// The seed that reproduces the run.
+        seed: u64,
+    },
 }
 
 impl Mean {

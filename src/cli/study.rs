@@ -1,9 +1,12 @@
-//! Options and output shared by the commands that run experiments.
+//! Options, errors and output shared by the commands that run experiments.
 
-pub(crate) mod case;
-pub(crate) mod comparison;
 pub(crate) mod comparison_page;
-pub(crate) mod conditions;
-pub(crate) mod figure_text;
-pub(crate) mod many_runs;
-pub(crate) mod processes;
+pub(crate) mod comparison_table;
+pub(crate) mod error;
+pub(crate) mod fault_options;
+pub(crate) mod metric_format;
+pub(crate) mod report;
+pub(crate) mod results;
+pub(crate) mod scenario_options;
+pub(crate) mod setup;
+mod terminal;

@@ -1,187 +1,120 @@
-//! A case: the conditions that several runs have in common. Each run of it follows from its seed.
+//! Cases and their runs. A case is a validated scenario; a run is a case with a seed.
 
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use gossip_protocol::StrategyChoice;
+use gossip_protocol::MessageId;
 use gossip_sim::analysis::measurement::Measured;
-use gossip_sim::simulator::experiment::{Ending, Experiment, Outcome, Running};
+use gossip_sim::simulator::experiment::Experiment;
 
-use super::conditions::Conditions;
-use crate::cli::Error;
-use crate::cli::args::topology_choice::Chosen;
-use crate::cli::interrupt::Interrupt;
-use crate::cli::render::{count, time_text};
+use super::error::Error;
+use super::memory;
+use super::scenario::Scenario;
+use super::topology::BuiltTopology;
 
-/// The progress of one run, once it is done.
-pub(crate) const WHOLE: u64 = 1_000;
-
-/// The conditions of one run or several: all but the seed.
+/// A scenario that is ready to run.
 #[derive(Debug)]
 pub(crate) struct Case {
-    /// Its particulars: a value for each thing in which cases differ.
+    /// Its value on each axis of the sweep.
     pub(crate) values: Vec<String>,
-    pub(crate) conditions: Conditions,
-    pub(crate) strategy: StrategyChoice,
-    pub(crate) chosen: Arc<Chosen>,
-    pub(crate) world: World,
-    /// The times that datagrams took on processes, where the simulation is to draw from them.
+    pub(crate) scenario: Scenario,
+    /// The topology for the first seed, shared by cases that differ in other options only.
+    pub(crate) topology: Arc<BuiltTopology>,
+    pub(crate) backend: Backend,
+    /// Hop times measured on processes, one list per message, for the simulator to sample.
     pub(crate) hop_times: Arc<[Vec<Duration>]>,
 }
 
-/// Where runs take place.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum World {
-    #[default]
-    Simulated,
-    /// On real sockets.
+/// What executes a run. Flags and files call it the `world`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Backend {
+    Simulator,
+    /// One process per node, on real sockets.
     Processes,
 }
 
-impl fmt::Display for World {
+impl fmt::Display for Backend {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Simulated => "simulated",
+            Self::Simulator => "simulated",
             Self::Processes => "processes",
         })
     }
 }
 
-/// A run that is to be done.
+/// A run to execute.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Planned {
-    /// Its place among all runs.
+pub(crate) struct PlannedRun {
+    /// Its index among all runs.
     pub(crate) number: u64,
-    /// The place of its case.
+    /// The index of its case.
     pub(crate) case: usize,
     pub(crate) seed: u64,
 }
 
-/// A run that was done.
+impl PlannedRun {
+    /// Numbers pairs of case index and seed in order, from 0.
+    pub(crate) fn numbered(runs: impl Iterator<Item = (usize, u64)>) -> Vec<Self> {
+        (0..).zip(runs).map(|(number, (case, seed))| Self { number, case, seed }).collect()
+    }
+}
+
+/// A completed run.
 #[derive(Debug)]
 pub(crate) struct Run {
-    pub(crate) planned: Planned,
+    pub(crate) planned: PlannedRun,
     pub(crate) measured: Measured,
-    /// The first thing that some node lacks.
-    pub(crate) lacking: Option<String>,
-    /// The time of each hop of each message, in microseconds; of processes only.
+    /// The first failed delivery, if any. A results folder does not store it.
+    pub(crate) shortfall: Option<Shortfall>,
+    /// The duration of each hop of each message; empty for simulated runs.
     pub(crate) hop_times_us: Vec<Vec<f64>>,
 }
 
+/// Why a run ended without every message at every node.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Shortfall {
+    /// A message reached too few nodes. `after` is the simulated time, and `None` on processes.
+    Unreached { after: Option<Duration>, id: MessageId, reached: u64, nodes: u64 },
+    /// Some messages were never sent.
+    Unsent { after: Duration, messages: u32 },
+    /// A restarted node had not recovered all messages.
+    Unrecovered { after: Duration },
+}
+
 impl Case {
-    /// Finds out what cannot work before anything is simulated.
+    /// Builds the topology for the first `seed`, and validates the scenario.
     pub(crate) fn new(
         values: Vec<String>,
-        conditions: Conditions,
-        strategy: StrategyChoice,
+        scenario: Scenario,
+        backend: Backend,
         seed: u64,
     ) -> Result<Self, Error> {
-        let chosen = Arc::new(conditions.chosen("simulate", seed)?);
-        Self::on(chosen, values, conditions, strategy, seed)
+        let topology = Arc::new(scenario.build_topology(seed)?);
+        Self::with_topology(topology, values, scenario, backend, seed)
     }
 
-    /// The same on a topology that others have as well.
-    pub(crate) fn on(
-        chosen: Arc<Chosen>,
+    /// Like [`Self::new`], with a topology that is already built.
+    pub(super) fn with_topology(
+        topology: Arc<BuiltTopology>,
         values: Vec<String>,
-        conditions: Conditions,
-        strategy: StrategyChoice,
+        scenario: Scenario,
+        backend: Backend,
         seed: u64,
     ) -> Result<Self, Error> {
-        conditions.check_memory(strategy, &chosen)?;
-        conditions.experiment(strategy, &chosen, seed)?;
-        Ok(Self {
-            values,
-            conditions,
-            strategy,
-            chosen,
-            world: World::Simulated,
-            hop_times: Arc::default(),
-        })
+        memory::check(&scenario, &topology)?;
+        scenario.experiment(&topology, seed)?;
+        Ok(Self { values, scenario, topology, backend, hop_times: Arc::default() })
     }
 
-    pub(crate) fn memory_needed(&self) -> u64 {
-        self.conditions.memory_needed(self.strategy, &self.chosen)
-    }
-
-    /// Simulates it once; `None` if it was interrupted. `show` is told how much of it is done.
-    pub(crate) fn simulate(
-        &self,
-        planned: Planned,
-        interrupt: &Interrupt,
-        mut show: impl FnMut(u64),
-    ) -> Result<Option<Run>, Error> {
-        let seed = planned.seed;
-        let experiment = Experiment {
-            hop_times: Arc::clone(&self.hop_times),
-            ..self.conditions.experiment(self.strategy, &self.chosen, seed)?
-        };
-        let graph = self.chosen.drawn_from(experiment.seeds.graph)?;
-        let outcome = watched(&mut experiment.begin(&graph), (seed, interrupt), |running| {
-            let (done, all) = running.progress();
-            show(done * WHOLE / all.max(1));
-            Ok(())
-        })?;
-        show(WHOLE);
-        if outcome.ending == Ending::Interrupted {
-            return Ok(None);
-        }
-        let lacking = lacking(&outcome);
-        let measured = Measured::of(outcome.into(), &experiment.spreading);
-        Ok(Some(Run { planned, measured, lacking, hop_times_us: Vec::new() }))
+    /// The parameters of the run with this seed.
+    pub(crate) fn experiment(&self, seed: u64) -> Result<Experiment, Error> {
+        let experiment = self.scenario.experiment(&self.topology, seed)?;
+        Ok(Experiment { hop_times: Arc::clone(&self.hop_times), ..experiment })
     }
 }
 
-/// Goes on with an experiment until it ends, or until somebody wants that. Each moment `look` sees how far it is.
-pub(crate) fn watched(
-    running: &mut Running,
-    (seed, interrupt): (u64, &Interrupt),
-    mut look: impl FnMut(&mut Running) -> Result<(), Error>,
-) -> Result<Outcome, Error> {
-    loop {
-        let ending = running.go_on().map_err(|violation| {
-            Error::failed(
-                "the simulation broke off",
-                format!("a promise of the protocol was broken: {violation}"),
-                format!("this is a bug: report the command line with --seed {seed}"),
-            )
-        })?;
-        look(running)?;
-        if let Some(ending) = ending.or(interrupt.seen().then_some(Ending::Interrupted)) {
-            return Ok(running.outcome(ending));
-        }
-    }
-}
-
-/// The first thing that some node lacks at the end, if any does.
-pub(crate) fn lacking(outcome: &Outcome) -> Option<String> {
-    if outcome.everywhere_after.is_some() {
-        return None;
-    }
-    let short = outcome.messages.iter().find(|course| course.reached < course.nodes);
-    let lacking = short.map_or_else(
-        || match outcome.unsent {
-            0 => "a node that was started again had not got all messages back".into(),
-            unsent => format!("{} had not been sent", count(unsent, "message")),
-        },
-        |course| format!("{} was at {} of {} nodes", course.id, course.reached, course.nodes),
-    );
-    Some(format!("after {} {lacking}", time_text::span(outcome.elapsed)))
-}
-
-pub(crate) fn not_everywhere(lacking: &str) -> Error {
-    Error::failed(
-        "not every node has every message",
-        lacking,
-        "raise --time-limit, or have nodes up that take the messages in; with --repair off this is no failure",
-    )
-}
-
-pub(crate) fn interrupted(when: &str) -> Error {
-    Error::failed(
-        "the simulation was interrupted",
-        format!("somebody ended it: {when}"),
-        "the figures until then are shown, if there are any; with the same --seed, the same runs come again",
-    )
+/// Returns the last of `count` consecutive seeds, unless it overflows. `count` is at least 1.
+pub(crate) fn check_seeds(first: u64, count: u32) -> Result<u64, Error> {
+    first.checked_add(u64::from(count) - 1).ok_or(Error::SeedOverflow { first, count })
 }

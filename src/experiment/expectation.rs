@@ -1,4 +1,4 @@
-//! The expectations in an experiment's file: `[[expect]]`.
+//! Expectations: the `[[expect]]` tables of an experiment file, and their verdicts.
 
 use std::collections::BTreeMap;
 
@@ -6,40 +6,39 @@ use gossip_sim::analysis::measurement::{FIGURES, Figure, Measured, Unit, place};
 use gossip_sim::analysis::metrics::{Estimate, student_errors};
 use serde::Deserialize;
 
-use crate::cli::args;
-use crate::cli::render::listing;
-use crate::cli::study::case::Case;
-use crate::cli::study::comparison::Comparison;
-use crate::cli::study::figure_text;
+use super::case::Case;
+use super::comparison::Comparison;
+use super::error::ExpectationError;
+use super::value;
 
-/// One table below `[[expect]]`.
+/// One `[[expect]]` table.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub(crate) struct Expectation {
-    /// The name of a figure, as `runs.csv` has it.
-    figure: String,
-    /// The mean of all runs where nothing is said; `min`, `max`, or a quantile such as `p95`.
+    /// The metric, named like its column in `runs.csv`.
+    pub(super) figure: String,
+    /// The statistic: `mean` (the default), `min`, `max`, or a quantile such as `p95`.
     of: Option<String>,
-    /// The cases that it is about: a value for some of the keys. All where nothing is said.
+    /// Restricts it to the cases with these axis values.
     #[serde(default, rename = "where")]
     only: BTreeMap<String, Value>,
-    /// The least and the largest value that it may have.
+    /// The inclusive bounds.
     at_least: Option<Value>,
     at_most: Option<Value>,
-    /// The right value: one, or one for each case that it is about.
+    /// The expected value: one for all matching cases, or one for each.
     is: Option<Values>,
-    /// By how much it may differ from that. Where nothing is said, by so many standard errors.
+    /// The tolerance of `is`. The default is `within_errors` standard errors.
     within: Option<Value>,
-    #[serde(default = "three")]
+    #[serde(default = "default_within_errors")]
     within_errors: f64,
-    /// The published value: shown beside, and not held to.
+    /// The published value, which is reported but not checked.
     printed: Option<Values>,
     /// Where the numbers come from.
     #[serde(default)]
     pub(crate) source: String,
 }
 
-/// A number, or a share as `99%`, or a time as `30ms`.
+/// A number, a percentage such as `99%`, or a duration such as `30ms`.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(untagged)]
 enum Value {
@@ -54,33 +53,30 @@ enum Values {
     Each(Vec<Value>),
 }
 
-/// Fewer runs tell nothing of how much they vary.
+/// Fewer runs give no usable estimate of the variance.
 const RUNS_MIN: usize = 3;
 
-fn three() -> f64 {
+fn default_within_errors() -> f64 {
     3.0
 }
 
 impl Value {
-    /// In the unit of figures: shares from 0 to 1, times in microseconds.
-    fn number(&self) -> Result<f64, String> {
+    /// The value in the unit of metrics: fractions from 0 to 1, and durations in microseconds.
+    fn number(&self) -> Result<f64, ExpectationError> {
         match self {
             Self::Number(number) => Ok(*number),
-            Self::Text(text) if text.parse::<f64>().is_ok_and(f64::is_finite) => {
-                text.parse().map_err(|_| text.clone())
+            Self::Text(text) => {
+                let plain = text.parse().ok().filter(|number: &f64| number.is_finite());
+                let micros = || Some(value::simulated_time(text).ok()?.as_nanos() as f64 / 1e3);
+                let number = plain.or_else(micros).or_else(|| value::fraction(text).ok());
+                number.ok_or_else(|| ExpectationError::InvalidNumber(text.clone()))
             }
-            Self::Text(text) => match args::simulated(text) {
-                Ok(span) => Ok(span.as_nanos() as f64 / 1e3),
-                Err(_) => args::share(text).map_err(|_| {
-                    format!("{text:?} is no number, no share as 99% and no time as 30ms")
-                }),
-            },
         }
     }
 }
 
 impl Values {
-    fn all(&self) -> Result<Vec<f64>, String> {
+    fn all(&self) -> Result<Vec<f64>, ExpectationError> {
         match self {
             Self::One(value) => Ok(vec![value.number()?]),
             Self::Each(values) => values.iter().map(Value::number).collect(),
@@ -88,120 +84,107 @@ impl Values {
     }
 }
 
-/// The verdict on an expectation in one case.
+/// The result of checking one expectation in one case.
 #[derive(Clone, Debug)]
-pub(crate) struct Judged {
+pub(crate) struct Verdict {
+    /// The index of the case.
     pub(crate) case: usize,
     pub(crate) figure: Figure,
-    /// `mean`, `p95`.
+    /// The statistic, such as `mean` or `p95`.
     pub(crate) of: String,
+    /// The statistic's value; `None` if too many runs lack the metric.
     pub(crate) measured: Option<f64>,
+    /// The confidence interval, if the statistic is the mean.
     pub(crate) margin: Option<Estimate>,
-    /// The expectation in words.
-    pub(crate) wanted: String,
-    /// The right value, if there is one.
+    pub(crate) at_least: Option<f64>,
+    pub(crate) at_most: Option<f64>,
+    /// The expected value, which `measured` must be `within` of.
     pub(crate) is: Option<f64>,
+    pub(crate) within: f64,
+    /// The published value.
     pub(crate) printed: Option<f64>,
     pub(crate) runs: usize,
     pub(crate) holds: bool,
 }
 
 impl Expectation {
-    /// Finds out whether it means something for these cases.
-    pub(crate) fn check(&self, axes: &[String], cases: &[Case]) -> Result<(), String> {
-        if place(&self.figure).is_none() {
-            let known: Vec<&str> = FIGURES.iter().map(|figure| figure.name).collect();
-            return Err(format!(
-                "there is no figure {:?}; there are {}",
-                self.figure,
-                listing(&known)
-            ));
-        }
-        if let Some(of) = self.of.as_deref().filter(|of| share(of).is_none()) {
-            return Err(format!("{of:?} is none of mean, min, max and quantiles such as p95"));
+    /// Checks that the expectation is well-formed and applies to at least one of `cases`.
+    pub(super) fn validate(&self, axes: &[String], cases: &[Case]) -> Result<(), ExpectationError> {
+        let figure = FIGURES[place(&self.figure).ok_or(ExpectationError::UnknownMetric)?];
+        if let Some(of) = self.of.as_deref().filter(|of| statistic(of).is_none()) {
+            return Err(ExpectationError::UnknownStatistic(of.into()));
         }
         if let Some(key) = self.only.keys().find(|key| !axes.contains(key)) {
-            let known = listing(axes);
-            return Err(format!(
-                "`where` names {key:?}, which has no list of values; these have: {known}"
-            ));
+            return Err(ExpectationError::UnknownAxis { key: key.clone(), axes: axes.to_vec() });
         }
-        let meant = self.cases(axes, cases).len();
-        if meant == 0 {
-            return Err(format!(
-                "no combination is meant by `where` of the expectation on {}",
-                self.figure
-            ));
+        let matching = self.cases(axes, cases).len();
+        if matching == 0 {
+            return Err(ExpectationError::NoMatchingCase);
         }
         let bounds = [&self.at_least, &self.at_most, &self.within].into_iter().flatten();
-        let mut values = bounds.map(Value::number).collect::<Result<Vec<f64>, String>>()?;
+        let mut values =
+            bounds.map(Value::number).collect::<Result<Vec<f64>, ExpectationError>>()?;
         for listed in [&self.is, &self.printed].into_iter().flatten() {
             let listed = listed.all()?;
-            if listed.len() != 1 && listed.len() != meant {
-                let count = listed.len();
-                return Err(format!("{} has {count} values for {meant} combinations", self.figure));
+            if listed.len() != 1 && listed.len() != matching {
+                return Err(ExpectationError::ValueCount { values: listed.len(), cases: matching });
             }
             values.extend(listed);
         }
-        let is_share = place(&self.figure).is_some_and(|place| FIGURES[place].unit == Unit::Share);
-        if values.iter().any(|value| !value.is_finite() || is_share && !(0.0..=1.0).contains(value))
-        {
-            return Err(format!(
-                "{} cannot be that: a share is written \"90%\" or 0.9",
-                self.figure
-            ));
+        let is_fraction = figure.unit == Unit::Share;
+        if values.iter().any(|it| !it.is_finite() || is_fraction && !(0.0..=1.0).contains(it)) {
+            return Err(ExpectationError::OutOfRange);
         }
         if self.at_least.is_none() && self.at_most.is_none() && self.is.is_none() {
-            return Err(format!(
-                "the expectation on {} says nothing: give it at-least, at-most or is",
-                self.figure
-            ));
+            return Err(ExpectationError::NoCondition);
         }
         Ok(())
     }
 
-    /// The cases that it is about.
+    /// The indices of the cases that match `where`.
     fn cases(&self, axes: &[String], cases: &[Case]) -> Vec<usize> {
-        let is_meant = |case: &Case| {
+        let matches = |case: &Case| {
             self.only.iter().all(|(key, value)| {
-                let at = axes.iter().position(|axis| axis == key);
-                at.is_some_and(|at| match value {
-                    Value::Text(text) => case.values[at] == *text,
-                    Value::Number(number) => case.values[at] == number.to_string(),
+                let index = axes.iter().position(|axis| axis == key);
+                index.is_some_and(|index| match value {
+                    Value::Text(text) => case.values[index] == *text,
+                    Value::Number(number) => case.values[index] == number.to_string(),
                 })
             })
         };
-        cases.iter().enumerate().filter(|(_, case)| is_meant(case)).map(|(at, _)| at).collect()
+        cases.iter().enumerate().filter(|(_, case)| matches(case)).map(|(index, _)| index).collect()
     }
 
-    /// Holds the runs to it, case by case.
-    pub(crate) fn judge(&self, comparison: &Comparison) -> Vec<Judged> {
+    /// Checks each matching case. A case with too few runs for a tolerance gets no verdict.
+    pub(crate) fn check(&self, comparison: &Comparison) -> Vec<Verdict> {
         let cases = self.cases(comparison.axes, comparison.cases);
-        let judge = |(at, case): (usize, &usize)| self.judge_case(comparison, *case, at);
-        cases.iter().enumerate().filter_map(judge).collect()
+        let check = |(index, case): (usize, &usize)| self.check_case(comparison, *case, index);
+        cases.iter().enumerate().filter_map(check).collect()
     }
 
-    fn judge_case(&self, comparison: &Comparison, case: usize, at: usize) -> Option<Judged> {
+    fn check_case(&self, comparison: &Comparison, case: usize, index: usize) -> Option<Verdict> {
         let figure = FIGURES[place(&self.figure)?];
         let runs = comparison.measured(case);
         let mut values: Vec<f64> = runs.iter().filter_map(|run| run.value(figure.name)).collect();
         values.sort_by(f64::total_cmp);
         let estimate = Estimate::of(&values);
         let of = self.of.clone().unwrap_or_else(|| "mean".into());
-        let measured = match share(&of)? {
-            // A run without the figure, as the time to reach all where some were left out, took longer than any.
-            Some(share) => {
-                let rank = (runs.len() as f64 * share).ceil() as usize;
+        let measured = match statistic(&of)? {
+            // A run that lacks the metric, such as a time to 100% that was never reached, ranks
+            // above all others.
+            Statistic::Quantile(fraction) => {
+                let rank = (runs.len() as f64 * fraction).ceil() as usize;
                 values.get(rank.max(1) - 1).copied()
             }
-            None => estimate.filter(|estimate| estimate.runs == runs.len()).map(|it| it.mean),
+            Statistic::Mean => {
+                estimate.filter(|estimate| estimate.runs == runs.len()).map(|it| it.mean)
+            }
         };
         let number = |value: &Option<Value>| value.as_ref().and_then(|value| value.number().ok());
         let one = |values: &Option<Values>| {
             let values = values.as_ref()?.all().ok()?;
-            values.get(at).or(values.first()).copied()
+            values.get(index).or(values.first()).copied()
         };
-        let text = |value: f64| figure_text::value(figure.unit, value);
         if self.is.is_some() && self.within.is_none() && runs.len() < RUNS_MIN {
             return None;
         }
@@ -217,40 +200,54 @@ impl Expectation {
                 && most.is_none_or(|most| measured <= most)
                 && is.is_none_or(|is| (measured - is).abs() <= within)
         });
-        let wanted = [
-            least.map(|least| format!("at least {}", text(least))),
-            most.map(|most| format!("at most {}", text(most))),
-            is.map(|is| format!("{} ± {}", text(is), text(within))),
-        ];
-        let wanted = wanted.into_iter().flatten().collect::<Vec<_>>().join(", ");
         let margin = estimate.filter(|_| of == "mean");
         let (printed, runs) = (one(&self.printed), runs.len());
-        Some(Judged { case, figure, of, measured, margin, wanted, is, printed, runs, holds })
+        Some(Verdict {
+            case,
+            figure,
+            of,
+            measured,
+            margin,
+            at_least: least,
+            at_most: most,
+            is,
+            within,
+            printed,
+            runs,
+            holds,
+        })
     }
 }
 
-/// The least standard error of the mean where `is` is expected: runs that all agree may do so by chance. A share of things that are
-/// counted varies as coins do, and so does a whole number above the one below it. All else is exact.
+/// A lower bound on the standard error of the mean, because a few runs may all agree by chance. A
+/// proportion has at least binomial variance, and so has the fractional part of an integer metric's
+/// mean. Other metrics may be exact.
 fn error_min(figure: &str, runs: &[&Measured], is: f64) -> f64 {
     let messages = || runs.iter().flat_map(|run| &run.messages);
-    let (share, count) = match figure {
+    let (fraction, count) = match figure {
         "coverage" | "residue" => (is, messages().map(|message| message.nodes as f64).sum()),
         "atomic_share" => (is, messages().count() as f64),
         "rounds" | "last_delivery_hop" | "load" => (is.fract(), runs.len() as f64),
         _ => return 0.0,
     };
-    (share * (1.0 - share) / count).max(0.0).sqrt()
+    (fraction * (1.0 - fraction) / count).max(0.0).sqrt()
 }
 
-/// The share of runs that a quantile means; `Some(None)` is the mean, `None` nothing.
-fn share(of: &str) -> Option<Option<f64>> {
-    match of {
-        "mean" => Some(None),
-        "min" => Some(Some(0.0)),
-        "max" => Some(Some(1.0)),
-        of => {
-            let percent: f64 = of.strip_prefix('p')?.parse().ok()?;
-            (0.0..=100.0).contains(&percent).then_some(Some(percent / 100.0))
+/// How the runs of a case are reduced to one number.
+enum Statistic {
+    Mean,
+    /// The nearest-rank quantile, from 0 to 1.
+    Quantile(f64),
+}
+
+fn statistic(name: &str) -> Option<Statistic> {
+    match name {
+        "mean" => Some(Statistic::Mean),
+        "min" => Some(Statistic::Quantile(0.0)),
+        "max" => Some(Statistic::Quantile(1.0)),
+        _ => {
+            let percent: f64 = name.strip_prefix('p')?.parse().ok()?;
+            (0.0..=100.0).contains(&percent).then_some(Statistic::Quantile(percent / 100.0))
         }
     }
 }

@@ -1,340 +1,310 @@
-//! An experiment's file: TOML whose keys are the options of `simulate`. A list makes a case of each of its values, and several
-//! lists make all combinations.
-//!
-//! The command line's own parser reads the values, each by itself first: so an error names its line.
+//! Experiment files: TOML with the keys of a [`Scenario`](super::Scenario), where a list of values
+//! makes a sweep, plus seeds, events and expectations.
 
-use std::collections::BTreeMap;
-use std::ops::Range;
-use std::sync::Arc;
+use std::borrow::Cow;
+use std::fs;
+use std::path::Path;
 
-use clap::Parser;
 use serde::Deserialize;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
+use super::case::{Backend, Case, PlannedRun, check_seeds};
+use super::error::{Error, FileError};
 use super::expectation::Expectation;
-use crate::cli::Error;
-use crate::cli::args::strategy_options::Strategy;
-use crate::cli::args::topology_choice::Chosen;
-use crate::cli::command::simulate::check_seeds;
-use crate::cli::render::{escape, listing};
-use crate::cli::study::case::{Case, World};
-use crate::cli::study::conditions::Conditions;
+use super::shard::Shard;
+use super::sweep::{Parameter, Sweep};
+use super::{scenario, timeline, value};
 
-/// The most cases of one experiment.
-const CASES_MAX: usize = 10_000;
-/// The keys that a topology follows from.
-const SHAPE: [&str; 8] = [
-    "topology",
-    "num-nodes",
-    "undirected",
-    "largest-piece",
-    "partners",
-    "overlay",
-    "graph-seed",
-    "from",
-];
-/// The runs of each case where that is not said.
-const SEEDS: u32 = 10;
-const SEEDS_MAX: u32 = 100_000;
+/// The number of runs per case unless the file says otherwise.
+const SEEDS_DEFAULT: u32 = 10;
+/// The most runs per case.
+pub(crate) const SEEDS_MAX: u32 = 100_000;
+/// The keys that describe the experiment rather than a scenario.
+const HEADER_KEYS: [&str; 8] =
+    ["title", "about", "seeds", "seed", "world", "hop-times", "events", "expect"];
 
-/// The study that a file describes.
+/// A parsed and validated experiment file.
 #[derive(Debug)]
 pub(crate) struct ExperimentFile {
+    /// The TOML source, which a results folder keeps a copy of.
+    pub(super) text: String,
+    /// The file's `title`, or else its name. Not escaped, like `about`.
     pub(crate) title: String,
     pub(crate) about: String,
-    /// The runs of each case, and the seed of the first.
+    /// The number of runs per case.
     pub(crate) seeds: u32,
+    /// The seed of each case's first run.
     pub(crate) seed: u64,
     /// The keys that have several values.
     pub(crate) axes: Vec<String>,
     pub(crate) cases: Vec<Case>,
-    pub(crate) expect: Vec<Expectation>,
-    /// Whether simulated datagrams take as long as those of processes took.
-    pub(crate) is_timed: bool,
+    pub(crate) expectations: Vec<Expectation>,
+    /// Whether simulated hops take the times measured on processes.
+    pub(super) measures_hop_times: bool,
 }
 
-/// The keys that are no options of `simulate`.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-struct Own {
+struct Header {
     title: Option<String>,
     about: Option<String>,
-    seeds: Option<u32>,
+    seeds: Option<Spanned<u32>>,
     seed: Option<u64>,
-    hop_times: Option<HopTimes>,
+    hop_times: Option<Spanned<HopTimes>>,
     #[serde(default)]
-    expect: Vec<Expectation>,
+    expect: Vec<Spanned<Expectation>>,
 }
 
-const OWN: [&str; 8] =
-    ["title", "about", "seeds", "seed", "world", "hop-times", "events", "expect"];
-
-/// How long simulated datagrams take.
+/// Where the duration of a simulated hop comes from.
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq)]
 #[serde(rename_all = "kebab-case")]
 enum HopTimes {
-    /// As `delay` says.
+    /// The `delay` key.
     Given,
-    /// As long as they took on processes under the same conditions.
+    /// The same case on processes.
     Measured,
 }
 
-/// The options of one case, as `simulate` takes them.
-#[derive(Clone, Debug, clap::Parser)]
-#[command(no_binary_name = true, disable_help_flag = true)]
-struct Options {
-    #[command(flatten)]
-    strategy: Strategy,
-    #[command(flatten)]
-    conditions: Conditions,
+/// A mistake, and its byte offset in the file if known.
+type Mistake = (Option<usize>, FileError);
+
+fn mistake<T>(place: &Spanned<T>, error: FileError) -> Mistake {
+    (Some(place.span().start), error)
 }
 
-/// A key with its values, each as text.
-#[derive(Debug)]
-struct Setting {
-    key: String,
-    values: Vec<String>,
-    /// The time of an event.
-    at: Option<String>,
-}
-
-/// Why a file means nothing, and where.
-#[derive(Debug)]
-pub(crate) struct Unread {
-    pub(crate) at: Option<Range<usize>>,
-    pub(crate) why: String,
-}
-
-fn unread(at: Range<usize>, why: impl Into<String>) -> Unread {
-    Unread { at: Some(at), why: why.into() }
+fn toml_mistake(error: &toml::de::Error) -> Mistake {
+    (error.span().map(|span| span.start), FileError::Toml(error.message().into()))
 }
 
 impl ExperimentFile {
-    /// Reads a file; `name` is its title where it has none.
-    pub(crate) fn read(text: &str, name: &str) -> Result<Self, Error> {
-        let located = |unread: Unread| {
-            let line =
-                unread.at.map(|at| text[..at.start.min(text.len())].matches('\n').count() + 1);
-            let place = line.map_or(String::new(), |line| format!(", line {line}"));
-            Error::misused(
-                format!("cannot read the experiment {name}{place}"),
-                unread.why,
-                "correct it there; `gossip help experiments` shows how such a file looks",
-            )
+    /// Reads the file at `path`. `seeds` overrides its number of runs per case.
+    pub(crate) fn read(path: &Path, seeds: Option<u32>) -> Result<Self, Error> {
+        let text = fs::read_to_string(path)
+            .map_err(|error| Error::io("read the experiment", path, error))?;
+        let name = path.file_stem().unwrap_or_default().to_string_lossy();
+        let Some(seeds) = seeds else { return Self::parse(text, path, &name) };
+        let changed = with_seeds(&text, seeds);
+        let added_lines = changed.lines().count() - text.lines().count();
+        Self::parse(changed, path, &name).map_err(|mut error| {
+            // Report the line in the user's file, not in the edited copy.
+            if let Error::File { line: Some(line), .. } = &mut error {
+                *line = line.saturating_sub(added_lines).max(1);
+            }
+            error
+        })
+    }
+
+    /// Parses `text`. `path` identifies it in errors, and `name` is the default title.
+    pub(super) fn parse(text: String, path: &Path, name: &str) -> Result<Self, Error> {
+        let locate = |(offset, error): Mistake| {
+            let line = |offset| text.bytes().take(offset).filter(|byte| *byte == b'\n').count() + 1;
+            Error::File { path: path.into(), line: offset.map(line), error: Box::new(error) }
         };
-        let own: Own = toml::from_str(text).map_err(|error| {
-            located(Unread { at: error.span(), why: error.message().to_owned() })
-        })?;
-        let (settings, worlds) = settings(text).map_err(located)?;
-        let is_timed = own.hop_times == Some(HopTimes::Measured);
-        if is_timed && worlds.len() < 2 {
-            let why =
-                "hop-times = \"measured\" needs processes to measure them on: world = \"both\"";
-            return Err(located(Unread { at: None, why: why.into() }));
+        let header: Header = toml::from_str(&text).map_err(|error| locate(toml_mistake(&error)))?;
+        let sweep = sweep(&text).map_err(locate)?;
+        let measured = header.hop_times.filter(|times| *times.get_ref() == HopTimes::Measured);
+        if let Some(key) = measured.as_ref().filter(|_| sweep.backends.len() < 2) {
+            return Err(locate(mistake(key, FileError::MeasuredHopsNeedBothWorlds)));
         }
-        let (seeds, seed) = (own.seeds.unwrap_or(SEEDS), own.seed.unwrap_or(1));
-        if !(1..=SEEDS_MAX).contains(&seeds) {
-            let why = format!("seeds is the number of runs of each case, from 1 to {SEEDS_MAX}");
-            return Err(located(Unread { at: None, why }));
-        }
+        let seeds = match &header.seeds {
+            None => SEEDS_DEFAULT,
+            Some(seeds) if (1..=SEEDS_MAX).contains(seeds.get_ref()) => *seeds.get_ref(),
+            Some(key) => return Err(locate(mistake(key, FileError::SeedCount { max: SEEDS_MAX }))),
+        };
+        let seed = header.seed.unwrap_or(1);
         check_seeds(seed, seeds)?;
-        let (axes, cases) = cases(&settings, &worlds, seed)?;
-        let waits =
-            |case: &Case| case.strategy.round().is_some() || case.conditions.timeline.has_pause();
-        if is_timed && cases.iter().any(waits) {
-            let why = "hop-times = \"measured\" would take rounds and pauses for time under way: leave it out";
-            return Err(located(Unread { at: None, why: why.into() }));
+        let (axes, cases) = (sweep.axes(), sweep.cases(seed, |error| locate((None, error)))?);
+        let waits = |Case { scenario, .. }: &Case| {
+            scenario.strategy.round().is_some() || scenario.timeline.has_pause()
+        };
+        if let Some(key) = measured.as_ref().filter(|_| cases.iter().any(waits)) {
+            return Err(locate(mistake(key, FileError::MeasuredHopsWithWaits)));
         }
-        for expectation in &own.expect {
-            expectation.check(&axes, &cases).map_err(|why| located(Unread { at: None, why }))?;
+        for table in &header.expect {
+            table.get_ref().validate(&axes, &cases).map_err(|error| {
+                let metric = table.get_ref().figure.clone();
+                locate(mistake(table, FileError::Expectation { metric, error }))
+            })?;
         }
-        // A terminal would obey signs that steer it.
-        let title = escape::lines(own.title.as_deref().unwrap_or(name));
-        let about = escape::lines(own.about.unwrap_or_default().trim());
-        Ok(Self { title, about, seeds, seed, axes, cases, expect: own.expect, is_timed })
+        Ok(Self {
+            text,
+            title: header.title.unwrap_or_else(|| name.into()),
+            about: header.about.unwrap_or_default().trim().into(),
+            seeds,
+            seed,
+            axes,
+            cases,
+            expectations: header.expect.into_iter().map(Spanned::into_inner).collect(),
+            measures_hop_times: measured.is_some(),
+        })
+    }
+
+    /// The number of runs of all cases together.
+    pub(crate) fn run_count(&self) -> usize {
+        self.cases.len() * self.seeds as usize
+    }
+
+    /// All runs, case by case.
+    pub(super) fn plan(&self) -> Vec<PlannedRun> {
+        let runs = |case| (0..u64::from(self.seeds)).map(move |run| (case, self.seed + run));
+        PlannedRun::numbered((0..self.cases.len()).flat_map(runs))
+    }
+
+    /// The runs of one shard.
+    pub(crate) fn plan_shard(&self, shard: Shard) -> Result<Vec<PlannedRun>, Error> {
+        if self.measures_hop_times && shard != Shard::ALL {
+            return Err(Error::ShardWithMeasuredHops);
+        }
+        Ok(self.plan().into_iter().filter(|run| shard.contains(run)).collect())
     }
 }
 
-/// All options and events, and the worlds, in the order of the file.
-fn settings(text: &str) -> Result<(Vec<Setting>, Vec<World>), Unread> {
-    let document = DeTable::parse(text)
-        .map_err(|error| Unread { at: error.span(), why: error.message().to_owned() })?;
-    let (mut settings, mut worlds) = (Vec::new(), vec![World::Simulated]);
+/// Sets `seeds` in the text itself, so that the copy in the results folder reproduces the results.
+fn with_seeds(text: &str, seeds: u32) -> String {
+    let is_key = |line: &&str| line.split('=').next().is_some_and(|key| key.trim() == "seeds");
+    let line = format!("seeds = {seeds}");
+    match text.lines().find(is_key) {
+        Some(old) => text.replacen(old, &line, 1),
+        // It must precede the first table.
+        None => format!("{line}\n{text}"),
+    }
+}
+
+/// Collects the scenario keys and events in file order.
+fn sweep(text: &str) -> Result<Sweep, Mistake> {
+    let document = DeTable::parse(text).map_err(|error| toml_mistake(&error))?;
+    let mut sweep = Sweep { parameters: Vec::new(), backends: vec![Backend::Simulator] };
     for (key, value) in document.get_ref() {
         match key.get_ref().as_ref() {
-            "world" => worlds = world(value)?,
-            "events" => settings.extend(events(value)?),
-            own if OWN.contains(&own) => {}
-            _ => settings.push(setting(key, value, None)?),
+            "world" => sweep.backends = backends(value)?,
+            "events" => sweep.parameters.extend(events(value)?),
+            name if HEADER_KEYS.contains(&name) => {}
+            _ => sweep.parameters.push(parameter(key, value, None)?),
         }
     }
-    Ok((settings, worlds))
+    Ok(sweep)
 }
 
-fn world(value: &Spanned<DeValue>) -> Result<Vec<World>, Unread> {
-    match value.get_ref().as_str() {
-        Some("simulated") => Ok(vec![World::Simulated]),
-        Some("processes") => Ok(vec![World::Processes]),
-        Some("both") => Ok(vec![World::Simulated, World::Processes]),
-        _ => Err(unread(value.span(), "world is \"simulated\", \"processes\" or \"both\"")),
+fn backends(world: &Spanned<DeValue>) -> Result<Vec<Backend>, Mistake> {
+    match world.get_ref().as_str() {
+        Some("simulated") => Ok(vec![Backend::Simulator]),
+        Some("processes") => Ok(vec![Backend::Processes]),
+        Some("both") => Ok(vec![Backend::Simulator, Backend::Processes]),
+        _ => Err(mistake(world, FileError::InvalidWorld)),
     }
 }
 
-/// The settings of `[[events]]`: each table has what happens, and its time, if that is not the start.
-fn events(value: &Spanned<DeValue>) -> Result<Vec<Setting>, Unread> {
-    let shape = "an event is a table below [[events]]: a time, at = \"2s\", and an incident, kill = \"10%\"";
-    let DeValue::Array(tables) = value.get_ref() else { return Err(unread(value.span(), shape)) };
-    let mut settings = Vec::new();
+/// Reads `[[events]]`. Each table has one or more faults, and an optional time `at`.
+fn events(events: &Spanned<DeValue>) -> Result<Vec<Parameter>, Mistake> {
+    let invalid = |place| mistake(place, FileError::InvalidEvent);
+    let DeValue::Array(tables) = events.get_ref() else { return Err(invalid(events)) };
+    let mut parameters = Vec::new();
     for table in tables {
-        let DeValue::Table(keys) = table.get_ref() else { return Err(unread(table.span(), shape)) };
-        let time = keys.iter().find(|(key, _)| key.get_ref() == "at");
-        let at = time.map(|(_, time)| text_of(time)).transpose()?;
-        let happens: Vec<_> = keys.iter().filter(|(key, _)| key.get_ref() != "at").collect();
-        if happens.is_empty() {
-            return Err(unread(table.span(), shape));
+        let DeValue::Table(keys) = table.get_ref() else { return Err(invalid(table)) };
+        let (time, faults): (Vec<_>, Vec<_>) =
+            keys.iter().partition(|(key, _)| key.get_ref() == "at");
+        if faults.is_empty() {
+            return Err(invalid(table));
         }
-        for (key, value) in happens {
-            settings.push(setting(key, value, at.as_deref())?);
+        let at = time.first().map(|(_, time)| scalar("at", time)).transpose()?;
+        for (key, value) in faults {
+            let parameter = parameter(key, value, at.clone());
+            // An invalid time fails each fault of its table. Blame the time, on its own line.
+            if let (Err(_), Some(at)) = (&parameter, &at)
+                && let Err(error) = value::simulated_time(at)
+            {
+                let (key, value, reason) = ("at".into(), at.clone(), error.to_string());
+                return Err(mistake(time[0].1, FileError::InvalidValue { key, value, reason }));
+            }
+            parameters.push(parameter?);
         }
     }
-    Ok(settings)
+    Ok(parameters)
 }
 
-/// A key with one value or a list, each of which the command line understands.
-fn setting(
-    key: &Spanned<std::borrow::Cow<str>>,
+/// Reads and validates a scenario key with one value or a list.
+fn parameter(
+    key: &Spanned<Cow<str>>,
     value: &Spanned<DeValue>,
-    at: Option<&str>,
-) -> Result<Setting, Unread> {
-    let values = match value.get_ref() {
-        DeValue::Array(values) => values.iter().map(text_of).collect::<Result<Vec<_>, _>>()?,
-        _ => vec![text_of(value)?],
+    at: Option<String>,
+) -> Result<Parameter, Mistake> {
+    let name: &str = key.get_ref();
+    let scenario_keys = || scenario::KEYS.into_iter().chain(timeline::fault_keys());
+    if !scenario_keys().any(|known| known == name) {
+        let known = HEADER_KEYS.into_iter().chain(scenario_keys()).collect();
+        return Err(mistake(key, FileError::UnknownKey { key: name.into(), known }));
+    }
+    let values: Vec<String> = match value.get_ref() {
+        DeValue::Array(list) => list.iter().map(|it| scalar(name, it)).collect::<Result<_, _>>()?,
+        _ => vec![scalar(name, value)?],
     };
     if values.is_empty() {
-        return Err(unread(
-            value.span(),
-            format!("{} has an empty list: no run would be left", key.get_ref()),
-        ));
+        return Err(mistake(value, FileError::EmptyList { key: name.into() }));
     }
-    let setting = Setting { key: key.get_ref().to_string(), values, at: at.map(str::to_owned) };
-    if !options().any(|option| option == setting.key) {
-        let known: Vec<String> = OWN.iter().map(ToString::to_string).chain(options()).collect();
-        let why = format!("there is no key {:?}; there are {}", setting.key, listing(&known));
-        return Err(unread(key.span(), why));
-    }
-    for value in &setting.values {
-        let words = setting.words(value);
-        Options::try_parse_from(words).map_err(|error| unread(key.span(), reason(&error)))?;
-    }
-    Ok(setting)
+    let parameter = Parameter { key: name.into(), values, at };
+    parameter.validate().map_err(|error| mistake(key, error))?;
+    Ok(parameter)
 }
 
-/// The names of all options.
-fn options() -> impl Iterator<Item = String> {
-    let command = <Options as clap::CommandFactory>::command();
-    let names: Vec<String> = command
-        .get_arguments()
-        .map(|arg| arg.get_long().unwrap_or("topology").to_owned())
-        .collect();
-    names.into_iter().filter(|name| name != "at")
-}
-
-/// The reason for which the command line refuses a value.
-fn reason(error: &clap::Error) -> String {
-    let text = error.to_string();
-    let told = text.split("\n\n").next().unwrap_or_default().trim_start_matches("error: ");
-    told.split_whitespace().collect::<Vec<_>>().join(" ")
-}
-
-/// A value as one would type it.
-fn text_of(value: &Spanned<DeValue>) -> Result<String, Unread> {
+/// The text of a single value.
+fn scalar(key: &str, value: &Spanned<DeValue>) -> Result<String, Mistake> {
     match value.get_ref() {
         DeValue::String(text) => Ok(text.to_string()),
         DeValue::Integer(number) => Ok(number.to_string()),
         DeValue::Float(number) => Ok(number.to_string()),
-        DeValue::Boolean(yes) => Ok(yes.to_string()),
-        _ => Err(unread(
-            value.span(),
-            "a value is a text, a number, true or false, or a list of these",
-        )),
+        DeValue::Boolean(boolean) => Ok(boolean.to_string()),
+        _ => Err(mistake(value, FileError::InvalidType { key: key.into() })),
     }
 }
 
-impl Setting {
-    /// The same as words of a command line.
-    fn words(&self, value: &str) -> Vec<String> {
-        let mut words = match (self.key.as_str(), value) {
-            ("topology", value) => value.split_whitespace().map(str::to_owned).collect(),
-            (_, "false") => return Vec::new(),
-            (key, "true") => vec![format!("--{key}")],
-            (key, value) => vec![format!("--{key}={value}")],
-        };
-        words.extend(self.at.iter().map(|at| format!("--at={at}")));
-        words
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use gossip_sim::simulator::experiment::{Chosen, Incident};
+
+    use super::*;
+
+    fn parse(text: &str) -> Result<ExperimentFile, Error> {
+        ExperimentFile::parse(format!("num-nodes = 8\n{text}"), Path::new("a.toml"), "a")
     }
 
-    /// Its name where it tells cases apart.
-    fn axis(&self) -> String {
-        match &self.at {
-            Some(at) => format!("{} at {at}", self.key),
-            None => self.key.clone(),
-        }
+    #[test]
+    fn the_number_of_seeds_can_be_overridden() {
+        let text = "title = \"a\"\nseeds = 500 # many\nloss = \"0%\"\n";
+        assert_eq!(with_seeds(text, 3), "title = \"a\"\nseeds = 3\nloss = \"0%\"\n");
     }
-}
 
-/// All combinations, the first key changing slowest.
-fn cases(
-    settings: &[Setting],
-    worlds: &[World],
-    seed: u64,
-) -> Result<(Vec<String>, Vec<Case>), Error> {
-    let scanned = |setting: &&Setting| setting.values.len() > 1;
-    let mut axes: Vec<String> = settings.iter().filter(scanned).map(Setting::axis).collect();
-    axes.extend((worlds.len() > 1).then(|| "world".to_owned()));
-    let all: usize = settings.iter().map(|setting| setting.values.len()).product();
-    if all * worlds.len() > CASES_MAX {
-        return Err(Error::misused(
-            format!("cannot run {} combinations", all * worlds.len()),
-            format!("an experiment has at most {CASES_MAX}"),
-            "shorten the lists, or make two experiments of it",
-        ));
+    #[test]
+    fn the_first_list_varies_slowest_and_false_leaves_a_key_unset() {
+        let file = parse("loss = [0, 0.5]\n[[events]]\nat = \"1s\"\nkill = [false, 3]\n").unwrap();
+        assert_eq!(file.axes, ["loss", "kill at 1s"]);
+        let values: Vec<String> = file.cases.iter().map(|case| case.values.join(" ")).collect();
+        assert_eq!(values, ["0 false", "0 3", "0.5 false", "0.5 3"]);
+        let run = |case: usize| file.cases[case].experiment(1).unwrap();
+        let kill = (Duration::from_secs(1), Incident::Kill(Chosen::Nodes(vec![(3, 3)])));
+        assert_eq!((run(2).effect.loss, run(2).incidents), (0.5, vec![]));
+        assert_eq!((run(1).effect.loss, run(1).incidents), (0.0, vec![kill]));
     }
-    let mut cases = Vec::new();
-    // Thousands of cases may have one topology.
-    let mut topologies: BTreeMap<Vec<String>, Arc<Chosen>> = BTreeMap::new();
-    for number in 0..all {
-        let (mut words, mut values, mut rest) = (Vec::new(), Vec::new(), all);
-        let mut shape = Vec::new();
-        let mut left = number;
-        for setting in settings {
-            rest /= setting.values.len();
-            let value = &setting.values[left / rest];
-            left %= rest;
-            words.extend(setting.words(value));
-            shape.extend(SHAPE.contains(&setting.key.as_str()).then(|| value.clone()));
-            values.extend(scanned(&setting).then(|| value.clone()));
-        }
-        // Each value was understood by itself, so that this is about two that do not go together.
-        let options = Options::try_parse_from(words).map_err(|error| {
-            Error::misused(
-                format!("cannot run the combination {}", values.join(", ")),
-                reason(&error),
-                "change one of the keys that it names",
-            )
-        })?;
-        let chosen = match topologies.get(&shape) {
-            Some(chosen) => Arc::clone(chosen),
-            None => Arc::new(options.conditions.chosen("simulate", seed)?),
-        };
-        topologies.insert(shape, Arc::clone(&chosen));
-        for world in worlds {
-            let mut values = values.clone();
-            values.extend((worlds.len() > 1).then(|| world.to_string()));
-            let (conditions, strategy) = (options.conditions.clone(), options.strategy.strategy);
-            let case = Case::on(Arc::clone(&chosen), values, conditions, strategy, seed)?;
-            cases.push(Case { world: *world, ..case });
+
+    #[test]
+    fn a_topology_may_carry_its_import_options() {
+        let file = parse("topology = \"circular --undirected\"").unwrap();
+        assert!(file.cases[0].scenario.topology.undirected);
+    }
+
+    #[test]
+    fn an_error_has_the_line_of_its_key() {
+        for (text, expected) in [
+            ("messages = 0", 2),
+            ("\nseeds = 0", 3),
+            ("topology = \"random 3 4\"", 2),
+            ("[[events]]\nat = \"soon\"\nkill = 1", 3),
+            ("\n[[expect]]\nfigure = \"speed\"", 3),
+        ] {
+            let Err(Error::File { line, .. }) = parse(text) else { panic!("{text}") };
+            assert_eq!(line, Some(expected), "{text}");
         }
     }
-    Ok((axes, cases))
 }

@@ -1,7 +1,7 @@
-//! The folder that an experiment leaves: its file, and a row for each run and each message.
+//! The results folder: a copy of the experiment file, and a CSV row per run and per message.
 //!
-//! Rows are written as runs are done, so that a run that is killed loses nothing but what was under way: the next one goes on
-//! from there. They hold all that the report and `results.json` are made from.
+//! Rows are appended as runs complete, so a killed experiment loses only the runs in progress and
+//! can resume. The reports and `results.json` are derived from these rows alone.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions, TryLockError};
@@ -12,48 +12,48 @@ use std::time::Duration;
 use gossip_sim::analysis::measurement::{FIGURES, Measured, Message};
 use gossip_sim::simulator::experiment::STEPS;
 
-use crate::cli::Error;
-use crate::cli::study::case::{Case, Planned, Run};
+use super::case::{Case, PlannedRun, Run};
+use super::error::{Error, FolderError};
 
-/// The copy of the experiment's file.
-const EXPERIMENT: &str = "experiment.toml";
+/// The copy of the experiment file.
+pub(super) const EXPERIMENT: &str = "experiment.toml";
 const RUNS: &str = "runs.csv";
 const MESSAGES: &str = "messages.csv";
 const LOCK: &str = ".lock";
-/// How long datagrams took on processes: the case, and microseconds.
+/// Hop times measured on processes: case index, `run/message`, microseconds.
 const HOPS: &str = "hop_times.csv";
 
-/// A folder, held for as long as this lives.
+/// An open results folder, locked until it is dropped.
 #[derive(Debug)]
 pub(crate) struct ResultsFolder {
     path: PathBuf,
-    /// Locked: another command would write the same rows.
+    /// Keeps another process from writing the same rows.
     _lock: File,
     axes: Vec<String>,
 }
 
 impl ResultsFolder {
-    /// Opens the folder for the results of a file with this text, and reads the runs that are in it.
-    pub(crate) fn open(
+    /// Opens or creates the folder for the experiment file `text`, and reads its runs.
+    pub(super) fn open(
         path: &Path,
         text: &str,
         axes: &[String],
-        planned: &[Planned],
+        planned: &[PlannedRun],
     ) -> Result<(Self, Vec<Run>), Error> {
-        let failed = |error: io::Error| Error::file("write results to", path, &error);
+        let failed = |error: io::Error| Error::io("write results to", path, error);
         fs::create_dir_all(path).map_err(failed)?;
         match fs::read_to_string(path.join(EXPERIMENT)) {
-            Ok(there) if there == text => {}
-            Ok(_) => return Err(other_file(path)),
+            Ok(stored) if stored == text => {}
+            Ok(_) => return Err(Error::folder(path, FolderError::OtherExperiment)),
             Err(_) if fs::read_dir(path).map_err(failed)?.next().is_some() => {
-                return Err(no_results(path));
+                return Err(Error::folder(path, FolderError::NotEmpty));
             }
             Err(_) => replace(path, EXPERIMENT, text.as_bytes())?,
         }
         let lock = File::create(path.join(LOCK)).map_err(failed)?;
         match lock.try_lock() {
-            Err(TryLockError::WouldBlock) => return Err(taken(path)),
-            // Where files cannot be locked, nobody can tell.
+            Err(TryLockError::WouldBlock) => return Err(Error::folder(path, FolderError::Locked)),
+            // Some file systems do not support locks.
             Err(TryLockError::Error(_)) | Ok(()) => {}
         }
         let folder = Self { path: path.into(), _lock: lock, axes: axes.to_vec() };
@@ -61,21 +61,26 @@ impl ResultsFolder {
         Ok((folder, done))
     }
 
-    /// Writes the rows anew, by the numbers of their runs: a row that was cut short is gone then.
-    pub(crate) fn write_all(&self, cases: &[Case], runs: &[Run]) -> Result<(), Error> {
-        let messages = runs.iter().flat_map(message_rows);
-        self.put(MESSAGES, &lines(std::iter::once(message_headings()).chain(messages)))?;
-        self.put(RUNS, &runs_csv(&self.axes, cases, runs))
+    /// The folder's path, as given.
+    pub(crate) fn path(&self) -> &Path {
+        &self.path
     }
 
-    /// Adds the rows of a run. Its own comes last: a run without it does not count.
-    pub(crate) fn add(&self, case: &Case, run: &Run) -> Result<(), Error> {
-        let messages = lines(message_rows(run));
+    /// Replaces both CSV files with these runs.
+    pub(super) fn write_all(&self, cases: &[Case], runs: &[Run]) -> Result<(), Error> {
+        let messages = runs.iter().flat_map(message_rows);
+        self.write(MESSAGES, &encode(std::iter::once(message_header()).chain(messages)))?;
+        self.write(RUNS, &runs_csv(&self.axes, cases, runs))
+    }
+
+    /// Appends the rows of a run. Its row in `runs.csv` comes last and marks it complete.
+    pub(super) fn append_run(&self, case: &Case, run: &Run) -> Result<(), Error> {
+        let messages = encode(message_rows(run));
         let written = self
-            .add_hops(run)
+            .append_hops(run)
             .and_then(|()| self.append(MESSAGES, &messages))
-            .and_then(|()| self.append(RUNS, &lines([run_row(case, run)])));
-        written.map_err(|error| Error::file("write results to", &self.path, &error))
+            .and_then(|()| self.append(RUNS, &encode([run_row(case, run)])));
+        written.map_err(|error| Error::io("write results to", &self.path, error))
     }
 
     fn append(&self, name: &str, bytes: &[u8]) -> io::Result<()> {
@@ -83,25 +88,25 @@ impl ResultsFolder {
         file.write_all(bytes)
     }
 
-    fn add_hops(&self, run: &Run) -> io::Result<()> {
+    fn append_hops(&self, run: &Run) -> io::Result<()> {
         if run.hop_times_us.is_empty() {
             return Ok(());
         }
         let hop = |message: usize, us: &f64| {
-            let Planned { case, number, .. } = run.planned;
+            let PlannedRun { case, number, .. } = run.planned;
             vec![case.to_string(), format!("{number}/{message}"), us.to_string()]
         };
         let messages = run.hop_times_us.iter().enumerate();
         self.append(
             HOPS,
-            &lines(messages.flat_map(|(at, all)| all.iter().map(move |us| hop(at, us)))),
+            &encode(messages.flat_map(|(at, all)| all.iter().map(move |us| hop(at, us)))),
         )
     }
 
-    /// How long datagrams took on processes, by the place of the case: a list for each message, in ascending order.
-    pub(crate) fn hop_times(&self) -> Result<BTreeMap<usize, Vec<Vec<Duration>>>, Error> {
+    /// The hop times measured on processes, by case index: one sorted list per message.
+    pub(super) fn hop_times(&self) -> Result<BTreeMap<usize, Vec<Vec<Duration>>>, Error> {
         let path = self.path.join(HOPS);
-        let text = fs::read_to_string(&path).map_err(|error| Error::file("read", &path, &error))?;
+        let text = fs::read_to_string(&path).map_err(|error| Error::io("read", &path, error))?;
         let mut messages: BTreeMap<(usize, &str), Vec<Duration>> = BTreeMap::new();
         for line in text.lines() {
             if let [case, message, us] = line.split(',').collect::<Vec<_>>()[..]
@@ -119,95 +124,87 @@ impl ResultsFolder {
         Ok(times)
     }
 
-    /// Writes another file of the folder, in place of an old one.
-    pub(crate) fn put(&self, name: &str, bytes: &[u8]) -> Result<(), Error> {
+    /// Atomically creates or replaces a file in the folder.
+    pub(crate) fn write(&self, name: &str, bytes: &[u8]) -> Result<(), Error> {
         replace(&self.path, name, bytes)
     }
 }
 
-/// Writes a file of a folder whole, or leaves the old one.
+/// Writes to a temporary file and renames it, so that a failure leaves the old file intact.
 fn replace(folder: &Path, name: &str, bytes: &[u8]) -> Result<(), Error> {
     let (path, unfinished) = (folder.join(name), folder.join(format!(".{name}.new")));
     let written = fs::write(&unfinished, bytes).and_then(|()| fs::rename(&unfinished, &path));
     written.map_err(|error| {
         let _ = fs::remove_file(&unfinished);
-        Error::file("write", &path, &error)
+        Error::io("write", &path, error)
     })
 }
 
-/// The text of the experiment whose results a folder holds.
-pub(crate) fn experiment_in(path: &Path) -> Result<String, Error> {
+/// Reads a folder's copy of the experiment file.
+pub(super) fn read_experiment(path: &Path) -> Result<String, Error> {
     fs::read_to_string(path.join(EXPERIMENT)).map_err(|error| match error.kind() {
-        io::ErrorKind::NotFound => Error::failed(
-            format!("cannot read the results in {}", path.display()),
-            "there are none: no `gossip run-experiment` wrote into it",
-            "name the folders that --out named",
-        ),
-        _ => Error::file("read the results in", path, &error),
+        io::ErrorKind::NotFound => Error::folder(path, FolderError::NoResults),
+        _ => Error::io("read the results in", path, error),
     })
 }
 
-/// The runs in a folder, by their numbers.
-pub(crate) fn read_runs(
+/// Reads the complete runs in a folder, sorted by number.
+pub(super) fn read_runs(
     path: &Path,
     axes: &[String],
-    planned: &[Planned],
+    planned: &[PlannedRun],
 ) -> Result<Vec<Run>, Error> {
     let read = |name| match fs::read_to_string(path.join(name)) {
         Ok(text) => Ok(text),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(String::new()),
-        Err(error) => Err(Error::file("read", &path.join(name), &error)),
+        Err(error) => Err(Error::io("read", path.join(name), error)),
     };
     let (runs, messages) = (read(RUNS)?, read(MESSAGES)?);
-    let headings = lines([run_headings(axes)]);
-    if !runs.is_empty() && !runs.as_bytes().starts_with(&headings) {
-        return Err(Error::failed(
-            format!("cannot read the results in {}", path.display()),
-            format!("{RUNS} has other columns: another version of gossip wrote it"),
-            "name another folder with --out, and run the experiment again",
-        ));
+    let header = encode([run_header(axes)]);
+    if !runs.is_empty() && !runs.as_bytes().starts_with(&header) {
+        return Err(Error::folder(path, FolderError::OtherColumns));
     }
-    let mut runs: Vec<Run> = rows(&runs).filter_map(|row| run_of(&row, planned)).collect();
+    let mut runs: Vec<Run> = rows(&runs).filter_map(|row| parse_run(&row, planned)).collect();
     runs.sort_by_key(|run| run.planned.number);
     runs.dedup_by_key(|run| run.planned.number);
     for row in rows(&messages) {
         let number = row.get(0).and_then(|number| number.parse().ok());
         let at =
             number.map(|number: u64| runs.binary_search_by_key(&number, |run| run.planned.number));
-        if let (Some(Ok(at)), Some(message)) = (at, message_of(&row)) {
+        if let (Some(Ok(at)), Some(message)) = (at, parse_message(&row)) {
             runs[at].measured.messages.push(message);
         }
     }
-    // A run that sent something has a row for it, unless those were lost with a disk or a kill.
+    // A run that sent messages has rows for them, unless a crash or a full disk lost those.
     runs.retain(|run| {
         run.measured.value("coverage").is_none() || !run.measured.messages.is_empty()
     });
     Ok(runs)
 }
 
-/// All whole rows but the first, which has the headings.
+/// The complete rows after the header.
 fn rows(text: &str) -> impl Iterator<Item = csv::StringRecord> {
-    // A row that was cut short by a full disk or a killed run is none.
+    // A kill or a full disk may have truncated the last row.
     let whole = &text[..text.rfind('\n').map_or(0, |end| end + 1)];
     let reader = csv::ReaderBuilder::new().flexible(true).from_reader(whole.as_bytes());
     reader.into_records().filter_map(Result::ok).collect::<Vec<_>>().into_iter()
 }
 
-fn run_headings(axes: &[String]) -> Vec<String> {
+fn run_header(axes: &[String]) -> Vec<String> {
     let first = ["run", "seed"].map(String::from).into_iter();
     first.chain(axes.iter().cloned()).chain(FIGURES.map(|figure| figure.name.to_owned())).collect()
 }
 
 fn run_row(case: &Case, run: &Run) -> Vec<String> {
     let first = [run.planned.number, run.planned.seed].map(|number| number.to_string()).into_iter();
-    // Written so that the same number comes back.
+    // `to_string` round-trips every `f64`.
     let values =
         run.measured.values.iter().map(|value| value.map_or(String::new(), |it| it.to_string()));
     first.chain(case.values.iter().cloned()).chain(values).collect()
 }
 
-/// The run of a row, if it is one of these.
-fn run_of(row: &csv::StringRecord, planned: &[Planned]) -> Option<Run> {
+/// Parses a row of `runs.csv`. Returns `None` if it is invalid or not in `planned`.
+fn parse_run(row: &csv::StringRecord, planned: &[PlannedRun]) -> Option<Run> {
     let number: u64 = row.get(0)?.parse().ok()?;
     let at = planned.binary_search_by_key(&number, |planned| planned.number).ok()?;
     let first = row.len().checked_sub(FIGURES.len())?;
@@ -216,12 +213,12 @@ fn run_of(row: &csv::StringRecord, planned: &[Planned]) -> Option<Run> {
         *value = if text.is_empty() { None } else { Some(text.parse().ok()?) };
     }
     let measured = Measured { values, messages: Vec::new() };
-    Some(Run { planned: planned[at], measured, lacking: None, hop_times_us: Vec::new() })
+    Some(Run { planned: planned[at], measured, shortfall: None, hop_times_us: Vec::new() })
 }
 
-fn message_headings() -> Vec<String> {
+fn message_header() -> Vec<String> {
     let first = ["run", "message", "sent_after_us", "reached", "nodes", "last_delivery_hop"];
-    let steps = STEPS.map(|share| format!("time_to_{:.0}_us", share * 100.0));
+    let steps = STEPS.map(|fraction| format!("time_to_{:.0}_us", fraction * 100.0));
     first.into_iter().map(String::from).chain(steps).collect()
 }
 
@@ -242,7 +239,7 @@ fn message_rows(run: &Run) -> impl Iterator<Item = Vec<String>> {
     run.measured.messages.iter().map(row)
 }
 
-fn message_of(row: &csv::StringRecord) -> Option<Message> {
+fn parse_message(row: &csv::StringRecord) -> Option<Message> {
     let span = |text: &str| {
         let us: f64 = text.parse().ok()?;
         Some(Duration::from_nanos((us * 1e3).round() as u64))
@@ -261,43 +258,17 @@ fn message_of(row: &csv::StringRecord) -> Option<Message> {
     })
 }
 
-/// Lines of text from rows.
-fn lines(rows: impl IntoIterator<Item = Vec<String>>) -> Vec<u8> {
+/// Encodes rows as CSV.
+fn encode(rows: impl IntoIterator<Item = Vec<String>>) -> Vec<u8> {
     let mut writer = csv::Writer::from_writer(Vec::new());
     for row in rows {
-        writer.write_record(&row).expect("all rows are as long, and memory takes them");
+        writer.write_record(&row).expect("all rows have the same length");
     }
-    writer.into_inner().expect("memory takes all")
+    writer.into_inner().expect("writing to memory cannot fail")
 }
 
-/// The figures of these runs as one file, a row a run.
+/// The contents of `runs.csv` for these runs.
 pub(crate) fn runs_csv(axes: &[String], cases: &[Case], runs: &[Run]) -> Vec<u8> {
     let rows = runs.iter().map(|run| run_row(&cases[run.planned.case], run));
-    lines(std::iter::once(run_headings(axes)).chain(rows))
-}
-
-fn other_file(path: &Path) -> Error {
-    Error::failed(
-        format!("cannot add results to {}", path.display()),
-        format!(
-            "it holds those of another experiment, or the file or --seeds has changed since: see {EXPERIMENT} in it"
-        ),
-        "name another folder with --out, or remove that one",
-    )
-}
-
-fn no_results(path: &Path) -> Error {
-    Error::failed(
-        format!("cannot write results to {}", path.display()),
-        "it holds other things",
-        "name an empty folder, or one that does not exist, with --out",
-    )
-}
-
-fn taken(path: &Path) -> Error {
-    Error::failed(
-        format!("cannot write results to {}", path.display()),
-        "another command writes there right now",
-        "wait for it, or name another folder with --out",
-    )
+    encode(std::iter::once(run_header(axes)).chain(rows))
 }

@@ -1,16 +1,18 @@
-//! Runs on real processes: each starts a network of its own, does what the simulator would do at the same times, and stops it.
+//! The process backend: each run starts its own network, performs the simulator's plan in real
+//! time, and stops the network.
 //!
-//! The nodes themselves lose and hold back what they send, as `inject-faults` has them do it. Where no delay is asked for, a
-//! datagram takes as long as it takes.
+//! The nodes drop and delay their own datagrams, as with `inject-faults`. Unless the scenario sets
+//! a delay, none is added.
 
 use std::collections::BTreeMap;
+use std::env;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use gossip_node::control::{Request, Response};
 use gossip_node::runtime::clock;
 use gossip_protocol::{
-    Counters, Effect, FaultRule, Incarnation, Limits, MessageId, Monotonic, NodeId, NodeRanges,
-    Status,
+    Counters, Effect, FaultRule, Incarnation, Limits, MessageId, Monotonic, NodeId, Status,
 };
 use gossip_sim::analysis::measurement::{Account, Measured, Message};
 use gossip_sim::analysis::metrics::{Delivery, Spread};
@@ -20,52 +22,52 @@ use gossip_sim::simulator::experiment::{Experiment, Plan, STEPS};
 use procfs::process::Process;
 use rustix::process::{WaitOptions, wait};
 
-use super::case::{Case, Planned, Run};
-use crate::cli::command::trace_message;
-use crate::cli::interrupt::Interrupt;
-use crate::cli::progress::Progress;
-use crate::cli::{Error, launched, survey};
-use crate::network::{self, Fault, Record, Settings, StartSpec, StateDir};
+use super::case::{Backend, Case, PlannedRun, Run, Shortfall};
+use super::error::Error;
+use super::observer::Observer;
+use super::topology::complement;
+use crate::network::{self, Fault, Record, Settings, StartSpec, StateDir, query, trace};
 
-/// The ports that are tried, one range after another.
+/// The port origins to try, `PORTS_STEP` apart.
 const PORTS: std::ops::Range<u16> = 21_000..31_000;
 const PORTS_STEP: usize = 1_000;
-/// The names of these networks begin so; the number of the process that started them follows.
-const NAME: &str = "study-of-process-";
-/// How often nodes are asked whether anything moves.
-const LOOK_INTERVAL: Duration = Duration::from_millis(50);
+/// The prefix of these networks' names. The id of the process that started them follows.
+const NAME_PREFIX: &str = "study-of-process-";
+/// How often nodes are polled for activity.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Does these runs one after another.
-pub(crate) fn run_each(
+/// Executes `runs` one at a time. Stops at the first error, or without one when cancelled.
+pub(super) fn run_each(
     cases: &[Case],
-    runs: &[Planned],
-    (interrupt, ports_origin): (&Interrupt, Option<u16>),
-    mut take: impl FnMut(Run) -> Result<(), Error>,
+    runs: &[PlannedRun],
+    observer: &dyn Observer,
+    ports_origin: Option<u16>,
+    mut on_run: impl FnMut(Run) -> Result<(), Error>,
 ) -> Result<(), Error> {
     if !runs.is_empty() {
         stop_leftovers()?;
     }
-    let mut progress = Progress::of_work("running on processes");
+    let mut progress = observer.on_start(Backend::Processes);
     for (done, run) in (0u64..).zip(runs) {
-        progress.show(done, runs.len() as u64);
-        if interrupt.seen() {
+        progress(done, runs.len() as u64);
+        if observer.is_cancelled() {
             return Ok(());
         }
-        match one(&cases[run.case], *run, (interrupt, ports_origin)) {
-            // A run that was cut short is none: messages were not sent, or not waited for.
-            _ if interrupt.seen() => return Ok(()),
-            Ok(run) => take(run)?,
+        match run_one(&cases[run.case], *run, observer, ports_origin) {
+            // A cancelled run is discarded: some messages were not sent or not awaited.
+            _ if observer.is_cancelled() => return Ok(()),
+            Ok(run) => on_run(run)?,
             Err(error) => return Err(error),
         }
     }
     Ok(())
 }
 
-/// Stops networks of commands that were killed: nobody else would.
+/// Stops networks left behind by experiments that were killed.
 fn stop_leftovers() -> Result<(), Error> {
     let state = StateDir::from_env()?;
     for (name, _) in state.list()? {
-        let starter = name.strip_prefix(NAME).and_then(|pid| pid.parse().ok());
+        let starter = name.strip_prefix(NAME_PREFIX).and_then(|pid| pid.parse().ok());
         if starter.is_some_and(|pid: i32| Process::new(pid).is_err()) {
             state.stop(&name, &mut |_| {})?;
         }
@@ -73,80 +75,91 @@ fn stop_leftovers() -> Result<(), Error> {
     Ok(())
 }
 
-fn one(case: &Case, planned: Planned, means: (&Interrupt, Option<u16>)) -> Result<Run, Error> {
-    let experiment = case.conditions.experiment(case.strategy, &case.chosen, planned.seed)?;
-    let mut network = Running::start(case, &experiment, means)?;
-    network.is_delayed = case.conditions.timeline.has_delay();
+fn run_one(
+    case: &Case,
+    planned: PlannedRun,
+    observer: &dyn Observer,
+    ports_origin: Option<u16>,
+) -> Result<Run, Error> {
+    let experiment = case.experiment(planned.seed)?;
+    let mut network = Network::start(case, &experiment, observer, ports_origin)?;
+    network.is_delayed = case.scenario.timeline.has_delay();
     network.set_links(experiment.latency, vec![everywhere(experiment.effect)])?;
-    let plan = Plan::of(&experiment, case.chosen.nodes());
-    // As in the simulator: others have nothing to learn.
-    for node in plan.warm_up.iter().filter(|_| case.strategy.learns()) {
+    let plan = Plan::of(&experiment, case.topology.nodes());
+    // As in the simulator, only strategies that learn need a warm-up.
+    for node in plan.warm_up.iter().filter(|_| case.scenario.strategy.learns()) {
         network.send(*node, "warm-up", experiment.relays)?;
-        network.wait_until_quiet(&experiment)?;
+        network.wait_until_quiet(&experiment);
     }
     network.begin(plan.warm_up.is_empty());
     for (after, action) in &plan.actions {
         network.wait_for(*after);
         network.act(action)?;
     }
-    network.wait_until_quiet(&experiment)?;
+    network.wait_until_quiet(&experiment);
     let traces = network.traces()?;
     let measured = Measured::of(network.account(&traces), &experiment.spreading);
     let hop_times_us = traces.iter().map(Trace::hop_times_us).collect();
     let short = measured.messages.iter().find(|message| message.reached < message.nodes);
-    let lacking = short.map(|it| format!("{} was at {} of {} nodes", it.id, it.reached, it.nodes));
-    Ok(Run { planned, measured, lacking, hop_times_us })
+    let shortfall = short.map(|it| Shortfall::Unreached {
+        after: None,
+        id: it.id,
+        reached: it.reached,
+        nodes: it.nodes,
+    });
+    Ok(Run { planned, measured, shortfall, hop_times_us })
 }
 
-/// The counters of each start of a node.
+/// The counters of each incarnation of each node.
 type Counts = BTreeMap<(NodeId, Incarnation), Counters>;
 
-/// A network that runs for as long as this lives.
-struct Running<'a> {
+/// A running network, which is stopped on drop.
+struct Network<'a> {
     state: StateDir,
     name: String,
     record: Record,
-    interrupt: &'a Interrupt,
-    /// Whether datagrams are held back, and for how long.
+    observer: &'a dyn Observer,
+    /// Whether `latency` is added to each datagram.
     is_delayed: bool,
     latency: Duration,
-    /// When the messages began that count, and the counters of that moment.
+    /// When measuring began, and the counters at that time.
     began: Monotonic,
     before: Counts,
-    /// The counts of nodes that were ended or paused, from the moment before.
-    past: Counts,
+    /// The last counters of nodes that were killed, removed or paused.
+    saved: Counts,
     partitions: Vec<Fault>,
     sent: Vec<(Duration, MessageId)>,
-    /// All messages, those of the warm-up included.
+    /// The number of messages sent, including the warm-up.
     all_sent: u64,
 }
 
-impl Drop for Running<'_> {
+impl Drop for Network<'_> {
     fn drop(&mut self) {
         // A node that cannot be stopped stays in the record, and `list-networks` shows it.
         let _ = self.state.stop(&self.name, &mut |_| {});
-        // They were children of this process: a long study would else use up all process ids.
+        // Reap the nodes, or a long experiment would exhaust process ids.
         while let Ok(Some(_)) = wait(WaitOptions::NOHANG) {}
     }
 }
 
-impl<'a> Running<'a> {
+impl<'a> Network<'a> {
     fn start(
         case: &Case,
         experiment: &Experiment,
-        (interrupt, ports_origin): (&'a Interrupt, Option<u16>),
+        observer: &'a dyn Observer,
+        ports_origin: Option<u16>,
     ) -> Result<Self, Error> {
         let state = StateDir::from_env()?;
-        let name = format!("{NAME}{}", std::process::id());
+        let name = format!("{NAME_PREFIX}{}", std::process::id());
         let spec = |ports_origin| -> Result<StartSpec, Error> {
             Ok(StartSpec {
                 name: name.clone(),
-                kind: case.chosen.kind,
-                graph: case.chosen.drawn_from(experiment.seeds.graph)?,
-                particulars: case.chosen.particulars.clone(),
+                kind: case.topology.kind,
+                graph: case.topology.graph_for(experiment.seeds.graph)?,
+                particulars: case.topology.particulars.clone(),
                 ports_origin,
                 seed: experiment.seeds.noise,
-                program: launched::this_program()?,
+                program: program()?,
                 settings: Settings {
                     limits: Limits::default(),
                     spreading: experiment.spreading,
@@ -159,7 +172,7 @@ impl<'a> Running<'a> {
             ports_origin.map_or_else(free, |origin| vec![origin]).into_iter().peekable();
         let record = loop {
             let origin = tries.next().expect("the loop ends with the last");
-            match state.start(&spec(origin)?, &mut |_| {}, &interrupt.seen) {
+            match state.start(&spec(origin)?, &mut |_| {}, observer.cancellation()) {
                 Err(network::Error::PortTaken { .. }) if tries.peek().is_some() => {}
                 started => break started?,
             }
@@ -168,19 +181,19 @@ impl<'a> Running<'a> {
             state,
             name,
             record,
-            interrupt,
+            observer,
             is_delayed: false,
             latency: Duration::ZERO,
             began: clock::now().monotonic,
             before: Counts::new(),
-            past: Counts::new(),
+            saved: Counts::new(),
             partitions: Vec::new(),
             sent: Vec::new(),
             all_sent: 0,
         })
     }
 
-    /// Has all nodes hold back and mistreat what they send.
+    /// Replaces the delay and fault rules of all links. Partitions stay in effect.
     fn set_links(&mut self, latency: Duration, rules: Vec<FaultRule>) -> Result<(), Error> {
         self.latency = latency;
         self.state.heal(&self.name, None)?;
@@ -194,29 +207,29 @@ impl<'a> Running<'a> {
         Ok(())
     }
 
-    /// The messages that count begin now. Without a warm-up, costs count from the start, as in the simulator.
+    /// Starts measuring. Without a warm-up, costs count from the start, as in the simulator.
     fn begin(&mut self, from_start: bool) {
         self.before = if from_start { Counts::new() } else { self.counters() };
         self.sent.clear();
         self.began = clock::now().monotonic;
     }
 
-    /// Waits until so long after the beginning, or until somebody wants an end.
+    /// Waits until `after` has passed since measuring began, or until cancelled.
     fn wait_for(&self, after: Duration) {
         let left = after.saturating_sub(clock::now().monotonic.since(self.began));
-        if !left.is_zero() && !self.interrupt.seen() {
-            let _ = self.interrupt.signals.recv_timeout(left);
+        if !left.is_zero() && !self.observer.is_cancelled() {
+            self.observer.sleep(left);
         }
     }
 
     fn send(&mut self, node: u32, text: &str, relays: u8) -> Result<(), Error> {
         let request = Request::Send { texts: vec![text.into()], relays };
         let after = clock::now().monotonic.since(self.began);
-        let ids =
-            survey::one(&self.record, NodeId(node), |client| match client.ask(&request)? {
-                Response::Sent { ids, .. } => Ok(Some(ids)),
-                _ => Ok(None),
-            })?;
+        let ids = query::one(&self.record, NodeId(node), |client| match client.ask(&request)? {
+            Response::Sent { ids, .. } => Ok(Some(ids)),
+            _ => Ok(None),
+        })
+        .map_err(Error::Query)?;
         self.all_sent += ids.len() as u64;
         self.sent.extend(ids.into_iter().map(|id| (after, id)));
         Ok(())
@@ -227,27 +240,27 @@ impl<'a> Running<'a> {
         match action {
             Action::Send { node, text, relays } => self.send(*node, text, *relays)?,
             Action::Crash(node) => {
-                self.remember(NodeId(*node));
+                self.save_counters(NodeId(*node));
                 self.state.kill_node(name, NodeId(*node))?;
             }
             Action::Leave(node) => {
-                self.remember(NodeId(*node));
+                self.save_counters(NodeId(*node));
                 self.state.remove_node(name, NodeId(*node))?;
             }
             Action::Start(node) => {
-                self.state.start_node(name, NodeId(*node), &launched::this_program()?)?;
+                self.state.start_node(name, NodeId(*node), &program()?)?;
             }
             Action::Add(neighbours) => {
                 let peers: Vec<NodeId> = neighbours.iter().copied().map(NodeId).collect();
-                self.state.add_node(name, Some(&peers), &launched::this_program()?)?;
+                self.state.add_node(name, Some(&peers), &program()?)?;
             }
             Action::Pause(node) => {
-                self.remember(NodeId(*node));
+                self.save_counters(NodeId(*node));
                 self.state.pause_node(name, NodeId(*node))?;
             }
             Action::Resume(node) => drop(self.state.resume_node(name, NodeId(*node))?),
             Action::Partition(nodes) => {
-                let groups = vec![nodes.clone(), others(nodes, self.record.nodes.len() as u32)];
+                let groups = vec![nodes.clone(), complement(nodes, self.record.nodes.len() as u32)];
                 self.partitions.push(Fault::Partition(groups.clone()));
                 self.state.inject_fault(name, Fault::Partition(groups))?;
             }
@@ -261,19 +274,16 @@ impl<'a> Running<'a> {
             Action::Rewire { bounds, seed } => {
                 self.state.rewire(name, (Some(bounds.min), Some(bounds.max)), *seed)?;
             }
-            // A plan has no other.
+            // A plan contains no other actions.
             _ => {}
         }
         self.record = self.state.load(&self.name)?;
         Ok(())
     }
 
-    /// Each node's account of itself. Nodes that do not answer are left out.
+    /// The status of each node that responds.
     fn statuses(&self) -> Vec<(NodeId, Status)> {
-        let asked = survey::all(&self.record, |client| match client.ask(&Request::Status)? {
-            Response::Status(status) => Ok(Some(*status)),
-            _ => Ok(None),
-        });
+        let asked = query::all(&self.record, query::status);
         asked.into_iter().filter_map(|node| Some((node.record.node, node.answer?))).collect()
     }
 
@@ -283,44 +293,45 @@ impl<'a> Running<'a> {
         self.statuses().into_iter().map(count).collect()
     }
 
-    /// Keeps the counts of a node that is about to end, or to pause.
-    fn remember(&mut self, node: NodeId) {
-        self.past.extend(self.counters().into_iter().filter(|((other, _), _)| *other == node));
+    /// Saves the counters of a node that is about to stop or pause.
+    fn save_counters(&mut self, node: NodeId) {
+        self.saved.extend(self.counters().into_iter().filter(|((other, _), _)| *other == node));
     }
 
-    /// Waits until no copy was sent for a while and none is owed, and, with repair on, every node has every message; or
-    /// for as long as a run may take.
-    fn wait_until_quiet(&self, experiment: &Experiment) -> Result<(), Error> {
+    /// Waits until no copy was sent for a while, none is pending and, with repair on, every node
+    /// has every message. Gives up at the time limit.
+    fn wait_until_quiet(&self, experiment: &Experiment) {
         let began = clock::now().monotonic;
         let slowest = experiment.latency + experiment.effect.jitter + experiment.effect.delay;
-        let still = LOOK_INTERVAL.max(slowest * 4);
+        let quiet_period = POLL_INTERVAL.max(slowest * 4);
         let mut last = None;
-        while !self.interrupt.seen() && clock::now().monotonic.since(began) < experiment.within {
+        while !self.observer.is_cancelled()
+            && clock::now().monotonic.since(began) < experiment.within
+        {
             let statuses = self.statuses();
             let copies: u64 = statuses.iter().map(|(_, status)| copies(&status.counters)).sum();
             let is_everywhere = statuses.iter().all(|(_, status)| status.messages >= self.all_sent);
             let owes = statuses.iter().any(|(_, status)| status.owes_copies);
             let is_done = !owes && (is_everywhere || !experiment.spreading.repair);
             if is_done && last == Some(copies) {
-                return Ok(());
+                return;
             }
             last = Some(copies);
-            let _ = self.interrupt.signals.recv_timeout(still);
+            self.observer.sleep(quiet_period);
         }
-        Ok(())
     }
 
-    /// How the messages that count spread.
+    /// The traces of the measured messages.
     fn traces(&self) -> Result<Vec<Trace>, Error> {
         let ids: Vec<MessageId> = self.sent.iter().map(|(_, id)| *id).collect();
-        trace_message::traces_of(&self.record, &ids)
+        trace::gather(&self.record, &ids).map_err(Error::Trace)
     }
 
-    /// The nodes' account of these messages, and their cost.
+    /// The deliveries of the measured messages, and their cost.
     fn account(&self, traces: &[Trace]) -> Account {
         let (mut counters, mut load) = (Counters::default(), 0);
-        // A node that answers says more than what was kept of it.
-        let mut counts = self.past.clone();
+        // Current counters supersede saved ones.
+        let mut counts = self.saved.clone();
         counts.extend(self.counters());
         for (start, mut own) in counts {
             if let Some(before) = self.before.get(&start) {
@@ -359,7 +370,7 @@ fn deliveries(trace: &Trace) -> Vec<Delivery> {
     arrivals.filter_map(delivery).collect()
 }
 
-/// How a message spread. A node that does not tell, as it is paused, is taken to lack it, as in the simulator.
+/// How a message spread. A paused node cannot respond and counts as unreached, as in the simulator.
 fn spread(trace: &Trace) -> Spread {
     let coverage = trace.figures.coverage;
     Spread::new(1, coverage.nodes + coverage.unknown, deliveries(trace))
@@ -373,15 +384,7 @@ fn everywhere(effect: Effect) -> FaultRule {
     FaultRule { from: Vec::new(), to: Vec::new(), effect }
 }
 
-/// All nodes but these, which are ranges in ascending order.
-pub(crate) fn others(nodes: &NodeRanges, count: u32) -> NodeRanges {
-    let mut next = 1;
-    let mut others = Vec::new();
-    for (first, last) in nodes.iter().copied().chain([(count + 1, count + 1)]) {
-        if next < first {
-            others.push((next, first - 1));
-        }
-        next = last + 1;
-    }
-    others
+/// The executable of the nodes: this program.
+fn program() -> Result<PathBuf, Error> {
+    env::current_exe().map_err(Error::Executable)
 }

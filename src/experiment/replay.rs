@@ -1,8 +1,8 @@
-//! `simulate --replay`: a message that real nodes spread, once more in the simulator, over the same links. It needs only
-//! the output of `trace-message --json`.
+//! Replays in the simulator a message that real nodes spread, from the output of
+//! `trace-message --json`.
 //!
-//! Where a link carried a first copy, datagrams take as long there as that one did; elsewhere one of these times is drawn. As
-//! many copies are lost as were lost then, though not the same ones: nobody notes which.
+//! A link that carried a first copy gets that copy's delay; other links sample these delays. The
+//! loss rate is the observed one, but other copies are lost, because traces do not record which.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -11,52 +11,40 @@ use std::path::Path;
 use std::time::Duration;
 
 use gossip_protocol::{Counters, Effect, MessageId, PartnerChoice, Spreading, StrategyChoice};
-use gossip_sim::analysis::measurement::{
-    Account, FIGURES, Measured, Message, estimate_of_all, place,
-};
+use gossip_sim::analysis::measurement::{Account, Measured, Message};
 use gossip_sim::analysis::metrics::{Delivery, Spread};
 use gossip_sim::simulator::experiment::{Experiment, STEPS, Seeds};
 use gossip_sim::topology::Graph;
 use gossip_sim::topology::file::link_traits::LinkTraits;
 use serde::Deserialize;
 
-use crate::api;
-use crate::cli::interrupt::Interrupt;
-use crate::cli::render::columns::table;
-use crate::cli::render::{count, percent};
-use crate::cli::study::case::watched;
-use crate::cli::study::comparison_page::curves;
-use crate::cli::study::figure_text;
-use crate::cli::{Error, output};
+use super::error::{Error, ReplayError};
+use super::observer::Observer;
+use super::simulator;
 use crate::compat;
-use crate::picture::results_page::{Part, Report};
 
-/// The runs whose mean is shown.
+/// The number of simulated runs.
 const RUNS: u64 = 20;
-
-/// The figures that are compared.
-const COMPARED: [&str; 6] =
-    ["coverage", "time_to_50_us", "time_to_95_us", "time_to_100_us", "last_delivery_hop", "copies"];
 
 #[derive(Debug, Deserialize)]
 struct Document {
-    traces: Vec<Told>,
+    traces: Vec<Trace>,
 }
 
-/// The parts of a trace that matter here.
+/// The fields of a trace that a replay needs.
 #[derive(Debug, Deserialize)]
-struct Told {
+struct Trace {
     id: String,
     origin: u32,
     relays: u8,
     strategy: Option<StrategyChoice>,
     repair: Option<bool>,
-    nodes: Vec<ToldNode>,
-    links: Vec<ToldLink>,
+    nodes: Vec<TracedNode>,
+    links: Vec<TracedLink>,
 }
 
 #[derive(Debug, Deserialize)]
-struct ToldNode {
+struct TracedNode {
     node: u32,
     /// Whether it got the message: yes, no or unknown.
     has: String,
@@ -65,7 +53,7 @@ struct ToldNode {
 }
 
 #[derive(Debug, Deserialize)]
-struct ToldLink {
+struct TracedLink {
     nodes: [u32; 2],
     state: String,
 }
@@ -80,100 +68,76 @@ struct Receipt {
     copies_received: u64,
 }
 
-/// A replay, for people and for programs.
+/// A real message and its simulated runs.
 #[derive(Debug)]
-pub(crate) struct Replayed {
-    pub(crate) text: String,
-    pub(crate) document: api::Replay,
-    pub(crate) page: Report,
+pub(crate) struct Replay {
+    /// The message's id.
+    pub(crate) id: String,
+    pub(crate) nodes: usize,
+    pub(crate) links: usize,
+    /// The fraction of the real copies that were lost.
+    pub(crate) loss: f64,
+    pub(crate) real: Measured,
+    /// One run for each consecutive seed.
+    pub(crate) simulated: Vec<Measured>,
 }
 
-/// Replays the message that a file describes; `-` is stdin.
-pub(crate) fn run(path: &Path, seed: u64, interrupt: &Interrupt) -> Result<Replayed, Error> {
-    let told = read(path)?;
-    let (graph, experiment) = told.experiment();
-    let mut runs = Vec::new();
+/// Replays the first message of the trace at `path`; `-` is stdin.
+pub(crate) fn run(path: &Path, seed: u64, observer: &dyn Observer) -> Result<Replay, Error> {
+    let trace = read(path)?;
+    let (graph, experiment) = trace.experiment();
+    let mut simulated = Vec::new();
     for run in 0..RUNS {
         let seeds = Seeds::drawn_from(seed.wrapping_add(run));
         let experiment = Experiment { seeds, ..experiment.clone() };
-        let outcome = watched(&mut experiment.begin(&graph), (seed, interrupt), |_| Ok(()))?;
-        if interrupt.seen() {
-            return Err(Error::failed(
-                "the replay was interrupted",
-                format!("{run} of {RUNS} runs were done"),
-                "run it again",
-            ));
+        let outcome =
+            simulator::drive(
+                &mut experiment.begin(&graph),
+                seed,
+                observer,
+                |_| Ok::<_, Error>(()),
+            )?;
+        if observer.is_cancelled() {
+            return Err(Error::ReplayCancelled { done: run, total: RUNS });
         }
-        runs.push(Measured::of(outcome.into(), &experiment.spreading));
+        simulated.push(Measured::of(outcome.into(), &experiment.spreading));
     }
-    let real = told.measured(&experiment.spreading);
-    let headline = format!(
-        "message {}: {}, {}, {} of its copies lost; simulated {RUNS} times, seeds {seed} to {}",
-        told.id,
-        count(told.nodes.len() as u64, "node"),
-        count(graph.edge_count() as u64, "link"),
-        percent(experiment.effect.loss),
-        seed.wrapping_add(RUNS - 1)
-    );
-    let row = |name: &&str| {
-        let figure = FIGURES[place(name)?];
-        let simulated = estimate_of_all(&runs, name)?;
-        let text = |value| figure_text::value(figure.unit, value);
-        Some([
-            figure.title.to_owned(),
-            real.value(name).map_or("-".into(), text),
-            text(simulated.mean),
-            figure_text::margin(figure.unit, &simulated),
-        ])
-    };
-    let rows = COMPARED.iter().filter_map(row).collect();
-    let figure = |name: &'static str| {
-        let simulated = estimate_of_all(&runs, name).map(api::Mean::of);
-        (name, api::Replayed { measured: real.value(name), simulated })
-    };
-    Ok(Replayed {
-        text: format!("{headline}\n\n{}", table(["", ">measured", ">simulated", ""], rows)),
-        document: api::Replay {
-            id: told.id,
-            seed,
-            run_count: RUNS,
-            loss: experiment.effect.loss,
-            figures: COMPARED.map(figure).into(),
-        },
-        page: page(&headline, &real, &runs),
+    Ok(Replay {
+        real: trace.measured(&experiment.spreading),
+        id: trace.id,
+        nodes: trace.nodes.len(),
+        links: graph.edge_count(),
+        loss: experiment.effect.loss,
+        simulated,
     })
 }
 
-fn read(path: &Path) -> Result<Told, Error> {
+fn read(path: &Path) -> Result<Trace, Error> {
     let mut text = String::new();
-    let read = match output::is_stdout(path) {
+    let read = match path == Path::new("-") {
         true => std::io::stdin().lock().read_to_string(&mut text).map(|_| text),
         false => fs::read_to_string(path),
     };
-    let text = read.map_err(|error| Error::file("read the message in", path, &error))?;
+    let text = read.map_err(|error| Error::io("read the trace", path, error))?;
     // Some editors save UTF-8 with a byte order mark.
     let text = text.trim_start_matches('\u{feff}');
     let document: Result<Document, _> = serde_json::from_str(text)
         .or_else(|error| compat::trace::upgrade(text)?.map_or(Err(error), serde_json::from_value));
-    let why = match document {
+    let error = match document {
         Ok(document) => match document.traces.into_iter().next() {
-            Some(told) if told.nodes.iter().any(|node| node.node == told.origin) => {
-                return Ok(told);
+            Some(trace) if trace.nodes.iter().any(|node| node.node == trace.origin) => {
+                return Ok(trace);
             }
-            Some(_) => "the node where it started is not among its nodes".to_owned(),
-            None => "it describes no message".to_owned(),
+            Some(_) => ReplayError::UnknownOrigin,
+            None => ReplayError::Empty,
         },
-        Err(error) => error.to_string(),
+        Err(error) => ReplayError::Json(error),
     };
-    Err(Error::misused(
-        format!("cannot replay {}", path.display()),
-        why,
-        "`gossip trace-message last --json | gossip simulate --replay -` replays the last message",
-    ))
+    Err(Error::Replay { path: path.into(), error })
 }
 
-impl Told {
-    /// The numbers of the nodes in the simulator: there are no gaps.
+impl Trace {
+    /// Maps node numbers to the simulator's, which have no gaps.
     fn numbers(&self) -> BTreeMap<u32, u32> {
         let nodes: BTreeSet<u32> = self.nodes.iter().map(|node| node.node).collect();
         nodes.into_iter().zip(1..).collect()
@@ -183,16 +147,16 @@ impl Told {
         self.nodes.iter().filter_map(|node| Some((node.node, node.receipt.as_ref()?))).collect()
     }
 
-    /// The same network, and how its links did.
+    /// The traced graph, with the observed delays and loss.
     fn experiment(&self) -> (Graph, Experiment) {
         let numbers = self.numbers();
         let mut graph = Graph::default();
-        let places: Vec<_> = numbers.values().map(|number| graph.add_node(*number)).collect();
+        let indices: Vec<_> = numbers.values().map(|number| graph.add_node(*number)).collect();
         let mut linked = BTreeSet::new();
         for link in self.links.iter().filter(|link| link.state != "down") {
             if let [Some(u), Some(v)] = link.nodes.map(|node| numbers.get(&node)) {
                 linked.insert((*u.min(v), *u.max(v)));
-                graph.add_edge(places[*u as usize - 1], places[*v as usize - 1], ());
+                graph.add_edge(indices[*u as usize - 1], indices[*v as usize - 1], ());
             }
         }
         let receipts = self.receipts();
@@ -207,7 +171,7 @@ impl Told {
         let sum = |of: fn(&Receipt) -> u64| receipts.values().map(|one| of(one)).sum::<u64>();
         let sent = sum(|one| one.copies_sent + one.repairs_sent);
         let lost = sent.saturating_sub(sum(|one| one.copies_received));
-        let traits = |latency| LinkTraits { latency: Some(latency), ..LinkTraits::default() };
+        let properties = |latency| LinkTraits { latency: Some(latency), ..LinkTraits::default() };
         let mut times: Vec<Duration> = hops.iter().map(|(_, took)| *took).collect();
         times.sort_unstable();
         let experiment = Experiment {
@@ -218,20 +182,20 @@ impl Told {
                 repair: self.repair.unwrap_or(true),
                 partners: match hops.iter().all(|(link, _)| linked.contains(link)) {
                     true => PartnerChoice::Neighbours,
-                    // Copies went where no link is.
+                    // Some copies did not follow a link.
                     false => PartnerChoice::Everybody,
                 },
                 ..Spreading::default()
             },
             hop_times: [times].into(),
-            links: hops.iter().map(|(link, took)| (*link, traits(*took))).collect(),
+            links: hops.iter().map(|(link, took)| (*link, properties(*took))).collect(),
             effect: Effect { loss: lost as f64 / sent.max(1) as f64, ..Effect::default() },
             ..Experiment::default()
         };
         (graph, experiment)
     }
 
-    /// The figures of the message as it really spread.
+    /// The metrics of the real message.
     fn measured(&self, spreading: &Spreading) -> Measured {
         let receipts = self.receipts();
         let delivery = |receipt: &&&Receipt| Delivery {
@@ -239,9 +203,9 @@ impl Told {
             hops: receipt.hops,
         };
         let others = receipts.values().filter(|receipt| receipt.hops > 0);
-        // A node that died without the message does not miss it.
+        // A node that went down without the message does not count as unreached.
         let counts =
-            |node: &&ToldNode| node.has != "no" || ["up", "paused"].contains(&&*node.state);
+            |node: &&TracedNode| node.has != "no" || ["up", "paused"].contains(&&*node.state);
         let nodes = self.nodes.iter().filter(counts).count() as u64;
         let spread = Spread::new(1, nodes, others.map(|one| delivery(&one)).collect());
         let message = Message {
@@ -260,15 +224,5 @@ impl Told {
         let nodes = self.nodes.len() as u32;
         let account = Account { nodes, spread, messages: vec![message], counters, load: 0 };
         Measured::of(account, spreading)
-    }
-}
-
-/// Both curves on one page.
-fn page(headline: &str, real: &Measured, runs: &[Measured]) -> Report {
-    let groups = [("measured", vec![real]), ("simulated", runs.iter().collect())];
-    let chart = curves(groups.map(|(name, runs)| (name.to_owned(), runs)).into());
-    Report {
-        title: "Measured and simulated".into(),
-        parts: vec![Part::Text(headline.into()), Part::Chart(chart)],
     }
 }

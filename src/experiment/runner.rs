@@ -1,99 +1,141 @@
-//! Many runs of one case or several, on all cores.
+//! Executes many runs: simulated ones in parallel, and those on processes one at a time.
 //!
-//! Each run follows from its case and its seed alone. Sorted by their numbers, they are the same on any number of cores.
+//! A simulated run depends only on its case and seed, so the results do not depend on the number
+//! of cores.
 
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::thread;
 use std::time::Duration;
 
 use crossbeam_channel::{RecvTimeoutError, Sender, unbounded};
+use gossip_node::runtime::clock;
 
-use super::case::{Case, Planned, Run, WHOLE, World};
-use super::conditions::memory_left;
-use super::processes;
-use crate::cli::interrupt::Interrupt;
-use crate::cli::progress::Progress;
-use crate::cli::{Error, output};
+use super::case::{Backend, Case, PlannedRun, Run};
+use super::error::Error;
+use super::observer::Observer;
+use super::{memory, processes, simulator};
 
-/// How often the progress is drawn anew.
-const LOOK_INTERVAL: Duration = Duration::from_millis(100);
-/// Tells each remarkable thing about the topologies of these cases once.
-pub(crate) fn tell_notes(cases: &[Case]) {
-    let mut notes: Vec<&String> = cases.iter().flat_map(|case| &case.chosen.notes).collect();
-    notes.sort_unstable();
-    notes.dedup();
-    notes.into_iter().for_each(|note| output::note(note));
+/// How often progress is reported.
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
+/// How long [`Runner::estimate`] keeps starting trial runs on each backend.
+const TRIAL_TIME: Duration = Duration::from_secs(3);
+/// The approximate number of trial runs on each backend.
+const TRIAL_RUNS: usize = 16;
+
+/// Executes runs on their backends.
+#[derive(Clone, Copy)]
+pub(crate) struct Runner<'a> {
+    pub(crate) observer: &'a dyn Observer,
+    /// On processes, node N listens on this port plus N. `None` searches for free ports.
+    pub(crate) ports_origin: Option<u16>,
 }
 
-/// Does these runs, each in its world. Simulated ones come first, on all cores. Node N of a network of processes owns port
-/// origin + N; where no origin is given, free ones are looked for.
-pub(crate) fn run_all(
-    cases: &[Case],
-    runs: &[Planned],
-    (interrupt, ports_origin): (&Interrupt, Option<u16>),
-    mut take: impl FnMut(Run) -> Result<(), Error>,
-) -> Result<(), Error> {
-    let is_simulated = |run: &Planned| cases[run.case].world == World::Simulated;
-    let (simulated, real): (Vec<Planned>, Vec<Planned>) =
-        runs.iter().partition(|run| is_simulated(run));
-    on_all_cores(cases, &simulated, interrupt, &mut take)?;
-    processes::run_each(cases, &real, (interrupt, ports_origin), &mut take)
-}
+impl Runner<'_> {
+    /// Executes `runs` and returns them sorted by number. Cancellation is not an error: the runs
+    /// that completed are returned.
+    pub(crate) fn collect(self, cases: &[Case], runs: &[PlannedRun]) -> Result<Vec<Run>, Error> {
+        let mut completed = Vec::new();
+        self.for_each(cases, runs, |run| {
+            completed.push(run);
+            Ok(())
+        })?;
+        completed.sort_by_key(|run| run.planned.number);
+        Ok(completed)
+    }
 
-/// Simulates as many runs at a time as there are cores, and memory. Hands each on as it is done; ends early, without an error, if
-/// it is interrupted.
-pub(crate) fn on_all_cores(
-    cases: &[Case],
-    runs: &[Planned],
-    interrupt: &Interrupt,
-    mut take: impl FnMut(Run) -> Result<(), Error>,
-) -> Result<(), Error> {
-    let cores = thread::available_parallelism().map_or(1, usize::from);
-    let needed = cases.iter().map(Case::memory_needed).max().unwrap_or(0).max(1);
-    let fitting = usize::try_from(memory_left() / needed).unwrap_or(usize::MAX);
-    let workers = cores.min(fitting).min(runs.len()).max(1);
-    let (next, done) = (AtomicUsize::new(0), AtomicU64::new(0));
-    let (tell, told) = unbounded();
-    let work = |tell: Sender<Result<Run, Error>>| {
-        while !interrupt.seen() {
-            let at = next.fetch_add(1, Ordering::Relaxed);
-            let Some(planned) = runs.get(at) else { return };
-            let mut before = 0;
-            let show = |now: u64| {
-                // Nodes that die take their messages along.
-                done.fetch_add(now.saturating_sub(before), Ordering::Relaxed);
-                before = now.max(before);
-            };
-            let run = cases[planned.case].simulate(*planned, interrupt, show);
-            let Some(run) = run.transpose() else { return };
-            if run.is_err() {
-                next.store(runs.len(), Ordering::Relaxed);
-            }
-            // Nobody listens any more after another one failed.
-            let _ = tell.send(run);
-        }
-    };
-    thread::scope(|scope| {
-        for _ in 0..workers {
-            let tell = tell.clone();
-            let worker = thread::Builder::new().name("simulation".into());
-            let worker = worker.spawn_scoped(scope, || work(tell));
-            worker.map_err(|error| Error::no_thread("cannot simulate several runs", &error))?;
-        }
-        drop(tell);
-        let mut progress = Progress::of_work("simulating");
-        loop {
-            match told.recv_timeout(LOOK_INTERVAL) {
-                Ok(run) => {
-                    if let Err(error) = run.and_then(&mut take) {
-                        next.store(runs.len(), Ordering::Relaxed);
-                        return Err(error);
-                    }
+    /// Executes `runs`, the simulated ones first, and passes each to `on_run` as it completes.
+    /// Stops at the first error, or without one when cancelled.
+    pub(super) fn for_each(
+        self,
+        cases: &[Case],
+        runs: &[PlannedRun],
+        mut on_run: impl FnMut(Run) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        let (simulated, real): (Vec<PlannedRun>, Vec<PlannedRun>) =
+            runs.iter().partition(|run| cases[run.case].backend == Backend::Simulator);
+        self.simulate(cases, &simulated, &mut on_run)?;
+        processes::run_each(cases, &real, self.observer, self.ports_origin, &mut on_run)
+    }
+
+    /// Estimates how long `runs` take, by timing an evenly spaced sample of them.
+    pub(crate) fn estimate(self, cases: &[Case], runs: &[PlannedRun]) -> Result<Duration, Error> {
+        let mut total = Duration::ZERO;
+        for (backend, parallelism) in [(Backend::Simulator, cores()), (Backend::Processes, 1)] {
+            let runs: Vec<&PlannedRun> =
+                runs.iter().filter(|run| cases[run.case].backend == backend).collect();
+            let began = clock::now().monotonic;
+            let elapsed = || clock::now().monotonic.since(began);
+            let mut trials = 0;
+            for run in runs.iter().step_by((runs.len() / TRIAL_RUNS).max(1)) {
+                self.for_each(cases, &[**run], |_| Ok(()))?;
+                trials += 1;
+                if elapsed() > TRIAL_TIME || self.observer.is_cancelled() {
+                    break;
                 }
-                Err(RecvTimeoutError::Disconnected) => return Ok(()),
-                Err(RecvTimeoutError::Timeout) => {}
             }
-            progress.show(done.load(Ordering::Relaxed), runs.len() as u64 * WHOLE);
+            let scale = runs.len() as f64 / f64::from(trials.max(1)) / parallelism as f64;
+            total += elapsed().mul_f64(scale);
         }
-    })
+        Ok(total)
+    }
+
+    /// Simulates as many runs at a time as cores and memory allow.
+    fn simulate(
+        self,
+        cases: &[Case],
+        runs: &[PlannedRun],
+        mut on_run: impl FnMut(Run) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        let needed = cases.iter().map(|case| memory::needed_bytes(&case.scenario, &case.topology));
+        let fitting = memory::available_bytes() / needed.max().unwrap_or(0).max(1);
+        let fitting = usize::try_from(fitting).unwrap_or(usize::MAX);
+        let workers = cores().min(fitting).min(runs.len()).max(1);
+        let (next, done) = (AtomicUsize::new(0), AtomicU64::new(0));
+        let (sender, results) = unbounded();
+        let work = |sender: Sender<Result<Run, Error>>| {
+            while !self.observer.is_cancelled() {
+                let Some(planned) = runs.get(next.fetch_add(1, Ordering::Relaxed)) else { return };
+                let mut reported = 0;
+                let on_progress = |now: u64| {
+                    // A run's progress can fall: nodes that crash lose their messages.
+                    done.fetch_add(now.saturating_sub(reported), Ordering::Relaxed);
+                    reported = now.max(reported);
+                };
+                let run =
+                    simulator::run(&cases[planned.case], *planned, self.observer, on_progress);
+                let Some(run) = run.transpose() else { return };
+                if run.is_err() {
+                    next.store(runs.len(), Ordering::Relaxed);
+                }
+                // Results are ignored once another run has failed.
+                let _ = sender.send(run);
+            }
+        };
+        thread::scope(|scope| {
+            for _ in 0..workers {
+                let sender = sender.clone();
+                let worker = thread::Builder::new().name("simulation".into());
+                worker.spawn_scoped(scope, || work(sender)).map_err(Error::Thread)?;
+            }
+            drop(sender);
+            let mut progress = self.observer.on_start(Backend::Simulator);
+            loop {
+                match results.recv_timeout(PROGRESS_INTERVAL) {
+                    Ok(run) => {
+                        if let Err(error) = run.and_then(&mut on_run) {
+                            next.store(runs.len(), Ordering::Relaxed);
+                            return Err(error);
+                        }
+                    }
+                    Err(RecvTimeoutError::Disconnected) => return Ok(()),
+                    Err(RecvTimeoutError::Timeout) => {}
+                }
+                progress(done.load(Ordering::Relaxed), runs.len() as u64 * simulator::PROGRESS_MAX);
+            }
+        })
+    }
+}
+
+fn cores() -> usize {
+    thread::available_parallelism().map_or(1, usize::from)
 }

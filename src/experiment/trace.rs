@@ -1,4 +1,4 @@
-//! How messages spread through a simulated network, told as real nodes tell it: the same pictures are drawn of both.
+//! Traces of simulated messages, in the form that real nodes produce, so that both are drawn alike.
 
 use std::time::Duration;
 
@@ -7,9 +7,9 @@ use gossip_sim::analysis::spread::{Faults, NodeState, Past, Period, Said, Trace}
 use gossip_sim::simulator::experiment::{Chosen, Incident, Outcome};
 use gossip_sim::simulator::{Life, Simulation};
 
-use crate::cli::study::processes::others;
+use super::topology::complement;
 
-/// The trace of each message that a node holds, or held when it died.
+/// The trace of each message that some node holds, or held when it crashed.
 pub(crate) fn traces(
     simulation: &Simulation,
     spreading: Spreading,
@@ -19,16 +19,16 @@ pub(crate) fn traces(
     let is_change = |(_, incident): &(_, Incident)| matches!(incident, Incident::SetStrategy(_));
     let changes = outcome.incidents.iter().any(is_change);
     let trace = |id: MessageId| {
-        let said = (1..=simulation.nodes()).map(|node| said(simulation, node, id)).collect();
-        let trace = Trace::of("simulated", id, said, &faults);
+        let reports = (1..=simulation.nodes()).map(|node| report(simulation, node, id)).collect();
+        let trace = Trace::of("simulated", id, reports, &faults);
         let trace = trace?.spread_by(Some(spreading));
         Some(if changes { trace.spread_in_several_ways() } else { trace })
     };
     outcome.messages.iter().filter_map(|course| trace(course.id)).collect()
 }
 
-/// The answer of a node about its links and a message. A dead one answers as it was when it died.
-fn said(simulation: &Simulation, node: u32, id: MessageId) -> Said {
+/// What a node would report on its links and a message. A crashed node reports its last state.
+fn report(simulation: &Simulation, node: u32, id: MessageId) -> Said {
     let state = match simulation.life(node) {
         Life::Up => NodeState::Up,
         Life::Paused => NodeState::Paused,
@@ -44,7 +44,7 @@ fn said(simulation: &Simulation, node: u32, id: MessageId) -> Said {
     }
 }
 
-/// The troubles of the network, with their times.
+/// The history of the network's faults.
 fn faults(simulation: &Simulation, outcome: &Outcome) -> Faults {
     let mut past = Past::default();
     let added = |(_, incident): &(_, Incident)| {
@@ -75,11 +75,11 @@ fn faults(simulation: &Simulation, outcome: &Outcome) -> Faults {
                 last += added;
             }
             Incident::Partition(Chosen::Nodes(nodes)) => {
-                let groups = vec![nodes.clone(), others(nodes, simulation.nodes())];
+                let groups = vec![nodes.clone(), complement(nodes, simulation.nodes())];
                 past.faults.push((lasts, Faults { partitions: vec![groups], ..Faults::default() }));
             }
             Incident::Heal => past.faults.iter_mut().for_each(|(period, _)| end(period, now)),
-            // Links that lose some datagrams are drawn like others.
+            // Lossy links are drawn like healthy ones.
             Incident::Partition(Chosen::Share(_))
             | Incident::Links { .. }
             | Incident::Rewire(_)

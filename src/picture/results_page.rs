@@ -1,6 +1,4 @@
-//! A page with tables and charts, for what was found out in many runs: everything in it, no network and no script needed.
-//!
-//! It knows nothing of what it shows: texts, tables and [`Chart`]s in their order.
+//! A self-contained HTML page of text, tables and [`Chart`]s. It needs no network and no scripts.
 
 use super::dot::html_escaped;
 use super::page::filled;
@@ -12,32 +10,32 @@ pub use chart::{Axis, Chart, Line, Mark};
 const DOCUMENT: &str = include_str!("results_page/results.html");
 const STYLE: &str = include_str!("results_page/results.css");
 
-/// A page.
+/// A results page.
 #[derive(Clone, Debug, Default)]
 pub struct Report {
-    /// Its title.
+    /// The page's title.
     pub title: String,
-    /// All below it.
+    /// The content, in order.
     pub parts: Vec<Part>,
 }
 
-/// A part of a page.
+/// One block of a page.
 #[derive(Clone, Debug)]
 pub enum Part {
-    /// The heading of those that follow.
+    /// A section heading.
     Heading(String),
     /// A paragraph.
     Text(String),
-    /// Rows below headings.
+    /// A table.
     Table(Table),
-    /// Lines over an axis.
+    /// A line chart.
     Chart(Chart),
 }
 
-/// Rows below headings. The first column names the rows.
+/// A table whose first column holds the row headers.
 #[derive(Clone, Debug, Default)]
 pub struct Table {
-    /// A heading for each column.
+    /// One heading per column.
     pub headings: Vec<String>,
     /// The rows.
     pub rows: Vec<Vec<Cell>>,
@@ -46,9 +44,9 @@ pub struct Table {
 /// A cell of a table.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Cell {
-    /// Its text.
+    /// The main text.
     pub text: String,
-    /// How sure that is, or something else of less weight.
+    /// Secondary text in smaller type, such as a confidence interval.
     pub aside: String,
 }
 
@@ -59,19 +57,19 @@ impl From<String> for Cell {
 }
 
 impl Report {
-    /// The page as HTML.
+    /// Renders the page. All text is escaped.
     #[must_use]
     pub fn html(&self) -> String {
         let parts: String = self.parts.iter().map(Part::html).collect();
         let style = format!("{STYLE}{}", chart::style());
         let title = html_escaped(&self.title);
-        let places = [
+        let placeholders = [
             ("{{title}}", title.as_str()),
             ("{{style}}", &style),
             ("{{title}}", &title),
             ("{{parts}}", &parts),
         ];
-        filled(DOCUMENT, &places)
+        filled(DOCUMENT, &placeholders)
     }
 }
 
@@ -116,7 +114,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_it_shows_cannot_break_out_of_its_place() {
+    fn all_text_is_escaped() {
         let hostile = "</title><script>alert(1)</script>{{parts}}";
         let table = Table {
             headings: vec![hostile.into()],

@@ -10,7 +10,7 @@ use gossip_protocol::{AggregationId, NodeId, Origin};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-/// Runs a command line whose last word has blanks in it.
+/// Runs a command line with `--value-from command`.
 fn with_values(lab: &Lab, line: &str, command: &str) -> harness::Run {
     lab.run_words(line.split(' ').chain(["--value-from", command]))
 }
@@ -24,20 +24,20 @@ fn eight_nodes_count_themselves_and_agree_on_figures_over_their_values() {
 
     assert_eq!(lab.ok("set-value 3 -17.5"), "node 3 has the value -17.5\n");
     assert_eq!(lab.json("set-value 4 9.5")["value"], 9.5);
-    let said = lab.json("aggregate-network average");
-    assert!((said["answer"].as_f64().unwrap() + 1.0).abs() < 1e-4, "{said}");
-    assert_eq!((&said["exact"], &said["silent"]), (&json!(-1.0), &json!([])));
+    let json = lab.json("aggregate-network average");
+    assert!((json["answer"].as_f64().unwrap() + 1.0).abs() < 1e-4, "{json}");
+    assert_eq!((&json["exact"], &json["silent"]), (&json!(-1.0), &json!([])));
     assert_eq!(lab.json("aggregate-network min")["answer"], -17.5);
 
-    let said =
+    let json =
         with_values(&lab, "aggregate-network sum --mixing push-sum --json", "echo $GOSSIP_NODE");
-    let said: Value = serde_json::from_str(&said.ok("values from a command")).unwrap();
-    assert!((said["answer"].as_f64().unwrap() - 36.0).abs() < 1e-2, "{said}");
+    let json: Value = serde_json::from_str(&json.ok("values from a command")).unwrap();
+    assert!((json["answer"].as_f64().unwrap() - 36.0).abs() < 1e-2, "{json}");
     assert_eq!(lab.json("show-network")["nodes"][7]["status"]["value"], 8.0);
 }
 
-/// Begins a command, and waits until the last node takes part in its aggregation, the first of node 1.
-fn begun(lab: &Lab, line: &str) -> Child {
+/// Starts a command, and waits until node 8 has joined node 1's first aggregation.
+fn start_aggregation(lab: &Lab, line: &str) -> Child {
     let child = lab.command(line).spawn().unwrap();
     let starter = Origin { node: NodeId(1), incarnation: 1 };
     let ask = Request::Aggregation { id: AggregationId { starter, number: 1 }, end: false };
@@ -49,11 +49,11 @@ fn begun(lab: &Lab, line: &str) -> Child {
 }
 
 #[test]
-fn what_is_missing_after_a_death_is_told() {
+fn mass_lost_in_a_crash_is_reported() {
     let lab = Lab::new();
     lab.start("full -n 8");
     lab.ok("set-value 1 8");
-    let child = begun(&lab, "aggregate-network average --round 100ms");
+    let child = start_aggregation(&lab, "aggregate-network average --round 100ms");
     lab.ok("kill-node 8");
     let text = finish(child).ok("seven nodes go on");
     let lines: Vec<&str> = text.lines().collect();
@@ -62,16 +62,16 @@ fn what_is_missing_after_a_death_is_told() {
         "{text}"
     );
     assert!(
-        lines[3].starts_with("missing with node 8: ") && lines[3].ends_with(" of 8 in weights"),
+        lines[3].starts_with("lost with node 8: ") && lines[3].ends_with(" of 8 in weights"),
         "{text}"
     );
 }
 
 #[test]
-fn ctrl_c_ends_it_and_shows_what_there_is() {
+fn ctrl_c_prints_partial_results() {
     let lab = Lab::new();
     lab.start("full -n 8");
-    let child = begun(&lab, "aggregate-network count --round 1s");
+    let child = start_aggregation(&lab, "aggregate-network count --round 1s");
     signal(i32::try_from(child.id()).unwrap(), Signal::INT);
     let run = finish(child);
     assert!(run.code == Some(1) && run.stdout.starts_with("count between "), "{run:?}");
@@ -83,23 +83,20 @@ fn errors_say_what_why_and_what_next() {
     let lab = Lab::new();
     lab.start("circular -n 4 --limit aggregations-max=1");
     let failed = with_values(&lab, "aggregate-network sum", "exit 3").fails("a command that fails");
-    assert!(
-        failed.contains("node 1 has no value") && failed.contains("exit status: 3"),
-        "{failed}"
-    );
+    assert!(failed.contains("value for node 1") && failed.contains("exit status: 3"), "{failed}");
     let failed = with_values(&lab, "aggregate-network sum", "echo pear").fails("no number");
-    assert!(failed.contains("printed \"pear\": a value is a number"), "{failed}");
+    assert!(failed.contains("printed \"pear\": expected a number"), "{failed}");
     lab.ok("aggregate-network count");
     let failed = lab.fails("aggregate-network count");
-    assert!(failed.contains("starts no further aggregation"), "{failed}");
+    assert!(failed.contains("aggregations-max"), "{failed}");
 
     let run = lab.run("aggregate-network sum --simulated line -n 50 --rounds 5");
     assert!(run.code == Some(1) && run.stdout.starts_with("sum between "), "{run:?}");
     assert!(run.stderr.contains("the nodes do not agree\n  why:  after 5 rounds "), "{run:?}");
     let apart = "aggregate-network count --simulated line -n 50 --partition 26-50 --rounds 9";
     let run = lab.run(apart);
-    assert!(run.stdout.contains("\nnot heard of by 25 nodes\n"), "{run:?}");
-    assert!(run.stderr.contains("  why:  25 nodes did not hear of it\n"), "{run:?}");
+    assert!(run.stdout.contains("\nnever reached 25 nodes\n"), "{run:?}");
+    assert!(run.stderr.contains("  why:  the aggregation never reached 25 nodes\n"), "{run:?}");
     for line in [
         "set-value 1 pear",
         "set-value 1 1e101",

@@ -1,4 +1,4 @@
-//! `compare-strategies`, `run-experiment` and `merge-results` as people use them.
+//! `compare-strategies`, `run-experiment` and `merge-results`.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -21,22 +21,22 @@ fn write(lab: &Lab, name: &str, text: &str) {
     fs::write(lab.directory().join(name), text).unwrap();
 }
 
-/// All files that follow from the runs.
+/// The files derived from the runs.
 fn results(lab: &Lab, folder: &str) -> Vec<String> {
     let read = |name| fs::read_to_string(lab.directory().join(folder).join(name)).unwrap();
     ["runs.csv", "messages.csv", "results.json", "report.md", "report.html"].map(read).to_vec()
 }
 
 #[test]
-fn strategies_meet_the_same_and_are_told_in_one_table() {
+fn strategies_share_their_conditions_and_one_table() {
     let lab = Lab::new();
     let line = "compare-strategies random 4 -n 60 --runs 4 --seed 9 --csv all.csv --html all.html";
-    let said = lab.json(line);
-    let cases = said["cases"].as_array().unwrap();
+    let json = lab.json(line);
+    let cases = json["cases"].as_array().unwrap();
     let names: Vec<&str> =
         cases.iter().map(|case| case["values"]["strategy"].as_str().unwrap()).collect();
     assert_eq!(names, ["flood", "push", "mongering", "push-pull", "tree", "mesh"]);
-    assert!(cases.iter().all(|case| case["figures"]["coverage"]["mean"] == 1.0), "{said}");
+    assert!(cases.iter().all(|case| case["figures"]["coverage"]["mean"] == 1.0), "{json}");
     let flood = &cases[0]["figures"]["copies_per_node"];
     assert_eq!((&flood["mean"], &flood["theory"]), (&4.0.into(), &4.0.into()));
     // Each run of the flood is the one that `simulate` does from that seed.
@@ -55,7 +55,7 @@ fn strategies_meet_the_same_and_are_told_in_one_table() {
 }
 
 #[test]
-fn parts_put_together_are_the_whole() {
+fn merged_shards_equal_the_whole_experiment() {
     let lab = Lab::new();
     write(&lab, "links.toml", LINKS);
     lab.ok("run-experiment links.toml --out whole");
@@ -64,7 +64,7 @@ fn parts_put_together_are_the_whole() {
     }
     lab.ok("merge-results part-1 part-2 part-3 --out merged");
     assert_eq!(results(&lab, "merged"), results(&lab, "whole"));
-    // The folder is complete: from the copy in it, all can be done again.
+    // The folder's copy of the file reproduces the results.
     lab.ok("run-experiment whole/experiment.toml --out again");
     assert_eq!(results(&lab, "again")[0], results(&lab, "whole")[0]);
     let error = lab.run("merge-results part-1 part-3 --out some");
@@ -78,16 +78,16 @@ fn parts_put_together_are_the_whole() {
     fs::create_dir(lab.directory().join("photos")).unwrap();
     write(&lab, "photos/cat.png", "");
     let error = lab.fails("run-experiment links.toml --out photos");
-    assert!(error.contains("it holds other things"), "{error}");
+    assert!(error.contains("not empty"), "{error}");
 }
 
 #[test]
-fn a_run_that_was_killed_goes_on_where_it_ended() {
+fn a_killed_experiment_resumes() {
     let lab = Lab::new();
     write(&lab, "links.toml", LINKS);
     lab.ok("run-experiment links.toml --out whole");
     let whole = results(&lab, "whole");
-    // As a kill or a full disk leaves it: some runs, the last row cut short, and messages of a run without its row.
+    // What a kill or a full disk leaves: a truncated last row, and messages without their run.
     let folder = lab.directory().join("killed");
     fs::create_dir(&folder).unwrap();
     fs::copy(lab.directory().join("whole/experiment.toml"), folder.join("experiment.toml"))
@@ -98,7 +98,7 @@ fn a_run_that_was_killed_goes_on_where_it_ended() {
     let messages: Vec<&str> = whole[1].lines().collect();
     fs::write(folder.join("messages.csv"), messages[..11].join("\n") + "\n").unwrap();
     let run = lab.run("run-experiment links.toml --out killed");
-    assert!(run.stderr.contains("killed holds 7 runs already"), "{run:?}");
+    assert!(run.stderr.contains("killed already holds 7 runs"), "{run:?}");
     assert_eq!(results(&lab, "killed"), whole);
 }
 
@@ -120,25 +120,31 @@ fn an_expectation_decides_the_exit_code() {
 }
 
 #[test]
-fn a_wrong_file_is_refused_with_the_line_and_what_would_be_right() {
+fn an_invalid_file_is_rejected_with_its_line_and_key() {
     let lab = Lab::new();
     for (text, parts) in [
-        ("loss = 0.1\nlos = 0.2\n", &["line 2", "no key \"los\"", " loss, "][..]),
-        ("\nloss = [\"0%\", \"120%\"]\n", &["line 2", "a share is at most 100%"]),
+        ("loss = 0.1\nlos = 0.2\n", &["line 2", "unknown key 'los'", " loss, "][..]),
+        (
+            "\nloss = [\"0%\", \"120%\"]\n",
+            &["line 2", "wrong.toml", "'120%' for loss", "at most 100%"],
+        ),
         ("loss = [\n", &["line "]),
         ("loss = []\n", &["line 1", "empty list"]),
-        ("strategy = \"swim\"\n", &["line 1", "no strategy called"]),
+        ("strategy = \"swim\"\n", &["line 1", "'swim' for strategy"]),
         ("topology = \"random 3\"\nnum-nodes = 3\n", &["degree 3"]),
         ("repair = true\n", &["line 1"]),
         ("world = \"moon\"\n", &["line 1", "simulated"]),
         ("[events]\nkill = \"10%\"\n", &["line 1", "at = \"2s\""]),
-        ("[[events]]\nat = \"1s\"\nkil = \"10%\"\n", &["line 3", "no key \"kil\""]),
-        ("[[expect]]\nfigure = \"speed\"\nis = 1\n", &["no figure \"speed\"", "coverage"]),
-        ("[[expect]]\nfigure = \"coverage\"\n", &["says nothing"]),
+        ("[[events]]\nat = \"1s\"\nkil = \"10%\"\n", &["line 3", "unknown key 'kil'"]),
+        (
+            "[[expect]]\nfigure = \"speed\"\nis = 1\n",
+            &["line 1", "unknown figure 'speed'", "coverage"],
+        ),
+        ("[[expect]]\nfigure = \"coverage\"\n", &["needs at-least, at-most or is"]),
         ("[[expect]]\nfigure = \"coverage\"\nmost = 1\n", &["line 3", "at-most"]),
         (
             "[[expect]]\nfigure = \"coverage\"\nis = 1\nwhere = { loss = 1 }\n",
-            &["has no list of values"],
+            &["'loss'", "list of values"],
         ),
         (
             "world = \"both\"\nhop-times = \"measured\"\nstrategy = \"push-pull\"\n",
@@ -174,18 +180,18 @@ at = "500ms"
 kill = ["5%", "8,14"]
 "#;
     write(&lab, "events.toml", text);
-    let said = lab.json("run-experiment events.toml");
-    let cases = said["cases"].as_array().unwrap();
+    let json = lab.json("run-experiment events.toml");
+    let cases = json["cases"].as_array().unwrap();
     let values: BTreeSet<String> = cases.iter().map(|case| case["values"].to_string()).collect();
-    assert_eq!(values.len(), 4, "{said}");
-    // Cut in two places, the ring leaves out what lies between, unless it closes ranks.
+    assert_eq!(values.len(), 4, "{json}");
+    // Two crashes cut the ring, and a fixed overlay does not heal it.
     let coverage = &cases[1]["figures"]["coverage"]["mean"];
-    assert!(coverage.as_f64().unwrap() < 1.0, "{said}");
-    let said = lab.json("run-experiment events.toml --check");
-    assert_eq!((&said["case_count"], &said["run_count"]), (&4.into(), &4.into()));
+    assert!(coverage.as_f64().unwrap() < 1.0, "{json}");
+    let json = lab.json("run-experiment events.toml --check");
+    assert_eq!((&json["case_count"], &json["run_count"]), (&4.into(), &4.into()));
 }
 
-/// Both worlds have the same copies, coverage and depth of a flood on the same graph.
+/// A flood on the same graph has the same copies, coverage and depth on both backends.
 #[test]
 fn the_same_runs_on_processes() {
     let lab = Lab::new();
@@ -193,8 +199,8 @@ fn the_same_runs_on_processes() {
     let text = "topology = \"circular\"\nnum-nodes = 8\nmessages = 2\ninterval = \"20ms\"\nseeds = 2\n\
                 world = \"both\"\nhop-times = \"measured\"\n";
     write(&lab, "worlds.toml", text);
-    let said = lab.json(&format!("run-experiment worlds.toml --ports-origin {ports}"));
-    let cases = said["cases"].as_array().unwrap();
+    let json = lab.json(&format!("run-experiment worlds.toml --ports-origin {ports}"));
+    let cases = json["cases"].as_array().unwrap();
     for case in cases {
         let mean = |name: &str| case["figures"][name]["mean"].as_f64().unwrap();
         assert_eq!((mean("coverage"), mean("copies")), (1.0, 32.0), "{case}");
@@ -222,7 +228,7 @@ fn nodes_that_are_added_get_earlier_and_later_messages_in_both_worlds() {
 }
 
 #[test]
-fn ctrl_c_stops_the_processes_and_shows_what_there_is() {
+fn ctrl_c_stops_the_processes_and_prints_partial_results() {
     let lab = Lab::new();
     let ports = lab.ports_origin();
     let line = format!(
@@ -241,14 +247,14 @@ fn ctrl_c_stops_the_processes_and_shows_what_there_is() {
     wait_for("the first nodes to leave no zombies", || first.iter().all(is_gone));
     signal(pid, Signal::INT);
     let run = finish(child);
-    assert!(run.code == Some(1) && run.stderr.contains("of 1000 runs were done"), "{run:?}");
+    assert!(run.code == Some(1) && run.stderr.contains("of 1000 runs"), "{run:?}");
     assert!(run.stdout.contains("strategy"), "{run:?}");
     assert!(run.stdout.contains("on 8 nodes (processes)"), "{run:?}");
     lab.until_empty();
 }
 
 #[test]
-fn published_numbers_are_what_a_few_runs_find() {
+fn the_bundled_experiments_meet_their_expectations() {
     let lab = Lab::new();
     let experiments = Path::new(env!("CARGO_MANIFEST_DIR")).join("experiments");
     let files: Vec<_> =
@@ -268,16 +274,16 @@ fn a_message_that_real_nodes_spread_is_replayed() {
     lab.until_messages(7, 1);
     fs::write(lab.directory().join("told.json"), lab.ok("trace-message last --json")).unwrap();
     lab.ok("stop-network");
-    let said = lab.json("simulate --replay told.json --seed 1 --html both.html");
-    assert_eq!(said["id"], id.trim());
+    let json = lab.json("simulate --replay told.json --seed 1 --html both.html");
+    assert_eq!(json["id"], id.trim());
     for (name, value) in [("coverage", 1.0), ("copies", 16.0)] {
-        let figure = &said["figures"][name];
+        let figure = &json["figures"][name];
         assert_eq!(
             (&figure["measured"], &figure["simulated"]["mean"]),
             (&value.into(), &value.into())
         );
     }
-    assert!(said["figures"]["time_to_100_us"]["simulated"]["mean"].as_f64() > Some(0.0), "{said}");
+    assert!(json["figures"]["time_to_100_us"]["simulated"]["mean"].as_f64() > Some(0.0), "{json}");
     let page = fs::read_to_string(lab.directory().join("both.html")).unwrap();
     assert!(page.contains(">measured</li>") && page.contains(">simulated</li>"));
     let error = lab.run("simulate --replay both.html").misuses("no trace");

@@ -1,4 +1,4 @@
-//! `simulate` as people use it: seeds, where messages start, when it ends, and what its exit code says.
+//! `simulate`: seeds, origins, stop conditions and exit codes.
 
 use std::fs;
 
@@ -7,64 +7,65 @@ use gossip_protocol::MAGIC;
 use rustix::process::Signal;
 use serde_json::Value;
 
-/// The runs of a command line, without what only says which seeds were given.
+/// The JSON of a command, without the seeds.
 fn measured(lab: &Lab, line: &str) -> Value {
-    let mut said = lab.json(line);
+    let mut json = lab.json(line);
     for name in ["seed", "graph_seed", "noise_seed"] {
-        said[name].take();
+        json[name].take();
     }
-    said
+    json
 }
 
 #[test]
-fn one_seed_gives_one_run_and_each_kind_of_chance_has_a_seed_of_its_own() {
+fn a_seed_reproduces_a_run_and_graph_and_noise_seeds_are_independent() {
     let lab = Lab::new();
     let line = "simulate random 4 -n 200 --messages 3 --loss 10% --jitter 2ms --seed 7";
-    let said = lab.json(line);
-    assert_eq!(said, lab.json(line));
-    assert_eq!(said["graph_seed"], 7, "as `start-network --seed 7` draws its links");
-    // Seeds that were drawn may be given.
-    let again = format!("{line} --graph-seed 7 --noise-seed {}", said["noise_seed"]);
-    assert_eq!(said, lab.json(&again));
-    let origins = |said: &Value| -> Vec<Value> {
-        said["spreads"].as_array().unwrap().iter().map(|one| one["origin"].clone()).collect()
+    let json = lab.json(line);
+    assert_eq!(json, lab.json(line));
+    assert_eq!(json["graph_seed"], 7, "as `start-network --seed 7` draws its links");
+    // Derived seeds can be passed explicitly.
+    let again = format!("{line} --graph-seed 7 --noise-seed {}", json["noise_seed"]);
+    assert_eq!(json, lab.json(&again));
+    let origins = |json: &Value| -> Vec<Value> {
+        json["spreads"].as_array().unwrap().iter().map(|one| one["origin"].clone()).collect()
     };
     for other in ["--graph-seed 8", "--noise-seed 8"] {
         let changed = measured(&lab, &format!("{line} {other}"));
-        assert_ne!(changed["latency_percentiles_us"], said["latency_percentiles_us"], "{other}");
-        assert_eq!(origins(&changed), origins(&said), "{other}");
+        assert_ne!(changed["latency_percentiles_us"], json["latency_percentiles_us"], "{other}");
+        assert_eq!(origins(&changed), origins(&json), "{other}");
     }
     let text = lab.ok(&format!("{line} --graph-seed 8"));
     assert!(text.contains(", seed 7, graph seed 8\n"), "{text}");
 }
 
 #[test]
-fn messages_start_where_they_are_told_to() {
+fn from_selects_the_origin() {
     let lab = Lab::new();
-    let said = lab.json("simulate circular -n 9 --messages 4 --from 5");
-    let spreads = said["spreads"].as_array().unwrap();
-    assert!(spreads.len() == 4 && spreads.iter().all(|one| one["origin"] == 5), "{said}");
+    let json = lab.json("simulate circular -n 9 --messages 4 --from 5");
+    let spreads = json["spreads"].as_array().unwrap();
+    assert!(spreads.len() == 4 && spreads.iter().all(|one| one["origin"] == 5), "{json}");
     let error = lab.run("simulate circular -n 9 --from 10").misuses("from nowhere");
-    assert!(error.contains("node 10") && error.contains("there are 9 nodes"), "{error}");
+    assert!(error.contains("node 10") && error.contains("has 9 nodes"), "{error}");
 }
 
 #[test]
-fn a_run_fails_where_a_promise_was_made_and_some_node_lacks_a_message() {
+fn partial_coverage_fails_only_with_repair_on() {
     let lab = Lab::new();
     let line = "simulate -n 50 --loss 100% --time-limit 200ms --seed 1";
     let run = lab.run(line);
     assert!(run.code == Some(1) && run.stdout.contains("coverage   "), "{run:?}");
-    for part in ["error: not every node has every message\n", " was at 1 of 50 nodes\n", "  next: "]
+    for part in
+        ["error: not every node has every message\n", " had reached 1 of 50 nodes\n", "  next: "]
     {
         assert!(run.stderr.contains(part), "{part}: {run:?}");
     }
-    // Nothing was promised here, so there is nothing to wait for either.
-    let said = lab.json(&format!("{line} --repair off"));
-    assert!(said["coverage"] == 0.02 && said["ended"] == "quiet", "{said}");
+    // Without repair, partial coverage is a valid result.
+    let json = lab.json(&format!("{line} --repair off"));
+    assert!(json["coverage"] == 0.02 && json["ended"] == "quiet", "{json}");
 }
 
 #[test]
-fn ctrl_c_ends_a_simulation_which_then_shows_what_there_is() {
+fn ctrl_c_prints_partial_results() {
     let lab = Lab::new();
     let child = lab.command("simulate -n 20000 --loss 100%").spawn().unwrap();
     let pid = child.id();
@@ -81,11 +82,11 @@ fn ctrl_c_ends_a_simulation_which_then_shows_what_there_is() {
 }
 
 #[test]
-fn several_seeds_are_run_as_each_by_itself_and_told_together() {
+fn several_seeds_match_single_runs_and_are_averaged() {
     let lab = Lab::new();
     let line = "simulate random 4 -n 100 --loss 10% --strategy push --repair off";
-    let said = lab.json(&format!("{line} --seed 3 --seeds 5"));
-    let runs = said["runs"].as_array().unwrap();
+    let json = lab.json(&format!("{line} --seed 3 --seeds 5"));
+    let runs = json["runs"].as_array().unwrap();
     assert_eq!(runs.len(), 5);
     for (run, seed) in runs.iter().zip(3..) {
         let alone = lab.json(&format!("{line} --seed {seed}"));
@@ -95,10 +96,13 @@ fn several_seeds_are_run_as_each_by_itself_and_told_together() {
         }
     }
     let coverages = runs.iter().map(|run| run["coverage"].as_f64().unwrap());
-    let told = &said["figures"]["coverage"];
+    let reported = &json["figures"]["coverage"];
     let mean = coverages.sum::<f64>() / 5.0;
-    assert!((told["mean"].as_f64().unwrap() - mean).abs() < 1e-12, "{told}");
-    assert!(told["margin_95"].as_f64().unwrap() > 0.0 && told["run_count"] == 5, "{told}");
+    assert!((reported["mean"].as_f64().unwrap() - mean).abs() < 1e-12, "{reported}");
+    assert!(
+        reported["margin_95"].as_f64().unwrap() > 0.0 && reported["run_count"] == 5,
+        "{reported}"
+    );
     let text = lab.ok(&format!("{line} --seed 3 --seeds 5"));
     assert!(text.contains(", seeds 3 to 7\n") && text.contains(" of 5 runs\n"), "{text}");
     let run = lab.run("simulate -n 20 --loss 100% --time-limit 100ms --seeds 2 --seed 8");
@@ -107,16 +111,16 @@ fn several_seeds_are_run_as_each_by_itself_and_told_together() {
 }
 
 #[test]
-fn things_happen_at_their_time() {
+fn faults_take_effect_at_their_time() {
     let lab = Lab::new();
-    // Cut in two while the second message is sent, which gets across once that is over.
+    // The second message is sent during the partition, and crosses after it heals.
     let line = "simulate circular -n 20 --from 1 --messages 3 --interval 1s --seed 1 \
                 --partition 11-20 --at 500ms --heal --at 1500ms --kill 2-6 --at 1900ms";
-    let said = lab.json(line);
-    let time = |at: usize| said["spreads"][at]["time_to_us"]["p100"].as_u64().unwrap();
-    assert!(time(0) < 100_000 && time(1) > 500_000, "{said}");
-    assert_eq!((&said["coverage"], &said["ended"]), (&1.0.into(), &"quiet".into()));
-    let incidents = said["incidents"].as_array().unwrap();
+    let json = lab.json(line);
+    let time = |at: usize| json["spreads"][at]["time_to_us"]["p100"].as_u64().unwrap();
+    assert!(time(0) < 100_000 && time(1) > 500_000, "{json}");
+    assert_eq!((&json["coverage"], &json["ended"]), (&1.0.into(), &"quiet".into()));
+    let incidents = json["incidents"].as_array().unwrap();
     let kinds: Vec<&Value> = incidents.iter().map(|incident| &incident["kind"]).collect();
     assert_eq!(kinds, ["partition", "heal", "kill"]);
     let killed = incidents[2]["ranges"].as_array().unwrap().iter();
@@ -128,37 +132,37 @@ fn things_happen_at_their_time() {
     lab.run("simulate -n 20 --kill 21").misuses("a node that there is not");
 }
 
-/// The page in a file, as data.
+/// The JSON embedded in a page.
 fn page_data(page: &str) -> Value {
     let (_, data) = page.split_once("<script id=\"data\" type=\"application/json\">").unwrap();
     serde_json::from_str(data.split_once("</script>").unwrap().0).unwrap()
 }
 
 #[test]
-fn the_page_tells_what_the_text_tells_also_of_nodes_that_died() {
+fn the_page_matches_the_json_when_nodes_crash() {
     let lab = Lab::new();
-    let said = lab.json(
+    let json = lab.json(
         "simulate random 4 -n 24 --seed 4 --from 1 --kill 5-6 --at 2ms --kill 7 --html page.html",
     );
     let page = std::fs::read_to_string(lab.directory().join("page.html")).unwrap();
     let figures = &page_data(&page)["messages"][0]["figures"];
-    assert_eq!((&said["coverage"], &figures["coverage"]["value"]), (&1.0.into(), &1.0.into()));
-    assert_eq!(figures["coverage"]["have"], said["spreads"][0]["reached"], "{said}");
-    for (of_page, told) in [("copies", "copies"), ("bytes", "bytes")] {
-        assert_eq!(figures[of_page]["value"], said[told], "{of_page}");
+    assert_eq!((&json["coverage"], &figures["coverage"]["value"]), (&1.0.into(), &1.0.into()));
+    assert_eq!(figures["coverage"]["have"], json["spreads"][0]["reached"], "{json}");
+    for (of_page, reported) in [("copies", "copies"), ("bytes", "bytes")] {
+        assert_eq!(figures[of_page]["value"], json[reported], "{of_page}");
     }
     for share in ["p50", "p90", "p99", "p100"] {
         let time = figures["time_to_us"][share]["value"].as_f64();
-        assert_eq!(time, said["spreads"][0]["time_to_us"][share].as_f64(), "{share}");
+        assert_eq!(time, json["spreads"][0]["time_to_us"][share].as_f64(), "{share}");
     }
-    // Theory is the flood's.
+    // Theory applies to the flood only.
     lab.ok("simulate -n 24 --strategy push-pull --seed 4 --html page.html");
     let page = std::fs::read_to_string(lab.directory().join("page.html")).unwrap();
     assert_eq!(page_data(&page)["messages"][0]["figures"]["copies"]["theory"], Value::Null);
 }
 
 #[test]
-fn a_message_that_was_never_sent_is_nowhere() {
+fn an_unsent_message_fails_the_run() {
     let lab = Lab::new();
     for more in ["", " --seeds 2"] {
         let run = lab.run(&format!("simulate circular -n 32 --kill 5 --from 5 --seed 1{more}"));
@@ -170,40 +174,40 @@ fn a_message_that_was_never_sent_is_nowhere() {
     assert!(run.contains("raise --time-limit"), "{run}");
     lab.run(&format!("simulate -n 10 --seed {} --seeds 2", u64::MAX)).misuses("no such seeds");
     lab.ok(&format!("simulate -n 10 --seed {} --seeds 2", u64::MAX - 1));
-    let said = lab.json("simulate -n 10 --seed 1 --messages 61 --interval 1s --time-limit 2min");
-    assert_eq!(said["ended"], "quiet", "longer than a minute: {said}");
+    let json = lab.json("simulate -n 10 --seed 1 --messages 61 --interval 1s --time-limit 2min");
+    assert_eq!(json["ended"], "quiet", "longer than a minute: {json}");
 }
 
 #[test]
 fn on_a_full_topology_copies_go_to_everybody() {
     let lab = Lab::new();
     for (nodes, links) in [(8, 28), (400, 1_600)] {
-        let said = lab.json(&format!("simulate full -n {nodes} --partners everybody --seed 1"));
-        assert_eq!(said["graph"]["link_count"], links);
+        let json = lab.json(&format!("simulate full -n {nodes} --partners everybody --seed 1"));
+        assert_eq!(json["graph"]["link_count"], links);
         // The flood: a copy from each to each.
         assert_eq!(
-            (&said["copies"], &said["last_delivery_hop"]),
+            (&json["copies"], &json["last_delivery_hop"]),
             (&(nodes * (nodes - 1)).into(), &1.into())
         );
     }
-    // A node that forgot the message gets its text again, also where nobody may ask for it.
-    let said = lab.json(
+    // A restarted node gets the payload again, even without repair.
+    let json = lab.json(
         "simulate random 3 -n 4 --strategy push-pull --repair off --partners everybody --seed 1 \
          --kill 3 --at 250ms --start 3 --at 300ms",
     );
-    assert!(said["everywhere_after_us"].as_u64().unwrap() > 300_000, "{said}");
+    assert!(json["everywhere_after_us"].as_u64().unwrap() > 300_000, "{json}");
 }
 
 #[test]
-fn a_node_that_starts_again_got_a_message_when_it_first_did() {
+fn a_restarted_node_keeps_its_first_delivery_time() {
     let lab = Lab::new();
     let line = "simulate circular -n 10 --seed 1 --from 1 --kill 5 --at 20ms --start 5 --at 6s";
-    let said = lab.json(line);
-    assert_eq!(said["spreads"][0]["time_to_us"]["p100"], 5_000);
-    assert!(said["everywhere_after_us"].as_u64().unwrap() > 6_000_000);
+    let json = lab.json(line);
+    assert_eq!(json["spreads"][0]["time_to_us"]["p100"], 5_000);
+    assert!(json["everywhere_after_us"].as_u64().unwrap() > 6_000_000);
 }
 
-/// The datagrams in a capture, and whether each was lost; little endian, as we write them.
+/// The datagrams in a little-endian capture, and whether each was lost.
 fn datagrams(capture: &[u8]) -> Vec<(&[u8], bool)> {
     let mut rest = capture;
     let mut found = Vec::new();
@@ -229,16 +233,16 @@ fn a_capture_has_every_datagram_and_the_pictures_are_those_of_real_networks() {
         "simulate -n 12 --seed 1 --loss 30% --capture all.pcapng --dot tree.dot --html page.html";
     let run = lab.run(line);
     assert!(run.stderr.contains("tree is drawn in tree.dot\n"), "{run:?}");
-    let said = lab.json(line);
+    let json = lab.json(line);
     let capture = read("all.pcapng");
     let datagrams = datagrams(&capture);
     assert!(datagrams.iter().all(|(datagram, _)| datagram.starts_with(&MAGIC)));
-    let control = said["control"]["datagrams"].as_u64().unwrap() as usize;
-    let copies = said["copies"].as_u64().unwrap() as usize;
+    let control = json["control"]["datagrams"].as_u64().unwrap() as usize;
+    let copies = json["copies"].as_u64().unwrap() as usize;
     assert!((control + 1..=control + copies).contains(&datagrams.len()), "{}", datagrams.len());
     let lost = datagrams.iter().filter(|(_, is_lost)| *is_lost).count();
     assert!((1..datagrams.len() / 2).contains(&lost), "{lost} of {}", datagrams.len());
-    let id = said["spreads"][0]["id"].as_str().unwrap().to_owned();
+    let id = json["spreads"][0]["id"].as_str().unwrap().to_owned();
     for name in ["tree.dot", "page.html"] {
         let text = String::from_utf8(read(name)).unwrap();
         assert!(text.contains(&id) && text.contains("message 1"), "{name}: {text:.500}");

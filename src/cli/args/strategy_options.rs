@@ -1,16 +1,17 @@
-//! `--strategy`, `--repair`, `--overlay`, `--partners` and `--round-phase`: how nodes spread messages, and which of their guarantees are on.
+//! The flags for how messages spread: `--strategy`, `--repair`, `--overlay`, `--partners` and
+//! `--round-phase`.
 
 use gossip_protocol::{PartnerChoice, RoundPhase, Spreading, StrategyChoice, StrategyError};
 use gossip_sim::topology::Kind;
 
 use crate::api;
 use crate::cli::output;
+use crate::experiment::spreading::SpreadingSpec;
 use crate::network::Record;
 
-/// The most nodes of a full topology that watch each other: each two keep a link alive.
-pub(crate) const FULL_WATCHED_MAX: u32 = 100;
+pub(crate) use crate::experiment::spreading::FULL_WATCHED_MAX;
 
-/// The options of a command that has nodes spread messages in one way.
+/// The strategy and its switches.
 #[derive(Clone, Copy, Debug, Default, clap::Args)]
 pub(crate) struct Choice {
     #[command(flatten)]
@@ -22,26 +23,27 @@ pub(crate) struct Choice {
 /// `--strategy` alone.
 #[derive(Clone, Copy, Debug, Default, clap::Args)]
 pub(crate) struct Strategy {
-    /// How copies of a message find their way, such as push:fanout=4; `gossip help strategies` lists them all
+    /// Broadcast strategy, such as push:fanout=4 (see `gossip help strategies`)
     #[arg(long, value_name = "NAME", default_value_t, value_parser = strategy)]
     pub(crate) strategy: StrategyChoice,
 }
 
-/// All but the strategy.
+/// The flags that apply to any strategy.
 #[derive(Clone, Copy, Debug, Default, clap::Args)]
 pub(crate) struct Switches {
-    /// Whether lost copies are sent again, and whoever was passed over gets the message later. With off, a message may
+    /// Retransmit lost copies and deliver to nodes that the strategy missed. If off, a message may
     /// not reach every node
     #[arg(long, value_name = "on|off", default_value_t, value_enum)]
     repair: Repair,
-    /// Whether nodes link up with others where a neighbour is gone
+    /// Whether nodes replace lost neighbours with new links
     #[arg(long, value_name = "healing|fixed", default_value_t, value_enum)]
     overlay: Overlay,
-    /// Whether copies go to neighbours, or to any node of the network [default: neighbours; on a full topology of more than
-    /// 100 nodes everybody]
+    /// Send copies to neighbours only, or to any node [default: neighbours, or everybody on a full
+    /// topology of more than 100 nodes]
     #[arg(long, value_name = "neighbours|everybody", value_enum)]
     partners: Option<Partners>,
-    /// When the rounds of strategies that have rounds begin: at each node at a time of its own, or at all at once
+    /// Start rounds at a random offset on each node, or at the same time on all (round-based
+    /// strategies only)
     #[arg(long, value_name = "random|aligned", default_value_t, value_enum)]
     round_phase: Phase,
 }
@@ -73,20 +75,23 @@ enum Overlay {
     Fixed,
 }
 
-/// Each strategy by name, and how it spreads messages.
+/// The name and summary of each strategy.
 pub(crate) const ABOUT: [(&str, &str); 6] = [
-    ("flood", "a new message goes to every neighbour but the one that it came from"),
-    ("push", "a new message goes to a few neighbours, drawn at random"),
+    ("flood", "forward each new message to every neighbour except its sender"),
+    ("push", "forward each new message to a few random neighbours"),
     (
         "mongering",
-        "nodes call others round after round, until they lose interest (Demers and others 1987)",
+        "rumor mongering: contact a node each round, until a stop rule (Demers et al. 1987)",
     ),
-    ("push-pull", "the same both ways, until a counter says that it is old (Karp and others 2000)"),
-    ("tree", "messages go along a tree that the first ones leave behind (Plumtree, 2007)"),
-    ("mesh", "messages go to the neighbours of a mesh, and are announced to others (gossipsub)"),
+    (
+        "push-pull",
+        "exchange rumors both ways each round, until a counter expires (Karp et al. 2000)",
+    ),
+    ("tree", "forward along a spanning tree that earlier messages build (Plumtree, 2007)"),
+    ("mesh", "forward to mesh neighbours, and announce to the others (gossipsub)"),
 ];
 
-/// All strategies with their parameters, for the help.
+/// The page `gossip help strategies`.
 pub(crate) fn listing() -> String {
     let one = |(name, about): (&str, &str)| {
         let parameters = strategy(name).map(|choice| choice.parameters());
@@ -95,73 +100,62 @@ pub(crate) fn listing() -> String {
         format!("  {name}\n      {about}\n{lines}")
     };
     format!(
-        "Strategies; parameters follow the name, as in push:fanout=4 or mongering:mode=pull,round=50ms:\n{}\n\
-         Repair delivers messages later to nodes that a strategy passes over; --repair off shows the strategy by itself. \
-         `gossip compare-strategies` holds them against each other.",
+        "Strategies. Parameters follow the name, as in push:fanout=4 or \
+         mongering:mode=pull,round=50ms:\n{}\n\
+         Repair later delivers what a strategy misses; use --repair off to see the strategy alone. \
+         `gossip compare-strategies` compares them under the same conditions.",
         ABOUT.map(one).concat()
     )
 }
 
-/// A strategy, with its parameters.
+/// Parses a strategy with its parameters.
 pub(crate) fn strategy(text: &str) -> Result<StrategyChoice, String> {
     text.parse().map_err(|error: StrategyError| error.to_string())
 }
 
 impl Choice {
-    /// The way of spreading for nodes that choose among these partners.
+    /// The protocol's settings for these flags and partners.
     pub(crate) fn given(&self, partners: PartnerChoice) -> Spreading {
-        self.switches.given(self.strategy.strategy, partners)
+        self.switches.spec().resolve(self.strategy.strategy, partners)
     }
 }
 
 impl Switches {
-    /// Whether lost copies are sent again.
-    pub(crate) fn repairs(&self) -> bool {
-        matches!(self.repair, Repair::On)
-    }
-
-    /// Whether nodes make new links where a neighbour is gone.
-    pub(crate) fn heals(&self) -> bool {
-        matches!(self.overlay, Overlay::Healing)
-    }
-
-    /// Among whom nodes choose that are linked like this.
-    pub(crate) fn partners(&self, kind: Kind, nodes: u32) -> PartnerChoice {
-        match self.partners {
-            Some(Partners::Everybody) => PartnerChoice::Everybody,
-            None if kind == Kind::Full && nodes > FULL_WATCHED_MAX => PartnerChoice::Everybody,
-            _ => PartnerChoice::Neighbours,
-        }
-    }
-
-    /// The way of spreading for nodes with this strategy that choose among these partners.
-    pub(crate) fn given(&self, strategy: StrategyChoice, partners: PartnerChoice) -> Spreading {
-        Spreading {
-            strategy,
-            repair: self.repairs(),
-            healing: self.heals(),
-            partners,
-            rounds: match self.round_phase {
+    /// These flags as the experiment engine takes them.
+    pub(crate) fn spec(&self) -> SpreadingSpec {
+        SpreadingSpec {
+            repair: matches!(self.repair, Repair::On),
+            healing: matches!(self.overlay, Overlay::Healing),
+            partners: self.partners.map(|partners| match partners {
+                Partners::Neighbours => PartnerChoice::Neighbours,
+                Partners::Everybody => PartnerChoice::Everybody,
+            }),
+            round_phase: match self.round_phase {
                 Phase::Random => RoundPhase::Random,
                 Phase::Aligned => RoundPhase::Aligned,
             },
         }
     }
+
+    /// Who receives copies in a topology of this kind and size.
+    pub(crate) fn partners(&self, kind: Kind, nodes: u32) -> PartnerChoice {
+        self.spec().partners(kind, nodes)
+    }
 }
 
-/// Says what is not promised, before a network starts.
+/// Warns about disabled guarantees before a network starts.
 pub(crate) fn warn(spreading: &Spreading) {
     if !spreading.repair {
         output::note("repair is off: a message may not reach every node");
     }
 }
 
-/// For people: the strategy, and what is not as usual.
+/// The strategy, followed by the switches that are not at their defaults.
 pub(crate) fn text(spreading: &Spreading) -> String {
     spreading.strategy.to_string() + &switches_text(spreading)
 }
 
-/// The same without the strategy.
+/// The switches that are not at their defaults, each after a comma.
 pub(crate) fn switches_text(spreading: &Spreading) -> String {
     let mut text = String::new();
     if !spreading.repair {
@@ -179,12 +173,12 @@ pub(crate) fn switches_text(spreading: &Spreading) -> String {
     text
 }
 
-/// How the nodes of a network spread messages, for programs; null where each was started by hand.
+/// A network's settings as JSON, or `None` if its nodes were started manually.
 pub(crate) fn of_record(record: &Record) -> Option<api::Spreading> {
     record.kind.map(|_| json(&record.settings.spreading))
 }
 
-/// For programs.
+/// The settings as JSON.
 pub(crate) fn json(spreading: &Spreading) -> api::Spreading {
     api::Spreading {
         strategy: spreading.strategy.to_string(),

@@ -1,5 +1,41 @@
-//! `merge-results`.
+//! `merge-results`: combines the results folders of an experiment's shards.
 
-pub(crate) use super::run_experiment::{
-    MERGE_EXAMPLES as EXAMPLES, MergeArgs as Args, merge as run,
-};
+use std::path::PathBuf;
+
+use crate::cli::render::count;
+use crate::cli::study::results;
+use crate::cli::{Error, Global};
+use crate::experiment::batch::Batch;
+
+pub(crate) const EXAMPLES: &str = "\
+Examples:
+  gossip merge-results part-1 part-2 part-3 --out links
+
+Combines the folders that `gossip run-experiment --shard` wrote, checks the expectations and writes
+the reports. All folders must come from the same experiment file.
+
+Exits with code 1 if runs are missing or an expectation does not hold.";
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Args {
+    /// Results folders of the shards
+    #[arg(value_name = "DIR", required = true)]
+    folders: Vec<PathBuf>,
+    /// Folder for the merged results
+    #[arg(short, long, value_name = "DIR")]
+    out: PathBuf,
+}
+
+pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
+    let batch = Batch::merge(&args.folders, &args.out)?;
+    let published = results::publish(global, &batch);
+    if batch.missing() == 0 {
+        return published;
+    }
+    let (total, out) = (count(batch.file.run_count() as u64, "run"), args.out.display());
+    Err(Error::failed(
+        format!("{} of {total} are missing", batch.missing()),
+        "none of the folders contains them",
+        format!("`gossip run-experiment '{out}/experiment.toml' --out '{out}'` runs the rest"),
+    ))
+}

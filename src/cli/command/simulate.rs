@@ -1,32 +1,31 @@
-//! `simulate`.
+//! `simulate`: runs one scenario in the simulator.
 
 use std::path::{Path, PathBuf};
 
 use capture_file::CaptureFile;
-use gossip_sim::simulator::experiment::{Ending, Experiment, Outcome};
+use gossip_sim::simulator::experiment::Ending;
 use gossip_sim::topology::measure::Figures;
-use outcome_text::Setting;
 
 use crate::api::Simulation;
 use crate::cli::args::strategy_options::Strategy;
-use crate::cli::args::topology_choice::Chosen;
-use crate::cli::command::plot_network::{Pictures, PlotFile};
-use crate::cli::interrupt::{self, Interrupt};
-use crate::cli::progress::Progress;
+use crate::cli::args::topology_choice::print_notes;
+use crate::cli::command::plot_network::{Pictures, PlotFile, false_name};
 use crate::cli::render::{count, figures_text, time_text};
-use crate::cli::study::case::{Case, World, interrupted, lacking, not_everywhere, watched};
-use crate::cli::study::conditions::Conditions;
-use crate::cli::study::many_runs::tell_notes;
-use crate::cli::{Error, Global, args, output};
+use crate::cli::study::error::{interrupted, undelivered};
+use crate::cli::study::scenario_options::ScenarioOptions;
+use crate::cli::study::setup::Setup;
+use crate::cli::{Error, Global, args, interrupt, output};
 use crate::compat;
+use crate::experiment::{
+    self, Backend, Case, Observer, PlannedRun, Runner, SEEDS_MAX, check_seeds, simulator, trace,
+    value,
+};
 
 mod capture_file;
-mod incident_text;
-pub(crate) mod outcome_text;
+mod incidents;
+mod outcome;
 mod replay;
-mod several_seeds;
-mod simulated_trace;
-pub(crate) mod timeline;
+mod summary;
 
 pub(crate) const USAGE: &str = "gossip simulate [TOPOLOGY] [OPTIONS]";
 
@@ -43,28 +42,30 @@ Examples:
   gossip trace-message last --json | gossip simulate --replay - --html both.html
   gossip simulate random 5 -n 2000 --json | jq .relative_message_redundancy
 
-The nodes of a simulation are those of real networks, on a clock and a network that are made up:
-no socket is opened, and the same seed gives the same run on any machine. It ends when every node
-has every message and no copy is under way any more, or after --time-limit of its own time. All
-costs until then count. With --until covered it ends as soon as every node has every message,
-and a flood without faults leaves out how neighbours greet each other at the start.
-Ctrl-C ends it, too, and shows what there is.
+The simulator runs the real protocol on a virtual clock and network. It opens no sockets, and the
+same seed gives the same run on any machine. A run ends when every node has every message and no
+copy is in flight, or after --time-limit of simulated time. All traffic until then is counted.
+With --until covered, it ends as soon as every node has every message, and a flood without faults
+skips the initial handshakes. Ctrl-C ends the run and prints the results so far.
 
-Options for faults hold from the start. With --at right behind one, it holds from then on. NODES
-are numbers, such as 3,8-12, or a share drawn at random, such as 10%. A run does not end before the
-last thing has happened. A node that died without a message does not miss it.
+A fault applies from the start, or from the time of the --at directly after it. NODES is a list
+such as 3,8-12, or a random percentage such as 10%. A run lasts at least until the last fault. A
+node that crashed without a message does not count as unreached.
 
-Coverage is the share of nodes that have a message. The last delivery hop is the depth of the
-tree along which first copies spread. Relative message redundancy is m / (n - 1) - 1 for m copies
-with the text and n nodes that have the message: 0 for a perfect tree.
+Coverage is the fraction of nodes that have a message. The last delivery hop is the depth of the
+tree of first copies. Relative message redundancy is m / (n - 1) - 1 for m copies with a payload
+and n nodes reached; it is 0 for a perfect tree.
 
-All that is drawn follows from --seed: the links, which are those that start-network draws from it,
-the nodes where messages start, and the noise, which is what nodes and the network draw meanwhile
-(partners, timers, losses, delays). To hold one of them while the others change, give it a seed of its own.
+--seed determines the graph (the same as for start-network with that seed), the origins of
+messages, and the noise: partners, timers, losses and delays. Use --graph-seed or --noise-seed to
+fix one of them while the rest varies.
 
-Exit code 1: some node lacks a message, though repair is on; or it was interrupted.";
+Exits with code 1 if a node lacks a message although repair is on, or if the run is interrupted.";
 
-/// All that a replayed message brings with it.
+/// The most nodes that `--dot` and `--html` draw.
+const DRAWN_MAX: u32 = 10_000;
+
+/// The options that conflict with `--replay`, because the trace determines them.
 const REPLAYED: [&str; 34] = [
     "topology",
     "undirected",
@@ -107,138 +108,148 @@ pub(crate) struct Args {
     #[command(flatten)]
     strategy: Strategy,
     #[command(flatten)]
-    conditions: Conditions,
-    /// Reproduce a run; drawn and shown when not given
+    scenario: ScenarioOptions,
+    /// Seed that reproduces a run [default: random, and printed]
     #[arg(long, value_name = "S")]
     seed: Option<u64>,
-    /// Simulate from this many seeds, --seed and those after it, on all cores, and show means
+    /// Run this many consecutive seeds in parallel, starting at --seed, and show the means
     #[arg(long, value_name = "K", default_value_t = 1)]
-    #[arg(value_parser = clap::value_parser!(u32).range(1..=100_000))]
+    #[arg(value_parser = |text: &str| value::integer(text, 1..=SEEDS_MAX))]
     #[arg(conflicts_with_all = ["dot", "html", "capture"])]
     seeds: u32,
-    /// Replay the message that `trace-message --json` describes, over the same links; - is stdin. --html draws both spreads
+    /// Replay the output of `trace-message --json` over the same links; - reads stdin. With --html,
+    /// chart the real and the simulated coverage
     #[arg(long, value_name = "FILE", conflicts_with_all = REPLAYED)]
     replay: Option<PathBuf>,
     #[command(flatten)]
     pictures: Pictures,
-    /// Write all datagrams for Wireshark, which scripts/gossip.lua teaches to read them; - is stdout
+    /// Write all datagrams to a capture for Wireshark (dissector: scripts/gossip.lua); - is stdout
     #[arg(long, value_name = "FILE.pcapng")]
     capture: Option<PathBuf>,
 }
 
-/// Lets messages spread through a simulated network, and shows how they did.
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
-    args.pictures.check(args.conditions.messages as usize, global.json)?;
-    capture_file::check(args, global.json)?;
+    let scenario = args.scenario.scenario(args.strategy.strategy);
+    args.pictures.check(scenario.messages as usize, global.json)?;
+    check_capture(args, global.json)?;
     let seed = args::seed(args.seed)?;
     check_seeds(seed, args.seeds)?;
-    if let Some(told) = &args.replay {
-        return replay(global, args, told, seed);
+    if let Some(path) = &args.replay {
+        return run_replay(global, args, path, seed);
     }
-    let case = Case::new(Vec::new(), args.conditions.clone(), args.strategy.strategy, seed)?;
-    tell_notes(std::slice::from_ref(&case));
-    check_picture(args, &case.chosen)?;
+    let cases = [Case::new(Vec::new(), scenario, Backend::Simulator, seed)?];
+    print_notes(&cases);
+    check_picture(args, cases[0].topology.nodes())?;
     let interrupt = interrupt::watch()?;
     match args.seeds {
-        1 => one(global, args, &case, seed, &interrupt),
-        _ => several_seeds::run(global, args, case, seed, &interrupt),
+        1 => run_once(global, args, &cases[0], seed, &interrupt),
+        runs => run_seeds(global, &cases, seed, runs, &interrupt),
     }
 }
 
-/// Has a message that real nodes spread do so once more, simulated.
-fn replay(global: &Global, args: &Args, told: &Path, seed: u64) -> Result<(), Error> {
+fn run_replay(global: &Global, args: &Args, path: &Path, seed: u64) -> Result<(), Error> {
     let page = args.pictures.page().map(|path| PlotFile::open(path, "the page")).transpose()?;
-    let replayed = replay::run(told, seed, &interrupt::watch()?)?;
+    let replayed = experiment::replay::run(path, seed, &interrupt::watch()?)?;
     if let Some(file) = page {
-        file.write(replayed.page.html().as_bytes())?;
+        file.write(replay::page(&replayed, seed).html().as_bytes())?;
     }
     if args.pictures.to_stdout() {
         return Ok(());
     }
-    output::answer(global, &replayed.document, &replayed.text)
+    output::answer(global, &replay::json(&replayed, seed), &replay::text(&replayed, seed))
 }
 
-/// Does one run, and shows all that there is of it.
-fn one(
+/// Simulates one run, and reports it in full.
+fn run_once(
     global: &Global,
     args: &Args,
-    Case { conditions, strategy, chosen, .. }: &Case,
+    case: &Case,
     seed: u64,
-    interrupt: &Interrupt,
+    observer: &dyn Observer,
 ) -> Result<(), Error> {
-    let experiment = conditions.experiment(*strategy, chosen, seed)?;
+    let setup = Setup::single(case, seed)?;
+    let Setup { topology, experiment, .. } = &setup;
     let mut capture = args.capture.as_deref().map(CaptureFile::create).transpose()?;
-    let mut progress = Progress::of_work("simulating");
-    let mut running = experiment.begin(&chosen.graph);
+    let mut progress = observer.on_start(Backend::Simulator);
+    let mut running = experiment.begin(&topology.graph);
     if capture.is_some() {
         running.capture();
     }
-    let outcome = watched(&mut running, (seed, interrupt), |running| {
-        let (done, all) = running.progress();
-        progress.show(done, all);
+    let outcome = simulator::drive(&mut running, seed, observer, |running| {
+        let (done, total) = running.progress();
+        progress(done, total);
         capture.as_mut().map_or(Ok(()), |capture| capture.write(&running.take_captured()))
     })?;
     drop(progress);
     if args.pictures.are_wanted() {
-        let spreading = experiment.spreading;
-        let traces = simulated_trace::traces(running.simulation(), spreading, &outcome);
-        args.pictures.write(&chosen.scene(), &traces)?;
+        let traces = trace::traces(running.simulation(), experiment.spreading, &outcome);
+        args.pictures.write(&topology.scene(), &traces)?;
     }
-    // The program ends soon, and the system takes the memory of all nodes back at once.
+    // The process exits soon, which is faster than freeing each node.
     std::mem::forget(running);
-    let seeds = conditions.seeds_text(&format!("seed {seed}"));
-    let setting = Setting { chosen, seeds, experiment, world: World::Simulated };
     if !args.pictures.to_stdout() && !args.capture.as_deref().is_some_and(output::is_stdout) {
-        let figures = Figures::of(&chosen.graph);
+        let figures = Figures::of(&topology.graph);
         let document = Simulation {
-            conditions: setting.json(),
-            run: outcome_text::json(&setting, seed, &outcome),
+            conditions: setup.json(),
+            run: outcome::json(&setup, seed, &outcome),
             graph: figures_text::document(&figures),
             deprecated: compat::json::SimulationFields::new(&outcome.spread),
         };
-        let text = outcome_text::text(&setting, &outcome);
+        let text = outcome::text(&setup, &outcome);
         output::answer(global, &document, &figures_text::below_headline(&text, &figures))?;
     }
-    verdict(&setting.experiment, &outcome)
-}
-
-/// Refuses more seeds than there are after the first.
-pub(crate) fn check_seeds(first: u64, seeds: u32) -> Result<(), Error> {
-    if first.checked_add(u64::from(seeds) - 1).is_some() {
-        return Ok(());
-    }
-    Err(Error::misused(
-        format!("cannot simulate from {seeds} seeds, beginning with {first}"),
-        format!("there is none above {}", u64::MAX),
-        "begin with a smaller --seed",
-    ))
-}
-
-/// Fails where a promise was made, and some node lacks a message.
-fn verdict(experiment: &Experiment, outcome: &Outcome) -> Result<(), Error> {
     if outcome.ending == Ending::Interrupted {
-        return Err(interrupted(&format!(
-            "{} of its time had passed",
-            time_text::span(outcome.elapsed)
-        )));
+        let elapsed = time_text::span(outcome.elapsed);
+        return Err(interrupted(&format!("after {elapsed} of simulated time")));
     }
-    match lacking(outcome).filter(|_| experiment.spreading.repair) {
-        Some(lacking) => Err(not_everywhere(&lacking)),
+    match simulator::shortfall(&outcome).filter(|_| experiment.spreading.repair) {
+        Some(shortfall) => Err(undelivered("", shortfall)),
         None => Ok(()),
     }
 }
 
-/// Refuses a picture in which nothing could be seen.
-fn check_picture(args: &Args, chosen: &Chosen) -> Result<(), Error> {
-    if !args.pictures.are_wanted() || chosen.nodes() <= DRAWN_MAX {
+/// Simulates `count` consecutive seeds, and reports the means.
+fn run_seeds(
+    global: &Global,
+    cases: &[Case; 1],
+    first: u64,
+    count: u32,
+    observer: &dyn Observer,
+) -> Result<(), Error> {
+    let plan = PlannedRun::numbered((0..u64::from(count)).map(|run| (0, first + run)));
+    let runs = Runner { observer, ports_origin: None }.collect(cases, &plan)?;
+    let setup = Setup::repeated(&cases[0], first, count)?;
+    output::answer(global, &summary::json(&setup, &runs), &summary::text(&setup, &runs))?;
+    if runs.len() < plan.len() {
+        return Err(interrupted(&format!("after {} of {count} runs", runs.len())));
+    }
+    let failed = runs.iter().find_map(|run| Some((run.planned.seed, run.shortfall?)));
+    match failed.filter(|_| setup.experiment.spreading.repair) {
+        Some((seed, shortfall)) => Err(undelivered(&format!("with seed {seed}, "), shortfall)),
+        None => Ok(()),
+    }
+}
+
+/// Validates `--capture` before anything is simulated.
+fn check_capture(args: &Args, json: bool) -> Result<(), Error> {
+    let capture = ("the capture", "--capture", args.capture.as_deref());
+    output::alone_on_stdout(capture, ("JSON", "--json", json))?;
+    output::alone_on_stdout(capture, ("a picture", "--dot or --html", args.pictures.to_stdout()))?;
+    match &args.capture {
+        Some(path) if path.extension().is_some_and(|extension| extension != "pcapng") => {
+            Err(false_name("the capture", path, "pcapng"))
+        }
+        _ => Ok(()),
+    }
+}
+
+fn check_picture(args: &Args, nodes: u32) -> Result<(), Error> {
+    if !args.pictures.are_wanted() || nodes <= DRAWN_MAX {
         return Ok(());
     }
     Err(Error::misused(
-        format!("cannot draw {}", count(chosen.nodes(), "node")),
-        format!("a picture of more than {DRAWN_MAX} would show nothing, and take very long"),
-        "lower --num-nodes, or leave --dot and --html out",
+        format!("cannot draw {}", count(nodes, "node")),
+        format!("a picture of more than {DRAWN_MAX} nodes is unreadable and slow to lay out"),
+        "lower --num-nodes, or omit --dot and --html",
     ))
 }
-
-/// The most nodes that are drawn.
-const DRAWN_MAX: u32 = 10_000;

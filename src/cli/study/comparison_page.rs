@@ -1,33 +1,37 @@
-//! The page of a comparison: curves, a table, and theory beside it.
+//! A comparison as an HTML page: coverage curves, a table, and theory.
 
 use gossip_sim::analysis::measurement::curve::{Scale, curve};
 use gossip_sim::analysis::measurement::{Measured, Unit};
 
-use super::comparison::Comparison;
-use super::figure_text;
+use super::metric_format;
 use crate::cli::render::time_text::micros;
+use crate::experiment::{Case, Comparison};
 use crate::picture::results_page::{Axis, Cell, Chart, Line, Mark, Part, Table};
 
-/// More curves than these cannot be told apart.
+/// The most curves that can be distinguished in one chart.
 const CURVES_MAX: usize = 8;
 
 impl Comparison<'_> {
-    /// All of it, in the order in which one reads it.
+    /// The parts of the page, in reading order.
     pub(crate) fn page(&self) -> Vec<Part> {
         let mut parts = Vec::new();
         parts.extend((self.cases.len() <= CURVES_MAX).then(|| Part::Chart(self.curves())));
         parts.push(Part::Table(self.table()));
-        if !self.held.is_empty() {
-            parts.push(Part::Heading("Beside theory".into()));
-            let row = |held| {
-                let [case, figure, value, margin, law, ratio, source] = self.held_row(held);
+        if !self.predictions.is_empty() {
+            parts.push(Part::Heading("Comparison with theory".into()));
+            let row = |prediction| {
+                let [case, figure, value, margin, law, ratio, source] =
+                    self.prediction_row(prediction);
                 let measured = Cell { text: value, aside: margin };
                 let [figure, law, ratio, source] = [figure, law, ratio, source].map(Cell::from);
                 vec![case.into(), figure, measured, law, ratio, source]
             };
             let headings = ["", "figure", "measured", "theory", "ratio", "source"];
             let headings = headings.map(String::from).to_vec();
-            parts.push(Part::Table(Table { headings, rows: self.held.iter().map(row).collect() }));
+            parts.push(Part::Table(Table {
+                headings,
+                rows: self.predictions.iter().map(row).collect(),
+            }));
         }
         parts
     }
@@ -47,7 +51,7 @@ impl Comparison<'_> {
 
     fn table(&self) -> Table {
         let cell = |[text, aside]: [String; 2]| Cell { text, aside };
-        let row = |(case, cells): (&super::case::Case, Vec<[String; 2]>)| {
+        let row = |(case, cells): (&Case, Vec<[String; 2]>)| {
             let values = case.values.iter().cloned().map(Cell::from);
             values.chain(cells.into_iter().map(cell)).collect()
         };
@@ -67,11 +71,11 @@ pub(crate) fn curves(groups: Vec<(String, Vec<&Measured>)>) -> Chart {
         });
         Line { name, points: points.collect() }
     };
-    let (time, share) = (figure_text::axis(Unit::Time), figure_text::axis(Unit::Share));
+    let (time, fraction) = (metric_format::axis(Unit::Time), metric_format::axis(Unit::Share));
     Chart {
-        title: "Nodes that have a message, by the time since it was sent".into(),
+        title: "Coverage over time since sending".into(),
         x: Axis { name: "time".into(), write: time, is_log: scale.is_log },
-        y: Axis { name: "coverage".into(), write: share, is_log: false },
+        y: Axis { name: "coverage".into(), write: fraction, is_log: false },
         lines: names.into_iter().zip(&groups).map(line).collect(),
     }
 }

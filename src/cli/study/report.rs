@@ -1,112 +1,117 @@
-//! The findings of an experiment, as a page and as text.
+//! An experiment's report: as terminal text, as HTML and as Markdown.
 
 use std::path::Path;
 
 use gossip_sim::analysis::measurement::{FIGURES, Figure, estimate_of_all, place};
 use gossip_sim::analysis::metrics::Estimate;
 
-use super::expectation::Judged;
-use super::experiment_file::ExperimentFile;
+use super::comparison_table::BackendPair;
+use super::metric_format;
+use super::setup::Setup;
 use crate::cli::Error;
-use crate::cli::command::simulate::outcome_text::Setting;
 use crate::cli::render::columns::table;
-use crate::cli::render::{count, listing};
-use crate::cli::study::case::Case;
-use crate::cli::study::comparison::{Comparison, Worlds};
-use crate::cli::study::figure_text;
+use crate::cli::render::{count, escape, listing};
+use crate::experiment::expectation::Verdict;
+use crate::experiment::{Case, Comparison, ExperimentFile};
 use crate::picture::results_page::{Axis, Cell, Chart, Line, Mark, Part, Report, Table};
 
-/// The figures that have a chart for each key with numbers.
+/// The metrics that are charted over each numeric axis.
 const CHARTED: [&str; 3] = ["coverage", "time_to_100_us", "copies_per_node"];
-/// More lines than these cannot be told apart.
+/// The most lines that can be distinguished in one chart.
 const LINES_MAX: usize = 8;
-/// More cases than these are left to the page and the files.
+/// With more cases than this, the table is left to the report files.
 const SHOWN_MAX: usize = 40;
 
-/// The runs in one line.
+/// A one-line summary of the runs.
 fn headline(file: &ExperimentFile, comparison: &Comparison) -> Result<String, Error> {
-    let last = file.seed.wrapping_add(u64::from(file.seeds) - 1);
-    let seeds = file.cases[0].conditions.seeds_text(&format!("seeds {} to {last}", file.seed));
-    let setting = Setting::of(&file.cases[0], file.seed, seeds)?;
-    let runs = count(comparison.runs() as u64, "run");
+    let setup = Setup::repeated(&file.cases[0], file.seed, file.seeds)?;
+    let runs = count(comparison.run_count() as u64, "run");
     Ok(match file.axes.as_slice() {
-        [] => format!("{}; {runs}", setting.headline()),
+        [] => format!("{}; {runs}", setup.headline()),
         axes => format!(
-            "{runs} of {}, which differ in {}. The first: {}",
+            "{runs} of {}, varying {}. First case: {}",
             count(file.cases.len() as u64, "case"),
             listing(axes),
-            setting.headline()
+            setup.headline()
         ),
     })
 }
 
-/// For people at a terminal.
+/// The report for a terminal. `out` is the results folder.
 pub(crate) fn text(
     file: &ExperimentFile,
     comparison: &Comparison,
-    judged: &[Judged],
+    verdicts: &[Verdict],
     out: &Path,
 ) -> Result<String, Error> {
-    let mut text = format!("{}\n{}\n\n", file.title, headline(file, comparison)?);
+    let mut text = format!("{}\n{}\n\n", escape::lines(&file.title), headline(file, comparison)?);
     if file.cases.len() <= SHOWN_MAX {
         text += &comparison.text();
     }
-    if !judged.is_empty() {
-        let row = |judged: &Judged| {
-            let [case, figure, measured, wanted, _, _, _, verdict] = judged_row(file, judged);
-            [case, figure, measured, wanted, verdict]
+    if !verdicts.is_empty() {
+        let row = |verdict: &Verdict| {
+            let [case, figure, measured, wanted, _, _, _, result] = verdict_row(file, verdict);
+            [case, figure, measured, wanted, result]
         };
-        let rows = judged.iter().map(row).collect();
+        let rows = verdicts.iter().map(row).collect();
         text += &format!("\n{}", table(["", "", ">measured", "expected", ""], rows));
     }
     Ok(format!(
-        "{text}\n{} has the charts, runs.csv beside it every run\n",
+        "{text}\nsee {} for the charts, and runs.csv next to it for every run\n",
         out.join("report.html").display()
     ))
 }
 
-/// The page.
-pub(crate) fn report(
+/// The report as an HTML page.
+pub(crate) fn page(
     file: &ExperimentFile,
     comparison: &Comparison,
-    judged: &[Judged],
+    verdicts: &[Verdict],
 ) -> Result<Report, Error> {
-    let mut parts = vec![Part::Text(file.about.clone()), Part::Text(headline(file, comparison)?)];
+    let mut parts =
+        vec![Part::Text(escape::lines(&file.about)), Part::Text(headline(file, comparison)?)];
     for axis in 0..file.axes.len() {
         parts.extend(charts(file, comparison, axis));
     }
     parts.push(Part::Heading("All cases".into()));
     parts.extend(comparison.page());
-    let worlds = comparison.worlds();
-    if !worlds.is_empty() {
-        parts.push(Part::Heading("Simulated and on processes".into()));
-        parts.push(Part::Table(worlds_table(&worlds)));
+    let pairs = comparison.backend_pairs();
+    if !pairs.is_empty() {
+        parts.push(Part::Heading("Simulator and processes".into()));
+        parts.push(Part::Table(backend_table(&pairs)));
     }
-    if !judged.is_empty() {
+    if !verdicts.is_empty() {
         parts.push(Part::Heading("Expectations".into()));
-        let rows = judged.iter().map(|judged| judged_row(file, judged).map(Cell::from).to_vec());
+        let rows =
+            verdicts.iter().map(|verdict| verdict_row(file, verdict).map(Cell::from).to_vec());
         let headings =
             ["", "figure", "measured", "expected", "published", "difference", "runs", ""];
         let headings = headings.map(String::from).to_vec();
         parts.push(Part::Table(Table { headings, rows: rows.collect() }));
-        let mut sources: Vec<&str> = file.expect.iter().map(|one| one.source.as_str()).collect();
+        let mut sources: Vec<&str> =
+            file.expectations.iter().map(|one| one.source.as_str()).collect();
         sources.dedup();
         parts.extend(
             sources.into_iter().filter(|it| !it.is_empty()).map(|it| Part::Text(it.into())),
         );
     }
-    Ok(Report { title: file.title.clone(), parts })
+    Ok(Report { title: escape::lines(&file.title), parts })
 }
 
-/// The same for a document: expectations beside findings, or all cases where there are no expectations.
+/// The report as Markdown: the expectations, or all cases if there are none.
 pub(crate) fn markdown(
     file: &ExperimentFile,
     comparison: &Comparison,
-    judged: &[Judged],
+    verdicts: &[Verdict],
 ) -> Result<String, Error> {
-    let about = if file.about.is_empty() { String::new() } else { format!("{}\n\n", file.about) };
-    let text = format!("## {}\n\n{about}{}.\n\n", file.title, headline(file, comparison)?);
-    let (headings, rows): (Vec<String>, Vec<Vec<String>>) = if judged.is_empty() {
+    let about = if file.about.is_empty() {
+        String::new()
+    } else {
+        format!("{}\n\n", escape::lines(&file.about))
+    };
+    let text =
+        format!("## {}\n\n{about}{}.\n\n", escape::lines(&file.title), headline(file, comparison)?);
+    let (headings, rows): (Vec<String>, Vec<Vec<String>>) = if verdicts.is_empty() {
         let cells = |cells: Vec<[String; 2]>| {
             cells.into_iter().map(|[value, aside]| format!("{value} {aside}"))
         };
@@ -116,7 +121,7 @@ pub(crate) fn markdown(
     } else {
         let headings =
             ["Case", "Figure", "Measured", "Expected", "Published", "Difference", "Runs", ""];
-        let rows = judged.iter().map(|judged| judged_row(file, judged).to_vec()).collect();
+        let rows = verdicts.iter().map(|verdict| verdict_row(file, verdict).to_vec()).collect();
         (headings.map(String::from).to_vec(), rows)
     };
     let line = |cells: Vec<String>| {
@@ -125,31 +130,43 @@ pub(crate) fn markdown(
     };
     let rule = vec!["---".to_owned(); headings.len()];
     let rows: String = rows.into_iter().map(line).collect();
-    let mut sources: Vec<&str> = file.expect.iter().map(|one| one.source.as_str()).collect();
+    let mut sources: Vec<&str> = file.expectations.iter().map(|one| one.source.as_str()).collect();
     sources.dedup();
     let sources = sources.iter().filter(|it| !it.is_empty()).map(|it| format!("\n{it}\n"));
     Ok(format!("{text}{}{}{rows}{}", line(headings), line(rule), sources.collect::<String>()))
 }
 
-/// Case, figure, measured, expected, published, the difference to that or else to what was expected, runs, verdict.
-fn judged_row(file: &ExperimentFile, judged: &Judged) -> [String; 8] {
-    let value = |value: f64| figure_text::value(judged.figure.unit, value);
-    let of = if judged.of == "mean" { String::new() } else { format!(", {}", judged.of) };
+/// The cells of a verdict: case, metric, measured, expected, published, difference to the published
+/// or else the expected value, runs and result.
+fn verdict_row(file: &ExperimentFile, verdict: &Verdict) -> [String; 8] {
+    let value = |value: f64| metric_format::value(verdict.figure.unit, value);
+    let of = if verdict.of == "mean" { String::new() } else { format!(", {}", verdict.of) };
     let margin =
-        judged.margin.map(|it| format!(" {}", figure_text::margin(judged.figure.unit, &it)));
+        verdict.margin.map(|it| format!(" {}", metric_format::margin(verdict.figure.unit, &it)));
     [
-        file.cases[judged.case].values.join(", "),
-        format!("{}{of}", judged.figure.title.trim()),
-        judged.measured.map_or("none".into(), value) + &margin.unwrap_or_default(),
-        judged.wanted.clone(),
-        judged.printed.map_or(String::new(), value),
-        judged.measured.zip(judged.printed.or(judged.is)).map_or(String::new(), difference),
-        judged.runs.to_string(),
-        if judged.holds { "holds" } else { "does not hold" }.into(),
+        file.cases[verdict.case].values.join(", "),
+        format!("{}{of}", verdict.figure.title.trim()),
+        verdict.measured.map_or("none".into(), value) + &margin.unwrap_or_default(),
+        expected_text(verdict),
+        verdict.printed.map_or(String::new(), value),
+        verdict.measured.zip(verdict.printed.or(verdict.is)).map_or(String::new(), difference),
+        verdict.runs.to_string(),
+        if verdict.holds { "holds" } else { "does not hold" }.into(),
     ]
 }
 
-/// By how much what was measured is above something, in hundredths of that.
+/// The condition of an expectation: `at least 99.00 %`, `6.357 ± 0.010`.
+pub(super) fn expected_text(verdict: &Verdict) -> String {
+    let text = |value: f64| metric_format::value(verdict.figure.unit, value);
+    let parts = [
+        verdict.at_least.map(|bound| format!("at least {}", text(bound))),
+        verdict.at_most.map(|bound| format!("at most {}", text(bound))),
+        verdict.is.map(|is| format!("{} ± {}", text(is), text(verdict.within))),
+    ];
+    parts.into_iter().flatten().collect::<Vec<_>>().join(", ")
+}
+
+/// The relative difference of a measurement to a reference, in percent.
 fn difference((measured, of): (f64, f64)) -> String {
     if of == 0.0 {
         return if measured == 0.0 { "0 %" } else { "more" }.into();
@@ -160,41 +177,41 @@ fn difference((measured, of): (f64, f64)) -> String {
     }
 }
 
-fn worlds_table(worlds: &[Worlds]) -> Table {
-    let row = |worlds: &Worlds| {
-        let unit = worlds.figure.unit;
+fn backend_table(pairs: &[BackendPair]) -> Table {
+    let row = |pair: &BackendPair| {
+        let unit = pair.figure.unit;
         let cell = |estimate: &Estimate| Cell {
-            text: figure_text::value(unit, estimate.mean),
-            aside: figure_text::margin(unit, estimate),
+            text: metric_format::value(unit, estimate.mean),
+            aside: metric_format::margin(unit, estimate),
         };
         vec![
-            worlds.case.clone().into(),
-            worlds.figure.title.trim().to_owned().into(),
-            cell(&worlds.simulated),
-            cell(&worlds.processes),
-            worlds.difference().into(),
+            pair.case.clone().into(),
+            pair.figure.title.trim().to_owned().into(),
+            cell(&pair.simulated),
+            cell(&pair.processes),
+            pair.difference().into(),
         ]
     };
     let headings = ["", "figure", "simulated", "processes", "difference"];
-    Table { headings: headings.map(String::from).to_vec(), rows: worlds.iter().map(row).collect() }
+    Table { headings: headings.map(String::from).to_vec(), rows: pairs.iter().map(row).collect() }
 }
 
-/// Charts over one key, if its values are numbers: a line for each value of another key, and a chart for each
-/// combination of the rest.
+/// Charts over a numeric axis: one line per value of a second axis, and one chart per combination
+/// of the remaining axes.
 fn charts(file: &ExperimentFile, comparison: &Comparison, axis: usize) -> Vec<Part> {
     let numbers: Option<Vec<(String, f64)>> =
         file.cases.iter().map(|case| number_in(&case.values[axis])).collect();
     let Some(numbers) = numbers.filter(|numbers| is_scale(numbers)) else { return Vec::new() };
     let others: Vec<usize> = (0..file.axes.len()).filter(|other| *other != axis).collect();
     let values = |at: usize| distinct(file.cases.iter().map(|case| &case.values[at])).len();
-    // The key with the most values that can still be told apart gets the lines.
+    // The lines go to the axis with the most values, up to `LINES_MAX`.
     let lines = others.iter().copied().filter(|at| values(*at) <= LINES_MAX);
-    let lined = lines.max_by_key(|at| values(*at));
-    let rest: Vec<usize> = others.into_iter().filter(|at| Some(*at) != lined).collect();
+    let line_axis = lines.max_by_key(|at| values(*at));
+    let rest: Vec<usize> = others.into_iter().filter(|at| Some(*at) != line_axis).collect();
     let group = |case: &Case| -> Vec<String> {
         rest.iter().map(|at| format!("{} {}", file.axes[*at], case.values[*at])).collect()
     };
-    let line = |case: &Case| lined.map_or("all runs".to_owned(), |at| case.values[at].clone());
+    let line = |case: &Case| line_axis.map_or("all runs".to_owned(), |at| case.values[at].clone());
     let mut parts = Vec::new();
     for figure in CHARTED.iter().filter_map(|name| Some(FIGURES[place(name)?])) {
         for group_name in distinct(file.cases.iter().map(group)) {
@@ -211,7 +228,7 @@ fn charts(file: &ExperimentFile, comparison: &Comparison, axis: usize) -> Vec<Pa
             };
             let lines: Vec<Line> = names.iter().map(line_of).collect();
             let heights = lines.iter().flat_map(|line| &line.points).map(|mark| mark.y);
-            // A figure that is the same everywhere needs no picture.
+            // A constant metric needs no chart.
             if distinct(heights.map(f64::to_bits)).len() < 2 {
                 continue;
             }
@@ -221,16 +238,16 @@ fn charts(file: &ExperimentFile, comparison: &Comparison, axis: usize) -> Vec<Pa
                 format!(", {}", group_name.join(", "))
             };
             let by =
-                lined.map_or(String::new(), |at| format!(", a line for each {}", file.axes[at]));
+                line_axis.map_or(String::new(), |at| format!(", one line per {}", file.axes[at]));
             let title = format!("{} by {}{with}{by}", capital(figure.title), file.axes[axis]);
             let x = Axis {
                 name: format!("{} ({})", file.axes[axis], numbers[0].0),
-                write: figure_text::plain,
+                write: metric_format::plain,
                 is_log: false,
             };
             let y = Axis {
                 name: figure.title.into(),
-                write: figure_text::axis(figure.unit),
+                write: metric_format::axis(figure.unit),
                 is_log: false,
             };
             parts.push(Part::Chart(Chart { title, x, y, lines }));
@@ -250,7 +267,7 @@ fn capital(text: &str) -> String {
     letters.next().map_or(String::new(), |first| first.to_uppercase().chain(letters).collect())
 }
 
-/// The number in a value, and the text around it: `random 3` is 3, and `random …`.
+/// Splits a value into its pattern and its first number: `random 3` gives `random …` and 3.
 fn number_in(text: &str) -> Option<(String, f64)> {
     let first = text.find(|c: char| c.is_ascii_digit())?;
     let rest = &text[first..];
@@ -258,13 +275,13 @@ fn number_in(text: &str) -> Option<(String, f64)> {
     Some((format!("{}…{}", &text[..first], &rest[end..]), rest[..end].parse().ok()?))
 }
 
-/// Whether these are at least three numbers in the same text.
+/// Whether the values share one pattern and have at least three distinct numbers.
 fn is_scale(numbers: &[(String, f64)]) -> bool {
     distinct(numbers.iter().map(|(text, _)| text)).len() == 1
         && distinct(numbers.iter().map(|(_, number)| number.to_bits())).len() >= 3
 }
 
-/// Each value once, in the order in which they come.
+/// The distinct values, in order of first appearance.
 fn distinct<T: PartialEq>(values: impl Iterator<Item = T>) -> Vec<T> {
     let mut distinct = Vec::new();
     for value in values {

@@ -1,7 +1,7 @@
-//! Charts: lines over an axis, each with a band that says how sure it is. Drawn by `plotters`, as SVG.
+//! Line charts with confidence bands, drawn as SVG by `plotters`.
 //!
-//! Colours are those of the light page. The page's style names each again for the dark one, and gives each line its
-//! dashes: so nobody needs to tell colours apart.
+//! The SVG has the colours of the light theme. The page's CSS overrides them for the dark theme,
+//! and gives each line a dash pattern, so that no reader depends on colour alone.
 
 use plotters::coord::Shift;
 use plotters::coord::ranged1d::{Ranged, ValueFormatter};
@@ -9,53 +9,54 @@ use plotters::prelude::*;
 
 use super::super::dot::html_escaped;
 
-/// A chart.
+/// A line chart.
 #[derive(Clone, Debug)]
 pub struct Chart {
-    /// Its title.
+    /// The caption.
     pub title: String,
-    /// The axis below.
+    /// The horizontal axis.
     pub x: Axis,
-    /// The axis at the left.
+    /// The vertical axis.
     pub y: Axis,
-    /// Its lines.
+    /// The data series.
     pub lines: Vec<Line>,
 }
 
 /// An axis.
 #[derive(Clone, Debug)]
 pub struct Axis {
-    /// Its quantity.
+    /// The axis label.
     pub name: String,
-    /// Writes a value.
+    /// Formats a tick label.
     pub write: fn(f64) -> String,
-    /// Whether each step multiplies. Only the axis below may be so, and all of its values but the first are above zero.
+    /// Whether the scale is logarithmic. Only the horizontal axis supports this, and it omits
+    /// points at or below zero.
     pub is_log: bool,
 }
 
-/// A line.
+/// A data series.
 #[derive(Clone, Debug)]
 pub struct Line {
-    /// Its name in the legend.
+    /// The name in the legend.
     pub name: String,
-    /// Its points, from left to right.
+    /// The points, from left to right.
     pub points: Vec<Mark>,
 }
 
-/// A point of a line.
+/// A data point.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Mark {
-    /// Its place on the axis below.
+    /// The horizontal coordinate.
     pub x: f64,
-    /// Its height.
+    /// The vertical coordinate.
     pub y: f64,
-    /// How far the true height may lie above or below.
+    /// The half-width of the confidence band.
     pub margin: f64,
 }
 
-/// The colour of a line on a light page and on a dark one, and its dashes. After Okabe and Ito, whose colours most people
-/// with a colour deficiency can tell apart.
-const LOOKS: [(RGBColor, &str, &str); 8] = [
+/// Each line's light colour, dark colour and dash pattern. The palette follows Okabe and Ito, which
+/// most people with a colour vision deficiency can distinguish.
+const STYLES: [(RGBColor, &str, &str); 8] = [
     (RGBColor(0, 114, 178), "#56b4e9", "none"),
     (RGBColor(213, 94, 0), "#ff8a3d", "14 5"),
     (RGBColor(0, 138, 100), "#2fd3a5", "3 4"),
@@ -65,27 +66,27 @@ const LOOKS: [(RGBColor, &str, &str); 8] = [
     (RGBColor(110, 60, 190), "#b79cff", "2 6"),
     (RGBColor(150, 30, 30), "#ff7b7b", "8 3 2 3 2 3"),
 ];
-/// The colours of axes and of the lines behind the chart.
+/// The colours of the axes and the grid.
 const INK: RGBColor = RGBColor(24, 29, 34);
-const FAINT: RGBColor = RGBColor(211, 217, 224);
+const GRID: RGBColor = RGBColor(211, 217, 224);
 
 const SIZE: (u32, u32) = (1_000, 460);
-const LETTERS: u32 = 22;
-/// More points than these are not marked one by one.
+const FONT_SIZE: u32 = 22;
+/// Lines with more points than this get no markers.
 const DOTS_MAX: usize = 24;
 
 type Area<'a> = DrawingArea<SVGBackend<'a>, Shift>;
 
-/// The rules that give each line its colour on a dark page, and its dashes.
+/// The CSS for dash patterns and dark theme colours.
 pub(super) fn style() -> String {
     let hex = |RGBColor(r, g, b): RGBColor| format!("#{r:02X}{g:02X}{b:02X}");
     let mut dark = format!(
         "svg [fill=\"{ink}\"]{{fill:var(--ink)}}svg [stroke=\"{ink}\"]{{stroke:var(--ink)}}svg [stroke=\"{faint}\"]{{stroke:var(--line)}}",
         ink = hex(INK),
-        faint = hex(FAINT)
+        faint = hex(GRID)
     );
     let mut dashes = String::new();
-    for (light, other, dash) in LOOKS {
+    for (light, other, dash) in STYLES {
         let light = hex(light);
         dark += &format!(
             "svg [stroke=\"{light}\"]{{stroke:{other}}}svg [fill=\"{light}\"]{{fill:{other}}}"
@@ -100,14 +101,14 @@ impl Chart {
         let mut drawing = String::new();
         {
             let area = SVGBackend::with_string(&mut drawing, SIZE).into_drawing_area();
-            // Nothing is written but the string, which cannot fail.
+            // Drawing into a string cannot fail.
             let _ = self.draw(&area);
         }
         let title = html_escaped(&self.title);
         let drawing =
             drawing.replacen("<svg", &format!("<svg role=\"img\" aria-label=\"{title}\""), 1);
         let sample = |(at, line): (usize, &Line)| {
-            let RGBColor(r, g, b) = LOOKS[at % LOOKS.len()].0;
+            let RGBColor(r, g, b) = STYLES[at % STYLES.len()].0;
             format!(
                 "<li><svg viewBox=\"0 0 56 12\" aria-hidden=\"true\"><polyline fill=\"none\" stroke=\"#{r:02X}{g:02X}{b:02X}\" \
                  stroke-width=\"5\" points=\"0,6 56,6\"/></svg>{}</li>",
@@ -142,7 +143,7 @@ impl Chart {
         }
     }
 
-    /// Draws axes and lines, from `first` on.
+    /// Draws the axes, and the lines from x = `first` on.
     fn fill<X>(
         &self,
         mut context: ChartContext<
@@ -154,17 +155,17 @@ impl Chart {
     where
         X: Ranged<ValueType = f64> + ValueFormatter<f64>,
     {
-        let letters = ("sans-serif", LETTERS).into_font().color(&INK);
+        let font = ("sans-serif", FONT_SIZE).into_font().color(&INK);
         let mut mesh = context.configure_mesh();
-        mesh.light_line_style(TRANSPARENT).bold_line_style(FAINT).axis_style(INK);
-        mesh.x_labels(8).y_labels(6).label_style(letters.clone()).axis_desc_style(letters);
+        mesh.light_line_style(TRANSPARENT).bold_line_style(GRID).axis_style(INK);
+        mesh.x_labels(8).y_labels(6).label_style(font.clone()).axis_desc_style(font);
         mesh.x_desc(&self.x.name).y_desc(&self.y.name);
         let (x, y) = (|x: &f64| (self.x.write)(*x), |y: &f64| (self.y.write)(*y));
         mesh.x_label_formatter(&x).y_label_formatter(&y);
         mesh.draw()?;
         for (at, line) in self.lines.iter().enumerate() {
-            let colour = LOOKS[at % LOOKS.len()].0;
-            // A later line is thinner: one that it covers shows at its sides.
+            let colour = STYLES[at % STYLES.len()].0;
+            // Later lines are thinner, so that a covered line stays visible.
             let width = 9_u32.saturating_sub(at as u32).max(3);
             let points: Vec<&Mark> = line.points.iter().filter(|mark| mark.x >= first).collect();
             let above = points.iter().map(|mark| (mark.x, mark.y + mark.margin));

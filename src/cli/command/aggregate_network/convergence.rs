@@ -1,74 +1,64 @@
-//! How an aggregation went: for people, for programs, and for the exit code.
+//! The state of an aggregation, and its text, JSON and exit code.
 
 use gossip_protocol::{
     Aggregate, AggregationId, AggregationInfo, AggregationTask, Mass, Mixing, NodeId,
 };
 use gossip_sim::analysis::metrics::convergence::{Estimates, Held, PUSH_PULL, push_sum};
 
-use super::{Nodes, interrupted};
+use super::nodes::{Nodes, Setup, interrupted};
 use crate::api;
 use crate::cli::Error;
 use crate::cli::render::columns::table;
 use crate::cli::render::time_text::{exact, micros};
 use crate::cli::render::{count, nodes_text, word};
 
-/// Nodes agree when their estimates differ by no more than this share of the mean size of values: so a count is exact up to
-/// 50,000 nodes.
-const AGREED: f64 = 1e-5;
-/// The digits that are sure then.
+/// Nodes agree when their estimates differ by at most this fraction of their magnitude, which makes
+/// a count exact up to 50,000 nodes.
+const TOLERANCE: f64 = 1e-5;
+/// The significant digits of an agreed result.
 const DIGITS: i32 = 5;
-/// The fewest nodes for which the laws are right within some per cent.
-const MANY: usize = 32;
-/// The most rounds that are shown to people, about, and the most nodes that are named.
+/// The fewest nodes for which the models are accurate to a few percent.
+const MODEL_NODES_MIN: usize = 32;
+/// The approximate limit on rounds shown, and the limit on nodes listed.
 const LINES_MAX: usize = 20;
 const NAMED_MAX: usize = 12;
 
-/// Where an aggregation runs.
-#[derive(Clone, Debug)]
-pub(crate) struct Setting {
-    pub(crate) text: String,
-    pub(crate) json: api::World,
-    /// Nodes choose partners among all, and there are no faults: then the laws hold.
-    pub(crate) among_all: bool,
-    /// No other nodes may take part, on other hosts for instance.
-    pub(crate) is_whole: bool,
-}
-
-/// An aggregation, as far as it came.
+/// A snapshot of an aggregation.
 #[derive(Debug)]
-pub(crate) struct Course {
+pub(super) struct Convergence {
     task: AggregationTask,
-    setting: Setting,
-    /// The accounts of the nodes that took part.
-    told: Vec<AggregationInfo>,
-    /// Those that do not answer any more, and those that did not hear of it.
+    setup: Setup,
+    /// The reports of the participating nodes.
+    reports: Vec<AggregationInfo>,
+    /// The nodes that stopped responding, and those that the aggregation never reached.
     silent: Vec<NodeId>,
     left_out: Vec<NodeId>,
-    /// The figure by the values at the start, where all are known.
+    /// The true aggregate of the initial values, if all are known.
     exact: Option<f64>,
-    /// The mass that was brought in, and that of it which the nodes that answer do not hold.
+    /// The initial mass, and the part of it that no responding node holds.
     whole: Mass,
     missing: Mass,
-    /// The estimates when each round began, and those now.
+    /// The estimates at the start of each round, and the current ones.
     rounds: Vec<Estimates>,
     now: Estimates,
-    /// By how much they may differ.
+    /// The absolute tolerance for agreement.
     within: f64,
 }
 
-impl Course {
-    /// Asks the nodes how far it is, and has them rest if told so.
-    pub(crate) fn now(
+impl Convergence {
+    /// Polls the nodes. With `end`, they also stop aggregating.
+    pub(super) fn poll(
         task: AggregationTask,
         nodes: &mut dyn Nodes,
-        (id, end): (AggregationId, bool),
+        id: AggregationId,
+        end: bool,
     ) -> Self {
-        let mut answers = nodes.ask(id, end);
-        let (mut own, mut told) = (Vec::new(), Vec::new());
+        let mut answers = nodes.poll(id, end);
+        let (mut own, mut reports) = (Vec::new(), Vec::new());
         let (mut silent, mut left_out) = (Vec::new(), Vec::new());
         for (at, (node, value)) in nodes.values().iter().enumerate() {
             match answers.remove(node) {
-                Some(Some(progress)) => told.push(progress),
+                Some(Some(progress)) => reports.push(progress),
                 Some(None) => {
                     left_out.push(*node);
                     continue;
@@ -77,33 +67,33 @@ impl Course {
             }
             own.push(task.aggregate.mass(*value, at == 0));
         }
-        let (whole, held) = (sum(own.iter()), sum(told.iter().map(|one| &one.holds)));
+        let (whole, held) = (sum(own.iter()), sum(reports.iter().map(|one| &one.holds)));
         let values = || own.iter().map(|mass| mass.value);
         let (exact, within) = match task.aggregate {
             Aggregate::Min => (values().fold(f64::INFINITY, f64::min), 0.0),
             Aggregate::Max => (values().fold(f64::NEG_INFINITY, f64::max), 0.0),
             Aggregate::Average | Aggregate::Sum | Aggregate::Count => {
                 let size = values().map(f64::abs).sum::<f64>() / whole.weight;
-                // Less than that is lost where large numbers are added.
+                // Smaller differences are floating-point rounding.
                 (whole.value / whole.weight, size * f64::EPSILON)
             }
         };
-        let setting = nodes.setting();
-        let exact = Some(exact).filter(|_| setting.is_whole);
-        // In the end any node knows it.
-        let right = exact.or_else(|| told.first()?.holds.estimate()).unwrap_or_default();
+        let setup = nodes.setup();
+        let exact = Some(exact).filter(|_| setup.is_complete);
+        // Without the exact value, any node's final estimate is the reference.
+        let right = exact.or_else(|| reports.first()?.holds.estimate()).unwrap_or_default();
         let estimates = |of: &dyn Fn(&AggregationInfo) -> Mass| {
-            let held = told.iter().map(of).map(|mass| (mass.value, mass.weight));
+            let held = reports.iter().map(of).map(|mass| (mass.value, mass.weight));
             Estimates::of(&held.collect::<Vec<Held>>(), right)
         };
-        let begun = told.iter().map(|one| one.held.len()).min().unwrap_or(0);
+        let begun = reports.iter().map(|one| one.held.len()).min().unwrap_or(0);
         Self {
             task,
-            setting,
+            setup,
             rounds: (0..begun).map(|round| estimates(&|one| one.held[round])).collect(),
             now: estimates(&|one| one.holds),
             missing: Mass { value: whole.value - held.value, weight: whole.weight - held.weight },
-            told,
+            reports,
             silent,
             left_out,
             exact,
@@ -112,73 +102,74 @@ impl Course {
         }
     }
 
-    /// Whether all nodes take part that answer, and have the same.
-    pub(crate) fn agrees(&self) -> bool {
+    /// Whether all responding nodes participate and have the same estimate.
+    pub(super) fn agrees(&self) -> bool {
         self.left_out.is_empty() && self.are_close(&self.now)
     }
 
-    /// Whether these estimates are the same but for the last digits.
+    /// Whether these estimates are equal within the tolerance.
     fn are_close(&self, estimates: &Estimates) -> bool {
         let ends = [estimates.lowest, estimates.highest].into_iter().flatten();
         let largest = ends.map(f64::abs).fold(0.0, f64::max);
-        let digits = if self.is_extreme() { 0.0 } else { largest * AGREED };
+        let digits = if self.is_extreme() { 0.0 } else { largest * TOLERANCE };
         estimates.agree(digits.max(self.within))
     }
 
-    /// Whether no node answers.
-    pub(crate) fn is_empty(&self) -> bool {
-        self.told.is_empty()
+    /// Whether no node responds.
+    pub(super) fn is_empty(&self) -> bool {
+        self.reports.is_empty()
     }
 
-    /// Whether some node waits for another one to take what it was given.
-    pub(crate) fn is_under_way(&self) -> bool {
-        self.told.iter().any(|one| one.under_way > 0)
+    /// Whether some mass is still unacknowledged.
+    pub(super) fn is_in_flight(&self) -> bool {
+        self.reports.iter().any(|one| one.under_way > 0)
     }
 
-    /// The figure that nodes agree on. Any of them has it.
+    /// The result, if the nodes agree.
     fn answer(&self) -> Option<f64> {
-        let estimate = self.told.first()?.holds.estimate().filter(|_| self.agrees())?;
+        let estimate = self.reports.first()?.holds.estimate().filter(|_| self.agrees())?;
         Some(if self.task.aggregate == Aggregate::Count { estimate.round() } else { estimate })
     }
 
-    /// After how many rounds they agreed; all there were, if they do not.
+    /// The number of rounds until agreement, or all rounds if there is none.
     fn rounds_taken(&self) -> usize {
         let last_apart = self.rounds.iter().rposition(|estimates| !self.are_close(estimates));
         last_apart.map_or(0, |at| at + 1).min(self.rounds.len().saturating_sub(1))
     }
 
-    /// Whether mass can be missing, and told of.
+    /// Whether missing mass can be determined.
     fn knows_missing(&self) -> bool {
-        self.setting.is_whole && !self.is_extreme()
+        self.setup.is_complete && !self.is_extreme()
     }
 
     fn is_extreme(&self) -> bool {
         matches!(self.task.aggregate, Aggregate::Min | Aggregate::Max)
     }
 
-    /// The share of the variance that is left when each round begins.
+    /// The variance at the start of a round, relative to the first.
     fn variance(&self, round: usize) -> Option<f64> {
         let at_first = self.rounds.first()?.variance;
         (!self.is_extreme() && at_first > 0.0).then(|| self.rounds[round].variance / at_first)
     }
 
-    /// The same by the published law, where it holds.
+    /// The relative variance that the published model predicts, if it applies.
     fn law(&self, round: usize) -> Option<f64> {
-        let nodes = self.told.len();
-        let is_whole = self.silent.is_empty() && self.left_out.is_empty() && nodes >= MANY;
+        let nodes = self.reports.len();
+        let is_complete =
+            self.silent.is_empty() && self.left_out.is_empty() && nodes >= MODEL_NODES_MIN;
         let left = match self.task.mixing {
             Mixing::PushPull => PUSH_PULL,
             Mixing::PushSum => push_sum(nodes),
         };
-        let holds = self.setting.among_all && is_whole && !self.is_extreme();
+        let holds = self.setup.is_uniform && is_complete && !self.is_extreme();
         holds.then(|| left.powi(i32::try_from(round).unwrap_or(i32::MAX)))
     }
 
-    /// For people.
-    pub(crate) fn text(&self) -> String {
+    /// The result as text.
+    pub(super) fn text(&self) -> String {
         let Self { task, silent, left_out, whole, missing, now, .. } = self;
         let figure = word(&task.aggregate);
-        let nodes = count(self.told.len() as u64, "node");
+        let nodes = count(self.reports.len() as u64, "node");
         let (headline, do_agree) = match self.answer() {
             Some(answer) => (format!("{figure} {}", digits(answer, DIGITS)), "agree"),
             None => (
@@ -189,26 +180,26 @@ impl Course {
         let (rounds, length) = (count(self.rounds_taken() as u64, "round"), exact(task.round()));
         let mut text = format!(
             "{headline}\n{}\n{nodes} {do_agree} after {rounds} of {length} ({}){}\n",
-            self.setting.text,
+            self.setup.text,
             word(&task.mixing),
             self.exact.map_or(String::new(), |exact| format!("; exact is {}", digits(exact, 6))),
         );
         if !silent.is_empty() && self.knows_missing() {
             let of = |missing, whole| format!("{} of {}", digits(missing, 3), digits(whole, 6));
             text.push_str(&format!(
-                "missing with {}: {} in values, {} in weights\n",
+                "lost with {}: {} in values, {} in weights\n",
                 named(silent),
                 of(missing.value, whole.value),
                 of(missing.weight, whole.weight),
             ));
         }
         if !left_out.is_empty() {
-            text.push_str(&format!("not heard of by {}\n", named(left_out)));
+            text.push_str(&format!("never reached {}\n", named(left_out)));
         }
         text + "\n" + &self.rounds_text()
     }
 
-    /// A line for each round, or for some of very many.
+    /// One line per round, or per sampled round if there are many.
     fn rounds_text(&self) -> String {
         let last = self.rounds_taken();
         let step = last.div_ceil(LINES_MAX).max(1);
@@ -230,8 +221,8 @@ impl Course {
         table([">round", ">lowest", ">highest", variance, law], rows.collect())
     }
 
-    /// For programs.
-    pub(crate) fn json(&self) -> api::Aggregation {
+    /// The result as JSON.
+    pub(super) fn json(&self) -> api::Aggregation {
         let round = |(round, estimates): (usize, &Estimates)| api::Round {
             round,
             lowest: estimates.lowest,
@@ -248,18 +239,18 @@ impl Course {
             mixing: self.task.mixing,
             round_us: micros(self.task.round()),
             rounds_taken: self.rounds_taken(),
-            node_count: self.told.len(),
+            node_count: self.reports.len(),
             silent: self.silent.clone(),
             left_out: self.left_out.clone(),
             whole: self.whole,
-            missing_mass: (self.knows_missing() && !self.is_under_way()).then_some(self.missing),
+            missing_mass: (self.knows_missing() && !self.is_in_flight()).then_some(self.missing),
             rounds: self.rounds.iter().enumerate().map(round).collect(),
-            world: self.setting.json.clone(),
+            world: self.setup.json.clone(),
         }
     }
 
-    /// Fails where there is no answer.
-    pub(crate) fn verdict(&self, was_interrupted: bool) -> Result<(), Error> {
+    /// Fails unless the nodes agree.
+    pub(super) fn verdict(&self, was_interrupted: bool) -> Result<(), Error> {
         if self.agrees() {
             return Ok(());
         }
@@ -270,12 +261,12 @@ impl Course {
         let (why, next) = if self.left_out.is_empty() {
             (
                 format!("after {rounds} their estimates still differ"),
-                "raise --rounds; the more links there are, the fewer it takes",
+                "raise --rounds; better connected networks need fewer",
             )
         } else {
             (
-                format!("{} did not hear of it", named(&self.left_out)),
-                "`gossip list-faults` shows whether something keeps them apart",
+                format!("the aggregation never reached {}", named(&self.left_out)),
+                "`gossip list-faults` shows whether a fault cuts them off",
             )
         };
         Err(Error::failed("the nodes do not agree", why, next))
@@ -289,17 +280,18 @@ fn sum<'a>(all: impl Iterator<Item = &'a Mass>) -> Mass {
     })
 }
 
-/// Some nodes by their numbers, and very many by how many they are.
+/// Lists a few nodes by number, or counts many.
 fn named(nodes: &[NodeId]) -> String {
     if nodes.len() > NAMED_MAX { count(nodes.len() as u64, "node") } else { nodes_text(nodes) }
 }
 
-/// An estimate; six digits are enough to compare them by.
+/// An estimate with six significant digits, enough for comparing.
 fn shown(estimate: Option<f64>) -> String {
     estimate.map_or("-".into(), |estimate| digits(estimate, 6))
 }
 
-/// A number with as many digits that count, or all that stand before the point, without zeros at its end.
+/// Formats a number with `most` significant digits, or its whole integer part, without trailing
+/// zeros.
 fn digits(number: f64, most: i32) -> String {
     let size = if number == 0.0 { 0 } else { number.abs().log10().floor() as i32 };
     if !(-4..15).contains(&size) {
@@ -317,7 +309,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_have_as_many_digits_as_count() {
+    fn numbers_are_rounded_to_significant_digits() {
         for (number, text) in [
             (0.0, "0"),
             (8.0, "8"),

@@ -1,4 +1,4 @@
-//! The values of a network's nodes, and their aggregations.
+//! Aggregation on a running network.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,43 +7,42 @@ use gossip_node::control::{Request, Response};
 use gossip_protocol::{AggregationId, AggregationInfo, AggregationTask, NodeId, PartnerChoice};
 use gossip_sim::topology::Kind;
 
-use super::{Nodes, Setting};
+use super::nodes::{Nodes, Setup};
 use crate::api;
+use crate::cli::Error;
 use crate::cli::interrupt::Interrupt;
-use crate::cli::{Error, survey};
+use crate::network::query::{self, QueryError};
 use crate::network::{Record, StateDir};
 
-/// The nodes of a network that runs.
-pub(crate) struct Processes<'a> {
+/// The nodes of a running network.
+pub(super) struct Processes<'a> {
     record: Record,
     values: Vec<(NodeId, f64)>,
     interrupt: &'a Interrupt,
 }
 
 impl<'a> Processes<'a> {
-    /// The nodes that are up, with the values that they have, or with those given.
-    pub(crate) fn new(
+    /// Finds the nodes that are up and reads their values, after setting them with `value_from`.
+    pub(super) fn new(
         network: &str,
         value_from: Option<impl Fn(NodeId) -> Result<f64, Error>>,
         interrupt: &'a Interrupt,
     ) -> Result<Self, Error> {
         let record = StateDir::from_env()?.load(network)?;
         if let Some(value_from) = value_from {
-            // All of them first: no node is changed where one has no value.
+            // Get all values first, so that a failure changes no node.
             let running = record.nodes.iter().filter(|node| record.is_running(node));
             let values = running.map(|node| Ok((node.node, value_from(node.node)?)));
             for (node, value) in values.collect::<Result<Vec<_>, Error>>()? {
                 set(&record, node, value)?;
             }
         }
-        let told = survey::all(&record, |client| match client.ask(&Request::Status)? {
-            Response::Status(status) => Ok(Some(status.value)),
-            _ => Ok(None),
-        });
-        let values = told.iter().filter_map(|asked| Some((asked.record.node, asked.answer?)));
+        let answers = query::all(&record, query::status);
+        let values =
+            answers.into_iter().filter_map(|node| Some((node.record.node, node.answer?.value)));
         let values: Vec<_> = values.collect();
         if values.is_empty() {
-            return Err(survey::no_answer(&record));
+            return Err(QueryError::no_response(&record).into());
         }
         Ok(Self { record, values, interrupt })
     }
@@ -51,10 +50,11 @@ impl<'a> Processes<'a> {
 
 /// Sets the value of one node.
 pub(crate) fn set(record: &Record, node: NodeId, value: f64) -> Result<(), Error> {
-    survey::one(record, node, |client| match client.ask(&Request::SetValue(value))? {
+    query::one(record, node, |client| match client.ask(&Request::SetValue(value))? {
         Response::Done => Ok(Some(())),
         _ => Ok(None),
-    })
+    })?;
+    Ok(())
 }
 
 impl Nodes for Processes<'_> {
@@ -64,7 +64,7 @@ impl Nodes for Processes<'_> {
 
     fn start(&mut self, task: AggregationTask) -> Result<AggregationId, Error> {
         let (starter, _) = self.values[0];
-        let started = survey::one(&self.record, starter, |client| {
+        let started = query::one(&self.record, starter, |client| {
             match client.ask(&Request::Aggregate(task))? {
                 Response::Aggregating(id) => Ok(Some(id)),
                 _ => Ok(None),
@@ -72,39 +72,39 @@ impl Nodes for Processes<'_> {
         });
         started?.ok_or_else(|| {
             Error::failed(
-                format!("node {starter} starts no further aggregation"),
-                "it takes part in as many as its limit aggregations-max allows",
-                "try again in a minute: they are forgotten some time after their last round",
+                format!("node {starter} cannot start another aggregation"),
+                "it has reached its aggregations-max limit",
+                "try again in a minute: aggregations expire shortly after their last round",
             )
         })
     }
 
-    fn pass(&mut self, time: Duration) -> Result<(), Error> {
-        // A message, or none in time.
+    fn advance(&mut self, time: Duration) -> Result<(), Error> {
+        // Either a signal or the timeout ends the wait.
         let _ = self.interrupt.signals.recv_timeout(time);
         Ok(())
     }
 
-    fn ask(&mut self, id: AggregationId, end: bool) -> BTreeMap<NodeId, Option<AggregationInfo>> {
-        let told = survey::all(&self.record, move |client| {
+    fn poll(&mut self, id: AggregationId, end: bool) -> BTreeMap<NodeId, Option<AggregationInfo>> {
+        let answers = query::all(&self.record, move |client| {
             match client.ask(&Request::Aggregation { id, end })? {
                 Response::Aggregation(progress) => Ok(Some(progress)),
                 _ => Ok(None),
             }
         });
-        told.into_iter().filter_map(|asked| Some((asked.record.node, asked.answer?))).collect()
+        answers.into_iter().filter_map(|node| Some((node.record.node, node.answer?))).collect()
     }
 
-    fn setting(&self) -> Setting {
+    fn setup(&self) -> Setup {
         let Record { name, kind, settings, rewired, faults, .. } = &self.record;
         let everybody = settings.spreading.partners == PartnerChoice::Everybody;
-        Setting {
+        Setup {
             text: format!("network {name}"),
             json: api::World::Processes { network: name.clone() },
-            among_all: (everybody || *kind == Some(Kind::Full) && rewired.is_none())
+            is_uniform: (everybody || *kind == Some(Kind::Full) && rewired.is_none())
                 && faults.is_empty(),
-            // Nodes that were started by hand may have others elsewhere.
-            is_whole: kind.is_some(),
+            // Manually started nodes may have peers on other hosts.
+            is_complete: kind.is_some(),
         }
     }
 }

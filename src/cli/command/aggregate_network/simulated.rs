@@ -1,4 +1,4 @@
-//! Simulated nodes with values.
+//! Aggregation in the simulator.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,58 +12,78 @@ use gossip_sim::topology::Kind;
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
 
-use super::{Conditions, Nodes, Setting};
+use super::nodes::{Nodes, Setup};
 use crate::api;
 use crate::cli::Error;
-use crate::cli::args::{self, strategy_options};
-use crate::cli::command::simulate::timeline::Course;
+use crate::cli::args::strategy_options::Switches;
+use crate::cli::args::{self, topology_choice::TopologyWords};
 use crate::cli::render::fault_text::effect_text;
 use crate::cli::render::{count, time_text};
+use crate::cli::study::error::invariant_violated;
+use crate::cli::study::fault_options::FaultOptions;
+use crate::experiment::scenario::NODES_DEFAULT;
+use crate::experiment::timeline::Schedule;
 
-const NODES_DEFAULT: u32 = 1_000;
-/// The largest value that is drawn.
-const DRAWN_MAX: f64 = 100.0;
+/// The upper bound of random values.
+const RANDOM_VALUE_MAX: f64 = 100.0;
+
+/// The options of the simulated network.
+#[derive(Debug, clap::Args)]
+pub(super) struct SimulationOptions {
+    #[command(flatten)]
+    topology: TopologyWords,
+    /// Number of nodes [default: 1000, or the size of a topology file]
+    #[arg(short, long, value_name = "N")]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..=10_000))]
+    num_nodes: Option<u32>,
+    /// Seed that reproduces a run [default: random, and printed]
+    #[arg(long, value_name = "S")]
+    seed: Option<u64>,
+    #[command(flatten)]
+    faults: FaultOptions,
+}
 
 /// A simulated network.
-pub(crate) struct Simulated {
+pub(super) struct Simulated {
+    seed: u64,
     simulation: Simulation,
     values: Vec<(NodeId, f64)>,
-    setting: Setting,
+    setup: Setup,
 }
 
 impl Simulated {
-    /// Nodes with these values, or with drawn ones.
-    pub(crate) fn new(
-        conditions: &Conditions,
+    /// Builds the network, with values from `value_from` or else random ones.
+    pub(super) fn new(
+        options: &SimulationOptions,
         value_from: Option<impl Fn(NodeId) -> Result<f64, Error>>,
     ) -> Result<Self, Error> {
-        let Conditions { topology, num_nodes, seed, timeline } = conditions;
+        let SimulationOptions { topology, num_nodes, seed, faults } = options;
         let seed = args::seed(*seed)?;
-        let (seeds, spreading) = (Seeds::drawn_from(seed), strategy_options::Switches::default());
+        let (seeds, spreading) = (Seeds::drawn_from(seed), Switches::default());
         let nodes = (*num_nodes, NODES_DEFAULT);
         let chosen = topology.chosen("simulate", nodes, &spreading, seeds.graph)?;
-        let Course { latency, effect, incidents } = timeline.in_order(chosen.nodes())?;
-        let among_all = chosen.partners == PartnerChoice::Everybody || chosen.kind == Kind::Full;
+        let Schedule { latency, effect, incidents } = faults.timeline.schedule(chosen.nodes())?;
+        let is_uniform = chosen.partners == PartnerChoice::Everybody || chosen.kind == Kind::Full;
         let faults = if effect == Effect::default() {
             String::new()
         } else {
             format!(", {}", effect_text(&effect))
         };
-        let setting = Setting {
+        let setup = Setup {
             text: format!(
-                "{}: {} ({} a hop{faults}), seed {seed}",
+                "{}: {} ({} per hop{faults}), seed {seed}",
                 chosen.text(),
                 count(chosen.nodes(), "simulated node"),
                 time_text::span(latency),
             ),
             json: api::World::Simulated { topology: chosen.json(), seed },
-            among_all: among_all && faults.is_empty() && incidents.is_empty(),
-            is_whole: true,
+            is_uniform: is_uniform && faults.is_empty() && incidents.is_empty(),
+            is_complete: true,
         };
         let experiment = Experiment {
             seeds,
             messages: 0,
-            spreading: spreading.given(StrategyChoice::default(), chosen.partners),
+            spreading: spreading.spec().resolve(StrategyChoice::default(), chosen.partners),
             latency,
             links: chosen.particulars.links.clone(),
             effect,
@@ -74,12 +94,12 @@ impl Simulated {
         let mut rng = Xoshiro256PlusPlus::seed_from_u64(seeds.origins);
         let mut values = Vec::new();
         for node in (1..=simulation.nodes()).map(NodeId) {
-            let drawn = rng.random_range(0.0..DRAWN_MAX);
-            let value = value_from.as_ref().map_or(Ok(drawn), |value_from| value_from(node))?;
+            let random = rng.random_range(0.0..RANDOM_VALUE_MAX);
+            let value = value_from.as_ref().map_or(Ok(random), |value_from| value_from(node))?;
             simulation.ask(node.0, |node, _| node.set_value(value));
             values.push((node, value));
         }
-        Ok(Self { simulation, values, setting })
+        Ok(Self { seed, simulation, values, setup })
     }
 }
 
@@ -90,20 +110,14 @@ impl Nodes for Simulated {
 
     fn start(&mut self, task: AggregationTask) -> Result<AggregationId, Error> {
         let started = self.simulation.ask(1, |node, now| node.aggregate(now, task)).flatten();
-        Ok(started.expect("all nodes are up, and take part in none"))
+        Ok(started.expect("node 1 is up and has no other aggregation"))
     }
 
-    fn pass(&mut self, time: Duration) -> Result<(), Error> {
-        self.simulation.run_for(time).map_err(|violation| {
-            Error::failed(
-                "the simulation broke off",
-                format!("a promise of the protocol was broken: {violation}"),
-                "this is a bug: report the command line, with its --seed",
-            )
-        })
+    fn advance(&mut self, time: Duration) -> Result<(), Error> {
+        self.simulation.run_for(time).map_err(|violation| invariant_violated(self.seed, &violation))
     }
 
-    fn ask(&mut self, id: AggregationId, end: bool) -> BTreeMap<NodeId, Option<AggregationInfo>> {
+    fn poll(&mut self, id: AggregationId, end: bool) -> BTreeMap<NodeId, Option<AggregationInfo>> {
         let simulation = &mut self.simulation;
         let mut one = |node: NodeId| {
             let answer = simulation.ask(node.0, |node, _| {
@@ -117,7 +131,7 @@ impl Nodes for Simulated {
         self.values.iter().filter_map(|(node, _)| one(*node)).collect()
     }
 
-    fn setting(&self) -> Setting {
-        self.setting.clone()
+    fn setup(&self) -> Setup {
+        self.setup.clone()
     }
 }

@@ -1,4 +1,4 @@
-//! The incidents in a simulated network, each with its time, as `simulate` tells them.
+//! The events of a simulated run, as text and as JSON.
 
 use std::time::Duration;
 
@@ -9,40 +9,43 @@ use crate::cli::render::count;
 use crate::cli::render::fault_text::{effect_text, ranges};
 use crate::cli::render::time_text::{self, micros};
 
-/// More ranges of nodes than these are counted, not listed.
+/// With more ranges than this, nodes are counted instead of listed.
 const RANGES_MAX: usize = 8;
 
-/// For people: `after 2.0 s  100 nodes die`, a line each.
+/// One line per event: `after 2.0 s: 100 nodes crash`.
 pub(crate) fn text(incidents: &[(Duration, Incident)]) -> String {
     let line = |(after, incident): &(Duration, Incident)| {
-        format!("after {}: {}\n", time_text::span(*after), one(incident))
+        format!("after {}: {}\n", time_text::span(*after), describe(incident))
     };
     incidents.iter().map(line).collect()
 }
 
-fn one(incident: &Incident) -> String {
+fn describe(incident: &Incident) -> String {
     match incident {
-        Incident::Kill(nodes) => format!("{} die", who(nodes)),
-        Incident::Start(nodes) => format!("{} start again", who(nodes)),
+        Incident::Kill(nodes) => format!("{} crash", nodes_text(nodes)),
+        Incident::Start(nodes) => format!("{} restart", nodes_text(nodes)),
         Incident::Add(added) => format!("the network grows by {}", count(*added, "node")),
-        Incident::Pause(nodes) => format!("{} pause", who(nodes)),
-        Incident::Resume(nodes) => format!("{} go on", who(nodes)),
-        Incident::Remove(nodes) => format!("{} leave", who(nodes)),
+        Incident::Pause(nodes) => format!("{} pause", nodes_text(nodes)),
+        Incident::Resume(nodes) => format!("{} resume", nodes_text(nodes)),
+        Incident::Remove(nodes) => format!("{} leave", nodes_text(nodes)),
         Incident::Rewire(bounds) => {
-            format!("all are linked anew, each with {} to {} others", bounds.min, bounds.max)
+            format!(
+                "the network is rewired to {} to {} neighbours per node",
+                bounds.min, bounds.max
+            )
         }
-        Incident::SetStrategy(strategy) => format!("messages spread by {strategy}"),
-        Incident::Partition(nodes) => format!("{} are cut off from all others", who(nodes)),
-        Incident::Heal => "all links are well again".into(),
+        Incident::SetStrategy(strategy) => format!("the strategy changes to {strategy}"),
+        Incident::Partition(nodes) => format!("{} are cut off from all others", nodes_text(nodes)),
+        Incident::Heal => "all partitions and link faults end".into(),
         Incident::Links { latency, effect } => {
             let effect = effect_text(effect);
             let rest = if effect.is_empty() { effect } else { format!(", {effect}") };
-            format!("{} a hop{rest}", time_text::span(*latency))
+            format!("{} per hop{rest}", time_text::span(*latency))
         }
     }
 }
 
-fn who(nodes: &Chosen) -> String {
+fn nodes_text(nodes: &Chosen) -> String {
     match nodes {
         Chosen::Share(share) => format!("{}% of the nodes", (share * 1e4).round() / 1e2),
         Chosen::Nodes(nodes) if (1..=RANGES_MAX).contains(&nodes.len()) => {
@@ -55,7 +58,7 @@ fn who(nodes: &Chosen) -> String {
     }
 }
 
-/// For programs: nodes as ranges with both ends, as everywhere.
+/// The events as JSON. Node ranges are inclusive.
 pub(crate) fn json(incidents: &[(Duration, Incident)]) -> Vec<api::Incident> {
     let nodes = |chosen: &Chosen| match chosen {
         Chosen::Share(share) => Detail::Share { share: *share },

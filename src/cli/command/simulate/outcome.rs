@@ -1,127 +1,34 @@
-//! The text and the JSON that `simulate` prints of one run.
+//! The output of a single simulated run.
 
 use std::time::Duration;
 
-use gossip_protocol::{Counters, StrategyChoice};
-use gossip_sim::simulator::experiment::{Course, Ending, Experiment, Outcome, REACHED, Until};
+use gossip_protocol::Counters;
+use gossip_sim::simulator::experiment::{Course, Ending, Outcome, REACHED};
 
-use super::incident_text;
+use super::incidents;
 use crate::api;
-use crate::cli::Error;
-use crate::cli::args::strategy_options;
-use crate::cli::args::topology_choice::Chosen;
 use crate::cli::render::columns::{self, table};
-use crate::cli::render::fault_text::effect_text;
 use crate::cli::render::time_text::{self, micros};
 use crate::cli::render::{count, percent};
-use crate::cli::study::case::{Case, World};
+use crate::cli::study::setup::Setup;
 
-/// The most lines of a curve, or messages, that are shown to people.
+/// The most curve points, or messages, that the text shows.
 const LINES_MAX: u32 = 20;
-/// A bar of this length means every node.
+/// The length of the bar at 100% coverage.
 const BAR: f64 = 40.0;
-/// The shares of deliveries whose times are told.
-const SHARES: [(&str, f64); 4] = [("p50", 0.5), ("p90", 0.9), ("p99", 0.99), ("max", 1.0)];
+/// The latency percentiles that are reported.
+const PERCENTILES: [(&str, f64); 4] = [("p50", 0.5), ("p90", 0.9), ("p99", 0.99), ("max", 1.0)];
 
-/// The network and its conditions.
-#[derive(Debug)]
-pub(crate) struct Setting<'a> {
-    pub(crate) chosen: &'a Chosen,
-    /// The seeds, in words: `seed 7`.
-    pub(crate) seeds: String,
-    pub(crate) experiment: Experiment,
-    pub(crate) world: World,
-}
-
-impl<'a> Setting<'a> {
-    /// That of a case, in the run of a seed.
-    pub(crate) fn of(case: &'a Case, seed: u64, seeds: String) -> Result<Self, Error> {
-        let Case { conditions, strategy, chosen, hop_times, world, .. } = case;
-        let mut experiment = conditions.experiment(*strategy, chosen, seed)?;
-        experiment.hop_times.clone_from(hop_times);
-        // Processes hold nothing back unless they are told to.
-        if *world == World::Processes && !conditions.timeline.has_delay() {
-            experiment.latency = Duration::ZERO;
-        }
-        Ok(Self { chosen, seeds, experiment, world: *world })
-    }
-
-    /// For people.
-    pub(crate) fn headline(&self) -> String {
-        let Self { seeds, experiment, .. } = self;
-        let relays = match experiment.spreading.strategy == StrategyChoice::default() {
-            true => format!(", relays limit {}", experiment.relays),
-            // No other strategy heeds it.
-            false => String::new(),
-        };
-        let spreading = strategy_options::text(&experiment.spreading);
-        format!("{} by {spreading}{relays}, {seeds}", self.messages())
-    }
-
-    /// The same where several strategies have it in common.
-    pub(crate) fn common_headline(&self) -> String {
-        let switches = strategy_options::switches_text(&self.experiment.spreading);
-        format!("{}{switches}, {}", self.messages(), self.seeds)
-    }
-
-    /// How many messages on how many nodes, and how fast their links are.
-    fn messages(&self) -> String {
-        let Self { chosen, experiment, .. } = self;
-        let latency = time_text::span(experiment.latency);
-        let hop = match self.world {
-            World::Processes if experiment.latency.is_zero() => "processes".into(),
-            World::Processes => format!("processes, {latency} more a hop"),
-            World::Simulated if experiment.hop_times.is_empty() => format!("{latency} a hop"),
-            World::Simulated => "hops as measured".into(),
-        };
-        let effect = effect_text(&experiment.effect);
-        let warm_up = match experiment.warm_up {
-            0 if experiment.skips_greetings() => " without first greetings".into(),
-            0 => String::new(),
-            _ => " after a warm-up".into(),
-        };
-        format!(
-            "{}: {}{}{warm_up} on {} ({})",
-            chosen.text(),
-            count(experiment.messages, "message"),
-            experiment.from.map_or(String::new(), |node| format!(" from node {node}")),
-            count(chosen.nodes(), "node"),
-            if effect.is_empty() { hop } else { format!("{hop}, {effect}") },
-        )
-    }
-
-    /// For programs.
-    pub(crate) fn json(&self) -> api::Conditions {
-        let Self { chosen, experiment, .. } = self;
-        api::Conditions {
-            topology: chosen.json(),
-            node_count: chosen.nodes(),
-            message_count: experiment.messages,
-            warm_up: experiment.warm_up,
-            from: experiment.from,
-            interval_us: micros(experiment.interval),
-            relays: experiment.relays,
-            spreading: strategy_options::json(&experiment.spreading),
-            delay_us: micros(experiment.latency),
-            jitter_us: micros(experiment.effect.jitter),
-            loss: experiment.effect.loss,
-            until: if experiment.until == Until::Covered { "covered" } else { "quiet" },
-            greetings_left_out: experiment.skips_greetings(),
-            time_limit_us: micros(experiment.within),
-        }
-    }
-}
-
-/// For people.
-pub(crate) fn text(setting: &Setting, outcome: &Outcome) -> String {
+/// The run as text.
+pub(super) fn text(setup: &Setup, outcome: &Outcome) -> String {
     let Outcome { spread, counters, .. } = outcome;
-    let latency = SHARES.map(|(name, share)| {
-        format!("{name} {}", spread.latency(share).map_or("-".into(), time_text::span))
+    let latency = PERCENTILES.map(|(name, fraction)| {
+        format!("{name} {}", spread.latency(fraction).map_or("-".into(), time_text::span))
     });
     let redundancy = spread.relative_message_redundancy(payloads(counters));
     let datagrams = count(counters.control_datagrams_sent, "datagram");
     let (repairs, bytes) = (counters.repairs_sent, copy_bytes(counters));
-    let start = if setting.experiment.skips_greetings() { ", without the start" } else { "" };
+    let start = if setup.experiment.skips_greetings() { ", excluding startup" } else { "" };
     let rows = [
         ("coverage", coverage(outcome).map_or("-".into(), percent)),
         ("latency", latency.join(", ")),
@@ -136,24 +43,25 @@ pub(crate) fn text(setting: &Setting, outcome: &Outcome) -> String {
     let unsent = match outcome.unsent {
         0 => String::new(),
         _ => format!(
-            "not sent, as it ended before or no node was up: {}\n",
+            "not sent, because the run ended first or no node was up: {}\n",
             count(outcome.unsent, "message")
         ),
     };
-    let (courses, ending) = (courses(outcome), ending(outcome));
-    let incidents = incident_text::text(&outcome.incidents);
-    format!("{}\n{incidents}\n{courses}{unsent}\n{rows}{ending}\n", setting.headline())
+    let (curves, ending) = (curves(outcome), ending(outcome));
+    let events = incidents::text(&outcome.incidents);
+    format!("{}\n{events}\n{curves}{unsent}\n{rows}{ending}\n", setup.headline())
 }
 
-/// For programs: what was measured of all messages, and the curve of each.
-pub(crate) fn json(setting: &Setting, seed: u64, outcome: &Outcome) -> api::Simulated {
+/// The run as JSON: the totals, and the coverage curve of each message.
+pub(super) fn json(setup: &Setup, seed: u64, outcome: &Outcome) -> api::Simulated {
     let Outcome { spread, counters, .. } = outcome;
-    let latency = SHARES.map(|(name, share)| (name.to_owned(), spread.latency(share).map(micros)));
+    let latency =
+        PERCENTILES.map(|(name, fraction)| (name.to_owned(), spread.latency(fraction).map(micros)));
     api::Simulated {
         seed,
-        graph_seed: setting.experiment.seeds.graph,
-        noise_seed: setting.experiment.seeds.noise,
-        incidents: incident_text::json(&outcome.incidents),
+        graph_seed: setup.experiment.seeds.graph,
+        noise_seed: setup.experiment.seeds.noise,
+        incidents: incidents::json(&outcome.incidents),
         everywhere_after_us: outcome.everywhere_after.map(micros),
         ended: match outcome.ending {
             Ending::Quiet => "quiet",
@@ -177,34 +85,34 @@ pub(crate) fn json(setting: &Setting, seed: u64, outcome: &Outcome) -> api::Simu
             datagrams: counters.control_datagrams_sent,
             bytes: counters.control_bytes_sent,
         },
-        spreads: outcome.messages.iter().map(course_json).collect(),
+        spreads: outcome.messages.iter().map(message_json).collect(),
     }
 }
 
-fn course_json(course: &Course) -> api::Spread {
+fn message_json(message: &Course) -> api::Spread {
     let point =
-        |(at, share): &(Duration, f64)| api::Step { after_us: micros(*at), coverage: *share };
-    let time_to = REACHED.iter().zip(course.time_to).map(|(share, time)| {
-        let name = format!("p{:.0}", share * 100.0);
+        |(at, fraction): &(Duration, f64)| api::Step { after_us: micros(*at), coverage: *fraction };
+    let time_to = REACHED.iter().zip(message.time_to).map(|(fraction, time)| {
+        let name = format!("p{:.0}", fraction * 100.0);
         (name, time.map(micros))
     });
     api::Spread {
-        id: course.id.to_string(),
-        origin: course.id.origin.node,
-        sent_after_us: micros(course.sent_after),
-        reached: course.reached,
-        node_count: course.nodes,
+        id: message.id.to_string(),
+        origin: message.id.origin.node,
+        sent_after_us: micros(message.sent_after),
+        reached: message.reached,
+        node_count: message.nodes,
         time_to_us: time_to.collect(),
-        last_delivery_hop: course.last_delivery_hop,
-        coverage_over_time: course.coverage_over_time.iter().map(point).collect(),
+        last_delivery_hop: message.last_delivery_hop,
+        coverage_over_time: message.coverage_over_time.iter().map(point).collect(),
     }
 }
 
-/// The curve of a single message, a line for each change; of several, a line for each message. All times
-/// count from the sending of that message.
-fn courses(outcome: &Outcome) -> String {
+/// The coverage curve of a single message, or one line for each of several. Times count from the
+/// sending of each message.
+fn curves(outcome: &Outcome) -> String {
     if outcome.messages.len() <= 1 {
-        // The two columns before it take up to 20.
+        // The two preceding columns take up to 20 characters.
         let bar = BAR.min(columns::room().saturating_sub(20) as f64);
         let point = |(after, coverage): (Duration, f64)| {
             [time_text::span(after), percent(coverage), "█".repeat((coverage * bar) as usize)]
@@ -212,19 +120,19 @@ fn courses(outcome: &Outcome) -> String {
         let points = outcome.spread.coverage_over_time(LINES_MAX);
         return table([">after", ">coverage", ""], points.into_iter().map(point).collect());
     }
-    let row = |course: &Course| {
+    let row = |message: &Course| {
         let [half, most, nearly, all] =
-            course.time_to.map(|time| time.map_or("-".into(), time_text::span));
-        let coverage = course.reached as f64 / course.nodes as f64;
+            message.time_to.map(|time| time.map_or("-".into(), time_text::span));
+        let coverage = message.reached as f64 / message.nodes as f64;
         [
-            course.id.to_string(),
-            time_text::span(course.sent_after),
+            message.id.to_string(),
+            time_text::span(message.sent_after),
             half,
             most,
             nearly,
             all,
             percent(coverage),
-            course.last_delivery_hop.to_string(),
+            message.last_delivery_hop.to_string(),
         ]
     };
     let headings = [
@@ -245,60 +153,63 @@ fn courses(outcome: &Outcome) -> String {
     }
 }
 
-/// Why it ended, and until when costs were counted.
+/// Why and when the run ended. Costs are counted until then.
 fn ending(outcome: &Outcome) -> String {
     let elapsed = time_text::span(outcome.elapsed);
     let end = match outcome.ending {
-        Ending::Quiet => outcome.last_copy_after.map_or("no copy came in".into(), |after| {
-            format!("the last copy came in after {}", time_text::span(after))
+        Ending::Quiet => outcome.last_copy_after.map_or("no copy arrived".into(), |after| {
+            format!("the last copy arrived after {}", time_text::span(after))
         }),
-        Ending::Covered => format!("ended after {elapsed}, when that was so"),
-        Ending::TimeLimit => format!("ended by its time limit after {elapsed}"),
+        Ending::Covered => format!("stopped at full coverage after {elapsed}"),
+        Ending::TimeLimit => format!("reached the time limit after {elapsed}"),
         Ending::Interrupted => format!("interrupted after {elapsed}"),
     };
-    // A node may have died without a message.
-    let who = if outcome.incidents.is_empty() { "every node" } else { "every living node" };
+    // A node may have crashed before it got a message.
+    let who = if outcome.incidents.is_empty() { "every node" } else { "every live node" };
     let Some(after) = outcome.everywhere_after else {
         return format!("{end}: not {who} has every message");
     };
-    let rest = if outcome.is_quiet { "" } else { ", with copies still under way" };
+    let rest = if outcome.is_quiet { "" } else { ", with copies still in flight" };
     format!("{who} had every message within {}; {end}{rest}", time_text::span(after))
 }
 
-/// The share of nodes that have the messages; `None` where none was sent.
-pub(crate) fn coverage(outcome: &Outcome) -> Option<f64> {
+/// The fraction of nodes reached, or `None` if no message was sent.
+fn coverage(outcome: &Outcome) -> Option<f64> {
     (!outcome.messages.is_empty()).then(|| outcome.spread.coverage())
 }
 
-/// The copies that held the text. The others went to whoever had sent it before.
-pub(crate) fn payloads(counters: &Counters) -> u64 {
+/// The copies with a payload. The others went to nodes known to have the message.
+fn payloads(counters: &Counters) -> u64 {
     counters.rumor_payloads_sent + counters.repairs_sent
 }
 
 /// The copies sent, by the strategy and by repair.
-pub(crate) fn copies(counters: &Counters) -> u64 {
+fn copies(counters: &Counters) -> u64 {
     counters.rumors_sent + counters.repairs_sent
 }
 
-/// Their bytes, as frames.
-pub(crate) fn copy_bytes(counters: &Counters) -> u64 {
+/// The size of all copies, as frames.
+fn copy_bytes(counters: &Counters) -> u64 {
     counters.rumor_bytes_sent + counters.repair_bytes_sent
 }
 
 #[cfg(test)]
 mod tests {
     use gossip_protocol::{Effect, PartnerChoice, Spreading};
+    use gossip_sim::simulator::experiment::{Experiment, Until};
     use gossip_sim::topology::file::Particulars;
     use gossip_sim::topology::{self, Kind};
     use serde_json::{Value, json};
 
     use super::*;
+    use crate::experiment::Backend;
+    use crate::experiment::topology::BuiltTopology;
 
     fn run(experiment: &Experiment, nodes: u32) -> (String, Value) {
         let kind = Kind::Random { degree: Some(3) };
         let (graph, _) = topology::build(kind, nodes, 1).unwrap();
         let outcome = experiment.run(&graph).unwrap();
-        let chosen = &Chosen {
+        let topology = &BuiltTopology {
             kind,
             graph,
             particulars: Particulars::default(),
@@ -306,18 +217,18 @@ mod tests {
             watched: kind,
             notes: Vec::new(),
         };
-        let setting = Setting {
-            chosen,
+        let setup = Setup {
+            topology,
             seeds: "seed 1".into(),
             experiment: experiment.clone(),
-            world: World::Simulated,
+            backend: Backend::Simulator,
         };
-        (text(&setting, &outcome), json(&setting, 1, &outcome))
+        (text(&setup, &outcome), json(&setup, 1, &outcome))
     }
 
-    /// The conditions and the run, as they stand in one document.
-    fn json(setting: &Setting, seed: u64, outcome: &Outcome) -> Value {
-        let parts = [json!(setting.json()), json!(super::json(setting, seed, outcome))];
+    /// The setup and the run, merged as in the real document.
+    fn json(setup: &Setup, seed: u64, outcome: &Outcome) -> Value {
+        let parts = [json!(setup.json()), json!(super::json(setup, seed, outcome))];
         parts.iter().flat_map(|part| part.as_object().unwrap().clone()).collect()
     }
 
@@ -325,7 +236,7 @@ mod tests {
     fn a_curve_has_a_line_for_each_change() {
         let (text, json) = run(&Experiment::default(), 64);
         assert!(
-            text.starts_with("random 3: 1 message on 64 nodes (1.0 ms a hop) by flood, "),
+            text.starts_with("random 3: 1 message on 64 nodes (1.0 ms per hop) by flood, "),
             "{text}"
         );
         let hops = json["last_delivery_hop"].as_u64().unwrap();
@@ -337,7 +248,7 @@ mod tests {
         assert_eq!(points.len(), lines.len());
         assert_eq!(points[0]["coverage"], 1.0 / 64.0);
         let all =
-            format!("every node had every message within {hops}.0 ms; the last copy came in ");
+            format!("every node had every message within {hops}.0 ms; the last copy arrived ");
         assert!(text.contains(&all), "{text}");
         let (text, _) = run(&Experiment::default(), 4);
         assert!(
@@ -351,7 +262,7 @@ mod tests {
         let effect = Effect { loss: 0.1, jitter: Duration::from_millis(2), ..Effect::default() };
         let experiment = Experiment { messages: 25, effect, ..Experiment::default() };
         let (text, json) = run(&experiment, 16);
-        assert!(text.contains("(1.0 ms a hop, 10% lost, up to 2ms jitter)"), "{text}");
+        assert!(text.contains("(1.0 ms per hop, 10% lost, up to 2ms jitter)"), "{text}");
         assert!(text.contains("\n… 5 more; --json has all\n"), "{text}");
         assert_eq!((&json["loss"], &json["jitter_us"]), (&json!(0.1), &json!(2_000)));
         assert_eq!((&json["delay_us"], &json["interval_us"]), (&json!(1_000), &json!(10_000)));
@@ -360,7 +271,7 @@ mod tests {
         let sent: Vec<_> =
             spreads.iter().map(|one| one["sent_after_us"].as_u64().unwrap()).collect();
         assert_eq!(sent, (0..25).map(|number| number * 10_000).collect::<Vec<_>>());
-        // Each begins with its origin, whatever the others have come to by then.
+        // Each curve starts with its origin alone, regardless of other messages.
         assert!(spreads.iter().all(|one| one["coverage_over_time"][0]["coverage"] == 1.0 / 16.0));
     }
 
@@ -372,7 +283,7 @@ mod tests {
         let (text, json) = run(&experiment, 64);
         assert!(text.starts_with("random 3: 3 messages from node 5 on 64 nodes "), "{text}");
         assert!(text.lines().skip(3).take(3).all(|line| line.contains("     100 %  ")), "{text}");
-        // From one node, over the same links: one like the other.
+        // The same origin and links give the same times.
         let times = |at: usize| &json["spreads"][at]["time_to_us"];
         assert!(times(0)["p50"].as_u64() < times(0)["p100"].as_u64());
         assert_eq!((times(0), times(0)), (times(1), times(2)));
@@ -393,21 +304,21 @@ mod tests {
     fn a_run_until_covered_ends_earlier_and_says_so() {
         let until = Until::Covered;
         let (text, covered) = run(&Experiment { until, ..Experiment::default() }, 64);
-        let end = "when that was so, with copies still under way\n";
-        assert!(text.ends_with(end), "{text}");
+        let end = " ms, with copies still in flight\n";
+        assert!(text.contains("stopped at full coverage") && text.ends_with(end), "{text}");
         let (_, quiet) = run(&Experiment::default(), 64);
         assert_eq!((&covered["ended"], &quiet["ended"]), (&json!("covered"), &json!("quiet")));
-        assert!(text.contains("without the start") && covered["greetings_left_out"] == true);
+        assert!(text.contains("excluding startup") && covered["greetings_left_out"] == true);
         assert_eq!(covered["everywhere_after_us"], covered["elapsed_us"]);
         assert_eq!(covered["everywhere_after_us"], quiet["everywhere_after_us"]);
         assert!(covered["elapsed_us"].as_u64() < quiet["elapsed_us"].as_u64());
-        // Where it never is, it ends when nothing moves any more.
+        // If coverage is never complete, the run ends when the network is quiet.
         let spreading = Spreading {
             strategy: "push:fanout=1".parse().unwrap(),
             repair: false,
             ..Spreading::default()
         };
         let (text, _) = run(&Experiment { until, spreading, ..Experiment::default() }, 64);
-        assert!(text.contains("\nthe last copy came in after "), "{text}");
+        assert!(text.contains("\nthe last copy arrived after "), "{text}");
     }
 }

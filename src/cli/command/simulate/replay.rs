@@ -1,0 +1,68 @@
+//! The output of `simulate --replay`: a real message beside its simulated runs.
+
+use gossip_sim::analysis::measurement::{FIGURES, estimate_of_all, place};
+
+use crate::api;
+use crate::cli::render::columns::table;
+use crate::cli::render::{count, percent};
+use crate::cli::study::comparison_page::curves;
+use crate::cli::study::metric_format;
+use crate::experiment::replay::Replay;
+use crate::picture::results_page::{Part, Report};
+
+/// The metrics that are compared.
+const COMPARED: [&str; 6] =
+    ["coverage", "time_to_50_us", "time_to_95_us", "time_to_100_us", "last_delivery_hop", "copies"];
+
+fn headline(replay: &Replay, seed: u64) -> String {
+    let runs = replay.simulated.len() as u64;
+    format!(
+        "message {}: {}, {}, {} of its copies lost; simulated {runs} times, seeds {seed} to {}",
+        replay.id,
+        count(replay.nodes as u64, "node"),
+        count(replay.links as u64, "link"),
+        percent(replay.loss),
+        seed.wrapping_add(runs - 1)
+    )
+}
+
+pub(super) fn text(replay: &Replay, seed: u64) -> String {
+    let row = |name: &&str| {
+        let figure = FIGURES[place(name)?];
+        let simulated = estimate_of_all(&replay.simulated, name)?;
+        let text = |value| metric_format::value(figure.unit, value);
+        Some([
+            figure.title.to_owned(),
+            replay.real.value(name).map_or("-".into(), text),
+            text(simulated.mean),
+            metric_format::margin(figure.unit, &simulated),
+        ])
+    };
+    let rows = COMPARED.iter().filter_map(row).collect();
+    format!("{}\n\n{}", headline(replay, seed), table(["", ">measured", ">simulated", ""], rows))
+}
+
+pub(super) fn json(replay: &Replay, seed: u64) -> api::Replay {
+    let figure = |name: &'static str| {
+        let simulated = estimate_of_all(&replay.simulated, name).map(api::Mean::of);
+        (name, api::Replayed { measured: replay.real.value(name), simulated })
+    };
+    api::Replay {
+        id: replay.id.clone(),
+        seed,
+        run_count: replay.simulated.len() as u64,
+        loss: replay.loss,
+        figures: COMPARED.map(figure).into(),
+    }
+}
+
+/// A page with both coverage curves.
+pub(super) fn page(replay: &Replay, seed: u64) -> Report {
+    let groups =
+        [("measured", vec![&replay.real]), ("simulated", replay.simulated.iter().collect())];
+    let chart = curves(groups.map(|(name, runs)| (name.to_owned(), runs)).into());
+    Report {
+        title: "Measured and simulated".into(),
+        parts: vec![Part::Text(headline(replay, seed)), Part::Chart(chart)],
+    }
+}

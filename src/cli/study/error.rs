@@ -1,0 +1,294 @@
+//! Words the experiment engine's errors, and the failures of runs.
+
+use std::path::Path;
+
+use gossip_sim::analysis::measurement::FIGURES;
+use gossip_sim::simulator::Violation;
+
+use crate::cli::Error;
+use crate::cli::args::topology_choice::topology_error;
+use crate::cli::render::time_text::{exact, span};
+use crate::cli::render::{count, listing};
+use crate::experiment::error::{
+    ExpectationError, FileError, FolderError, ReplayError, ScenarioError,
+};
+use crate::experiment::{self, Shortfall};
+
+impl From<experiment::Error> for Error {
+    fn from(error: experiment::Error) -> Self {
+        use experiment::Error as E;
+        match error {
+            E::Topology(error) => topology_error("simulate", error),
+            E::Scenario(error) => error.into(),
+            E::File { path, line, error } => {
+                let line = line.map_or(String::new(), |line| format!(", line {line}"));
+                let (why, next) = file_error(*error);
+                Self::misused(
+                    format!("invalid experiment file {}{line}", path.display()),
+                    why,
+                    next,
+                )
+            }
+            E::Folder { path, error } => folder_error(&path, &error),
+            E::Io { action, path, error } => Self::file(action, &path, &error),
+            E::SeedOverflow { first, count } => Self::misused(
+                format!("cannot use {count} seeds starting at {first}"),
+                format!("the largest seed is {}", u64::MAX),
+                "use a smaller --seed",
+            ),
+            E::OutOfMemory { nodes, messages, needed_bytes } => Self::failed(
+                format!(
+                    "cannot simulate {} on {}",
+                    count(messages, "message"),
+                    count(nodes, "node")
+                ),
+                format!(
+                    "it needs about {} MB of memory, more than is available",
+                    needed_bytes >> 20
+                ),
+                "lower --num-nodes or --messages",
+            ),
+            E::ShardEnvironment { index, count } => Self::misused(
+                "cannot determine which shard to run",
+                match count {
+                    Some(count) => {
+                        let number = index.saturating_add(1);
+                        format!("the environment selects shard {number} of {count}")
+                    }
+                    None => "the environment sets the shard index but not the shard count".into(),
+                },
+                "pass --shard I/N, or have the scheduler set both the index and the count (see \
+                 deploy/README.md)",
+            ),
+            E::ShardWithMeasuredHops => Self::misused(
+                "cannot shard this experiment",
+                "with hop-times = \"measured\", the simulated runs depend on all runs on processes",
+                "run it without --shard, or remove hop-times",
+            ),
+            E::Replay { path, error } => Self::misused(
+                format!("cannot replay {}", path.display()),
+                match error {
+                    ReplayError::Json(error) => format!("it is not a JSON trace: {error}"),
+                    ReplayError::Empty => "the trace contains no message".into(),
+                    ReplayError::UnknownOrigin => "the message's origin is not in the trace".into(),
+                },
+                "`gossip trace-message last --json | gossip simulate --replay -` replays the last \
+                 message",
+            ),
+            E::ReplayCancelled { done, total } => Self::failed(
+                "the replay was interrupted",
+                format!("a signal arrived after {done} of {total} runs"),
+                "run it again",
+            ),
+            E::Violation { seed, violation } => invariant_violated(seed, &violation),
+            E::Thread(error) => Self::no_thread("cannot start the simulation", &error),
+            E::Executable(error) => Self::no_proc("cannot start the nodes", &error),
+            E::Network(error) => error.into(),
+            E::Query(error) => error.into(),
+            E::Trace(error) => error.into(),
+        }
+    }
+}
+
+impl From<ScenarioError> for Error {
+    fn from(error: ScenarioError) -> Self {
+        let size =
+            |nodes: u32| format!("the network has {}, numbered from 1", count(nodes, "node"));
+        match error {
+            ScenarioError::UnknownOrigin { node, nodes } => Self::misused(
+                format!("cannot send from node {node}"),
+                size(nodes),
+                "choose another node with --from, or raise --num-nodes",
+            ),
+            ScenarioError::UnknownNode { node, nodes } => Self::misused(
+                format!("a fault names node {node}, which does not exist"),
+                size(nodes),
+                "choose other nodes, or raise --num-nodes",
+            ),
+            ScenarioError::EventAfterLimit { at, limit } => Self::misused(
+                format!("cannot schedule a fault at {}", exact(at)),
+                format!("the time limit is {}", exact(limit)),
+                "raise --time-limit",
+            ),
+            ScenarioError::TimeWithoutEvent(at) => Self::misused(
+                format!("--at {} follows no fault", exact(at)),
+                "--at sets the time of the fault directly before it",
+                "put each time after its fault: --kill 10% --at 2s --heal --at 5s",
+            ),
+            ScenarioError::AddWithGlobalPartners => Self::misused(
+                "cannot add nodes with --partners everybody",
+                "partners are chosen from the initial nodes, so new nodes would receive no copies",
+                "use --partners neighbours",
+            ),
+            ScenarioError::AddDuringPartition(at) => Self::misused(
+                format!("cannot add nodes at {}", exact(at)),
+                "the network is partitioned at that time, and they would be on neither side",
+                "add them before --partition or after --heal",
+            ),
+            ScenarioError::Rewire(error) => Self::misused(
+                "cannot rewire the network",
+                error.to_string(),
+                "choose other bounds for --rewire",
+            ),
+        }
+    }
+}
+
+/// The reason and the next step for a mistake in an experiment file.
+fn file_error(error: FileError) -> (String, &'static str) {
+    let mut next = "fix the file; `gossip help experiments` describes the format";
+    let why = match error {
+        FileError::Toml(message) => message,
+        FileError::UnknownKey { key, known } => {
+            format!("unknown key '{key}'; the keys are {}", listing(&known))
+        }
+        FileError::InvalidValue { key, value, reason } => {
+            format!("invalid value '{value}' for {key}: {reason}")
+        }
+        FileError::InvalidType { key } => {
+            format!("{key} must be a string, a number, a boolean, or a list of these")
+        }
+        FileError::EmptyList { key } => format!("{key} is an empty list, which leaves no cases"),
+        FileError::InvalidWorld => "world must be \"simulated\", \"processes\" or \"both\"".into(),
+        FileError::InvalidEvent => "each event must be an [[events]] table with a fault, such as \
+                                    kill = \"10%\", and optionally a time, such as at = \"2s\""
+            .into(),
+        FileError::SeedCount { max } => {
+            format!("seeds is the number of runs per case, and must be from 1 to {max}")
+        }
+        FileError::TooManyCases { cases, max } => {
+            next = "shorten the lists, or split the experiment";
+            format!("its lists make {cases} cases, and the limit is {max}")
+        }
+        FileError::Conflict { values, reason } => {
+            next = "set that key only once";
+            match values.is_empty() {
+                true => reason,
+                false => format!("{reason} in the case {}", values.join(", ")),
+            }
+        }
+        FileError::MeasuredHopsNeedBothWorlds => {
+            "hop-times = \"measured\" requires world = \"both\"".into()
+        }
+        FileError::MeasuredHopsWithWaits => {
+            next = "remove hop-times, or use neither round-based strategies nor pauses";
+            "hop-times = \"measured\" would count rounds and pauses as link delay".into()
+        }
+        FileError::Expectation { metric, error } => expectation_error(&metric, error),
+    };
+    (why, next)
+}
+
+fn expectation_error(metric: &str, error: ExpectationError) -> String {
+    use ExpectationError as E;
+    match error {
+        E::UnknownMetric => {
+            let known = listing(&FIGURES.map(|figure| figure.name));
+            format!("unknown figure '{metric}'; the metrics are {known}")
+        }
+        E::UnknownStatistic(of) => {
+            format!(
+                "invalid value '{of}' for of: expected mean, min, max or a quantile such as p95"
+            )
+        }
+        E::UnknownAxis { key, axes } if axes.is_empty() => {
+            format!("where names '{key}', but no key has a list of values")
+        }
+        E::UnknownAxis { key, axes } => {
+            format!("where names '{key}', which has no list of values; use {}", listing(&axes))
+        }
+        E::NoMatchingCase => format!("where matches no case in the expectation for {metric}"),
+        E::InvalidNumber(text) => format!(
+            "invalid value '{text}' for {metric}: expected a number, a percentage such as 99% or \
+             a duration such as 30ms"
+        ),
+        E::ValueCount { values, cases } => {
+            let (values, cases) = (count(values as u64, "value"), count(cases as u64, "case"));
+            format!("the expectation for {metric} lists {values} for {cases}")
+        }
+        E::OutOfRange => {
+            format!("a value for {metric} is out of range; write a fraction as \"90%\" or 0.9")
+        }
+        E::NoCondition => format!("the expectation for {metric} needs at-least, at-most or is"),
+    }
+}
+
+fn folder_error(path: &Path, error: &FolderError) -> Error {
+    let path = path.display();
+    let (write, read) =
+        (format!("cannot write results to {path}"), format!("cannot read results from {path}"));
+    let (what, why, next) = match error {
+        FolderError::OtherExperiment => (
+            write,
+            "it holds another experiment, or the file or --seeds has changed since; compare its \
+             experiment.toml",
+            "choose another folder with --out, or remove this one",
+        ),
+        FolderError::NotEmpty => (
+            write,
+            "it is not empty, and not a results folder",
+            "choose a new or empty folder with --out",
+        ),
+        FolderError::Locked => (
+            write,
+            "another process is writing to it",
+            "wait for that process, or choose another folder with --out",
+        ),
+        FolderError::NoResults => (
+            read,
+            "it has no experiment.toml, so it is not a results folder",
+            "pass the folders that `gossip run-experiment` wrote",
+        ),
+        FolderError::OtherColumns => (
+            read,
+            "its runs.csv has other columns: another version of gossip wrote it",
+            "run the experiment again with another --out",
+        ),
+        FolderError::MergeMismatch { first } => (
+            format!("cannot merge {path} with {}", first.display()),
+            "they hold results of different experiments",
+            "merge only shards of the same experiment file",
+        ),
+    };
+    Error::failed(what, why, next)
+}
+
+/// The simulator caught the protocol breaking an invariant.
+pub(crate) fn invariant_violated(seed: u64, violation: &Violation) -> Error {
+    Error::failed(
+        "the simulation was aborted",
+        format!("a protocol invariant was violated: {violation}"),
+        format!("this is a bug: report the command line with --seed {seed}"),
+    )
+}
+
+/// A message was not delivered although repair is on. `context` prefixes the reason.
+pub(crate) fn undelivered(context: &str, shortfall: Shortfall) -> Error {
+    let (after, detail) = match shortfall {
+        Shortfall::Unreached { after, id, reached, nodes } => {
+            (after, format!("message {id} had reached {reached} of {nodes} nodes"))
+        }
+        Shortfall::Unsent { after, messages } => {
+            (Some(after), format!("{} had not been sent", count(messages, "message")))
+        }
+        Shortfall::Unrecovered { after } => {
+            (Some(after), "a restarted node had not recovered all messages".into())
+        }
+    };
+    let after = after.map_or(String::new(), |after| format!("after {} ", span(after)));
+    Error::failed(
+        "not every node has every message",
+        format!("{context}{after}{detail}"),
+        "raise --time-limit, and make sure that the sending nodes are up; with --repair off, \
+         partial coverage is not an error",
+    )
+}
+
+/// A signal ended the runs early. `when` completes "a signal arrived".
+pub(crate) fn interrupted(when: &str) -> Error {
+    Error::failed(
+        "the simulation was interrupted",
+        format!("a signal arrived {when}"),
+        "any results so far are shown; run it again with the same --seed to repeat the same runs",
+    )
+}

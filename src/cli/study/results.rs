@@ -1,0 +1,53 @@
+//! Publishes an experiment's results: the report files, the output and the exit code.
+
+use super::report::{self, expected_text};
+use crate::api::{self, Document};
+use crate::cli::render::escape;
+use crate::cli::{Error, Global, output};
+use crate::experiment::batch::Batch;
+use crate::experiment::expectation::Verdict;
+use crate::experiment::{Comparison, ExperimentFile};
+
+/// Writes the reports into the results folder and prints the results. If all runs are complete,
+/// also checks the expectations, and fails if one does not hold.
+pub(crate) fn publish(global: &Global, batch: &Batch) -> Result<(), Error> {
+    let Batch { file, folder, runs } = batch;
+    batch.save()?;
+    let comparison = Comparison::new(&file.axes, &file.cases, runs)?;
+    let expectations = file.expectations.iter().filter(|_| batch.missing() == 0);
+    let verdicts: Vec<Verdict> = expectations.flat_map(|it| it.check(&comparison)).collect();
+    let document = document(file, &comparison, &verdicts);
+    folder.write("results.json", format!("{:#}\n", document.written()).as_bytes())?;
+    folder.write("report.html", report::page(file, &comparison, &verdicts)?.html().as_bytes())?;
+    folder.write("report.md", report::markdown(file, &comparison, &verdicts)?.as_bytes())?;
+    output::answer(global, &document, &report::text(file, &comparison, &verdicts, folder.path())?)?;
+    match verdicts.iter().filter(|verdict| !verdict.holds).count() {
+        0 => Ok(()),
+        failed => Err(Error::failed(
+            format!("{failed} of {} expectations do not hold", verdicts.len()),
+            "the measured values differ from those that the file expects",
+            format!("compare them in {}", folder.path().join("report.html").display()),
+        )),
+    }
+}
+
+fn document(file: &ExperimentFile, comparison: &Comparison, verdicts: &[Verdict]) -> api::Results {
+    let expectation = |verdict: &Verdict| api::Expectation {
+        case: verdict.case,
+        figure: verdict.figure.name,
+        of: verdict.of.clone(),
+        measured: verdict.measured,
+        wanted: expected_text(verdict),
+        printed: verdict.printed,
+        holds: verdict.holds,
+    };
+    api::Results {
+        title: escape::lines(&file.title),
+        program: env!("CARGO_PKG_VERSION"),
+        seed_count: file.seeds,
+        seed: file.seed,
+        run_count: comparison.run_count(),
+        cases: comparison.json(),
+        expectations: verdicts.iter().map(expectation).collect(),
+    }
+}

@@ -1,0 +1,107 @@
+//! Runs an experiment file into a results folder, resuming if possible, and merges such folders.
+
+use std::path::{Path, PathBuf};
+
+use super::case::{Backend, Case, PlannedRun, Run};
+use super::error::{Error, FolderError};
+use super::file::ExperimentFile;
+use super::folder::{self, ResultsFolder};
+use super::runner::Runner;
+
+/// An experiment with its results folder and the runs completed so far.
+#[derive(Debug)]
+pub(crate) struct Batch {
+    pub(crate) file: ExperimentFile,
+    pub(crate) folder: ResultsFolder,
+    /// Sorted by number.
+    pub(crate) runs: Vec<Run>,
+}
+
+impl Batch {
+    /// Opens or creates the results folder `out`, and reads the runs that it already holds.
+    pub(crate) fn open(file: ExperimentFile, out: &Path) -> Result<Self, Error> {
+        let (folder, runs) = ResultsFolder::open(out, &file.text, &file.axes, &file.plan())?;
+        Ok(Self { file, folder, runs })
+    }
+
+    /// Opens the folder `out` and adds the runs of `shards`, which must all come from the same
+    /// experiment file. `shards` is not empty. [`Self::save`] writes the result.
+    pub(crate) fn merge(shards: &[PathBuf], out: &Path) -> Result<Self, Error> {
+        let first = &shards[0];
+        let text = folder::read_experiment(first)?;
+        for shard in &shards[1..] {
+            if folder::read_experiment(shard)? != text {
+                let error = FolderError::MergeMismatch { first: first.clone() };
+                return Err(Error::folder(shard, error));
+            }
+        }
+        let name = out.file_name().unwrap_or_default().to_string_lossy();
+        let file = ExperimentFile::parse(text, &first.join(folder::EXPERIMENT), &name)?;
+        let plan = file.plan();
+        let mut batch = Self::open(file, out)?;
+        for shard in shards {
+            batch.runs.extend(folder::read_runs(shard, &batch.file.axes, &plan)?);
+        }
+        batch.runs.sort_by_key(|run| run.planned.number);
+        batch.runs.dedup_by_key(|run| run.planned.number);
+        Ok(batch)
+    }
+
+    /// The number of runs of the whole experiment that have no result yet.
+    pub(crate) fn missing(&self) -> usize {
+        self.file.run_count() - self.runs.len()
+    }
+
+    /// Rewrites the folder's CSV files in run order, dropping any truncated row.
+    pub(crate) fn save(&self) -> Result<(), Error> {
+        self.folder.write_all(&self.file.cases, &self.runs)
+    }
+
+    /// Executes those of `runs` that have no result yet, and appends each to the folder as it
+    /// completes. Call [`Self::save`] first, so that the files have headers and end in a whole
+    /// row. Completed runs are kept after an error or a cancellation.
+    pub(crate) fn execute(&mut self, runs: &[PlannedRun], runner: Runner) -> Result<(), Error> {
+        let is_pending = |planned: &&PlannedRun| {
+            self.runs.binary_search_by_key(&planned.number, |run| run.planned.number).is_err()
+        };
+        let pending: Vec<PlannedRun> = runs.iter().filter(is_pending).copied().collect();
+        if pending.len() < runs.len() {
+            runner.observer.on_resume(self.folder.path(), runs.len() - pending.len());
+        }
+        let result = match self.file.measures_hop_times {
+            true => self.record_with_measured_hops(&pending, runner),
+            false => self.record(&pending, runner),
+        };
+        self.runs.sort_by_key(|run| run.planned.number);
+        result
+    }
+
+    fn record(&mut self, runs: &[PlannedRun], runner: Runner) -> Result<(), Error> {
+        let cases: &[Case] = &self.file.cases;
+        runner.for_each(cases, runs, |run| {
+            self.folder.append_run(&cases[run.planned.case], &run)?;
+            self.runs.push(run);
+            Ok(())
+        })
+    }
+
+    /// Runs the processes first, and then the simulations with the hop times measured on them.
+    fn record_with_measured_hops(
+        &mut self,
+        runs: &[PlannedRun],
+        runner: Runner,
+    ) -> Result<(), Error> {
+        let (real, simulated): (Vec<PlannedRun>, Vec<PlannedRun>) =
+            runs.iter().partition(|run| self.file.cases[run.case].backend == Backend::Processes);
+        self.record(&real, runner)?;
+        if runner.observer.is_cancelled() {
+            return Ok(());
+        }
+        let mut times = self.folder.hop_times()?;
+        // Each simulated case is followed by its twin on processes.
+        for (index, case) in self.file.cases.iter_mut().enumerate().step_by(2) {
+            case.hop_times = times.remove(&(index + 1)).unwrap_or_default().into();
+        }
+        self.record(&simulated, runner)
+    }
+}

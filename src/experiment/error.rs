@@ -1,0 +1,191 @@
+//! The engine's errors. They carry data only: the caller words them.
+
+use std::io;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use gossip_sim::simulator::Violation;
+use gossip_sim::topology::{self, file::Unread, kind::KindError};
+
+use crate::network::{self, query::QueryError, trace::TraceError};
+
+/// Why an experiment cannot be read, run or stored.
+#[derive(Debug)]
+pub(crate) enum Error {
+    /// The topology cannot be built or read.
+    Topology(TopologyError),
+    /// The scenario's options contradict each other.
+    Scenario(ScenarioError),
+    /// The experiment file is invalid. `line` counts from 1, and is known if one key is at fault.
+    File { path: PathBuf, line: Option<usize>, error: Box<FileError> },
+    /// A results folder cannot be used.
+    Folder { path: PathBuf, error: FolderError },
+    /// A file cannot be read or written. `action` is a verb phrase that the path completes.
+    Io { action: &'static str, path: PathBuf, error: io::Error },
+    /// The last of `count` consecutive seeds would overflow.
+    SeedOverflow { first: u64, count: u32 },
+    /// One simulated run needs more memory than is available.
+    OutOfMemory { nodes: u32, messages: u64, needed_bytes: u64 },
+    /// The job scheduler's variables describe no valid shard. `index` counts from 0.
+    ShardEnvironment { index: u64, count: Option<u64> },
+    /// Measured hop times need all process runs, so the experiment cannot be sharded.
+    ShardWithMeasuredHops,
+    /// The trace to replay is invalid.
+    Replay { path: PathBuf, error: ReplayError },
+    /// The replay was cancelled after `done` of `total` runs.
+    ReplayCancelled { done: u64, total: u64 },
+    /// The simulator found a broken protocol invariant, which is a bug.
+    Violation { seed: u64, violation: Violation },
+    /// A worker thread cannot be spawned.
+    Thread(io::Error),
+    /// The path of this program, which the nodes execute, is unknown.
+    Executable(io::Error),
+    /// A network of processes cannot be started or changed.
+    Network(network::Error),
+    /// A request to a node failed.
+    Query(QueryError),
+    /// The trace of a message cannot be gathered from the nodes.
+    Trace(TraceError),
+}
+
+/// Why a topology cannot be built or read. `file` is the path as given, or `stdin`.
+#[derive(Debug)]
+pub(crate) enum TopologyError {
+    /// The words name no topology.
+    Kind { words: String, error: KindError },
+    /// The parameters do not fit the number of nodes.
+    Build(topology::Error),
+    /// The file cannot be read.
+    Io { file: String, error: io::Error },
+    /// The file describes no usable graph.
+    Parse { file: String, error: Unread },
+    /// The requested number of nodes differs from the file's.
+    NodeCount { file: String, requested: u32, found: u32 },
+}
+
+/// A contradiction between the options of a scenario.
+#[derive(Debug)]
+pub(crate) enum ScenarioError {
+    /// Messages are to start at a node that does not exist.
+    UnknownOrigin { node: u32, nodes: u32 },
+    /// An event names a node that does not exist.
+    UnknownNode { node: u32, nodes: u32 },
+    /// An event is scheduled after the time limit.
+    EventAfterLimit { at: Duration, limit: Duration },
+    /// A time follows no event.
+    TimeWithoutEvent(Duration),
+    /// Nodes are added although partners are drawn from the initial nodes only.
+    AddWithGlobalPartners,
+    /// Nodes are added at this time, during a partition.
+    AddDuringPartition(Duration),
+    /// No graph has the degrees that a rewire event asks for.
+    Rewire(topology::Error),
+}
+
+/// A mistake in an experiment file.
+#[derive(Debug)]
+pub(crate) enum FileError {
+    /// The TOML parser rejected the text, with this message.
+    Toml(String),
+    /// The key is none of the `known` ones.
+    UnknownKey { key: String, known: Vec<&'static str> },
+    /// The key does not accept this value.
+    InvalidValue { key: String, value: String, reason: String },
+    /// The key's value is a table, a date or a nested list.
+    InvalidType { key: String },
+    /// The key's list has no values.
+    EmptyList { key: String },
+    /// `world` is none of the three that exist.
+    InvalidWorld,
+    /// `events` is not an array of tables that each hold an event.
+    InvalidEvent,
+    /// `seeds` is not between 1 and `max`.
+    SeedCount { max: u32 },
+    /// The lists have more than `max` combinations.
+    TooManyCases { cases: usize, max: usize },
+    /// Values that are valid separately conflict in the case with these axis `values`.
+    Conflict { values: Vec<String>, reason: String },
+    /// `hop-times = "measured"` is set without `world = "both"`.
+    MeasuredHopsNeedBothWorlds,
+    /// `hop-times = "measured"` is set with a round-based strategy or a pause.
+    MeasuredHopsWithWaits,
+    /// The `[[expect]]` table for `metric` is invalid.
+    Expectation { metric: String, error: ExpectationError },
+}
+
+/// A mistake in an `[[expect]]` table.
+#[derive(Debug)]
+pub(crate) enum ExpectationError {
+    /// `figure` names no metric.
+    UnknownMetric,
+    /// `of` names no statistic.
+    UnknownStatistic(String),
+    /// `where` names a key that is not one of the `axes` of the sweep.
+    UnknownAxis { key: String, axes: Vec<String> },
+    /// `where` matches no case.
+    NoMatchingCase,
+    /// The text is not a number, percentage or duration.
+    InvalidNumber(String),
+    /// A list has neither one value nor one per case.
+    ValueCount { values: usize, cases: usize },
+    /// A value is not finite, or a fraction is not between 0 and 1.
+    OutOfRange,
+    /// None of `at-least`, `at-most` and `is` is given.
+    NoCondition,
+}
+
+/// Why a results folder cannot be used.
+#[derive(Debug)]
+pub(crate) enum FolderError {
+    /// It holds the results of another experiment file.
+    OtherExperiment,
+    /// It holds unrelated files.
+    NotEmpty,
+    /// Another process is writing to it.
+    Locked,
+    /// It holds no copy of an experiment file.
+    NoResults,
+    /// Its `runs.csv` has other columns than this version writes.
+    OtherColumns,
+    /// Its experiment differs from that of the `first` folder of a merge.
+    MergeMismatch { first: PathBuf },
+}
+
+/// Why a trace cannot be replayed.
+#[derive(Debug)]
+pub(crate) enum ReplayError {
+    /// It is not the JSON of a trace.
+    Json(serde_json::Error),
+    /// It holds no message.
+    Empty,
+    /// The message's origin is not among its nodes.
+    UnknownOrigin,
+}
+
+impl Error {
+    pub(super) fn io(action: &'static str, path: impl Into<PathBuf>, error: io::Error) -> Self {
+        Self::Io { action, path: path.into(), error }
+    }
+
+    pub(super) fn folder(path: impl Into<PathBuf>, error: FolderError) -> Self {
+        Self::Folder { path: path.into(), error }
+    }
+}
+
+impl From<TopologyError> for Error {
+    fn from(error: TopologyError) -> Self {
+        Self::Topology(error)
+    }
+}
+
+impl From<ScenarioError> for Error {
+    fn from(error: ScenarioError) -> Self {
+        Self::Scenario(error)
+    }
+}
+
+impl From<network::Error> for Error {
+    fn from(error: network::Error) -> Self {
+        Self::Network(error)
+    }
+}

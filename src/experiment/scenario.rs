@@ -1,0 +1,184 @@
+//! The description of a run: everything but its seed.
+
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+use std::time::Duration;
+
+use gossip_protocol::{PartnerChoice, RELAYS_MAX, StrategyChoice};
+use gossip_sim::simulator::experiment::{Experiment, Incident, Seeds, Until};
+use serde::Deserialize;
+
+use super::error::{Error, ScenarioError};
+use super::spreading::SpreadingSpec;
+use super::timeline::{Schedule, Timeline};
+use super::topology::{BuiltTopology, TopologySpec};
+use super::value::{self, deserializers, integer, keyword};
+
+/// The number of nodes unless the scenario or a topology file says otherwise.
+pub(crate) const NODES_DEFAULT: u32 = 1_000;
+/// The valid values of [`Scenario::num_nodes`].
+pub(crate) const NODES: RangeInclusive<u32> = 1..=1_000_000;
+/// The valid values of [`Scenario::messages`].
+pub(crate) const MESSAGES: RangeInclusive<u32> = 1..=100_000;
+/// The valid values of [`Scenario::warm_up`].
+pub(crate) const WARM_UP: RangeInclusive<u32> = 0..=100_000;
+
+/// The keys of a scenario, apart from those of its [`Timeline`].
+pub(crate) const KEYS: [&str; 18] = [
+    "strategy",
+    "topology",
+    "undirected",
+    "largest-piece",
+    "num-nodes",
+    "messages",
+    "warm-up",
+    "from",
+    "interval",
+    "relays",
+    "repair",
+    "overlay",
+    "partners",
+    "round-phase",
+    "until",
+    "time-limit",
+    "graph-seed",
+    "noise-seed",
+];
+
+/// The network, workload and faults of a run, for either backend.
+///
+/// It deserializes from a flat map with the names and value syntax of the flags of
+/// `gossip simulate`. Missing keys take their defaults.
+#[derive(Clone, Debug, PartialEq, Deserialize)]
+#[serde(default, rename_all = "kebab-case")]
+pub(crate) struct Scenario {
+    /// The broadcast strategy.
+    pub(crate) strategy: StrategyChoice,
+    /// Which nodes are linked.
+    #[serde(flatten)]
+    pub(crate) topology: TopologySpec,
+    /// The number of nodes; `None` is [`NODES_DEFAULT`], or the size of a topology file.
+    #[serde(deserialize_with = "num_nodes")]
+    pub(crate) num_nodes: Option<u32>,
+    /// The number of measured messages.
+    #[serde(deserialize_with = "messages")]
+    pub(crate) messages: u32,
+    /// The number of unmeasured messages sent first.
+    #[serde(deserialize_with = "warm_up")]
+    pub(crate) warm_up: u32,
+    /// The origin of all messages; `None` draws one for each.
+    #[serde(deserialize_with = "origin")]
+    pub(crate) from: Option<u32>,
+    /// The time between messages.
+    #[serde(deserialize_with = "time")]
+    pub(crate) interval: Duration,
+    /// The most copies of a message that the flood sends on one link.
+    #[serde(deserialize_with = "relays")]
+    pub(crate) relays: u8,
+    /// Repair, healing, partners and round phase.
+    #[serde(flatten)]
+    pub(crate) spreading: SpreadingSpec,
+    /// When the run is complete.
+    #[serde(deserialize_with = "until")]
+    pub(crate) until: Until,
+    /// When the run ends, complete or not.
+    #[serde(deserialize_with = "time")]
+    pub(crate) time_limit: Duration,
+    /// Fixes the graph across runs.
+    #[serde(deserialize_with = "seed")]
+    pub(crate) graph_seed: Option<u64>,
+    /// Fixes partners, timers, losses and delays across runs.
+    #[serde(deserialize_with = "seed")]
+    pub(crate) noise_seed: Option<u64>,
+    /// Faults and events. It takes all remaining keys, so it must be the last flattened field.
+    #[serde(flatten)]
+    pub(crate) timeline: Timeline,
+}
+
+deserializers! {
+    num_nodes -> Option<u32> = |text| integer(text, NODES).map(Some);
+    messages -> u32 = |text| integer(text, MESSAGES);
+    warm_up -> u32 = |text| integer(text, WARM_UP);
+    origin -> Option<u32> = |text| integer(text, 1..=u32::MAX).map(Some);
+    time -> Duration = value::simulated_time;
+    relays -> u8 = |text| integer(text, 1..=RELAYS_MAX);
+    until -> Until = |text| keyword(text, &[("quiet", Until::Quiet), ("covered", Until::Covered)]);
+    seed -> Option<u64> = |text| integer(text, 0..=u64::MAX).map(Some);
+}
+
+impl Default for Scenario {
+    fn default() -> Self {
+        Self {
+            strategy: StrategyChoice::default(),
+            topology: TopologySpec::default(),
+            num_nodes: None,
+            messages: 1,
+            warm_up: 0,
+            from: None,
+            interval: Duration::from_millis(10),
+            relays: 1,
+            spreading: SpreadingSpec::default(),
+            until: Until::Quiet,
+            time_limit: Duration::from_secs(60),
+            graph_seed: None,
+            noise_seed: None,
+            timeline: Timeline::default(),
+        }
+    }
+}
+
+impl Scenario {
+    /// The seeds of a run: derived from `seed`, except for those that the scenario fixes.
+    fn seeds(&self, seed: u64) -> Seeds {
+        let derived = Seeds::drawn_from(seed);
+        Seeds {
+            graph: self.graph_seed.unwrap_or(derived.graph),
+            noise: self.noise_seed.unwrap_or(derived.noise),
+            ..derived
+        }
+    }
+
+    /// Builds or reads the topology of the run with this seed.
+    pub(super) fn build_topology(&self, seed: u64) -> Result<BuiltTopology, Error> {
+        let graph_seed = self.seeds(seed).graph;
+        let topology =
+            self.topology.build(self.num_nodes, NODES_DEFAULT, &self.spreading, graph_seed)?;
+        let nodes = topology.nodes();
+        match self.from {
+            Some(node) if node > nodes => Err(ScenarioError::UnknownOrigin { node, nodes }.into()),
+            _ => Ok(topology),
+        }
+    }
+
+    /// Resolves the scenario into the run with this seed.
+    pub(super) fn experiment(
+        &self,
+        topology: &BuiltTopology,
+        seed: u64,
+    ) -> Result<Experiment, ScenarioError> {
+        let Schedule { latency, effect, incidents } = self.timeline.schedule(topology.nodes())?;
+        if let Some((at, _)) = incidents.last().filter(|(at, _)| *at > self.time_limit) {
+            return Err(ScenarioError::EventAfterLimit { at: *at, limit: self.time_limit });
+        }
+        let adds = incidents.iter().any(|(_, incident)| matches!(incident, Incident::Add(_)));
+        if adds && topology.partners == PartnerChoice::Everybody {
+            return Err(ScenarioError::AddWithGlobalPartners);
+        }
+        Ok(Experiment {
+            seeds: self.seeds(seed),
+            messages: self.messages,
+            warm_up: self.warm_up,
+            from: self.from,
+            interval: self.interval,
+            relays: self.relays,
+            spreading: self.spreading.resolve(self.strategy, topology.partners),
+            latency,
+            hop_times: Arc::default(),
+            links: topology.particulars.links.clone(),
+            effect,
+            incidents,
+            until: self.until,
+            within: self.time_limit,
+        })
+    }
+}

@@ -1,0 +1,209 @@
+//! The topology of a scenario: its description, and the graph that is built or read from it.
+
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::Path;
+
+use gossip_protocol::{NodeRanges, PartnerChoice};
+use gossip_sim::topology::file::{self, Format, Leave, Particulars, Told};
+use gossip_sim::topology::{self, Adapted, Graph, Kind};
+use serde::Deserialize;
+
+use super::error::TopologyError;
+use super::spreading::SpreadingSpec;
+use super::value::{self, ValueError, deserializers};
+
+/// The prefix of a topology that is read from a file.
+pub(crate) const FILE_PREFIX: &str = "file:";
+/// The largest topology file that is read.
+const FILE_BYTES_MAX: u64 = 1 << 30;
+/// The number of nodes that each node of a full topology monitors if partners are global.
+const WATCHED: u32 = 8;
+
+/// A topology as the user names it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(default, rename_all = "kebab-case")]
+pub(crate) struct TopologySpec {
+    /// The name and its parameters: `random:3`, `random` and `3`, or `file:PATH`. Empty means a
+    /// random graph of the default degree.
+    #[serde(rename = "topology", deserialize_with = "words")]
+    pub(crate) words: Vec<String>,
+    /// Whether a file's directed edges count as links in both directions.
+    #[serde(deserialize_with = "boolean")]
+    pub(crate) undirected: bool,
+    /// Whether to keep only the largest connected component of a file's graph.
+    #[serde(deserialize_with = "boolean")]
+    pub(crate) largest_piece: bool,
+}
+
+deserializers! {
+    boolean -> bool = value::boolean;
+    words -> Vec<String> = |text| {
+        let words: Vec<String> = text.split_whitespace().map(String::from).collect();
+        let is_valid = words.len() <= 2 && !words.iter().any(|word| word.starts_with('-'));
+        is_valid.then_some(words).ok_or(ValueError::Topology)
+    };
+}
+
+/// A topology that was built or read.
+#[derive(Debug)]
+pub(crate) struct BuiltTopology {
+    /// Its kind, with defaults filled in.
+    pub(crate) kind: Kind,
+    /// The links that nodes keep alive.
+    pub(crate) graph: Graph,
+    /// Labels and link properties from a file.
+    pub(crate) particulars: Particulars,
+    /// Who receives copies.
+    pub(crate) partners: PartnerChoice,
+    /// The kind of `graph`. It is sparser than `kind` for a full topology with global partners.
+    pub(crate) watched: Kind,
+    /// What the user should know about how it was made.
+    pub(crate) notes: Vec<Note>,
+}
+
+/// A remark on a topology. `file` is the path as given, or `stdin`.
+#[derive(Debug)]
+pub(crate) enum Note {
+    /// The generator adjusted a parameter.
+    Adapted(Adapted),
+    /// The graph holds only the `degree` nodes that each node monitors.
+    Sparse { degree: u32 },
+    /// A file was read in this format.
+    Read { file: String, format: Format },
+    /// Parts of a file were changed or dropped.
+    Changed { file: String, change: Told },
+}
+
+impl TopologySpec {
+    /// Whether the topology is read from a file.
+    pub(crate) fn is_file(&self) -> bool {
+        self.words.first().is_some_and(|word| word.starts_with(FILE_PREFIX))
+    }
+
+    /// Parses the words.
+    pub(crate) fn kind(&self) -> Result<Kind, TopologyError> {
+        let text = match &self.words[..] {
+            [] => return Ok(Kind::Random { degree: None }),
+            [name] if name.starts_with(FILE_PREFIX) => return Ok(Kind::FromFile),
+            [name] => name.clone(),
+            // `random 3` means `random:3`.
+            [name, values @ ..] => {
+                let separator = if name.contains(':') { "," } else { ":" };
+                format!("{name}{separator}{}", values.join(","))
+            }
+        };
+        text.parse().map_err(|error| TopologyError::Kind { words: self.words.join(" "), error })
+    }
+
+    /// Builds the topology with `nodes` nodes, or else `default_nodes`. A file has its own size,
+    /// which `nodes` must match if given.
+    pub(crate) fn build(
+        &self,
+        nodes: Option<u32>,
+        default_nodes: u32,
+        spreading: &SpreadingSpec,
+        seed: u64,
+    ) -> Result<BuiltTopology, TopologyError> {
+        let kind = self.kind()?;
+        if let (Kind::FromFile, [word]) = (kind, &self.words[..]) {
+            let path = Path::new(&word[FILE_PREFIX.len()..]);
+            return self.read(path, nodes, spreading.partners(kind, 0));
+        }
+        let nodes = nodes.unwrap_or(default_nodes);
+        let partners = spreading.partners(kind, nodes);
+        let watched = watched(kind, nodes, partners, spreading.healing);
+        let (graph, adapted) =
+            topology::build(watched, nodes, seed).map_err(TopologyError::Build)?;
+        let mut notes: Vec<Note> = adapted.into_iter().map(Note::Adapted).collect();
+        if watched != kind {
+            notes.push(Note::Sparse { degree: if spreading.healing { WATCHED } else { 2 } });
+        }
+        let (kind, particulars) = (kind.for_nodes(nodes), Particulars::default());
+        Ok(BuiltTopology { kind, graph, particulars, partners, watched, notes })
+    }
+
+    fn read(
+        &self,
+        path: &Path,
+        nodes: Option<u32>,
+        partners: PartnerChoice,
+    ) -> Result<BuiltTopology, TopologyError> {
+        let is_stdin = path == Path::new("-");
+        let file = if is_stdin { "stdin".into() } else { path.display().to_string() };
+        let text = read_text(path, is_stdin)
+            .map_err(|error| TopologyError::Io { file: file.clone(), error })?;
+        let options = Leave { undirected: self.undirected, largest_piece: self.largest_piece };
+        let name = path.file_name().map_or(file.clone(), |name| name.to_string_lossy().into());
+        let network = file::read(&text, &name, options)
+            .map_err(|error| TopologyError::Parse { file: file.clone(), error })?;
+        let mut notes = vec![Note::Read { file: file.clone(), format: network.format }];
+        let changed = |change| Note::Changed { file: file.clone(), change };
+        notes.extend(network.told.into_iter().map(changed));
+        let (kind, graph, particulars) = (Kind::FromFile, network.graph, network.particulars);
+        let topology = BuiltTopology { kind, graph, particulars, partners, watched: kind, notes };
+        let found = topology.nodes();
+        match nodes {
+            Some(requested) if requested != found => {
+                Err(TopologyError::NodeCount { file, requested, found })
+            }
+            _ => Ok(topology),
+        }
+    }
+}
+
+impl BuiltTopology {
+    /// The number of nodes.
+    pub(crate) fn nodes(&self) -> u32 {
+        u32::try_from(self.graph.node_count()).unwrap_or(u32::MAX)
+    }
+
+    /// The graph that another seed generates. A file's graph is the same for every seed.
+    pub(super) fn graph_for(&self, seed: u64) -> Result<Graph, TopologyError> {
+        if self.kind == Kind::FromFile {
+            return Ok(self.graph.clone());
+        }
+        Ok(topology::build(self.watched, self.nodes(), seed).map_err(TopologyError::Build)?.0)
+    }
+}
+
+/// The kind of graph that nodes keep alive. With global partners, a full topology does not need
+/// all its links; without healing, a ring is enough.
+fn watched(kind: Kind, nodes: u32, partners: PartnerChoice, healing: bool) -> Kind {
+    let keeps_all =
+        kind != Kind::Full || partners == PartnerChoice::Neighbours || nodes <= WATCHED + 1;
+    match (keeps_all, healing) {
+        (true, _) => kind,
+        (false, true) => Kind::Random { degree: Some(WATCHED) },
+        (false, false) => Kind::Circular,
+    }
+}
+
+/// Reads a file or stdin. Invalid UTF-8 can only be in node names, and is replaced.
+fn read_text(path: &Path, is_stdin: bool) -> io::Result<String> {
+    let mut bytes = Vec::new();
+    let source: &mut dyn Read =
+        if is_stdin { &mut io::stdin().lock() } else { &mut File::open(path)? };
+    source.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)?;
+    if bytes.len() as u64 > FILE_BYTES_MAX {
+        let why = format!("the file is larger than {} MiB", FILE_BYTES_MAX >> 20);
+        return Err(io::Error::new(io::ErrorKind::FileTooLarge, why));
+    }
+    Ok(match String::from_utf8(bytes) {
+        Ok(text) => text,
+        Err(error) => String::from_utf8_lossy(error.as_bytes()).into_owned(),
+    })
+}
+
+/// The nodes from 1 to `count` that are not in the ascending ranges `nodes`.
+pub(super) fn complement(nodes: &NodeRanges, count: u32) -> NodeRanges {
+    let mut next = 1;
+    let mut others = Vec::new();
+    for (first, last) in nodes.iter().copied().chain([(count + 1, count + 1)]) {
+        if next < first {
+            others.push((next, first - 1));
+        }
+        next = last + 1;
+    }
+    others
+}

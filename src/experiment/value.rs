@@ -1,0 +1,237 @@
+//! The syntax of option values, shared by command-line flags and experiment files.
+
+use std::fmt::Display;
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use gossip_protocol::{NodeId, NodeRanges, StrategyError, parse_duration};
+use gossip_sim::simulator::experiment::Chosen;
+use gossip_sim::topology::Bounds;
+use serde::{Deserialize, Deserializer, de};
+
+/// The longest injected delay: no request waits longer for its response.
+const DELAY_MAX: Duration = Duration::from_secs(60);
+/// The longest simulated time.
+const SIMULATED_MAX: Duration = Duration::from_secs(24 * 60 * 60);
+/// An optional, case-insensitive prefix of node numbers, as earlier programs named their nodes.
+const NODE_PREFIX: &str = "gossip-node-";
+
+/// Why a value is invalid. The messages complete "invalid value 'X' for KEY: ".
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ValueError {
+    #[error("expected an integer from {min} to {max}")]
+    Integer { min: u64, max: u64 },
+    #[error("expected one of: {}", .0.join(", "))]
+    Keyword(Vec<&'static str>),
+    #[error("expected a percentage such as 20% or a fraction such as 0.2")]
+    Fraction,
+    #[error("must be at most 100%")]
+    FractionTooLarge,
+    #[error("expected a positive duration with a unit, such as 200us, 50ms, 1.5s or 2min")]
+    Duration,
+    #[error("must be at most {0}")]
+    DurationTooLong(&'static str),
+    #[error("expected a node number, starting at 1")]
+    Node,
+    #[error("expected node numbers and ranges starting at 1, such as 1-8,12")]
+    Nodes,
+    #[error("expected node numbers and ranges such as 1-8,12, or a percentage such as 10%")]
+    Selection,
+    #[error("the range {first}-{last} is reversed: did you mean {last}-{first}?")]
+    ReversedRange { first: u32, last: u32 },
+    #[error("expected the minimum and maximum number of neighbours, such as 2-4")]
+    Degrees,
+    #[error("expected a name and at most one word of parameters, such as \"random 3\"")]
+    Topology,
+    #[error(transparent)]
+    Strategy(#[from] StrategyError),
+}
+
+/// Parses an integer within `range`.
+pub(crate) fn integer<T>(text: &str, range: RangeInclusive<T>) -> Result<T, ValueError>
+where
+    T: std::str::FromStr + PartialOrd + Copy + Into<u64>,
+{
+    let (min, max) = ((*range.start()).into(), (*range.end()).into());
+    text.parse().ok().filter(|it| range.contains(it)).ok_or(ValueError::Integer { min, max })
+}
+
+/// Looks `text` up among named `choices`.
+pub(crate) fn keyword<T: Copy>(text: &str, choices: &[(&'static str, T)]) -> Result<T, ValueError> {
+    let found = choices.iter().find(|(name, _)| *name == text).map(|(_, value)| *value);
+    found.ok_or_else(|| ValueError::Keyword(choices.iter().map(|(name, _)| *name).collect()))
+}
+
+/// Parses `true` or `false`.
+pub(crate) fn boolean(text: &str) -> Result<bool, ValueError> {
+    keyword(text, &[("true", true), ("false", false)])
+}
+
+/// Parses `20%` or `0.2`. A bare `1` could mean 1% or 100%, so it is rejected.
+pub(crate) fn fraction(text: &str) -> Result<f64, ValueError> {
+    let (number, whole) = match text.strip_suffix('%') {
+        Some(percent) => (percent.trim_end(), 100.0),
+        None if text.contains('.') || text == "0" => (text, 1.0),
+        None => return Err(ValueError::Fraction),
+    };
+    let is_decimal = number.chars().all(|c| c.is_ascii_digit() || c == '.');
+    match number.parse::<f64>() {
+        Ok(number) if is_decimal && number <= whole => Ok(number / whole),
+        Ok(_) if is_decimal => Err(ValueError::FractionTooLarge),
+        _ => Err(ValueError::Fraction),
+    }
+}
+
+/// Parses the delay of a datagram: positive, and at most 60 s.
+pub(crate) fn delay(text: &str) -> Result<Duration, ValueError> {
+    duration(text, DELAY_MAX, "60s")
+}
+
+/// Parses a simulated time: positive, and at most 24 hours.
+pub(crate) fn simulated_time(text: &str) -> Result<Duration, ValueError> {
+    duration(text, SIMULATED_MAX, "24 hours")
+}
+
+fn duration(text: &str, max: Duration, max_text: &'static str) -> Result<Duration, ValueError> {
+    match parse_duration(text).ok().filter(|duration| !duration.is_zero()) {
+        Some(duration) if duration <= max => Ok(duration),
+        Some(_) => Err(ValueError::DurationTooLong(max_text)),
+        None => Err(ValueError::Duration),
+    }
+}
+
+/// Parses a node number or a name such as `Gossip-Node-5`.
+pub(crate) fn node(text: &str) -> Result<NodeId, ValueError> {
+    let prefix = text.get(..NODE_PREFIX.len()).filter(|it| it.eq_ignore_ascii_case(NODE_PREFIX));
+    let number = text[prefix.map_or(0, str::len)..].parse().ok();
+    number.filter(|number| *number > 0).map(NodeId).ok_or(ValueError::Node)
+}
+
+/// Parses a set of nodes such as `1-8,12` into ascending ranges that do not touch or overlap.
+pub(crate) fn nodes(text: &str) -> Result<NodeRanges, ValueError> {
+    let mut ranges = text.split(',').map(node_range).collect::<Result<NodeRanges, _>>()?;
+    ranges.sort_unstable();
+    Ok(merge_ranges(ranges))
+}
+
+fn node_range(text: &str) -> Result<(u32, u32), ValueError> {
+    // A node's name contains dashes too.
+    if let Ok(NodeId(number)) = node(text) {
+        return Ok((number, number));
+    }
+    let (first, last) = text.split_once('-').unwrap_or((text, text));
+    let number = |text| node(text).map(|node| node.0).map_err(|_| ValueError::Nodes);
+    match (number(first)?, number(last)?) {
+        (first, last) if first > last => Err(ValueError::ReversedRange { first, last }),
+        range => Ok(range),
+    }
+}
+
+/// Merges ascending ranges that touch or overlap.
+pub(crate) fn merge_ranges(ranges: impl IntoIterator<Item = (u32, u32)>) -> NodeRanges {
+    let mut merged = NodeRanges::new();
+    for (first, last) in ranges {
+        match merged.last_mut() {
+            Some((_, end)) if first <= end.saturating_add(1) => *end = last.max(*end),
+            _ => merged.push((first, last)),
+        }
+    }
+    merged
+}
+
+/// Parses the nodes that an event affects: `10%` or `1-8,12`.
+pub(crate) fn selection(text: &str) -> Result<Chosen, ValueError> {
+    if text.ends_with('%') {
+        return fraction(text).map(Chosen::Share);
+    }
+    match nodes(text) {
+        Err(ValueError::Nodes) => Err(ValueError::Selection),
+        nodes => nodes.map(Chosen::Nodes),
+    }
+}
+
+/// Parses bounds on a node's degree: `2-4` or `3`.
+pub(crate) fn degrees(text: &str) -> Result<Bounds, ValueError> {
+    let (min, max) = text.split_once('-').unwrap_or((text, text));
+    match (min.parse(), max.parse()) {
+        (Ok(min), Ok(max)) if 0 < min && min <= max => Ok(Bounds { min, max }),
+        _ => Err(ValueError::Degrees),
+    }
+}
+
+/// Deserializes a string, number or boolean by passing its text to `parse`.
+pub(super) fn deserialize<'de, D: Deserializer<'de>, T, E: Display>(
+    deserializer: D,
+    parse: impl FnOnce(&str) -> Result<T, E>,
+) -> Result<T, D::Error> {
+    parse(&Scalar::deserialize(deserializer)?.into_text()).map_err(de::Error::custom)
+}
+
+/// A single value of any type that an option accepts.
+#[derive(Deserialize)]
+#[serde(untagged, expecting = "expected a string, number or boolean")]
+pub(super) enum Scalar {
+    Text(String),
+    Integer(u64),
+    Float(f64),
+    Boolean(bool),
+}
+
+impl Scalar {
+    /// The value as it would be typed on the command line.
+    pub(super) fn into_text(self) -> String {
+        match self {
+            Self::Text(text) => text,
+            Self::Integer(number) => number.to_string(),
+            Self::Float(number) => format!("{number:?}"),
+            Self::Boolean(boolean) => boolean.to_string(),
+        }
+    }
+}
+
+/// Defines functions for `#[serde(deserialize_with)]` from text parsers.
+macro_rules! deserializers {
+    ($($name:ident -> $type:ty = $parse:expr;)*) => {$(
+        fn $name<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<$type, D::Error> {
+            $crate::experiment::value::deserialize(deserializer, $parse)
+        }
+    )*};
+}
+pub(super) use deserializers;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn nodes_are_numbers_and_ranges() {
+        assert_eq!(nodes("1-8,12").unwrap(), [(1, 8), (12, 12)]);
+        assert_eq!(nodes("Gossip-Node-3,7").unwrap(), [(3, 3), (7, 7)]);
+        assert_eq!(nodes("9-16,20,1,2,3-4,12-17").unwrap(), [(1, 4), (9, 17), (20, 20)]);
+        assert_eq!(nodes("1-4294967295,5").unwrap(), [(1, u32::MAX)]);
+        for text in ["", ",", "1,", "0", "0-3", "a", "1-", "-3", "1-2-3", "1 2", "gossip-node-"] {
+            assert!(nodes(text).is_err(), "{text:?}");
+        }
+        assert!(matches!(nodes("8-1"), Err(ValueError::ReversedRange { first: 8, last: 1 })));
+    }
+
+    #[test]
+    fn a_fraction_is_a_percentage_or_has_a_decimal_point() {
+        for (text, expected) in [("20%", 0.2), ("20 %", 0.2), (".2", 0.2), ("1.0", 1.0), ("0", 0.0)]
+        {
+            assert_eq!(fraction(text).unwrap(), expected, "{text}");
+        }
+        for text in ["1.01", "1", "20", "-1%", "+1%", "", "%", ".", "nan%", "1e1%", "inf%"] {
+            assert!(fraction(text).is_err(), "{text:?}");
+        }
+        assert!(matches!(fraction("101%"), Err(ValueError::FractionTooLarge)));
+    }
+
+    #[test]
+    fn a_delay_is_positive_and_bounded() {
+        assert_eq!(delay("200us").unwrap(), Duration::from_micros(200));
+        for text in ["50", "", "ms", "0ms", "-1s", "61s", "1h", "1e99s"] {
+            assert!(delay(text).is_err(), "{text:?}");
+        }
+    }
+}
