@@ -1,0 +1,156 @@
+//! The flags that describe a [`Scenario`], for `simulate` and `compare-strategies`.
+
+use std::time::Duration;
+
+use gossip_protocol::{RELAYS_MAX, StrategyChoice};
+use gossip_sim::simulator::experiment::Until;
+
+use super::fault_options::FaultOptions;
+use crate::cli::args::strategy_options::Switches;
+use crate::cli::args::topology_choice::TopologyWords;
+use crate::experiment::scenario::{MESSAGES, NODES, WARM_UP};
+use crate::experiment::{Scenario, value};
+
+/// Everything in a scenario but the strategy.
+#[derive(Debug, clap::Args)]
+pub(crate) struct ScenarioOptions {
+    #[command(flatten)]
+    topology: TopologyWords,
+    /// Number of nodes [default: 1000, or the size of a topology file]
+    #[arg(short, long, value_name = "N", value_parser = |text: &str| value::integer(text, NODES))]
+    num_nodes: Option<u32>,
+    /// Number of messages to send
+    #[arg(short, long, value_name = "M", default_value_t = 1)]
+    #[arg(value_parser = |text: &str| value::integer(text, MESSAGES))]
+    messages: u32,
+    /// Number of unmeasured messages to send first, one at a time, for strategies that learn routes
+    #[arg(long, value_name = "W", default_value_t = 0)]
+    #[arg(value_parser = |text: &str| value::integer(text, WARM_UP))]
+    warm_up: u32,
+    /// Node that sends all messages [default: a random node for each]
+    #[arg(long, value_name = "N", value_parser = |text: &str| value::integer(text, 1..=u32::MAX))]
+    from: Option<u32>,
+    /// Time between messages
+    #[arg(long, value_name = "TIME", default_value = "10ms", value_parser = value::simulated_time)]
+    interval: Duration,
+    /// Maximum copies of a message that a node sends on each link, 1 to 16 (flood only)
+    #[arg(short, long, value_name = "R", default_value_t = 1)]
+    #[arg(value_parser = |text: &str| value::integer(text, 1..=RELAYS_MAX))]
+    relays: u8,
+    #[command(flatten)]
+    switches: Switches,
+    #[command(flatten)]
+    faults: FaultOptions,
+    /// Stop when every node has every message (covered), or also wait until no copy is in flight
+    /// (quiet)
+    #[arg(long, value_name = "quiet|covered", default_value_t, value_enum)]
+    until: StopCondition,
+    /// Stop after this much simulated time, even if the run is incomplete
+    #[arg(long, value_name = "TIME", default_value = "60s", value_parser = value::simulated_time)]
+    time_limit: Duration,
+    /// Separate seed for the graph
+    #[arg(long, value_name = "S")]
+    graph_seed: Option<u64>,
+    /// Separate seed for partners, timers, losses and delays
+    #[arg(long, value_name = "S")]
+    noise_seed: Option<u64>,
+}
+
+#[derive(Clone, Copy, Debug, Default, clap::ValueEnum)]
+enum StopCondition {
+    #[default]
+    Quiet,
+    Covered,
+}
+
+impl ScenarioOptions {
+    /// The scenario that these flags describe for `strategy`.
+    pub(crate) fn scenario(&self, strategy: StrategyChoice) -> Scenario {
+        Scenario {
+            strategy,
+            topology: self.topology.spec(),
+            num_nodes: self.num_nodes,
+            messages: self.messages,
+            warm_up: self.warm_up,
+            from: self.from,
+            interval: self.interval,
+            relays: self.relays,
+            spreading: self.switches.spec(),
+            until: match self.until {
+                StopCondition::Quiet => Until::Quiet,
+                StopCondition::Covered => Until::Covered,
+            },
+            time_limit: self.time_limit,
+            graph_seed: self.graph_seed,
+            noise_seed: self.noise_seed,
+            timeline: self.faults.timeline.clone(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use clap::{CommandFactory, Parser};
+
+    use super::*;
+    use crate::cli::args::strategy_options::Strategy;
+    use crate::experiment::{scenario, timeline};
+
+    #[derive(Parser)]
+    #[command(no_binary_name = true)]
+    struct Flags {
+        #[command(flatten)]
+        strategy: Strategy,
+        #[command(flatten)]
+        options: ScenarioOptions,
+    }
+
+    fn from_flags(line: &str) -> Scenario {
+        let flags = Flags::try_parse_from(line.split_whitespace()).unwrap();
+        flags.options.scenario(flags.strategy.strategy)
+    }
+
+    #[test]
+    fn every_flag_is_a_key_with_the_same_default() {
+        let command = Flags::command();
+        let flags = command.get_arguments().map(|arg| arg.get_long().unwrap_or("topology"));
+        let keys = scenario::KEYS.into_iter().chain(timeline::KEYS.map(|(key, _)| key));
+        assert_eq!(flags.collect::<BTreeSet<_>>(), keys.collect());
+        assert_eq!(from_flags(""), toml::from_str::<Scenario>("").unwrap());
+    }
+
+    #[test]
+    fn flags_and_toml_produce_the_same_scenario() {
+        let flags = "random 4 --undirected --largest-piece -n 50 -m 2 --warm-up 3 --from 4 -r 2 \
+                     --interval 1.5s --strategy push --repair off --overlay fixed --until covered \
+                     --partners everybody --round-phase aligned --time-limit 2min --graph-seed 7 \
+                     --noise-seed 8 --loss 0.1 --kill 10% --heal --at 2s";
+        let toml = r#"
+            topology = "random 4"
+            undirected = true
+            largest-piece = true
+            num-nodes = 50
+            messages = 2
+            warm-up = 3
+            from = 4
+            relays = 2
+            interval = "1.5s"
+            strategy = "push"
+            repair = "off"
+            overlay = "fixed"
+            until = "covered"
+            partners = "everybody"
+            round-phase = "aligned"
+            time-limit = "2min"
+            graph-seed = 7
+            noise-seed = 8
+            loss = 0.1
+            kill = "10%"
+            heal = true
+            at = "2s"
+        "#;
+        assert_eq!(from_flags(flags), toml::from_str::<Scenario>(toml).unwrap());
+    }
+}

@@ -1,0 +1,120 @@
+//! Cases and their runs. A case is a validated scenario; a run is a case with a seed.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use gossip_protocol::MessageId;
+use gossip_sim::analysis::measurement::Measured;
+use gossip_sim::simulator::experiment::Experiment;
+
+use super::error::Error;
+use super::memory;
+use super::scenario::Scenario;
+use super::topology::BuiltTopology;
+
+/// A scenario that is ready to run.
+#[derive(Debug)]
+pub(crate) struct Case {
+    /// Its value on each axis of the sweep.
+    pub(crate) values: Vec<String>,
+    pub(crate) scenario: Scenario,
+    /// The topology for the first seed, shared by cases that differ in other options only.
+    pub(crate) topology: Arc<BuiltTopology>,
+    pub(crate) backend: Backend,
+    /// Hop times measured on processes, one list per message, for the simulator to sample.
+    pub(crate) hop_times: Arc<[Vec<Duration>]>,
+}
+
+/// What executes a run. Flags and files call it the `world`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Backend {
+    Simulator,
+    /// One process per node, on real sockets.
+    Processes,
+}
+
+impl fmt::Display for Backend {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Simulator => "simulated",
+            Self::Processes => "processes",
+        })
+    }
+}
+
+/// A run to execute.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct PlannedRun {
+    /// Its index among all runs.
+    pub(crate) number: u64,
+    /// The index of its case.
+    pub(crate) case: usize,
+    pub(crate) seed: u64,
+}
+
+impl PlannedRun {
+    /// Numbers pairs of case index and seed in order, from 0.
+    pub(crate) fn numbered(runs: impl Iterator<Item = (usize, u64)>) -> Vec<Self> {
+        (0..).zip(runs).map(|(number, (case, seed))| Self { number, case, seed }).collect()
+    }
+}
+
+/// A completed run.
+#[derive(Debug)]
+pub(crate) struct Run {
+    pub(crate) planned: PlannedRun,
+    pub(crate) measured: Measured,
+    /// The first failed delivery, if any. A results folder does not store it.
+    pub(crate) shortfall: Option<Shortfall>,
+    /// The duration of each hop of each message; empty for simulated runs.
+    pub(crate) hop_times_us: Vec<Vec<f64>>,
+}
+
+/// Why a run ended without every message at every node.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Shortfall {
+    /// A message reached too few nodes. `after` is the simulated time, and `None` on processes.
+    Unreached { after: Option<Duration>, id: MessageId, reached: u64, nodes: u64 },
+    /// Some messages were never sent.
+    Unsent { after: Duration, messages: u32 },
+    /// A restarted node had not recovered all messages.
+    Unrecovered { after: Duration },
+}
+
+impl Case {
+    /// Builds the topology for the first `seed`, and validates the scenario.
+    pub(crate) fn new(
+        values: Vec<String>,
+        scenario: Scenario,
+        backend: Backend,
+        seed: u64,
+    ) -> Result<Self, Error> {
+        let topology = Arc::new(scenario.build_topology(seed)?);
+        Self::with_topology(topology, values, scenario, backend, seed)
+    }
+
+    /// Like [`Self::new`], with a topology that is already built.
+    pub(super) fn with_topology(
+        topology: Arc<BuiltTopology>,
+        values: Vec<String>,
+        scenario: Scenario,
+        backend: Backend,
+        seed: u64,
+    ) -> Result<Self, Error> {
+        memory::check(&scenario, &topology)?;
+        scenario.experiment(&topology, seed)?;
+        Ok(Self { values, scenario, topology, backend, hop_times: Arc::default() })
+    }
+
+    /// The parameters of the run with this seed.
+    pub(crate) fn experiment(&self, seed: u64) -> Result<Experiment, Error> {
+        let experiment = self.scenario.experiment(&self.topology, seed)?;
+        Ok(Experiment { hop_times: Arc::clone(&self.hop_times), ..experiment })
+    }
+}
+
+/// Returns the last of `count` consecutive seeds, unless it overflows. `count` is at least 1.
+pub(crate) fn check_seeds(first: u64, count: u32) -> Result<u64, Error> {
+    first.checked_add(u64::from(count) - 1).ok_or(Error::SeedOverflow { first, count })
+}
