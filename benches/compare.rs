@@ -3,7 +3,7 @@
 //! Where both runs have a ratio to the bare forwarder, ratios are compared: absolute times of two
 //! runs are about two moods of a machine. A change is worth a line if it exceeds the noise of both.
 
-use super::figure::{Figure, MESSAGES_PER_SECOND, Report, quantile};
+use super::report::{Figure, MESSAGES_PER_SECOND, Report, quantile};
 
 /// A line for each figure that changed, and one for the number of figures that did not.
 pub(crate) fn compare(old: &Report, new: &Report) -> String {

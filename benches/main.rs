@@ -6,32 +6,32 @@
 //!
 //! The `parts` measure networks: `ours` and `yardstick`, which starts bare forwarders (`bare`, a
 //! program of its own). `load` is what both can do, and `site` the place to measure in; `readings` come
-//! from the system, and `figure` is what comes out, for `figure_table` to show and `compare` to compare.
+//! from the system, and `figure` is what comes out, for `table` to show and `compare` to compare.
 //! Files use others in this order only. It is no bench target: it measures the release build.
 
 mod compare;
-mod figure;
-mod figure_table;
+mod report;
+mod table;
 mod load;
 mod options;
-mod ours;
+mod gossip_network;
 mod parts {
     pub(super) mod costs;
     pub(super) mod latency;
     pub(super) mod lossy;
     pub(super) mod throughput;
 }
-mod readings;
-mod site;
-mod yardstick;
+mod system;
+mod environment;
+mod bare_network;
 
 use std::process::ExitCode;
 
 use clap::Parser;
-use figure::{Outcome, Report};
+use report::{Outcome, Report};
 use options::Options;
 use parts::{costs, latency, lossy, throughput};
-use site::Site;
+use environment::Site;
 
 fn main() -> ExitCode {
     match run(Options::parse()) {
@@ -46,24 +46,24 @@ fn main() -> ExitCode {
 fn run(options: Options) -> Outcome<()> {
     let old = options.compare.first().map(|path| Report::read(path)).transpose()?;
     if let (Some(old), Some(new)) = (&old, options.compare.get(1)) {
-        figure_table::print(&compare::compare(old, &Report::read(new)?));
+        table::print(&compare::compare(old, &Report::read(new)?));
         return Ok(());
     }
     let site = Site::new(options)?;
-    let (commit, machine) = (readings::commit(), readings::machine());
-    let mut report = Report { version: figure::VERSION, commit, machine, figures: Vec::new() };
+    let (commit, machine) = (system::commit(), system::machine());
+    let mut report = Report { version: report::VERSION, commit, machine, figures: Vec::new() };
     if site.options.inside {
         lossy::measure(&site, &mut report)?;
         return report.write(lossy::INNER_DOCUMENT.as_ref());
     }
     // Of a bench that was killed. There is none otherwise, and that is the error.
-    let _ = ours::run(&site, "stop-network");
+    let _ = gossip_network::run(&site, "stop-network");
     let done = measure(&site, &mut report);
     // Figures taken before an interruption are worth having.
     report.write(&site.options.json)?;
-    figure_table::print(&figure_table::text(&report));
+    table::print(&table::text(&report));
     if let Some(old) = old {
-        figure_table::print(&compare::compare(&old, &report));
+        table::print(&compare::compare(&old, &report));
     }
     done
 }

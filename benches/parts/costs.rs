@@ -7,12 +7,12 @@ use std::time::Duration;
 use gossip_node::runtime::clock;
 use gossip_sim::topology::Kind;
 
-use crate::figure::{Outcome, Report, Rounds};
+use crate::report::{Outcome, Report, Rounds};
 use crate::load::{Network, RANDOM, SEED};
-use crate::ours::{self, Ours};
-use crate::readings;
-use crate::site::{REST, Site};
-use crate::yardstick::Bare;
+use crate::gossip_network::{self, Ours};
+use crate::system;
+use crate::environment::{REST, Site};
+use crate::bare_network::Bare;
 
 /// Heartbeats slow down to their pace at rest within this time; then a window is looked at.
 const QUIET: Duration = Duration::from_secs(8);
@@ -32,13 +32,13 @@ pub(crate) fn memory(site: &Site, report: &mut Report) -> Outcome<()> {
             let network = Ours::start(site, RANDOM, nodes)?;
             let pids = network.pids();
             site.sleep(rest)?;
-            memory.push(vec![mean(&pids, readings::memory)]);
-            let used = mean(&pids, readings::processor_time);
+            memory.push(vec![mean(&pids, system::memory)]);
+            let used = mean(&pids, system::processor_time);
             let (seconds, ()) = timed(|| site.sleep(window))?;
-            idle.push(vec![100.0 * (mean(&pids, readings::processor_time) - used) / seconds]);
+            idle.push(vec![100.0 * (mean(&pids, system::processor_time) - used) / seconds]);
             drop(network);
             let network = Bare::start(site, RANDOM, nodes)?;
-            bare.push(vec![mean(&network.pids(), readings::memory)]);
+            bare.push(vec![mean(&network.pids(), system::memory)]);
         }
         report.add(name, "MB/node", memory, bare);
         report.add(format!("idle processor/{nodes}"), "% of a core/node", idle, Rounds::new());
@@ -69,7 +69,7 @@ pub(crate) fn command(site: &Site, report: &mut Report) -> Outcome<()> {
         for _ in 0..site.options.rounds_or(4, 2) {
             let [mut round, mut bare_round] = [const { Vec::new() }; 2];
             for _ in 0..COMMANDS {
-                let mut command = ours::command(site, "send-message 1 banana");
+                let mut command = gossip_network::command(site, "send-message 1 banana");
                 round.push(1e3 * timed(|| Ok(command.stdout(Stdio::null()).status()?))?.0);
                 bare_round.push(1e3 * timed(|| Ok(Command::new(&site.bare).status()?))?.0);
             }
@@ -87,7 +87,7 @@ pub(crate) fn simulate(site: &Site, report: &mut Report) -> Outcome<()> {
         let line = format!("simulate random 4 --num-nodes {nodes} --seed {SEED}");
         let [mut time, mut bytes] = [const { Rounds::new() }; 2];
         for _ in 0..site.options.rounds_or(3, 1) {
-            let (seconds, peak) = timed(|| peak_of(site, ours::command(site, &line)))?;
+            let (seconds, peak) = timed(|| peak_of(site, gossip_network::command(site, &line)))?;
             time.push(vec![seconds]);
             bytes.push(vec![peak / f64::from(nodes)]);
         }
@@ -102,7 +102,7 @@ fn peak_of(site: &Site, mut command: Command) -> Outcome<f64> {
     let mut child = command.stdout(Stdio::null()).spawn()?;
     let mut peak = 0.0;
     loop {
-        peak = readings::memory_peak(child.id()).unwrap_or(peak);
+        peak = system::memory_peak(child.id()).unwrap_or(peak);
         match child.try_wait()? {
             None => site.sleep(Duration::from_millis(5))?,
             Some(status) if status.success() => return Ok(peak),

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use gossip_sim::topology::Kind;
 
-use crate::figure::{Outcome, Report, Rounds};
+use crate::report::{Outcome, Report, Rounds};
 use crate::load::{Network, RANDOM};
-use crate::ours::Ours;
-use crate::site::{REST, Site};
-use crate::yardstick::Bare;
+use crate::gossip_network::Ours;
+use crate::environment::{REST, Site};
+use crate::bare_network::Bare;
 
 const SHAPES: [(&str, Kind); 2] = [("ring", Kind::Circular), ("random", RANDOM)];
 /// The nodes at which messages start, and the messages of a round that count.

@@ -10,10 +10,10 @@ use std::time::Duration;
 use gossip_sim::topology::Kind;
 
 use super::latency::send_in_turn;
-use crate::figure::{Outcome, Report, Rounds};
+use crate::report::{Outcome, Report, Rounds};
 use crate::load::{Network, RANDOM, Tally};
-use crate::ours::Ours;
-use crate::site::{REST, Site};
+use crate::gossip_network::Ours;
+use crate::environment::{REST, Site};
 
 /// The networks: what they are called, their topology, nodes, and the percentage that is lost.
 const NETWORKS: [(&str, Kind, u32, u8); 5] = [

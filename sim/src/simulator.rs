@@ -24,7 +24,7 @@ use crate::topology::{self, Graph};
 
 mod action;
 mod arrival;
-mod check;
+mod invariants;
 mod departure;
 mod eavesdropper;
 mod event_queue;
@@ -32,12 +32,12 @@ pub mod experiment;
 mod feed;
 mod member;
 mod pcapng;
-mod rest;
+mod quiescence;
 mod virtual_network;
 
 pub use action::Action;
-use check::Checker;
-pub use check::{Checks, Violation};
+use invariants::Checker;
+pub use invariants::{Checks, Violation};
 use eavesdropper::Eavesdropper;
 pub use eavesdropper::{EARS, Recorded};
 use event_queue::EventQueue;

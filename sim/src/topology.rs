@@ -13,12 +13,12 @@ use rand::{RngExt, SeedableRng, seq};
 
 pub mod file;
 pub mod kind;
-mod lattice;
+mod deterministic;
 pub mod measure;
 mod powerlaw;
-mod random;
-mod scattered;
-mod within;
+mod regular;
+mod stochastic;
+mod bounded_degree;
 
 pub use kind::Kind;
 
@@ -220,31 +220,31 @@ pub fn build(kind: Kind, nodes: u32, seed: u64) -> Result<(Graph, Vec<Adapted>),
     }
     let mut draw = || match kind.for_nodes(nodes) {
         Kind::Random { degree } => {
-            random::links(nodes, degree.unwrap_or(DEGREE_DEFAULT), None, &mut rng)
+            regular::links(nodes, degree.unwrap_or(DEGREE_DEFAULT), None, &mut rng)
         }
         Kind::ErdosRenyi { probability } => {
-            scattered::erdos_renyi(nodes, probability.unwrap_or(1.0), &mut rng)
+            stochastic::erdos_renyi(nodes, probability.unwrap_or(1.0), &mut rng)
         }
         Kind::SmallWorld { nearest, rewired } => {
-            scattered::small_world(nodes, nearest, rewired, &mut rng)
+            stochastic::small_world(nodes, nearest, rewired, &mut rng)
         }
         Kind::Powerlaw { links, triangles } => powerlaw::links(nodes, links, triangles, &mut rng),
-        Kind::Geometric { radius } => scattered::geometric(nodes, radius.unwrap_or(2.0), &mut rng),
-        Kind::Islands { islands } => scattered::islands(nodes, islands, &mut rng),
+        Kind::Geometric { radius } => stochastic::geometric(nodes, radius.unwrap_or(2.0), &mut rng),
+        Kind::Islands { islands } => stochastic::islands(nodes, islands, &mut rng),
         kind => {
-            let mut links = lattice::links(kind, nodes).expect("the others are drawn");
+            let mut links = deterministic::links(kind, nodes).expect("the others are drawn");
             if let Kind::ImperfectGrid { .. } = kind {
-                scattered::add_one_each(nodes, &mut links, &mut rng);
+                stochastic::add_one_each(nodes, &mut links, &mut rng);
             }
             links
         }
     };
-    let (links, before) = scattered::connected(nodes, &mut draw).map_err(|draws| Error::Apart {
+    let (links, before) = stochastic::connected(nodes, &mut draw).map_err(|draws| Error::Apart {
         kind: kind.for_nodes(nodes),
         nodes,
         draws,
     })?;
-    let sides = lattice::sides(kind, nodes).filter(|_| kind != Kind::Hypercube);
+    let sides = deterministic::sides(kind, nodes).filter(|_| kind != Kind::Hypercube);
     adapted.extend(sides.map(|sides| Adapted::Sides { sides }));
     adapted.extend((before > 0).then_some(Adapted::DrawnAnew { before }));
     Ok((graph(nodes, links), adapted))
@@ -259,7 +259,7 @@ fn with_default_degree(nodes: u32, rng: &mut Generator, adapted: &mut Vec<Adapte
     let odd = nodes % 2 == 1 && degree % 2 == 1;
     let one_more = odd.then(|| rng.random_range(0..nodes));
     adapted.extend(one_more.map(|index| Adapted::OneMore { node: index + 1 }));
-    random::links(nodes, degree, one_more, rng)
+    regular::links(nodes, degree, one_more, rng)
 }
 
 /// Builds a random graph in which the number of each node's neighbours lies within `bounds`; the
@@ -285,7 +285,7 @@ pub fn build_within(nodes: u32, bounds: Bounds, seed: u64) -> Result<Graph, Erro
         return Err(Error::TooManyLinks { links });
     }
     let mut rng = Generator::seed_from_u64(seed);
-    Ok(graph(nodes, within::links(nodes, min, max, &mut rng)))
+    Ok(graph(nodes, bounded_degree::links(nodes, min, max, &mut rng)))
 }
 
 /// The neighbours of a node, by number, in ascending order; none if there is no such node.
@@ -344,9 +344,9 @@ fn check(kind: Kind, nodes: u32) -> Result<(), Error> {
         }
         Kind::Islands { islands } => at_least(2 * islands)?,
         Kind::Grid { .. } | Kind::Torus { .. } | Kind::ImperfectGrid { .. } | Kind::Hypercube
-            if lattice::sides(kind, nodes).is_none() =>
+            if deterministic::sides(kind, nodes).is_none() =>
         {
-            return Err(Error::NoGrid { kind, nodes, near: lattice::sizes_near(kind, nodes) });
+            return Err(Error::NoGrid { kind, nodes, near: deterministic::sizes_near(kind, nodes) });
         }
         _ => {}
     }

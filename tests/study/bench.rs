@@ -16,17 +16,17 @@ use serde_json::{Value, json};
 mod bare;
 #[path = "../../benches/compare.rs"]
 mod compare;
-#[path = "../../benches/figure.rs"]
+#[path = "../../benches/report.rs"]
 #[allow(dead_code, reason = "the bench uses all of it")]
-mod figure;
-#[path = "../../benches/figure_table.rs"]
+mod report;
+#[path = "../../benches/table.rs"]
 #[allow(dead_code, reason = "the bench prints")]
-mod figure_table;
+mod table;
 #[path = "../../benches/options.rs"]
 #[allow(dead_code, reason = "the bench uses all of it")]
 mod options;
 
-use figure::{MESSAGES_PER_SECOND, Report, Rounds};
+use report::{MESSAGES_PER_SECOND, Report, Rounds};
 use options::Options;
 
 /// No answer takes this long.
@@ -110,10 +110,10 @@ fn rounds_are_compared_in_pairs() {
     report.add("y".into(), "ms", ours, Rounds::new());
     let [paired, alone] = &report.figures[..] else { panic!("two were added") };
     assert_eq!((paired.ratio(), paired.noise()), (Some(2.0), 0.03));
-    assert_eq!(figure::quantile(&paired.ours.concat(), 0.5), Some(6.0));
-    assert_eq!(figure::quantile(&paired.ours.concat(), 1.0), Some(9.0));
+    assert_eq!(report::quantile(&paired.ours.concat(), 0.5), Some(6.0));
+    assert_eq!(report::quantile(&paired.ours.concat(), 1.0), Some(9.0));
     assert!(alone.ratio().is_none() && alone.noise() > 0.3, "{alone:?}");
-    let shown = figure_table::text(&report);
+    let shown = table::text(&report);
     assert!(shown.contains("\nwarning: y: rounds differ by 33 %\n"), "{shown}");
     assert!(!shown.contains("warning: x"), "{shown}");
 }
@@ -136,7 +136,7 @@ fn rounds_that_measured_nothing_are_left_out() {
     assert_eq!((none.ratio(), none.notes.len()), (None, 1));
     let told = compare::compare(&report, &again);
     assert!(told.ends_with("\n  1 within the noise, 0 not measured this time\n"), "{told}");
-    let shown = figure_table::text(&again);
+    let shown = table::text(&again);
     let row = shown.lines().find(|line| line.starts_with("throughput/all/32")).unwrap();
     let cells: Vec<&str> = row.split_whitespace().collect();
     assert_eq!(cells[1..], ["messages/s", "-", "-", "-", "1500", "1990", "-", "±25", "%"]);

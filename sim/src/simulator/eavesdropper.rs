@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use gossip_protocol::{Node, NodeId, inspect};
 
-use super::check::Checker;
+use super::invariants::Checker;
 use super::member::Member;
 use super::virtual_network::node_at;
 

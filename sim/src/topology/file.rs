@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Graph, LINKS_MAX, Link, graph, ordered};
 
-mod dot_reader;
+mod dot;
 mod edge_list;
 mod gml;
 mod graphml;
@@ -189,7 +189,7 @@ pub fn read(text: &str, file: &str, leave: Leave) -> Result<Network, Unread> {
     let mut found = Found::default();
     let done = match format {
         Format::EdgeList => edge_list::read(text, &mut found),
-        Format::Dot => dot_reader::read(text, &mut found),
+        Format::Dot => dot::read(text, &mut found),
         Format::Gml => gml::read(text, &mut found),
         Format::GraphMl => graphml::read(text, &mut found),
     };

@@ -7,7 +7,7 @@ use gossip_protocol::{Counters, MessageId};
 use super::{Ending, Incident};
 use crate::analysis::metrics::{Delivery, Spread};
 use crate::simulator::Simulation;
-use crate::simulator::check::Sent;
+use crate::simulator::invariants::Sent;
 
 /// The most points of a message's curve.
 const POINTS_MAX: u32 = 101;

@@ -10,7 +10,7 @@ use std::collections::HashSet;
 use rand::RngExt;
 use rand::seq::SliceRandom;
 
-use super::{Generator, Link, ordered, random};
+use super::{Generator, Link, ordered, regular};
 
 /// The links of a simple connected graph in which each node has from `min` to `max` links.
 ///
@@ -23,7 +23,7 @@ pub(super) fn links(nodes: u32, min: u32, max: u32, rng: &mut Generator) -> Vec<
     } else {
         let odd = nodes % 2 == 1 && min % 2 == 1;
         let one_more = odd.then(|| rng.random_range(0..nodes));
-        random::links(nodes, min, one_more, rng)
+        regular::links(nodes, min, one_more, rng)
     };
     fill(nodes, min, max, &mut links, rng);
     links

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 use std::io::{Write as _, stdout};
 
-use super::figure::{Figure, Report, quantile};
+use super::report::{Figure, Report, quantile};
 
 const HEADS: [&str; 9] = ["figure", "unit", "ours", "p90", "p99", "bare", "p99", "ratio", "noise"];
 /// Rounds may differ by this share without a warning.

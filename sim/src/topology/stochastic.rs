@@ -9,7 +9,7 @@ use petgraph::unionfind::UnionFind;
 use rand::RngExt;
 use rand::seq::SliceRandom;
 
-use super::{DEGREE_DEFAULT, Generator, Link, ordered, random};
+use super::{DEGREE_DEFAULT, Generator, Link, ordered, regular};
 
 /// How often a topology is drawn until all its nodes are connected.
 const DRAWS_MAX: u32 = 1_000;
@@ -48,7 +48,7 @@ pub(super) fn erdos_renyi(nodes: u32, probability: f64, rng: &mut Generator) -> 
     // Of node b, the pairs with all nodes before it; a counts on through the pairs of the next ones.
     let (mut a, mut b) = (0u64, 1u64);
     loop {
-        let passed = (1.0 - rng.random::<f64>()).ln() / (1.0 - probability).ln();
+        let passed = (1.0 - rng.regular::<f64>()).ln() / (1.0 - probability).ln();
         a = a.saturating_add(passed as u64);
         while a >= b && b < u64::from(nodes) {
             a -= b;
@@ -118,7 +118,7 @@ pub(super) fn islands(nodes: u32, islands: u32, rng: &mut Generator) -> Vec<Link
         let degree = DEGREE_DEFAULT.min(size - 1);
         let odd = size % 2 == 1 && degree % 2 == 1;
         let one_more = odd.then(|| rng.random_range(0..size));
-        let inner = random::links(size, degree, one_more, rng).into_iter();
+        let inner = regular::links(size, degree, one_more, rng).into_iter();
         links.extend(inner.map(|(a, b)| (start + a, start + b)));
         // Two islands share one link, not two.
         if island > 0 || islands > 2 {

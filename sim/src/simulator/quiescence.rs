@@ -2,7 +2,7 @@
 
 use gossip_protocol::{NodeId, PeerState};
 
-use super::check::Sent;
+use super::invariants::Sent;
 use super::member::{Life, Member};
 use super::virtual_network::node_at;
 use super::{Simulation, Violation};

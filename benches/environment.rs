@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use gossip_node::runtime::clock;
 
-use crate::figure::{Outcome, failure};
+use crate::report::{Outcome, failure};
 use crate::options::Options;
 
 /// Where ranges of free ports are looked for: below those that systems give to clients.
