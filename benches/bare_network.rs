@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use gossip_sim::topology::{self, Kind};
 
-use crate::report::Outcome;
-use crate::load::{Network, SEED, TEXT, Tally};
 use crate::environment::Site;
+use crate::load::{Network, SEED, TEXT, Tally};
+use crate::report::Outcome;
 
 /// How long to wait for an answer before asking again, and how often to ask.
 const ANSWER_WITHIN: Duration = Duration::from_millis(200);

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use gossip_node::runtime::clock;
 
-use crate::report::{Outcome, failure};
 use crate::options::Options;
+use crate::report::{Outcome, failure};
 
 /// Where ranges of free ports are looked for: below those that systems give to clients.
 const ORIGINS: [u16; 7] = [20_000, 22_500, 25_000, 27_500, 30_000, 17_000, 14_000];

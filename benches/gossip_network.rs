@@ -11,9 +11,9 @@ use gossip_protocol::{MessageId, MessageInfo, MessageQuery, NodeId, Which};
 use gossip_sim::topology::Kind;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
-use crate::report::Outcome;
-use crate::load::{Network, SEED, TEXT, Tally};
 use crate::environment::Site;
+use crate::load::{Network, SEED, TEXT, Tally};
+use crate::report::Outcome;
 
 /// The most requests to a node that wait for their answer: one that it deals with, and the next.
 const REQUESTS_MAX: usize = 2;

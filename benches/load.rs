@@ -6,8 +6,8 @@ use gossip_node::runtime::clock;
 use gossip_sim::topology::Kind;
 use rustix::process::{getpriority_process, setpriority_process};
 
-use crate::report::Outcome;
 use crate::environment::Site;
+use crate::report::Outcome;
 
 /// The seed of all topologies, so that two runs are about the same graphs.
 pub(crate) const SEED: u64 = 5;

@@ -1,37 +1,35 @@
-//! The bench: `gossip` and the bare forwarder in turn, on the same topologies, in one run.
+//! Benchmarks `gossip` against a bare UDP forwarder on the same topologies.
 //!
-//! `scripts/bench` builds and starts it; `docs/bench.md` says how each figure is taken. Absolute
-//! times mean nothing on a shared machine, ratios taken in turn do: so everything that the bare
-//! forwarder can do as well is measured on both, a round of ours and a round of bare.
+//! `scripts/bench` builds and runs it, and `docs/bench.md` describes each measurement. Absolute
+//! times are unreliable on a shared machine, so the two alternate round by round and are compared
+//! by ratio. This is a binary rather than a bench target because it measures the release build.
 //!
-//! The `parts` measure networks: `ours` and `yardstick`, which starts bare forwarders (`bare`, a
-//! program of its own). `load` is what both can do, and `site` the place to measure in; `readings` come
-//! from the system, and `figure` is what comes out, for `table` to show and `compare` to compare.
-//! Files use others in this order only. It is no bench target: it measures the release build.
+//! The benchmarks are in `parts`. They drive a `gossip_network` or a `bare_network` through the
+//! interface in `load`, and add results to a `report`, which `table` prints and `compare` compares.
 
 mod compare;
-mod report;
-mod table;
+mod gossip_network;
 mod load;
 mod options;
-mod gossip_network;
+mod report;
+mod table;
 mod parts {
     pub(super) mod costs;
     pub(super) mod latency;
     pub(super) mod lossy;
     pub(super) mod throughput;
 }
-mod system;
-mod environment;
 mod bare_network;
+mod environment;
+mod system;
 
 use std::process::ExitCode;
 
 use clap::Parser;
-use report::{Outcome, Report};
+use environment::Site;
 use options::Options;
 use parts::{costs, latency, lossy, throughput};
-use environment::Site;
+use report::{Outcome, Report};
 
 fn main() -> ExitCode {
     match run(Options::parse()) {

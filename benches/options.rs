@@ -4,11 +4,11 @@ use std::path::PathBuf;
 
 use clap::Parser;
 
-/// The beginnings of all figures' names.
+/// The first component of each benchmark's name.
 const PARTS: [&str; 7] =
     ["latency", "throughput", "memory", "start-up", "command", "simulate", "loss"];
 
-/// Measure gossip beside the bare forwarder, in turn, print a table, and write a JSON document.
+/// Benchmark gossip against a bare UDP forwarder, print a table and save the results as JSON.
 #[derive(Debug, Parser)]
 #[command(
     name = "scripts/bench",
@@ -17,25 +17,25 @@ Examples:
   scripts/bench --quick
   scripts/bench --only latency/ring,loss --rounds 5
   scripts/bench --compare target/bench/before.json
-  scripts/bench --compare before.json after.json     compares, and measures nothing"
+  scripts/bench --compare before.json after.json     compare two saved runs"
 )]
 pub(crate) struct Options {
-    /// Fewer sizes and fewer rounds: about two minutes
+    /// Use fewer sizes and rounds (about two minutes)
     #[arg(long)]
     pub(crate) quick: bool,
-    /// Only these parts or figures, such as latency, latency/ring or latency/ring/1000
+    /// Run only these benchmarks, such as latency, latency/ring or latency/ring/1000
     #[arg(long, value_name = "NAME", value_delimiter = ',', value_parser = name)]
     pub(crate) only: Vec<String>,
-    /// The number of times that ours and bare take turns
+    /// Number of rounds, each measuring gossip and then the bare forwarder
     #[arg(long, value_name = "N")]
     pub(crate) rounds: Option<u32>,
-    /// Say what changed since an older run by more than the noise; with two files, measure nothing
+    /// Show changes since a saved run that exceed the noise; with two files, only compare them
     #[arg(long, value_name = "OLD.json [NEW.json]", num_args = 1..=2)]
     pub(crate) compare: Vec<PathBuf>,
-    /// The file that the JSON document goes to
+    /// Write the results to FILE
     #[arg(long, value_name = "FILE", default_value = "target/bench/latest.json")]
     pub(crate) json: PathBuf,
-    /// The program to measure [default: the one beside the bench]
+    /// The gossip binary to measure [default: the one next to this program]
     #[arg(long, value_name = "FILE")]
     pub(crate) program: Option<PathBuf>,
     /// Set where the bench runs itself in a network namespace, for the part `loss`

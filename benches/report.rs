@@ -1,10 +1,11 @@
-//! A measurement: a name, a unit, and the numbers of gossip and of the bare forwarder, round
-//! by round. One JSON document holds all figures of a run; medians and ratios follow from them.
+//! The JSON report of a run: each benchmark's samples for gossip and for the bare forwarder, by
+//! round. Medians and ratios are derived from the samples.
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
+use gossip_sim::analysis::statistics::{self, Method};
 use serde::{Deserialize, Serialize};
 
 /// The version of the document. It changes when figures are taken in another way.
@@ -119,11 +120,7 @@ impl Figure {
     }
 }
 
-/// The value that this share of all values does not exceed, interpolated between two of them.
-pub(crate) fn quantile(values: &[f64], share: f64) -> Option<f64> {
-    let mut sorted = values.to_vec();
-    sorted.sort_unstable_by(f64::total_cmp);
-    let at = share * sorted.len().checked_sub(1)? as f64;
-    let (low, high) = (sorted[at.floor() as usize], sorted[at.ceil() as usize]);
-    Some(low + (high - low) * at.fract())
+/// A quantile with linear interpolation, as there may be as few as two rounds.
+pub(crate) fn quantile(values: &[f64], fraction: f64) -> Option<f64> {
+    statistics::quantile(values, fraction, Method::Linear)
 }

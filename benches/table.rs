@@ -1,11 +1,12 @@
-//! Figures for people: a table, notes, and a warning where rounds differ much.
+//! Formats a report as a table, with notes and warnings about noisy results.
 
 use std::fmt::Write as _;
 use std::io::{Write as _, stdout};
 
 use super::report::{Figure, Report, quantile};
 
-const HEADS: [&str; 9] = ["figure", "unit", "ours", "p90", "p99", "bare", "p99", "ratio", "noise"];
+const HEADINGS: [&str; 9] =
+    ["benchmark", "unit", "gossip p50", "p90", "p99", "bare p50", "p99", "ratio", "noise"];
 /// Rounds may differ by this share without a warning.
 const NOISE_MAX: f64 = 0.2;
 
@@ -16,7 +17,7 @@ pub(crate) fn print(text: &str) {
 
 pub(crate) fn text(report: &Report) -> String {
     let mut text = format!("commit {}; {}\n\n", report.commit, report.machine);
-    let mut rows = vec![HEADS.map(str::to_owned)];
+    let mut rows = vec![HEADINGS.map(str::to_owned)];
     rows.extend(report.figures.iter().map(row));
     for row in &rows {
         let mut line = String::new();

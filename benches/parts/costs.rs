@@ -7,12 +7,12 @@ use std::time::Duration;
 use gossip_node::runtime::clock;
 use gossip_sim::topology::Kind;
 
-use crate::report::{Outcome, Report, Rounds};
-use crate::load::{Network, RANDOM, SEED};
-use crate::gossip_network::{self, Ours};
-use crate::system;
-use crate::environment::{REST, Site};
 use crate::bare_network::Bare;
+use crate::environment::{REST, Site};
+use crate::gossip_network::{self, Ours};
+use crate::load::{Network, RANDOM, SEED};
+use crate::report::{Outcome, Report, Rounds};
+use crate::system;
 
 /// Heartbeats slow down to their pace at rest within this time; then a window is looked at.
 const QUIET: Duration = Duration::from_secs(8);

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use gossip_sim::topology::Kind;
 
-use crate::report::{Outcome, Report, Rounds};
-use crate::load::{Network, RANDOM};
-use crate::gossip_network::Ours;
-use crate::environment::{REST, Site};
 use crate::bare_network::Bare;
+use crate::environment::{REST, Site};
+use crate::gossip_network::Ours;
+use crate::load::{Network, RANDOM};
+use crate::report::{Outcome, Report, Rounds};
 
 const SHAPES: [(&str, Kind); 2] = [("ring", Kind::Circular), ("random", RANDOM)];
 /// The nodes at which messages start, and the messages of a round that count.

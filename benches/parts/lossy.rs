@@ -10,10 +10,10 @@ use std::time::Duration;
 use gossip_sim::topology::Kind;
 
 use super::latency::send_in_turn;
-use crate::report::{Outcome, Report, Rounds};
-use crate::load::{Network, RANDOM, Tally};
-use crate::gossip_network::Ours;
 use crate::environment::{REST, Site};
+use crate::gossip_network::Ours;
+use crate::load::{Network, RANDOM, Tally};
+use crate::report::{Outcome, Report, Rounds};
 
 /// The networks: what they are called, their topology, nodes, and the percentage that is lost.
 const NETWORKS: [(&str, Kind, u32, u8); 5] = [

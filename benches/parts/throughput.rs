@@ -3,11 +3,11 @@
 
 use std::time::Duration;
 
-use crate::report::{MESSAGES_PER_SECOND, Outcome, Report, Rounds};
-use crate::load::{self, Network, RANDOM, Tally};
-use crate::gossip_network::Ours;
-use crate::environment::{REST, Site};
 use crate::bare_network::Bare;
+use crate::environment::{REST, Site};
+use crate::gossip_network::Ours;
+use crate::load::{self, Network, RANDOM, Tally};
+use crate::report::{MESSAGES_PER_SECOND, Outcome, Report, Rounds};
 
 /// All must have arrived after this share of the load's time: one second after ten. Buffers alone
 /// would take in a short load whole.

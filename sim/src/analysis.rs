@@ -1,5 +1,37 @@
-//! Metrics, theory, and the spread of a message.
+//! Metrics, statistics and theory for broadcasts, simulated or real.
+//!
+//! | Module | Contents |
+//! |---|---|
+//! | [`metrics`] | The definitions of coverage, latency, hop count, redundancy and cost |
+//! | [`summary`] | The named metrics of a whole run, as they appear in tables and files |
+//! | [`trace`] | One message in detail, reconstructed from what each node reports |
+//! | [`curve`] | Coverage over time, averaged over messages and runs |
+//! | [`convergence`] | The error of aggregation estimates |
+//! | [`statistics`] | Quantiles and confidence intervals |
+//! | [`theory`] | Published predictions, with their sources and conditions |
+//!
+//! [`summary`], [`trace`] and the simulator's [`Outcome`](crate::simulator::experiment::Outcome)
+//! are views of [`metrics`], so a metric means the same in each. Nothing here performs I/O.
 
-pub mod measurement;
+pub mod convergence;
+pub mod curve;
 pub mod metrics;
-pub mod spread;
+pub mod statistics;
+pub mod summary;
+pub mod theory;
+pub mod trace;
+
+// BEGIN TEMPORARY PATHS
+#[doc(hidden)]
+pub mod measurement {
+    pub use super::metrics::Message;
+    pub use super::summary::*;
+    pub use super::{curve, theory};
+}
+#[doc(hidden)]
+pub mod spread {
+    #[cfg(feature = "testing")]
+    pub use super::trace::testing as testing_answers;
+    pub use super::trace::*;
+}
+// END TEMPORARY PATHS

@@ -1,12 +1,12 @@
-//! The simulator: thousands of nodes on a virtual clock and a virtual network, in one thread.
+//! A deterministic, single-threaded network simulator with a virtual clock.
 //!
-//! It runs the same [`Node`] as the processes do, by bytes, so that every
-//! run exercises the codec as well. Every choice follows from one seed: the same seed gives the
-//! same trace, byte for byte. After every step it checks the invariants (see `check`); when faults
-//! are over and the network is quiet, [`Simulation::unrest`] names the first thing still amiss.
+//! It runs the same [`Node`] as a real process and passes encoded datagrams, so every run also
+//! exercises the codec. The same seed gives the same run, byte for byte. Invariants are checked
+//! after every step, and [`Simulation::unrest`] checks that the network has converged once faults
+//! end.
 //!
-//! It knows no real time, no socket and no thread. [`experiment`] measures how messages spread;
-//! `tests/sim/plan.rs` draws hostile scenarios at random.
+//! Use [`experiment`] to measure broadcasts, or drive a [`Simulation`] directly for other
+//! scenarios. Nodes are numbered from 1; most methods panic on a number that does not exist.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,65 +24,65 @@ use crate::topology::{self, Graph};
 
 mod action;
 mod arrival;
-mod invariants;
 mod departure;
 mod eavesdropper;
 mod event_queue;
 pub mod experiment;
 mod feed;
+mod invariants;
 mod member;
 mod pcapng;
 mod quiescence;
 mod virtual_network;
 
 pub use action::Action;
-use invariants::Checker;
-pub use invariants::{Checks, Violation};
 use eavesdropper::Eavesdropper;
 pub use eavesdropper::{EARS, Recorded};
 use event_queue::EventQueue;
 use feed::Feed;
+use invariants::Checker;
+pub use invariants::{Checks, Violation};
 pub use member::Life;
 use member::Member;
 use pcapng::Capture;
 use virtual_network::Network;
 pub use virtual_network::Traffic;
 
-/// The start of no node: each gets its own.
+/// A placeholder, replaced for each node.
 const START: Start = Start { incarnation: 0, nonce: [0; 16] };
 /// The key of all simulated networks.
 const KEY: Key = Key(*b"the simulated net has no secrets");
 
-/// The network to simulate, and how closely to watch it.
+/// The configuration of a [`Simulation`].
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Every choice follows from it.
+    /// The seed for all randomness.
     pub seed: u64,
     /// The neighbours of each node, node 1 first.
     pub neighbours: Vec<Vec<u32>>,
     /// The limits of every node.
     pub limits: Arc<Limits>,
-    /// How every node spreads messages.
+    /// The broadcast settings of every node.
     pub spreading: Spreading,
-    /// How long a datagram takes without faults.
+    /// The one-way latency of a link, before faults.
     pub latency: Duration,
-    /// The times that datagrams take instead: see [`experiment::Experiment::hop_times`].
+    /// Measured latencies to use instead: see [`experiment::Experiment::hop_times`].
     pub hop_times: Arc<[Vec<Duration>]>,
-    /// The links that treat what they carry in a way of their own, each from its lower to its higher number.
+    /// Per-link properties, keyed by node pair with the lower number first.
     pub links: Vec<((u32, u32), LinkTraits)>,
-    /// How long a datagram waits until its node takes it in, together with those that came
-    /// meanwhile. Zero: each is taken in by itself, as it comes.
+    /// How long a node waits after an arrival before it reads its receive buffer as one batch. Zero
+    /// processes each datagram on arrival.
     pub drain_after: Duration,
-    /// The nodes that nobody listens to: they tell of no message, as launched ones.
+    /// The nodes without a subscriber, which emit no delivery events, like launched processes.
     pub silent: Vec<u32>,
-    /// How closely to look.
+    /// Which invariants to check.
     pub checks: Checks,
-    /// Whether to write down a line of text for everything that happens.
+    /// Whether to log every event: see [`Simulation::into_trace`].
     pub traced: bool,
 }
 
 impl Options {
-    /// A network of this shape, without faults.
+    /// Returns the options for this graph, without faults.
     #[must_use]
     pub fn new(graph: &Graph, seed: u64) -> Self {
         let nodes = 1..=u32::try_from(graph.node_count()).expect("nodes are numbered with u32");
@@ -102,16 +102,16 @@ impl Options {
     }
 }
 
-/// Something that happens, to one node or to all.
+/// A scheduled event.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Event {
-    /// A datagram arrives, from the member at this place.
+    /// A datagram arrives from the member at this index.
     Datagram { from: u32, bytes: Vec<u8> },
-    /// The node's deadline is over, unless it was armed anew since.
+    /// The node's timer expires, unless it has been rearmed.
     Deadline,
     /// The node empties its receive buffer.
     Drain,
-    /// An action of a plan, by its place in the list of actions.
+    /// A scheduled action, by index.
     Act(usize),
 }
 
@@ -122,37 +122,37 @@ pub struct Simulation {
     queue: EventQueue,
     /// The actions that were scheduled, done ones included.
     actions: Vec<Action>,
-    /// How many of them are yet to be done.
+    /// The number of actions still pending.
     to_do: usize,
     members: Vec<Member>,
-    /// How many of them there were before any was added.
+    /// The initial number of members.
     first_nodes: u32,
     network: Network,
     /// The part that the configurations of all nodes share.
     config: Config,
     checker: Checker,
-    /// The datagrams, for Wireshark, where they are wanted.
+    /// The packet capture, if enabled.
     capture: Option<Capture>,
-    /// Somebody who records what is sent, and sends it again.
+    /// The replay attacker, if enabled.
     eavesdropper: Option<Box<Eavesdropper>>,
-    /// What nodes have yet to accept, by place.
+    /// The messages waiting for a send window, by member index.
     feeds: BTreeMap<usize, Feed>,
-    /// The longest time that a node with something to send accepted nothing.
+    /// The longest time that a send window stayed closed.
     held_up: Duration,
     /// Members that ran with the number of another, and that number.
     numbers_taken: Vec<(NodeId, NodeId)>,
     /// The launch of the nodes that start at once.
     launch: [u8; 16],
-    /// A line for everything that happened, where they are kept.
+    /// The event log, if enabled.
     trace: Option<Vec<String>>,
     rng: Xoshiro256PlusPlus,
     drain_after: u64,
     /// When a node last sent copies of messages, and when one last received any.
     last_copies_at: u64,
     last_arrival_at: Option<u64>,
-    /// The rules by which nodes mistreat the datagrams that they send.
+    /// The fault rules that nodes apply to outgoing datagrams.
     node_faults: Vec<FaultRule>,
-    /// The counts of nodes that are gone.
+    /// The counters of nodes that have exited.
     past: Counters,
     /// How many nodes run, paused or not.
     living: u64,
@@ -163,7 +163,7 @@ pub struct Simulation {
 }
 
 impl Simulation {
-    /// A network whose nodes have not started yet.
+    /// Creates a network whose nodes have not started yet.
     #[must_use]
     pub fn waiting(options: Options) -> Self {
         let mut rng = Xoshiro256PlusPlus::seed_from_u64(options.seed);
@@ -214,7 +214,7 @@ impl Simulation {
         }
     }
 
-    /// A network whose nodes all start at once.
+    /// Creates a network and starts all its nodes.
     #[must_use]
     pub fn new(options: Options) -> Self {
         let mut simulation = Self::waiting(options);
@@ -224,28 +224,28 @@ impl Simulation {
         simulation
     }
 
-    /// How many members there are, up or not.
+    /// The number of nodes, running or not.
     #[must_use]
     pub fn nodes(&self) -> u32 {
         u32::try_from(self.members.len()).expect("nodes are numbered with u32")
     }
 
-    /// The time since the start.
+    /// The virtual time since the start.
     #[must_use]
     pub fn elapsed(&self) -> Duration {
         Duration::from_nanos(self.at)
     }
 
-    /// Lets time pass.
+    /// Advances the simulation by `time`.
     ///
     /// # Errors
     ///
-    /// The first [`Violation`]; everything stands as it did then.
+    /// Returns the first [`Violation`], leaving the simulation in the state that caused it.
     pub fn run_for(&mut self, time: Duration) -> Result<(), Violation> {
         self.advance(self.at + nanos(time), usize::MAX).map(|_| ())
     }
 
-    /// Lets time pass until then, or until so many events have happened. Says whether it is then.
+    /// Advances to `until`, or by at most `events_max` events. Returns whether `until` was reached.
     fn advance(&mut self, until: u64, events_max: usize) -> Result<bool, Violation> {
         for _ in 0..events_max {
             let Some((at, member, event)) = self.queue.next(until) else {
@@ -274,8 +274,8 @@ impl Simulation {
         Ok(false)
     }
 
-    /// Lets time pass in steps until something is so; says how long that took, or `None` if it
-    /// took longer than `within`.
+    /// Advances in steps until the predicate holds. Returns the time taken, or `None` after a
+    /// timeout of `within`.
     ///
     /// # Errors
     ///
@@ -296,7 +296,7 @@ impl Simulation {
         Ok(Some(self.elapsed() - began))
     }
 
-    /// A deadline is over: the node ticks, if that deadline is still the one armed.
+    /// Ticks the node if the expired timer is still the current one.
     fn on_deadline(&mut self, at: usize) {
         let member = &mut self.members[at];
         if member.life != Life::Up || member.armed != self.at {
@@ -308,8 +308,8 @@ impl Simulation {
         self.drive(at, |node, now, _| node.tick(now));
     }
 
-    /// Hands something to a node, then goes on as the socket loop does: tick if it is
-    /// due, flush, send, wait for the next deadline.
+    /// Gives a node an input, then does what the socket loop does: tick if due, flush, send and
+    /// rearm the timer.
     fn drive(&mut self, at: usize, act: impl FnOnce(&mut Node, Now, &mut Outputs)) {
         let member = &mut self.members[at];
         let now = member.now(self.at);
@@ -330,7 +330,7 @@ impl Simulation {
         }
     }
 
-    /// Sends what a node has to send, which had sent so many datagrams with copies before it was driven.
+    /// Sends a node's output. `copies` is its count of rumor datagrams before this input.
     fn flush(&mut self, at: usize, now: Now, copies: u64) {
         let Self { members, out, checker, trace, eavesdropper, at: time, buffers, .. } = self;
         let member = &mut members[at];
@@ -363,7 +363,7 @@ impl Simulation {
         }
     }
 
-    /// Waits for a node's deadline, if it is earlier than the one waited for.
+    /// Rearms a node's timer if its deadline has moved earlier.
     fn arm(&mut self, at: usize) {
         let member = &mut self.members[at];
         let Some(due) = member.due().filter(|_| member.life == Life::Up) else { return };
@@ -374,7 +374,7 @@ impl Simulation {
         }
     }
 
-    /// A node is gone.
+    /// Removes a node that has exited.
     fn end(&mut self, at: usize, life: Life) {
         if let Some(node) = &self.members[at].node {
             self.past.add(&node.counters());
@@ -385,11 +385,11 @@ impl Simulation {
         self.feeds.remove(&at);
     }
 
-    /// Hands a message to a node.
+    /// Broadcasts a message from a node.
     ///
     /// # Errors
     ///
-    /// [`Refused`], as the node answers.
+    /// Returns [`Refused`] if the node rejects the message.
     ///
     /// # Panics
     ///
@@ -410,7 +410,7 @@ impl Simulation {
         Ok(id)
     }
 
-    /// How many living nodes got a message, its origin included.
+    /// The number of live nodes that received a message, including its origin.
     #[must_use]
     pub fn reached(&self, id: MessageId) -> usize {
         let Some(sent) = self.checker.sent.get(&id) else { return 0 };
@@ -421,32 +421,32 @@ impl Simulation {
         self.members.iter().filter(|member| member.is_alive())
     }
 
-    /// The nodes that run, paused or not.
+    /// The numbers of the running and paused nodes.
     #[must_use]
     pub fn living(&self) -> Vec<u32> {
         self.alive().map(|member| member.id.0).collect()
     }
 
-    /// Whether a node waits, runs, is paused, or is gone.
+    /// The lifecycle state of a node.
     #[must_use]
     pub fn life(&self, node: u32) -> Life {
         self.members[node as usize - 1].life
     }
 
-    /// The node of this number; `None` if it does not run.
+    /// Returns a node, or `None` if it is neither running nor paused.
     #[must_use]
     pub fn node(&self, node: u32) -> Option<&Node> {
         self.members[node as usize - 1].node.as_deref()
     }
 
-    /// The same, or if it died, as it was then.
+    /// Like [`Simulation::node`], but returns the final state of a node that died.
     #[must_use]
     pub fn node_at_last(&self, node: u32) -> Option<&Node> {
         let member = &self.members[node as usize - 1];
         member.node.as_deref().or(member.dead.as_deref())
     }
 
-    /// The sum of all nodes' counters, those of nodes that are gone included.
+    /// The sum of all nodes' counters, including nodes that have exited.
     #[must_use]
     pub fn counters(&self) -> Counters {
         let mut sum = self.past.clone();
@@ -456,31 +456,31 @@ impl Simulation {
         sum
     }
 
-    /// The datagrams that nodes handed to the network so far.
+    /// The total traffic sent so far.
     #[must_use]
     pub fn traffic(&self) -> Traffic {
         self.network.traffic
     }
 
-    /// A line for everything that happened, if the options asked for that.
+    /// Returns the event log, which is empty unless [`Options::traced`] was set.
     #[must_use]
     pub fn into_trace(self) -> Vec<String> {
         self.trace.unwrap_or_default()
     }
 
-    /// The time that a right clock shows so long after the start.
+    /// The reading of an accurate wall clock at this time after the start.
     #[must_use]
     pub fn wall(&self, after: Duration) -> Wall {
         Wall(member::wall(nanos(after)))
     }
 
-    /// Sets the rules by which the network mistreats datagrams; no rules: no faults.
+    /// Replaces the network's fault rules. An empty list removes them.
     pub fn set_faults(&mut self, rules: Vec<FaultRule>) {
         self.network.rules = rules;
     }
 }
 
-/// Adds a line to the trace, where one is kept.
+/// Appends to the event log, if enabled.
 fn note(trace: &mut Option<Vec<String>>, at: u64, line: impl FnOnce() -> String) {
     if let Some(lines) = trace {
         lines.push(format!("{:>12.6} {}", Duration::from_nanos(at).as_secs_f64(), line()));

@@ -1,57 +1,56 @@
-//! Topologies: which node is linked to which at the start.
+//! Topologies: the initial links between nodes.
 //!
-//! Values only: nothing here writes a file, prints or reads a clock. All chance comes from the
-//! seed, through a generator whose output is the same on every machine, and nothing iterates
-//! over a hash table: the same arguments give the same graph everywhere.
+//! Generation is deterministic: the same arguments give the same graph on every platform. It uses a
+//! portable seeded RNG and never iterates over a hash table.
 //!
-//! [`kind`] names the shapes, and [`mod@file`] reads what others drew. The generators are in `lattice`, `random`, `powerlaw`, `scattered` and `within`;
-//! [`measure`] looks at a finished graph, and the program draws it.
+//! [`build`] generates a graph of a given [`Kind`], [`mod@file`] reads one from text, and
+//! [`measure`] computes degrees and distances.
 
 use petgraph::graph::{NodeIndex, UnGraph};
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng, seq};
 
+mod bounded_degree;
+mod deterministic;
 pub mod file;
 pub mod kind;
-mod deterministic;
 pub mod measure;
 mod powerlaw;
 mod regular;
 mod stochastic;
-mod bounded_degree;
 
 pub use kind::Kind;
 
 /// A graph of nodes. Node index `i` is node number `i + 1`, which is also its weight.
 pub type Graph = UnGraph<u32, ()>;
 
-/// The degree of a random topology for which none was asked.
+/// The default degree of a random topology.
 pub const DEGREE_DEFAULT: u32 = 3;
 
-/// The most links a topology may have; a larger one is refused before memory is spent on it.
+/// The maximum number of links. Larger topologies are rejected before allocation.
 pub const LINKS_MAX: u64 = 20_000_000;
 
-/// The generator behind every topology: fast, seeded with a number, the same on any machine.
+/// The RNG for all topologies: fast, seedable and portable.
 type Generator = Xoshiro256PlusPlus;
 
 /// Two linked nodes, counted from 0. Only graphs that leave this module count from 1.
 type Link = (u32, u32);
 
-/// The fewest and the most links of a node.
+/// Inclusive bounds on the degree of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Bounds {
-    /// The fewest.
+    /// The minimum degree.
     pub min: u32,
-    /// The most.
+    /// The maximum degree.
     pub max: u32,
 }
 
-/// Where one of two bounds is not given: the fewest links are 2, the most 2 more than the fewest.
+/// By default the minimum degree is 2, and the maximum is 2 above the minimum.
 const LINKS_MIN_DEFAULT: u32 = 2;
 const SPREAD_DEFAULT: u32 = 2;
 
 impl Bounds {
-    /// The bounds for this many nodes where only one of them, or none, is given.
+    /// Fills in missing bounds with defaults that suit a network of `nodes` nodes.
     #[must_use]
     pub fn given(min: Option<u32>, max: Option<u32>, nodes: u32) -> Self {
         let most = max.unwrap_or(u32::MAX).min(nodes.saturating_sub(1)).max(1);
@@ -60,18 +59,18 @@ impl Bounds {
     }
 }
 
-/// Why there is no graph with the degrees asked for.
+/// Why no graph satisfies the degree bounds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NoBounds {
-    /// With 0 links allowed, a node might have none.
+    /// The minimum is 0, which allows isolated nodes.
     NoLinks,
-    /// The fewest are more than the most.
+    /// The minimum exceeds the maximum.
     Crossed,
-    /// A node cannot have more links than there are other nodes.
+    /// The minimum exceeds the number of other nodes.
     TooHigh,
-    /// At most one link each leaves more than two nodes apart in pairs.
+    /// A maximum of 1 cannot connect more than two nodes.
     OnlyPairs,
-    /// Each link has two ends: an odd number of nodes cannot all have the same odd degree.
+    /// An odd number of nodes cannot all have the same odd degree.
     OddEnds,
 }
 
@@ -79,71 +78,71 @@ pub enum NoBounds {
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
 pub enum Error {
     /// There must be at least one node.
-    #[error("a network has at least one node")]
+    #[error("a network needs at least one node")]
     NoNodes,
-    /// Degree 0: nobody would hear of anything.
-    #[error("no node would have a neighbour to pass messages on to")]
+    /// The degree is 0.
+    #[error("with degree 0, no node has a neighbour")]
     NoLinks,
-    /// Degree 1 links nodes in pairs, which stay apart from one another.
-    #[error("nodes would be linked in pairs, which stay apart from one another")]
+    /// Degree 1 gives disconnected pairs.
+    #[error("degree 1 gives disconnected pairs of nodes")]
     OnlyPairs {
-        /// The nodes asked for, more than 2.
+        /// The requested number of nodes, more than 2.
         nodes: u32,
     },
-    /// A node cannot have more neighbours than there are other nodes.
-    #[error("a node has at most {} others to link to", nodes.saturating_sub(1))]
+    /// The degree exceeds the number of other nodes.
+    #[error("the degree can be at most {}, the number of other nodes", nodes.saturating_sub(1))]
     DegreeTooHigh {
-        /// The degree asked for.
+        /// The requested degree.
         degree: u32,
-        /// The nodes asked for.
+        /// The requested number of nodes.
         nodes: u32,
     },
-    /// Each link has two ends, so the degrees of all nodes add up to an even number.
-    #[error("each link has two ends, and {nodes} × {degree} ends is an odd number")]
+    /// The sum of all degrees would be odd.
+    #[error("nodes × degree must be even, but {nodes} × {degree} is odd")]
     OddEnds {
-        /// The degree asked for, odd.
+        /// The requested degree.
         degree: u32,
-        /// The nodes asked for, an odd number.
+        /// The requested number of nodes.
         nodes: u32,
     },
-    /// There is no such topology of so few nodes.
-    #[error("it has at least {least} nodes")]
+    /// The topology needs more nodes.
+    #[error("this topology needs at least {least} nodes")]
     TooFew {
         /// The topology.
         kind: Kind,
-        /// The nodes asked for.
+        /// The requested number of nodes.
         nodes: u32,
-        /// The fewest it can have.
+        /// The minimum number of nodes.
         least: u32,
     },
-    /// There is no such grid, torus or hypercube of exactly so many nodes.
+    /// No grid, torus or hypercube has exactly this many nodes.
     #[error("{}", match .kind {
-        Kind::Hypercube => "its number of nodes is a power of two".to_owned(),
-        Kind::Torus { .. } => format!("{nodes} is no product of sides of 3 nodes or more"),
-        _ => format!("{nodes} is no product of sides of 2 nodes or more"),
+        Kind::Hypercube => "the number of nodes must be a power of two".to_owned(),
+        Kind::Torus { .. } => format!("{nodes} cannot be factored into sides of at least 3 nodes"),
+        _ => format!("{nodes} cannot be factored into sides of at least 2 nodes"),
     })]
     NoGrid {
         /// The topology.
         kind: Kind,
-        /// The nodes asked for.
+        /// The requested number of nodes.
         nodes: u32,
-        /// The nearest numbers below and above for which there is one, and its sides.
+        /// The nearest valid node counts below and above, each with its side lengths.
         near: Vec<(u32, Vec<u32>)>,
     },
-    /// Half of the nearest nodes on a ring are on either side.
-    #[error("half of the {nearest} nearest nodes would be on either side")]
+    /// A small-world graph needs an even number of nearest neighbours.
+    #[error("the number of nearest neighbours must be even, but is {nearest}")]
     OddNearest {
-        /// The number asked for, odd.
+        /// The requested number.
         nearest: u32,
     },
-    /// However often it was drawn, some nodes could not be reached.
-    #[error("it was drawn {draws} times, and some nodes were always apart from the others")]
+    /// Every attempt produced a disconnected graph.
+    #[error("the graph was disconnected in all {draws} attempts")]
     Apart {
         /// The topology.
         kind: Kind,
-        /// The nodes asked for.
+        /// The requested number of nodes.
         nodes: u32,
-        /// How often it was drawn.
+        /// The number of attempts.
         draws: u32,
     },
     /// There is no graph whose degrees lie within these bounds.
@@ -153,63 +152,63 @@ pub enum Error {
         bounds: Bounds,
         /// The number of nodes.
         nodes: u32,
-        /// Why not.
+        /// The reason.
         why: NoBounds,
     },
-    /// [`Kind::FromFile`]: its links are not built, but read.
-    #[error("its links are those of a file")]
+    /// [`Kind::FromFile`] cannot be generated; use [`file::read`].
+    #[error("a file topology must be read, not generated")]
     IsRead,
-    /// More than [`LINKS_MAX`].
-    #[error("no more than {LINKS_MAX} are allowed")]
+    /// The graph would exceed [`LINKS_MAX`].
+    #[error("the limit is {LINKS_MAX} links")]
     TooManyLinks {
-        /// The links that the topology would have.
+        /// The expected number of links.
         links: u64,
     },
 }
 
-/// What was adapted to make a topology possible; for people to know.
+/// An adjustment made while building a topology, to report to the user.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Adapted {
-    /// There are too few nodes for degree 3.
-    #[error("too few nodes for degree {DEGREE_DEFAULT}: the degree is {degree}")]
+    /// There are too few nodes for the default degree.
+    #[error("too few nodes for degree {DEGREE_DEFAULT}: using degree {degree}")]
     Degree {
-        /// The degree instead.
+        /// The degree used instead.
         degree: u32,
     },
-    /// nodes × degree is odd, so this node has one link more.
+    /// nodes × degree is odd, so one node has an extra link.
     #[error("the number of nodes times {DEGREE_DEFAULT} is odd: node {node} has one link more")]
     OneMore {
-        /// Which.
+        /// The node with the extra link.
         node: u32,
     },
-    /// A grid has these sides.
+    /// The side lengths chosen for a grid.
     #[error("its sides have {} nodes", listed(sides))]
     Sides {
-        /// The nodes along each.
+        /// The number of nodes along each dimension.
         sides: Vec<u32>,
     },
-    /// A topology drawn by chance left nodes apart, and was drawn anew.
-    #[error("drawn {} times, until all nodes were connected", before + 1)]
+    /// A random graph was disconnected and was regenerated.
+    #[error("took {} attempts to generate a connected graph", before + 1)]
     DrawnAnew {
-        /// How many draws were thrown away.
+        /// The number of discarded attempts.
         before: u32,
     },
 }
 
-/// `5 × 6`: the sides of a grid.
+/// Formats the side lengths of a grid, such as `5 × 6`.
 #[must_use]
 pub fn listed(sides: &[u32]) -> String {
     sides.iter().map(u32::to_string).collect::<Vec<_>>().join(" × ")
 }
 
-/// Builds the graph; the same arguments give the same graph, on any machine.
+/// Generates a graph and lists any adjustments made.
 ///
-/// It is simple (no node is linked to itself, no two nodes are linked twice) and connected. Its
-/// links are in ascending order, each from its lower to its higher number.
+/// The graph is connected and has no self-loops or parallel links. Its links are in ascending
+/// order, each with the lower number first.
 ///
 /// # Errors
 ///
-/// [`Error`], before anything is drawn, where there can be no such graph.
+/// Returns an [`Error`] if the parameters are impossible, or if no attempt gives a connected graph.
 pub fn build(kind: Kind, nodes: u32, seed: u64) -> Result<(Graph, Vec<Adapted>), Error> {
     check(kind, nodes)?;
     let mut rng = Generator::seed_from_u64(seed);
@@ -239,18 +238,15 @@ pub fn build(kind: Kind, nodes: u32, seed: u64) -> Result<(Graph, Vec<Adapted>),
             links
         }
     };
-    let (links, before) = stochastic::connected(nodes, &mut draw).map_err(|draws| Error::Apart {
-        kind: kind.for_nodes(nodes),
-        nodes,
-        draws,
-    })?;
+    let (links, before) = stochastic::connected(nodes, &mut draw)
+        .map_err(|draws| Error::Apart { kind: kind.for_nodes(nodes), nodes, draws })?;
     let sides = deterministic::sides(kind, nodes).filter(|_| kind != Kind::Hypercube);
     adapted.extend(sides.map(|sides| Adapted::Sides { sides }));
     adapted.extend((before > 0).then_some(Adapted::DrawnAnew { before }));
     Ok((graph(nodes, links), adapted))
 }
 
-/// The links of a random topology for which no degree was asked.
+/// The links of a random topology with the default degree.
 fn with_default_degree(nodes: u32, rng: &mut Generator, adapted: &mut Vec<Adapted>) -> Vec<Link> {
     let degree = DEGREE_DEFAULT.min(nodes - 1);
     if degree < DEGREE_DEFAULT {
@@ -262,12 +258,11 @@ fn with_default_degree(nodes: u32, rng: &mut Generator, adapted: &mut Vec<Adapte
     regular::links(nodes, degree, one_more, rng)
 }
 
-/// Builds a random graph in which the number of each node's neighbours lies within `bounds`; the
-/// same arguments give the same graph, on any machine. It is simple and connected.
+/// Generates a simple, connected random graph with all degrees within `bounds`.
 ///
 /// # Errors
 ///
-/// [`Error`], before anything is drawn, where there can be no such graph.
+/// Returns an [`Error`] if no such graph exists or it would be too large.
 pub fn build_within(nodes: u32, bounds: Bounds, seed: u64) -> Result<Graph, Error> {
     let Bounds { min, max } = bounds;
     let refuse = |why| Err(Error::Bounds { bounds, nodes, why });
@@ -288,7 +283,7 @@ pub fn build_within(nodes: u32, bounds: Bounds, seed: u64) -> Result<Graph, Erro
     Ok(graph(nodes, bounded_degree::links(nodes, min, max, &mut rng)))
 }
 
-/// The neighbours of a node, by number, in ascending order; none if there is no such node.
+/// Returns a node's neighbours in ascending order; empty if the node does not exist.
 #[must_use]
 pub fn neighbours(graph: &Graph, node: u32) -> Vec<u32> {
     let Some(index) = node.checked_sub(1) else { return Vec::new() };
@@ -298,12 +293,11 @@ pub fn neighbours(graph: &Graph, node: u32) -> Vec<u32> {
     neighbours
 }
 
-/// Draws `count` of the nodes 1 to `nodes` other than `node`, each set of them equally likely;
-/// all others if there are no more than that.
+/// Samples `count` of the nodes 1 to `nodes` uniformly, excluding `node`. Returns all others if
+/// there are too few.
 ///
-/// The same arguments give the same sample, in the same order. Nodes draw independently of one
-/// another, so the samples of two neighbours overlap only by chance. Hence uniform samples show a
-/// way across a network of which half has died.
+/// The result and its order are deterministic. Samples of different nodes are independent, so they
+/// can reconnect a network even after half of it has failed.
 #[must_use]
 pub fn sample(nodes: u32, node: u32, count: usize, seed: u64) -> Vec<u32> {
     // Seeds are scrambled before use, so neighbouring ones do for unrelated generators. The
@@ -346,7 +340,11 @@ fn check(kind: Kind, nodes: u32) -> Result<(), Error> {
         Kind::Grid { .. } | Kind::Torus { .. } | Kind::ImperfectGrid { .. } | Kind::Hypercube
             if deterministic::sides(kind, nodes).is_none() =>
         {
-            return Err(Error::NoGrid { kind, nodes, near: deterministic::sizes_near(kind, nodes) });
+            return Err(Error::NoGrid {
+                kind,
+                nodes,
+                near: deterministic::sizes_near(kind, nodes),
+            });
         }
         _ => {}
     }
@@ -393,7 +391,7 @@ fn graph(nodes: u32, mut links: Vec<Link>) -> Graph {
     graph
 }
 
-/// The same link, its lower end first: links are told apart in this form.
+/// Normalizes a link so that its lower end is first.
 fn ordered((a, b): Link) -> Link {
     if a < b { (a, b) } else { (b, a) }
 }

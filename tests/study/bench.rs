@@ -16,18 +16,18 @@ use serde_json::{Value, json};
 mod bare;
 #[path = "../../benches/compare.rs"]
 mod compare;
+#[path = "../../benches/options.rs"]
+#[allow(dead_code, reason = "the bench uses all of it")]
+mod options;
 #[path = "../../benches/report.rs"]
 #[allow(dead_code, reason = "the bench uses all of it")]
 mod report;
 #[path = "../../benches/table.rs"]
 #[allow(dead_code, reason = "the bench prints")]
 mod table;
-#[path = "../../benches/options.rs"]
-#[allow(dead_code, reason = "the bench uses all of it")]
-mod options;
 
-use report::{MESSAGES_PER_SECOND, Report, Rounds};
 use options::Options;
+use report::{MESSAGES_PER_SECOND, Report, Rounds};
 
 /// No answer takes this long.
 const PATIENCE: Duration = Duration::from_secs(20);

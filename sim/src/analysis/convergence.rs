@@ -1,34 +1,25 @@
-//! How the estimates of nodes come together in an aggregation, beside the published laws.
+//! Convergence of the nodes' estimates during aggregation.
 //!
-//! A node holds a value and a weight, and its estimate is value / weight. How far it is off is measured by what it holds, not
-//! by its estimate, since the laws are about that: with the right estimate, value − estimate · weight is 0.
-
-/// The share of the variance that push-pull leaves after a round, 1/(2√e), where many nodes choose partners among all (Jelasity,
-/// Montresor, Babaoglu 2005). With 32 nodes it is 6 % less, and the fewer there are, the less.
-pub const PUSH_PULL: f64 = 0.303_265_329_856_316_7;
-
-/// The same for push-sum among so many nodes (Kempe, Dobra, Gehrke 2003).
-#[must_use]
-pub fn push_sum(nodes: usize) -> f64 {
-    0.5 - 0.5 / nodes.max(1) as f64
-}
+//! A node holds a value and a weight, and its estimate is value / weight. Its error is value −
+//! exact · weight rather than the error of the estimate, because the convergence rates in
+//! [`theory`](super::theory) are stated for that quantity.
 
 /// The value and the weight that a node holds.
 pub type Held = (f64, f64);
 
-/// All estimates at one time.
+/// A snapshot of all nodes' estimates.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Estimates {
-    /// The least; `None` where no node has one yet.
+    /// The lowest estimate; `None` if no node has one yet.
     pub lowest: Option<f64>,
-    /// The largest; `None` while some node has none.
+    /// The highest estimate; `None` until every node has one.
     pub highest: Option<f64>,
-    /// The sum of squares by which nodes are off.
+    /// The sum of the nodes' squared errors.
     pub variance: f64,
 }
 
 impl Estimates {
-    /// The estimates of nodes that hold this, where `exact` is right.
+    /// Summarizes the nodes' state, given the `exact` result.
     #[must_use]
     pub fn of(held: &[Held], exact: f64) -> Self {
         let estimates = || held.iter().filter(|(_, weight)| *weight != 0.0).map(|(v, w)| v / w);
@@ -40,7 +31,7 @@ impl Estimates {
         }
     }
 
-    /// Whether all nodes have an estimate, and these lie so close together.
+    /// Whether every node has an estimate and they differ by at most `within`.
     #[must_use]
     pub fn agree(&self, within: f64) -> bool {
         let (Some(lowest), Some(highest)) = (self.lowest, self.highest) else { return false };
@@ -69,13 +60,5 @@ mod tests {
         assert_eq!((estimates.lowest, estimates.highest), (Some(2.0), Some(3.0)));
         assert_eq!((estimates.agree(1.0), estimates.agree(0.9)), (true, false));
         assert_eq!(estimates.variance, 1.25);
-    }
-
-    #[test]
-    fn a_decimal_digit_takes_push_sum_some_seven_rounds() {
-        // Errors are the root of the variance.
-        let rounds = 2.0 / -push_sum(1_000_000).log10();
-        assert!((rounds - 6.64).abs() < 0.01, "{rounds}");
-        assert!((PUSH_PULL - 0.5 * (-0.5f64).exp()).abs() < 1e-15);
     }
 }

@@ -1,38 +1,39 @@
-//! The curve of many messages: the share of nodes that have one, by the time since its sending.
+//! Coverage as a function of time since sending, averaged over messages and runs.
 
 use std::time::Duration;
 
-use super::{Measured, Message};
-use crate::analysis::metrics::Estimate;
-use crate::simulator::experiment::STEPS;
+use super::metrics::{Message, STEPS, coverage};
+use super::statistics::Estimate;
+use super::summary::Measured;
 
-/// The points of a curve, beside the one at its beginning.
+/// The number of points in a curve, excluding the first.
 const POINTS: u32 = 100;
-/// Where one curve takes so many times as long as another, an even scale has no room for the shorter one.
-const EVEN_MAX: f64 = 20.0;
+/// If the durations of two curves differ by more than this factor, a linear axis hides the shorter
+/// one.
+const LINEAR_RATIO_MAX: f64 = 20.0;
 
-/// A moment of a curve: when, and the coverage of all runs by then.
+/// A time, and the mean coverage of all runs at that time.
 pub type Point = (Duration, Estimate);
 
-/// Moments to draw several curves by.
+/// A time axis shared by several curves.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Scale {
-    /// The moments.
+    /// The sample times, in ascending order.
     pub moments: Vec<Duration>,
-    /// Whether each is as many times as late as the one before.
+    /// Whether the times are spaced logarithmically.
     pub is_log: bool,
 }
 
 impl Scale {
-    /// The scale on which the curves of all these runs can be seen, each group of which gives one.
+    /// Chooses an axis that shows every curve. Each group of runs is one curve.
     #[must_use]
     pub fn of(groups: &[Vec<&Measured>]) -> Self {
         let ends: Vec<f64> = groups.iter().map(|runs| end(runs).as_secs_f64()).collect();
         let end = ends.iter().copied().fold(0.0, f64::max);
         let shortest = ends.iter().copied().filter(|end| *end > 0.0).fold(end, f64::min);
-        let is_log = end > shortest * EVEN_MAX;
-        // The first node that gets a message gets it long before the last one.
-        let first = shortest / EVEN_MAX;
+        let is_log = end > shortest * LINEAR_RATIO_MAX;
+        // The first delivery is much earlier than the last.
+        let first = shortest / LINEAR_RATIO_MAX;
         let moment = |point: u32| {
             let share = f64::from(point) / f64::from(POINTS);
             Duration::from_secs_f64(if is_log {
@@ -45,12 +46,12 @@ impl Scale {
     }
 }
 
-/// The coverage at these moments: the mean of all runs, each of which is the mean of its messages.
+/// Returns the coverage at each time, averaged over the messages of a run and then over runs.
 #[must_use]
 pub fn curve(runs: &[&Measured], moments: &[Duration]) -> Vec<Point> {
     let at = |after: &Duration| {
         let mean = |run: &&Measured| {
-            let shares = run.messages.iter().map(|message| coverage(message, *after));
+            let shares = run.messages.iter().map(|message| interpolated_coverage(message, *after));
             shares.sum::<f64>() / run.messages.len().max(1) as f64
         };
         let runs: Vec<f64> = runs.iter().map(mean).collect();
@@ -59,17 +60,17 @@ pub fn curve(runs: &[&Measured], moments: &[Duration]) -> Vec<Point> {
     moments.iter().filter_map(at).collect()
 }
 
-/// The last time at which a message of these runs came to a node, as far as its steps tell.
+/// The latest time at which any message reached a level in [`STEPS`].
 fn end(runs: &[&Measured]) -> Duration {
     let messages = runs.iter().flat_map(|run| &run.messages);
     let last = messages.filter_map(|message| message.reached_after.iter().flatten().max());
     last.copied().max().unwrap_or_default()
 }
 
-/// The share of nodes that had the message by then. Between two steps it is taken to rise evenly.
-fn coverage(message: &Message, after: Duration) -> f64 {
-    let last = message.reached as f64 / message.nodes.max(1) as f64;
-    let mut before = (Duration::ZERO, 1.0 / message.nodes.max(1) as f64);
+/// The coverage at a time, interpolated linearly between the levels in [`STEPS`].
+fn interpolated_coverage(message: &Message, after: Duration) -> f64 {
+    let last = coverage(message.reached, message.nodes);
+    let mut before = (Duration::ZERO, coverage(1, message.nodes.max(1)));
     for (share, time) in STEPS.iter().zip(message.reached_after) {
         let Some(time) = time else { return last };
         if time > after {

@@ -1,63 +1,74 @@
-//! What the literature measures of a broadcast, from a list of deliveries.
+//! Broadcast metrics, computed from a list of deliveries.
 //!
-//! Coverage, last delivery hop and relative message redundancy are those of Plumtree (Leitão,
-//! Pereira, Rodrigues 2007), with the origin counted as everywhere in this project: it has the
-//! message, so it belongs to the nodes that do. Plain arithmetic; nothing is printed here.
+//! Coverage, last delivery hop and relative message redundancy follow Plumtree (Leitão, Pereira,
+//! Rodrigues 2007). The origin always counts as a node that has the message.
 
 use std::time::Duration;
 
-pub mod convergence;
+use gossip_protocol::{Counters, MessageId};
 
-/// The first copy of a message at one node other than its origin.
+use super::statistics::{nearest_rank, rank};
+
+/// The coverage levels at which the timing of each message is recorded.
+pub const STEPS: [f64; 22] = [
+    0.01, 0.05, 0.1, 0.15, 0.2, 0.25, 0.3, 0.35, 0.4, 0.45, 0.5, 0.55, 0.6, 0.65, 0.7, 0.75, 0.8,
+    0.85, 0.9, 0.95, 0.99, 1.0,
+];
+
+/// The maximum number of points in the coverage curve of one message.
+pub(crate) const CURVE_POINTS_MAX: u32 = 101;
+
+/// The arrival of the first copy of a message at a node other than its origin.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Delivery {
     /// The time since the message was sent.
     pub after: Duration,
-    /// The links its first copy crossed.
+    /// The number of links that the copy crossed.
     pub hops: u32,
 }
 
-/// How one message, or several, spread.
+/// The deliveries of one or more messages.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Spread {
-    /// The origins that have their message: 1 for each, unless that node was started anew.
+    /// The number of origins that have their message: 1 per message, unless the origin restarted.
     pub origins: u64,
-    /// The nodes alive throughout, the origin included. Of several messages, the sum.
+    /// The number of nodes that received the message or are still alive, including the origin.
+    /// Summed over messages.
     pub nodes: u64,
-    /// The deliveries, by time.
+    /// Sorted by time.
     deliveries: Vec<Delivery>,
 }
 
 impl Spread {
-    /// How messages spread among these nodes.
+    /// Collects deliveries, which may be in any order.
     #[must_use]
     pub fn new(origins: u64, nodes: u64, mut deliveries: Vec<Delivery>) -> Self {
         deliveries.sort_unstable_by_key(|delivery| (delivery.after, delivery.hops));
         Self { origins, nodes, deliveries }
     }
 
-    /// How many nodes have the message, the origin included.
+    /// The number of nodes that have the message, including the origin.
     #[must_use]
     pub fn reached(&self) -> u64 {
         self.have(self.deliveries.len())
     }
 
-    /// The share of nodes that have the message, origins included: 1.0 is everyone. The mean,
-    /// where there are several messages.
+    /// The fraction of nodes that have the message, including the origin. With several messages,
+    /// the mean.
     #[must_use]
     pub fn coverage(&self) -> f64 {
-        ratio(self.reached(), self.nodes)
+        coverage(self.reached(), self.nodes)
     }
 
-    /// The share of nodes that had the message so long after it was sent.
+    /// The coverage at `time` after the message was sent.
     #[must_use]
     pub fn coverage_after(&self, time: Duration) -> f64 {
         let by_then = self.deliveries.partition_point(|delivery| delivery.after <= time);
-        ratio(self.have(by_then), self.nodes)
+        coverage(self.have(by_then), self.nodes)
     }
 
-    /// The share of nodes that had it at the sending and after each change. Where it changed at more
-    /// than `points_max` times, they are thinned out evenly in time; the last one stays.
+    /// The coverage at time zero and after each change. More than `points_max` points are
+    /// downsampled evenly in time, keeping the last.
     #[must_use]
     pub fn coverage_over_time(&self, points_max: u32) -> Vec<(Duration, f64)> {
         let changes = self.deliveries.iter().map(|delivery| delivery.after);
@@ -72,106 +83,132 @@ impl Spread {
         times.into_iter().map(|time| (time, self.coverage_after(time))).collect()
     }
 
-    /// The depth of the infection tree: the most hops that any delivery took.
+    /// The depth of the infection tree: the largest hop count of any delivery.
     #[must_use]
     pub fn last_delivery_hop(&self) -> u32 {
         self.deliveries.iter().map(|delivery| delivery.hops).max().unwrap_or(0)
     }
 
-    /// The mean of the hops that deliveries took; `None` without deliveries.
+    /// The mean hop count of all deliveries, or `None` if there are none.
     #[must_use]
     pub fn mean_delivery_hop(&self) -> Option<f64> {
         let hops: u64 = self.deliveries.iter().map(|delivery| u64::from(delivery.hops)).sum();
         (!self.deliveries.is_empty()).then(|| ratio(hops, self.deliveries.len() as u64))
     }
 
-    /// Relative message redundancy, `m / (n − 1) − 1` for `m` copies with the text sent, whether they arrived or
-    /// not: a perfect tree scores 0. `None` where nobody but the origin has the message.
+    /// Relative message redundancy, `m / (n − 1) − 1`, for `m` payload copies sent (including lost
+    /// ones) and `n` nodes reached. A spanning tree scores 0. `None` if there are no deliveries.
     #[must_use]
     pub fn relative_message_redundancy(&self, copies: u64) -> Option<f64> {
         let delivered = self.deliveries.len() as u64;
         (delivered > 0).then(|| ratio(copies, delivered) - 1.0)
     }
 
-    /// The time within which this share of all deliveries happened (0.5: the median); `None`
-    /// without deliveries.
+    /// The nearest-rank quantile of delivery latency (0.5 is the median), or `None` if there are no
+    /// deliveries.
     #[must_use]
     pub fn latency(&self, share: f64) -> Option<Duration> {
-        let last = self.deliveries.len().checked_sub(1)?;
-        let rank = self.deliveries.len() as f64 * share.clamp(0.0, 1.0);
-        // The nearest rank: the least delivery that has the share at or before it.
-        let at = (rank.ceil() as usize).saturating_sub(1).min(last);
-        Some(self.deliveries[at].after)
+        nearest_rank(&self.deliveries, share).map(|delivery| delivery.after)
     }
 
-    /// The time until this share of all nodes had the message, origins included (1.0: everyone);
-    /// `None` if they never did.
+    /// The time until coverage reached `share` (1.0 is all nodes), or `None` if it never did.
     #[must_use]
     pub fn time_to(&self, share: f64) -> Option<Duration> {
-        let wanted = (self.nodes as f64 * share.clamp(0.0, 1.0)).ceil() as u64;
+        let wanted = rank(self.nodes, share);
         let Some(after) = wanted.checked_sub(self.origins + 1) else {
             return Some(Duration::ZERO);
         };
         self.deliveries.get(usize::try_from(after).ok()?).map(|delivery| delivery.after)
     }
 
-    /// How many nodes have the messages after this many deliveries: origins count too.
+    /// The number of nodes reached after this many deliveries, including origins.
     fn have(&self, deliveries: usize) -> u64 {
         self.origins + deliveries as u64
     }
 }
 
-/// A figure measured in several runs.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Estimate {
-    /// In how many runs there was one.
-    pub runs: usize,
-    /// Their mean.
-    pub mean: f64,
-    /// How far the true mean may lie from it: half of the 95 % confidence interval (Student's t). `None` for a single
-    /// run, which tells nothing of that.
-    pub margin: Option<f64>,
-    /// The standard error of the mean; 0 for a single run.
-    pub error: f64,
+/// The metrics of one message, without its individual deliveries.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Message {
+    /// The message ID.
+    pub id: MessageId,
+    /// When it was sent, relative to the start of the run.
+    pub sent_after: Duration,
+    /// The number of nodes that received it, including the origin.
+    pub reached: u64,
+    /// The number of nodes that should have received it: see [`Spread::nodes`].
+    pub nodes: u64,
+    /// The largest hop count of any delivery.
+    pub last_delivery_hop: u32,
+    /// The time to each coverage level in [`STEPS`]; `None` for a level that was not reached.
+    pub reached_after: [Option<Duration>; STEPS.len()],
 }
 
-/// The 0.975 quantiles of Student's t distribution, from one degree of freedom on.
-const STUDENT: [f64; 30] = [
-    12.706, 4.303, 3.182, 2.776, 2.571, 2.447, 2.365, 2.306, 2.262, 2.228, 2.201, 2.179, 2.160,
-    2.145, 2.131, 2.120, 2.110, 2.101, 2.093, 2.086, 2.080, 2.074, 2.069, 2.064, 2.060, 2.056,
-    2.052, 2.048, 2.045, 2.042,
-];
-
-impl Estimate {
-    /// The estimate from these values, one of each run; `None` where there are none.
+impl Message {
+    /// Summarizes the deliveries of one message.
     #[must_use]
-    pub fn of(values: &[f64]) -> Option<Self> {
-        let free = values.len().checked_sub(1)?;
-        let runs = values.len() as f64;
-        let mean = values.iter().sum::<f64>() / runs;
-        let squares: f64 = values.iter().map(|value| (value - mean).powi(2)).sum();
-        // Beyond the table it nears the normal distribution's 1.96, by about 2.4 / n.
-        let quantile = |free: usize| *STUDENT.get(free - 1).unwrap_or(&(1.96 + 2.4 / free as f64));
-        let error = (squares / free.max(1) as f64 / runs).sqrt();
-        let margin = (free > 0).then(|| quantile(free) * error);
-        Some(Self { runs: values.len(), mean, margin, error })
+    pub fn of(id: MessageId, sent_after: Duration, spread: &Spread) -> Self {
+        Self {
+            id,
+            sent_after,
+            reached: spread.reached(),
+            nodes: spread.nodes,
+            last_delivery_hop: spread.last_delivery_hop(),
+            reached_after: STEPS.map(|fraction| spread.time_to(fraction)),
+        }
     }
 }
 
-/// How many standard errors a mean of so many runs may lie off where `errors` of them are as probable for very many runs. Few runs
-/// tell little of how much they vary: that is Student's t distribution, by the expansion of Cornish and Fisher.
-#[must_use]
-pub fn student_errors(errors: f64, runs: usize) -> f64 {
-    let (z, free) = (errors, runs.saturating_sub(1).max(1) as f64);
-    let first = (z.powi(3) + z) / 4.0;
-    let second = (5.0 * z.powi(5) + 16.0 * z.powi(3) + 3.0 * z) / 96.0;
-    let third = (3.0 * z.powi(7) + 19.0 * z.powi(5) + 17.0 * z.powi(3) - 15.0 * z) / 384.0;
-    z + first / free + second / free.powi(2) + third / free.powi(3)
+/// The copies sent to spread one or more messages. Control traffic is not included.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Cost {
+    /// All copies, including repairs.
+    pub copies: u64,
+    /// The copies sent by repair.
+    pub repairs: u64,
+    /// The copies that carried the payload, including repairs.
+    pub payloads: u64,
+    /// The size of all copies as frames, without datagram overhead.
+    pub bytes: u64,
+}
+
+impl Cost {
+    /// Reads the cost from the counters of a node, or from their sum over a network.
+    #[must_use]
+    pub fn of(counters: &Counters) -> Self {
+        let bytes = counters.rumor_bytes_sent + counters.repair_bytes_sent;
+        Self::new(counters.rumors_sent, counters.rumor_payloads_sent, counters.repairs_sent, bytes)
+    }
+
+    /// Adds repairs, which always carry the payload, to the copies that the strategy sent.
+    pub(super) fn new(rumors: u64, rumor_payloads: u64, repairs: u64, bytes: u64) -> Self {
+        Self { copies: rumors + repairs, repairs, payloads: rumor_payloads + repairs, bytes }
+    }
+}
+
+/// The fraction of `nodes` that a message reached; 0 if there are no nodes.
+pub(super) fn coverage(reached: u64, nodes: u64) -> f64 {
+    ratio(reached, nodes)
+}
+
+/// A duration in microseconds, the unit of all reported times.
+pub(super) fn micros(duration: Duration) -> f64 {
+    duration.as_nanos() as f64 / 1e3
 }
 
 fn ratio(a: u64, b: u64) -> f64 {
     if b == 0 { 0.0 } else { a as f64 / b as f64 }
 }
+
+// BEGIN TEMPORARY PATHS
+pub use super::statistics::{Estimate, student_errors};
+#[doc(hidden)]
+pub mod convergence {
+    pub use crate::analysis::convergence::*;
+    pub use crate::analysis::theory::{PUSH_PULL, push_sum};
+}
+// END TEMPORARY PATHS
 
 #[cfg(test)]
 mod tests {
@@ -250,32 +287,5 @@ mod tests {
         assert_eq!(half.coverage(), 0.5);
         assert_eq!((half.time_to(0.5), half.time_to(0.6)), (Some(HOP * 2), None));
         assert_eq!(half.relative_message_redundancy(9), Some(9.0 / 4.0 - 1.0));
-    }
-
-    #[test]
-    fn few_runs_may_lie_farther_off() {
-        // The quantiles of Student's t for a probability of 0.27 % on both sides.
-        for (runs, expected) in [(10, 4.09), (30, 3.28), (500, 3.02)] {
-            assert!((student_errors(3.0, runs) - expected).abs() < 0.01, "{runs}");
-        }
-        assert!((student_errors(1.96, 30) - 2.045).abs() < 0.01);
-    }
-
-    #[test]
-    fn an_estimate_says_how_sure_it_is() {
-        assert_eq!(Estimate::of(&[]), None);
-        assert_eq!(
-            Estimate::of(&[7.0]),
-            Some(Estimate { runs: 1, mean: 7.0, margin: None, error: 0.0 })
-        );
-        // s = 1, so the margin is t / √n.
-        let three = Estimate::of(&[4.0, 5.0, 6.0]).unwrap();
-        assert_eq!((three.runs, three.mean), (3, 5.0));
-        assert!((three.margin.unwrap() - 4.303 / 3f64.sqrt()).abs() < 1e-9);
-        assert_eq!(Estimate::of(&[2.0; 40]).unwrap().margin, Some(0.0));
-        // Of 121 values, half 0 and half 2 but for the middle one: s² = 1, and t = 1.980.
-        let many: Vec<f64> =
-            (0..121).map(|at| f64::from((at > 60) as u8 + (at >= 60) as u8)).collect();
-        assert!((Estimate::of(&many).unwrap().margin.unwrap() - 1.980 / 11.0).abs() < 1e-4);
     }
 }

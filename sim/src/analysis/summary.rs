@@ -1,37 +1,36 @@
-//! The measurements of a run in either world: figures with names, the same in tables, files and expectations.
+//! The named metrics of a run, as used in tables, results files and expectations.
 //!
-//! A run gives an [`Account`]: that of a simulation follows from its [`Outcome`], that of processes from what nodes say.
-//! [`Measured`] has its figures. Nothing is run, asked or printed here.
+//! A run produces an [`Account`], from a simulation's [`Outcome`] or from the reports of node
+//! processes. [`Measured`] holds the metrics derived from it. To add a metric, list it in
+//! [`FIGURES`] and compute it in [`Measured::of`].
 
 use std::time::Duration;
 
-use gossip_protocol::{Counters, MessageId, RoundPhase, Spreading};
+use gossip_protocol::{Counters, RoundPhase, Spreading};
 
-use crate::analysis::metrics::{Estimate, Spread};
-use crate::simulator::experiment::{Outcome, STEPS};
+use super::metrics::{Cost, Message, STEPS, Spread, micros};
+use super::statistics::Estimate;
+use crate::simulator::experiment::Outcome;
 
-pub mod curve;
-pub mod theory;
-
-/// A figure of a run.
+/// The definition of a metric.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Figure {
-    /// Its name for programs, and in files.
+    /// The stable name used in JSON, CSV and experiment files.
     pub name: &'static str,
-    /// Its name for people.
+    /// The label in tables and charts. Leading spaces mark a subtotal.
     pub title: &'static str,
-    /// How its values are written.
+    /// The unit of its values.
     pub unit: Unit,
 }
 
-/// How the values of a figure are written.
+/// The unit of a metric, which determines how it is formatted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unit {
-    /// A share of something, from 0 to 1.
+    /// A fraction from 0 to 1.
     Share,
     /// Microseconds.
     Time,
-    /// A number with as many decimals.
+    /// A number, shown with this many decimal places.
     Number(u8),
 }
 
@@ -39,12 +38,13 @@ const fn figure(name: &'static str, title: &'static str, unit: Unit) -> Figure {
     Figure { name, title, unit }
 }
 
-/// All figures, in the order of the columns of a file. Of several messages, they are those of one, on average; only `copies` to
-/// `control_bytes`, without `copies_per_node`, are sums.
+/// All metrics, in the column order of results files. With several messages, values are per
+/// message, except `copies`, `repairs`, `with_text`, `bytes`, `control_datagrams` and
+/// `control_bytes`, which are totals.
 pub const FIGURES: [Figure; 22] = [
     figure("coverage", "coverage", Unit::Share),
-    figure("residue", "nodes left out", Unit::Share),
-    figure("atomic_share", "messages that all got", Unit::Share),
+    figure("residue", "residue", Unit::Share),
+    figure("atomic_share", "fully delivered messages", Unit::Share),
     figure("time_to_50_us", "time to 50 %", Unit::Time),
     figure("time_to_90_us", "time to 90 %", Unit::Time),
     figure("time_to_95_us", "time to 95 %", Unit::Time),
@@ -53,70 +53,45 @@ pub const FIGURES: [Figure; 22] = [
     figure("last_delivery_us", "last delivery", Unit::Time),
     figure("rounds", "rounds", Unit::Number(1)),
     figure("last_delivery_hop", "last delivery hop", Unit::Number(1)),
-    figure("mean_delivery_hop", "hops of a delivery", Unit::Number(3)),
+    figure("mean_delivery_hop", "mean delivery hop", Unit::Number(3)),
     figure("relative_message_redundancy", "relative message redundancy", Unit::Number(3)),
     figure("copies", "copies sent", Unit::Number(1)),
-    figure("copies_per_node", "copies a node", Unit::Number(2)),
-    figure("repairs", "  of them by repair", Unit::Number(1)),
-    figure("with_text", "  with the text", Unit::Number(1)),
-    figure("bytes", "bytes of the copies", Unit::Number(0)),
+    figure("copies_per_node", "copies per node", Unit::Number(2)),
+    figure("repairs", "  by repair", Unit::Number(1)),
+    figure("with_text", "  with payload", Unit::Number(1)),
+    figure("bytes", "bytes in copies", Unit::Number(0)),
     figure("control_datagrams", "control datagrams", Unit::Number(0)),
     figure("control_bytes", "control bytes", Unit::Number(0)),
-    figure("control_bytes_per_node", "control bytes a node", Unit::Number(0)),
-    figure("load", "greatest load", Unit::Number(1)),
+    figure("control_bytes_per_node", "control bytes per node", Unit::Number(0)),
+    figure("load", "maximum load", Unit::Number(1)),
 ];
 
-/// The place of a figure among [`FIGURES`].
+/// Returns the index of the named metric in [`FIGURES`].
 #[must_use]
 pub fn place(name: &str) -> Option<usize> {
     FIGURES.iter().position(|figure| figure.name == name)
 }
 
-/// How one message of a run spread.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Message {
-    /// Its name.
-    pub id: MessageId,
-    /// When it was sent, after the start of the run.
-    pub sent_after: Duration,
-    /// How many nodes got it.
-    pub reached: u64,
-    /// How many should: see [`Spread::nodes`].
-    pub nodes: u64,
-    /// The most hops that any delivery took.
-    pub last_delivery_hop: u32,
-    /// How long after it was sent each of [`STEPS`] had it.
-    pub reached_after: [Option<Duration>; STEPS.len()],
-}
-
-/// All that a run says of itself.
+/// The raw results of a run, simulated or real.
 #[derive(Clone, Debug)]
 pub struct Account {
-    /// How many nodes there were.
+    /// The number of nodes.
     pub nodes: u32,
-    /// How its messages spread, taken together.
+    /// The deliveries of all messages combined.
     pub spread: Spread,
-    /// How each of them did, in the order in which they were sent.
+    /// The metrics of each message, in the order sent.
     pub messages: Vec<Message>,
-    /// The sum of all nodes' counters, for these messages.
+    /// The sum of all nodes' counters while these messages spread.
     pub counters: Counters,
-    /// The most copies that any node sent.
+    /// The largest number of copies sent by one node.
     pub load: u64,
 }
 
 impl From<Outcome> for Account {
     fn from(outcome: Outcome) -> Self {
-        let message = |course: &crate::simulator::experiment::Course| Message {
-            id: course.id,
-            sent_after: course.sent_after,
-            reached: course.reached,
-            nodes: course.nodes,
-            last_delivery_hop: course.last_delivery_hop,
-            reached_after: course.reached_after,
-        };
         Self {
             nodes: outcome.nodes,
-            messages: outcome.messages.iter().map(message).collect(),
+            messages: outcome.messages.iter().map(Message::from).collect(),
             spread: outcome.spread,
             counters: outcome.counters,
             load: outcome.load,
@@ -124,25 +99,26 @@ impl From<Outcome> for Account {
     }
 }
 
-/// The figures of one run.
+/// The metrics of one run.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Measured {
-    /// The value of each of [`FIGURES`]; `None` where there is none, such as the time to reach all if some were left out.
+    /// The value of each metric in [`FIGURES`]. `None` if it is undefined, such as the time to
+    /// 100 % when some nodes were never reached.
     pub values: [Option<f64>; FIGURES.len()],
-    /// How each message spread.
+    /// The metrics of each message.
     pub messages: Vec<Message>,
 }
 
 impl Measured {
-    /// The figures that follow from an account.
+    /// Computes the metrics of a run.
     #[must_use]
     pub fn of(account: Account, spreading: &Spreading) -> Self {
         let Account { nodes, spread, messages, counters, load } = account;
         let sent = messages.len() as f64;
         let mean = |sum: f64| (sent > 0.0).then_some(sum / sent);
         let last = spread.latency(1.0);
-        let copies = (counters.rumors_sent + counters.repairs_sent) as f64;
-        let with_text = counters.rumor_payloads_sent + counters.repairs_sent;
+        let cost = Cost::of(&counters);
+        let copies = cost.copies as f64;
         let control = counters.control_bytes_sent as f64;
         let value = |name: &str| match name {
             "coverage" => mean(sent).map(|_| spread.coverage()),
@@ -157,18 +133,18 @@ impl Measured {
             "time_to_99_us" => time_to(&messages, 0.99),
             "time_to_100_us" => time_to(&messages, 1.0),
             "last_delivery_us" => last.map(micros),
-            // Of several messages, nobody could say whose rounds these are.
+            // Rounds are only defined for a single message.
             "rounds" => last.filter(|_| sent == 1.0).and_then(|last| rounds(last, spreading)),
             "last_delivery_hop" => {
                 mean(messages.iter().map(|message| f64::from(message.last_delivery_hop)).sum())
             }
             "mean_delivery_hop" => spread.mean_delivery_hop(),
-            "relative_message_redundancy" => spread.relative_message_redundancy(with_text),
+            "relative_message_redundancy" => spread.relative_message_redundancy(cost.payloads),
             "copies" => Some(copies),
             "copies_per_node" => mean(copies / f64::from(nodes)),
-            "repairs" => Some(counters.repairs_sent as f64),
-            "with_text" => Some(with_text as f64),
-            "bytes" => Some((counters.rumor_bytes_sent + counters.repair_bytes_sent) as f64),
+            "repairs" => Some(cost.repairs as f64),
+            "with_text" => Some(cost.payloads as f64),
+            "bytes" => Some(cost.bytes as f64),
             "control_datagrams" => Some(counters.control_datagrams_sent as f64),
             "control_bytes" => Some(control),
             "control_bytes_per_node" => mean(control / f64::from(nodes)),
@@ -179,14 +155,14 @@ impl Measured {
         Self { values, messages }
     }
 
-    /// The value of the figure with this name.
+    /// Returns the named metric, or `None` if it is unknown or undefined for this run.
     #[must_use]
     pub fn value(&self, name: &str) -> Option<f64> {
         self.values[place(name)?]
     }
 }
 
-/// The mean over all messages, in microseconds, if all came so far.
+/// The mean time to this coverage in microseconds, if every message reached it.
 fn time_to(messages: &[Message], share: f64) -> Option<f64> {
     let step = STEPS.iter().position(|step| *step == share)?;
     let times = messages.iter().map(|message| message.reached_after[step]);
@@ -194,25 +170,22 @@ fn time_to(messages: &[Message], share: f64) -> Option<f64> {
     Some(micros(sum) / messages.len() as f64)
 }
 
-/// The rounds until then, where all nodes begin theirs at once. Nodes that call each other in every round begin one as the
-/// message is sent.
+/// The number of rounds until `last`, if rounds are synchronous. Strategies that poll in every
+/// round start one at the moment the message is sent.
 fn rounds(last: Duration, spreading: &Spreading) -> Option<f64> {
     let round = spreading.strategy.round().filter(|_| spreading.rounds == RoundPhase::Aligned)?;
     let whole = last.as_nanos() / round.as_nanos();
     Some(whole as f64 + f64::from(u8::from(spreading.strategy.calls_at_rest())))
 }
 
-fn micros(span: Duration) -> f64 {
-    span.as_nanos() as f64 / 1e3
-}
-
-/// The mean of a figure over several runs; `None` where no run has it.
+/// Estimates the mean of a metric over the runs that have it. Returns `None` if none does.
 pub fn estimate<'a>(runs: impl IntoIterator<Item = &'a Measured>, name: &str) -> Option<Estimate> {
     let values: Vec<f64> = runs.into_iter().filter_map(|run| run.value(name)).collect();
     Estimate::of(&values)
 }
 
-/// The same, if every run has the figure. The mean of the others would mislead: runs that reach nobody have no times.
+/// Like [`estimate`], but returns `None` unless every run has the metric. Skipping runs would bias
+/// the mean: a run that reaches no node has no times.
 pub fn estimate_of_all<'a>(
     runs: impl IntoIterator<Item = &'a Measured>,
     name: &str,

@@ -1,34 +1,50 @@
-//! The laws that figures are held to, each with its source and its conditions. Where these are not met, there is none.
+//! Theoretical predictions, each with its source. A model is omitted if its assumptions do not
+//! hold.
 
 use gossip_protocol::{PartnerChoice, RoundPhase};
 
 use crate::simulator::experiment::{Experiment, Until};
 
-/// The value that a figure should have.
+mod flood;
+
+pub(super) use flood::flood_copies;
+
+/// The factor by which one round of push-pull averaging reduces the variance, 1/(2√e), for a large
+/// network with uniformly chosen partners (Jelasity, Montresor, Babaoglu 2005). It is lower for
+/// small networks: by 6 % at 32 nodes.
+pub const PUSH_PULL: f64 = 0.303_265_329_856_316_7;
+
+/// The factor by which one round of push-sum reduces the variance (Kempe, Dobra, Gehrke 2003).
+#[must_use]
+pub fn push_sum(nodes: usize) -> f64 {
+    0.5 - 0.5 / nodes.max(1) as f64
+}
+
+/// A model's prediction for one metric.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Law {
-    /// The name of the figure.
+    /// The name of the metric in [`FIGURES`](super::summary::FIGURES).
     pub figure: &'static str,
-    /// Its value.
+    /// The predicted value.
     pub value: f64,
-    /// Where the law comes from, in a few words.
+    /// The formula and its source.
     pub source: &'static str,
 }
 
-/// The facts about a network that laws need.
+/// The properties of a graph that the models depend on.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Shape {
-    /// Nodes.
+    /// The number of nodes.
     pub nodes: u32,
-    /// Links.
+    /// The number of links.
     pub links: usize,
-    /// The fewest links of a node.
+    /// The minimum degree.
     pub degree_min: usize,
-    /// Whether all nodes have as many links, drawn at random.
+    /// Whether it is a random regular graph.
     pub is_random_regular: bool,
 }
 
-/// The laws for an experiment on a network of this shape.
+/// Returns the predictions that apply to an experiment on this graph, which may be none.
 #[must_use]
 pub fn laws(experiment: &Experiment, shape: &Shape) -> Vec<Law> {
     let effect = &experiment.effect;
@@ -54,16 +70,18 @@ fn law(figure: &'static str, value: f64, source: &'static str) -> Law {
     Law { figure, value, source }
 }
 
-/// The fewest nodes among which the laws for very many are good to about a hundredth.
-const MANY: u32 = 100;
+/// The network size from which the asymptotic models are accurate to about 1 %.
+const ASYMPTOTIC_NODES_MIN: u32 = 100;
 
-/// Whether copies go to any of many nodes, and nobody asks for what is missing.
-fn is_among_all(experiment: &Experiment, shape: &Shape) -> bool {
+/// Whether partners are chosen uniformly from a large network, without repair.
+fn is_uniform_gossip(experiment: &Experiment, shape: &Shape) -> bool {
     let spreading = &experiment.spreading;
-    spreading.partners == PartnerChoice::Everybody && !spreading.repair && shape.nodes >= MANY
+    spreading.partners == PartnerChoice::Everybody
+        && !spreading.repair
+        && shape.nodes >= ASYMPTOTIC_NODES_MIN
 }
 
-/// The value of a parameter that is a number, in a strategy as people write it.
+/// Reads a numeric parameter from a strategy string such as `push:fanout=3`.
 fn number(text: &str, name: &str) -> Option<f64> {
     let mut parts = text.split([':', ',']);
     parts.find_map(|part| part.strip_prefix(name)?.strip_prefix('='))?.parse().ok()
@@ -78,16 +96,16 @@ fn of_flood(experiment: &Experiment, shape: &Shape) -> Vec<Law> {
     if loss == 0.0 && shape.degree_min >= 2 {
         let copies = 2.0 * shape.links as f64 * f64::from(experiment.relays);
         let copies = copies / f64::from(shape.nodes);
-        laws.push(law("copies_per_node", copies, "2·E·R copies over E links: counted"));
+        laws.push(law("copies_per_node", copies, "2·E·R copies over E links (exact)"));
     }
     if shape.is_random_regular
-        && shape.nodes >= MANY
+        && shape.nodes >= ASYMPTOTIC_NODES_MIN
         && !experiment.spreading.repair
         && experiment.relays == 1
     {
         let coverage = covered_by_flood(shape.degree_min as f64, loss);
-        // The first nodes may lose all copies. A link is as likely to lead on from the origin as it is to lead to a node: the flood
-        // dies out as often as it would miss a node.
+        // The flood may die out near the origin. By symmetry that is as likely as missing a given
+        // node, hence the square.
         laws.push(law(
             "coverage",
             coverage * coverage,
@@ -98,49 +116,52 @@ fn of_flood(experiment: &Experiment, shape: &Shape) -> Vec<Law> {
 }
 
 fn of_push(experiment: &Experiment, shape: &Shape, text: &str) -> Vec<Law> {
-    let Some(fanout) = number(text, "fanout").filter(|_| is_among_all(experiment, shape)) else {
+    let Some(fanout) = number(text, "fanout").filter(|_| is_uniform_gossip(experiment, shape))
+    else {
         return Vec::new();
     };
     let loss = experiment.effect.loss;
-    let coverage = final_size(fanout * (1.0 - loss)) * (1.0 - dies_out(fanout, loss));
+    let coverage = final_size(fanout * (1.0 - loss)) * (1.0 - extinction_probability(fanout, loss));
     let source = "z = 1 − e^(−f(1−p)z): Kermack and McKendrick 1927";
-    let copies = law("copies_per_node", fanout * coverage, "f from each that has it: counted");
+    let copies = law("copies_per_node", fanout * coverage, "f copies per node reached (exact)");
     vec![law("coverage", coverage, source), copies]
 }
 
 fn of_mongering(experiment: &Experiment, shape: &Shape, text: &str) -> Vec<Law> {
     let is_plain = text.contains(":mode=push,stop=counter,feedback=yes,digest=no,");
     let at_any_time = experiment.spreading.rounds == RoundPhase::Random;
-    let applies =
-        is_plain && at_any_time && is_among_all(experiment, shape) && experiment.effect.loss == 0.0;
+    let applies = is_plain
+        && at_any_time
+        && is_uniform_gossip(experiment, shape)
+        && experiment.effect.loss == 0.0;
     let k = number(text, "k").filter(|_| applies);
-    // The share s that is left out solves the same equation.
-    let source = "s = e^(−(k+1)(1−s)) are left out: Demers and others 1987";
+    // The residue s solves the same equation.
+    let source = "residue s = e^(−(k+1)(1−s)): Demers et al. 1987";
     k.map(|k| law("coverage", final_size(k + 1.0), source)).into_iter().collect()
 }
 
 fn of_push_pull(experiment: &Experiment, shape: &Shape) -> Vec<Law> {
     let is_aligned = experiment.spreading.rounds == RoundPhase::Aligned;
-    if !is_aligned || !is_among_all(experiment, shape) || experiment.effect.loss > 0.0 {
+    if !is_aligned || !is_uniform_gossip(experiment, shape) || experiment.effect.loss > 0.0 {
         return Vec::new();
     }
     let nodes = f64::from(shape.nodes);
     let rounds = nodes.log(3.0) + nodes.ln().log2();
-    vec![law("rounds", rounds, "log₃ n + log₂ ln n: Karp and others 2000")]
+    vec![law("rounds", rounds, "log₃ n + log₂ ln n: Karp et al. 2000")]
 }
 
 fn of_tree(experiment: &Experiment, shape: &Shape) -> Vec<Law> {
-    // The tree has to stand.
+    // The warm-up must have built the tree.
     if experiment.warm_up == 0 || experiment.from.is_none() || experiment.effect.loss > 0.0 {
         return Vec::new();
     }
     let nodes = f64::from(shape.nodes);
-    let source = "n − 1 copies along a tree: Leitão and others 2007";
+    let source = "n − 1 copies along a tree: Leitão et al. 2007";
     vec![law("copies_per_node", (nodes - 1.0) / nodes, source)]
 }
 
-/// The share z above zero that solves z = 1 − e^(−rz): how many an epidemic reaches in which each infects `r` others, drawn
-/// among all; 0 where r is at most 1.
+/// The final size of an epidemic with reproduction number `r`: the positive solution of z = 1 −
+/// e^(−rz), or 0 if r ≤ 1.
 fn final_size(r: f64) -> f64 {
     let mut z = 1.0;
     for _ in 0..10_000 {
@@ -149,14 +170,14 @@ fn final_size(r: f64) -> f64 {
     if r > 1.0 { z } else { 0.0 }
 }
 
-/// How probable it is that a message dies out among the first few nodes, each of which sends as many copies, where each copy is lost
-/// with this probability: q = (p + (1 − p)q)^f.
-fn dies_out(fanout: f64, loss: f64) -> f64 {
+/// The probability that a message dies out early, for fanout f and loss rate p: q = (p + (1 −
+/// p)q)^f.
+fn extinction_probability(fanout: f64, loss: f64) -> f64 {
     (0..10_000).fold(0.0, |q, _| (loss + (1.0 - loss) * q).powf(fanout))
 }
 
-/// The share of nodes that a flood reaches on a random graph in which each node has `degree` links, each of which loses a copy
-/// with this probability. A link leads to nobody who has the message with probability h = (p + (1 − p)h)^(d − 1).
+/// The coverage of a flood on a random d-regular graph with loss rate p. A link fails to deliver
+/// the message with probability h = (p + (1 − p)h)^(d − 1).
 fn covered_by_flood(degree: f64, loss: f64) -> f64 {
     let mut nobody = 0.0;
     let silent = |nobody: f64| loss + (1.0 - loss) * nobody;
@@ -222,5 +243,13 @@ mod tests {
         assert_near(&of("mongering", aligned), &[]);
         assert_near(&of("mongering:mode=pull", |_| {}), &[]);
         assert_near(&of("tree", |_| {}), &[]);
+    }
+
+    #[test]
+    fn a_decimal_digit_takes_push_sum_some_seven_rounds() {
+        // The error is the square root of the variance.
+        let rounds = 2.0 / -push_sum(1_000_000).log10();
+        assert!((rounds - 6.64).abs() < 0.01, "{rounds}");
+        assert!((PUSH_PULL - 0.5 * (-0.5f64).exp()).abs() < 1e-15);
     }
 }

@@ -1,135 +1,124 @@
-//! How one message spread through a network: who has it, from whom, when, and what it cost.
+//! The trace of one message: which nodes received it, from whom, when, and at what cost.
 //!
-//! A [`Trace`] is made from what nodes say, real ones or simulated ones, by plain arithmetic;
-//! nothing is asked, printed or drawn here. `links` holds the links in use, `figures`
-//! holds what was measured against what theory says, `expect` the theory of the flood, and `tree`
-//! the infection tree. The JSON of a trace is derived from these
-//! types, so that they are the description of the format.
+//! [`Trace::of`] builds a [`Trace`] from one [`Said`] per node, real or simulated. It includes the
+//! [`Overlay`]'s links, the metrics ([`Figures`]) and the infection [`Tree`]. These types also
+//! define the JSON format of a trace.
 
 use std::collections::BTreeMap;
 
 use gossip_protocol::{
-    Holding, MessageId, MessageInfo, NodeId, PartnerChoice, Path, PeerInfo, Spreading,
-    StrategyChoice, Wall, What,
+    Holding, MessageId, MessageInfo, NodeId, PartnerChoice, Path, Spreading, StrategyChoice, Wall,
+    What,
 };
 use schemars::JsonSchema;
 use serde::{Serialize, Serializer};
 
-mod expect;
-mod figures;
-mod live_overlay;
-mod past;
+mod faults;
+mod metrics;
+mod node;
+mod observation;
+mod overlay;
 #[cfg(any(test, feature = "testing"))]
 #[doc(hidden)]
-pub mod testing_answers;
-mod trace_node;
+pub mod testing;
 mod tree;
 
-pub use figures::{Coverage, Figure, Figures, Point, Times};
-pub use live_overlay::{Faults, Link, LinkState, NodeState, Overlay};
-pub use past::{Away, Past, Period, Span};
-use trace_node::lacks;
-pub use trace_node::{Has, Lacks, PassedOn, Receipt, TraceNode};
+pub use faults::{Away, Faults, Past, Period, Span};
+pub use metrics::{Coverage, Figure, Figures, Point, Times};
+use node::lacks;
+pub use node::{Has, Lacks, PassedOn, Receipt, TraceNode};
+pub use observation::{NodeState, Said};
+pub use overlay::{Link, LinkState, Overlay};
 pub use tree::{Branch, Tree};
 
-/// What one node, asked or not, is known to say.
-#[derive(Clone, Debug)]
-pub struct Said {
-    /// Its number.
-    pub node: NodeId,
-    /// How it is seen from outside.
-    pub state: NodeState,
-    /// Its answer about the message, or that of the moment when it died; `None` where it gave none.
-    pub holding: Option<Holding>,
-    /// Its neighbours; none where it gave no answer.
-    pub peers: Vec<PeerInfo>,
-}
-
-/// How one message spread, as far as the nodes that answered can tell.
+/// How one message spread, according to the nodes that replied.
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct Trace {
     /// The network's name.
     pub network: String,
-    /// The message's name.
+    /// The message ID.
     #[serde(serialize_with = "as_text")]
     #[schemars(with = "String")]
     pub id: MessageId,
-    /// Its text.
+    /// The message text.
     pub text: String,
-    /// The node where it started.
+    /// The node that sent the message.
     pub origin: NodeId,
-    /// When, by the origin's wall clock: nanoseconds since the Unix epoch.
+    /// The send time by the origin's wall clock, in nanoseconds since the Unix epoch.
     #[serde(skip)] // writing it takes a calendar, which `cli` has
     pub sent_at: Wall,
-    /// The copies a node may send on each link.
+    /// The maximum number of copies that a node may send on each link.
     pub relays: u8,
-    /// How it spread, if that is known.
+    /// The broadcast strategy, if known.
     #[schemars(with = "Option<String>")]
     pub strategy: Option<StrategyChoice>,
-    /// Whether lost copies are sent again, and nodes that were passed over fetch what they lack, if that is known.
+    /// Whether repair was enabled, if known. Repair resends lost copies and lets nodes fetch
+    /// messages they missed.
     pub repair: Option<bool>,
-    /// What was measured, and what theory says.
+    /// The measured metrics, with lower bounds and theoretical values.
     pub figures: Figures,
-    /// All nodes of the network, by number.
+    /// All nodes of the network, sorted by number.
     pub nodes: Vec<TraceNode>,
-    /// The links between them, each once, from its lower to its higher number.
+    /// The links between these nodes, each listed once.
     pub links: Vec<TraceLink>,
-    /// All that went from one node to another, as far as its sender tells.
+    /// What each node sent to each other node, as reported by the sender.
     pub sent: Vec<TraceSent>,
-    /// Whether that is all.
+    /// Whether `sent` is complete.
     pub sent_known: bool,
-    /// Whether all is known that commands did to the network since the sending: which links were cut, and
-    /// which nodes were paused or gone.
+    /// Whether the history of injected faults (cut links; paused, killed or removed nodes) is
+    /// complete since the message was sent.
     pub past_known: bool,
 }
 
 /// A link between two nodes.
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
-#[serde(into = "WrittenLink")]
+#[serde(into = "LinkJson")]
 pub struct TraceLink {
     /// The end with the lower number.
     pub u: NodeId,
     /// The end with the higher number.
     pub v: NodeId,
-    /// How it is seen now.
+    /// The current state of the link.
     pub state: LinkState,
-    /// When faults let nothing through, since the message was sent.
+    /// The periods since the message was sent during which faults blocked the link.
     pub cut: Vec<Span>,
 }
 
-/// A link, with its ends as all documents have them.
+/// A link between two nodes.
 #[derive(Serialize, JsonSchema)]
 #[schemars(inline)]
-struct WrittenLink {
+struct LinkJson {
+    /// The two ends, lower number first.
     nodes: [NodeId; 2],
+    /// The current state of the link.
     state: LinkState,
-    /// When faults let nothing through, since the message was sent.
+    /// The periods since the message was sent during which faults blocked the link.
     cuts: Vec<Span>,
 }
 
-impl From<TraceLink> for WrittenLink {
+impl From<TraceLink> for LinkJson {
     fn from(TraceLink { u, v, state, cut }: TraceLink) -> Self {
         Self { nodes: [u, v], state, cuts: cut }
     }
 }
 
-/// Something that a node sent to another one about a message.
+/// The frames of one kind that one node sent to another for this message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct TraceSent {
     /// The sender.
     pub from: NodeId,
     /// The receiver.
     pub to: NodeId,
-    /// Its kind.
+    /// The kind of frame.
     pub what: What,
-    /// How many times.
+    /// The number of frames.
     pub count: u32,
 }
 
 impl Trace {
-    /// Puts together what the nodes say of a message. `None` where none of them holds it.
+    /// Builds a trace from the nodes' replies. Returns `None` if no node holds the message.
     ///
-    /// `faults` are those in force.
+    /// `faults` describes the active faults and their history.
     #[must_use]
     pub fn of(network: &str, id: MessageId, mut said: Vec<Said>, faults: &Faults) -> Option<Self> {
         said.sort_by_key(|said| said.node);
@@ -154,15 +143,15 @@ impl Trace {
         let mut nodes: Vec<TraceNode> = said.iter().enumerate().map(node).collect();
         let paths = || said.iter().filter_map(held).flat_map(|info| &info.paths);
         let mut passed_on = tree::on_the_way(paths());
-        // First copies say more: they have a time.
+        // Prefer first copies, which have an arrival time.
         passed_on.extend(Tree::of(origin, &nodes).passed_on());
         for (node, said) in nodes.iter_mut().zip(&said) {
             node.settle(passed_on.remove(&node.node), said.holding == Some(Holding::Unknown));
         }
         let paths: Vec<&Path> = paths().map(|kept| &kept.path).collect();
         let copies = (relays, any.copy_bytes_min());
-        let figures = figures::figures(id, copies, &nodes, &paths, &overlay);
-        // Nodes on other machines belong to another record, and are not shown here.
+        let figures = metrics::compute(id, copies, &nodes, &paths, &overlay);
+        // Nodes on other hosts are not in the local record and are omitted.
         let known = |node| nodes.binary_search_by_key(&node, |node: &TraceNode| node.node).is_ok();
         let links = overlay.links.iter().filter(|link| known(link.u) && known(link.v));
         let link = |&Link { u, v, state, .. }: &Link| TraceLink {
@@ -191,14 +180,15 @@ impl Trace {
         })
     }
 
-    /// The same where the nodes took another strategy while the message spread.
+    /// Records that the strategy changed while the message spread, so that no theory applies.
     #[must_use]
     pub fn spread_in_several_ways(mut self) -> Self {
         self.figures.forget_theory();
         self
     }
 
-    /// The same for nodes that spread messages like this, if it is known. Theory and estimates are those of the flood.
+    /// Records the broadcast settings, if known. Theoretical values and estimates are kept only for
+    /// the flood.
     #[must_use]
     pub fn spread_by(mut self, spreading: Option<Spreading>) -> Self {
         self.strategy = spreading.map(|spreading| spreading.strategy);
@@ -221,14 +211,14 @@ impl Trace {
         Tree::of(self.origin, &self.nodes)
     }
 
-    /// A node by its number.
+    /// Looks up a node by number.
     #[must_use]
     pub fn node(&self, node: NodeId) -> Option<&TraceNode> {
         let at = self.nodes.binary_search_by_key(&node, |other| other.node).ok()?;
         Some(&self.nodes[at])
     }
 
-    /// The nodes that do not tell that they have the message, by what is known all the same, and the
+    /// Groups the nodes that do not report holding the message by whether they received it and by
     /// reason.
     #[must_use]
     pub fn lacking(&self) -> BTreeMap<(Has, Lacks), Vec<NodeId>> {
@@ -241,24 +231,24 @@ impl Trace {
         lacking
     }
 
-    /// Whether a node never got the message and is gone, so that it does not count.
+    /// Whether a node is gone and never received the message, which excludes it from coverage.
     pub fn is_out(&self, node: NodeId) -> bool {
         self.node(node).is_some_and(|node| node.has == Has::No && !node.state.lives())
     }
 
-    /// How many nodes may have the message or not.
+    /// The number of nodes for which delivery is unknown.
     pub fn unknown(&self) -> usize {
         self.nodes.iter().filter(|node| node.has == Has::Unknown).count()
     }
 
-    /// Whether a link was in use when the message spread, as far as known: it is now, or what ended it is known,
-    /// with its time.
+    /// Whether a link is known to have been in use while the message spread: it still is, or a
+    /// recorded fault ended it.
     pub fn is_link_then(&self, link: &TraceLink) -> bool {
         let ended = |node| self.node(node).is_some_and(|node| !node.away.is_empty());
         link.state.is_in_use() || !link.cut.is_empty() || ended(link.u) || ended(link.v)
     }
 
-    /// When the last node got the message, in microseconds after the sending, of those whose time is known.
+    /// The latest known arrival time, in microseconds after sending.
     pub fn last_us(&self) -> f64 {
         let arrivals = self.nodes.iter().filter_map(TraceNode::arrival);
         arrivals.filter_map(|(after_us, _)| after_us).fold(0.0, f64::max)
@@ -272,7 +262,7 @@ fn held(said: &Said) -> Option<&MessageInfo> {
     }
 }
 
-/// All that nodes sent to each other by their own account, and whether each tells all.
+/// Lists what the nodes report having sent, and whether every report is complete.
 fn sent(said: &[Said]) -> (Vec<TraceSent>, bool) {
     let known = |node| said.binary_search_by_key(&node, |said| said.node).is_ok();
     let (mut list, mut is_all) = (Vec::new(), true);
@@ -285,7 +275,7 @@ fn sent(said: &[Said]) -> (Vec<TraceSent>, bool) {
     (list, is_all)
 }
 
-/// A value as people write it.
+/// Serializes a message ID in its display form.
 fn as_text<S: Serializer>(value: &MessageId, to: S) -> Result<S::Ok, S::Error> {
     to.collect_str(value)
 }
@@ -294,7 +284,7 @@ fn as_text<S: Serializer>(value: &MessageId, to: S) -> Result<S::Ok, S::Error> {
 mod tests {
     use gossip_protocol::NodeRanges;
 
-    use super::testing_answers::{held, keep, ring, said, state};
+    use super::testing::{held, keep, ring, said, state};
     use super::*;
 
     const ID: &str = "1.1";
@@ -329,7 +319,8 @@ mod tests {
         assert_eq!(Trace::of("default", ID.parse().unwrap(), said, &Faults::default()), None);
     }
 
-    /// Its neighbours sent it copies before they found out: more than a flood over the links of the others costs.
+    /// Its neighbours sent it copies before they found out: more than a flood over the links of the
+    /// others costs.
     #[test]
     fn there_is_no_theory_where_a_neighbour_has_just_died() {
         let theory = |nodes: Vec<Said>| trace(nodes, &[]).figures.copies.theory;

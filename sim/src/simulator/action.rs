@@ -1,7 +1,7 @@
-//! Actions on a simulated network: a test does them at once, a plan at their time.
+//! Actions on a simulated network, applied immediately or scheduled.
 //!
-//! An action that makes no sense at its time (a message from a node that is down) does nothing,
-//! so that a plan stays a plan when parts of it are left out.
+//! An action that does not apply at its time, such as sending from a dead node, is ignored. Any
+//! subset of a valid plan is therefore valid.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,108 +17,108 @@ use super::member::Member;
 use super::{Event, Life, Simulation, nanos, note, virtual_network};
 use crate::topology::{self, Bounds};
 
-/// How many other nodes a node is told of when it starts, as the launcher does.
+/// The size of the address sample that a node starts with, as in the launcher.
 const SAMPLE: usize = 16;
 
-/// One thing that is done. Nodes are meant by their number.
+/// An operation on a simulation. Nodes are identified by number.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Action {
-    /// A message is handed to a node.
+    /// Broadcast a message.
     Send {
-        /// Which.
+        /// The origin.
         node: u32,
         /// The text.
         text: String,
-        /// Its relays limit.
+        /// The maximum number of copies per link.
         relays: u8,
     },
-    /// A node starts, for the first time or again, with an empty store.
+    /// Start or restart a node with an empty store.
     Start(u32),
-    /// A node starts as `run-node` starts one: with the incarnation of its clock.
+    /// Start a node as `run-node` does, with an incarnation taken from its clock.
     Run {
-        /// Which.
+        /// The node to start.
         node: u32,
-        /// The number that it is given: its own, or by mistake that of another node.
+        /// The number it runs under. Another node's number simulates a misconfiguration.
         number: u32,
     },
-    /// A node is killed.
+    /// Crash a node.
     Crash(u32),
-    /// A node is stopped, as by SIGSTOP.
+    /// Suspend a node, like SIGSTOP.
     Pause(u32),
-    /// And goes on.
+    /// Resume a paused node.
     Resume(u32),
-    /// A node is told to leave.
+    /// Make a node leave gracefully.
     Leave(u32),
-    /// The network mistreats datagrams by these rules from now on.
+    /// Replace the fault rules that the network applies.
     Faults(Vec<FaultRule>),
-    /// The nodes mistreat the datagrams that they send by these rules from now on.
+    /// Replace the fault rules that nodes apply to their outgoing datagrams.
     NodeFaults(Vec<FaultRule>),
-    /// Nothing passes any more between these nodes and all others. Partitions add up.
+    /// Partition these nodes from all others. Partitions accumulate.
     Partition(NodeRanges),
-    /// All partitions are over, and the network mistreats no datagram any more.
+    /// Remove all partitions and network faults.
     Heal,
-    /// A datagram takes so long from now on, without faults.
+    /// Set the one-way link latency.
     Latency(Duration),
-    /// A node with the next number starts, and links up with these.
+    /// Add a node with the next number, linked to these nodes.
     Add(Vec<u32>),
-    /// A link breaks for good.
+    /// Break one direction of a link permanently.
     Break {
-        /// The node whose datagrams do not arrive any more.
+        /// The sender.
         from: u32,
-        /// Where they do not arrive.
+        /// The receiver.
         to: u32,
     },
-    /// A node is told to link up with another.
+    /// Make a node link to another.
     Link {
-        /// Which.
+        /// The node that initiates the link.
         node: u32,
-        /// The other.
+        /// The node to link to.
         to: u32,
     },
-    /// The nodes that run are linked anew, as `rewire-network` does it.
+    /// Replace the links between running nodes, like `rewire-network`.
     Rewire {
-        /// How many neighbours each gets, where there are as many nodes.
+        /// The degree of each node, if there are enough nodes.
         bounds: Bounds,
-        /// The links follow from it.
+        /// The seed for the new links.
         seed: u64,
     },
-    /// All nodes spread messages in another way from now on.
+    /// Change the broadcast strategy of all nodes.
     SetStrategy(StrategyChoice),
-    /// A node has this many texts to send, as fast as its send window lets it. They replace those that it had before.
+    /// Queue messages at a node: see [`Simulation::feed`].
     Feed {
-        /// Which.
+        /// The sender.
         node: u32,
-        /// How many.
+        /// The number of messages.
         texts: u32,
     },
-    /// A node's wall clock steps.
+    /// Step a node's wall clock.
     StepWall {
-        /// Which.
+        /// The node.
         node: u32,
-        /// By how much.
+        /// The size of the step.
         by_ms: i64,
     },
-    /// Rubbish arrives at a node.
+    /// Deliver a datagram of random bytes to a node.
     Rubbish {
-        /// Which.
+        /// The receiver.
         node: u32,
-        /// Its length.
+        /// The length in bytes.
         bytes: u16,
     },
-    /// An eavesdropper sends something again that it recorded.
+    /// Replay a datagram that the eavesdropper recorded.
     Replay {
-        /// How many it passes over, of those that it has; the latest come first.
+        /// The number of recorded datagrams to skip, newest first.
         back: u32,
-        /// From the address of this node, or from its own: the numbers after the last node's. `None`: from where
-        /// it came.
+        /// The node whose address is spoofed; numbers after the last node are the eavesdropper's
+        /// own. `None` keeps the original source.
         from: Option<u32>,
-        /// To this node. `None`: to the one that it was meant for.
+        /// The receiver. `None` keeps the original destination.
         to: Option<u32>,
     },
 }
 
 impl Simulation {
-    /// Does something, now.
+    /// Applies an action immediately.
     pub fn act(&mut self, action: &Action) {
         note(&mut self.trace, self.at, || format!("{action:?}"));
         match action {
@@ -155,7 +155,7 @@ impl Simulation {
         }
     }
 
-    /// Has something done later.
+    /// Schedules an action to be applied after a delay.
     pub fn schedule(&mut self, after: Duration, action: Action) {
         if matches!(action, Action::Replay { .. }) {
             self.listen();
@@ -165,7 +165,7 @@ impl Simulation {
         self.to_do += 1;
     }
 
-    /// Starts a node that does not run: the next incarnation, with an empty store.
+    /// Starts a node that is not running, with a new incarnation and an empty store.
     pub fn start(&mut self, node: u32) {
         let incarnation = self.members[node as usize - 1].incarnation + 1;
         self.start_as(node, NodeId(node), incarnation);
@@ -180,7 +180,8 @@ impl Simulation {
         self.start(node);
     }
 
-    /// Starts a node that does not run, with the incarnation of its clock and a number that may be another node's.
+    /// Starts a node that does not run, with the incarnation of its clock and a number that may be
+    /// another node's.
     fn run_node(&mut self, node: u32, number: NodeId) {
         let incarnation = incarnation_at(self.members[node as usize - 1].now(self.at).wall);
         self.start_as(node, number, incarnation);
@@ -225,7 +226,8 @@ impl Simulation {
         self.arm(at);
     }
 
-    /// Asks a node that is up for something, as its driver may. `None` if it is not up.
+    /// Calls `ask` with a node and its current time, then flushes its output. Returns `None` if the
+    /// node is not up.
     pub fn ask<T>(&mut self, node: u32, ask: impl FnOnce(&mut Node, Now) -> T) -> Option<T> {
         let (at, mut answer) = (node as usize - 1, None);
         if self.members[at].life == Life::Up {
@@ -241,7 +243,7 @@ impl Simulation {
         }
     }
 
-    /// Stops a node, as SIGSTOP does: datagrams wait in its receive buffer until that is full.
+    /// Suspends a node, like SIGSTOP. Datagrams queue in its receive buffer until it is full.
     pub fn pause(&mut self, node: u32) {
         let member = &mut self.members[node as usize - 1];
         if member.life == Life::Up {
@@ -250,7 +252,7 @@ impl Simulation {
         }
     }
 
-    /// A stopped node goes on: for it, time jumps.
+    /// Resumes a paused node, which sees time jump forward.
     pub fn resume(&mut self, node: u32) {
         let at = node as usize - 1;
         if self.members[at].life == Life::Paused {
@@ -261,7 +263,7 @@ impl Simulation {
         }
     }
 
-    /// Tells a node to leave.
+    /// Makes a node leave gracefully.
     pub fn leave(&mut self, node: u32) {
         let at = node as usize - 1;
         if self.members[at].life == Life::Up {
@@ -270,7 +272,7 @@ impl Simulation {
         }
     }
 
-    /// Has a node link up with another, if both run.
+    /// Links two nodes if both are running.
     fn link(&mut self, node: u32, to: u32) {
         if node != to && [node, to].iter().all(|node| self.life(*node) == Life::Up) {
             let peer = virtual_network::peer(to);
@@ -278,7 +280,7 @@ impl Simulation {
         }
     }
 
-    /// Links the nodes that run anew. Nodes that start again later have these links as well.
+    /// Rewires the running nodes. The new links survive restarts.
     fn rewire(&mut self, bounds: Bounds, seed: u64) {
         let up: Vec<u32> = (1..=self.nodes()).filter(|node| self.life(*node) == Life::Up).collect();
         let Ok(graph) = topology::build_within(up.len() as u32, bounds, seed) else { return };
@@ -292,7 +294,7 @@ impl Simulation {
         }
     }
 
-    /// Has all nodes spread messages in another way, also those that start later.
+    /// Sets the strategy of all nodes, including those that start later.
     fn set_strategy(&mut self, strategy: StrategyChoice) {
         Arc::make_mut(&mut self.config.spreading).strategy = strategy;
         for at in 0..self.members.len() {
@@ -300,7 +302,7 @@ impl Simulation {
         }
     }
 
-    /// Has all nodes mistreat the datagrams that they send, also nodes that start later.
+    /// Sets the fault rules of all nodes, including those that start later.
     fn set_node_faults(&mut self, rules: &[FaultRule]) {
         let tampers = |rule: &FaultRule| rule.effect.duplicate > 0.0 || rule.effect.corrupt > 0.0;
         self.checker.nodes_tamper |= rules.iter().any(tampers);
@@ -310,7 +312,7 @@ impl Simulation {
         }
     }
 
-    /// Rubbish from the node before, so that it comes from an address of the network.
+    /// Sends random bytes from the preceding node's address, so that the source is a member.
     fn throw_rubbish(&mut self, node: u32, bytes: u16) {
         let mut rubbish = vec![0; bytes.into()];
         self.rng.fill_bytes(&mut rubbish);
@@ -318,12 +320,12 @@ impl Simulation {
         self.arrive(from, node - 1, &rubbish);
     }
 
-    /// Has an eavesdropper record all that is sent from now on.
+    /// Starts an eavesdropper that records all datagrams.
     pub fn listen(&mut self) {
         self.eavesdropper.get_or_insert_default();
     }
 
-    /// The eavesdropper's recording, as far as it keeps it; the latest come first.
+    /// The datagrams that the eavesdropper has retained, newest first.
     #[must_use]
     pub fn recorded(&self) -> Vec<Recorded> {
         self.eavesdropper.iter().flat_map(|ears| ears.recorded()).cloned().collect()
@@ -337,11 +339,11 @@ impl Simulation {
         self.inject((from.map_or(sender, place), to.map_or(receiver, place), bytes));
     }
 
-    /// The eavesdropper sends a datagram.
+    /// Sends a datagram as the eavesdropper.
     ///
     /// # Panics
     ///
-    /// If it does not listen.
+    /// If [`Simulation::listen`] has not been called.
     pub fn inject(&mut self, (from, to, bytes): Recorded) {
         let ears = self.eavesdropper.as_mut().expect("it listens before it sends");
         if from >= self.members.len() as u32 {

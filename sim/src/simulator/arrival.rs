@@ -1,11 +1,11 @@
-//! How datagrams arrive: taken in at once, or from a receive buffer.
+//! The receive path: immediate delivery, or batches from a receive buffer.
 
 use gossip_protocol::{Node, NodeId, inspect};
 
 use super::virtual_network::addr_of;
 use super::{Event, Life, Simulation, eavesdropper, note};
 
-/// The most datagrams that a node takes in before it sends its answers; as in `runtime`.
+/// The maximum number of datagrams read between flushes, as in the socket loop.
 const DRAIN_MAX: usize = 64;
 
 impl Simulation {
@@ -48,8 +48,7 @@ impl Simulation {
         }
     }
 
-    /// A node takes in the datagrams that wait, as the socket loop does: up to a bound, then it
-    /// ticks if it is due, and sends.
+    /// Reads the receive buffer in bounded batches, ticking and flushing after each.
     pub(super) fn drain(&mut self, at: usize) {
         self.members[at].drain_scheduled = false;
         while self.members[at].life == Life::Up && !self.members[at].buffer.is_empty() {
@@ -75,7 +74,7 @@ impl Simulation {
         }
     }
 
-    /// A node took in frames, while somebody listens.
+    /// Tells the eavesdropper that a node accepted a datagram.
     fn note_counted(&mut self, at: usize, bytes: &[u8]) {
         if let Some(ears) = &mut self.eavesdropper {
             ears.counts(self.at, self.members[at].id, bytes, &mut self.checker);

@@ -1,4 +1,4 @@
-//! How datagrams leave: from the flush of a node into the network, past everybody who looks at them.
+//! The send path: from a node's output through checks and capture into the network.
 
 use super::pcapng::Capture;
 use super::virtual_network::node_at;
@@ -6,10 +6,10 @@ use super::{Event, Simulation, member, nanos};
 
 /// Enough for a heartbeat, or a short text with its path.
 const POOLED_BYTES: usize = 104;
-/// Beyond so many, the memory is of more use to the nodes.
+/// Limits the memory that the pool retains.
 const POOLED_MAX: usize = 20_000;
 
-/// The memory of short datagrams that have arrived, for those that leave next.
+/// A free list of buffers for short datagrams.
 #[derive(Debug, Default)]
 pub(super) struct Pool(Vec<Vec<u8>>);
 
@@ -62,12 +62,12 @@ impl Simulation {
         out.clear();
     }
 
-    /// Has all datagrams that nodes hand to the network captured from now on.
+    /// Starts capturing every datagram that nodes send.
     pub fn capture(&mut self) {
         self.capture = Some(Capture::begin());
     }
 
-    /// The datagrams captured since the last call: the next bytes of a pcapng file.
+    /// Returns the next part of the pcapng file: everything captured since the last call.
     pub fn take_captured(&mut self) -> Vec<u8> {
         self.capture.as_mut().map(Capture::take).unwrap_or_default()
     }

@@ -1,8 +1,8 @@
-//! Somebody without the key who records all datagrams and sends them again: to any node, from any address.
+//! A replay attacker: it has no key, records all datagrams, and resends them to any node from any
+//! address.
 //!
-//! It checks what must hold nevertheless: each datagram counts once at most, wherever and whenever; no node takes
-//! an address of the eavesdropper's for a peer's; and no such address gets more than three times the bytes that came
-//! from it.
+//! It checks that each datagram is accepted at most once, that no node adopts an attacker's address
+//! for a peer, and that no such address receives more than three times the bytes it sent.
 
 use std::collections::{BTreeMap, HashSet, VecDeque};
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use super::invariants::Checker;
 use super::member::Member;
 use super::virtual_network::node_at;
 
-/// How many addresses it has: those of the numbers after the last node's.
+/// The number of addresses that the eavesdropper owns: those of the numbers after the last node.
 pub const EARS: u32 = 2;
 /// How many of the latest datagrams it keeps.
 const RECENT: usize = 256;
@@ -23,7 +23,7 @@ const ONE_IN: u64 = 37;
 /// More than so many times the bytes that it sent is an amplification.
 const AMPLIFICATION_MAX: usize = 3;
 
-/// A datagram on the wire: the place of its sender and its receiver, and its bytes.
+/// A recorded datagram: sender index, receiver index (both from 0), and bytes.
 pub type Recorded = (u32, u32, Arc<[u8]>);
 
 #[derive(Debug, Default)]
@@ -84,7 +84,7 @@ impl Eavesdropper {
     pub(super) fn counts(&mut self, at: u64, by: NodeId, bytes: &[u8], checker: &mut Checker) {
         let is_first = self.counted.insert(blake3::hash(bytes));
         if !is_first {
-            let what = format!("counted again: {}", inspect::describe(bytes));
+            let what = format!("accepted a replayed datagram: {}", inspect::describe(bytes));
             checker.violated(at, by, what);
         }
     }
@@ -94,7 +94,11 @@ impl Eavesdropper {
         let Some(node) = &member.node else { return };
         let theirs = node.addresses().find(|addr| node_at(*addr).is_none_or(|at| at.0 > nodes));
         if let Some(addr) = theirs {
-            checker.violated(at, member.id, format!("takes {addr} for a peer's address"));
+            checker.violated(
+                at,
+                member.id,
+                format!("adopted the attacker's address {addr} for a peer"),
+            );
         }
     }
 }

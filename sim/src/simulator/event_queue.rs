@@ -1,11 +1,11 @@
-//! The events to come: by time, then by node, and those of one node at one instant in the order of scheduling.
+//! The event queue, ordered by time, then node, then order of scheduling.
 //!
-//! Nodes act independently of each other at one instant, so their order is free. Node by node, each finds its memory
-//! at hand for all that happens to it then: with very many nodes, that is what takes the time. At some instants the
-//! first node begins, at others the last: none is always ahead of another.
+//! Simultaneous events at different nodes are independent, so they are grouped by node for cache
+//! locality, which dominates the run time of large networks. The node order is reversed at some
+//! instants so that no node is always first.
 //!
-//! Events wait in slots of time, as in a calendar (R. Brown, "Calendar queues", 1988). A slot is put in order when its
-//! time comes.
+//! Events are bucketed by time (R. Brown, "Calendar queues", 1988), and a bucket is sorted when it
+//! becomes current.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
@@ -14,7 +14,8 @@ use super::Event;
 
 mod prefetch;
 
-/// A slot is two to this power of nanoseconds long: 65 µs. Short delays take several slots, and so do most deadlines.
+/// A slot is two to this power of nanoseconds long: 65 µs. Short delays take several slots, and so
+/// do most deadlines.
 const SLOT_BITS: u32 = 16;
 
 /// Slots of fewer events get memory of their own.
@@ -56,7 +57,8 @@ impl EventQueue {
             return self.added.push(Reverse(entry));
         }
         let entries = self.later.entry(slot).or_default();
-        // A large slot that outgrows its memory moves into that of another, or it would move again and again.
+        // A large slot that outgrows its memory moves into that of another, or it would move again
+        // and again.
         let is_full = entries.len() == entries.capacity();
         if is_full && (LARGE..self.spare.capacity()).contains(&entries.len()) {
             self.spare.append(entries);
@@ -71,7 +73,8 @@ impl EventQueue {
         Some((turn(entry.at, entry.turn?), &entry.event))
     }
 
-    /// Takes out the next event that happens no later than `until`: its time, its node, and what it is.
+    /// Takes out the next event that happens no later than `until`: its time, its node, and what it
+    /// is.
     pub(super) fn next(&mut self, until: u64) -> Option<(u64, Option<u32>, Event)> {
         if self.now.is_empty() && self.added.is_empty() {
             let first =

@@ -1,7 +1,7 @@
-//! An experiment: how messages spread over a topology, what that costs, and how long it takes.
+//! Experiments that measure the coverage, latency and cost of broadcasts on a topology.
 //!
-//! [`Experiment::run`] does it in one go. [`Experiment::begin`] gives an experiment [`Running`],
-//! for those who want to see how far it is, or to end it early. [`Outcome`] holds what was measured.
+//! [`Experiment::run`] runs to completion and returns an [`Outcome`]. [`Experiment::begin`] returns
+//! a [`Running`] experiment instead, for showing progress or stopping early.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,77 +18,78 @@ mod incidents;
 mod outcome;
 mod running;
 
+pub use crate::analysis::metrics::STEPS;
 pub use incidents::{Chosen, Incident, Plan};
-pub use outcome::{Course, Outcome, REACHED, STEPS};
+pub use outcome::{Course, Outcome, REACHED};
 pub use running::{Ending, Running};
 
-/// A network's conditions, and the messages to send. All times count from the first message that counts.
+/// The network conditions and workload of a run. Times are relative to the end of the warm-up.
 #[derive(Clone, Debug)]
 pub struct Experiment {
-    /// All that is drawn follows from them.
+    /// The seeds for all randomness.
     pub seeds: Seeds,
-    /// How many messages to send.
+    /// The number of messages to measure.
     pub messages: u32,
-    /// How many more to send before these, one after another. No figure counts them: some strategies have to learn the
-    /// way. For others, some time passes instead.
+    /// The number of unmeasured messages to send first, one at a time, so that adaptive strategies
+    /// can settle. Other strategies idle briefly instead.
     pub warm_up: u32,
-    /// The node where all of them start. `None`: each starts at a node drawn at random.
+    /// The origin of all messages. `None` picks a random origin for each.
     pub from: Option<u32>,
-    /// The time from one message to the next.
+    /// The time between messages.
     pub interval: Duration,
-    /// The copies a node may send of each on each link.
+    /// The maximum number of copies of a message that a node may send on each link.
     pub relays: u8,
-    /// How every node spreads them.
+    /// The broadcast settings of every node.
     pub spreading: Spreading,
-    /// How long a datagram takes without faults.
+    /// The one-way latency of a link, before faults.
     pub latency: Duration,
-    /// The times that datagrams take instead, as measured on real nodes: a list for each message, in ascending order. Each
-    /// message draws a list, and datagrams draw from that. None: all take `latency`.
+    /// Measured hop latencies to use instead of `latency`, unless empty: one sorted list per real
+    /// message. Each simulated message picks a list, and its datagrams sample from that list.
     pub hop_times: Arc<[Vec<Duration>]>,
-    /// The links that treat what they carry in a way of their own, each from its lower to its higher number.
+    /// Per-link properties, keyed by node pair with the lower number first.
     pub links: Vec<((u32, u32), LinkTraits)>,
-    /// The faults that meet every datagram.
+    /// The faults applied to every datagram.
     pub effect: Effect,
-    /// The incidents in the network, each with its time.
+    /// Scheduled incidents, each with its time.
     pub incidents: Vec<(Duration, Incident)>,
-    /// When it is done.
+    /// The stop condition.
     pub until: Until,
-    /// Ends by then, done or not.
+    /// The time limit, in virtual time.
     pub within: Duration,
 }
 
-/// The seeds of an experiment, one for each kind of chance: each can be held while others change.
+/// Independent seeds, so that one source of randomness can be fixed while the others vary.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Seeds {
-    /// Which nodes are linked.
+    /// The seed for the topology.
     pub graph: u64,
-    /// Where messages start.
+    /// The seed for the origins of messages.
     pub origins: u64,
-    /// All that nodes and the network draw meanwhile: partners, timers, losses, delays.
+    /// The seed for everything else: partners, timers, losses and delays.
     pub noise: u64,
 }
 
 impl Seeds {
-    /// All drawn from one. The graph's is that one itself, so that a network of processes that is started with it has
-    /// the same links.
+    /// Derives all seeds from one. The graph uses `seed` itself, so a network of processes started
+    /// with that seed has the same links.
     #[must_use]
     pub fn drawn_from(seed: u64) -> Self {
         let mut rng = Xoshiro256PlusPlus::seed_from_u64(seed);
-        // Short enough to be typed again.
+        // 32 bits are short enough to type.
         let mut draw = || u64::from(rng.next_u32());
         Self { graph: seed, origins: draw(), noise: draw() }
     }
 }
 
-/// When an experiment is done: after the last incident, when this is so.
+/// The stop condition of an experiment, checked after the last incident.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Until {
-    /// Every living node has every message, and no copy is under way any more: all costs count. Without repair some
-    /// nodes may never get one, and nobody waits for them.
+    /// Every live node has every message and no copies are in flight, so all costs are counted.
+    /// Without repair, it does not wait for nodes that were missed.
     #[default]
     Quiet,
-    /// Every living node has every message. Copies may be under way, and are not counted. Nor may the start be:
-    /// see [`Experiment::skips_greetings`].
+    /// Every live node has every message. Copies not yet sent are not counted, and the handshakes
+    /// may not be either: see [`Experiment::skips_greetings`].
     Covered,
 }
 
@@ -114,11 +115,11 @@ impl Default for Experiment {
 }
 
 impl Experiment {
-    /// Does the experiment.
+    /// Runs the experiment to completion.
     ///
     /// # Errors
     ///
-    /// A [`Violation`]: the protocol broke a promise, which is a bug.
+    /// Returns a [`Violation`] if the protocol breaks an invariant, which is a bug.
     pub fn run(&self, graph: &Graph) -> Result<Outcome, Violation> {
         let mut running = self.begin(graph);
         loop {
@@ -128,9 +129,10 @@ impl Experiment {
         }
     }
 
-    /// Whether links stand from the beginning. In a large network, the greetings of neighbours are most of all datagrams until
-    /// a message is everywhere. They are left out where not all costs are asked for, and they have no part in the spread: in a
-    /// flood, which draws nothing and has no rounds, without faults.
+    /// Whether links start established, without handshakes. In a large network, handshakes are most
+    /// of the traffic until full coverage. They are skipped only if they cannot affect the spread
+    /// and complete costs are not needed: a flood without faults or warm-up that runs
+    /// [`Until::Covered`].
     #[must_use]
     pub fn skips_greetings(&self) -> bool {
         let are_links_plain = self.links.is_empty() && self.hop_times.is_empty();
@@ -143,7 +145,7 @@ impl Experiment {
             && is_faultless
     }
 
-    /// An experiment of which nothing is done yet.
+    /// Prepares the experiment without running it.
     #[must_use]
     pub fn begin(&self, graph: &Graph) -> Running {
         let degree_max = graph.node_indices().map(|node| graph.neighbors(node).count()).max();

@@ -1,10 +1,10 @@
-//! Nodes that always have more to send than their send window lets in, and respect it.
+//! Senders that keep their send window full.
 
 use std::time::Duration;
 
 use super::{Life, Simulation};
 
-/// What a node has yet to accept.
+/// The messages that a node has yet to send.
 #[derive(Debug)]
 pub(super) struct Feed {
     texts: u32,
@@ -13,8 +13,8 @@ pub(super) struct Feed {
 }
 
 impl Simulation {
-    /// Gives a node this many texts to send, instead of those that it had before. It accepts each as soon as its send
-    /// window is open: at once, or after a datagram or a tick, as a driver should offer them.
+    /// Queues `texts` messages at a node, replacing its previous queue. Each is sent as soon as the
+    /// send window allows.
     pub fn feed(&mut self, node: u32, texts: u32) {
         let at = node as usize - 1;
         self.feeds.remove(&at);
@@ -24,7 +24,7 @@ impl Simulation {
         }
     }
 
-    /// How many more texts a node has room for; 0 if it is not up.
+    /// The free space in a node's send window, in messages; 0 if the node is not up.
     pub fn send_window(&mut self, node: u32) -> usize {
         let member = &mut self.members[node as usize - 1];
         let now = member.now(self.at);
@@ -32,15 +32,15 @@ impl Simulation {
         node.map_or(0, |node| node.send_window(now))
     }
 
-    /// The longest time that a node which was fed accepted nothing.
+    /// The longest time that a node with queued messages was blocked by its send window.
     #[must_use]
     pub fn held_up(&self) -> Duration {
         self.held_up
     }
 
-    /// A node accepts what its window lets in.
+    /// Sends as many queued messages as the window allows.
     pub(super) fn offer(&mut self, at: usize) {
-        // Taken out: each text that it accepts leads here again.
+        // Removed first, because sending re-enters this function.
         let Some(mut feed) = self.feeds.remove(&at) else { return };
         let node = self.members[at].id.0;
         self.held_up = self.held_up.max(Duration::from_nanos(self.at - feed.since));
@@ -55,7 +55,7 @@ impl Simulation {
         }
     }
 
-    /// Time that a node was stopped for is not time that it waited for its window.
+    /// Excludes the time a node was paused from the time it was blocked.
     pub(super) fn forgive(&mut self, at: usize) {
         self.checker.resumed.insert(self.members[at].id, self.at);
         if let Some(feed) = self.feeds.get_mut(&at) {

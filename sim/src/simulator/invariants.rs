@@ -1,4 +1,4 @@
-//! The invariants that are checked after every step, and the records that this takes.
+//! The protocol invariants checked after every step, and the records needed to check them.
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
@@ -8,27 +8,27 @@ use gossip_protocol::{Event, MessageId, Node, NodeId, StrategyChoice, Timing, in
 use super::member::Member;
 use super::virtual_network::node_at;
 
-/// A node that is driven more often than this by its own deadlines is busy doing nothing.
+/// A node whose timer fires more often than this is busy-looping.
 const TICKS_PER_SECOND_MAX: u32 = 1_000;
 
-/// A promise that was broken.
+/// A violated protocol invariant.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("node {node} after {at:?}: {what}")]
 pub struct Violation {
-    /// When, since the start.
+    /// The virtual time since the start.
     pub at: Duration,
-    /// At which node.
+    /// The node at which it was detected.
     pub node: NodeId,
-    /// The promise, and how it was broken.
+    /// A description of the violation.
     pub what: String,
 }
 
-/// How closely to look.
+/// Which invariants to check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Checks {
-    /// At everything, datagrams included.
+    /// All invariants, including those on individual datagrams.
     All,
-    /// At deliveries only: for large networks.
+    /// Only delivery invariants, which is faster for large networks.
     Deliveries,
 }
 
@@ -132,7 +132,7 @@ impl Checker {
         sent.arrives(at, member, 0);
         self.held += 1;
         if self.sent.insert(id, sent).is_some() {
-            self.violated(at, member.id, format!("gave the name {id} to two messages"));
+            self.violated(at, member.id, format!("assigned the ID {id} to two messages"));
         }
     }
 
@@ -146,7 +146,7 @@ impl Checker {
         self.held -= self.sent.values().filter(|sent| sent.is_at(member)).count() as u64;
     }
 
-    /// Checks an event that a node told.
+    /// Checks an event that a node emitted.
     pub(super) fn on_event(&mut self, at: u64, member: &Member, event: &Event) {
         let Event::Delivered { id, payload, from, hops, .. } = event else { return };
         let Some(sent) = self.sent.get_mut(id) else {
@@ -175,7 +175,11 @@ impl Checker {
         };
         let from = first.path.iter().rev().nth(1).copied().flatten();
         if from != Some(via.0) || first.hops != via.1 {
-            self.violated(at, member.id, format!("{id} came another way than {:?}", first.path));
+            self.violated(
+                at,
+                member.id,
+                format!("{id} arrived by a path other than {:?}", first.path),
+            );
         }
         self.check_paths(at, member, id);
     }
@@ -212,7 +216,7 @@ impl Checker {
         let (lives, from) = (members[to.0 as usize - 1].lives.max(1), &members[from]);
         inspect::rumors(bytes, |rumor| {
             let Some(sent) = self.sent.get_mut(&rumor.id) else {
-                return self.violated(at, from.id, format!("sent {}, unheard of", rumor.id));
+                return self.violated(at, from.id, format!("sent unknown message {}", rumor.id));
             };
             // Other strategies than the flood may send a neighbour the same again.
             if rumor.repaired || !self.is_flood {
@@ -239,8 +243,8 @@ impl Checker {
         }
     }
 
-    /// Notes that a member took in a datagram of another. An answer counts for both ways: the member cannot tell the last
-    /// ones over a broken link from those over a slow one.
+    /// Notes that a member took in a datagram of another. An answer counts for both ways: the
+    /// member cannot tell the last ones over a broken link from those over a slow one.
     pub(super) fn carried(&mut self, at: u64, from: NodeId, to: NodeId, bytes: &[u8]) {
         if self.checks == Checks::All {
             self.carried.insert((from, to), at);
@@ -250,8 +254,9 @@ impl Checker {
         }
     }
 
-    /// Checks, before a node's next input, that nothing broken holds up senders for longer than the time of suspicion: no
-    /// message is waited for that long on a link that carried nothing meanwhile, one way or both.
+    /// Checks, before a node's next input, that nothing broken holds up senders for longer than the
+    /// time of suspicion: no message is waited for that long on a link that carried nothing
+    /// meanwhile, one way or both.
     pub(super) fn check_waits(&mut self, at: u64, member: &Member) {
         let Some(node) = member.node.as_ref().filter(|_| self.checks == Checks::All) else {
             return;
@@ -272,13 +277,17 @@ impl Checker {
         }
     }
 
-    /// Checks that a node took in each message once, whether it tells of them or not.
+    /// Checks that a node accepted each message once, even if it has no subscriber.
     pub(super) fn check_once(&mut self, at: u64, member: &Member) {
         let Some(node) = &member.node else { return };
         let known = self.sent.keys().filter(|id| node.knows(**id)).count() as u64;
         let delivered = node.counters().delivered;
         if delivered > known {
-            self.violated(at, member.id, format!("took in {delivered} messages, of {known} known"));
+            self.violated(
+                at,
+                member.id,
+                format!("accepted {delivered} messages, but knows {known}"),
+            );
         }
     }
 

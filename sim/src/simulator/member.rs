@@ -1,5 +1,4 @@
-//! One member of a simulated network: a node, up or not, its clocks, and its receive
-//! buffer.
+//! One simulated host: its node, clocks and receive buffer.
 
 use std::collections::VecDeque;
 
@@ -21,18 +20,18 @@ const BUFFER_BYTES_MAX: usize = 4 << 20;
 /// The kernel's overhead for each datagram in a receive buffer.
 const BUFFERED_OVERHEAD_BYTES: usize = 512;
 
-/// Whether a member waits, runs, is paused, or is gone.
+/// The lifecycle state of a simulated node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Life {
     /// Not started yet.
     Waiting,
     /// Running.
     Up,
-    /// Stopped as by SIGSTOP: it does nothing, and its receive buffer fills.
+    /// Suspended, as by SIGSTOP. Its receive buffer keeps filling.
     Paused,
     /// Killed.
     Crashed,
-    /// Left by itself, as it was told.
+    /// Left gracefully.
     Left,
 }
 
@@ -102,7 +101,8 @@ impl Member {
         }
     }
 
-    /// Notes the incarnation that its node has now: it may have taken a later one than it started with.
+    /// Notes the incarnation that its node has now: it may have taken a later one than it started
+    /// with.
     pub(super) fn note_incarnation(&mut self) {
         let Some(incarnation) = self.node.as_ref().map(|node| node.incarnation()) else { return };
         if incarnation != self.incarnation {

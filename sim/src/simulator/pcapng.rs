@@ -1,7 +1,8 @@
-//! Simulated datagrams as a file that Wireshark reads: pcapng (draft-ietf-opsawg-pcapng), each in an IPv4 packet.
+//! Packet capture for Wireshark, in pcapng format (draft-ietf-opsawg-pcapng) with IPv4 and UDP
+//! headers.
 //!
-//! A section header, one interface, and a block for each datagram, all little endian. Nothing is written here: the
-//! caller takes the bytes away as they come.
+//! The output is a section header, one interface, and one block per datagram, all little-endian.
+//! The caller drains the bytes and writes them.
 
 use std::net::Ipv4Addr;
 

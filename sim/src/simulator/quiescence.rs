@@ -1,4 +1,4 @@
-//! The state that a network must reach once faults are over: at rest.
+//! Checks that a network has converged after faults have ended.
 
 use gossip_protocol::{NodeId, PeerState};
 
@@ -9,17 +9,16 @@ use super::{Simulation, Violation};
 use crate::topology::measure;
 
 impl Simulation {
-    /// The first thing that keeps the network from being at rest. At rest, every living node
-    /// has every message that its neighbours hold, sees its neighbours as they are, and can be
-    /// reached over links. `None`: all is well.
+    /// Describes the first reason why the network has not converged, or returns `None` if it has.
+    /// In a converged network, every live node is reachable, has every message that its neighbours
+    /// hold, and has an accurate view of its neighbours.
     #[must_use]
     pub fn unrest(&self) -> Option<String> {
         self.mistaken().or_else(|| self.apart()).or_else(|| self.lacking())
     }
 
-    /// The first message that a node lacks and a neighbour of it holds. In a connected network
-    /// without evictions, no such message means that all have all; no node can get a
-    /// message that its neighbours have evicted.
+    /// Describes the first message that a node lacks and a neighbour holds. In a connected network
+    /// without evictions, `None` means that every node has every message.
     #[must_use]
     pub fn lacking(&self) -> Option<String> {
         let is_at = |sent: &Sent, id, member: &Member| {
@@ -38,7 +37,7 @@ impl Simulation {
         })
     }
 
-    /// The first neighbour seen otherwise than it is.
+    /// Describes the first inaccurate view of a neighbour.
     fn mistaken(&self) -> Option<String> {
         for member in self.alive() {
             for (peer, state) in links(member) {
@@ -60,7 +59,7 @@ impl Simulation {
                 };
                 let (node, peer) = (member.id.0, peer.0);
                 if !right {
-                    return Some(format!("node {node} takes node {peer} for {state:?}"));
+                    return Some(format!("node {node} considers node {peer} {state:?}"));
                 }
                 if state == PeerState::Alive && !self.linked(peer, node) {
                     return Some(format!(
@@ -72,8 +71,8 @@ impl Simulation {
         None
     }
 
-    /// Whether a node knows a peer only at the address of another member, which had the peer's number for a while. No link
-    /// leads to it there.
+    /// Whether a node knows a peer only at the address of another member, which had the peer's
+    /// number for a while. No link leads to it there.
     fn is_known_elsewhere(&self, member: &Member, peer: NodeId) -> bool {
         let known = member.node.iter().flat_map(|node| node.peers()).find(|it| it.node == peer);
         let there = known.and_then(|known| node_at(known.addr));
@@ -95,13 +94,13 @@ impl Simulation {
         self.members.get(node.0 as usize - 1)
     }
 
-    /// Whether a node has a living neighbour by this number.
+    /// Whether `node` has `peer` as a live neighbour.
     #[must_use]
     pub fn linked(&self, node: u32, peer: u32) -> bool {
         self.neighbours(node).contains(&peer)
     }
 
-    /// The neighbours of a node that it takes for alive.
+    /// The neighbours that a node considers alive.
     #[must_use]
     pub fn neighbours(&self, node: u32) -> Vec<u32> {
         let Some(member) = self.member(NodeId(node)) else { return Vec::new() };
@@ -109,14 +108,15 @@ impl Simulation {
         alive.map(|(peer, _)| peer.0).collect()
     }
 
-    /// How many peers a node sends something to now and then: all but those that left.
+    /// The number of peers that a node still contacts: all except those that left.
     #[must_use]
     pub fn links(&self, node: u32) -> usize {
         let Some(member) = self.member(NodeId(node)) else { return 0 };
         links(member).iter().filter(|(_, state)| *state != PeerState::Removed).count()
     }
 
-    /// The first living node that links do not lead to, though one could: not all its ways to the others are broken for good.
+    /// Describes the first live node that is disconnected although not all its possible links are
+    /// permanently broken.
     #[must_use]
     pub fn apart(&self) -> Option<String> {
         let places = |member: &Member| {
@@ -129,11 +129,11 @@ impl Simulation {
         let has_way =
             |to: NodeId| self.alive().filter(is_reached).any(|it| !self.is_broken(it.id, to));
         let apart = self.alive().find(|member| !is_reached(member) && has_way(member.id))?;
-        Some(format!("no links lead to node {}", apart.id))
+        Some(format!("node {} is unreachable", apart.id))
     }
 
-    /// Checks what takes too long to check after every step: all paths of all messages held, and
-    /// the messages in flight.
+    /// Checks the invariants that are too expensive for every step: all stored paths, and the count
+    /// of messages in flight.
     ///
     /// # Errors
     ///

@@ -1,4 +1,4 @@
-//! The virtual network: the addresses of nodes, and faults on a datagram's way.
+//! The virtual network: node addresses, latency and faults.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
@@ -46,7 +46,8 @@ pub(super) fn node_at(addr: SocketAddr) -> Option<NodeId> {
 pub(super) struct Network {
     /// How long a datagram takes at least, where its link says nothing else.
     pub(super) latency: Duration,
-    /// The times that one is drawn from instead, if there are any: lists in ascending order, and the one in use.
+    /// The times that one is drawn from instead, if there are any: lists in ascending order, and
+    /// the one in use.
     pub(super) hop_times: Arc<[Vec<Duration>]>,
     hop_list: usize,
     /// When the last datagram with such a time gets to each node, in nanoseconds.
@@ -67,12 +68,12 @@ pub(super) struct Network {
     pub(super) slowest: Duration,
 }
 
-/// The datagrams that nodes handed to the network since the start.
+/// The total traffic that nodes have sent, including lost datagrams.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Traffic {
-    /// Datagrams sent.
+    /// The number of datagrams.
     pub datagrams: u64,
-    /// Their payloads' bytes.
+    /// The total size of their UDP payloads in bytes.
     pub bytes: u64,
 }
 
@@ -117,7 +118,8 @@ impl Network {
         self.partitions.iter().any(|nodes| is_in(nodes, from) != is_in(nodes, to))
     }
 
-    /// Goes by the times of another real message. A machine that stalls delays many hops of one message, not one hop of many.
+    /// Goes by the times of another real message. A machine that stalls delays many hops of one
+    /// message, not one hop of many.
     pub(super) fn draw_hop_times(&mut self) {
         if self.hop_times.len() > 1 {
             self.hop_list = self.rng.random_range(0..self.hop_times.len());
@@ -126,8 +128,9 @@ impl Network {
 
     /// How long a datagram takes to a node, where its link says nothing else.
     ///
-    /// Beyond the shortest, a measured time is that which the receiver waited for a processor. Once it has one, it takes in all that
-    /// came meanwhile. With a time for each datagram a node would get the shortest of several, and be faster than was measured.
+    /// Beyond the shortest, a measured time is that which the receiver waited for a processor. Once
+    /// it has one, it takes in all that came meanwhile. With a time for each datagram a node would
+    /// get the shortest of several, and be faster than was measured.
     fn hop_time(&mut self, now: u64, to: NodeId) -> Duration {
         let times = self.hop_times.get(self.hop_list).map_or(&[][..], Vec::as_slice);
         let Some(shortest) = times.first() else { return self.latency };

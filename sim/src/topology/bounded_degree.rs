@@ -1,9 +1,8 @@
-//! Random graphs in which the number of a node's links lies between two bounds.
+//! Random graphs with a minimum and maximum degree.
 //!
-//! The lower bound gives a connected graph to begin with: a regular one, or a tree where one
-//! link is enough. Then each node draws how many links it would like, and free ends are joined
-//! in pairs at random. A pair that would be a loop, or a second link, is left out: so a node may
-//! end up with fewer links than it drew, but never with fewer than the lower bound.
+//! Start with a connected graph of the minimum degree: a regular graph, or a tree if the minimum is
+//! 1. Each node then draws a target degree, and free stubs are paired at random. Self-loops and
+//! parallel links are dropped, so a node may miss its target but never the minimum.
 
 use std::collections::HashSet;
 

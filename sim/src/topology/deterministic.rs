@@ -1,11 +1,11 @@
-//! Shapes without chance: line, ring, star, tree, grid, torus, hypercube, and all with all.
+//! Deterministic topologies: line, ring, star, tree, grid, torus, hypercube and complete graph.
 //!
-//! A grid has exactly as many nodes as were asked for. Its sides are as nearly equal as their number
-//! allows; where it allows none, [`sizes_near`] says which numbers would do.
+//! A grid has exactly the requested number of nodes, with sides as equal as possible. If there is
+//! no such grid, [`sizes_near`] suggests other sizes.
 
 use super::{Kind, Link};
 
-/// The links of a shape whose nodes are numbered row by row; `None` where its links are drawn.
+/// The links of a deterministic topology, numbered row by row; `None` for a random one.
 pub(super) fn links(kind: Kind, nodes: u32) -> Option<Vec<Link>> {
     let all = 1..nodes;
     Some(match kind {
@@ -50,7 +50,8 @@ fn grid(sides: &[u32], joined: bool) -> Vec<Link> {
     links
 }
 
-/// The sides of a grid, torus or hypercube of so many nodes, in ascending order; `None` where there is none.
+/// The sides of a grid, torus or hypercube of so many nodes, in ascending order; `None` where there
+/// is none.
 pub(super) fn sides(kind: Kind, nodes: u32) -> Option<Vec<u32>> {
     match kind {
         Kind::Hypercube if nodes.is_power_of_two() => Some(vec![2; nodes.ilog2() as usize]),
@@ -63,8 +64,8 @@ pub(super) fn sides(kind: Kind, nodes: u32) -> Option<Vec<u32>> {
     }
 }
 
-/// So many factors of a number, none below `least`, in ascending order and with the least sum: the most compact
-/// grid there is.
+/// So many factors of a number, none below `least`, in ascending order and with the least sum: the
+/// most compact grid there is.
 fn factors(number: u32, count: u32, least: u32) -> Option<Vec<u32>> {
     if count <= 1 {
         return (number >= least).then(|| vec![number]);

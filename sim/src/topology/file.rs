@@ -1,7 +1,7 @@
-//! Networks as files describe them: an edge list, DOT, GML or GraphML. This takes text; it opens nothing.
+//! Parses topologies from an edge list, DOT, GML or GraphML.
 //!
-//! Each format has a reader of its own, which notes what it finds in a `Found`. The network is made
-//! here: nodes numbered from 1, each link once, everything connected. Whatever that changes is told.
+//! [`read`] detects the format, numbers the nodes from 1, merges duplicate links and checks
+//! connectivity. It reports every change in [`Network::told`].
 
 use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
@@ -20,100 +20,100 @@ pub mod link_traits;
 
 use link_traits::{LinkTraits, Traits};
 
-/// A network that was read.
+/// A parsed topology.
 #[derive(Clone, Debug)]
 pub struct Network {
-    /// Its links.
+    /// The graph.
     pub graph: Graph,
-    /// What else there is to know of its nodes and links.
+    /// Node labels and link properties.
     pub particulars: Particulars,
-    /// The format of the text.
+    /// The detected format.
     pub format: Format,
-    /// What was changed or left out, for people to know.
+    /// Notices about what was changed or ignored.
     pub told: Vec<Told>,
 }
 
-/// What a file says of nodes and links, beside which are linked.
+/// The contents of a topology file other than its graph.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Particulars {
     /// The name of the file.
     pub file: String,
-    /// What people call the nodes.
+    /// The node labels.
     pub labels: Labels,
-    /// The links that have traits, each from its lower to its higher number.
+    /// Per-link properties, keyed by node pair with the lower number first.
     pub links: Vec<((u32, u32), LinkTraits)>,
 }
 
-/// The name of each node, by number; none where they go by their numbers.
+/// The label of each node, in order of node number. Empty if nodes are known by number only.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Labels(pub Vec<String>);
 
 impl Labels {
-    /// The name of a node. One that was added later has none.
+    /// Returns a node's label. Nodes added later have none.
     #[must_use]
     pub fn of(&self, node: u32) -> Option<&str> {
         self.0.get((node as usize).checked_sub(1)?).map(String::as_str)
     }
 }
 
-/// The longest name that a node may have; the rest is cut off.
+/// Longer labels are truncated.
 const LABEL_CHARS_MAX: usize = 40;
 
-/// The formats that are read.
+/// A supported file format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {
-    /// Two nodes a line, as SNAP and others have it.
+    /// One pair of nodes per line, as used by SNAP.
     EdgeList,
-    /// Graphviz' own language.
+    /// The Graphviz DOT language.
     Dot,
     /// The Graph Modelling Language.
     Gml,
-    /// XML for graphs.
+    /// The GraphML XML format.
     GraphMl,
 }
 
-/// What to take that is refused otherwise.
+/// Options for accepting files that would otherwise be rejected.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Leave {
-    /// Take links of one direction as links both ways.
+    /// Treat directed links as undirected.
     pub undirected: bool,
-    /// Of several pieces, take the largest.
+    /// Keep only the largest connected component.
     pub largest_piece: bool,
 }
 
-/// What was changed or left out.
+/// A notice about something that was changed or ignored.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Told {
-    /// Links from a node to itself.
-    #[error("{0} from a node to itself left out")]
+    /// Self-loops were dropped.
+    #[error("{0} ignored (self-loop)")]
     Loops(Count),
-    /// More than one link between two nodes.
-    #[error("{0} merged with others between the same nodes")]
+    /// Duplicate links were merged.
+    #[error("{0} merged (duplicate)")]
     Parallel(Count),
-    /// Links of one direction.
-    #[error("{0} of one direction taken both ways")]
+    /// Directed links were treated as undirected.
+    #[error("{0} converted from directed to undirected")]
     Directed(Count),
-    /// Nodes that no links lead to.
-    #[error("only the largest of {pieces} pieces taken: {taken} of {nodes} nodes")]
+    /// Only the largest component was kept.
+    #[error("kept the largest of {pieces} components: {taken} of {nodes} nodes")]
     Piece {
-        /// How many pieces there are.
+        /// The number of components.
         pieces: usize,
-        /// The nodes of the largest.
+        /// The number of nodes kept.
         taken: usize,
-        /// The nodes of all.
+        /// The number of nodes in the file.
         nodes: usize,
     },
-    /// Links that differ from others.
-    #[error("{0} with a latency, jitter, loss or bandwidth of their own")]
+    /// Some links have their own properties.
+    #[error("{0} with custom latency, jitter, loss or bandwidth")]
     Traits(Count),
-    /// A trait that makes no sense, or that nothing here can do.
-    #[error("the {name} of {links} is not applied: {why}")]
+    /// An invalid link property was ignored.
+    #[error("the {name} of {links} was ignored: {why}")]
     NotApplied {
-        /// What the file calls it.
+        /// The name of the property.
         name: &'static str,
-        /// Of how many links.
+        /// The number of links affected.
         links: Count,
-        /// Why not.
+        /// The reason.
         why: &'static str,
     },
 }
@@ -139,30 +139,30 @@ impl fmt::Display for Format {
     }
 }
 
-/// Why a text gives no network.
+/// An error from [`read`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unread {
-    /// It breaks the rules of its format.
-    #[error("as {format}, it is wrong in line {line}: {what}")]
+    /// The file has a syntax error.
+    #[error("invalid {format} at line {line}: {what}")]
     Syntax {
-        /// The format it was taken for.
+        /// The detected format.
         format: Format,
-        /// Where.
+        /// The line number.
         line: usize,
         /// What is wrong.
         what: String,
     },
-    /// There is no node in it.
-    #[error("there is no node in it")]
+    /// The file has no nodes.
+    #[error("the file contains no nodes")]
     Empty,
-    /// Its links have a direction.
-    #[error("it has {0} of one direction, and those of a network carry messages both ways")]
+    /// The file has directed links, and [`Leave::undirected`] is not set.
+    #[error("the graph is directed ({0}), but network links are bidirectional")]
     Directed(Count),
-    /// Not everything is connected.
-    #[error("it is in {} pieces that no link joins, of {} nodes", .0.len(), sizes(.0))]
+    /// The graph is disconnected. Holds the size of each component.
+    #[error("the graph is disconnected: {} components of {} nodes", .0.len(), sizes(.0))]
     Pieces(Vec<usize>),
     /// More links than [`LINKS_MAX`].
-    #[error("it has more than {LINKS_MAX} links")]
+    #[error("the graph has more than {LINKS_MAX} links")]
     TooManyLinks,
 }
 
@@ -177,11 +177,12 @@ fn sizes(pieces: &[usize]) -> String {
     format!("{} and {last}", shown.join(", "))
 }
 
-/// Reads a network; `file` is the name that it goes by.
+/// Parses a topology. `file` is the name to record for it; no file is opened.
 ///
 /// # Errors
 ///
-/// [`Unread`], where the text breaks the rules of its format, or is of something that can be no network.
+/// Returns [`Unread`] if the text is malformed or the graph is empty, directed, disconnected or too
+/// large.
 pub fn read(text: &str, file: &str, leave: Leave) -> Result<Network, Unread> {
     // Some editors begin a text with this mark.
     let text = text.trim_start_matches('\u{feff}');
@@ -241,7 +242,8 @@ impl Wrong {
 /// What a reader found so far.
 #[derive(Debug, Default)]
 struct Found {
-    /// The place of each node, by what the file calls it. Only ever asked: no order of a hash table can show.
+    /// The place of each node, by what the file calls it. Only ever asked: no order of a hash table
+    /// can show.
     places: HashMap<String, u32>,
     /// What the file calls each node, and its label where that is something else.
     nodes: Vec<(String, Option<String>)>,
@@ -318,8 +320,8 @@ impl Found {
         Ok((graph, Particulars { file: String::new(), labels, links }, told))
     }
 
-    /// The number of each node, from 0, by its place; `None` for one that is left out. Where all names are
-    /// numbers, nodes keep their order; otherwise they are numbered as they came.
+    /// The number of each node, from 0, by its place; `None` for one that is left out. Where all
+    /// names are numbers, nodes keep their order; otherwise they are numbered as they came.
     fn numbers(&self, leave: Leave, told: &mut Vec<Told>) -> Result<Vec<Option<u32>>, Unread> {
         let nodes = self.nodes.len();
         let mut pieces = UnionFind::<u32>::new(nodes);

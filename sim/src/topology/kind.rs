@@ -1,7 +1,7 @@
-//! The shapes that a network can start with, and how people name them: `NAME[:PARAMETERS]`.
+//! The kinds of topology and their syntax, `NAME[:PARAMETERS]`.
 //!
-//! To add one, give [`Kind`] a variant and [`ALL`] a line, and build it in `topology`. Then it is a word of
-//! all commands, and their help lists it.
+//! To add one, add a [`Kind`] variant, an entry in [`ALL`], and a case in [`build`](super::build).
+//! Every command then accepts it and lists it in its help.
 
 use std::fmt;
 use std::str::FromStr;
@@ -11,113 +11,113 @@ use serde::{Deserialize, Serialize};
 
 use super::DEGREE_DEFAULT;
 
-/// The shapes a network can start with. `None` stands for a value that follows from the number of nodes.
+/// A topology and its parameters. A `None` parameter is derived from the number of nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "kind", rename_all = "kebab-case")]
 pub enum Kind {
-    /// Each node with the next.
+    /// A path: each node is linked to the next.
     Line,
     /// A ring.
     Circular,
-    /// All with the first.
+    /// A star with node 1 at the centre.
     Star,
-    /// The first is the root.
+    /// A balanced tree rooted at node 1.
     Tree {
-        /// The most children of a node.
+        /// The maximum number of children per node.
         children: u32,
     },
-    /// Rows and columns, as nearly a square, or a cube, as the number of nodes allows.
+    /// A grid, as close to a square or cube as the number of nodes allows.
     Grid {
-        /// 2 or 3.
+        /// The number of dimensions, 2 or 3.
         dimensions: u32,
     },
-    /// A grid whose edges are joined to the opposite ones.
+    /// A grid that wraps around in every dimension.
     Torus {
-        /// 2 or 3.
+        /// The number of dimensions, 2 or 3.
         dimensions: u32,
     },
-    /// A grid in which each node has one link more, to anywhere.
+    /// A grid with one extra random link per node.
     ImperfectGrid {
-        /// 2 or 3.
+        /// The number of dimensions, 2 or 3.
         dimensions: u32,
     },
-    /// Nodes whose numbers, from 0, differ in one binary digit.
+    /// A hypercube: nodes are linked if their zero-based numbers differ in one bit.
     Hypercube,
-    /// All with all.
+    /// A complete graph.
     Full,
-    /// Every node has the same number of neighbours, drawn at random.
+    /// A random regular graph.
     Random {
-        /// How many. `None`: [`DEGREE_DEFAULT`], adapted to the number of nodes.
+        /// The number of neighbours per node. `None` means 3, adjusted to the number of nodes.
         degree: Option<u32>,
     },
-    /// Each two nodes are linked with the same probability.
+    /// An Erdős–Rényi graph: each pair of nodes is linked with the same probability.
     ErdosRenyi {
-        /// Which.
+        /// The probability of each link.
         probability: Option<f64>,
     },
-    /// Watts–Strogatz: a ring in which some links lead elsewhere.
+    /// A Watts–Strogatz graph: a ring lattice with some links rewired at random.
     SmallWorld {
-        /// With how many of the nearest nodes on the ring each is linked.
+        /// The number of nearest nodes on the ring that each node is linked to.
         nearest: u32,
-        /// The probability that a link leads elsewhere.
+        /// The probability that a link is rewired.
         rewired: f64,
     },
     /// Holme–Kim: preferential attachment with triangles.
     Powerlaw {
-        /// The links that a newcomer makes.
+        /// The number of links that each new node adds.
         links: u32,
-        /// The probability that a further link of a newcomer closes a triangle.
+        /// The probability that each link after a new node's first closes a triangle.
         triangles: f64,
     },
-    /// Nodes anywhere in a square of side 1, linked where they are near.
+    /// A random geometric graph in the unit square.
     Geometric {
-        /// How near.
+        /// The distance below which nodes are linked.
         radius: Option<f64>,
     },
-    /// Random topologies, joined to a ring by one link from each to the next.
+    /// Random clusters, joined in a ring by single links.
     Islands {
-        /// How many.
+        /// The number of clusters.
         islands: u32,
     },
-    /// What a file describes: see [`file`](super::file). It is read, not built.
+    /// A topology read from a file.
     #[serde(rename = "file")]
     FromFile,
 }
 
-/// A shape as people choose it.
+/// The description of a topology, for parsing and help.
 #[derive(Debug)]
 pub struct Entry {
-    /// Its name.
+    /// The canonical name.
     pub name: &'static str,
-    /// Another name for it.
+    /// An alias.
     pub also: Option<&'static str>,
-    /// What it is, with its source where it has one.
+    /// A short description, with the source of the model if it has one.
     pub about: &'static str,
-    /// What may stand after the name.
+    /// The parameters, in order.
     pub parameters: &'static [Parameter],
-    /// Makes one from the values of the parameters.
+    /// Constructs the [`Kind`] from parameter values.
     make: fn(Values) -> Kind,
 }
 
-/// A parameter of a shape.
+/// A parameter of a topology.
 #[derive(Debug)]
 pub struct Parameter {
-    /// Its name: one letter or word, as help shows it.
+    /// The placeholder shown in help.
     pub name: &'static str,
-    /// `None`: it follows from the number of nodes, as `otherwise` says.
+    /// The default, or `None` if it depends on the number of nodes.
     pub default: Option<f64>,
-    /// How a default that is no number is found.
+    /// Describes the default if `default` is `None`.
     pub otherwise: &'static str,
-    /// The least and the largest value.
+    /// The minimum and maximum values.
     pub range: (f64, f64),
-    /// Whether only whole numbers will do.
+    /// Whether the value must be an integer.
     pub is_whole: bool,
 }
 
 /// The values of the parameters, in their order.
 type Values = [Option<f64>; 2];
 
-/// A number of things.
+/// An integer parameter.
 const fn whole(name: &'static str, default: u32, range: (u32, u32)) -> Parameter {
     let range = (range.0 as f64, range.1 as f64);
     Parameter { name, default: Some(default as f64), otherwise: "", range, is_whole: true }
@@ -131,79 +131,79 @@ const fn share(name: &'static str, default: f64) -> Parameter {
 /// Two dimensions, unless three are asked for.
 const DIMENSIONS: &[Parameter] = &[whole("D", 2, (2, 3))];
 
-/// All shapes, in the order in which help lists them.
+/// All generated topologies, in the order that help lists them.
 pub const ALL: [Entry; 15] = [
     Entry {
         name: "line",
         also: None,
-        about: "each node with the next",
+        about: "a path: each node is linked to the next",
         parameters: &[],
         make: |_| Kind::Line,
     },
     Entry {
         name: "circular",
         also: Some("ring"),
-        about: "the same, and the last with the first",
+        about: "a ring",
         parameters: &[],
         make: |_| Kind::Circular,
     },
     Entry {
         name: "star",
         also: None,
-        about: "all with node 1",
+        about: "every node is linked to node 1",
         parameters: &[],
         make: |_| Kind::Star,
     },
     Entry {
         name: "tree",
         also: None,
-        about: "node 1 has K children, each of them K, and so on",
+        about: "a balanced tree with K children per node, rooted at node 1",
         parameters: &[whole("K", 2, (1, 1_000))],
         make: |[k, _]| Kind::Tree { children: integer(k) },
     },
     Entry {
         name: "grid",
         also: None,
-        about: "rows and columns, in D dimensions",
+        about: "a grid in D dimensions",
         parameters: DIMENSIONS,
         make: |[d, _]| Kind::Grid { dimensions: integer(d) },
     },
     Entry {
         name: "torus",
         also: None,
-        about: "a grid whose edges are joined to the opposite ones",
+        about: "a grid that wraps around",
         parameters: DIMENSIONS,
         make: |[d, _]| Kind::Torus { dimensions: integer(d) },
     },
     Entry {
         name: "imperfect-grid",
         also: None,
-        about: "a grid, and one more link from each node to anywhere",
+        about: "a grid with one extra random link per node",
         parameters: DIMENSIONS,
         make: |[d, _]| Kind::ImperfectGrid { dimensions: integer(d) },
     },
     Entry {
         name: "hypercube",
         also: None,
-        about: "2, 4, 8, 16, … nodes, each with those whose number, from 0, has one other binary digit",
+        about: "2, 4, 8, 16, … nodes, linked if their zero-based numbers differ in one bit",
         parameters: &[],
         make: |_| Kind::Hypercube,
     },
     Entry {
         name: "full",
         also: None,
-        about: "all with all",
+        about: "a complete graph",
         parameters: &[],
         make: |_| Kind::Full,
     },
     Entry {
         name: "random",
         also: None,
-        about: "each with D others, drawn at random (Bollobás 1980)",
+        about: "a random regular graph of degree D (Bollobás 1980)",
         parameters: &[Parameter {
             name: "D",
             default: None,
-            otherwise: "3, or what the number of nodes allows",
+            otherwise: "3, adjusted to the number of nodes",
             range: (1.0, 1e6),
             is_whole: true,
         }],
@@ -212,11 +212,11 @@ pub const ALL: [Entry; 15] = [
     Entry {
         name: "erdos-renyi",
         also: None,
-        about: "each two with probability P, drawn until all are connected (Gilbert 1959)",
+        about: "each pair is linked with probability P; retried until connected (Gilbert 1959)",
         parameters: &[Parameter {
             name: "P",
             default: None,
-            otherwise: "2 ln n / n for n nodes, which connects nearly all draws",
+            otherwise: "2 ln n / n for n nodes, which is almost always connected",
             range: (0.0, 1.0),
             is_whole: false,
         }],
@@ -225,7 +225,7 @@ pub const ALL: [Entry; 15] = [
     Entry {
         name: "small-world",
         also: None,
-        about: "a ring on which each knows its K nearest, and each link leads elsewhere with probability \
+        about: "a ring of K nearest neighbours, with each link rewired with probability \
                 BETA (Watts and Strogatz 1998)",
         parameters: &[whole("K", 4, (2, 1_000)), share("BETA", 0.1)],
         make: |[k, beta]| Kind::SmallWorld { nearest: integer(k), rewired: number(beta) },
@@ -233,7 +233,7 @@ pub const ALL: [Entry; 15] = [
     Entry {
         name: "powerlaw",
         also: None,
-        about: "hubs: a newcomer links to M others, mostly those with many links, and closes a triangle \
+        about: "preferential attachment with M links per new node, closing a triangle \
                 with probability P (Holme and Kim 2002)",
         parameters: &[whole("M", 3, (1, 1_000)), share("P", 0.5)],
         make: |[m, p]| Kind::Powerlaw { links: integer(m), triangles: number(p) },
@@ -241,12 +241,12 @@ pub const ALL: [Entry; 15] = [
     Entry {
         name: "geometric",
         also: None,
-        about: "nodes anywhere in a square of side 1, those nearer than R linked, drawn until all are \
+        about: "random points in the unit square, linked within distance R; retried until \
                 connected (Gilbert 1961)",
         parameters: &[Parameter {
             name: "R",
             default: None,
-            otherwise: "√(2 ln n / πn) for n nodes, which connects most draws",
+            otherwise: "√(2 ln n / πn) for n nodes, which is usually connected",
             range: (0.0, 1.5),
             is_whole: false,
         }],
@@ -255,7 +255,7 @@ pub const ALL: [Entry; 15] = [
     Entry {
         name: "islands",
         also: None,
-        about: "K random topologies, and one link from each to the next (after the caves of Watts 1999)",
+        about: "K random clusters joined in a ring (after the caveman graphs of Watts 1999)",
         parameters: &[whole("K", 4, (2, 1_000))],
         make: |[k, _]| Kind::Islands { islands: integer(k) },
     },
@@ -266,44 +266,44 @@ fn number(value: Option<f64>) -> f64 {
     value.expect("it is given, or has a default")
 }
 
-/// The same where only whole numbers in the range of u32 are taken.
+/// The value of an integer parameter that has a default.
 fn integer(value: Option<f64>) -> u32 {
     number(value) as u32
 }
 
-/// Why a text names no shape.
+/// An error from parsing a [`Kind`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum KindError {
-    /// No shape has this name.
-    #[error("there is no topology called {name}")]
+    /// The name is unknown.
+    #[error("unknown topology '{name}'")]
     Unknown {
         /// The name.
         name: String,
     },
-    /// More values than the shape has parameters.
+    /// There are more values than parameters.
     #[error("{name} takes {}", match .most { 0 => "no parameter".into(), 1 => "one parameter".into(), most => format!("{most} parameters") })]
     TooMany {
-        /// Its name.
+        /// The topology's name.
         name: &'static str,
-        /// How many it has.
+        /// The number of parameters it takes.
         most: usize,
     },
-    /// A value that is no number, or out of range.
-    #[error("{text} is no {parameter}: {range}")]
+    /// A value is not a number or is out of range.
+    #[error("invalid value '{text}' for {parameter}: expected {range}")]
     Value {
-        /// The name of the shape.
+        /// The topology's name.
         name: &'static str,
         /// The parameter.
         parameter: &'static str,
         /// The value.
         text: String,
-        /// What would do.
+        /// A description of the valid values.
         range: String,
     },
 }
 
 impl KindError {
-    /// The shape that was meant, if any.
+    /// The topology that was named, if it exists.
     #[must_use]
     pub fn meant(&self) -> Option<&'static Entry> {
         match self {
@@ -314,14 +314,14 @@ impl KindError {
 }
 
 impl Entry {
-    /// The shape of this name, in upper or lower case.
+    /// Looks up a topology by name or alias, ignoring case.
     #[must_use]
     pub fn named(name: &str) -> Option<&'static Self> {
         let is_meant = |own: &str| own.eq_ignore_ascii_case(name);
         const { &ALL }.iter().find(|entry| is_meant(entry.name) || entry.also.is_some_and(is_meant))
     }
 
-    /// How it is typed: `small-world[:K,BETA]`.
+    /// The usage string, such as `small-world[:K,BETA]`.
     #[must_use]
     pub fn usage(&self) -> String {
         let names: Vec<&str> = self.parameters.iter().map(|parameter| parameter.name).collect();
@@ -333,7 +333,7 @@ impl Entry {
         }
     }
 
-    /// The value of the parameter at this place.
+    /// Parses the parameter at this index.
     fn value(&'static self, at: usize, text: &str) -> Result<f64, KindError> {
         let parameter = &self.parameters[at];
         let (least, most) = parameter.range;
@@ -346,14 +346,14 @@ impl Entry {
         value.ok_or_else(|| KindError::Value {
             name: self.name,
             parameter: parameter.name,
-            text: if text.is_empty() { "nothing".into() } else { text.into() },
+            text: text.into(),
             range: parameter.range_text(),
         })
     }
 }
 
 impl Parameter {
-    /// `a whole number from 2 to 1000`.
+    /// Describes the valid values, such as `a whole number from 2 to 1000`.
     #[must_use]
     pub fn range_text(&self) -> String {
         let (least, most) = self.range;
@@ -364,7 +364,7 @@ impl Parameter {
         }
     }
 
-    /// The default, in words where it is no number.
+    /// Describes the default value.
     #[must_use]
     pub fn default_text(&self) -> String {
         self.default.map_or_else(|| self.otherwise.into(), |default| default.to_string())
@@ -372,10 +372,11 @@ impl Parameter {
 }
 
 impl Kind {
-    /// The powerlaw topology for which no parameters were asked.
+    /// The power-law topology with default parameters.
     pub const POWERLAW: Self = Self::Powerlaw { links: 3, triangles: 0.5 };
 
-    /// The same with the values that [`build`](super::build) takes for so many nodes where none are given.
+    /// Fills in missing parameters with the values that [`build`](super::build) uses for `nodes`
+    /// nodes.
     #[must_use]
     pub fn for_nodes(self, nodes: u32) -> Self {
         let count = f64::from(nodes.max(2));
@@ -423,7 +424,7 @@ impl Kind {
     }
 }
 
-/// The same in three digits, so that it can be read and typed.
+/// Rounds to three significant digits, for display and retyping.
 fn short(value: f64) -> f64 {
     format!("{value:.2e}").parse().expect("a number that was just written")
 }
@@ -431,7 +432,7 @@ fn short(value: f64) -> f64 {
 impl FromStr for Kind {
     type Err = KindError;
 
-    /// `small-world:4,0.1`; values that are left out have their defaults.
+    /// Parses a topology such as `small-world:4,0.1`. Omitted parameters take their defaults.
     fn from_str(text: &str) -> Result<Self, KindError> {
         let (name, values) = text.split_once(':').unwrap_or((text, ""));
         let entry = Entry::named(name);
@@ -451,7 +452,7 @@ impl FromStr for Kind {
 }
 
 impl fmt::Display for Kind {
-    /// As one would type it, with every parameter: `circular`, `random 3`, `small-world:4,0.1`.
+    /// Formats in command-line syntax: `circular`, `random 3`, `small-world:4,0.1`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (name, values) = self.parts();
         f.write_str(name)?;
@@ -512,15 +513,24 @@ mod tests {
     #[test]
     fn a_wrong_one_is_refused_with_the_reason() {
         let refused = |text: &str| text.parse::<Kind>().unwrap_err().to_string();
-        assert_eq!(refused("mesh"), "there is no topology called mesh");
+        assert_eq!(refused("mesh"), "unknown topology 'mesh'");
         assert_eq!(refused("line:3"), "line takes no parameter");
         assert_eq!(refused("tree:3,4"), "tree takes one parameter");
         assert_eq!(refused("powerlaw:3,0.5,1"), "powerlaw takes 2 parameters");
-        assert_eq!(refused("tree:0"), "0 is no K: a whole number from 1 to 1000");
-        assert_eq!(refused("grid:4"), "4 is no D: a whole number from 2 to 3");
-        assert_eq!(refused("small-world:,1"), "nothing is no K: a whole number from 2 to 1000");
+        assert_eq!(
+            refused("tree:0"),
+            "invalid value '0' for K: expected a whole number from 1 to 1000"
+        );
+        assert_eq!(
+            refused("grid:4"),
+            "invalid value '4' for D: expected a whole number from 2 to 3"
+        );
+        assert_eq!(
+            refused("small-world:,1"),
+            "invalid value '' for K: expected a whole number from 2 to 1000"
+        );
         for text in ["0", "1.1", "-1", "nan", "1e-1", "many"] {
-            let why = format!("{text} is no P: a number above 0, up to 1");
+            let why = format!("invalid value '{text}' for P: expected a number above 0, up to 1");
             assert_eq!(refused(&format!("erdos-renyi:{text}")), why);
         }
     }

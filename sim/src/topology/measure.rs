@@ -1,4 +1,4 @@
-//! What can be said about a finished graph: how many links nodes have, how far they are apart.
+//! Graph metrics: degrees, distances and diameter.
 
 use std::collections::VecDeque;
 
@@ -7,41 +7,41 @@ use rand::seq::index;
 
 use super::{Generator, Graph};
 
-/// The most nodes and links that are looked at to measure all distances, which takes half a second.
+/// The budget of node and link visits for exact distances: about half a second.
 const LOOKS_MAX: usize = 50_000_000;
-/// How many are where that is not enough: they lie farther apart in memory then.
+/// The budget when sampling, which is lower because large graphs miss the cache.
 const LOOKS_OF_SAMPLE: usize = 5_000_000;
-/// The fewest nodes that distances are measured from.
+/// The minimum sample size.
 const SAMPLE_MIN: usize = 10;
 
-/// The fewest links and the most that a node has.
+/// Returns the minimum and maximum degree.
 #[must_use]
 pub fn degrees(graph: &Graph) -> (usize, usize) {
     let degrees = || graph.node_indices().map(|node| graph.neighbors(node).count());
     (degrees().min().unwrap_or(0), degrees().max().unwrap_or(0))
 }
 
-/// The figures of a connected graph.
+/// The metrics of a connected graph.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Figures {
-    /// Nodes.
+    /// The number of nodes.
     pub nodes: usize,
-    /// Links.
+    /// The number of links.
     pub links: usize,
-    /// The fewest links of a node.
+    /// The minimum degree.
     pub degree_min: usize,
-    /// The most.
+    /// The maximum degree.
     pub degree_max: usize,
-    /// The hops between the two nodes that are farthest apart; where there is a `sample`, at least so many.
+    /// The diameter in hops; a lower bound if `sample` is set.
     pub diameter: u32,
-    /// The mean of the hops from one node to another; 0 for one node.
+    /// The mean shortest path length; 0 for a single node.
     pub mean_path: f64,
-    /// From how many nodes distances were measured, where that was not all of them: then they are estimates.
+    /// The number of source nodes if distances were sampled, in which case they are estimates.
     pub sample: Option<usize>,
 }
 
 impl Figures {
-    /// Measures a connected graph: from every node, or from as many drawn ones as `LOOKS_MAX` allows.
+    /// Measures a connected graph. Distances in large graphs are estimated from a sample of nodes.
     ///
     /// # Panics
     ///
@@ -70,7 +70,8 @@ impl Figures {
             }
         }
         if measured < nodes {
-            // The node farthest from one of a sample is likely to lie at the edge, and to see the other edge.
+            // The node farthest from one of a sample is likely to lie at the edge, and to see the
+            // other edge.
             let seen = hops(&neighbours, [farthest]).into_iter().flatten().max();
             diameter = diameter.max(seen.unwrap_or(0));
         }
@@ -85,15 +86,15 @@ impl Figures {
         }
     }
 
-    /// The mean of all nodes' numbers of links.
+    /// The mean degree.
     #[must_use]
     pub fn degree_mean(&self) -> f64 {
         2.0 * self.links as f64 / self.nodes as f64
     }
 }
 
-/// The hops from the nearest of some nodes to each node, found by breadth-first search; `None`
-/// where there is no way. Nodes are counted from 0, and `neighbours` are those of each.
+/// Returns each node's distance from the nearest node in `from`, or `None` if it is unreachable.
+/// `neighbours` holds adjacency lists, indexed from 0.
 #[must_use]
 pub fn hops(neighbours: &[Vec<usize>], from: impl IntoIterator<Item = usize>) -> Vec<Option<u32>> {
     let mut queue: VecDeque<(usize, u32)> = from.into_iter().map(|start| (start, 0)).collect();
@@ -112,7 +113,7 @@ pub fn hops(neighbours: &[Vec<usize>], from: impl IntoIterator<Item = usize>) ->
     hops
 }
 
-/// The hops from `node` to each node of a graph, in the order of their numbers.
+/// Returns the distance from `node` to each node, in order of node number.
 ///
 /// # Panics
 ///

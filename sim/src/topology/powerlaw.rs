@@ -1,14 +1,12 @@
-//! Graphs with a few hubs and many triangles, as social networks have them.
+//! Scale-free graphs with tunable clustering.
 //!
 //! Holme and Kim, "Growing scale-free networks with tunable clustering", Physical Review E 65,
-//! 026107 (2002): nodes come one by one, and each links to m others. The first is drawn with a
-//! chance that is proportional to the links it has (preferential attachment, which makes the
-//! hubs). Each further one is, with the triangle probability, a neighbour of the one drawn last
-//! that way, which closes a triangle, and otherwise drawn like the first.
+//! 026107 (2002): each new node links to m existing nodes. The first is chosen by preferential
+//! attachment. With the triangle probability, each further one is a neighbour of the last node
+//! chosen that way; otherwise it is also chosen by preferential attachment.
 //!
-//! The paper begins with m nodes and no links, which leaves some of these with a single
-//! link. Here they begin linked to one another, so that every node has m neighbours at
-//! least: with three, the death of one cuts no other off.
+//! The paper starts with m unlinked nodes, some of which end up with a single link. Here they start
+//! fully linked, so that the minimum degree is m: with m = 3, one failure isolates no other node.
 
 use rand::RngExt;
 
@@ -16,8 +14,8 @@ use super::{Generator, Link};
 
 /// The links of such a graph of more than `newcomers_links` nodes.
 ///
-/// `newcomers_links` is the paper's m, the links that a newcomer makes, and `triangle_probability` its P_t: how often
-/// a further one of these closes a triangle.
+/// `newcomers_links` is the paper's m, the links that a newcomer makes, and `triangle_probability`
+/// its P_t: how often a further one of these closes a triangle.
 pub(super) fn links(
     nodes: u32,
     newcomers_links: u32,

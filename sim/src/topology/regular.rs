@@ -1,17 +1,15 @@
-//! Random graphs in which every node has the same number of links.
+//! Random regular graphs.
 //!
-//! Each node gets as many link ends as its degree says, and the ends are joined in pairs at
-//! random (the pairing model: Bollobás, "A probabilistic proof of an asymptotic formula for the
-//! number of labelled regular graphs", 1980). The result is hardly ever simple from degree 5
-//! on, so throwing it away and trying again would take forever. It is mended instead: a node
-//! linked to itself, or two nodes linked twice, swap ends with another link, which leaves all
-//! degrees as they are (McKay and Wormald, "Uniform generation of random regular graphs of
-//! moderate degree", 1990). The same swap between two parts that lie on cycles joins them (Viger
-//! and Latapy, "Efficient and simple generation of random simple connected graphs with
-//! prescribed degree sequence", 2005).
+//! Each node gets one stub per link, and stubs are paired at random (the pairing model: Bollobás,
+//! "A probabilistic proof of an asymptotic formula for the number of labelled regular graphs",
+//! 1980). From degree 5 the result is rarely simple, so rejection sampling is too slow. Instead,
+//! self-loops and parallel links are removed by degree-preserving edge swaps (McKay and Wormald,
+//! "Uniform generation of random regular graphs of moderate degree", 1990). The same swap between
+//! cycles of two components joins them (Viger and Latapy, "Efficient and simple generation of
+//! random simple connected graphs with prescribed degree sequence", 2005).
 //!
-//! Not exactly uniform, since what needed mending has a little more chance of some shapes than
-//! of others; every regular connected graph can come up.
+//! The swaps make the distribution slightly non-uniform, but every connected regular graph can
+//! occur.
 
 use std::collections::HashSet;
 

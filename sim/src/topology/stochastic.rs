@@ -1,7 +1,7 @@
-//! Shapes drawn by chance, beside those of `random` and `powerlaw`.
+//! Erdős–Rényi, small-world, geometric and clustered random graphs.
 //!
-//! Some of these models leave nodes apart from the others now and then. Such a draw is thrown away and
-//! the next one taken, so what comes out is the model on condition that all nodes are connected.
+//! Some of these models can produce a disconnected graph. It is then regenerated, so the result is
+//! the model conditioned on connectivity.
 
 use std::collections::HashSet;
 
@@ -11,14 +11,14 @@ use rand::seq::SliceRandom;
 
 use super::{DEGREE_DEFAULT, Generator, Link, ordered, regular};
 
-/// How often a topology is drawn until all its nodes are connected.
+/// The maximum number of attempts to get a connected graph.
 const DRAWS_MAX: u32 = 1_000;
 
-/// The most nodes and links that are drawn in vain, which takes about a second.
+/// The budget of nodes and links for failed attempts: about one second.
 const DRAWN_MAX: usize = 20_000_000;
 
-/// Draws until all nodes are connected. Gives the links and how many draws were thrown away; or, where patience
-/// ended, how many draws there were.
+/// Regenerates until the graph is connected. Returns its links and the number of discarded
+/// attempts, or the number of attempts on failure.
 pub(super) fn connected(
     nodes: u32,
     mut draw: impl FnMut() -> Vec<Link>,
@@ -41,14 +41,16 @@ pub(super) fn connected(
 
 /// Each two nodes are linked with the same probability, above 0.
 ///
-/// Instead of asking for each pair whether it is linked, this draws how many pairs are passed over until
-/// the next one that is (Batagelj and Brandes, "Efficient generation of large random networks", 2005).
+/// Instead of asking for each pair whether it is linked, this draws how many pairs are passed over
+/// until the next one that is (Batagelj and Brandes, "Efficient generation of large random
+/// networks", 2005).
 pub(super) fn erdos_renyi(nodes: u32, probability: f64, rng: &mut Generator) -> Vec<Link> {
     let mut links = Vec::new();
-    // Of node b, the pairs with all nodes before it; a counts on through the pairs of the next ones.
+    // Of node b, the pairs with all nodes before it; a counts on through the pairs of the next
+    // ones.
     let (mut a, mut b) = (0u64, 1u64);
     loop {
-        let passed = (1.0 - rng.regular::<f64>()).ln() / (1.0 - probability).ln();
+        let passed = (1.0 - rng.random::<f64>()).ln() / (1.0 - probability).ln();
         a = a.saturating_add(passed as u64);
         while a >= b && b < u64::from(nodes) {
             a -= b;
@@ -62,8 +64,9 @@ pub(super) fn erdos_renyi(nodes: u32, probability: f64, rng: &mut Generator) -> 
     }
 }
 
-/// A ring on which each node is linked with the `nearest` ones, an even number, and then each link is led
-/// to a node drawn at random, with a probability (Watts and Strogatz, "Collective dynamics of 'small-world' networks", 1998).
+/// A ring on which each node is linked with the `nearest` ones, an even number, and then each link
+/// is led to a node drawn at random, with a probability (Watts and Strogatz, "Collective dynamics
+/// of 'small-world' networks", 1998).
 pub(super) fn small_world(
     nodes: u32,
     nearest: u32,
@@ -109,7 +112,8 @@ pub(super) fn geometric(nodes: u32, radius: f64, rng: &mut Generator) -> Vec<Lin
     links
 }
 
-/// Random topologies of as nearly equal size as can be, each linked with the next, and the last with the first.
+/// Random topologies of as nearly equal size as can be, each linked with the next, and the last
+/// with the first.
 pub(super) fn islands(nodes: u32, islands: u32, rng: &mut Generator) -> Vec<Link> {
     let first = |island: u32| (u64::from(nodes) * u64::from(island) / u64::from(islands)) as u32;
     let mut links = Vec::new();
@@ -130,8 +134,8 @@ pub(super) fn islands(nodes: u32, islands: u32, rng: &mut Generator) -> Vec<Link
     links
 }
 
-/// Adds one link from each node to another that it is not linked with, wherever there is one. Each node gets
-/// one, as far as that works out; the last ones may have to share.
+/// Adds one link from each node to another that it is not linked with, wherever there is one. Each
+/// node gets one, as far as that works out; the last ones may have to share.
 pub(super) fn add_one_each(nodes: u32, links: &mut Vec<Link>, rng: &mut Generator) {
     // Only ever asked whether a link is there: no order of a hash table can show.
     let mut present: HashSet<Link> = links.iter().copied().map(ordered).collect();

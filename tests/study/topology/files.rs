@@ -15,13 +15,7 @@ fn file(name: &str) -> String {
 
 /// What is to be said of a file, and how many nodes and links are taken from it.
 const FILES: [(&str, &str, u64, u64, &[&str]); 4] = [
-    (
-        "zoo.gml",
-        "",
-        6,
-        7,
-        &["GML, 6 nodes, 7 links", "1 link merged with others between the same nodes"],
-    ),
+    ("zoo.gml", "", 6, 7, &["GML, 6 nodes, 7 links", "1 link merged (duplicate)"]),
     ("zoo.graphml", "", 5, 5, &["GraphML, 5 nodes, 5 links"]),
     (
         "snap.txt",
@@ -30,9 +24,9 @@ const FILES: [(&str, &str, u64, u64, &[&str]); 4] = [
         9,
         &[
             "edge list, 6 nodes, 9 links",
-            "11 links of one direction taken both ways",
-            "1 link from a node to itself left out",
-            "only the largest of 2 pieces taken: 6 of 8 nodes",
+            "11 links converted from directed to undirected",
+            "1 link ignored (self-loop)",
+            "kept the largest of 2 components: 6 of 8 nodes",
         ],
     ),
     (
@@ -40,10 +34,7 @@ const FILES: [(&str, &str, u64, u64, &[&str]); 4] = [
         "",
         3,
         2,
-        &[
-            "GML, 3 nodes, 2 links",
-            "2 links with a latency, jitter, loss or bandwidth of their own",
-        ],
+        &["GML, 3 nodes, 2 links", "2 links with custom latency, jitter, loss or bandwidth"],
     ),
 ];
 
@@ -112,7 +103,7 @@ fn links_of_processes_are_as_slow_as_the_file_says_and_stay_so() {
     let lab = Lab::new();
     lab.start(&file("shadow.gml"));
     let shown = lab.ok("show-network");
-    let links = "\nlinks     2 links with a latency, jitter, loss or bandwidth of their own\n";
+    let links = "\nlinks     2 links with custom latency, jitter, loss or bandwidth\n";
     assert!(shown.contains(links), "{shown}");
     let took = |node: u32, messages: usize| {
         let said = lab.until_messages(node, messages);
@@ -151,10 +142,10 @@ fn what_can_be_no_network_is_refused_with_a_way_out() {
     write("empty", "# nothing\n");
     let directed = file("snap.txt");
     for (line, why, next) in [
-        (&*directed, "11 links of one direction", "--undirected"),
-        ("file:pieces", "in 2 pieces that no link joins, of 3 and 2 nodes", "--largest-piece"),
-        ("file:cut", "as GML, it is wrong in line 4: a list does not end", "correct that line"),
-        ("file:empty", "there is no node in it", "name a file that has links"),
+        (&*directed, "directed (11 links)", "--undirected"),
+        ("file:pieces", "disconnected: 2 components of 3 and 2 nodes", "--largest-piece"),
+        ("file:cut", "invalid GML at line 4: unterminated list", "correct that line"),
+        ("file:empty", "the file contains no nodes", "name a file that has links"),
         ("file:pieces --largest-piece -n 7", "it has 3 nodes", "leave out --num-nodes"),
     ] {
         for command in ["simulate", "start-network"] {
@@ -212,10 +203,7 @@ mod reading {
     fn a_link_that_stands_twice_is_one() {
         let network = taken("1 2\n2 1\n1 2\n2 3\n");
         assert_eq!(network.graph.edge_count(), 2);
-        assert_eq!(
-            network.told[0].to_string(),
-            "2 links merged with others between the same nodes"
-        );
+        assert_eq!(network.told[0].to_string(), "2 links merged (duplicate)");
         assert!(matches!(network.told[..], [Told::Parallel(_)]));
     }
 
@@ -226,7 +214,7 @@ mod reading {
         assert!(matches!(&refused, Unread::Pieces(sizes) if sizes.len() == 19));
         assert_eq!(
             refused.to_string(),
-            "it is in 19 pieces that no link joins, of 4, 2, 2, 2, 2 and fewer nodes"
+            "the graph is disconnected: 19 components of 4, 2, 2, 2, 2 and fewer nodes"
         );
     }
 

@@ -284,10 +284,7 @@ fn the_document_describes_every_topology() {
     for entry in &ALL {
         let is_meant = |row: &&&str| row[3..].split(['[', '`', ':']).next() == Some(entry.name);
         let row = rows.iter().find(is_meant).expect(entry.name);
-        let about = entry
-            .about
-            .replace(", drawn until all are connected", "")
-            .replace(", drawn at random", "");
+        let about = entry.about.replace("; retried until connected", "");
         assert!(row.contains(&about), "{row} does not say: {about}");
         for parameter in entry.parameters {
             let (least, most) = parameter.range;
@@ -343,22 +340,22 @@ mod errors {
     #[test]
     fn reasons_are_in_lower_case_and_without_a_full_stop() {
         let reasons = [
-            (Error::NoNodes, "a network has at least one node"),
-            (Error::NoLinks, "no node would have a neighbour to pass messages on to"),
-            (
-                Error::OnlyPairs { nodes: 8 },
-                "nodes would be linked in pairs, which stay apart from one another",
-            ),
+            (Error::NoNodes, "a network needs at least one node"),
+            (Error::NoLinks, "with degree 0, no node has a neighbour"),
+            (Error::OnlyPairs { nodes: 8 }, "degree 1 gives disconnected pairs of nodes"),
             (
                 Error::DegreeTooHigh { degree: 9, nodes: 8 },
-                "a node has at most 7 others to link to",
+                "the degree can be at most 7, the number of other nodes",
             ),
             (
                 Error::OddEnds { degree: 3, nodes: 5 },
-                "each link has two ends, and 5 × 3 ends is an odd number",
+                "nodes × degree must be even, but 5 × 3 is odd",
             ),
-            (Error::TooFew { kind: Kind::POWERLAW, nodes: 3, least: 4 }, "it has at least 4 nodes"),
-            (Error::TooManyLinks { links: 30_000_000 }, "no more than 20000000 are allowed"),
+            (
+                Error::TooFew { kind: Kind::POWERLAW, nodes: 3, least: 4 },
+                "this topology needs at least 4 nodes",
+            ),
+            (Error::TooManyLinks { links: 30_000_000 }, "the limit is 20000000 links"),
         ];
         for (error, reason) in reasons {
             assert_eq!(error.to_string(), reason);

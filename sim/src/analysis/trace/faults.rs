@@ -1,62 +1,109 @@
-//! What was the matter with a network while a message spread, by a record that has times.
+//! Injected faults, and their history while a message spread.
 //!
-//! Pictures of a message show links that were cut, and nodes that were paused or gone, at the time at which they
-//! were. What no record tells of is not drawn, or shown as unknown.
+//! Pictures of a trace use the history to show cut links and unavailable nodes at the right times.
+//! Anything that was not recorded is omitted or shown as unknown.
 
-use gossip_protocol::{NodeId, Wall};
+use gossip_protocol::{FaultRule, NodeId, NodeRanges, Wall};
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use super::{Faults, NodeState};
+use super::observation::NodeState;
 
-/// The troubles of a network that are known with their times.
+/// The active faults of a network.
+#[derive(Clone, Debug, Default)]
+pub struct Faults {
+    /// The partitions, each a list of groups.
+    pub partitions: Vec<Vec<NodeRanges>>,
+    /// The rules for loss, delay and other faults on outgoing datagrams.
+    pub rules: Vec<FaultRule>,
+    /// The history of faults.
+    pub past: Past,
+}
+
+impl Faults {
+    /// Whether traffic between two nodes is blocked in both directions.
+    pub fn cut(&self, a: u32, b: u32) -> bool {
+        let between = |groups: &Vec<NodeRanges>| {
+            // A node in no group is cut off from nobody.
+            matches!((group(groups, a), group(groups, b)), (Some(a), Some(b)) if a != b)
+        };
+        // Rules can do the same as a partition.
+        let lost = |from, to| {
+            let lost = |rule: &FaultRule| rule.effect.loss >= 1.0 && applies(rule, from, to);
+            self.rules.iter().any(lost)
+        };
+        self.partitions.iter().any(between) || (lost(a, b) && lost(b, a))
+    }
+
+    /// Whether any rule applies to traffic between two nodes, in either direction.
+    pub(super) fn affect(&self, a: u32, b: u32) -> bool {
+        self.rules.iter().any(|rule| applies(rule, a, b) || applies(rule, b, a))
+    }
+
+    /// The index of a node's group in the most recent partition.
+    pub fn group(&self, node: u32) -> Option<usize> {
+        self.partitions.last().and_then(|groups| group(groups, node))
+    }
+}
+
+fn group(groups: &[NodeRanges], node: u32) -> Option<usize> {
+    let holds = |(first, last): &(u32, u32)| (*first..=*last).contains(&node);
+    groups.iter().position(|ranges| ranges.iter().any(holds))
+}
+
+/// Whether a rule applies to traffic from one node to another.
+fn applies(rule: &FaultRule, from: u32, to: u32) -> bool {
+    rule.concerns_sender(NodeId(from)) && rule.concerns_receiver(NodeId(to))
+}
+
+/// The recorded history of faults and node outages.
 #[derive(Clone, Debug, Default)]
 pub struct Past {
-    /// Faults, and when they were in force.
+    /// Faults, with the period during which each was active.
     pub faults: Vec<(Period, Faults)>,
-    /// Nodes that were paused or gone: down or removed.
+    /// The periods during which nodes were paused, down or removed.
     pub away: Vec<(Period, NodeId, NodeState)>,
-    /// Troubles that were over by then may be missing.
+    /// Entries that ended before this time may have been discarded.
     pub forgotten: Wall,
 }
 
-/// From when until when something was so; without an end, it lasts.
+/// An interval of wall-clock time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Period {
-    /// Its beginning.
+    /// The start.
     pub from: Wall,
-    /// Its end.
+    /// The end, or `None` if it is ongoing.
     pub until: Option<Wall>,
 }
 
-/// A period, in microseconds after a message was sent. What began earlier has a negative beginning.
+/// An interval relative to the time a message was sent.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct Span {
-    /// Its beginning.
+    /// The start, in microseconds after sending; negative if it began earlier.
     pub from_us: f64,
-    /// Its end; `None` where it lasts.
+    /// The end, in microseconds after sending; `None` if it is ongoing.
     pub until_us: Option<f64>,
 }
 
-/// When a node was paused or gone.
+/// A period during which a node was unavailable.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct Away {
-    /// What it was: paused, down or removed.
+    /// The node's state: paused, down or removed.
     pub state: NodeState,
-    /// When.
+    /// The period.
     #[serde(flatten)]
     pub span: Span,
 }
 
 impl Past {
-    /// When nothing passed between two nodes since a message was sent.
+    /// The periods since `sent_at` during which traffic between two nodes was blocked.
     pub(super) fn cuts(&self, a: NodeId, b: NodeId, sent_at: Wall) -> Vec<Span> {
         let cut = self.faults.iter().filter(|(_, faults)| faults.cut(a.0, b.0));
         cut.filter_map(|(period, _)| period.since(sent_at)).collect()
     }
 
-    /// When a node was paused or gone since a message was sent. One that answers by now is not, though no
-    /// command has brought it back.
+    /// A node's outages since `sent_at`. An ongoing outage is ignored if the node responds, because
+    /// it was restored by other means than a command.
     pub(super) fn away(&self, (node, now): (NodeId, NodeState), sent_at: Wall) -> Vec<Away> {
         let ended = |period: &Period| period.until.is_some() || now != NodeState::Up;
         let own = self.away.iter().filter(|(period, other, _)| *other == node && ended(period));
@@ -66,7 +113,7 @@ impl Past {
 }
 
 impl Period {
-    /// The same as seen from a message; `None` where it was over before that was sent.
+    /// Converts to times relative to `sent_at`. `None` if the period ended before then.
     fn since(self, sent_at: Wall) -> Option<Span> {
         let micros = |at: Wall| (i128::from(at.0) - i128::from(sent_at.0)) as f64 / 1e3;
         let span = Span { from_us: micros(self.from), until_us: self.until.map(micros) };
@@ -75,12 +122,12 @@ impl Period {
 }
 
 impl Span {
-    /// Whether it was so at this time after the sending.
+    /// Whether the interval contains this time, in microseconds after sending.
     pub fn holds(&self, at_us: f64) -> bool {
         self.from_us <= at_us && self.until_us.is_none_or(|until| at_us < until)
     }
 
-    /// Whether it was so from before the sending until now.
+    /// Whether the interval began before the message was sent and is ongoing.
     pub(super) fn is_all_along(&self) -> bool {
         self.from_us <= 0.0 && self.until_us.is_none()
     }

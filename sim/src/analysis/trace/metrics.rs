@@ -1,9 +1,8 @@
-//! What was measured of one message's spread, beside what it can be compared with: a floor, which
-//! nothing can get below; a theory, which is the law of a flood without loss; an estimate, which is
-//! no more than that.
+//! The metrics of one traced message, with lower bounds (`floor`), values for a lossless flood
+//! (`theory`) and rough estimates.
 //!
-//! All three speak of the overlay as it is now. Where the message went other ways, or copies were lost
-//! or cannot be counted, there is none; nothing is made up.
+//! These reference values describe the current overlay. They are omitted if the message took other
+//! paths, or if copies were lost or cannot be counted.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,114 +11,116 @@ use gossip_protocol::{MessageId, NodeId, Path};
 use schemars::JsonSchema;
 use serde::{Serialize, Serializer};
 
-use super::{Away, Has, Lacks, LinkState, NodeState, Overlay, Receipt, Trace, TraceNode, expect};
-use crate::analysis::metrics::{Delivery, Spread};
+use super::{Away, Has, Lacks, LinkState, NodeState, Overlay, Receipt, Trace, TraceNode};
+use crate::analysis::metrics::{self, CURVE_POINTS_MAX, Cost, Delivery, Spread, micros};
+use crate::analysis::statistics::{nearest_rank, rank};
+use crate::analysis::theory::flood_copies;
 
-/// The number of points that the coverage over time is given at.
-const POINTS: u32 = 101;
-
-/// Something measured, and what it can be compared with.
+/// A measured value and its reference values.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct Figure {
-    /// What was measured.
+    /// The measured value.
     #[serde(serialize_with = "plain")]
     pub value: f64,
-    /// What it cannot be below, whatever the protocol.
+    /// The lower bound for any protocol.
     #[serde(serialize_with = "plain_if_any")]
     pub floor: Option<f64>,
-    /// What it is after a flood without loss.
+    /// The value for a flood without loss.
     #[serde(serialize_with = "plain_if_any")]
     pub theory: Option<f64>,
-    /// What one might expect; it may as well be above as below.
+    /// A rough estimate; the measured value may be higher or lower.
     #[serde(serialize_with = "plain_if_any")]
     pub estimate: Option<f64>,
-    /// Measured ÷ floor.
+    /// `value` divided by `floor`.
     pub to_floor: Option<f64>,
-    /// Measured ÷ theory.
+    /// `value` divided by `theory`.
     pub to_theory: Option<f64>,
 }
 
-/// How many nodes got the message, of those that this machine has a record of. Each counts once, also one that was
-/// started again since.
+/// How many of the locally recorded nodes received the message. A node counts once even if it
+/// restarted.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct Coverage {
-    /// The nodes known to have got it, the origin included.
+    /// The number of nodes known to have received it, including the origin.
     pub have: u64,
-    /// These, and the nodes of which it is known that they live and never got it.
+    /// `have` plus the number of live nodes known not to have received it.
     #[serde(rename = "node_count")]
     pub nodes: u64,
-    /// Those that cannot be asked (any more): they may have got it or not.
+    /// The number of nodes for which delivery is unknown because they cannot be queried.
     pub unknown: u64,
-    /// Whether these are all nodes. Else some have neighbours that this machine has no record of.
+    /// Whether the local record covers the whole network. False if some nodes have neighbours
+    /// outside it.
     pub all_known: bool,
-    /// The share of nodes that have it; `None` where it is not known of all.
+    /// `have` divided by `node_count`; `None` unless delivery is known for every node.
     pub value: Option<f64>,
 }
 
-/// The time until a share of the nodes had the message, in microseconds, whichever of the unknown ones got it; `None`
-/// where they do not yet, or it is not known when.
-/// The floor: the hops to the farthest node of that share, each as short as the shortest. The estimate:
-/// each as long as the median hop.
+/// The time to each coverage level in microseconds, assuming that no unknown node was reached.
+/// `None` if the level was not reached or its time is unknown. `floor` multiplies the distance to
+/// the farthest node needed by the shortest hop latency; `estimate` uses the median hop latency.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct Times {
-    /// Half of them.
+    /// The time to 50 % coverage.
     pub p50: Option<Figure>,
-    /// 90 %.
+    /// The time to 90 % coverage.
     pub p90: Option<Figure>,
-    /// 99 %.
+    /// The time to 99 % coverage.
     pub p99: Option<Figure>,
-    /// All.
+    /// The time to 100 % coverage.
     pub p100: Option<Figure>,
 }
 
-/// One point of a curve.
+/// One point of a coverage curve.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct Point {
-    /// Microseconds after the sending.
+    /// The time in microseconds after sending.
     pub after_us: f64,
-    /// The share of nodes that had the message.
+    /// The fraction of nodes that had the message.
     pub coverage: f64,
 }
 
-/// All figures of one message.
+/// The metrics of one message.
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct Figures {
-    /// How many nodes have it.
+    /// How many nodes received the message.
     pub coverage: Coverage,
-    /// Whether all nodes that may have passed it on told what they sent. If not, copies and bytes
-    /// are what the others sent, and compared with nothing.
+    /// Whether every node that may have relayed the message reported what it sent. If false,
+    /// `copies` and `bytes` are partial and have no reference values.
     pub all_told: bool,
-    /// How long it took to reach shares of the nodes.
+    /// The time to reach 50, 90, 99 and 100 % of the nodes.
     pub time_to_us: Times,
-    /// The median time from a node's first copy to that of a node which got it from there.
+    /// The median latency of one hop in the infection tree, in microseconds.
     pub hop_latency_us: Option<Figure>,
-    /// The depth of the infection tree. The floor: the most links between the origin and a node
+    /// The depth of the infection tree. `floor` is the largest distance from the origin to a node
     /// that has the message.
     pub last_delivery_hop: Figure,
-    /// The hops of the longest path that any node kept, first copies and others.
+    /// The hop count of the longest path stored by any node, including those of duplicates.
     pub deepest_path: Figure,
-    /// Copies sent, repairs included. The floor: one for each node but the origin. The theory:
-    /// what a flood sends without loss, which is 2·|E|·R where nobody has fewer than two links.
+    /// The number of copies sent, including repairs. `floor` is one per node other than the origin.
+    /// `theory` is the cost of a lossless flood: 2·E·R for E links and R relays if every node has
+    /// at least two links.
     pub copies: Figure,
-    /// Those of them that were sent because they were asked for.
+    /// The number of copies sent by repair.
     pub repairs: u64,
-    /// Those that held the text, repairs included. The others went to nodes that had sent it before.
+    /// The number of copies that carried the payload, including repairs. The rest went to nodes
+    /// that had already sent it.
     pub with_text: u64,
-    /// Relative message redundancy: copies with the text ÷ (n − 1) − 1. A perfect tree has none.
+    /// Relative message redundancy: `with_text` / (n − 1) − 1 for n nodes reached. A spanning tree
+    /// scores 0.
     pub relative_message_redundancy: Option<Figure>,
-    /// The bytes of the copies, exactly, as frames: without what a datagram adds to them. The
-    /// floor: for each node but the origin one frame, as short as a path of one hop makes it.
+    /// The total size of the copies in bytes, as frames without datagram overhead. `floor` is one
+    /// frame with a one-hop path per node other than the origin.
     pub bytes: Figure,
-    /// The links in use over which the origin can be reached.
+    /// The number of links in use in the origin's connected component.
     #[serde(rename = "link_count")]
     pub links: u64,
-    /// The share of nodes that had it after each change; of many changes, some. Those of which nobody knows when they
-    /// got it come last.
+    /// The coverage after each change, downsampled if there are many. Deliveries with an unknown
+    /// time are placed last.
     pub coverage_over_time: Vec<Point>,
 }
 
 impl Figures {
-    /// Leaves out all that follows from the links: copies go to anybody.
+    /// Removes the reference values that assume copies travel only along links.
     pub(super) fn forget_distances(&mut self) {
         self.forget_theory();
         let times = &mut self.time_to_us;
@@ -129,7 +130,7 @@ impl Figures {
         }
     }
 
-    /// Leaves out what the flood alone should cost, and how long it should take.
+    /// Removes the reference values that apply only to the flood.
     pub(super) fn forget_theory(&mut self) {
         let times = &mut self.time_to_us;
         let times = [&mut times.p50, &mut times.p90, &mut times.p99, &mut times.p100];
@@ -146,14 +147,15 @@ impl Figure {
         Self { value, floor: none, theory: none, estimate: none, to_floor: none, to_theory: none }
     }
 
-    /// A floor above what was measured is none: it is of an overlay that has changed since.
+    /// Sets the lower bound. One above the measured value is dropped: the overlay has changed.
     fn floor(self, floor: Option<f64>) -> Self {
         let floor = floor.filter(|floor| *floor <= self.value);
         let to_floor = floor.filter(|floor| *floor > 0.0).map(|floor| self.value / floor);
         Self { floor, to_floor, ..self }
     }
 
-    /// Nor is a theory that asks for more: copies are still under way, or links were made since.
+    /// Sets the theoretical value. One above the measured value is dropped: copies are still in
+    /// flight, or links were added.
     fn theory(self, theory: Option<f64>) -> Self {
         let theory = theory.filter(|theory| *theory <= self.value);
         let to_theory = theory.filter(|theory| *theory > 0.0).map(|theory| self.value / theory);
@@ -161,9 +163,9 @@ impl Figure {
     }
 }
 
-/// The figures of a message with this relays limit, no copy of which has fewer bytes than these, and
-/// of which nodes kept these paths.
-pub(super) fn figures(
+/// Computes the metrics of a message from its relay limit, the minimum size of a copy, and the
+/// stored paths.
+pub(super) fn compute(
     id: MessageId,
     (relays, copy_bytes_min): (u8, u64),
     nodes: &[TraceNode],
@@ -174,21 +176,25 @@ pub(super) fn figures(
     let receipts: BTreeMap<NodeId, &Receipt> =
         nodes.iter().filter_map(|node| Some((node.node, node.receipt.as_ref()?))).collect();
     let all = || receipts.values();
-    // An origin that was started again gets its message back like anybody else.
+    // A restarted origin receives its own message like any other node.
     let starts_here = receipts.get(&origin).is_some_and(|receipt| receipt.hops == 0);
     let coverage = coverage(nodes, origin, overlay);
     let (spread, timed) = spreads(nodes, coverage);
     let delivered = coverage.have - 1;
-    let all_told = starts_here && coverage.all_known && have_all_told(nodes, &receipts, paths);
-    let repairs: u64 = all().map(|receipt| u64::from(receipt.repairs_sent)).sum();
-    let copies = repairs + all().map(|receipt| u64::from(receipt.copies_sent)).sum::<u64>();
-    let with_text = repairs + all().map(|receipt| u64::from(receipt.texts_sent)).sum::<u64>();
+    let all_told = starts_here && coverage.all_known && have_all_reported(nodes, &receipts, paths);
+    let sum = |field: fn(&Receipt) -> u64| all().map(|receipt| field(receipt)).sum();
+    let Cost { copies, repairs, payloads: with_text, bytes } = Cost::new(
+        sum(|receipt| receipt.copies_sent.into()),
+        sum(|receipt| receipt.texts_sent.into()),
+        sum(|receipt| receipt.repairs_sent.into()),
+        sum(|receipt| receipt.bytes_sent),
+    );
     let hops = hop_latencies_us(&receipts);
-    // Over the links of now, and over these alone.
+    // Whether the message travelled only over links that are still in use.
     let still_linked = starts_here && paths.iter().all(|path| overlay.is_last_step_in_use(path));
     let is_plain_flood =
         still_linked && all_told && repairs == 0 && !all().any(|receipt| receipt.repaired);
-    let flood = |at| expect::copies(&overlay.adjacent, at, relays) as f64;
+    let flood = |at| flood_copies(&overlay.adjacent, at, relays) as f64;
     let is_whole = is_plain_flood && !leads_elsewhere(overlay, &receipts);
     let expected = overlay.place(origin).filter(|_| is_whole).map(flood);
     let least = all_told.then_some(delivered as f64);
@@ -204,7 +210,7 @@ pub(super) fn figures(
             true => times(&timed, if is_plain_flood { &distances } else { &[] }, &hops),
             false => Times { p50: None, p90: None, p99: None, p100: None },
         },
-        hop_latency_us: median(&hops).map(Figure::of),
+        hop_latency_us: nearest_rank(&hops, 0.5).copied().map(Figure::of),
         last_delivery_hop: Figure::of(timed.last_delivery_hop().into()).floor(farthest),
         deepest_path: Figure::of(deepest.into()),
         copies: Figure::of(copies as f64).floor(least).theory(expected),
@@ -214,15 +220,15 @@ pub(super) fn figures(
             .relative_message_redundancy(with_text)
             .filter(|_| all_told)
             .map(|value| Figure::of(value).floor(Some(0.0))),
-        bytes: Figure::of(all().map(|receipt| receipt.bytes_sent as f64).sum())
-            .floor(least.map(|least| least * copy_bytes_min as f64)),
+        bytes: Figure::of(bytes as f64).floor(least.map(|least| least * copy_bytes_min as f64)),
         links: component_links(overlay, origin),
         coverage_over_time: curve(&spread),
     }
 }
 
-/// All deliveries, those without a known time last; and those with one, among all nodes that may have got the message:
-/// whatever the unknown ones did, a share of all nodes had it by the time that this says.
+/// Returns all deliveries, with untimed ones last, and separately the timed deliveries among all
+/// nodes including unknown ones. The latter gives times to coverage that hold whatever the unknown
+/// nodes received.
 fn spreads(nodes: &[TraceNode], coverage: Coverage) -> (Spread, Spread) {
     let arrivals = nodes.iter().filter_map(TraceNode::arrival).filter(|(_, hops)| *hops > 0);
     let span = |us: f64| Duration::from_nanos((us * 1e3).round() as u64);
@@ -240,23 +246,23 @@ fn spreads(nodes: &[TraceNode], coverage: Coverage) -> (Spread, Spread) {
     (Spread::new(1, coverage.nodes, all), Spread::new(1, most, timed))
 }
 
-/// Who got a message that started at this node.
+/// Counts the nodes that received a message from `origin`.
 fn coverage(nodes: &[TraceNode], origin: NodeId, overlay: &Overlay) -> Coverage {
     let count = |is: fn(&&TraceNode) -> bool| nodes.iter().filter(is).count() as u64;
     let unknown = count(|node| node.has == Has::Unknown);
     let without = count(|node| node.has == Has::No && node.state.lives());
     let is_known = |node| overlay.place(node).is_some();
     let all_known = overlay.links.iter().all(|link| is_known(link.u) && is_known(link.v));
-    // The origin had it, whether this machine has a record of it or not.
+    // The origin had the message even if it is not in the local record.
     let elsewhere = nodes.iter().all(|node| node.node != origin);
     let have = count(|node| node.has == Has::Yes) + u64::from(elsewhere);
     let nodes = have + without;
-    let value = (unknown == 0 && all_known).then(|| have as f64 / nodes as f64);
+    let value = (unknown == 0 && all_known).then(|| metrics::coverage(have, nodes));
     Coverage { have, nodes, unknown, all_known, value }
 }
 
-/// Whether all nodes that may have sent copies told how many.
-fn have_all_told(
+/// Whether every node that may have sent copies reported how many.
+fn have_all_reported(
     nodes: &[TraceNode],
     receipts: &BTreeMap<NodeId, &Receipt>,
     paths: &[&Path],
@@ -267,20 +273,20 @@ fn have_all_told(
     if may_have.filter_map(|node| node.lacks).any(untold) {
         return false;
     }
-    // A node that was started again tells only of what it sent since.
+    // A restarted node reports only what it sent since the restart.
     let is_gone = |away: &Away| away.state != NodeState::Paused && away.span.from_us > 0.0;
     if nodes.iter().any(|node| node.state.lives() && node.away.iter().any(is_gone)) {
         return false;
     }
-    // A node that ended counts only if it passed the message on: then it stands on a path of somebody who
-    // got that copy, though maybe not in the part that a long path keeps.
+    // An exited node matters only if it relayed the message. It is then on some receiver's path,
+    // possibly in the truncated part.
     let ended = nodes.iter().any(|node| !node.state.lives());
     let told = |node: &Option<NodeId>| node.map_or(!ended, |node| receipts.contains_key(&node));
     paths.iter().flat_map(|path| path.iter()).all(told)
 }
 
-/// Whether a node that has the message has a link that is cut, or that leads to a node without it, such as one that died
-/// just before: what it sent there, before it found out, is more than any theory says.
+/// Whether a holder has a link that is cut or leads to a node without the message. Copies sent
+/// there before the failure was detected exceed the theoretical cost.
 fn leads_elsewhere(overlay: &Overlay, receipts: &BTreeMap<NodeId, &Receipt>) -> bool {
     overlay.links.iter().any(|link| {
         let ends = [link.u, link.v].map(|end| receipts.contains_key(&end));
@@ -289,8 +295,8 @@ fn leads_elsewhere(overlay: &Overlay, receipts: &BTreeMap<NodeId, &Receipt>) -> 
 }
 
 impl Trace {
-    /// The time of each hop along deliveries, as far as known, in microseconds and in ascending order. Copies that were
-    /// repaired are left out: they waited for a timer.
+    /// The known hop latencies of first copies, in microseconds and ascending order. Repaired
+    /// copies are excluded because they waited for a timer.
     #[must_use]
     pub fn hop_times_us(&self) -> Vec<f64> {
         let receipts =
@@ -299,11 +305,11 @@ impl Trace {
     }
 }
 
-/// The time of each hop along deliveries, as far as known, in ascending order.
+/// The known hop latencies of first copies, in ascending order.
 fn hop_latencies_us(receipts: &BTreeMap<NodeId, &Receipt>) -> Vec<f64> {
     let hop = |receipt: &&Receipt| {
         let from = receipts.get(&receipt.from?)?;
-        // Else the sender tells of a later copy of its own, or of a later life.
+        // Otherwise the sender reports a later copy, such as one received after a restart.
         (from.hops < receipt.hops).then(|| (receipt.after_us - from.after_us).max(0.0))
     };
     let mut hops: Vec<f64> = receipts.values().filter_map(hop).collect();
@@ -311,43 +317,38 @@ fn hop_latencies_us(receipts: &BTreeMap<NodeId, &Receipt>) -> Vec<f64> {
     hops
 }
 
-fn median(sorted: &[f64]) -> Option<f64> {
-    sorted.get(sorted.len().checked_sub(1)? / 2).copied()
-}
-
-/// `distances` are those of the nodes that have the message, in ascending order; none where time and
-/// distance have nothing to do with each other. `hops` are the times of single hops.
+/// `distances` are the sorted distances of the nodes reached, or empty if time does not depend on
+/// distance. `hops` are the sorted hop latencies.
 fn times(spread: &Spread, distances: &[u32], hops: &[f64]) -> Times {
     let to = |share: f64| {
         let value = micros(spread.time_to(share)?);
-        let rank = ((spread.nodes as f64 * share).ceil() as usize).max(1) - 1;
-        let distance = distances.get(rank).copied().map(f64::from);
+        let index = (rank(spread.nodes, share) as usize).saturating_sub(1);
+        let distance = distances.get(index).copied().map(f64::from);
         let with = |hop: Option<f64>| distance.zip(hop).map(|(distance, hop)| distance * hop);
-        // Each hop counts, or the shortest may be another. Rounding must not lift a sum over its like.
+        // The minimum is only valid if every hop is known. `min` guards against rounding.
         let shortest = hops.first().filter(|_| hops.len() + 1 == distances.len()).copied();
         let floor = with(shortest).map(|floor| floor.min(value));
-        Some(Figure { estimate: with(median(hops)), ..Figure::of(value).floor(floor) })
+        Some(Figure {
+            estimate: with(nearest_rank(hops, 0.5).copied()),
+            ..Figure::of(value).floor(floor)
+        })
     };
     Times { p50: to(0.5), p90: to(0.9), p99: to(0.99), p100: to(1.0) }
 }
 
-/// The links in use that the origin can be reached over.
+/// The number of links in use in the origin's connected component.
 fn component_links(overlay: &Overlay, origin: NodeId) -> u64 {
     let distances = overlay.distances(&[origin]);
     let reached = overlay.adjacent.iter().zip(&distances).filter(|(_, at)| at.is_some());
     reached.map(|(links, _)| links.len() as u64).sum::<u64>() / 2
 }
 
-fn micros(span: Duration) -> f64 {
-    span.as_nanos() as f64 / 1e3
-}
-
 fn curve(spread: &Spread) -> Vec<Point> {
     let point = |(after, coverage)| Point { after_us: micros(after), coverage };
-    spread.coverage_over_time(POINTS).into_iter().map(point).collect()
+    spread.coverage_over_time(CURVE_POINTS_MAX).into_iter().map(point).collect()
 }
 
-/// A number without a fraction is written without one.
+/// Serializes whole numbers as integers.
 fn plain<S: Serializer>(value: &f64, to: S) -> Result<S::Ok, S::Error> {
     if value.fract() == 0.0 && value.abs() < 1e15 {
         to.serialize_i64(*value as i64)
@@ -367,7 +368,7 @@ fn plain_if_any<S: Serializer>(value: &Option<f64>, to: S) -> Result<S::Ok, S::E
 mod tests {
     use gossip_protocol::{Holding, Wall};
 
-    use super::super::testing_answers::{SENT, held, keep, ring, said, state};
+    use super::super::testing::{SENT, held, keep, ring, said, state};
     use super::super::{Faults, Past, Period, Said, Trace};
     use super::*;
 

@@ -1,86 +1,92 @@
-//! One node in a trace: whether it got the message, how, and why it does not tell.
+//! One node in a trace: whether and how it received the message, or why not.
 
 use gossip_protocol::{Holding, MessageInfo, NodeId, Path, Wall};
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use super::{Away, NodeState, Said};
+use super::faults::Away;
+use super::observation::{NodeState, Said};
+use crate::analysis::metrics::micros;
 
-/// One node, and the fate of the message there.
+/// What is known about the message at one node.
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct TraceNode {
-    /// Its number.
+    /// The node number.
     pub node: NodeId,
-    /// How it is seen from outside, now.
+    /// The node's current state.
     pub state: NodeState,
-    /// When it was paused or gone since the message was sent, as far as commands did it.
+    /// The periods since the message was sent during which a command had paused, killed or removed
+    /// the node.
     pub away: Vec<Away>,
-    /// The fewest links in use between the origin and here; `None` where there is no way.
+    /// The distance from the origin in hops, over links in use; `None` if unreachable.
     pub distance: Option<u32>,
-    /// Whether it got the message.
+    /// Whether the node received the message.
     pub has: Has,
-    /// How it got the message, by its own word.
+    /// The node's own report of how it received the message.
     pub receipt: Option<Receipt>,
-    /// The same by the word of others, for a node that does not tell; or that tells of a later copy, as it was started
-    /// again since.
+    /// The delivery as inferred from other nodes' paths. Present if the node reports none, or
+    /// reports a later copy after a restart.
     pub passed_on: Option<PassedOn>,
-    /// Why it does not tell that it has it, as far as known; `None` where it does.
+    /// Why the node does not report holding the message; `None` if it does.
     #[serde(rename = "why")]
     pub lacks: Option<Lacks>,
 }
 
-/// Whether a node got a message.
+/// Whether a node received a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Has {
-    /// It did not: it says so, or was paused or gone from before the sending until now.
+    /// The node reports not having it, or has been unavailable since before it was sent.
     No,
-    /// It cannot be asked, or has forgotten.
+    /// The node cannot be queried or has evicted the message.
     Unknown,
-    /// It did: it says so, or others got the message from it.
+    /// The node reports having it, or relayed it to another node.
     Yes,
 }
 
-/// Others' account of a node that passed the message on.
+/// A delivery inferred from the paths recorded by other nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct PassedOn {
-    /// When it had the message at the latest, in microseconds after the sending: another node had it from
-    /// there by then. `None` where that was no first copy: nobody notes when others come.
+    /// An upper bound on the arrival time, in microseconds after sending: when another node
+    /// received its first copy from this one. `None` if it relayed only duplicates, which are not
+    /// timed.
     pub by_us: Option<f64>,
-    /// The node that it got the first copy from; `None` at the origin, and where a long path was cut.
+    /// The sender of the first copy; `None` at the origin or if the path was truncated.
     pub from: Option<NodeId>,
-    /// The links that this copy crossed.
+    /// The number of links that the copy crossed.
     pub hops: u32,
 }
 
-/// How a node got the message.
+/// A node's report of how it received and relayed the message.
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct Receipt {
-    /// How long after the sending, in microseconds, by the wall clocks of both ends; 0 if they
-    /// disagree, and at the origin.
+    /// The arrival time in microseconds after sending, by the wall clocks of the origin and this
+    /// node. 0 at the origin, or if clock skew would make it negative.
     pub after_us: f64,
     /// The node that sent the first copy; `None` at the origin.
     pub from: Option<NodeId>,
-    /// The links that copy crossed.
+    /// The number of links that the first copy crossed.
     pub hops: u32,
-    /// The nodes it passed, from the origin to this one; `None` where a long path was cut.
+    /// The path of the first copy from the origin to this node, with `None` for each node omitted
+    /// from a truncated path.
     pub path: Path,
-    /// How many copies' paths the node kept.
+    /// The number of paths that the node stored.
     #[serde(rename = "path_count")]
     pub paths: u32,
-    /// The hops of the longest of these.
+    /// The hop count of the longest stored path.
     pub hops_max: u32,
-    /// Flood copies it sent.
+    /// The number of copies sent, excluding repairs.
     pub copies_sent: u32,
-    /// Those of them that held the text. The others went to neighbours that had sent it here.
+    /// The number of those copies that carried the payload. The rest went to neighbours that had
+    /// already sent it to this node.
     pub texts_sent: u32,
-    /// Copies it sent because they were asked for.
+    /// The number of copies sent by repair.
     pub repairs_sent: u32,
-    /// Copies that it received, the first included.
+    /// The number of copies received, including the first.
     pub copies_received: u32,
-    /// The bytes of all copies it sent, as frames.
+    /// The total size of the copies sent in bytes, as frames.
     pub bytes_sent: u64,
-    /// Whether the first copy, or one it descends from, was sent by repair.
+    /// Whether any hop of the first copy was a repair.
     pub repaired: bool,
 }
 
@@ -88,45 +94,44 @@ pub struct Receipt {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Lacks {
-    /// It knows of it and holds it no more, or never took it: a limit stood in the way.
+    /// A storage limit made the node evict or reject the message.
     Evicted,
-    /// No link in use leads to anybody who has it, and one would if faults, such as a partition, let
-    /// everything through.
+    /// A fault, such as a partition, separates the node from all nodes that have the message.
     CutOff,
-    /// No link leads to anybody who has it.
+    /// There is no path to a node that has the message.
     Unlinked,
-    /// Links in use lead to somebody who has it. It will get it, unless every way leads through
-    /// a node that is paused or silent: then once that one answers again.
+    /// The message has not arrived yet. If every path crosses a paused or silent node, it arrives
+    /// once that node responds again.
     NotYet,
-    /// The same where repair is off: nobody sends it again what was lost, or passed over.
+    /// No copy arrived and repair is off, so the message will not be resent.
     Missed,
-    /// It had it, was started again since, and does not have it back.
+    /// The node had the message, restarted, and has not received it again.
     Restarted,
-    /// Its process is stopped, so it cannot be asked.
+    /// The process is suspended and cannot be queried.
     Paused,
-    /// Its process is there, and it did not answer.
+    /// The process exists but did not respond.
     Silent,
-    /// Its process is gone.
+    /// The process has exited.
     Down,
-    /// It was told to leave.
+    /// The node was removed from the network.
     Removed,
 }
 
 impl Lacks {
-    /// Whether the node may have the message all the same.
-    fn is_untold(self) -> bool {
+    /// Whether the node may have received the message anyway.
+    fn is_inconclusive(self) -> bool {
         !matches!(self, Self::CutOff | Self::Unlinked | Self::NotYet | Self::Missed)
     }
 
-    /// In a few words.
+    /// A short description for display.
     pub fn words(self) -> &'static str {
         match self {
-            Self::Evicted => "evicted: had it, or was not allowed to take it, by one of its limits",
+            Self::Evicted => "evicted or rejected because of a storage limit",
             Self::CutOff => "cut off by a fault",
-            Self::Unlinked => "no link leads to a node that has it",
+            Self::Unlinked => "no path to a node that has it",
             Self::NotYet => "not yet",
-            Self::Missed => "no copy came, and repair is off: it may never get one",
-            Self::Restarted => "started again since, and without it",
+            Self::Missed => "no copy arrived, and repair is off",
+            Self::Restarted => "restarted and lost it",
             Self::Paused => "paused, so it cannot be asked",
             Self::Silent => "did not answer",
             Self::Down => "down",
@@ -136,27 +141,29 @@ impl Lacks {
 }
 
 impl TraceNode {
-    /// Decides whether it got the message, by what others say of it, and whether it says that it never met it.
-    pub(super) fn settle(&mut self, passed_on: Option<PassedOn>, never_met: bool) {
+    /// Determines `has` from other nodes' paths and from whether this node reports never having
+    /// seen the message.
+    pub(super) fn settle(&mut self, passed_on: Option<PassedOn>, never_seen: bool) {
         self.has = match self.lacks {
             None => Has::Yes,
             Some(lacks) if passed_on.is_some() => {
-                // Only a new start makes a node that can be asked forget that it ever met a message.
-                self.lacks = Some(if lacks.is_untold() { lacks } else { Lacks::Restarted });
+                // A responding node only forgets having seen a message by restarting.
+                self.lacks = Some(if lacks.is_inconclusive() { lacks } else { Lacks::Restarted });
                 Has::Yes
             }
-            Some(lacks) if never_met || !lacks.is_untold() => Has::No,
+            Some(lacks) if never_seen || !lacks.is_inconclusive() => Has::No,
             Some(_) if self.away.iter().any(|away| away.span.is_all_along()) => Has::No,
             Some(_) => Has::Unknown,
         };
-        let told_us = self.receipt.as_ref().map(|receipt| receipt.after_us);
+        let reported_us = self.receipt.as_ref().map(|receipt| receipt.after_us);
         self.passed_on = passed_on.filter(|passed| {
-            told_us.is_none_or(|told_us| passed.by_us.is_some_and(|by_us| by_us < told_us))
+            reported_us
+                .is_none_or(|reported_us| passed.by_us.is_some_and(|by_us| by_us < reported_us))
         });
     }
 
-    /// When it first got the message, in microseconds after the sending, and over how many links. By the word of others
-    /// it is the latest possible time, or none.
+    /// The first arrival: its time in microseconds after sending, and its hop count. An inferred
+    /// time is an upper bound, or `None`.
     pub fn arrival(&self) -> Option<(Option<f64>, u32)> {
         let told = || self.receipt.as_ref().map(|told| (Some(told.after_us), told.hops));
         self.passed_on.map(|passed| (passed.by_us, passed.hops)).or_else(told)
@@ -172,11 +179,11 @@ impl Receipt {
     pub(super) fn of(info: &MessageInfo, sent_at: Wall) -> Self {
         let first = info.paths.first();
         let path = first.map(|first| first.path.clone()).unwrap_or_default();
-        // The node itself ends the path; before it stands the sender of the copy.
+        // The path ends with this node, preceded by the sender.
         let from = path.len().checked_sub(2).and_then(|at| path[at]);
         let hops_max = info.paths.iter().map(|path| path.hops).max().unwrap_or(0);
         Self {
-            after_us: info.received_at.since(sent_at).as_nanos() as f64 / 1e3,
+            after_us: micros(info.received_at.since(sent_at)),
             from,
             hops: info.hops,
             path,
@@ -192,7 +199,8 @@ impl Receipt {
     }
 }
 
-/// Why a node does not have what others have: whether a way leads to one of them, and whether one would but for faults.
+/// Classifies a missing message, given whether a holder is reachable now and whether one would be
+/// without faults.
 pub(super) fn lacks(said: &Said, (linked, linked_but_for_faults): (bool, bool)) -> Lacks {
     match (said.state, &said.holding) {
         (NodeState::Removed, _) => Lacks::Removed,

@@ -1,55 +1,32 @@
-//! The links between nodes as they are now, from what both ends say.
+//! The current overlay graph, assembled from the neighbour lists of its nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use gossip_protocol::{FaultRule, NodeId, NodeRanges, Path, PeerState};
+use gossip_protocol::{NodeId, Path, PeerState};
 use petgraph::unionfind::UnionFind;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use super::{Past, Said};
+use super::faults::Faults;
+use super::observation::{NodeState, Said};
 use crate::topology::measure::hops;
 
-/// How a node is seen from outside.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, JsonSchema)]
-#[serde(rename_all = "lowercase")]
-pub enum NodeState {
-    /// It answers.
-    Up,
-    /// Its process is there and does not answer.
-    Silent,
-    /// Its process is stopped where it is.
-    Paused,
-    /// Its process is gone.
-    Down,
-    /// It was told to leave.
-    Removed,
-}
-
-impl NodeState {
-    /// Whether it belongs to the network still, though it may not answer.
-    pub fn lives(self) -> bool {
-        matches!(self, Self::Up | Self::Silent | Self::Paused)
-    }
-}
-
-/// How a link is seen.
+/// The state of a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum LinkState {
     /// In use.
     Alive,
-    /// In use, and one end waits for the other to answer.
+    /// In use, but one end is waiting for a reply from the other.
     Suspected,
-    /// One end is down, or is taken for dead by the other.
+    /// One end is down or has been declared dead by the other.
     Lost,
-    /// A partition in force lies between its ends, faults lose all that crosses it, or its ends found
-    /// that it carries nothing.
+    /// Blocked by a partition or by total loss, or found by its ends to carry no traffic.
     Cut,
 }
 
 impl LinkState {
-    /// Whether messages pass.
+    /// Whether the link carries messages.
     pub(super) fn is_in_use(self) -> bool {
         matches!(self, Self::Alive | Self::Suspected)
     }
@@ -62,31 +39,31 @@ pub struct Link {
     pub u: NodeId,
     /// The end with the higher number.
     pub v: NodeId,
-    /// How it is seen.
+    /// The state of the link.
     pub state: LinkState,
-    /// Whether the network's record has it. Nodes make other links themselves.
+    /// Whether the link is part of the configured topology rather than created by the nodes.
     #[serde(skip)]
     pub planned: bool,
-    /// Whether both ends live and one of them at least takes it for one in use. A fault may cut it all
-    /// the same, and then it is not.
+    /// Whether both ends are alive and at least one considers the link in use. A fault may still
+    /// block it.
     #[serde(skip)]
     pub used: bool,
-    /// Whether it is in use, and one end suspects the other, or takes it for dead.
+    /// Whether the link is in use and one end suspects the other or has declared it dead.
     #[serde(skip)]
     pub suspected: bool,
-    /// Whether a fault mistreats what crosses it, in one direction at least.
+    /// Whether a fault rule applies to it in at least one direction.
     #[serde(skip)]
     pub faulty: bool,
 }
 
 impl Link {
-    /// Whether messages pass.
+    /// Whether the link carries messages.
     #[must_use]
     pub fn is_in_use(&self) -> bool {
         self.state.is_in_use()
     }
 
-    /// Whether messages pass, and the nodes made it themselves.
+    /// Whether the link carries messages and was created by the nodes themselves.
     #[must_use]
     pub fn is_made(&self) -> bool {
         self.is_in_use() && !self.planned
@@ -96,18 +73,18 @@ impl Link {
 /// All nodes, and the links between them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Overlay {
-    /// The nodes, by number.
+    /// The nodes, sorted by number.
     pub nodes: Vec<(NodeId, NodeState)>,
-    /// The links that nodes tell of or that were planned, in ascending order. An end may be a
-    /// node that is not among `nodes`: one that was started by hand on another machine.
+    /// All reported or planned links, in ascending order. An end may be missing from `nodes` if it
+    /// was started manually on another host.
     pub links: Vec<Link>,
-    /// For each node, where its neighbours over links in use stand in `nodes`.
+    /// The adjacency lists of the links in use, as indices into `nodes`.
     pub(super) adjacent: Vec<Vec<usize>>,
 }
 
 impl Overlay {
-    /// What the nodes, sorted by number, say of their links, and the links that were planned. A
-    /// link that only one end tells of counts: the other end may have had no answer to give.
+    /// Combines the planned links with those the nodes report. `said` must be sorted by node
+    /// number. A link reported by only one end counts, since the other may not have replied.
     #[must_use]
     pub fn of(said: &[Said], planned: &[(u32, u32)], faults: &Faults) -> Self {
         let nodes: Vec<_> = said.iter().map(|said| (said.node, said.state)).collect();
@@ -142,7 +119,7 @@ impl Overlay {
         let state = match () {
             () if !both_live => LinkState::Lost,
             () if faults.cut(u.0, v.0) => LinkState::Cut,
-            // One end may have noticed before the other that all is well again.
+            // One end may notice a recovery before the other.
             () if any(&[Alive]) && !any(&[Suspected]) => LinkState::Alive,
             // Planned links carry messages before they are confirmed.
             () if used => LinkState::Suspected,
@@ -150,7 +127,7 @@ impl Overlay {
             () => LinkState::Lost,
         };
         let suspected = used && any(&[Suspected, Dead, Cut]);
-        let faulty = faults.mistreat(u.0, v.0);
+        let faulty = faults.affect(u.0, v.0);
         self.links.push(Link { u, v, state, planned, used, suspected, faulty });
         if let (true, (Some(u), Some(v))) = (state.is_in_use(), places) {
             self.adjacent[u].push(v);
@@ -158,24 +135,23 @@ impl Overlay {
         }
     }
 
-    /// The links worth showing: those that were planned, and those that nodes use or would use.
+    /// The links to display: those that are planned or that the nodes consider in use.
     pub fn shown(&self) -> impl Iterator<Item = &Link> {
         self.links.iter().filter(|link| link.planned || link.used)
     }
 
-    /// Where a node stands in `nodes`.
+    /// Returns the index of a node in `nodes`.
     pub fn place(&self, node: NodeId) -> Option<usize> {
         self.nodes.binary_search_by_key(&node, |(node, _)| *node).ok()
     }
 
-    /// The fewest links in use from one of these nodes to each node, in the order of `nodes`;
-    /// `None` where there is no way.
+    /// The distance in hops from the nearest node in `from` to each of `nodes`, over links in use.
+    /// `None` for unreachable nodes.
     pub fn distances(&self, from: &[NodeId]) -> Vec<Option<u32>> {
         hops(&self.adjacent, from.iter().filter_map(|node| self.place(*node)))
     }
 
-    /// Whether a way leads from one of these nodes to each node, in the order of `nodes`, or would if nothing were
-    /// cut.
+    /// Whether each of `nodes` would be reachable from `from` if no link were cut.
     pub(super) fn linked_but_for_cuts(&self, from: &[NodeId]) -> Vec<bool> {
         let mut adjacent = self.adjacent.clone();
         for link in self.links.iter().filter(|link| link.state == LinkState::Cut) {
@@ -188,7 +164,7 @@ impl Overlay {
         hops.iter().map(Option::is_some).collect()
     }
 
-    /// Whether the last hop of a path crossed a link that is in use, as far as the path tells.
+    /// Whether the last hop of a path is a link in use. True if the path does not record that hop.
     pub(super) fn is_last_step_in_use(&self, path: &Path) -> bool {
         let [.., Some(from), Some(to)] = path.as_slice() else { return true };
         let (Some(from), Some(to)) = (self.place(*from), self.place(*to)) else { return false };
@@ -200,7 +176,7 @@ impl Overlay {
         self.adjacent[few].contains(&other)
     }
 
-    /// How many components the nodes that answer are in, over links in use.
+    /// The number of connected components among responding nodes, over links in use.
     pub fn components(&self) -> usize {
         let is_up = |at: &usize| self.nodes[*at].1 == NodeState::Up;
         let mut joined = UnionFind::<usize>::new(self.nodes.len());
@@ -215,58 +191,11 @@ impl Overlay {
     }
 }
 
-/// The faults in force.
-#[derive(Clone, Debug, Default)]
-pub struct Faults {
-    /// The partitions, each a list of groups.
-    pub partitions: Vec<Vec<NodeRanges>>,
-    /// What else is done to what nodes send.
-    pub rules: Vec<FaultRule>,
-    /// What was the matter when.
-    pub past: Past,
-}
-
-impl Faults {
-    /// Whether nothing passes between two nodes, either way.
-    pub fn cut(&self, a: u32, b: u32) -> bool {
-        let between = |groups: &Vec<NodeRanges>| {
-            // A node in no group is cut off from nobody.
-            matches!((group(groups, a), group(groups, b)), (Some(a), Some(b)) if a != b)
-        };
-        // Rules can do the same as a partition.
-        let lost = |from, to| {
-            let lost = |rule: &FaultRule| rule.effect.loss >= 1.0 && applies(rule, from, to);
-            self.rules.iter().any(lost)
-        };
-        self.partitions.iter().any(between) || (lost(a, b) && lost(b, a))
-    }
-
-    /// Whether a rule is about what one of two nodes sends to the other.
-    fn mistreat(&self, a: u32, b: u32) -> bool {
-        self.rules.iter().any(|rule| applies(rule, a, b) || applies(rule, b, a))
-    }
-
-    /// The group of a node in the partition that was made last.
-    pub fn group(&self, node: u32) -> Option<usize> {
-        self.partitions.last().and_then(|groups| group(groups, node))
-    }
-}
-
-fn group(groups: &[NodeRanges], node: u32) -> Option<usize> {
-    let holds = |(first, last): &(u32, u32)| (*first..=*last).contains(&node);
-    groups.iter().position(|ranges| ranges.iter().any(holds))
-}
-
-/// Whether a rule is about what one node sends to another.
-fn applies(rule: &FaultRule, from: u32, to: u32) -> bool {
-    rule.concerns_sender(NodeId(from)) && rule.concerns_receiver(NodeId(to))
-}
-
 #[cfg(test)]
 mod tests {
-    use gossip_protocol::Effect;
+    use gossip_protocol::{Effect, FaultRule, NodeRanges};
 
-    use super::super::testing_answers::{ring, said, state};
+    use super::super::testing::{ring, said, state};
     use super::*;
 
     #[test]

@@ -1,4 +1,4 @@
-//! Made-up answers of nodes, for the tests of what is said, drawn and written of a spread.
+//! Fixture replies for testing code that builds or renders traces.
 
 #![allow(clippy::unwrap_used, reason = "test fixtures")]
 
@@ -10,7 +10,7 @@ use super::{Faults, NodeState, Said, Trace};
 
 /// When the message was sent.
 pub const SENT: u64 = 1_785_499_402_000_000_000;
-/// Half a microsecond more than a hop's hundred.
+/// The latency of one hop, in nanoseconds.
 const HOP: u64 = 100_000;
 
 /// A node that is up, with links to these.

@@ -1,4 +1,4 @@
-//! The infection tree: who infected whom.
+//! The infection tree: which node delivered the first copy to which.
 
 use std::collections::BTreeMap;
 
@@ -9,20 +9,20 @@ use super::{PassedOn, Receipt, TraceNode};
 /// One node in the tree.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Branch {
-    /// Its number.
+    /// The node number.
     pub node: NodeId,
-    /// The hops from the origin to here.
+    /// The hop count from the origin.
     pub hops: u32,
-    /// When it got the message, in microseconds after the sending; `None` where it does not tell,
-    /// and is known only because it stands on others' paths.
+    /// The arrival time in microseconds after sending; `None` if the node is known only from other
+    /// nodes' paths.
     pub after_us: Option<f64>,
-    /// Whether it, or one before it, got the message by repair.
+    /// Whether this node or an ancestor received the message by repair.
     pub repaired: bool,
-    /// Where those stand that it infected: in the order in which they got the message.
+    /// The indices of its children in [`Tree::branches`], in order of arrival.
     pub children: Vec<usize>,
 }
 
-/// All of them; each is somebody's child but the first.
+/// The tree formed by the first copy that each node received.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Tree {
     /// The origin first; parents before their children.
@@ -31,30 +31,30 @@ pub struct Tree {
 
 impl Branch {
     /// A node that is known from the paths of others.
-    fn of_another(node: NodeId, hops: u32) -> Self {
+    fn inferred(node: NodeId, hops: u32) -> Self {
         Self { node, hops, after_us: None, repaired: false, children: Vec::new() }
     }
 }
 
 impl Tree {
-    /// The tree along which first copies came.
+    /// Builds the tree from the paths of first copies.
     ///
-    /// Nodes tell of the copy that they have now. One that ended, or was started again and got
-    /// the message back, no longer stands where its children's paths say: it is put there as
-    /// one that does not tell. A node that got it later than another cannot be the parent of that one.
+    /// Nodes report the copy they currently hold. A node that exited, or restarted and received the
+    /// message again, is therefore missing where its children's paths place it, and is inserted
+    /// there as an inferred node. A parent never has a later arrival than its child.
     pub(super) fn of(origin: NodeId, nodes: &[TraceNode]) -> Self {
         let mut receipts: Vec<(NodeId, &Receipt)> =
             nodes.iter().filter_map(|node| Some((node.node, node.receipt.as_ref()?))).collect();
         receipts
             .sort_by(|(_, a), (_, b)| a.after_us.total_cmp(&b.after_us).then(a.hops.cmp(&b.hops)));
-        let mut growing = Growing::from(origin);
+        let mut builder = TreeBuilder::from(origin);
         for (node, receipt) in receipts {
-            growing.add(node, receipt);
+            builder.add(node, receipt);
         }
-        Self { branches: growing.branches }
+        Self { branches: builder.branches }
     }
 
-    /// The nodes that others got the message from, and that do not tell of it.
+    /// The nodes that delivered first copies but do not report the message.
     pub(super) fn passed_on(&self) -> BTreeMap<NodeId, PassedOn> {
         let mut from = vec![None; self.branches.len()];
         let mut by_us: Vec<f64> =
@@ -64,7 +64,7 @@ impl Tree {
         // Parents come before their children.
         for (at, branch) in self.branches.iter().enumerate().rev() {
             for child in &branch.children {
-                // Below a path that was cut, the parent may be another.
+                // After a truncated path, the real parent may be another node.
                 if self.branches[*child].hops == branch.hops + 1 {
                     from[*child] = Some(branch.node);
                 }
@@ -84,8 +84,8 @@ impl Tree {
     }
 }
 
-/// The nodes that copies passed on their way to nodes that kept their paths: each had the message, whether or not
-/// another got its first copy there. Of several ways to one, the shortest counts.
+/// The intermediate nodes of all stored paths. Each had the message, even if it delivered no first
+/// copy. The shortest path to each is used.
 pub(super) fn on_the_way<'a>(
     paths: impl Iterator<Item = &'a PathInfo>,
 ) -> BTreeMap<NodeId, PassedOn> {
@@ -94,7 +94,7 @@ pub(super) fn on_the_way<'a>(
         let whole = path.iter().take_while(|node| node.is_some()).count();
         for (at, node) in path.iter().enumerate().take(path.len().saturating_sub(1)) {
             let Some(node) = node else { continue };
-            // Behind the place where a long path was cut, only the way from its end is known.
+            // After the truncation, only the distance from the end is known.
             let to_end = u32::try_from(path.len() - 1 - at).unwrap_or(u32::MAX);
             let hops = match u32::try_from(at) {
                 Ok(at_hops) if at < whole => at_hops,
@@ -111,60 +111,59 @@ pub(super) fn on_the_way<'a>(
     on_the_way
 }
 
-/// A tree, and where to find the nodes that are in it already.
-struct Growing {
+/// A tree under construction, indexed by node.
+struct TreeBuilder {
     branches: Vec<Branch>,
-    /// The nodes that tell of the message themselves.
-    told: BTreeMap<NodeId, usize>,
-    /// Those known from paths, by their hops, too: a node may stand on several.
+    /// The nodes that report the message themselves.
+    reported: BTreeMap<NodeId, usize>,
+    /// Inferred nodes, also keyed by hop count because a node may be on several paths.
     named: BTreeMap<(NodeId, u32), usize>,
 }
 
-impl Growing {
+impl TreeBuilder {
     fn from(origin: NodeId) -> Self {
-        let root = Branch::of_another(origin, 0);
+        let root = Branch::inferred(origin, 0);
         let named = BTreeMap::from([((origin, 0), 0)]);
-        Self { branches: vec![root], told: BTreeMap::new(), named }
+        Self { branches: vec![root], reported: BTreeMap::new(), named }
     }
 
-    /// Hangs a branch below another; gives its place.
-    fn hang(&mut self, branch: Branch, parent: usize) -> usize {
+    /// Adds a child to `parent` and returns its index.
+    fn attach(&mut self, branch: Branch, parent: usize) -> usize {
         let at = self.branches.len();
         self.branches.push(branch);
         self.branches[parent].children.push(at);
         at
     }
 
-    /// Adds a node, and those before it on its path of whom nothing is known yet. Nodes come in
-    /// the order in which they got the message.
+    /// Adds a node and any missing ancestors. Must be called in order of arrival.
     fn add(&mut self, node: NodeId, receipt: &Receipt) {
         if receipt.hops == 0 {
             self.branches[0].after_us = Some(receipt.after_us);
-            self.told.insert(node, 0);
+            self.reported.insert(node, 0);
             return;
         }
         let before = receipt.path.split_last().map_or(&[][..], |(_, before)| before);
         let parent = self.parent(before, receipt.hops);
         let (after_us, repaired) = (Some(receipt.after_us), receipt.repaired);
-        let branch = Branch { after_us, repaired, ..Branch::of_another(node, receipt.hops) };
-        let at = self.hang(branch, parent);
-        self.told.insert(node, at);
+        let branch = Branch { after_us, repaired, ..Branch::inferred(node, receipt.hops) };
+        let at = self.attach(branch, parent);
+        self.reported.insert(node, at);
     }
 
-    /// The node before another one on its path, added if need be. Ends at the origin; where a path
-    /// was cut, the rest hangs there, too.
+    /// Finds or adds the last node of `before`. The remainder of a truncated path is attached to
+    /// the origin.
     fn parent(&mut self, before: &[Option<NodeId>], hops: u32) -> usize {
         let Some((Some(node), rest)) = before.split_last() else { return 0 };
         let own_hops = hops.saturating_sub(1);
-        let told = self.told.get(node).filter(|at| self.branches[**at].hops < hops);
-        if let Some(at) = told.or_else(|| self.named.get(&(*node, own_hops))) {
+        let reported = self.reported.get(node).filter(|at| self.branches[**at].hops < hops);
+        if let Some(at) = reported.or_else(|| self.named.get(&(*node, own_hops))) {
             return *at;
         }
         if own_hops == 0 {
             return 0;
         }
         let parent = self.parent(rest, own_hops);
-        let at = self.hang(Branch::of_another(*node, own_hops), parent);
+        let at = self.attach(Branch::inferred(*node, own_hops), parent);
         self.named.insert((*node, own_hops), at);
         at
     }
@@ -172,7 +171,7 @@ impl Growing {
 
 #[cfg(test)]
 mod tests {
-    use super::super::testing_answers::{held, ring, said, state};
+    use super::super::testing::{held, ring, said, state};
     use super::super::{Faults, NodeState, Said, Trace};
     use super::*;
 

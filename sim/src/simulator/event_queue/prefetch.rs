@@ -1,7 +1,7 @@
-//! Has the processor fetch the memory of the nodes whose turn comes next.
+//! Prefetches the memory of the nodes that handle the next events.
 //!
-//! Thousands of nodes fit no cache, and each event would wait for a dozen tables of its node, one after the other.
-//! This changes nothing but the time that a run takes: `docs/bench.md` says by how much.
+//! Thousands of nodes do not fit in cache, and each event would otherwise stall on a dozen tables
+//! in turn. Prefetching affects only the run time.
 
 use std::ops::Range;
 

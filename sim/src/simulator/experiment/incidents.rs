@@ -1,8 +1,7 @@
-//! Incidents in a network while messages spread: nodes die, pause and come back, links get worse, a partition
-//! parts them.
+//! Scheduled incidents: crashes, pauses, churn, degraded links and partitions.
 //!
-//! All of it is planned before the run begins, and so are the origins of messages: a message starts at a node that
-//! is up by then.
+//! Incidents and message origins are planned before the run, so that each message starts at a node
+//! that is up at that time.
 
 use std::time::Duration;
 
@@ -14,43 +13,43 @@ use super::Experiment;
 use crate::simulator::{Action, Life};
 use crate::topology::Bounds;
 
-/// The links of a node that is added: the fewest with which random graphs hold together.
+/// The degree of an added node: the minimum that keeps random graphs connected.
 const LINKS_OF_ADDED: usize = 3;
 
-/// Something that happens to the network.
+/// A change to the network during an experiment.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Incident {
-    /// Nodes die at once, as in a crash.
+    /// Crash nodes.
     Kill(Chosen),
-    /// Dead nodes start again, with empty stores.
+    /// Restart dead nodes with empty stores.
     Start(Chosen),
-    /// So many new nodes start, with the next numbers. Each links up with three that run, drawn at random.
+    /// Add this many nodes, numbered consecutively. Each links to three random running nodes.
     Add(u32),
-    /// Nodes are stopped where they are.
+    /// Suspend nodes.
     Pause(Chosen),
-    /// Paused nodes go on.
+    /// Resume paused nodes.
     Resume(Chosen),
-    /// Nodes are told to leave.
+    /// Make nodes leave gracefully.
     Remove(Chosen),
-    /// The nodes that run are linked anew, at random.
+    /// Replace the links between running nodes with random ones.
     Rewire(Bounds),
-    /// All nodes spread messages in another way from now on.
+    /// Change the broadcast strategy of all nodes.
     SetStrategy(StrategyChoice),
-    /// Nothing passes any more between these nodes and all others. Partitions add up.
+    /// Partition these nodes from all others. Partitions accumulate.
     Partition(Chosen),
-    /// All partitions are over, and the network mistreats no datagram any more.
+    /// Remove all partitions and network faults.
     Heal,
-    /// The network carries datagrams like this from now on.
+    /// Change the network conditions.
     Links {
-        /// How long a datagram takes without faults.
+        /// The one-way latency of a link, before faults.
         latency: Duration,
-        /// The faults that meet every datagram.
+        /// The faults applied to every datagram.
         effect: Effect,
     },
 }
 
 impl Incident {
-    /// The nodes that it happens to, where it does not happen to all.
+    /// The affected nodes, or `None` if the incident does not select nodes.
     #[must_use]
     pub fn chosen(&self) -> Option<&Chosen> {
         match self {
@@ -69,36 +68,35 @@ impl Incident {
     }
 }
 
-/// The nodes that something happens to.
+/// A selection of nodes for an incident.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Chosen {
-    /// So many of those that it can happen to, drawn at random. The node where all messages start, if there is one, is none of
-    /// them.
+    /// This many random eligible nodes, excluding a fixed origin.
     Share(f64),
-    /// These, as far as it can happen to them.
+    /// These nodes, if eligible.
     Nodes(NodeRanges),
 }
 
-/// All that is to happen, in order.
+/// The schedule of an experiment.
 #[derive(Debug)]
 pub struct Plan {
     /// The actions, each with its time.
     pub actions: Vec<(Duration, Action)>,
-    /// The incidents for people: whom each concerns was drawn.
+    /// The incidents with random node choices resolved, for reporting.
     pub incidents: Vec<(Duration, Incident)>,
-    /// Where the messages of the warm-up start.
+    /// The origins of the warm-up messages.
     pub warm_up: Vec<u32>,
-    /// How many messages are sent: none from a node that is down, and named.
+    /// The number of messages that will be sent. None is sent while a fixed origin is down.
     pub messages: u32,
     lives: Vec<Life>,
-    /// Where all messages start, if that was said: nodes that are drawn are others.
+    /// The fixed origin, which random choices exclude.
     sender: Option<u32>,
-    /// Draws the nodes, from the seed of the noise.
+    /// Chooses nodes; derived from the noise seed.
     rng: Xoshiro256PlusPlus,
 }
 
 impl Plan {
-    /// The plan for so many nodes.
+    /// Plans an experiment on a network of `nodes` nodes.
     #[must_use]
     pub fn of(experiment: &Experiment, nodes: u32) -> Self {
         // The simulation begins with that very seed, and must not draw the same numbers.
@@ -206,7 +204,7 @@ impl Plan {
         }
     }
 
-    /// Has something happen to each of the nodes chosen that it can happen to. Gives those.
+    /// Applies an action to each eligible chosen node and returns those nodes.
     fn turn(
         &mut self,
         after: Duration,

@@ -5,45 +5,43 @@ use std::time::Duration;
 use gossip_protocol::{Counters, MessageId};
 
 use super::{Ending, Incident};
-use crate::analysis::metrics::{Delivery, Spread};
+use crate::analysis::metrics::{CURVE_POINTS_MAX, Cost, Delivery, Message, STEPS, Spread};
 use crate::simulator::Simulation;
 use crate::simulator::invariants::Sent;
-
-/// The most points of a message's curve.
-const POINTS_MAX: u32 = 101;
 
 /// The result of an experiment.
 #[derive(Clone, Debug)]
 pub struct Outcome {
-    /// How many nodes there were.
+    /// The number of nodes.
     pub nodes: u32,
-    /// How the messages spread, taken together.
+    /// The deliveries of all measured messages combined.
     pub spread: Spread,
-    /// How each of them did, in the order in which they were sent.
+    /// The metrics of each message, in the order sent.
     pub messages: Vec<Course>,
-    /// How many more messages were to be sent, and were not: the end came before, or no node was up to take them in.
+    /// The number of planned messages that were not sent, because the run ended first or no origin
+    /// was up.
     pub unsent: u32,
-    /// When the last node got the last message; `None` if some node lacks one, or some message was not sent.
+    /// The time of the last delivery; `None` if a message was not sent or a node lacks one.
     pub everywhere_after: Option<Duration>,
-    /// When the last copy came in, if any did.
+    /// The arrival time of the last copy, if any.
     pub last_copy_after: Option<Duration>,
-    /// Whether no copy was under way any more at the end, so that the counters hold all costs.
+    /// Whether no copies were in flight at the end, so that the counters include all costs.
     pub is_quiet: bool,
-    /// The incidents that were planned, with the nodes that were drawn for them.
+    /// The planned incidents, with random node choices resolved.
     pub incidents: Vec<(Duration, Incident)>,
-    /// Why it ended.
+    /// Why the run ended.
     pub ending: Ending,
-    /// How long the warm-up took. All other times count from its end.
+    /// The duration of the warm-up. All other times are relative to its end.
     pub warm_up: Duration,
-    /// How much time of the simulation it took.
+    /// The virtual time that the run took.
     pub elapsed: Duration,
-    /// The sum of all nodes' counters, from the first message that counts.
+    /// The sum of all nodes' counters since the warm-up.
     pub counters: Counters,
-    /// The most copies that any node sent, since it last started.
+    /// The largest number of copies sent by one node since it last started.
     pub load: u64,
 }
 
-/// The counts before the first message that counts.
+/// The counters at the end of the warm-up.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Before {
     at: u64,
@@ -53,11 +51,11 @@ pub(super) struct Before {
 }
 
 impl Before {
-    /// All until now.
+    /// Takes a snapshot of the counters.
     pub(super) fn of(simulation: &Simulation) -> Self {
         let at = simulation.at;
         if at == 0 {
-            // Nodes have greeted each other, no more: that belongs to what a network costs.
+            // Without a warm-up, the handshakes count towards the cost.
             return Self::default();
         }
         Self { at, counters: simulation.counters(), copies: copies(simulation) }
@@ -68,41 +66,42 @@ impl Before {
 fn copies(simulation: &Simulation) -> Vec<u64> {
     let copies = |node| {
         let counters = simulation.node_at_last(node).map(|node| node.counters());
-        counters.map_or(0, |counters| counters.rumors_sent + counters.repairs_sent)
+        counters.map_or(0, |counters| Cost::of(&counters).copies)
     };
     (1..=simulation.nodes()).map(copies).collect()
 }
 
-/// How one message spread.
+/// The metrics of one simulated message: those of [`Message`], plus its coverage curve.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Course {
-    /// Its name.
+    /// The message ID.
     pub id: MessageId,
     /// When it was sent.
     pub sent_after: Duration,
-    /// How many nodes got it, though one may have lost it since by starting again.
+    /// The number of nodes that received it, including any that restarted since.
     pub reached: u64,
-    /// How many should: see [`Spread::nodes`].
+    /// The number of nodes that should have received it: see [`Spread::nodes`].
     pub nodes: u64,
-    /// How long after it was sent each of [`REACHED`] had it; `None` if so many never did.
+    /// The time to each coverage level in [`REACHED`]; `None` for a level that was not reached.
     pub time_to: [Option<Duration>; REACHED.len()],
-    /// The same for each of [`STEPS`].
+    /// The time to each coverage level in [`STEPS`].
     pub reached_after: [Option<Duration>; STEPS.len()],
-    /// The most hops that any delivery took.
+    /// The largest hop count of any delivery.
     pub last_delivery_hop: u32,
-    /// The share of nodes that had it, by the time since it was sent: see
-    /// [`Spread::coverage_over_time`].
+    /// Coverage by time since sending: see [`Spread::coverage_over_time`].
     pub coverage_over_time: Vec<(Duration, f64)>,
 }
 
-/// The shares of nodes for which it is told when they had a message.
-pub const REACHED: [f64; 4] = [0.5, 0.9, 0.99, 1.0];
+impl From<&Course> for Message {
+    fn from(course: &Course) -> Self {
+        let &Course { id, sent_after, reached, nodes, last_delivery_hop, reached_after, .. } =
+            course;
+        Self { id, sent_after, reached, nodes, last_delivery_hop, reached_after }
+    }
+}
 
-/// The shares of nodes at which the curve of many messages is drawn.
-pub const STEPS: [f64; 22] = [
-    0.01, 0.05, 0.1, 0.15, 0.2, 0.25, 0.3, 0.35, 0.4, 0.45, 0.5, 0.55, 0.6, 0.65, 0.7, 0.75, 0.8,
-    0.85, 0.9, 0.95, 0.99, 1.0,
-];
+/// The coverage levels of [`Course::time_to`].
+pub const REACHED: [f64; 4] = [0.5, 0.9, 0.99, 1.0];
 
 impl Outcome {
     pub(super) fn of(
@@ -144,14 +143,14 @@ impl Outcome {
 }
 
 impl Simulation {
-    /// How all messages spread so far, taken together.
+    /// The deliveries of all messages so far.
     #[must_use]
     pub fn spread(&self) -> Spread {
         self.spread_of(self.checker.sent.values())
     }
 
-    /// A node that died without the message does not miss it; one that had it then counts as having it, also if it was
-    /// started again since.
+    /// A node that died without the message is excluded. One that received it counts, even if it
+    /// restarted since.
     fn spread_of<'a>(&self, sent: impl Iterator<Item = &'a Sent>) -> Spread {
         let (mut origins, mut nodes, mut deliveries) = (0, 0, Vec::new());
         for sent in sent {
@@ -172,15 +171,17 @@ impl Simulation {
     fn courses(&self, sent: &[(&MessageId, &Sent)], began: u64) -> Vec<Course> {
         let course = |(id, sent): &(&MessageId, &Sent)| {
             let spread = self.spread_of([*sent].into_iter());
+            let Message { id, sent_after, reached, nodes, last_delivery_hop, reached_after } =
+                Message::of(**id, Duration::from_nanos(sent.at - began), &spread);
             Course {
-                id: **id,
-                sent_after: Duration::from_nanos(sent.at - began),
-                reached: spread.reached(),
-                nodes: spread.nodes,
-                time_to: REACHED.map(|share| spread.time_to(share)),
-                reached_after: STEPS.map(|share| spread.time_to(share)),
-                last_delivery_hop: spread.last_delivery_hop(),
-                coverage_over_time: spread.coverage_over_time(POINTS_MAX),
+                id,
+                sent_after,
+                reached,
+                nodes,
+                reached_after,
+                last_delivery_hop,
+                time_to: REACHED.map(|fraction| spread.time_to(fraction)),
+                coverage_over_time: spread.coverage_over_time(CURVE_POINTS_MAX),
             }
         };
         sent.iter().map(course).collect()

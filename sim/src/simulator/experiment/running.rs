@@ -1,4 +1,4 @@
-//! An experiment under way, a piece at a time: its caller may look how far it is, and end it.
+//! Incremental execution of an experiment, with progress reporting and cancellation.
 
 use super::incidents::Plan;
 use super::outcome::Before;
@@ -6,35 +6,35 @@ use super::{Experiment, Outcome, Until};
 use crate::simulator::member::Member;
 use crate::simulator::{Action, Simulation, Violation, nanos};
 
-/// How often to look whether all is done, in nanoseconds.
+/// The interval between checks of the stop condition, in nanoseconds.
 const LOOK_EVERY: u64 = 1_000_000;
-/// How much is done at a time: a fraction of a second on any machine.
+/// Bounds the work of one step to a fraction of a second.
 const EVENTS_AT_ONCE: usize = 10_000;
 const STARTS_AT_ONCE: u32 = 1_000;
-/// When the neighbours of a network without faults know each other, in nanoseconds.
+/// The time by which handshakes are complete without faults, in nanoseconds.
 const SETTLED_AFTER: u64 = 100_000_000;
 
 /// Why an experiment ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ending {
-    /// No copy was under way any more, so that the counters hold all costs.
+    /// No copies were in flight, so the counters include all costs.
     Quiet,
-    /// Every living node had every message, as was asked for.
+    /// Every live node had every message, under [`Until::Covered`].
     Covered,
-    /// Its time was over.
+    /// The time limit was reached.
     TimeLimit,
-    /// Its caller ended it.
+    /// The caller stopped it.
     Interrupted,
 }
 
-/// An experiment under way.
+/// An experiment in progress.
 #[derive(Debug)]
 pub struct Running {
     simulation: Simulation,
     /// The messages and incidents to come.
     plan: Plan,
     messages: u32,
-    /// The counts of the moment when the messages began that count; `None` before.
+    /// The counters at the end of the warm-up; `None` until then.
     before: Option<Before>,
     until: Until,
     repair: bool,
@@ -42,7 +42,7 @@ pub struct Running {
     skips_greetings: bool,
     relays: u8,
     within: u64,
-    /// The next time to look whether all is done.
+    /// When to check the stop condition next.
     look_at: u64,
     /// How many nodes have started.
     started: u32,
@@ -70,7 +70,7 @@ impl Running {
         running
     }
 
-    /// Goes on for a moment. Says why, if it ended.
+    /// Does a bounded amount of work. Returns the reason if the experiment has ended.
     ///
     /// # Errors
     ///
@@ -94,8 +94,8 @@ impl Running {
         Ok(ending)
     }
 
-    /// Sends the next message of the warm-up once the last one is everywhere, and nothing moves any more; begins with those
-    /// that count when there are no more. Strategies that learn nothing from messages need none, but links that are settled.
+    /// Sends the next warm-up message once the previous one has settled, and starts measuring after
+    /// the last. Non-adaptive strategies only wait for the handshakes.
     fn warm_up(&mut self) {
         if !self.learns {
             if self.simulation.at >= SETTLED_AFTER {
@@ -105,7 +105,7 @@ impl Running {
         }
         let simulation = &mut self.simulation;
         let is_done = simulation.is_everywhere() || !self.repair;
-        // A network that never gets there is measured as it is.
+        // A network that never settles is measured as it is.
         let is_late = simulation.at >= self.within;
         if simulation.sent() > 0 && !(is_done && simulation.is_quiet() || is_late) {
             return;
@@ -117,7 +117,7 @@ impl Running {
         self.begin();
     }
 
-    /// Begins with the messages that count.
+    /// Schedules the measured messages and the incidents.
     fn begin(&mut self) {
         let simulation = &mut self.simulation;
         self.before = Some(Before::of(simulation));
@@ -152,7 +152,7 @@ impl Running {
         }
     }
 
-    /// How far it is, and how far it may come: nodes started, and messages at nodes.
+    /// Returns `(done, total)`, counting node starts and deliveries.
     #[must_use]
     pub fn progress(&self) -> (u64, u64) {
         let nodes = u64::from(self.simulation.nodes());
@@ -160,20 +160,21 @@ impl Running {
         (done, nodes * (1 + u64::from(self.plan.messages)))
     }
 
-    /// The measurements until now.
+    /// Returns the measurements so far.
     #[must_use]
     pub fn outcome(&self, ending: Ending) -> Outcome {
         let before = self.before.clone().unwrap_or_default();
         Outcome::of(&self.simulation, self.messages, &before, &self.plan.incidents, ending)
     }
 
-    /// The network as it is now.
+    /// The underlying simulation.
     #[must_use]
     pub fn simulation(&self) -> &Simulation {
         &self.simulation
     }
 
-    /// The network itself, its nodes started and all incidents planned, for those who drive it on.
+    /// Starts any remaining nodes and returns the simulation, with its scheduled actions, for the
+    /// caller to drive.
     #[must_use]
     pub fn into_simulation(mut self) -> Simulation {
         while self.started < self.simulation.first_nodes {
@@ -182,19 +183,19 @@ impl Running {
         self.simulation
     }
 
-    /// Has all datagrams captured from now on.
+    /// Starts capturing every datagram.
     pub fn capture(&mut self) {
         self.simulation.capture();
     }
 
-    /// The datagrams captured since the last call: the next bytes of a pcapng file.
+    /// Returns the next part of the pcapng file: everything captured since the last call.
     pub fn take_captured(&mut self) -> Vec<u8> {
         self.simulation.take_captured()
     }
 }
 
 impl Simulation {
-    /// How many messages were accepted.
+    /// The number of messages that nodes have accepted for broadcast.
     #[must_use]
     pub fn sent(&self) -> usize {
         self.checker.sent.len()
@@ -205,8 +206,7 @@ impl Simulation {
         self.to_do == 0 && self.checker.held == self.sent() as u64 * self.living
     }
 
-    /// Whether no copy is under way, and none will be once every node has every message: nobody sent one
-    /// for as long as a question and its answer may take, nor has one left to send.
+    /// Whether no copy was sent within the longest RTT and no node has one pending.
     pub(super) fn is_quiet(&self) -> bool {
         let owes = |member: &Member| member.node.as_ref().is_some_and(|node| node.owes_copies());
         self.at > self.last_copies_at + 2 * nanos(self.network.slowest) && !self.alive().any(owes)

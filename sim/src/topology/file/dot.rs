@@ -123,14 +123,14 @@ impl Reader<'_, '_> {
         }
         if self.next == Token::Sign('{') {
             if depth >= DEPTH_MAX {
-                return Err(self.wrong("groups stand too deep"));
+                return Err(self.wrong("subgraphs are nested too deeply"));
             }
             self.go_on()?;
             let named = self.statements(traits, depth + 1)?;
             self.expect('}')?;
             return Ok(End::Group(named));
         }
-        let name = self.name().ok_or_else(|| self.wrong("a node was expected"))?;
+        let name = self.name().ok_or_else(|| self.wrong("expected a node"))?;
         self.go_on()?;
         // Where a link begins at its node is of no account: `a:north`, `a:field:north`.
         while self.next == Token::Sign(':') {
@@ -153,7 +153,7 @@ impl Reader<'_, '_> {
         while self.next == Token::Sign('[') {
             self.go_on()?;
             while self.next != Token::Sign(']') {
-                let name = self.name().ok_or_else(|| self.wrong("an attribute was expected"))?;
+                let name = self.name().ok_or_else(|| self.wrong("expected an attribute"))?;
                 self.go_on()?;
                 if self.next == Token::Sign('=') {
                     self.go_on()?;
@@ -182,7 +182,7 @@ impl Reader<'_, '_> {
         if self.next == Token::Sign(sign) {
             self.go_on()
         } else {
-            Err(self.wrong(&format!("`{sign}` was expected")))
+            Err(self.wrong(&format!("expected `{sign}`")))
         }
     }
 
@@ -200,11 +200,11 @@ impl Reader<'_, '_> {
             None => (Token::End, 0),
             Some('"') => {
                 let (text, length) =
-                    quoted(rest).ok_or_else(|| self.wrong("a text does not end"))?;
+                    quoted(rest).ok_or_else(|| self.wrong("unterminated string"))?;
                 (Token::Quoted(text), length)
             }
             Some('<') => {
-                let length = html(rest).ok_or_else(|| self.wrong("HTML does not end"))?;
+                let length = html(rest).ok_or_else(|| self.wrong("unterminated HTML string"))?;
                 (Token::Html, length)
             }
             Some('-') if rest.starts_with("--") => (Token::Link { is_directed: false }, 2),
@@ -312,11 +312,14 @@ mod tests {
             let Wrong { at, what } = read(text, &mut Found::default()).unwrap_err();
             (at, what)
         };
-        assert_eq!(wrong("graph { a -- }"), (13, "a node was expected".into()));
-        assert_eq!(wrong("graph { a -- b"), (14, "`}` was expected".into()));
-        assert_eq!(wrong("graph { a [=] }"), (11, "an attribute was expected".into()));
-        assert_eq!(wrong("graph { \"a }"), (8, "a text does not end".into()));
-        assert_eq!(wrong("graph a -- b"), (8, "`{` was expected".into()));
-        assert_eq!(wrong(&format!("graph {}", "{".repeat(100_000))).1, "groups stand too deep");
+        assert_eq!(wrong("graph { a -- }"), (13, "expected a node".into()));
+        assert_eq!(wrong("graph { a -- b"), (14, "expected `}`".into()));
+        assert_eq!(wrong("graph { a [=] }"), (11, "expected an attribute".into()));
+        assert_eq!(wrong("graph { \"a }"), (8, "unterminated string".into()));
+        assert_eq!(wrong("graph a -- b"), (8, "expected `{`".into()));
+        assert_eq!(
+            wrong(&format!("graph {}", "{".repeat(100_000))).1,
+            "subgraphs are nested too deeply"
+        );
     }
 }

@@ -33,7 +33,7 @@ pub(super) fn read(text: &str, found: &mut Found) -> Result<(), Wrong> {
         let words = words(line);
         let (from, to, others) = match &words[..] {
             [from, to, others @ ..] if !from.is_empty() && !to.is_empty() => (from, to, others),
-            _ => return Err(Wrong::new(start, format!("`{line}` does not name two nodes"))),
+            _ => return Err(Wrong::new(start, format!("expected two nodes, found `{line}`"))),
         };
         let heading = (from.to_lowercase(), to.to_lowercase());
         if std::mem::take(&mut is_first) && HEADINGS.contains(&(&heading.0, &heading.1)) {
@@ -91,6 +91,6 @@ mod tests {
     fn a_line_that_names_one_node_is_refused_where_it_stands() {
         let text = "1 2\n3\n";
         let Wrong { at, what } = read(text, &mut Found::default()).unwrap_err();
-        assert_eq!((at, what.as_str()), (4, "`3` does not name two nodes"));
+        assert_eq!((at, what.as_str()), (4, "expected two nodes, found `3`"));
     }
 }

@@ -29,7 +29,7 @@ pub(super) fn read(text: &str, found: &mut Found) -> Result<(), Wrong> {
         Value::List(entries) if key.eq_ignore_ascii_case("graph") => Some(entries),
         _ => None,
     });
-    let graph = graph.ok_or_else(|| Wrong::new(0, "there is no `graph [ … ]`"))?;
+    let graph = graph.ok_or_else(|| Wrong::new(0, "missing `graph [ … ]`"))?;
     let is_directed = value(graph, "directed") == Some("1");
     // Nodes may stand behind the links that name them, and have a place by their own order.
     for (at, entries) in lists(graph, "node") {
@@ -89,8 +89,8 @@ impl<'a> Reader<'a> {
                     return Ok(entries);
                 }
                 ("", None) if depth == 0 => return Ok(entries),
-                ("", None) => return Err(Wrong::new(start, "a list does not end")),
-                ("", Some(_)) => return Err(Wrong::new(start, "a key was expected")),
+                ("", None) => return Err(Wrong::new(start, "unterminated list")),
+                ("", Some(_)) => return Err(Wrong::new(start, "expected a key")),
                 _ => {}
             }
             self.skip();
@@ -102,7 +102,9 @@ impl<'a> Reader<'a> {
     fn value(&mut self, depth: usize) -> Result<Value<'a>, Wrong> {
         let start = self.at;
         match self.text.as_bytes().get(start) {
-            Some(b'[') if depth >= DEPTH_MAX => Err(Wrong::new(start, "lists stand too deep")),
+            Some(b'[') if depth >= DEPTH_MAX => {
+                Err(Wrong::new(start, "lists are nested too deeply"))
+            }
             Some(b'[') => {
                 self.at += 1;
                 Ok(Value::List(self.list(depth + 1)?))
@@ -110,12 +112,12 @@ impl<'a> Reader<'a> {
             Some(b'"') => {
                 let inner = &self.text[start + 1..];
                 let end =
-                    inner.find('"').ok_or_else(|| Wrong::new(start, "a text does not end"))?;
+                    inner.find('"').ok_or_else(|| Wrong::new(start, "unterminated string"))?;
                 self.at = start + end + 2;
                 Ok(Value::Text(&inner[..end]))
             }
             _ => match self.word() {
-                "" => Err(Wrong::new(start, "a value was expected")),
+                "" => Err(Wrong::new(start, "expected a value")),
                 word => Ok(Value::Text(word)),
             },
         }
@@ -168,11 +170,11 @@ mod tests {
     fn what_is_wrong_is_said_with_its_place() {
         assert_eq!(wrong("graph [ node [ label \"a\" ] ]"), (8, "the node has no id".into()));
         assert_eq!(wrong("graph [ edge [ source 1 ] ]"), (8, "the link has no target".into()));
-        assert_eq!(wrong("graph [ node [ id 1 ]").1, "a list does not end");
-        assert_eq!(wrong("graph [ node [ id \"1 ] ]"), (18, "a text does not end".into()));
-        assert_eq!(wrong("graph [ node ] ]"), (13, "a value was expected".into()));
-        assert_eq!(wrong("graph [ ] ]"), (10, "a key was expected".into()));
-        assert_eq!(wrong("graph 1").1, "there is no `graph [ … ]`");
-        assert_eq!(wrong(&"a [ ".repeat(100_000)).1, "lists stand too deep");
+        assert_eq!(wrong("graph [ node [ id 1 ]").1, "unterminated list");
+        assert_eq!(wrong("graph [ node [ id \"1 ] ]"), (18, "unterminated string".into()));
+        assert_eq!(wrong("graph [ node ] ]"), (13, "expected a value".into()));
+        assert_eq!(wrong("graph [ ] ]"), (10, "expected a key".into()));
+        assert_eq!(wrong("graph 1").1, "missing `graph [ … ]`");
+        assert_eq!(wrong(&"a [ ".repeat(100_000)).1, "lists are nested too deeply");
     }
 }

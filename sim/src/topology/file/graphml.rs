@@ -17,7 +17,7 @@ pub(super) fn read(text: &str, found: &mut Found) -> Result<(), Wrong> {
     let root = document.root_element();
     let named = |node: Node<'_, '_>, name| node.tag_name().name() == name;
     let graph = root.descendants().find(|node| named(*node, "graph"));
-    let graph = graph.ok_or_else(|| Wrong::new(0, "it has no element `graph`"))?;
+    let graph = graph.ok_or_else(|| Wrong::new(0, "missing `graph` element"))?;
     let keys: Vec<(&str, &str)> = root
         .children()
         .filter(|node| named(*node, "key"))
@@ -94,7 +94,7 @@ mod tests {
             (at, what)
         };
         assert_eq!(wrong("<a>\n</b>").0, 4);
-        assert_eq!(wrong("<svg/>"), (0, "it has no element `graph`".into()));
+        assert_eq!(wrong("<svg/>"), (0, "missing `graph` element".into()));
         assert_eq!(
             wrong("<graphml><graph><node/></graph></graphml>"),
             (16, "the node has no id".into())

@@ -1,5 +1,5 @@
-//! What a file says of a link besides its ends, by the names that the network simulator Shadow uses:
-//! `latency`, `jitter`, `packet_loss`, `bandwidth`.
+//! Link properties, named as in the Shadow network simulator: `latency`, `jitter`, `packet_loss`
+//! and `bandwidth`.
 
 use std::num::NonZeroU64;
 use std::time::Duration;
@@ -14,16 +14,16 @@ const LINK_TIME_MAX: Duration = Duration::from_secs(60);
 /// The least bandwidth, in bits a second: heartbeats and probes alone would fill a narrower link.
 const BANDWIDTH_MIN: u64 = 10_000;
 
-/// How a link treats what it carries, both ways.
+/// The properties of a link, which apply in both directions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct LinkTraits {
-    /// How long a datagram takes; `None`: as on any other link.
+    /// The one-way latency; `None` uses the network's default.
     pub latency: Option<Duration>,
-    /// At most how much longer.
+    /// The maximum random extra delay.
     pub jitter: Duration,
-    /// The share of datagrams that is lost.
+    /// The packet loss rate, from 0 to 1.
     pub loss: f64,
-    /// The bits a second that it carries each way; `None`: as many as are sent.
+    /// The bandwidth per direction in bits per second; `None` is unlimited.
     pub bandwidth: Option<NonZeroU64>,
 }
 
@@ -87,12 +87,12 @@ pub(super) fn not_applied<'a>(links: impl Iterator<Item = &'a Traits> + Clone) -
         let links = Count(links.clone().filter(is).count());
         (links.0 > 0).then_some(Told::NotApplied { name, links, why })
     };
-    let no_time = "a time has a unit, such as 10 ms, and is a minute at most";
-    let no_bandwidth = "a bandwidth has a unit, such as 10 Mbit, and is 10 kbit at least";
+    let no_time = "expected a duration of at most 1 minute, such as 10 ms";
+    let no_bandwidth = "expected a bandwidth of at least 10 kbit, such as 10 Mbit";
     [
         told("latency", no_time, |link| link.latency == Trait::Wrong),
         told("jitter", no_time, |link| link.jitter == Trait::Wrong),
-        told("packet_loss", "it is a share from 0 to 1", |link| link.loss == Trait::Wrong),
+        told("packet_loss", "expected a number from 0 to 1", |link| link.loss == Trait::Wrong),
         told("bandwidth", no_bandwidth, |link| link.bandwidth == Trait::Wrong),
     ]
     .into_iter()
@@ -180,8 +180,8 @@ mod tests {
         assert_eq!(
             told,
             [
-                "the latency of 2 links is not applied: a time has a unit, such as 10 ms, and is a minute at most",
-                "the bandwidth of 2 links is not applied: a bandwidth has a unit, such as 10 Mbit, and is 10 kbit at least",
+                "the latency of 2 links was ignored: expected a duration of at most 1 minute, such as 10 ms",
+                "the bandwidth of 2 links was ignored: expected a bandwidth of at least 10 kbit, such as 10 Mbit",
             ]
         );
     }

@@ -1,0 +1,160 @@
+//! Quantiles, means and confidence intervals.
+
+use statrs::distribution::{ContinuousCDF, Normal, StudentsT};
+
+/// How [`quantile`] chooses a value that falls between two samples.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Method {
+    /// The smallest sample with at least the given fraction of all samples at or below it. The
+    /// result is always an observed value.
+    NearestRank,
+    /// Linear interpolation between the two closest samples.
+    Linear,
+}
+
+/// Returns the quantile of `values` at `fraction` (0.5 is the median), or `None` if there are no
+/// values. The values may be in any order. `fraction` is clamped to the range 0 to 1.
+#[must_use]
+pub fn quantile(values: &[f64], fraction: f64, method: Method) -> Option<f64> {
+    let last = values.len().checked_sub(1)?;
+    let mut sorted = values.to_vec();
+    sorted.sort_unstable_by(f64::total_cmp);
+    Some(match method {
+        Method::NearestRank => *nearest_rank(&sorted, fraction)?,
+        Method::Linear => {
+            let at = fraction.clamp(0.0, 1.0) * last as f64;
+            let (low, high) = (sorted[at.floor() as usize], sorted[at.ceil() as usize]);
+            low + (high - low) * at.fract()
+        }
+    })
+}
+
+/// [`Method::NearestRank`] for samples of any type that are already in ascending order.
+pub(super) fn nearest_rank<T>(sorted: &[T], fraction: f64) -> Option<&T> {
+    sorted.get((rank(sorted.len() as u64, fraction) as usize).saturating_sub(1))
+}
+
+/// The smallest number of items that makes up at least `fraction` of `count`.
+pub(super) fn rank(count: u64, fraction: f64) -> u64 {
+    (count as f64 * fraction.clamp(0.0, 1.0)).ceil() as u64
+}
+
+/// The mean of a metric over several runs, with its uncertainty.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Estimate {
+    /// The number of runs that produced a value.
+    pub runs: usize,
+    /// The sample mean.
+    pub mean: f64,
+    /// Half the width of the 95 % confidence interval (Student's t). `None` for a single run.
+    pub margin: Option<f64>,
+    /// The standard error of the mean; 0 for a single run.
+    pub error: f64,
+}
+
+impl Estimate {
+    /// Estimates the mean from one value per run. Returns `None` if there are no values.
+    #[must_use]
+    pub fn of(values: &[f64]) -> Option<Self> {
+        let freedom = values.len().checked_sub(1)?;
+        let runs = values.len() as f64;
+        let mean = values.iter().sum::<f64>() / runs;
+        let squares: f64 = values.iter().map(|value| (value - mean).powi(2)).sum();
+        let error = (squares / freedom.max(1) as f64 / runs).sqrt();
+        let margin = (freedom > 0).then(|| critical_t(0.025, freedom) * error);
+        Some(Self { runs: values.len(), mean, margin, error })
+    }
+}
+
+/// Converts a tolerance of `errors` standard errors under the normal distribution to the equally
+/// probable tolerance under Student's t distribution for a mean of `runs` runs.
+///
+/// Few runs estimate their own variance poorly, so the tolerance widens: 3 standard errors become
+/// 4.09 for 10 runs and 19.2 for 3. Fewer than 2 runs are treated as 2.
+#[must_use]
+pub fn student_errors(errors: f64, runs: usize) -> f64 {
+    if !errors.is_finite() {
+        return errors;
+    }
+    let tail = Normal::standard().sf(errors.abs());
+    critical_t(tail, runs.saturating_sub(1).max(1)).copysign(errors)
+}
+
+/// The value that Student's t exceeds with probability `tail`, which must be from 0 to 0.5.
+fn critical_t(tail: f64, freedom: usize) -> f64 {
+    let t = StudentsT::new(0.0, 1.0, freedom as f64).expect("at least one degree of freedom");
+    if tail == 0.0 {
+        return f64::INFINITY;
+    }
+    // Bisects, because `inverse_cdf` stops at an absolute tolerance that is too coarse for the far
+    // tails, and experiment files may ask for any number of standard errors.
+    let (mut low, mut high) = (0.0, 1.0);
+    while t.sf(high) > tail {
+        (low, high) = (high, high * 2.0);
+    }
+    for _ in 0..f64::MANTISSA_DIGITS {
+        let middle = (low + high) / 2.0;
+        (low, high) = if t.sf(middle) > tail { (middle, high) } else { (low, middle) };
+    }
+    low
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn quantile_methods_differ_between_samples() {
+        let values = [40.0, 10.0, 30.0, 20.0];
+        for (fraction, nearest, linear) in
+            [(0.0, 10.0, 10.0), (0.5, 20.0, 25.0), (0.75, 30.0, 32.5), (2.0, 40.0, 40.0)]
+        {
+            assert_eq!(quantile(&values, fraction, Method::NearestRank), Some(nearest));
+            assert_eq!(quantile(&values, fraction, Method::Linear), Some(linear));
+        }
+        assert_eq!(quantile(&[], 0.5, Method::Linear), None);
+    }
+
+    #[test]
+    fn student_errors_match_the_t_distribution() {
+        // A two-sided probability of 0.27 %.
+        for (runs, expected) in
+            [(2, 235.80), (3, 19.21), (10, 4.09), (30, 3.28), (500, 3.02), (100_000, 3.0)]
+        {
+            let errors = student_errors(3.0, runs);
+            assert!((errors - expected).abs() < 0.01, "{runs} runs: {errors}");
+        }
+        assert!((student_errors(1.96, 30) - 2.045).abs() < 0.001);
+    }
+
+    #[test]
+    fn student_errors_accept_any_tolerance() {
+        assert_eq!(student_errors(0.0, 5), 0.0);
+        assert!(student_errors(f64::NAN, 5).is_nan());
+        for runs in [0, 3, 10, 500] {
+            for errors in [0.1, 1.0, 5.0, 10.0, 30.0, 100.0] {
+                let widened = student_errors(errors, runs);
+                assert!(widened >= errors, "{errors} for {runs} runs: {widened}");
+            }
+        }
+    }
+
+    #[test]
+    fn an_estimate_has_a_t_interval() {
+        assert_eq!(Estimate::of(&[]), None);
+        assert_eq!(
+            Estimate::of(&[7.0]),
+            Some(Estimate { runs: 1, mean: 7.0, margin: None, error: 0.0 })
+        );
+        // s = 1, so the margin is t / √n.
+        let three = Estimate::of(&[4.0, 5.0, 6.0]).unwrap();
+        assert_eq!((three.runs, three.mean), (3, 5.0));
+        assert!((three.margin.unwrap() - 4.302_652_73 / 3f64.sqrt()).abs() < 1e-7);
+        assert_eq!(Estimate::of(&[2.0; 40]).unwrap().margin, Some(0.0));
+        // 60 zeros, a one and 60 twos: s² = 1, and t = 1.980.
+        let many: Vec<f64> =
+            (0..121).map(|at| f64::from((at > 60) as u8 + (at >= 60) as u8)).collect();
+        assert!((Estimate::of(&many).unwrap().margin.unwrap() - 1.980 / 11.0).abs() < 1e-4);
+    }
+}
