@@ -1,16 +1,15 @@
-//! Random graphs in which the number of a node's links lies between two bounds.
+//! Random graphs with a minimum and maximum degree.
 //!
-//! The lower bound gives a connected graph to begin with: a regular one, or a tree where one
-//! link is enough. Then each node draws how many links it would like, and free ends are joined
-//! in pairs at random. A pair that would be a loop, or a second link, is left out: so a node may
-//! end up with fewer links than it drew, but never with fewer than the lower bound.
+//! Start with a connected graph of the minimum degree: a regular graph, or a tree if the minimum is
+//! 1. Each node then draws a target degree, and free stubs are paired at random. Self-loops and
+//! parallel links are dropped, so a node may miss its target but never the minimum.
 
 use std::collections::HashSet;
 
 use rand::RngExt;
 use rand::seq::SliceRandom;
 
-use super::{Generator, Link, ordered, random};
+use super::{Generator, Link, ordered, regular};
 
 /// The links of a simple connected graph in which each node has from `min` to `max` links.
 ///
@@ -23,7 +22,7 @@ pub(super) fn links(nodes: u32, min: u32, max: u32, rng: &mut Generator) -> Vec<
     } else {
         let odd = nodes % 2 == 1 && min % 2 == 1;
         let one_more = odd.then(|| rng.random_range(0..nodes));
-        random::links(nodes, min, one_more, rng)
+        regular::links(nodes, min, one_more, rng)
     };
     fill(nodes, min, max, &mut links, rng);
     links
