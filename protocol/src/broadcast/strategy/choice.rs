@@ -1,4 +1,4 @@
-//! How people name a strategy and its parameters: `push:fanout=4`, `mongering:mode=pull,round=50ms`.
+//! Parsing and display of strategy specifications, such as `mongering:mode=pull,round=50ms`.
 
 use std::fmt;
 use std::str::FromStr;
@@ -6,16 +6,17 @@ use std::time::Duration;
 
 use super::{ALL, Strategy};
 use crate::config::{RoundPhase, StrategyChoice};
+use crate::time::duration::parse_duration;
 
-/// A strategy as people choose it.
+/// A strategy's name, parameters and constructor.
 pub(super) struct Entry {
     pub(super) name: &'static str,
     pub(super) parameters: &'static [Parameter],
-    /// Makes one from the values of the parameters.
+    /// Creates the strategy from its parameter values.
     pub(super) make: fn(&[u32], RoundPhase) -> Box<dyn Strategy>,
 }
 
-/// A parameter of a strategy. The strategy's file says what it means, and where its default comes from.
+/// A strategy parameter. The strategy's module documents its meaning and its default.
 pub(super) struct Parameter {
     pub(super) name: &'static str,
     pub(super) default: u32,
@@ -29,38 +30,36 @@ impl Parameter {
     }
 }
 
-/// The values that a parameter may have. Each is a number.
+/// The values that a parameter accepts. All are stored as `u32`.
 pub(super) enum Values {
-    /// From the least to the largest.
+    /// An integer in this inclusive range.
     Numbers(u32, u32),
-    /// Milliseconds, from the least to the most.
+    /// A duration in this inclusive range of whole milliseconds.
     Times(u32, u32),
-    /// Places in this list.
+    /// One of these names, stored as its index.
     Names(&'static [&'static str]),
 }
 
 impl Values {
     pub(super) const YES_OR_NO: Self = Self::Names(&["no", "yes"]);
 
-    /// The value that a text means.
+    /// Parses a value. Returns `None` if it is invalid, out of range or would have to be rounded.
     fn read(&self, text: &str) -> Option<u32> {
-        let within = |value: u32, least, most| (least..=most).contains(&value).then_some(value);
+        let within = |value: u32, min, max| (min..=max).contains(&value).then_some(value);
         match *self {
-            Self::Numbers(least, most) => within(text.parse().ok()?, least, most),
+            Self::Numbers(min, max) => within(text.parse().ok()?, min, max),
             Self::Names(names) => {
                 names.iter().position(|name| *name == text).and_then(|at| at.try_into().ok())
             }
-            Self::Times(least, most) => {
-                let (number, unit) = match text.strip_suffix("ms") {
-                    Some(number) => (number, 1),
-                    None => (text.strip_suffix('s')?, 1_000),
-                };
-                within(number.parse::<u32>().ok()?.checked_mul(unit)?, least, most)
+            Self::Times(min, max) => {
+                let duration = parse_duration(text).ok()?;
+                let value = u32::try_from(duration.as_millis()).ok()?;
+                within(value, min, max).filter(|value| millis(*value) == duration)
             }
         }
     }
 
-    /// A value as people write it.
+    /// Formats a value so that it parses back.
     fn text(&self, value: u32) -> String {
         match self {
             Self::Numbers(..) => value.to_string(),
@@ -70,65 +69,77 @@ impl Values {
         }
     }
 
-    /// What there is to choose from, in words.
+    /// Describes the accepted values, for help texts.
     fn described(&self) -> String {
         match *self {
-            Self::Numbers(least, most) | Self::Times(least, most) => {
-                format!("from {} to {}", self.text(least), self.text(most))
+            Self::Numbers(min, max) | Self::Times(min, max) => {
+                format!("from {} to {}", self.text(min), self.text(max))
             }
             Self::Names(names) => names.join(" or "),
         }
     }
+
+    /// Describes the accepted values, for error messages.
+    fn expected(&self) -> String {
+        let values = self.described();
+        match self {
+            Self::Numbers(..) => format!("expected an integer {values}"),
+            Self::Times(..) => {
+                format!("expected a duration {values} in whole milliseconds, such as 250ms or 1.5s")
+            }
+            Self::Names(_) => format!("expected {values}"),
+        }
+    }
 }
 
-/// Why a text names no strategy.
+/// The error returned when parsing an invalid [`StrategyChoice`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum StrategyError {
-    /// No strategy has this name.
-    #[error("there is no strategy called {name:?}: there are {}", names())]
+    /// The strategy name is unknown.
+    #[error("unknown strategy {name:?}; expected one of {}", names())]
     Unknown {
-        /// The name.
+        /// The rejected name.
         name: String,
     },
     /// The strategy has no such parameter.
-    #[error("{strategy} has no parameter {text:?}: {}", described(strategy))]
+    #[error("{strategy} has no parameter {text:?}; {}", described(strategy))]
     Parameter {
-        /// The strategy.
+        /// The strategy's name.
         strategy: &'static str,
-        /// What stands where a parameter was expected.
+        /// The rejected parameter name.
         text: String,
     },
-    /// The parameter cannot have this value.
-    #[error("{text:?} is no value of {parameter}: {}", described(strategy))]
+    /// A parameter's value is invalid or out of range.
+    #[error("invalid value {text:?} for {parameter}; {}", expected(strategy, parameter))]
     Value {
-        /// The strategy.
+        /// The strategy's name.
         strategy: &'static str,
-        /// The parameter.
+        /// The parameter's name.
         parameter: &'static str,
-        /// The value.
+        /// The rejected value.
         text: String,
     },
 }
 
 impl StrategyChoice {
-    /// A node's own instance of the strategy.
+    /// Creates one node's instance of the strategy.
     pub(crate) fn make(&self, phase: RoundPhase) -> Box<dyn Strategy> {
         (self.entry().make)(&self.values[..self.entry().parameters.len()], phase)
     }
 
-    /// Whether nodes send each other something in each round, also where there is nothing to spread.
+    /// Returns whether nodes contact a partner every round, even with no message to spread.
     #[must_use]
     pub fn calls_at_rest(&self) -> bool {
         self.make(RoundPhase::default()).calls_at_rest()
     }
 
-    /// Whether nodes learn from messages how to spread later ones.
+    /// Returns whether the strategy adapts its routes based on earlier messages.
     #[must_use]
     pub fn learns(&self) -> bool {
         self.make(RoundPhase::default()).learns()
     }
 
-    /// How long a round takes, if the strategy has rounds.
+    /// Returns the round length, if the strategy has a `round` parameter.
     #[must_use]
     pub fn round(&self) -> Option<Duration> {
         let parameters = self.entry().parameters.iter().zip(self.values);
@@ -136,7 +147,7 @@ impl StrategyChoice {
         rounds.next().map(|(_, millis)| Duration::from_millis(millis.into()))
     }
 
-    /// The parameters that it takes, in words: `fanout from 1 to 100 (default 3)`.
+    /// Describes each parameter, for example `fanout from 1 to 1000 (default 3)`.
     #[must_use]
     pub fn parameters(&self) -> Vec<String> {
         self.entry().parameters.iter().map(Parameter::described).collect()
@@ -157,7 +168,7 @@ impl StrategyChoice {
 }
 
 impl Default for StrategyChoice {
-    /// The flood.
+    /// Returns `flood`.
     fn default() -> Self {
         Self::by_default(0)
     }
@@ -190,7 +201,7 @@ impl FromStr for StrategyChoice {
 }
 
 impl fmt::Display for StrategyChoice {
-    /// As one would type it, with every parameter.
+    /// Writes the specification with every parameter, in a form that parses back.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.entry().name)?;
         for (at, (parameter, value)) in self.entry().parameters.iter().zip(self.values).enumerate()
@@ -216,7 +227,7 @@ impl TryFrom<String> for StrategyChoice {
     }
 }
 
-/// The value of a parameter that is a time.
+/// Converts the stored value of a duration parameter.
 pub(super) fn millis(value: u32) -> Duration {
     Duration::from_millis(value.into())
 }
@@ -225,10 +236,9 @@ fn names() -> String {
     ALL.map(|entry| entry.name).join(", ")
 }
 
-/// The parameters that a strategy takes, in words.
+/// Lists a strategy's parameters, for error messages.
 fn described(strategy: &str) -> String {
-    let entry = ALL.into_iter().find(|entry| entry.name == strategy);
-    let parameters = entry.map_or(&[][..], |entry| entry.parameters);
+    let parameters = parameters_of(strategy);
     if parameters.is_empty() {
         return "it takes none".into();
     }
@@ -236,12 +246,23 @@ fn described(strategy: &str) -> String {
     format!("it takes {}", described.join(", "))
 }
 
+/// Describes the values of one parameter, for error messages.
+fn expected(strategy: &str, name: &str) -> String {
+    let parameter = parameters_of(strategy).iter().find(|parameter| parameter.name == name);
+    parameter.map_or_else(|| described(strategy), |parameter| parameter.values.expected())
+}
+
+fn parameters_of(strategy: &str) -> &'static [Parameter] {
+    let entry = ALL.into_iter().find(|entry| entry.name == strategy);
+    entry.map_or(&[], |entry| entry.parameters)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn a_strategy_reads_as_it_is_written() {
+    fn a_displayed_strategy_parses_back() {
         let mongering =
             "mongering:mode=pull,stop=counter,feedback=yes,digest=no,k=2,round=2s".to_owned();
         for (text, whole) in [
@@ -259,25 +280,50 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_one_is_refused_with_the_right_ones() {
-        let refused = |text: &str| text.parse::<StrategyChoice>().unwrap_err().to_string();
-        let unknown = refused("shout");
-        assert!(
-            unknown.starts_with(r#"there is no strategy called "shout": there are flood, push"#)
-        );
-        assert_eq!(refused("flood:x=1"), r#"flood has no parameter "x": it takes none"#);
-        let takes = "it takes fanout from 1 to 1000 (default 3)";
-        assert_eq!(refused("push:fan=1"), format!(r#"push has no parameter "fan": {takes}"#));
-        for value in ["0", "1001", "many", "", "-1"] {
-            let text = format!("push:fanout={value}");
-            assert_eq!(refused(&text), format!("{value:?} is no value of fanout: {takes}"));
+    fn durations_use_the_common_syntax() {
+        for (text, shown) in [
+            ("1.5s", "1500ms"),
+            ("1.001s", "1001ms"),
+            ("0.5min", "30s"),
+            ("1min", "60s"),
+            ("1000us", "1ms"),
+            ("+5ms", "5ms"),
+        ] {
+            let choice: StrategyChoice = format!("mongering:round={text}").parse().unwrap();
+            assert_eq!(choice.round(), parse_duration(text).ok());
+            assert!(choice.to_string().ends_with(&format!("round={shown}")), "{choice}");
         }
-        assert!(
-            refused("mongering:mode=x").contains("mode push or pull or push-pull (default push)")
-        );
-        for round in ["0ms", "61s", "1", "1m", "ms", "99999999s"] {
-            let why = refused(&format!("mongering:round={round}"));
-            assert!(why.contains("round from 1ms to 60s (default 100ms)"), "{why}");
+    }
+
+    #[test]
+    fn every_whole_millisecond_parses_exactly() {
+        let values = Values::Times(1, 60_000);
+        for ms in 1..=60_000 {
+            let seconds = format!("{}.{:03}s", ms / 1_000, ms % 1_000);
+            for text in [format!("{ms}ms"), seconds, values.text(ms)] {
+                assert_eq!(values.read(&text), Some(ms), "{text}");
+            }
+        }
+    }
+
+    #[test]
+    fn an_error_names_the_input_and_the_alternatives() {
+        let rejects = |text: &str, fragments: &[&str]| {
+            let error = text.parse::<StrategyChoice>().unwrap_err().to_string();
+            assert!(fragments.iter().all(|fragment| error.contains(fragment)), "{error}");
+        };
+        rejects("shout", &["\"shout\"", "flood, push"]);
+        rejects("flood:x=1", &["flood", "\"x\"", "none"]);
+        rejects("push:fan=1", &["\"fan\"", "fanout from 1 to 1000 (default 3)"]);
+        rejects("mongering:mode=x", &["\"x\"", "mode", "push or pull or push-pull"]);
+        for value in ["0", "1001", "many", "", "-1"] {
+            let quoted = format!("{value:?}");
+            rejects(&format!("push:fanout={value}"), &[&quoted, "fanout", "1 to 1000"]);
+        }
+        // The last one is 2³² + 100 ms, which must not wrap around.
+        for value in ["0ms", "61s", "1", "1m", "ms", "1.5ms", "500us", "60.0005s", "4294967396ms"] {
+            let fragments = [value, "round", "1ms to 60s", "whole milliseconds"];
+            rejects(&format!("mongering:round={value}"), &fragments);
         }
     }
 }
