@@ -1,11 +1,14 @@
-//! Questions to a running node, over TCP on loopback: the node's UDP port number, its own socket.
+//! The control protocol, for querying and commanding a running node.
 //!
-//! A frame is a length (`u32`, little endian, at most [`FRAME_BYTES_MAX`]) and that many bytes of
-//! bincode. The first frame of a connection is a [`Hello`] with the network's token. The node
-//! answers [`Response::Done`], or why it refuses; then requests and responses alternate. After [`Request::Subscribe`] the node only talks: [`Response::Event`]
-//! upon event, until either side hangs up.
+//! A node listens on loopback TCP, on the same port number as its UDP socket. Each frame is a
+//! little-endian `u32` length of at most [`FRAME_BYTES_MAX`], followed by that many bytes of
+//! bincode.
 //!
-//! `control::client` asks, `control::server` listens and hands each question to the socket loop.
+//! The client first sends a [`Hello`], which the node accepts with [`Response::Done`] or rejects.
+//! Requests and responses then alternate. After [`Request::Subscribe`], the node streams events
+//! until either side disconnects.
+//!
+//! Use [`client::Client`] to connect. The node's side is in [`server`].
 
 use std::fmt;
 
@@ -21,25 +24,25 @@ pub mod frame;
 pub mod fuzzing_frames;
 pub mod server;
 
-/// The longest frame either side accepts.
+/// The maximum frame length in either direction.
 pub const FRAME_BYTES_MAX: u32 = 1 << 20;
 
-/// The version of the control format; client and node must agree.
+/// The control protocol version. Client and node must use the same one.
 pub const VERSION: u32 = 11;
 
-/// Proves that a client belongs to the network. Derived from its key, and useless for tagging.
+/// Authenticates a control client. It is derived from the network key but cannot sign datagrams.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Token(pub [u8; 32]);
 
 impl fmt::Debug for Token {
-    /// Shows nothing: tokens must not end up in logs.
+    /// Redacts the token, to keep it out of logs.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Token(…)")
     }
 }
 
 impl Token {
-    /// The token of the network that has this key.
+    /// Derives the token from a network key.
     #[must_use]
     pub fn of(key: &Key) -> Self {
         Self(blake3::derive_key("gossip-network 2026 control token v1", &key.0))
@@ -49,124 +52,122 @@ impl Token {
 /// The first frame of a connection.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hello {
-    /// [`VERSION`].
+    /// The client's [`VERSION`].
     pub version: u32,
-    /// The network's.
+    /// The network's token.
     pub token: Token,
 }
 
-/// A question or an order to a node.
+/// A request to a node. Unless stated otherwise on [`Response`], the reply is [`Response::Done`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Request {
-    /// Are you there? Answered by [`Response::Ready`]. A node that `start-network` spawned ends
-    /// by itself unless it is asked this within its start deadline.
+    /// Confirms the node's startup; see
+    /// [`Options::confirm_within`](crate::runtime::Options::confirm_within).
     Confirm,
-    /// Pass these texts on, in this order: as many as the send window lets in.
+    /// Broadcasts messages in order, as many as the send window allows and at most 1,024.
     Send {
-        /// The texts.
+        /// The payloads.
         texts: Vec<String>,
-        /// The copies a node may send of each on each link.
+        /// The maximum copies of each that a node may send per link.
         relays: u8,
     },
-    /// Which messages do you hold?
+    /// Lists retained messages.
     Messages(MessageQuery),
-    /// These were shown to a person.
+    /// Marks messages as read.
     MarkShown(Vec<MessageId>),
-    /// What do you have of this one?
+    /// Looks up one message.
     Message(MessageId),
-    /// Which messages with this number at this node do you know of, of all its starts?
+    /// Lists the known ids with a given origin and sequence number, across incarnations.
     Numbered {
-        /// The node that sent them.
+        /// The origin's number.
         node: NodeId,
-        /// The number.
+        /// The sequence number.
         sequence: u64,
     },
-    /// Which neighbours do you have?
+    /// Lists current and former neighbours.
     Peers,
-    /// How are you?
+    /// Returns the node's state and counters.
     Status,
-    /// Say goodbye to your neighbours and exit.
+    /// Leaves the network gracefully and exits.
     Leave,
-    /// Exit at once.
+    /// Exits immediately.
     Stop,
-    /// Push events from now on.
+    /// Turns the connection into an event stream.
     Subscribe,
-    /// Link up with these peers, in addition to those you have.
+    /// Adds links to these peers.
     Link(Vec<PeerAddr>),
-    /// Have these neighbours and no others, once the new links stand.
+    /// Links to these peers, then drops all other links.
     Rewire(Vec<PeerAddr>),
-    /// Spread messages in this way from now on.
+    /// Changes the broadcast strategy.
     SetStrategy(StrategyChoice),
-    /// Mistreat what you send by these rules, and no others.
+    /// Replaces the fault rules for outgoing datagrams.
     SetFaults(Vec<FaultRule>),
-    /// By what rules do you mistreat what you send?
+    /// Lists the active fault rules.
     Faults,
-    /// Bring this value into aggregations from now on.
+    /// Sets the node's input to future aggregations.
     SetValue(f64),
-    /// Have all nodes compute a figure over their values.
+    /// Starts an aggregation over all nodes.
     Aggregate(AggregationTask),
-    /// How far is this aggregation with you?
+    /// Returns the node's progress in an aggregation.
     Aggregation {
-        /// Which.
+        /// The aggregation.
         id: AggregationId,
-        /// And rest in it from now on.
+        /// Whether the node should also stop initiating exchanges for it.
         end: bool,
     },
 }
 
-/// The answer of a node.
+/// A node's reply to a [`Hello`] or a [`Request`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Response {
-    /// To [`Request::Confirm`].
+    /// The reply to [`Request::Confirm`].
     Ready {
-        /// The node that answers.
+        /// The node's number.
         node: NodeId,
-        /// Its process.
+        /// The node's process id.
         pid: u32,
     },
-    /// To [`Request::Send`].
+    /// The reply to [`Request::Send`].
     Sent {
-        /// The names of those that were accepted: the first texts of the request. Fewer than
-        /// all where the send window let in no more, or one was refused.
+        /// The ids of the accepted messages, which are a prefix of the request. The client should
+        /// resend the rest unless `refused` is set.
         ids: Vec<MessageId>,
-        /// Why the text after these was refused.
+        /// Why the next message was rejected, if it was.
         refused: Option<Refused>,
     },
-    /// To [`Request::Messages`].
+    /// The reply to [`Request::Messages`].
     Messages(MessagePage),
-    /// To [`Request::Message`].
+    /// The reply to [`Request::Message`].
     Message(Holding),
-    /// To [`Request::Numbered`].
+    /// The reply to [`Request::Numbered`].
     Ids(Vec<MessageId>),
-    /// To [`Request::Peers`].
+    /// The reply to [`Request::Peers`].
     Peers(Vec<PeerInfo>),
-    /// To [`Request::Faults`].
+    /// The reply to [`Request::Faults`].
     Faults(Vec<FaultRule>),
-    /// To [`Request::Aggregate`]. `None`: it takes part in too many.
+    /// The reply to [`Request::Aggregate`]; `None` if the task is invalid or too many are running.
     Aggregating(Option<AggregationId>),
-    /// To [`Request::Aggregation`]. `None`: it does not know it.
+    /// The reply to [`Request::Aggregation`]; `None` if the aggregation is unknown.
     Aggregation(Option<AggregationInfo>),
-    /// To [`Request::Status`].
+    /// The reply to [`Request::Status`].
     Status(Box<Status>),
-    /// Done; nothing to tell. After [`Request::Subscribe`] now and then, to show that the node
-    /// is there.
+    /// Success without a result. In an event stream, a keep-alive.
     Done,
-    /// To [`Request::Subscribe`], again and again.
+    /// An event in the stream started by [`Request::Subscribe`].
     Event {
-        /// When, by the node's wall clock, in nanoseconds since the Unix epoch.
+        /// The node's wall-clock time, in nanoseconds since the Unix epoch.
         at: u64,
-        /// What.
+        /// The event.
         event: Event,
-        /// The number of events lost since the last one, because this subscriber was slow.
+        /// Events dropped since the previous one because the subscriber was too slow.
         lost: u64,
     },
-    /// To [`Request::Subscribe`]: this number of events was lost since the last one told,
-    /// because this subscriber was slow. Said where no event follows that could say so.
+    /// The number of events dropped for a slow subscriber, if no later event can carry the count.
     Lost(u64),
-    /// The token is wrong; the connection ends.
+    /// The token is wrong. The node closes the connection.
     NotAllowed,
-    /// The versions differ; the connection ends.
+    /// The node uses this other protocol version. It closes the connection.
     OtherVersion(u32),
-    /// The node is too busy, or has too many connections; try again.
+    /// The node is overloaded or has too many connections. Retry later.
     Busy,
 }

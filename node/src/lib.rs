@@ -1,4 +1,79 @@
-//! A gossip node on a UDP socket, with its control port and metrics endpoint.
+//! A gossip node on a UDP socket, built on std threads without an async runtime.
+//!
+//! This crate drives a [`gossip_protocol::Node`] with real sockets and clocks. [`runtime`] runs
+//! the node, and [`control`] lets other threads and processes send it requests. Configuration and
+//! event types come from the `gossip-network-protocol` crate, which you also need to depend on.
+//!
+//! # Embedding a node
+//!
+//! 1. Build a [`Config`](gossip_protocol::Config) and validate it.
+//! 2. Call [`Runtime::bind`](runtime::Runtime::bind), then take a subscription and a
+//!    [`Stopper`](runtime::Stopper) from the result.
+//! 3. Call [`Runtime::run`](runtime::Runtime::run) on a dedicated thread.
+//! 4. Send messages and queries through a [`Client`](control::client::Client).
+//!
+//! ```no_run
+//! use std::error::Error;
+//! use std::fs::File;
+//! use std::io::Read;
+//! use std::thread;
+//! use std::time::Duration;
+//!
+//! use gossip_node::control::client::Client;
+//! use gossip_node::control::{Request, Token};
+//! use gossip_node::runtime::{Options, Runtime, clock};
+//! use gossip_protocol::{Config, Event, Key, NodeId, PeerAddr, Start, incarnation_at};
+//!
+//! fn main() -> Result<(), Box<dyn Error>> {
+//!     let key = Key([7; 32]); // In production, load a random secret shared by all nodes.
+//!     let mut nonce = [0; 16];
+//!     File::open("/dev/urandom")?.read_exact(&mut nonce)?;
+//!     let start = Start { incarnation: incarnation_at(clock::now().wall), nonce };
+//!     let mut config = Config::new(NodeId(1), start, key, 1);
+//!     config.neighbours.push(PeerAddr { node: NodeId(2), addr: "127.0.0.1:7002".parse()? });
+//!     config.validate()?;
+//!
+//!     let listen = "127.0.0.1:7001".parse()?;
+//!     let options = Options { config, faults: Vec::new(), listen, confirm_within: None };
+//!     let mut runtime = Runtime::bind(options)?;
+//!     let (events, stopper) = (runtime.subscribe(), runtime.stopper());
+//!     let node = thread::Builder::new().spawn(move || runtime.run(&mut |_, _| {}))?;
+//!
+//!     // The control port is on loopback TCP, with the same number as the UDP port.
+//!     let mut client = Client::connect(listen, &Token::of(&key), Duration::from_secs(5))?;
+//!     let response = client.ask(&Request::Send { texts: vec!["hello".into()], relays: 1 })?;
+//!     println!("{response:?}");
+//!
+//!     while let Ok(notification) = events.wait(Duration::from_secs(10)) {
+//!         if let Some(Event::Delivered { id, payload, .. }) = notification.event {
+//!             println!("{id}: {}", String::from_utf8_lossy(&payload));
+//!         }
+//!     }
+//!     stopper.stop();
+//!     Ok(node.join().expect("the node thread panicked")?)
+//! }
+//! ```
+//!
+//! # Back-pressure
+//!
+//! [`Request::Send`](control::Request::Send) blocks while the send window is closed, for up to two
+//! seconds. It may accept only some of the messages: [`Response::Sent`](control::Response::Sent)
+//! lists their ids, and you resend the rest.
+//!
+//! Receiving applies no back-pressure. A subscriber that falls behind loses events and is given
+//! their count. It can still fetch retained messages with
+//! [`Request::Messages`](control::Request::Messages).
+//!
+//! # Monitoring
+//!
+//! [`Runtime::serve_metrics`](runtime::Runtime::serve_metrics) serves Prometheus metrics and health
+//! probes. [`Runtime::run_with_notices`](runtime::Runtime::run_with_notices) reports conditions
+//! that are worth logging.
+//!
+//! # Shutting down
+//!
+//! [`Stopper::stop`](runtime::Stopper::stop) makes the node leave gracefully. `run` returns once
+//! its messages are acknowledged or the leave timeout expires. Messages are held only in memory.
 
 pub mod control;
 pub mod runtime;

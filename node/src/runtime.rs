@@ -1,4 +1,4 @@
-//! The socket loop that owns the only `Node`, and the threads around it.
+//! The socket loop that drives a [`Node`], and its supporting threads.
 //!
 //! ```text
 //!                    datagrams
@@ -11,9 +11,9 @@
 //!   control: accept ─► one thread per connection          (threads of `control::server`)
 //! ```
 //!
-//! The loop blocks in `recv` with the node's next deadline as read timeout. A thread that puts a command
-//! into the channel wakes it with an empty datagram to its own port, as the self-pipe trick does
-//! for file descriptors. No lock is held around the node, and no protocol is decided here.
+//! The loop blocks in `recv`, with the node's next deadline as the read timeout. A thread that
+//! queues a command wakes it with an empty datagram, as in the self-pipe trick. The loop owns the
+//! node without a lock and contains no protocol logic.
 
 use std::io::{self, ErrorKind};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
@@ -49,58 +49,59 @@ use command_queue::{Command, CommandQueue};
 pub use subscribers::{Events, Told};
 use subscribers::{Subscriber, Subscribers};
 
-/// What a node asks the system for: a burst of some 5,000 small datagrams. The default of most
-/// systems holds 256, which a burst overflows without an error anywhere.
+/// The requested socket receive buffer, enough for about 5,000 small datagrams. The usual default
+/// holds 256 and overflows silently in a burst.
 pub const RECEIVE_BUFFER_BYTES: usize = 4 << 20;
-/// The most datagrams in a row that are taken to have come alone before there is a look for more.
+/// Consecutive blocking receives before checking for a backlog again.
 const LONE_MAX: u8 = 8;
-/// The most datagrams taken in before what they caused is sent.
+/// The most datagrams received before flushing.
 const DRAIN_MAX: usize = 64;
-/// The most commands served between two looks at the socket.
+/// The most commands served between two socket reads.
 const COMMANDS_PER_TURN: usize = 16;
-/// The most commands that wait.
+/// The capacity of the command queue.
 const COMMANDS_MAX: usize = 256;
-/// The longest wait, where nothing is due.
+/// The longest wait if there is no deadline.
 const WAIT_MAX: Duration = Duration::from_secs(60);
-/// The least read timeout.
-const LEAST_TIMEOUT: Duration = Duration::from_millis(1);
-/// What is due sooner may be worth an exact timer.
+/// The minimum read timeout.
+const READ_TIMEOUT_MIN: Duration = Duration::from_millis(1);
+/// Deadlines nearer than this may need a precise timer.
 const SOON: Duration = Duration::from_millis(100);
-/// How long to let a socket rest that does nothing but fail.
-const REST_AFTER_ERROR: Duration = Duration::from_millis(1);
+/// The pause after a receive error, to avoid spinning.
+const ERROR_BACKOFF: Duration = Duration::from_millis(1);
 
-/// What a running node is made from.
+/// The options for [`Runtime::bind`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Options {
-    /// The protocol's part.
+    /// The protocol configuration. Check it with [`Config::validate`] first.
     pub config: Config,
-    /// How the node mistreats what it sends, from its first datagram on.
+    /// The initial fault rules for outgoing datagrams; normally empty.
     pub faults: Vec<FaultRule>,
-    /// The UDP address to bind. The control port has the same number on loopback.
+    /// The UDP address to bind. The control port uses the same port number on 127.0.0.1.
     pub listen: SocketAddr,
-    /// End unless the control port is asked to confirm within this time; `None`: run on.
+    /// If set, the node exits unless it gets [`Request::Confirm`] within this time, so that a
+    /// launcher that crashes leaves no orphans.
     pub confirm_within: Option<Duration>,
 }
 
-/// Why a node cannot run.
+/// An error that prevents a node from starting or continuing.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// Another program has the UDP port.
-    #[error("port {} of {} is taken", .0.port(), .0.ip())]
+    /// The UDP port is in use.
+    #[error("port {} on {} is already in use", .0.port(), .0.ip())]
     PortTaken(SocketAddr),
-    /// Another program has the TCP port for control.
-    #[error("its control port, TCP port {} of {}, is taken", .0.port(), .0.ip())]
+    /// The TCP control port is in use.
+    #[error("its control port, TCP port {} on {}, is already in use", .0.port(), .0.ip())]
     ControlPortTaken(SocketAddr),
-    /// This machine has no such address.
+    /// The listen address does not belong to this machine.
     #[error("this machine does not have the address {0}")]
     NoAddress(std::net::IpAddr),
-    /// Nobody confirmed the start in time.
-    #[error("nobody confirmed the start in time")]
+    /// Startup was not confirmed within [`Options::confirm_within`].
+    #[error("timed out waiting for the startup to be confirmed")]
     NotConfirmed,
-    /// Another node, which is at this address, has the number of this one, and was there first.
-    #[error("another node has its number, and runs at {0}")]
+    /// An older node, at this address, has the same number.
+    #[error("the node at {0} already has the same number")]
     NumberTaken(SocketAddr),
-    /// The system refused a socket or a thread.
+    /// The named socket or thread operation failed.
     #[error("cannot {0}: {1}")]
     Io(&'static str, #[source] io::Error),
 }
@@ -112,61 +113,62 @@ pub struct Runtime {
     local: SocketAddr,
     receive_buffer_bytes: u64,
     node: Node,
-    /// The stage between the node and the socket.
+    /// The fault injector between the node and the socket.
     faults: Faults,
     number: gossip_protocol::NodeId,
     queue: Arc<CommandQueue>,
     commands: Receiver<Command>,
     subscribers: Subscribers,
-    /// Texts that wait for the send window.
+    /// Messages waiting for the send window.
     admission: Admission,
-    /// Answers that go out after what the questions led to.
+    /// Responses to send after the next flush.
     replies: Vec<(Sender<Response>, Response)>,
     confirm_by: Option<Monotonic>,
-    /// The read timeout that the socket has, and whether the last wait ended with it.
+    /// The socket's current read timeout, and whether the last wait hit it.
     read_timeout: Duration,
     timed_out: bool,
-    /// Datagrams that came alone since there was last a look for more.
+    /// Blocking receives since the last check for a backlog.
     lone: u8,
-    /// A message that came alone was passed on to several in this turn.
+    /// Whether this iteration relayed a lone message to several peers.
     fanned_out: bool,
-    /// Whether to let other nodes go first then.
+    /// Whether to yield the CPU after that.
     yields: bool,
     state: State,
     _control: server::Accepting,
 }
 
-/// How far the loop has come.
+/// The lifecycle state of the loop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
     Running,
-    /// Told to leave; goes on until the node has left.
+    /// Running until the graceful leave completes.
     Leaving,
     Ended,
 }
 
 impl Runtime {
-    /// Binds both sockets and starts the control port.
+    /// Binds the UDP socket and starts the control server.
     ///
     /// # Errors
     ///
-    /// [`Error`]; nothing stays bound then.
+    /// Fails if a port is in use, the address is not local, or a socket or thread cannot be
+    /// created. Nothing stays bound on failure.
     pub fn bind(options: Options) -> Result<Self, Error> {
         let token = Token::of(&options.config.key);
         let socket =
-            UdpSocket::bind(options.listen).map_err(|error| not_bound(error, options.listen))?;
+            UdpSocket::bind(options.listen).map_err(|error| bind_error(error, options.listen))?;
         let io = |what| move |error| Error::Io(what, error);
-        let local = socket.local_addr().map_err(io("ask for the socket's address"))?;
+        let local = socket.local_addr().map_err(io("get the socket's address"))?;
         let control_addr = SocketAddr::from((Ipv4Addr::LOCALHOST, local.port()));
         let listener = TcpListener::bind(control_addr).map_err(|error| {
-            match not_bound(error, control_addr) {
+            match bind_error(error, control_addr) {
                 Error::PortTaken(addr) => Error::ControlPortTaken(addr),
                 error => error,
             }
         })?;
-        let receive_buffer_bytes = ask_for_receive_buffer(&socket);
+        let receive_buffer_bytes = set_receive_buffer(&socket);
         let (sender, commands) = bounded(COMMANDS_MAX);
-        let wake = socket.try_clone().map_err(io("share the socket"))?;
+        let wake = socket.try_clone().map_err(io("clone the socket"))?;
         let queue = Arc::new(CommandQueue::new(
             sender,
             wake,
@@ -201,39 +203,43 @@ impl Runtime {
         })
     }
 
-    /// The receive buffer the system granted, in bytes.
+    /// Returns the size of the receive buffer that the system granted, in bytes.
     #[must_use]
     pub fn receive_buffer_bytes(&self) -> u64 {
         self.receive_buffer_bytes
     }
 
-    /// The address bound, with the port filled in.
+    /// Returns the bound UDP address, including the assigned port if 0 was requested.
     #[must_use]
     pub fn local_addr(&self) -> SocketAddr {
         self.local
     }
 
-    /// A handle that stops [`Runtime::run`].
+    /// Returns a handle for stopping [`Runtime::run`] from another thread.
     #[must_use]
     pub fn stopper(&self) -> Stopper {
         Stopper(Arc::clone(&self.queue))
     }
 
-    /// Where all events arrive, also those of messages. A slow reader never holds up the node: it
-    /// loses events, and is told how many.
+    /// Subscribes to all events, including message deliveries.
+    ///
+    /// A slow subscriber never blocks the node. Once 4,096 events or about 4 MiB of payloads are
+    /// queued, further events are dropped and counted in [`Told::lost`].
     pub fn subscribe(&mut self) -> Events {
         let (subscriber, events) = Subscriber::new();
         self.subscribers.add(subscriber);
         events
     }
 
-    /// Runs the loop in this thread until the node is stopped, or told to leave. `on_event` is
-    /// called for each event and must not block. Those of messages are among them only while there is a
-    /// subscriber.
+    /// Runs the node on the current thread until it is stopped or has left.
+    ///
+    /// `on_event` is called for each event and must not block. It gets message events only while
+    /// there is a subscriber.
     ///
     /// # Errors
     ///
-    /// [`Error::NotConfirmed`], [`Error::NumberTaken`]. Errors of the socket count as loss and end nothing.
+    /// Returns [`Error::NotConfirmed`] or [`Error::NumberTaken`]. Socket errors count as datagram
+    /// loss and do not stop the node.
     pub fn run(self, on_event: &mut dyn FnMut(Wall, &Event)) -> Result<(), Error> {
         self.run_with_notices(on_event, &mut |_, _| {})
     }
@@ -262,7 +268,7 @@ impl Runtime {
                 self.node.tick(now);
             }
             self.flush(now, &mut out);
-            // A caller that is answered wakes up, and takes time that the copies would wait for.
+            // Reply after flushing: waking a client first would delay the copies.
             for (reply, response) in self.replies.drain(..) {
                 // The client may have hung up.
                 let _ = reply.try_send(response);
@@ -276,15 +282,15 @@ impl Runtime {
             while let Some(notice) = self.node.next_notice() {
                 on_notice(now.wall, notice);
             }
-            self.subscribers.tell(now.wall, &mut out.events);
+            self.subscribers.notify(now.wall, &mut out.events);
             out.clear();
             if std::mem::take(&mut self.fanned_out) && self.yields {
-                step_back();
+                yield_cpu();
             }
             if self.confirm_by.is_some_and(|by| by <= now.monotonic) {
                 return Err(Error::NotConfirmed);
             }
-            // Datagrams held back are sent first, but not beyond the time that leaving may take.
+            // Wait for delayed datagrams, but not beyond the leave timeout.
             let is_over = self.node.leaves_by().is_some_and(|by| by <= now.monotonic);
             let has_left = self.node.has_left(now) && (is_over || !self.faults.holds_any());
             if self.state == State::Leaving && has_left {
@@ -295,31 +301,31 @@ impl Runtime {
         ended
     }
 
-    /// Takes in what has come, or waits for a datagram until something is due; says when that was.
-    /// It was `before` just now.
+    /// Drains pending datagrams, or waits for one until the next deadline. Returns the current
+    /// time.
     ///
-    /// Datagrams that were there already show that the node is behind: all of them are taken in, so
-    /// that what they lead to shares datagrams. One that was waited for came alone. Its message is sent
-    /// on at once. Where none waited, each look is a system call for nothing: the next few are left out.
+    /// A backlog is drained at once, so that the resulting frames share datagrams. A datagram that
+    /// had to be waited for is relayed immediately. Checking an empty socket wastes a system call,
+    /// so the next few checks are skipped.
     fn receive(&mut self, before: Now, buffer: &mut [u8], out: &mut Outputs) -> Now {
         if self.lone == 0 {
-            let mut take_in = || self.take_in(RecvFlags::DONTWAIT, buffer, None);
-            if let Some(now) = (0..DRAIN_MAX).map_while(|_| take_in()).last() {
+            let mut recv_one = || self.recv_one(RecvFlags::DONTWAIT, buffer, None);
+            if let Some(now) = (0..DRAIN_MAX).map_while(|_| recv_one()).last() {
                 return now;
             }
         }
         let waited = self.wait(before.monotonic);
         let flags = waited.unwrap_or(RecvFlags::DONTWAIT);
-        // What need not be waited for shares datagrams with whatever else this turn has to send.
-        let came = self.take_in(flags, buffer, waited.map(|_| out));
+        // Without a wait, batch the output with the rest of this iteration.
+        let came = self.recv_one(flags, buffer, waited.map(|_| out));
         self.timed_out = came.is_none() && flags.is_empty();
         self.lone = if came.is_none() { 0 } else { (self.lone + 1) % LONE_MAX };
         came.unwrap_or_else(clock::now)
     }
 
-    /// Takes in one datagram, and says when; `None` if there was none. Where it comes alone, its
-    /// message goes on over `alone`.
-    fn take_in(
+    /// Receives one datagram and returns its arrival time. If `alone` is given, a new message is
+    /// relayed through it immediately.
+    fn recv_one(
         &mut self,
         flags: RecvFlags,
         buffer: &mut [u8],
@@ -332,7 +338,7 @@ impl Runtime {
                 if let Some(from) = from.filter(|from| bytes > 0 || !self.queue.is_self(*from)) {
                     let bytes = &buffer[..bytes];
                     match alone {
-                        Some(out) => self.take_in_alone(now, from, bytes, out),
+                        Some(out) => self.on_lone_datagram(now, from, bytes, out),
                         None => self.node.receive(now, from, bytes),
                     }
                 }
@@ -341,26 +347,26 @@ impl Runtime {
             Err(Errno::AGAIN | Errno::TIMEDOUT | Errno::INTR) => None,
             Err(_) => {
                 self.node.count_socket_errors(0, 1);
-                thread::park_timeout(REST_AFTER_ERROR);
+                thread::park_timeout(ERROR_BACKOFF);
                 None
             }
         }
     }
 
-    /// Takes in a datagram that came alone. A new message is sent on before it is recorded.
-    fn take_in_alone(&mut self, now: Now, from: SocketAddr, bytes: &[u8], out: &mut Outputs) {
-        let (mut faults_did, mut refused) = (FaultCounts::default(), 0);
+    /// Handles a lone datagram, relaying a new message before storing it.
+    fn on_lone_datagram(&mut self, now: Now, from: SocketAddr, bytes: &[u8], out: &mut Outputs) {
+        let (mut fault_counts, mut refused) = (FaultCounts::default(), 0);
         let Self { node, socket, local, faults, fanned_out, .. } = self;
         node.receive_alone(now, from, bytes, out, &mut |out| {
-            faults_did = faults.treat(now.monotonic, out);
+            fault_counts = faults.treat(now.monotonic, out);
             *fanned_out = out.datagrams().count() > 1;
             refused = send(socket, local, out);
         });
-        node.count_faults(faults_did);
+        node.count_faults(fault_counts);
         node.count_socket_errors(refused, 0);
     }
 
-    /// Sends what the node has to send, after the stage of faults had its way with it.
+    /// Flushes the node, applies injected faults and sends the result.
     fn flush(&mut self, now: Now, out: &mut Outputs) {
         self.node.flush(out);
         let counts = self.faults.treat(now.monotonic, out);
@@ -369,10 +375,11 @@ impl Runtime {
         self.node.count_socket_errors(refused, 0);
     }
 
-    /// Prepares to wait for a datagram until the next deadline, and gives the flags to receive with; `None` if something is due.
+    /// Prepares to wait until the next deadline. Returns the receive flags, or `None` if work is
+    /// due.
     ///
-    /// The read timeout is as coarse as the kernel's ticks: 1 ms takes up to 12. `poll` is exact, and costs about a tenth of the
-    /// throughput. So it is kept for when datagrams get lost or are held back.
+    /// The read timeout is only as precise as the kernel tick: 1 ms can take 12. `poll` is precise
+    /// but costs about 10 % of throughput, so it is used only while datagrams are lost or delayed.
     fn wait(&mut self, now: Monotonic) -> Option<RecvFlags> {
         let (node, faults) = (self.node.deadline(), self.faults.deadline());
         let due = Monotonic::earliest([node, faults, self.confirm_by, self.admission.deadline()]);
@@ -382,12 +389,13 @@ impl Runtime {
         }
         if time < SOON && (self.node.sees_losses() || self.faults.holds_any()) {
             let time = Timespec::try_from(time).ok();
-            // Whatever ends it, the socket is asked next.
+            // Whatever the result, the socket is read next.
             let _ = poll(&mut [PollFd::new(&self.socket, PollFlags::IN)], time.as_ref());
             return Some(RecvFlags::DONTWAIT);
         }
-        let time = time.max(LEAST_TIMEOUT);
-        // Set only where the one before would end too late, or ended for nothing: it is a system call, too.
+        let time = time.max(READ_TIMEOUT_MIN);
+        // Setting the timeout is a system call, so do it only if the old one is too long or has
+        // expired.
         if (self.read_timeout > time + time / 10 || self.timed_out)
             && set_socket_timeout(&self.socket, Timeout::Recv, Some(time)).is_ok()
         {
@@ -396,8 +404,8 @@ impl Runtime {
         Some(RecvFlags::empty())
     }
 
-    /// Serves commands that wait, up to a number, so that the socket is not kept waiting; says
-    /// whether there were any.
+    /// Serves a bounded number of commands, so that the socket is not starved. Returns whether any
+    /// were pending.
     fn serve(&mut self) -> bool {
         if !self.queue.take_waiting() {
             return false;
@@ -416,18 +424,18 @@ impl Runtime {
                 Ok(Command::Subscribe(subscriber, reply)) => {
                     self.subscribers.add(subscriber);
                     self.replies.push((reply, Response::Done));
-                    // From now on: texts that are handed in next are accepted in this very turn.
+                    // Enable this now, because a send may be accepted in the same iteration.
                     self.node.tell_messages(true);
                 }
                 Err(_) => return true,
             }
         }
-        // More may wait: look again after the socket had its turn.
+        // More may be pending; continue after reading the socket.
         self.queue.note_waiting();
         true
     }
 
-    /// Answers one question.
+    /// Handles one control request.
     fn answer(&mut self, request: Request) -> Response {
         let now = clock::now();
         match request {
@@ -470,8 +478,7 @@ impl Runtime {
     }
 }
 
-/// Hands datagrams to the socket and forgets them. Says how many it refused: these are lost, like any
-/// other datagram.
+/// Sends and clears the datagrams in `out`. Returns how many failed, which count as lost.
 fn send(socket: &UdpSocket, local: &SocketAddr, out: &mut Outputs) -> u64 {
     let send = |to, bytes| {
         rustix::net::sendto(socket, bytes, SendFlags::empty(), &mapped(to, local)).is_err()
@@ -481,20 +488,19 @@ fn send(socket: &UdpSocket, local: &SocketAddr, out: &mut Outputs) -> u64 {
     refused as u64
 }
 
-/// Lets others on this processor go first, once a message that came alone is passed on to several.
-/// These have something to pass on, too; this node has only to note the copies that come back. It
-/// would wake up for each of them, before others have their first, and finds all of them waiting if it
-/// comes later. Where a message goes on to one node only, as on a ring, nobody waits; a node that
-/// has much to do finds much waiting as it is.
+/// Yields the CPU after relaying a lone message to several peers.
 ///
-/// Where Linux groups processes by session (`autogroup`, see sched(7)), it has a process go behind those
-/// of its own session only.
-fn step_back() {
+/// The peers still have to relay it, whereas this node only has to record their duplicates. Without
+/// yielding it would wake for each one, delaying other nodes' first copies. With a single
+/// recipient, as on a ring, or under load, there is nothing to gain.
+///
+/// With Linux's `autogroup` (see sched(7)), this yields only to processes in the same session.
+fn yield_cpu() {
     thread::yield_now();
 }
 
-/// The error of a bind.
-fn not_bound(error: io::Error, addr: SocketAddr) -> Error {
+/// Classifies a bind error.
+fn bind_error(error: io::Error, addr: SocketAddr) -> Error {
     match error.kind() {
         ErrorKind::AddrInUse => Error::PortTaken(addr),
         ErrorKind::AddrNotAvailable => Error::NoAddress(addr.ip()),
@@ -502,9 +508,9 @@ fn not_bound(error: io::Error, addr: SocketAddr) -> Error {
     }
 }
 
-/// Asks for a larger receive buffer and says what was granted. Linux reports twice what it
-/// grants, for its own bookkeeping.
-fn ask_for_receive_buffer(socket: &UdpSocket) -> u64 {
+/// Requests a larger receive buffer and returns the granted size. Linux reports twice that size, to
+/// account for its own bookkeeping.
+fn set_receive_buffer(socket: &UdpSocket) -> u64 {
     let socket = socket2::SockRef::from(socket);
     let _ = socket.set_recv_buffer_size(RECEIVE_BUFFER_BYTES);
     let granted = socket.recv_buffer_size().unwrap_or(0) as u64;

@@ -1,7 +1,7 @@
-//! A node over `std::net::UdpSocket`: all that a driver has to do.
+//! A complete driver over `std::net::UdpSocket`.
 //!
-//! Three nodes run in three threads and talk over loopback. Node 1 sends a message, and the program
-//! ends once the other two have it: `cargo run -p gossip-network-protocol --example udp`.
+//! Three nodes run in three threads on loopback. Node 1 sends a message, and the program exits once
+//! the others have it. Run it with `cargo run -p gossip-network-protocol --example udp`.
 
 #![expect(clippy::disallowed_methods, clippy::print_stdout, reason = "a driver reads clocks")]
 
@@ -18,53 +18,53 @@ use gossip_protocol::{
 use rand::TryRng;
 use rand::rngs::SysRng;
 
-/// Drives one node until it has delivered a message or has seen its own one off.
-fn run(config: &Config, socket: &UdpSocket, message: Option<&[u8]>, told: &Sender<String>) {
+/// Drives one node until it has the message and all its copies are acknowledged.
+fn run(config: &Config, socket: &UdpSocket, message: Option<&[u8]>, lines: &Sender<String>) {
     let start = Instant::now();
     let now = || Now {
-        // Any start will do: only differences count.
+        // The epoch is arbitrary.
         monotonic: Monotonic(start.elapsed().as_nanos() as u64),
         wall: Wall(SystemTime::UNIX_EPOCH.elapsed().map_or(0, |time| time.as_nanos() as u64)),
     };
     let mut node = Node::new(config, now());
     let (mut out, mut buffer) = (Outputs::default(), vec![0; 1 << 16]);
     if let Some(message) = message {
-        // The send window is open at first. Later a driver keeps a message that is refused with
-        // `Refused::Full`, and offers it again after every datagram and tick.
+        // The send window starts open. A real driver retries `Refused::Full` after each datagram
+        // and tick.
         node.send(now(), message, 1).expect("a short message, and an open send window");
     }
     while !node.has_left(now()) {
-        // 1. Wait for a datagram, but no longer than until something is due.
+        // 1. Wait for a datagram until the next deadline.
         let wait = node.deadline().map_or(Duration::MAX, |due| due.since(now().monotonic));
         let wait = wait.clamp(Duration::from_millis(1), Duration::from_secs(1));
         socket.set_read_timeout(Some(wait)).expect("a wait above zero");
-        // 2. Feed it, whatever it is.
+        // 2. Pass it to the node, which validates it.
         match socket.recv_from(&mut buffer) {
             Ok((bytes, from)) => node.receive(now(), from, &buffer[..bytes]),
             Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => {}
             Err(_) => node.count_socket_errors(0, 1),
         }
-        // 3. Do what is due.
+        // 3. Run expired timers.
         if node.deadline().is_some_and(|due| due <= now().monotonic) {
             node.tick(now());
         }
-        // 4. Send what it has to send. A datagram that the socket refuses is lost, like any other.
+        // 4. Send the output. A failed send counts as ordinary loss.
         node.flush(&mut out);
         for (to, bytes) in out.datagrams() {
             if socket.send_to(bytes, to).is_err() {
                 node.count_socket_errors(1, 0);
             }
         }
-        // 5. Hear what happened.
+        // 5. Handle events.
         for event in &out.events {
             if let Event::Delivered { payload, hops, .. } = event {
                 let text = String::from_utf8_lossy(payload);
                 let line = format!("node {} got {text:?} after {hops} hops", config.node);
-                told.send(line).expect("the main thread waits for it");
+                lines.send(line).expect("the main thread waits for it");
             }
         }
         out.clear();
-        // 6. Leave once everybody has the message: neighbours then close ranks at once.
+        // 6. Leave gracefully, so that neighbours need not wait for a timeout.
         let delivered = node.status().messages > 0;
         if delivered && node.in_flight() == 0 && !node.is_leaving() {
             node.leave(now());
@@ -72,7 +72,7 @@ fn run(config: &Config, socket: &UdpSocket, message: Option<&[u8]>, told: &Sende
     }
 }
 
-/// Every start of a node is another one: a later one has a higher incarnation, and none has the same nonce.
+/// Each run of a node needs a higher incarnation and a new nonce.
 fn fresh_start() -> Start {
     let wall = Wall(SystemTime::UNIX_EPOCH.elapsed().map_or(0, |time| time.as_nanos() as u64));
     let mut nonce = [0; 16];
@@ -87,17 +87,17 @@ fn main() {
         node: NodeId(at as u32 + 1),
         addr: sockets[at].local_addr().expect("it is bound"),
     };
-    let (told, lines) = channel();
+    let (sender, lines) = channel();
     thread::scope(|scope| {
         for (at, socket) in sockets.iter().enumerate() {
-            let told = told.clone();
+            let sender = sender.clone();
             let mut config = Config::new(peer(at).node, fresh_start(), Key([7; 32]), at as u64);
             config.neighbours = (0..3).filter(|other| *other != at).map(peer).collect();
-            config.validate().expect("the defaults make sense");
+            config.validate().expect("the defaults are valid");
             let message = (at == 0).then_some(&b"banana"[..]);
-            scope.spawn(move || run(&config, socket, message, &told));
+            scope.spawn(move || run(&config, socket, message, &sender));
         }
-        drop(told);
+        drop(sender);
         for line in lines {
             println!("{line}");
         }

@@ -1,14 +1,14 @@
-//! Aggregation: an average, a sum, a count or an extreme over the values of all nodes, which every node gets to know.
+//! Gossip aggregation: every node learns the average, sum, count, minimum or maximum of all values.
 //!
-//! The third machine of a node, beside membership and broadcast. It knows partners by number, and neither links nor
-//! messages. Where no aggregation runs it sends nothing, and nothing of it is due.
+//! This state machine runs beside membership and broadcast, and knows neither links nor messages.
+//! It sends nothing and has no deadline unless an aggregation is running.
 //!
-//! Each node begins with *mass*: its value, and a weight. Partners mix what they hold, round by round, so that value / weight becomes the
-//! same everywhere. The weights say what that is (`Aggregate::mass`).
-//! `part` has what one node does in one aggregation, and why no mass gets lost.
+//! Each node starts with a *mass*: a value and a weight. Partners exchange mass in rounds until
+//! value / weight is the same everywhere; the initial weights select the function
+//! (`Aggregate::mass`). `part` implements the exchange and explains why mass is conserved.
 //!
-//! An aggregation begins at one node. Each that hears of it takes part, and tells its neighbours at once. If that gets lost, a
-//! node hears of it from the first partner that calls.
+//! An aggregation starts at one node, and each node that joins notifies its neighbours. A node that
+//! misses the notification joins when a partner first contacts it.
 
 use std::collections::BTreeMap;
 
@@ -84,7 +84,8 @@ impl Aggregation {
         self.parts.len()
     }
 
-    /// Takes part in an aggregation that is in this round, and tells the neighbours. False if there are too many.
+    /// Takes part in an aggregation that is in this round, and tells the neighbours. False if there
+    /// are too many.
     fn take_part(
         &mut self,
         fx: &mut Effects,

@@ -1,6 +1,6 @@
-//! Every limit and every interval of a node: its name, its default, and where that comes from.
+//! Node configuration: identity, limits and timing, with their defaults and validation.
 //!
-//! Defaults only; command-line options that change them are parsed elsewhere.
+//! The tables of `docs/limits.md` are generated from the field docs of [`Limits`] and [`Timing`].
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,49 +12,53 @@ use crate::ids::{NodeId, PeerAddr, Start};
 
 mod spreading;
 
-/// The secret that a network's members share. Datagrams without its tag are dropped.
+/// The network's shared secret. Datagrams that it does not authenticate are dropped.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Key(pub [u8; 32]);
 
 impl std::fmt::Debug for Key {
-    /// Shows nothing: keys must not end up in logs.
+    /// Redacts the key, to keep it out of logs.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("Key(…)")
     }
 }
 
-/// What a node is built from.
+/// The configuration of a [`Node`](crate::Node).
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Config {
-    /// Its number.
+    /// The node's number, which must be unique in the network.
     pub node: NodeId,
-    /// Which start of that node this is.
+    /// Distinguishes this run of the node from all others.
     pub start: Start,
-    /// Bytes drawn anew for each launch, where this node and all its first neighbours are started together as the
-    /// same incarnation; `None` otherwise. These nodes begin with sessions that are made of them, so they are never used for another start.
+    /// Random bytes shared by nodes that are launched together, or `None`.
+    ///
+    /// If set, this node and all its initial neighbours must start with the same value and the same
+    /// incarnation. They derive their first sessions from it, so it must never be reused.
     pub launch: Option<[u8; 16]>,
-    /// The network's key.
+    /// The network's shared secret.
     pub key: Key,
-    /// All its randomness follows from this number.
+    /// The seed for all of the node's random choices.
     pub seed: u64,
-    /// The neighbours it begins with.
+    /// The initial neighbours.
     pub neighbours: Vec<PeerAddr>,
-    /// Other nodes it knows of, drawn uniformly from the whole network: the way back when its
-    /// neighbours die together.
+    /// A uniform random sample of other nodes, used to reconnect if all neighbours fail at once.
     pub sample: Vec<PeerAddr>,
-    /// All nodes that it may choose for a partner, in the order of their numbers, itself among them or not. None: its neighbours.
+    /// All possible gossip partners, sorted by number; may include this node. If empty, partners
+    /// are chosen among the neighbours.
     pub directory: Arc<[PeerAddr]>,
-    /// What it may use. Shared, where one process has many nodes.
+    /// Bounds on memory and traffic. Nodes in one process can share them.
     pub limits: Arc<Limits>,
-    /// When it acts.
+    /// Timeouts and intervals.
     pub timing: Arc<Timing>,
-    /// How it spreads messages, and what it does beside that.
+    /// The broadcast strategy, and whether repair and healing are enabled.
     pub spreading: Arc<Spreading>,
 }
 
 impl Config {
-    /// A node with default limits and timing, and nobody to talk to. No other start of this node
-    /// may have the same [`Start`], and each has a higher incarnation than those before it.
+    /// Creates a configuration with default limits and timing, and no neighbours.
+    ///
+    /// `start` must be unique to this run of the node, with a higher incarnation than any earlier
+    /// run.
     #[must_use]
     pub fn new(node: NodeId, start: Start, key: Key, seed: u64) -> Self {
         Self {
@@ -72,99 +76,98 @@ impl Config {
         }
     }
 
-    /// What it may use, to be changed for this node alone.
+    /// Returns the limits for modification, cloning them first if they are shared.
     pub fn limits_mut(&mut self) -> &mut Limits {
         Arc::make_mut(&mut self.limits)
     }
 
-    /// When it acts, to be changed for this node alone.
+    /// Returns the timing for modification, cloning it first if it is shared.
     pub fn timing_mut(&mut self) -> &mut Timing {
         Arc::make_mut(&mut self.timing)
     }
 }
 
-/// Why a configuration makes no sense. Fields are named as in [`Limits`] and [`Timing`].
+/// An invalid configuration. Options are named after the fields of [`Limits`] and [`Timing`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ConfigError {
-    /// The number 0 is never a node.
-    #[error("a node's number is 1 or more")]
+    /// The node number is 0.
+    #[error("the node number must be at least 1")]
     NodeZero,
-    /// No incarnation is 0: that stands for a peer not heard from yet.
-    #[error("an incarnation is 1 or more")]
+    /// The incarnation is 0, which is reserved for peers not yet heard from.
+    #[error("the incarnation must be at least 1")]
     IncarnationZero,
-    /// A neighbour or a node of the sample is the node itself, or has the number 0.
-    #[error("node {node} cannot be a peer here")]
+    /// A neighbour or sampled peer has this node's own number, or the number 0.
+    #[error("invalid peer {node}: a peer's number cannot be 0 or this node's own")]
     Peer {
-        /// Its number.
+        /// The peer's number.
         node: NodeId,
     },
-    /// A limit or an interval of zero leaves nothing to work with.
-    #[error("{limit} is zero")]
+    /// A limit or interval is zero.
+    #[error("{limit} must be greater than zero")]
     Zero {
-        /// The limit or interval.
+        /// The name of the limit or interval.
         limit: &'static str,
     },
-    /// An interval is so short that a node would do nothing else.
-    #[error("{interval} is {value:?}, and {INTERVAL_MIN:?} is the least")]
+    /// An interval is shorter than 1 ms, which would make the node spin.
+    #[error("{interval} must be at least {INTERVAL_MIN:?}, but is {value:?}")]
     TooShort {
-        /// The interval.
+        /// The name of the interval.
         interval: &'static str,
-        /// Its value.
+        /// The rejected value.
         value: Duration,
     },
-    /// An interval is longer than arithmetic allows.
-    #[error("{interval} is {value:?}, and {most:?} is the most")]
+    /// An interval is long enough to overflow time arithmetic.
+    #[error("{interval} must be at most {most:?}, but is {value:?}")]
     TooLong {
-        /// The interval.
+        /// The name of the interval.
         interval: &'static str,
-        /// Its value.
+        /// The rejected value.
         value: Duration,
-        /// The longest that is accepted.
+        /// The maximum.
         most: Duration,
     },
-    /// A limit is larger than datagrams, or arithmetic, allow.
-    #[error("{limit} is at most {most}, and not {value}")]
+    /// A limit exceeds what fits in a datagram, or could overflow.
+    #[error("{limit} must be at most {most}, but is {value}")]
     TooLarge {
-        /// The limit.
+        /// The name of the limit.
         limit: &'static str,
-        /// Its value.
+        /// The rejected value.
         value: u64,
-        /// The largest that is accepted.
+        /// The maximum.
         most: u64,
     },
-    /// A limit is so small that a promise would not hold.
-    #[error("{limit} is at least {least}, or {harm}; it is {value}")]
+    /// A limit is too small for the protocol's guarantees to hold.
+    #[error("{limit} must be at least {least}, but is {value}: {harm}")]
     TooSmall {
-        /// What would go wrong.
+        /// What would go wrong with the rejected value.
         harm: &'static str,
-        /// The limit.
+        /// The name of the limit.
         limit: &'static str,
-        /// Its value.
+        /// The rejected value.
         value: u64,
-        /// The smallest that is accepted.
+        /// The minimum.
         least: u64,
     },
-    /// The least of an interval is longer than its most.
-    #[error("{least} is {low:?}, longer than {most}, {high:?}")]
+    /// A `_min` interval is longer than the corresponding `_max` interval.
+    #[error("{least} ({low:?}) must not exceed {most} ({high:?})")]
     Order {
-        /// The interval that must not be the longer one.
+        /// The name of the `_min` interval.
         least: &'static str,
-        /// Its value.
+        /// The value of the `_min` interval.
         low: Duration,
-        /// The interval that must not be the shorter one.
+        /// The name of the `_max` interval.
         most: &'static str,
-        /// Its value.
+        /// The value of the `_max` interval.
         high: Duration,
     },
 }
 
 impl Config {
-    /// Whether a node can be built from this. A node that was built from anything else need not do
-    /// what it should, and may panic.
+    /// Checks the configuration. A node built from an invalid one may misbehave or panic.
     ///
     /// # Errors
     ///
-    /// The first [`ConfigError`] found.
+    /// Returns the first problem found.
     pub fn validate(&self) -> Result<(), ConfigError> {
         if self.node == NodeId(0) {
             return Err(ConfigError::NodeZero);
@@ -181,8 +184,8 @@ impl Config {
     }
 }
 
-/// Declares limits or intervals once: each with its default and the most that is accepted, where
-/// that is another than for the rest. Those behind `and` are of another kind, and not checked.
+/// Declares a struct of options, each with its default and optionally its own maximum. Options
+/// after `and` have a different type and are not validated.
 macro_rules! table {
     (
         $(#[$about:meta])+ $table:ident: $kind:ty, at most $mostly:expr;
@@ -192,7 +195,7 @@ macro_rules! table {
         $(#[$about])+
         #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
         #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-        // What an earlier build wrote down lacks the later fields.
+        // Files written by earlier releases lack newer fields.
         #[serde(default)]
         pub struct $table {
             $($(#[$doc])+ pub $name: $kind,)*
@@ -206,134 +209,208 @@ macro_rules! table {
         }
 
         impl $table {
-            /// Each with its name, its value, and the most that is accepted.
+            /// Returns the name, value and maximum of each option.
             fn list(&self) -> Vec<(&'static str, $kind, $kind)> {
-                // The first of one or two: its own bound comes before that of the rest.
+                // The option's own maximum, if given, takes precedence.
                 vec![$((stringify!($name), self.$name, [$($most,)? $mostly][0]),)*]
             }
         }
     };
 }
 
-/// The largest payload of a UDP datagram over IPv4: 65,535 less 20 bytes of IP and 8 of UDP.
+/// The largest UDP payload over IPv4: 65,535 bytes minus the IP (20) and UDP (8) headers.
 pub const UDP_PAYLOAD_BYTES_MAX: usize = 65_507;
 
-/// The most copies of one message that a node may send on one link: what `--relays` accepts.
+/// The highest relay limit (`--relays`): copies of one message that a node may send per link.
 pub const RELAYS_MAX: u8 = 16;
 
 table! {
-    /// The bounds on a node's memory and traffic. Limits at which something is lost have a counter that says how often
-    /// they were hit.
+    /// Bounds on a node's memory and traffic.
+    ///
+    /// Every limit at which something is refused, dropped or truncated has a counter. Unless stated
+    /// otherwise, a limit accepts values from 1 to 2³² − 1.
     Limits: usize, at most LIMIT_MAX;
 
-    /// The longest payload of a message, in bytes; the program sends texts in UTF-8.
+    /// Maximum payload of a message, in bytes.
     ///
-    /// Leaves room in a datagram of [`UDP_PAYLOAD_BYTES_MAX`] for headers, tag and a path.
+    /// A longer message is refused when submitted; from a peer it is dropped and counted in
+    /// `dropped_oversize`. At most 60,000, which leaves room in a UDP datagram for the header, tag
+    /// and path.
+    ///
+    /// Default: 60,000. Counter: `limit_text_refused`.
     text_bytes_max = TEXT_BYTES_MAX, at most TEXT_BYTES_MAX;
-    /// Before a node passes on a longer text, it tells its neighbours that it wants no copy of it: with the strategies `flood`
-    /// and `mesh`. That costs a small datagram on each link, and saves texts where links are narrow. It saves nothing where
-    /// both share a datagram: see `packed_datagram_bytes_max`.
+    /// Payload size in bytes above which a node tells its neighbours not to send it duplicates
+    /// (`flood` and `mesh` only).
+    ///
+    /// This costs one small datagram per link and saves bandwidth on slow links. It saves nothing
+    /// if the signal and the payload share a datagram (see `packed_datagram_bytes_max`). At most
+    /// 60,000.
+    ///
+    /// Default: 1,200.
     short_text_bytes_max = 1_200, at most TEXT_BYTES_MAX;
-    /// The largest datagram made by packing several frames together. One frame alone may exceed it.
-    /// Larger datagrams cost fewer system calls. To other hosts no more than 1,200 bytes are packed
-    /// together in any case: a path may drop fragments. 1,200 to 8,192 is sane, and
-    /// [`UDP_PAYLOAD_BYTES_MAX`] the most.
+    /// Maximum size in bytes of a datagram that packs several frames. A single frame may exceed it.
+    ///
+    /// Larger datagrams need fewer system calls. Packing for other hosts always stops at 1,200
+    /// bytes, because a path may drop IP fragments. At most 65,507; typically 1,200 to 8,192.
+    ///
+    /// Default: 8,192.
     packed_datagram_bytes_max = 8_192, at most UDP_PAYLOAD_BYTES_MAX;
-    /// The most messages in flight to any neighbour that is not suspected: the largest send window.
-    /// More keep a fast network busy; fewer have a sender wait sooner. 64 to 1,024 is sane.
+    /// Maximum unacknowledged messages to any unsuspected neighbour (the send window). At the
+    /// limit, senders wait.
+    ///
+    /// Higher values keep a fast network busy; lower values apply back-pressure sooner. Typically
+    /// 64 to 1,024.
+    ///
+    /// Default: 256. Counter: `limit_in_flight_held_up`.
     in_flight_max = 256;
-    /// The most nodes on a path; a longer one is cut in its middle. A path costs one to five bytes
-    /// for each node, in every copy. 16 to 1,024 is sane. Fewer than 2 count as 2: both ends always
-    /// stay.
+    /// Maximum nodes recorded in a message's path. A longer path loses its middle, but keeps both
+    /// ends and its hop count.
+    ///
+    /// Each node adds 1 to 5 bytes to every copy. A value of 1 is treated as 2. Typically 16 to
+    /// 1,024.
+    ///
+    /// Default: 1,024. Counter: `limit_paths_cut`.
     path_nodes_max = 1_024;
-    /// The most paths kept per message, among them always the first, a shortest and a longest. More
-    /// show more of the network, and take memory. By default all: a message has one for each copy that a
-    /// link may carry, [`RELAYS_MAX`] × `neighbours_max` at most. More than 65,535 count as that.
+    /// Maximum paths kept per message. The first, a shortest and a longest are always kept.
+    ///
+    /// More paths show more of the network and use more memory. The default keeps all of them: 16
+    /// relays × `neighbours_max`. Values above 65,535 are treated as 65,535.
+    ///
+    /// Default: 4,096. Counter: `limit_paths_dropped`.
     paths_max = 4_096;
-    /// The most messages retained; beyond it the oldest are evicted. More give slow neighbours more
-    /// time and newcomers more history, and take memory. 1,000 to 1,000,000 is sane.
+    /// Maximum messages retained. At the limit, the oldest are evicted.
+    ///
+    /// Higher values give slow neighbours more time and new nodes more history, and use more
+    /// memory. The minimum is 16 per node in the network, capped at the default. Typically 1,000 to
+    /// 1,000,000.
+    ///
+    /// Default: 100,000. Counter: `limit_messages_evicted`.
     messages_max = 100_000;
-    /// The most bytes retained (texts, paths and counts); beyond it the oldest are evicted. The
-    /// trade-off is that of `messages_max`. 1 MiB to 1 GiB is sane. At least `text_bytes_max`, and
-    /// without an upper bound.
+    /// Maximum bytes retained for payloads, paths and counts. At the limit, the oldest messages are
+    /// evicted.
+    ///
+    /// The trade-off is that of `messages_max`. It must hold 16 messages of `text_bytes_max`, and
+    /// three per node in the network, capped at the default. There is no maximum; typically 1 MiB
+    /// to 1 GiB.
+    ///
+    /// Default: 67,108,864. Counter: `limit_bytes_evicted`.
     retained_bytes_max = 64 << 20, at most usize::MAX;
-    /// The most ranges of ids known; a message that would need one more is refused. A complete
-    /// history takes one range for each incarnation that ever sent. So it must exceed their number
-    /// by far: ten times is sane. A range takes 16 bytes or more.
+    /// Maximum ranges of known message ids. A message that needs one more range is refused.
+    ///
+    /// A complete history takes one range, of 16 bytes or more, per incarnation that ever sent a
+    /// message. Allow about ten times that number.
+    ///
+    /// Default: 100,000. Counter: `limit_ranges_refused`.
     id_ranges_max = 100_000;
-    /// The most neighbours. Each costs a copy of every message, heartbeats and some memory. Twice
-    /// the largest degree of the topology or more is sane.
+    /// Maximum neighbours. Further links are refused.
+    ///
+    /// Each neighbour costs heartbeats, memory and a copy of every message. Allow at least twice
+    /// the topology's highest degree.
+    ///
+    /// Default: 256. Counter: `limit_neighbours_refused`.
     neighbours_max = 256;
-    /// How many other nodes to keep in mind beside neighbours and theirs. More make it likelier
-    /// that one of them lives when all neighbours are dead; each takes some bytes. As many that did not answer are
-    /// remembered, and asked now and then. 8 to 64 is sane.
-    /// This is the cache of Cyclon (Voulgaris, Gavidia, van Steen 2005).
+    /// Size of the random sample of other nodes. A new entry replaces an old one.
+    ///
+    /// A larger sample is more likely to contain a live node when all neighbours fail, for a few
+    /// bytes per entry. The same number of unresponsive nodes is remembered and retried. This is
+    /// the cache of Cyclon (Voulgaris, Gavidia, van Steen 2005). Typically 8 to 64.
+    ///
+    /// Default: 16.
     sample_max = 16;
-    /// The most messages asked of one peer at a time; fewer are where the path carries less. More fetch a history of
-    /// short messages faster, and fewer keep bursts short. 16 to 1,024 is sane, the largest being what one frame asks for.
+    /// Maximum missing messages requested from one peer at a time; fewer on a slow path.
+    ///
+    /// Higher values fetch a history of short messages faster; lower values keep bursts short.
+    /// Typically 16 to 1,024, the most that one frame requests.
+    ///
+    /// Default: 256.
     wanted_per_peer_max = 256;
-    /// The most bytes of messages sent in answer to requests within one `repair_reply_interval`;
-    /// one message may exceed it. More let newcomers catch up faster; more than a socket buffer
-    /// holds at once is lost. 8 KiB to 128 KiB is sane.
+    /// Maximum bytes of requested messages sent per `repair_reply_interval`. A single message may
+    /// exceed it.
+    ///
+    /// The rest follows in the next interval; copies requested by a neighbour's strategy are
+    /// instead left to repair and counted in `limit_repair_replies_cut`. Higher values let new
+    /// nodes catch up faster, but a burst larger than the socket buffer is lost. Typically 8 KiB to
+    /// 128 KiB.
+    ///
+    /// Default: 65,536.
     repair_reply_bytes_max = 64 << 10;
-    /// The most messages that wait to be sent because they were asked for; a peer asks again for
-    /// the rest. More spare repeated requests, for some bytes each. One or more times
-    /// `wanted_per_peer_max` for each neighbour that may catch up at a time is sane.
+    /// Maximum requested messages queued for sending. The peer requests the rest again.
+    ///
+    /// Higher values avoid repeated requests, for a few bytes per entry. Allow
+    /// `wanted_per_peer_max` for each neighbour that may be catching up at the same time.
+    ///
+    /// Default: 4,096. Counter: `limit_repair_replies_cut`.
     repair_replies_max = 4_096;
-    /// The most peers kept in mind that are no neighbours: dead ones, contacts. With too few a dead
-    /// neighbour is forgotten, and must find its own way back. 32 to 1,024 is sane.
+    /// Maximum remembered peers that are not neighbours, such as dead ones. At the limit, the least
+    /// useful and longest silent is forgotten.
+    ///
+    /// A forgotten neighbour has to reconnect by itself. Typically 32 to 1,024.
+    ///
+    /// Default: 64. Counter: `limit_contacts_dropped`.
     contacts_max = 64;
-    /// The most datagrams held back by injected delays; further ones are dropped. Datagrams sent
-    /// per second times the delay is sane. Without faults none is held.
+    /// Maximum datagrams held by injected delays. Further ones are dropped.
+    ///
+    /// Allow the send rate times the delay. It uses no memory unless faults are injected.
+    ///
+    /// Default: 10,000. Counter: `limit_delayed_dropped`.
     delayed_datagrams_max = 10_000;
-    /// The most aggregations that a node takes part in, or remembers until their last round would be over. More let more of
-    /// them run in a minute; each takes some kilobytes. 16 to 256 is sane.
+    /// Maximum concurrent aggregations. The node takes no part in further ones.
+    ///
+    /// Each uses a few kilobytes and counts until its last round would have ended. Typically 16 to
+    /// 256.
+    ///
+    /// Default: 64. Counter: `limit_aggregations_refused`.
     aggregations_max = 64;
-    /// The most connections to a node's control port at a time; a client beyond them tries again for a while. Each takes a
-    /// thread and a file. This bounds the program that runs the node, not the node itself. 16 to 1,024 is sane.
+    /// Maximum concurrent connections to the control port. Further clients retry, then report that
+    /// the node is busy.
+    ///
+    /// Each uses a thread and a file descriptor. The program that runs the node enforces this
+    /// limit. Typically 16 to 1,024.
+    ///
+    /// Default: 256. Counter: `limit_connections_refused`.
     control_connections_max = 256;
 }
 
-/// The longest text that a datagram carries beside headers, tag and a path.
+/// The longest payload that fits in a datagram with the header, tag and path.
 const TEXT_BYTES_MAX: usize = 60_000;
 
-/// The least that may be retained: as many messages for each node, and the longest texts for each. All nodes
-/// may begin to send at the same moment, and two of five datagrams get lost: `tests/sim/send_window.rs`
-/// loses nothing then.
+/// Minimum retention per node in the network, in messages and in maximum-size payloads. With these,
+/// `tests/sim/send_window.rs` loses nothing when all nodes start sending at once under 40 % loss.
 const MESSAGES_PER_NODE_MIN: usize = 16;
 const TEXTS_PER_NODE_MIN: usize = 3;
 const TEXTS_MIN: usize = 16;
-/// What a message takes beside its text, about.
+/// The approximate memory used by a message apart from its payload.
 const MESSAGE_OVERHEAD_BYTES: usize = 1_000;
 
-/// The fewest other nodes kept in mind, and the fewest messages in one request, with which the plans of `tests/sim/hazards.rs` come to rest.
+/// The smallest peer sample and request size with which the scenarios of `tests/sim/hazards.rs`
+/// converge.
 const OTHERS_MIN: usize = 8;
 const REQUEST_MIN: usize = 16;
 
-/// No other limit is beyond this, so that two may be multiplied.
+/// The default maximum, chosen so that the product of two limits cannot overflow.
 const LIMIT_MAX: usize = u32::MAX as usize;
 
 impl Limits {
-    /// The most messages to ask a peer for at a time: no more than it queues, if it has the same limits.
+    /// The most messages to request at once: no more than a peer with the same limits would queue.
     pub(crate) fn request_max(&self) -> usize {
         self.wanted_per_peer_max.min(self.repair_replies_max)
     }
 
-    /// Whether a node can work with these.
+    /// Checks the limits for a single node.
     ///
     /// # Errors
     ///
-    /// The first [`ConfigError`] found.
+    /// Returns the first problem found.
     pub fn validate(&self) -> Result<(), ConfigError> {
         self.validate_for(1)
     }
 
-    /// Whether the nodes of a network of this many can work with these: the more nodes there are, the more
-    /// of them send at the same moment, and the more messages are in flight.
+    /// Checks the limits for a network of `nodes` nodes. Larger networks need more retention,
+    /// because more nodes may send at the same time.
     ///
     /// # Errors
     ///
-    /// The first [`ConfigError`] found.
+    /// Returns the first problem found.
     pub fn validate_for(&self, nodes: u32) -> Result<(), ConfigError> {
         for (limit, value, most) in self.list() {
             if value == 0 {
@@ -348,20 +425,16 @@ impl Limits {
         let texts = nodes.saturating_mul(TEXTS_PER_NODE_MIN).max(TEXTS_MIN);
         let bytes = texts.saturating_mul(self.text_bytes_max + MESSAGE_OVERHEAD_BYTES);
         let messages = nodes.saturating_mul(MESSAGES_PER_NODE_MIN);
-        // The defaults are for networks of any size: seldom do all of very many nodes begin at once.
+        // The defaults are accepted at any size: in a very large network, all nodes rarely start
+        // sending at once.
         let bytes = bytes.min(defaults.retained_bytes_max);
         let messages = messages.min(defaults.messages_max);
-        let (lost, slow) = ("messages get lost that are still under way", "repair takes minutes");
+        let (lost, slow) = ("messages in flight could be lost", "repair could take minutes");
         for (limit, value, least, harm) in [
             ("messages_max", self.messages_max, messages, lost),
             ("retained_bytes_max", self.retained_bytes_max, bytes, lost),
-            ("sample_max", self.sample_max, OTHERS_MIN, "nodes whose neighbours die stay alone"),
-            (
-                "contacts_max",
-                self.contacts_max,
-                OTHERS_MIN,
-                "nodes forget which neighbours are gone",
-            ),
+            ("sample_max", self.sample_max, OTHERS_MIN, "isolated nodes could not reconnect"),
+            ("contacts_max", self.contacts_max, OTHERS_MIN, "dead neighbours would be forgotten"),
             ("wanted_per_peer_max", self.wanted_per_peer_max, REQUEST_MIN, slow),
             ("repair_replies_max", self.repair_replies_max, REQUEST_MIN, slow),
         ] {
@@ -375,93 +448,170 @@ impl Limits {
 }
 
 table! {
-    /// When a node acts by itself. All intervals are measured on the monotonic clock.
+    /// A node's timeouts and intervals, measured on the monotonic clock.
     ///
-    /// No interval is shorter than a millisecond, or longer than 136 years, and a `…_min` must not be longer than its `…_max`. Sane ranges
-    /// are for networks with round trips of up to some tens of milliseconds. A default without a
-    /// source is a choice of this program.
+    /// Every interval accepts values from 1 ms to about 136 years, and a `_min` must not exceed its
+    /// `_max`. Typical ranges assume RTTs of up to a few tens of milliseconds. Defaults that cite
+    /// no source are this crate's own choice.
     Timing: Duration, at most INTERVAL_MAX;
 
-    /// The shortest interval between two summaries (Trickle's Imin, RFC 6206). A shorter one finds
-    /// differences sooner, and costs datagrams while there are any. 20 ms to 1 s is sane.
+    /// Minimum interval between heartbeats, which carry a summary of the known messages (Trickle's
+    /// Imin, RFC 6206).
+    ///
+    /// Shorter values detect differences sooner and cost more datagrams while any remain. Typically
+    /// 20 ms to 1 s.
+    ///
+    /// Default: 100ms.
     summary_interval_min = Duration::from_millis(100);
-    /// The longest: the heartbeat of an idle network (Trickle's Imax). A longer one costs less, and
-    /// has `suspect_after` grow with it. 500 ms to 1 minute is sane.
+    /// Maximum interval between heartbeats, reached when the network is idle (Trickle's Imax).
+    ///
+    /// Longer values reduce idle traffic and need a longer `suspect_after`. Typically 500 ms to 1
+    /// min.
+    ///
+    /// Default: 1250ms.
     summary_interval_max = Duration::from_millis(1_250);
-    /// Messages that arrived within this time are listed in a summary by id, so that a message
-    /// under way does not look like one that is missing. A longer window makes summaries longer, a
-    /// shorter one gives false alarms. A few times the time of a flood is sane.
+    /// How long a new message is listed by id in summaries, so that one in transit is not mistaken
+    /// for a missing one.
+    ///
+    /// Longer values enlarge summaries; shorter ones cause false alarms. Allow a few times the
+    /// duration of a flood.
+    ///
+    /// Default: 500ms.
     recent_window = Duration::from_millis(500);
-    /// A message in flight on a link is asked about when its acknowledgement is late: four times the variation later than
-    /// these take on the link (RFC 6298), and at least this much later. A shorter time asks in vain after hiccups of a processor;
-    /// a longer one repairs losses later. 1 ms, about the precision of timers, to 100 ms is sane.
+    /// Minimum margin for a late acknowledgement. A neighbour is probed about a message after the
+    /// smoothed acknowledgement time plus four times its variation (RFC 6298), or plus this margin
+    /// if that is larger.
+    ///
+    /// Shorter values cause spurious probes after scheduling delays; longer ones repair losses
+    /// later. Typically 1 ms, about the timer resolution, to 100 ms.
+    ///
+    /// Default: 1ms.
     ack_timeout_min = Duration::from_millis(1);
-    /// The longest that a message stays in flight before it is asked about, however long acknowledgements take. On a
-    /// large ring that is once round. If too short, messages are asked about that are still on their way; if too long, losses
-    /// are noticed late, and a broken link far away holds up senders for as long. 1 s to 1 minute is sane.
+    /// Maximum wait for an acknowledgement before probing the neighbour.
+    ///
+    /// On a large ring, an acknowledgement takes a full lap. Shorter values cause spurious probes;
+    /// longer ones detect losses later and let a distant broken link stall senders for as long.
+    /// Typically 1 s to 1 min.
+    ///
+    /// Default: 2s.
     ack_timeout_max = Duration::from_secs(2);
-    /// How long a message stays in flight before it is asked about where nothing was measured yet. If too short, the first messages are asked about in vain; if too
-    /// long, their losses are noticed late. Some round trips are sane.
+    /// Acknowledgement timeout of a link that has no measurement yet.
+    ///
+    /// Shorter values cause spurious probes for the first messages; longer ones detect their loss
+    /// later. Allow a few RTTs.
+    ///
+    /// Default: 100ms.
     ack_timeout_initial = Duration::from_millis(100);
-    /// The longest time between two questions about a message. The first comes as soon as an answer is late, and after some the
-    /// waits grow. A longer one spares a dead link; a shorter one finds sooner that it is back. 500 ms to 10 s is sane.
+    /// Maximum backoff between probes about an unacknowledged message.
+    ///
+    /// Longer values send less over a dead link; shorter ones notice its recovery sooner. Typically
+    /// 500 ms to 10 s.
+    ///
+    /// Default: 1s.
     ack_retry_max = Duration::from_secs(1);
-    /// The time between two answers of [`Limits::repair_reply_bytes_max`] each. Both together are
-    /// the highest rate of repair: 64 KiB in 5 ms are 13 MB/s. 1 to 100 ms is sane.
+    /// Interval between repair replies of up to `repair_reply_bytes_max` each.
+    ///
+    /// Together they cap the repair rate: 64 KiB every 5 ms is 13 MB/s. Typically 1 ms to 100 ms.
+    ///
+    /// Default: 5ms.
     repair_reply_interval = Duration::from_millis(5);
-    /// How long to wait for the answer to a listing before listing again. A listing takes some 10
-    /// KB, so a repeated one is dear; a lost one delays repair this long. 100 ms to 5 s is sane.
+    /// Wait for the reply to a listing of known ids before resending the listing.
+    ///
+    /// A listing takes about 10 kB, so resending is expensive, but a lost one delays repair by this
+    /// long. Typically 100 ms to 5 s.
+    ///
+    /// Default: 500ms.
     listing_timeout = Duration::from_millis(500);
-    /// A neighbour silent for this long is suspected, and probed. A shorter time finds the dead
-    /// sooner, and probes the living more often. Longer than `summary_interval_max`, the heartbeat,
-    /// or idle neighbours are always suspects; up to 1 minute is sane.
+    /// Silence after which a neighbour is suspected and probed.
+    ///
+    /// Shorter values detect failures sooner and probe live nodes more often. Keep it above
+    /// `summary_interval_max`, or idle neighbours are always suspected. Typically up to 1 min.
+    ///
+    /// Default: 2s.
     suspect_after = Duration::from_millis(2_000);
-    /// The time between two probes of a suspect. With `probes` it decides how soon a suspect is
-    /// dead: here within 2 s. Longer than a round trip through a third node, up to 1 s, is sane.
+    /// Interval between probes of a suspected neighbour.
+    ///
+    /// Multiplied by `probes`, it is the time until a suspect is declared dead. Keep it above the
+    /// RTT through a third node. Typically up to 1 s.
+    ///
+    /// Default: 160ms.
     probe_interval = Duration::from_millis(160);
-    /// How long a neighbour never yet heard from is waited for. If too short, a network that starts
-    /// slowly loses links; if too long, a node that never starts is missed late. The longest time
-    /// between the first and the last start, up to minutes, is sane.
+    /// Wait for the first datagram from a new neighbour.
+    ///
+    /// If too short, a network that starts slowly loses links; if too long, a node that never
+    /// starts is noticed late. Allow the time between the first and the last node's start, up to
+    /// minutes.
+    ///
+    /// Default: 30s.
     first_contact_timeout = Duration::from_secs(30);
-    /// How long a node asked to stand in for a dead neighbour is waited for, before the next is
-    /// asked. A shorter one closes large gaps sooner, and gives up on slow nodes. A few heartbeats
-    /// of `summary_interval_min`, up to 10 s, are sane.
+    /// Wait for a node asked to replace a dead neighbour, before trying the next one.
+    ///
+    /// Shorter values heal large gaps sooner but give up on slow nodes. Typically a few times
+    /// `summary_interval_min`, up to 10 s.
+    ///
+    /// Default: 1500ms.
     stand_in_timeout = Duration::from_millis(1_500);
-    /// A link given up is not taken up again for this long unless its other end asks anew. Longer
-    /// than late datagrams are under way, or a heartbeat brings the link back. 1 s to 1 minute is
-    /// sane.
+    /// How long a dropped link stays down unless the peer requests it again.
+    ///
+    /// Keep it above the longest datagram delay, or a late heartbeat restores the link. Typically 1
+    /// s to 1 min.
+    ///
+    /// Default: 10s.
     unlinked_memory = Duration::from_secs(10);
-    /// How long a node that leaves waits for the acknowledgement of its messages. If too short,
-    /// neighbours may lack its last messages; if too long, a node with a dead neighbour ends late.
-    /// 100 ms to 10 s is sane.
+    /// How long a leaving node waits for its messages to be acknowledged.
+    ///
+    /// If too short, neighbours may miss its last messages; if too long, a dead neighbour delays
+    /// its exit. Typically 100 ms to 10 s.
+    ///
+    /// Default: 1s.
     leave_timeout = Duration::from_secs(1);
-    /// A node whose own tick came this late takes itself for absent, not others for silent
-    /// (Lifeguard, Dadgar et al. 2018). A shorter one does so at every hiccup, and finds the dead
-    /// late; a longer one blames others for its own pauses. 100 ms to half of `suspect_after` is sane.
+    /// Tick delay after which a node assumes that it was paused itself, and restarts its
+    /// neighbours' timeouts (Lifeguard, Dadgar et al. 2018).
+    ///
+    /// Shorter values trigger on brief scheduling delays and slow down failure detection; longer
+    /// ones blame neighbours for the node's own pauses. Typically 100 ms to half of
+    /// `suspect_after`.
+    ///
+    /// Default: 500ms.
     late_tick = Duration::from_millis(500);
-    /// The shortest time between two probes of a dead peer. A shorter one finds sooner that it is
-    /// back. 500 ms to 10 s is sane.
+    /// Minimum interval between probes of a dead peer.
+    ///
+    /// Shorter values notice its return sooner and cost more datagrams. Typically 500 ms to 10 s.
+    ///
+    /// Default: 1s.
     dead_probe_interval_min = Duration::from_secs(1);
-    /// The longest: after a long partition, a link returns this late at worst. A longer one costs
-    /// less for peers that never return. 10 s to 10 minutes is sane.
+    /// Maximum interval between probes of a dead peer.
+    ///
+    /// After a long partition, a link may take this long to return. Longer values waste less on
+    /// peers that never do. Typically 10 s to 10 min.
+    ///
+    /// Default: 30s.
     dead_probe_interval_max = Duration::from_secs(30);
-    /// How often a node trades entries of its sample with a random node that is not its neighbour,
-    /// and compares notes with it. A shorter one keeps the sample fresher and heals partitions
-    /// sooner, for a few datagrams each time. 1 s to 1 minute is sane.
+    /// Interval between exchanges of sample entries with a random node that is not a neighbour.
+    ///
+    /// Shorter values keep the sample fresher and heal partitions sooner, for a few datagrams per
+    /// exchange. Typically 1 s to 1 min.
+    ///
+    /// Default: 12s.
     shuffle_interval = Duration::from_secs(12);
     and
-    /// After this many unanswered probes a suspect is dead to this node; after three times as many,
-    /// if others have heard from it meanwhile, its link is given up. With 20 % loss a direct round trip fails in 36 of 100 cases, and twelve in a row about five times in a million. 3 to
-    /// 20 is sane. Probes are those of SWIM (Das et al. 2002).
+    /// Unanswered probes after which a suspect is declared dead (SWIM, Das et al. 2002). If other
+    /// nodes still hear from it, the link is dropped after three times as many.
+    ///
+    /// Fewer probes detect failures sooner and make more mistakes: at 20 % loss, one round trip
+    /// fails 36 % of the time, and twelve in a row about five times in a million. Typically 3 to
+    /// 20.
+    ///
+    /// Default: 12.
     probes: u32 = 12;
 }
 
 impl Timing {
-    /// Whether a node can work with these.
+    /// Checks the range of each interval, and that no `_min` exceeds its `_max`.
     ///
     /// # Errors
     ///
-    /// The first [`ConfigError`] found.
+    /// Returns the first problem found.
     pub fn validate(&self) -> Result<(), ConfigError> {
         let all = self.list();
         for &(interval, value, most) in &all {
@@ -486,10 +636,10 @@ impl Timing {
     }
 }
 
-/// No interval is shorter than this: some come again and again, and would keep a processor busy with nothing.
+/// The minimum interval. A shorter periodic timer would make the node spin.
 const INTERVAL_MIN: Duration = Duration::from_millis(1);
 
-/// No interval is longer than this, some 136 years, so that it may be multiplied.
+/// The maximum interval, about 136 years, which can be multiplied without overflow.
 const INTERVAL_MAX: Duration = Duration::from_secs(u32::MAX as u64);
 
 #[cfg(test)]
@@ -508,27 +658,34 @@ mod tests {
     }
 
     #[test]
-    fn a_contradiction_is_named() {
-        let refused = |change: fn(&mut Config)| validated(change).unwrap_err().to_string();
-        assert_eq!(refused(|c| c.node = NodeId(0)), "a node's number is 1 or more");
-        assert_eq!(refused(|c| c.start.incarnation = 0), "an incarnation is 1 or more");
-        assert_eq!(refused(|c| c.limits_mut().paths_max = 0), "paths_max is zero");
-        let most = "text_bytes_max is at most 60000, and not 60001";
-        assert_eq!(refused(|c| c.limits_mut().text_bytes_max += 1), most);
-        let retained = "retained_bytes_max is at least 976000, or messages get lost that are still under \
-                        way; it is 9";
-        assert_eq!(refused(|c| c.limits_mut().retained_bytes_max = 9), retained);
-        assert!(refused(|c| c.limits_mut().messages_max = 15).contains("at least 16"));
+    fn an_invalid_option_is_rejected_with_its_name_and_bound() {
+        let rejects = |change: fn(&mut Config), fragments: &[&str]| {
+            let error = validated(change).unwrap_err().to_string();
+            assert!(fragments.iter().all(|fragment| error.contains(fragment)), "{error}");
+        };
+        assert_eq!(validated(|c| c.node = NodeId(0)), Err(ConfigError::NodeZero));
+        assert_eq!(validated(|c| c.start.incarnation = 0), Err(ConfigError::IncarnationZero));
+
+        rejects(|c| c.limits_mut().paths_max = 0, &["paths_max", "zero"]);
+        rejects(|c| c.limits_mut().text_bytes_max += 1, &["text_bytes_max", "60000", "60001"]);
+        rejects(|c| c.limits_mut().retained_bytes_max = 8, &["retained_bytes_max", "976000", "8"]);
+        rejects(|c| c.limits_mut().messages_max = 15, &["messages_max", "at least 16"]);
         assert_eq!(validated(|c| c.limits_mut().messages_max = 16), Ok(()));
-        assert_eq!(refused(|c| c.timing_mut().late_tick = Duration::ZERO), "late_tick is zero");
-        assert!(refused(|c| c.timing_mut().late_tick = Duration::MAX).contains("is the most"));
-        let short = "probe_interval is 999µs, and 1ms is the least";
-        assert_eq!(refused(|c| c.timing_mut().probe_interval = Duration::from_micros(999)), short);
+
+        rejects(|c| c.timing_mut().late_tick = Duration::ZERO, &["late_tick", "zero"]);
+        rejects(|c| c.timing_mut().late_tick = Duration::MAX, &["late_tick", "at most"]);
+        rejects(
+            |c| c.timing_mut().probe_interval = Duration::from_micros(999),
+            &["probe_interval", "999µs", "1ms"],
+        );
+        rejects(
+            |c| c.timing_mut().ack_timeout_min = Duration::from_secs(11),
+            &["ack_timeout_min", "11s", "ack_timeout_max", "2s"],
+        );
+
         let peer = |node| PeerAddr { node: NodeId(node), addr: ([127, 0, 0, 1], 1).into() };
-        let (own, zero) = (peer(1), peer(0));
-        assert!(validated(|c| c.neighbours.push(own)).is_err());
-        assert!(validated(|c| c.sample.push(zero)).is_err());
-        let order = "ack_timeout_min is 11s, longer than ack_timeout_max, 2s";
-        assert_eq!(refused(|c| c.timing_mut().ack_timeout_min = Duration::from_secs(11)), order);
+        let invalid = |node| Err(ConfigError::Peer { node: NodeId(node) });
+        assert_eq!(validated(|c| c.neighbours.push(peer(1))), invalid(1));
+        assert_eq!(validated(|c| c.sample.push(peer(0))), invalid(0));
     }
 }

@@ -1,7 +1,6 @@
-//! Names: of nodes and their incarnations, of messages, and the paths that copies took. `link` has
-//! the words that membership and broadcast exchange.
+//! Identifiers of nodes, incarnations and messages, and the paths that copies take.
 //!
-//! Plain values. How they become bytes is [`crate::datagram::wire`]'s business.
+//! Their encoding is defined in [`crate::datagram::wire`].
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -16,7 +15,7 @@ pub(crate) mod link;
 pub(crate) mod numbers;
 pub(crate) mod set;
 
-/// A node's number, from 1. The number 0 is never a node.
+/// A node's number, starting at 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -28,54 +27,55 @@ impl fmt::Display for NodeId {
     }
 }
 
-/// Which start of a node this is, from 1: higher with each start, so that no message id is ever used
-/// twice. A program that keeps count of starts counts up by one; any other takes
-/// [`incarnation_at`] the start.
+/// Distinguishes the runs of one node, so that message ids are never reused.
+///
+/// It starts at 1 and must increase with each restart. Use a persistent counter or
+/// [`incarnation_at`].
 pub type Incarnation = u64;
 
-/// The incarnation of a node that starts at this time: the microseconds since 1970, so a process that is
-/// started again has another one even if its last start was a moment ago. It must be taken anew for each
-/// start, from a clock that is not set back in between.
+/// Returns an incarnation for a node started at `start`: microseconds since the Unix epoch.
+///
+/// Call it for every start. The clock must not be set back between starts.
 #[must_use]
 pub fn incarnation_at(start: Wall) -> Incarnation {
     (start.0 / 1_000).max(1)
 }
 
-/// One start of a node: what tells it from all other starts of this node.
+/// Identifies one run of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Start {
-    /// Orders the starts.
+    /// Must be higher than in any earlier run of the node.
     pub incarnation: Incarnation,
-    /// Bytes that were never used for another start and never will be: 16 bytes from the system's source
-    /// of randomness. They need not be secret. They must not follow from [`Config::seed`](crate::Config::seed),
-    /// which people give twice. Sessions between two starts are made of them, in which a datagram that
-    /// somebody recorded counts for nothing.
+    /// Random bytes from the operating system, never reused. They need not be secret.
+    ///
+    /// Session keys are derived from them to prevent replay, so do not generate them from
+    /// [`Config::seed`](crate::Config::seed), which users may repeat.
     pub nonce: [u8; 16],
 }
 
-/// One life of one node: what a message's sequence number counts within.
+/// One incarnation of one node: the scope of message sequence numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Origin {
-    /// The node.
+    /// The node's number.
     pub node: NodeId,
-    /// Its incarnation.
+    /// The node's incarnation.
     pub incarnation: Incarnation,
 }
 
-/// A message's name, unique in the network for all time.
+/// A message id, unique in the network and never reused.
 ///
-/// Sequence numbers of one origin start at 1 and leave no gaps, so that "all I know of" is a
-/// short list of ranges. Shown as `8.1`, or `8.1@2` for the second incarnation of node 8.
+/// Each origin numbers its messages consecutively from 1, so sets of ids compress into ranges.
+/// Displayed and parsed as `8.1`, or `8.1@2` for the second incarnation of node 8.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct MessageId {
-    /// The node that wrote it, and its incarnation.
+    /// The node and incarnation that sent the message.
     pub origin: Origin,
-    /// Its index among the messages of this origin, from 1.
+    /// The message's sequence number at its origin, from 1.
     pub sequence: u64,
 }
 
 impl MessageId {
-    /// The id from its three numbers.
+    /// Creates an id from a node number, an incarnation and a sequence number.
     #[must_use]
     pub fn new(node: u32, incarnation: Incarnation, sequence: u64) -> Self {
         Self { origin: Origin { node: NodeId(node), incarnation }, sequence }
@@ -92,9 +92,9 @@ impl fmt::Display for MessageId {
     }
 }
 
-/// The text is not a message id.
+/// The error returned when parsing an invalid [`MessageId`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("a message id looks like 8.1, or 8.1@2 for the second start of node 8")]
+#[error("expected a message id such as 8.1, or 8.1@2 for node 8's second incarnation")]
 pub struct ParseIdError;
 
 impl FromStr for MessageId {
@@ -115,20 +115,19 @@ impl FromStr for MessageId {
     }
 }
 
-/// A peer and where it receives datagrams.
+/// A peer's number and address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct PeerAddr {
-    /// Its number.
+    /// The peer's node number.
     pub node: NodeId,
-    /// Its UDP address.
+    /// The peer's UDP address.
     pub addr: SocketAddr,
 }
 
-/// The nodes a copy passed, from its origin to the node that tells of it.
+/// The nodes that a copy passed through, from its origin to the reporting node.
 ///
-/// `None` stands where a path too long to carry was cut in its middle; the copy's hop count is
-/// right all the same.
+/// `None` marks where the middle of an overlong path was removed. Hop counts are unaffected.
 pub type Path = Vec<Option<NodeId>>;
 
 #[cfg(test)]

@@ -1,36 +1,36 @@
-//! One node of a gossip network, as a value you can hold in your hand.
+//! A sans-IO gossip node: reliable broadcast, membership and aggregation over datagrams.
 //!
-//! A message handed to one [`Node`] reaches every node of its network that can be reached, exactly
-//! once each, although the network loses, repeats and reorders datagrams meanwhile, as long as the
-//! message is retained. The node owns no socket, no clock, no thread and no hidden randomness: bytes
-//! and the time go in, bytes and events come out. So the same code runs over UDP sockets, in a
-//! simulator, under a fuzzer and inside a unit test.
+//! A message submitted to one [`Node`] is delivered exactly once to every reachable node, despite
+//! loss, duplication and reordering, for as long as the message is retained. The node owns no
+//! socket, clock or thread, and its randomness is seeded. You pass in datagrams and the time, and
+//! get back datagrams and events, so the same code runs on UDP, in a simulator and under a fuzzer.
+//! For a ready-made UDP driver, use the `gossip-network-node` crate.
 //!
 //! # Driving a node
 //!
-//! 1. **Create** it from a [`Config`]: its number, the network's [`Key`], a seed, the addresses of its
-//!    first neighbours. [`Config::validate`] says what contradicts itself.
-//! 2. **Wait** for a datagram, at most until [`Node::deadline`].
-//! 3. **Feed** what came to [`Node::receive`], whatever it is: datagrams that are not of this network
-//!    are counted and dropped. Feed many, if many have come.
-//! 4. **Tick**: if the deadline is over, call [`Node::tick`].
-//! 5. **Flush** once: [`Node::flush`] appends datagrams to send and events to tell to [`Outputs`],
-//!    a buffer that you own and clear.
+//! Build a [`Config`] with the node's number, the network's [`Key`], a seed and the initial
+//! neighbours. Check it with [`Config::validate`], call [`Node::new`], and then loop:
 //!
-//! A datagram that you had to wait for may go to [`Node::receive_alone`] instead: it sends the
-//! copies of a new message before it records it, which is faster where every node waits for the one
-//! before.
+//! 1. Wait for a datagram until [`Node::deadline`].
+//! 2. Pass each pending datagram to [`Node::receive`]. Invalid ones are counted and dropped.
+//! 3. If the deadline has passed, call [`Node::tick`].
+//! 4. Call [`Node::flush`] once, send the datagrams and handle the events in [`Outputs`], and clear
+//!    it.
 //!
-//! After any other call ([`Node::send`], [`Node::link`], [`Node::leave`] …) flush as well, and ask
-//! for the deadline again. Between two calls a node does nothing; the order of calls is all there
-//! is.
+//! Also flush and recheck the deadline after other calls, such as [`Node::send`], [`Node::link`]
+//! and [`Node::leave`]. A node does nothing between calls.
+//!
+//! To reduce latency, pass a datagram that arrived on its own to [`Node::receive_alone`], which
+//! relays a new message before storing it.
 //!
 //! ```
-//! use gossip_protocol::{Config, Event, Key, Monotonic, Node, NodeId, Now, Outputs, PeerAddr, Start, Wall};
+//! use gossip_protocol::{
+//!     Config, Event, Key, Monotonic, Node, NodeId, Now, Outputs, PeerAddr, Start, Wall,
+//! };
 //!
 //! let addr = |node: u16| ([127, 0, 0, 1], 7000 + node).into();
 //! let key = Key([7; 32]);
-//! // In earnest: `incarnation_at` the start, and 16 bytes from the system's source of randomness.
+//! // In production, use `incarnation_at` and a random key and nonce.
 //! let start = Start { incarnation: 1, nonce: [1; 16] };
 //! let mut now = Now { monotonic: Monotonic(0), wall: Wall(0) };
 //! let mut nodes: Vec<Node> = [(1u32, 2u16), (2, 1)]
@@ -44,7 +44,7 @@
 //! nodes[0].send(now, b"banana", 1)?;
 //! let (mut out, mut delivered) = (Outputs::default(), None);
 //! while delivered.is_none() {
-//!     // A network in a loop: what one node sends, the other receives a millisecond later.
+//!     // A simulated network: pass each node's output to the other.
 //!     now.monotonic.0 += 1_000_000;
 //!     for at in 0..2 {
 //!         if nodes[at].deadline().is_some_and(|due| due <= now.monotonic) {
@@ -66,34 +66,33 @@
 //! # Ok::<(), gossip_protocol::Refused>(())
 //! ```
 //!
-//! `examples/udp.rs` drives nodes over `std::net::UdpSocket` in under a hundred lines.
+//! `examples/udp.rs` is a complete driver over `std::net::UdpSocket`.
 //!
-//! # What a driver may rely on
+//! # Guarantees
 //!
-//! - **Nothing blocks, and nothing panics**, whatever bytes come in. Memory is bounded by [`Limits`],
-//!   and each limit has a counter in [`Counters`].
-//! - **The deadline may be early, never late.** A tick that finds nothing due changes nothing.
-//! - **Time may jump.** [`Monotonic`] must not go back. A driver that was stopped for seconds may go on
-//!   with the true time: the node notices that it was absent, and does not take others for dead.
-//! - **Datagrams may be lost.** Count what a socket refuses ([`Node::count_socket_errors`]) and go on.
+//! - **No input blocks or panics.** Memory is bounded by [`Limits`], and [`Counters`] records what
+//!   a limit refuses or drops.
+//! - **The deadline may be early, but never late.** An early tick has no effect.
+//! - **Time may jump forward.** [`Monotonic`] must never decrease. After a pause, pass the true
+//!   time: the node detects the gap and does not declare its neighbours dead.
+//! - **Datagrams may be lost.** Report failed sends to [`Node::count_socket_errors`] and continue.
 //!
 //! # Back-pressure
 //!
-//! A node keeps each message until its neighbours have it, so it cannot accept more than the
-//! network carries. It has a *send window*, as TCP does: few messages at first, more as
-//! acknowledgements come in, none while a node somewhere lags far behind. While the window is
-//! closed, [`Node::send`] says [`Refused::Full`]. Nothing is wrong then: keep the message, and
-//! offer it again after every datagram and every tick. [`Node::send_window`] says how many messages
-//! it would take now.
+//! A node keeps each message until its neighbours have it, so it cannot accept messages faster than
+//! the network carries them. Like TCP, it has a *send window* that starts small and grows with
+//! acknowledgements. The window closes while any node lags far behind, and [`Node::send`] then
+//! returns [`Refused::Full`]. Keep the message and retry after each datagram and tick.
+//! [`Node::send_window`] returns how many messages would be accepted now.
 //!
 //! ```
 //! # use std::collections::VecDeque;
 //! # use gossip_protocol::{Node, Now, Refused};
-//! /// Between the tick and the flush: sends what waits, as far as the window is open.
-//! fn send_waiting(node: &mut Node, now: Now, waiting: &mut VecDeque<Vec<u8>>) -> Result<(), Refused> {
-//!     while let Some(message) = waiting.front() {
+//! /// Sends queued messages until the window closes. Call it before each flush.
+//! fn drain(node: &mut Node, now: Now, queue: &mut VecDeque<Vec<u8>>) -> Result<(), Refused> {
+//!     while let Some(message) = queue.front() {
 //!         match node.send(now, message, 1) {
-//!             Ok(_) => drop(waiting.pop_front()),
+//!             Ok(_) => drop(queue.pop_front()),
 //!             Err(Refused::Full) => break,
 //!             Err(other) => return Err(other),
 //!         }
@@ -104,28 +103,31 @@
 //!
 //! # Events
 //!
-//! [`Outputs::events`] tells of deliveries, of links, of neighbours that are suspected, die or
-//! return, and of limits that were hit. [`Event::Delivered`] is told once for each message and
-//! node. At [`Event::NumberTaken`] end the node: another one has its number.
-//! [`Node::messages`] and [`Node::status`] answer questions at any time.
+//! [`Outputs::events`] reports deliveries, link changes, neighbour failures and recoveries, and
+//! limits that were reached. [`Event::Delivered`] occurs once per message. Stop the node on
+//! [`Event::NumberTaken`], which means that another node has its number. You can query
+//! [`Node::messages`] and [`Node::status`] at any time.
 //!
 //! # Shutting down
 //!
-//! A node that just stops is found dead by its neighbours within seconds, and they close ranks.
-//! [`Node::leave`] does better: the neighbours close ranks at once. Drive the node on until
-//! [`Node::has_left`] is true: its neighbours have all messages then, or a second is over.
+//! Call [`Node::leave`], which lets the neighbours repair the overlay at once. Keep driving the
+//! node until [`Node::has_left`] returns `true`: its messages are then acknowledged, or
+//! [`Timing::leave_timeout`] has expired. If a node just stops, its neighbours detect the failure
+//! within seconds.
 //!
-//! # Where to read on
+//! # Testing with faults
 //!
-//! A datagram is checked by `datagram::sessions` and handed on by `node`, frame by frame. `membership`
-//! decides about links and knows no message. `broadcast` decides what goes over the links and knows
-//! no address; one file in `broadcast/strategy` decides which links get a copy. `aggregation` computes
-//! figures over all nodes, and knows neither. Frames wait in
-//! `datagram::outbox` until the flush packs and seals them. [`Faults`] is a stage that a driver may
-//! put behind the flush to lose, delay or change datagrams on purpose.
+//! Pass each flush through [`Faults`] to drop, delay, duplicate or corrupt datagrams.
 //!
-//! Deliberately absent: any account of the whole network. A node knows its neighbours, theirs,
-//! and a small random sample.
+//! # Internals
+//!
+//! `datagram` authenticates, decodes and packs datagrams, and `node` dispatches their frames to
+//! three state machines. `membership` manages links and knows no messages. `broadcast` spreads
+//! messages and knows no addresses; each file in `broadcast/strategy` is one way to choose
+//! recipients. `aggregation` computes functions over all nodes' values.
+//!
+//! No node has a view of the whole network. It knows its neighbours, their neighbours and a small
+//! random sample.
 
 mod aggregation;
 mod broadcast;

@@ -1,4 +1,4 @@
-//! What a node tells of itself: answers to questions, events, counters. Plain values.
+//! The values that a node reports: query results, events and counters.
 
 use std::borrow::Cow;
 use std::net::SocketAddr;
@@ -20,211 +20,210 @@ pub use aggregate::{
 pub use notice::Notice;
 pub use sent::{Sent, What};
 
-/// Why a message was not accepted.
+/// Why a node rejected a message. A rejected message is neither stored nor sent.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 pub enum Refused {
-    /// It has no bytes.
+    /// The payload is empty.
     #[error("the message is empty")]
     Empty,
-    /// It is longer than a datagram carries.
-    #[error("the message has {bytes} bytes, and a datagram carries {bytes_max}")]
+    /// The payload exceeds [`Limits::text_bytes_max`].
+    #[error("the message is {bytes} bytes long, but the limit is {bytes_max}")]
     TooLong {
-        /// Its length in bytes.
+        /// The payload's length in bytes.
         bytes: usize,
-        /// [`Limits::text_bytes_max`].
+        /// The maximum length in bytes.
         bytes_max: usize,
     },
-    /// The relays limit is outside 1 to [`RELAYS_MAX`].
-    #[error("the relays limit is {relays}, and must be from 1 to {RELAYS_MAX}")]
+    /// The relay limit is not between 1 and [`RELAYS_MAX`].
+    #[error("the relay limit must be from 1 to {RELAYS_MAX}, but is {relays}")]
     Relays {
-        /// What was asked for.
+        /// The rejected value.
         relays: u8,
     },
     /// The node is leaving the network.
     #[error("the node is leaving the network")]
     Leaving,
-    /// The send window is closed: too much of what was sent before is still in flight, here or
-    /// somewhere in the network. Keep the message, and offer it again after every datagram and
-    /// every tick. Nothing is lost by waiting; to go on regardless would overrun the network.
+    /// The send window is closed because too many messages are in flight, here or elsewhere in the
+    /// network. Keep the message and retry after each datagram and tick.
     #[error("the send window is closed")]
     Full,
 }
 
-/// Which messages to tell of.
+/// A message filter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Which {
-    /// Those not shown before.
+    /// Messages not yet marked as shown.
     Unread,
-    /// Those shown before.
+    /// Messages marked as shown.
     Read,
-    /// All.
+    /// All messages.
     All,
 }
 
-/// A question for messages, answered a page at a time.
+/// A paginated query for retained messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MessageQuery {
-    /// Which of them.
+    /// The messages to include.
     pub which: Which,
-    /// Only this many of them, the last to arrive.
+    /// If set, return only this many of the most recently received.
     pub last: Option<u64>,
-    /// [`MessagePage::next`] of the page before; `None` for the first page.
+    /// The previous page's [`MessagePage::next`], or `None` for the first page.
     pub after: Option<u64>,
 }
 
-/// Messages in the order in which they arrived.
+/// One page of messages, in order of arrival.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MessagePage {
-    /// The messages of this page.
+    /// The messages on this page.
     pub messages: Vec<MessageInfo>,
-    /// Where the next page begins; `None` after the last.
+    /// The cursor of the next page, or `None` if this is the last.
     pub next: Option<u64>,
 }
 
-/// One message, as one node has it.
+/// A message and one node's statistics about it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MessageInfo {
-    /// Its name.
+    /// The message id.
     pub id: MessageId,
-    /// Its payload: what was handed to its origin.
+    /// The payload, as submitted at the origin.
     pub payload: Vec<u8>,
-    /// When its origin accepted it, by the origin's wall clock.
+    /// When the origin accepted it, by the origin's wall clock.
     pub sent_at: Wall,
     /// When the first copy arrived, by this node's wall clock.
     pub received_at: Wall,
-    /// Not shown before this answer.
+    /// Whether it has not yet been marked as shown.
     pub unread: bool,
-    /// The copies a node may send of it on each link.
+    /// The maximum copies that a node may send per link.
     pub relays: u8,
-    /// The hops of the first copy.
+    /// The hop count of the first copy.
     pub hops: u32,
-    /// Whether the first copy, or one it descends from, was sent by repair.
+    /// Whether the first copy was sent by repair on any of its hops.
     pub repaired: bool,
-    /// The path of every copy kept, first copy first. Each ends with this node.
+    /// The retained paths, starting with the first copy's. Each ends at this node.
     pub paths: Vec<PathInfo>,
     /// Copies sent by the strategy.
     pub copies_sent: u32,
-    /// Those of them that held the payload. The others went to neighbours that had sent it here.
+    /// Copies sent with the payload. The rest went to neighbours that had already sent it here.
     pub texts_sent: u32,
-    /// Copies sent because they were asked for.
+    /// Copies sent in reply to repair requests.
     pub repairs_sent: u32,
-    /// Bytes of all copies sent, as frames: without what a datagram adds to them.
+    /// Total frame bytes of all copies sent, excluding datagram overhead.
     pub bytes_sent: u64,
     /// Copies received, the first included.
     pub copies_received: u32,
 }
 
 impl MessageInfo {
-    /// The payload as text. Bytes that are no UTF-8 are shown as such.
+    /// Returns the payload as text, replacing invalid UTF-8 with U+FFFD.
     #[must_use]
     pub fn text(&self) -> Cow<'_, str> {
         String::from_utf8_lossy(&self.payload)
     }
 }
 
-/// What a node can say of one message.
+/// A node's knowledge of one message.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Holding {
-    /// It holds it, and sent this about it.
+    /// The message is retained. Includes what the node sent about it.
     Held(Box<MessageInfo>, Sent),
-    /// It knows of it and holds it no more, or never took it: a limit stood in the way.
+    /// The id is known, but the message was evicted or refused because of a limit.
     Gone,
-    /// It never met it.
+    /// The id is unknown.
     Unknown,
 }
 
 /// The path of one copy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PathInfo {
-    /// How many links it crossed. Right even where the path was cut.
+    /// The number of links crossed, which is correct even if the path was truncated.
     pub hops: u32,
-    /// From the origin to this node.
+    /// The nodes from the origin to this node.
     pub path: Path,
 }
 
-/// How a peer is seen from here.
+/// The state of a peer, as seen by one node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum PeerState {
-    /// A link to it is wanted and not yet confirmed.
+    /// A link was requested but is not yet confirmed.
     Joining,
-    /// It was heard from lately.
+    /// The peer was heard from recently.
     Alive,
-    /// It is silent, and being probed.
+    /// The peer is silent and being probed.
     Suspected,
-    /// It did not answer; still probed, ever more rarely.
+    /// The peer did not answer. It is still probed, with backoff.
     Dead,
-    /// It lives, as others say, but the link to it carries nothing; probed like the dead.
+    /// Others report the peer alive, but the link to it is broken. It is probed like a dead peer.
     Cut,
-    /// It left.
+    /// The peer left the network.
     Removed,
 }
 
-/// A neighbour, past ones that died or left included.
+/// A current or former neighbour.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct PeerInfo {
-    /// Its number.
+    /// The peer's node number.
     pub node: NodeId,
-    /// Its UDP address.
+    /// The peer's UDP address.
     pub addr: SocketAddr,
-    /// How it is seen from here.
+    /// The peer's state, as seen by the reporting node.
     pub state: PeerState,
-    /// Its neighbours, as it last told them.
+    /// The peer's own neighbours, as it last reported them.
     pub neighbours: Vec<PeerAddr>,
-    /// Messages sent to it that it is not known to have.
+    /// Messages sent to the peer and not yet acknowledged.
     pub in_flight: u32,
-    /// Smoothed time from a copy to its acknowledgement, in microseconds; `None` until measured.
+    /// Smoothed acknowledgement time in microseconds; `None` until measured.
     pub ack_time_us: Option<u64>,
-    /// How much that varies, likewise.
+    /// Variation of the acknowledgement time in microseconds; `None` until measured.
     pub ack_variation_us: Option<u64>,
-    /// How long a message may be in flight now before the neighbour is asked about it, in microseconds; 0 without a link.
+    /// Current acknowledgement timeout in microseconds; 0 without a link.
     pub ack_timeout_us: u64,
-    /// Questions about messages in flight that the neighbour had already.
+    /// Spurious probes: those about messages that the peer already had.
     pub asked_in_vain: u64,
 }
 
-/// A node's account of itself.
+/// A snapshot of a node's state.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Status {
-    /// Its number.
+    /// The node's number.
     pub node: NodeId,
-    /// Its incarnation.
+    /// The node's incarnation, which increases with each restart.
     pub incarnation: Incarnation,
-    /// Its neighbours, as [`PeerInfo`].
+    /// Current and former neighbours.
     pub peers: Vec<PeerInfo>,
-    /// Other nodes it has in mind beside neighbours and their neighbours.
+    /// A random sample of other nodes, kept for reconnecting.
     pub sample: Vec<PeerAddr>,
-    /// How many different nodes it knows of at all, itself not counted.
+    /// The number of distinct other nodes known.
     pub known_nodes: u64,
-    /// The value that it brings into aggregations.
+    /// The node's input to aggregations.
     pub value: f64,
-    /// Messages held.
+    /// The number of retained messages.
     #[serde(rename = "message_count")]
     pub messages: u64,
-    /// Messages held and not yet shown.
+    /// The number of retained messages not yet shown.
     #[serde(rename = "unread_count")]
     pub unread: u64,
-    /// Bytes retained for them.
+    /// Bytes used by retained messages.
     pub retained_bytes: u64,
-    /// Ids known, held or gone.
+    /// The number of known message ids, including those of evicted messages.
     pub known_messages: u64,
-    /// Messages known to exist and not here yet.
+    /// The number of messages known to exist but not yet received.
     pub missing: u64,
-    /// Whether it has yet to send copies: it was asked for some, or its strategy has them in mind.
+    /// Whether copies remain to be sent, for repair or by the strategy.
     pub owes_copies: bool,
-    /// Its limits.
+    /// The limits in effect.
     pub limits: Limits,
-    /// What it counted since it started.
+    /// Counters since the node started.
     pub counters: Counters,
 }
 
-/// Declares the counters once: the struct, their sum, their list by name.
+/// Declares [`Counters`]. The doc comments are also the metrics' HELP texts.
 macro_rules! counters {
     ($($(#[doc = $doc:literal])* $name:ident,)*) => {
-        /// What a node counts from its start on. All are totals.
+        /// Cumulative counters since a node started.
         #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
         #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
         pub struct Counters {
@@ -232,20 +231,20 @@ macro_rules! counters {
         }
 
         impl Counters {
-            /// What each counts, in the order of [`Counters::list`].
+            /// The description of each counter, in the order of [`Counters::list`].
             pub const ABOUT: &[&str] = &[$(concat!($($doc),*),)*];
 
-            /// Adds another node's counts to these.
+            /// Adds the counts in `other`.
             pub fn add(&mut self, other: &Self) {
                 $(self.$name += other.$name;)*
             }
 
-            /// Takes away an earlier account of the same nodes.
+            /// Subtracts an earlier snapshot of the same nodes' counters.
             pub fn subtract(&mut self, earlier: &Self) {
                 $(self.$name -= earlier.$name;)*
             }
 
-            /// Each counter with its name, in the order of declaration.
+            /// Returns each counter's name and value, in declaration order.
             #[must_use]
             pub fn list(&self) -> Vec<(&'static str, u64)> {
                 vec![$((stringify!($name), self.$name),)*]
@@ -255,115 +254,115 @@ macro_rules! counters {
 }
 
 counters! {
-    /// Datagrams handed to the socket.
+    /// Datagrams sent.
     datagrams_sent,
-    /// Bytes of the datagrams sent.
+    /// UDP payload bytes sent.
     bytes_sent,
-    /// Datagrams that came in, whatever they held.
+    /// Datagrams received, including invalid ones.
     datagrams_received,
-    /// Bytes of the datagrams that came in.
+    /// UDP payload bytes received.
     bytes_received,
-    /// Datagrams of other nodes that got lost on the way here, as the gaps in their numbers show.
+    /// Incoming datagrams presumed lost, from gaps in their sequence numbers.
     datagrams_lost,
-    /// Those of them that came after all: the path had reordered them.
+    /// Datagrams presumed lost that later arrived out of order.
     datagrams_late,
-    /// Flood copies sent.
+    /// Message copies sent by the strategy.
     rumors_sent,
-    /// Bytes of the flood copies sent, as frames.
+    /// Frame bytes of the message copies sent by the strategy.
     rumor_bytes_sent,
-    /// Flood copies sent that held the payload. The others went to neighbours that had sent it here.
+    /// Message copies sent by the strategy that included the payload.
     rumor_payloads_sent,
-    /// Datagrams sent that held at least one rumor.
+    /// Datagrams sent with at least one message copy.
     rumor_datagrams_sent,
-    /// Copies received, repaired ones included.
+    /// Message copies received, including repairs.
     rumors_received,
-    /// Copies received of messages already here.
+    /// Duplicate message copies received.
     rumors_duplicate,
-    /// Messages delivered: the first copy of each, and those that started here.
+    /// Messages delivered, including this node's own.
     delivered,
-    /// Messages that started here.
+    /// Messages originated by this node.
     accepted,
-    /// Rumors sent because they were asked for.
+    /// Message copies sent in reply to repair requests.
     repairs_sent,
-    /// Bytes of the repairs sent, as frames.
+    /// Frame bytes of the repairs sent.
     repair_bytes_sent,
-    /// Rumors received because they were asked for, while the request was still open.
+    /// Message copies received for a pending repair request.
     repairs_received,
-    /// Texts that did not get through to a peer, however often it asked for them.
+    /// Messages that failed to reach a peer despite its repeated requests.
     messages_stuck,
-    /// Datagrams sent that held only control frames.
+    /// Datagrams sent with only control frames.
     control_datagrams_sent,
-    /// Bytes of the datagrams sent that held only control frames.
+    /// Bytes of the datagrams sent with only control frames.
     control_bytes_sent,
-    /// Summaries sent.
+    /// Anti-entropy summaries sent.
     summaries_sent,
-    /// Summaries that differed from our own account.
+    /// Summaries received that differed from this node's own.
     summaries_differing,
-    /// Range listings sent.
+    /// Listings of known id ranges sent.
     ranges_sent,
-    /// Questions about messages in flight sent.
+    /// Probes sent about unacknowledged messages.
     haves_sent,
-    /// Questions sent about messages that the neighbour had already.
+    /// Spurious probes sent, about messages that the neighbour already had.
     haves_in_vain,
-    /// Requests for messages sent.
+    /// Repair requests sent.
     wants_sent,
-    /// Requests to take in no new texts for a moment, started here or passed on.
+    /// Back-pressure requests originated or relayed.
     back_pressure_sent,
-    /// Words of this node's strategy to those of its neighbours sent.
+    /// Strategy signals sent, such as announcements, grafts and prunes.
     signals_sent,
-    /// Probes sent, direct and through others.
+    /// Liveness probes sent, direct and indirect.
     probes_sent,
-    /// Requests for a session sent.
+    /// Handshake requests sent.
     hellos_sent,
-    /// Answers to requests for a session sent.
+    /// Handshake replies sent.
     welcomes_sent,
-    /// Sessions made with other nodes, those of the launch not counted.
+    /// Sessions established, excluding those derived at launch.
     sessions_made,
-    /// Neighbours that came under suspicion.
+    /// Times a neighbour became suspected.
     peers_suspected,
-    /// Neighbours declared dead.
+    /// Times a neighbour was declared dead.
     peers_dead,
-    /// Dead peers that came back.
+    /// Times a dead peer returned.
     peers_returned,
-    /// Links made after the start.
+    /// Links created after startup.
     links_made,
-    /// Links dropped while their other end lived.
+    /// Links to live peers dropped.
     links_dropped,
-    /// Links given up because they carried nothing, one way at least, while their other end lived.
+    /// Links to live peers dropped because they failed in at least one direction.
     links_broken,
-    /// Dropped: empty, and not our own wake-up call.
+    /// Datagrams dropped because they were empty, excluding the node's own wake-ups.
     dropped_empty,
-    /// Dropped: too short, or without our magic bytes.
+    /// Datagrams dropped because they were too short or lacked the magic bytes.
     dropped_magic,
-    /// Dropped: another version of the wire format.
+    /// Datagrams dropped because of an unsupported wire version.
     dropped_version,
-    /// Dropped: the tag is not of the key that it should be of.
+    /// Datagrams dropped because authentication failed.
     dropped_tag,
-    /// Dropped: malformed.
+    /// Datagrams dropped because they were malformed.
     dropped_malformed,
-    /// Dropped: of a session that is not known here, or no longer.
+    /// Datagrams dropped because their session was unknown or expired.
     dropped_session,
-    /// Dropped: it was here before, or others overtook it long ago.
+    /// Datagrams dropped as replayed or too far out of order.
     dropped_replayed,
-    /// Dropped: not from the address of its session.
+    /// Datagrams dropped because the source address did not match the session.
     dropped_elsewhere,
-    /// Dropped: claims to come from this very node.
+    /// Datagrams dropped because they claimed this node's own number.
     dropped_own,
-    /// Dropped: from an earlier incarnation of its sender.
+    /// Datagrams dropped because they came from an outdated incarnation.
     dropped_stale,
-    /// Rumors dropped: text or path beyond a limit of this node.
+    /// Message copies dropped because the payload or path exceeded a limit.
     dropped_oversize,
-    /// Datagrams the socket refused to send: lost, like any other.
+    /// Datagrams that the socket failed to send.
     send_errors,
-    /// Errors of the socket while receiving.
+    /// Socket receive errors.
     receive_errors,
-    /// Datagrams dropped, delayed or changed by injected faults.
+    /// Datagrams dropped, delayed, duplicated or corrupted by injected faults.
     faults_applied,
-    /// Texts refused at submission.
+    /// Submitted messages refused by [`Limits::text_bytes_max`].
     limit_text_refused,
-    /// Times that texts handed in had to wait because of [`Limits::in_flight_max`].
+    /// Times a sender had to wait because of [`Limits::in_flight_max`].
     limit_in_flight_held_up,
-    /// Messages evicted that a neighbour, not a suspected one, was not known to have.
+    /// Messages evicted before an unsuspected neighbour had acknowledged them.
     limit_in_flight_evicted,
     /// Messages evicted by [`Limits::messages_max`].
     limit_messages_evicted,
@@ -371,126 +370,128 @@ counters! {
     limit_bytes_evicted,
     /// Paths not kept because of [`Limits::paths_max`].
     limit_paths_dropped,
-    /// Paths cut in their middle.
+    /// Paths truncated by [`Limits::path_nodes_max`].
     limit_paths_cut,
     /// Messages and offers refused by [`Limits::id_ranges_max`].
     limit_ranges_refused,
     /// Links refused by [`Limits::neighbours_max`].
     limit_neighbours_refused,
-    /// Requests cut short by [`Limits::repair_replies_max`].
+    /// Repair requests truncated by [`Limits::repair_replies_max`].
     limit_repair_replies_cut,
-    /// Sessions not made, since there are too many with others or with this peer.
+    /// Sessions refused because there were too many, in total or with one peer.
     limit_sessions_refused,
-    /// Frames dropped because too many bytes of them waited for a session.
+    /// Frames dropped because the queue waiting for a session was full.
     limit_waiting_dropped,
-    /// Control frames dropped because too many bytes of them were to be sent at once.
+    /// Control frames dropped because too many were queued at once.
     limit_control_dropped,
     /// Peers forgotten by [`Limits::contacts_max`].
     limit_contacts_dropped,
     /// Delayed datagrams dropped by [`Limits::delayed_datagrams_max`].
     limit_delayed_dropped,
-    /// Aggregations that this node took no part in because of [`Limits::aggregations_max`].
+    /// Aggregations refused by [`Limits::aggregations_max`].
     limit_aggregations_refused,
     /// Control connections refused by [`Limits::control_connections_max`].
     limit_connections_refused,
 }
 
-/// Something that happened, told as it happens.
+/// An event emitted by a node; see [`Outputs::events`](crate::Outputs::events).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Event {
-    /// A message started here.
+    /// This node accepted a message for broadcast.
     Accepted {
-        /// Its name.
+        /// The message id.
         id: MessageId,
-        /// Its payload.
+        /// The payload.
         payload: Vec<u8>,
     },
-    /// The first copy of a message came in.
+    /// The first copy of a message arrived.
     Delivered {
-        /// Its name.
+        /// The message id.
         id: MessageId,
-        /// Its payload.
+        /// The payload.
         payload: Vec<u8>,
-        /// The neighbour it came from.
+        /// The peer that sent the copy.
         from: NodeId,
-        /// The links it crossed.
+        /// The number of links that the copy crossed.
         hops: u32,
-        /// Time since it was sent, by the wall clocks of both ends; zero if they disagree.
+        /// Microseconds since it was sent, by the two nodes' wall clocks; 0 if clock skew makes
+        /// that negative.
         latency_us: u64,
     },
-    /// A neighbour was silent for long, and is suspected.
+    /// A neighbour has been silent for too long and is now suspected.
     PeerSuspected {
-        /// Which.
+        /// The neighbour.
         node: NodeId,
     },
-    /// A neighbour did not answer any probe.
+    /// A neighbour answered no probes and was declared dead.
     PeerDead {
-        /// Which.
+        /// The neighbour.
         node: NodeId,
     },
-    /// A neighbour said that it leaves.
+    /// A neighbour announced that it is leaving.
     PeerLeft {
-        /// Which.
+        /// The neighbour.
         node: NodeId,
     },
-    /// A suspected or lost neighbour was heard from, or a new one for the first time.
+    /// A new, suspected or dead neighbour was heard from.
     PeerAlive {
-        /// Which.
+        /// The neighbour.
         node: NodeId,
     },
-    /// A link was made.
+    /// A link was created.
     LinkMade {
-        /// To whom.
+        /// The peer at the other end.
         node: NodeId,
     },
-    /// A link was given up, though its other end lives.
+    /// A link to a live peer was dropped.
     LinkDropped {
-        /// To whom.
+        /// The peer at the other end.
         node: NodeId,
     },
-    /// A link was given up because it carries nothing, one way at least. Its other end lives.
+    /// A link to a live peer was dropped because it failed in at least one direction.
     LinkBroken {
-        /// To whom.
+        /// The peer at the other end.
         node: NodeId,
     },
-    /// A text does not get through to a peer, however often it asks for it. It is sent ever more rarely,
-    /// down to twice a minute.
+    /// A message fails to reach a peer despite its repeated requests. Retransmissions back off to
+    /// twice a minute.
     MessageStuck {
-        /// Its name.
+        /// The message id.
         id: MessageId,
-        /// To whom.
+        /// The peer that lacks the message.
         node: NodeId,
     },
     /// A limit was reached for the first time.
     LimitHit {
-        /// The name of its counter.
+        /// The name of the limit's counter in [`Counters`].
         limit: String,
     },
-    /// Others know a later start of this node than this one, so it goes on as a still later one. A clock is wrong, or
-    /// was.
+    /// Peers know a later incarnation of this node, so it raised its own. This indicates that a
+    /// clock is or was wrong.
     IncarnationRaised {
-        /// Its incarnation so far, which the ids of its messages so far name.
+        /// The previous incarnation, which remains in the ids of earlier messages.
         before: Incarnation,
-        /// The one that others know.
+        /// The incarnation known to peers.
         known: Incarnation,
-        /// Its incarnation from now on.
+        /// The new incarnation.
         now: Incarnation,
     },
-    /// Another node has the number of this one, and was there first. This node is let in nowhere that the other is
-    /// known, and should end. Told again as long as it goes on.
+    /// An older node has the same number. Peers that know it reject this node, which should shut
+    /// down. The event repeats for as long as the conflict lasts.
     NumberTaken {
-        /// Where the other node is.
+        /// The other node's address.
         addr: SocketAddr,
     },
-    /// A node with another key asked this one to talk to it. Told once for each address, of 16 at most.
+    /// A node with a different key attempted a handshake. Reported once per address, for at most 16
+    /// addresses.
     OtherKey {
-        /// Where it is.
+        /// The other node's address.
         addr: SocketAddr,
     },
 }
 
 impl Event {
-    /// The payload of the message that it is about; empty for all others.
+    /// Returns the message payload, or an empty slice if the event has none.
     #[must_use]
     pub fn payload(&self) -> &[u8] {
         match self {

@@ -1,8 +1,7 @@
-//! Time as the protocol sees it: two readings that never mix.
+//! Monotonic and wall-clock time.
 //!
-//! [`Monotonic`] never steps and drives every timer. [`Wall`] is what people read; it may step,
-//! so nothing is scheduled by it, but rounds that all nodes are to begin at once. Neither can be read here: the driver of a node hands
-//! it a [`Now`] with each input. In processes that is `runtime::clock`, in the simulator the queue.
+//! [`Monotonic`] drives every timer. [`Wall`] may jump, so it is used only for timestamps and
+//! aligned rounds. This crate reads neither clock: the driver passes a [`Now`] with each input.
 
 use std::ops::{Add, Sub};
 use std::time::Duration;
@@ -13,29 +12,29 @@ pub(crate) mod duration;
 pub(crate) mod round_trip;
 pub(crate) mod timers;
 
-/// An instant on a clock that never steps: nanoseconds since an arbitrary start.
+/// An instant on a monotonic clock, in nanoseconds since an arbitrary epoch.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 pub struct Monotonic(pub u64);
 
-/// Wall-clock time: nanoseconds since the Unix epoch. For display, and to begin rounds together.
+/// Wall-clock time in nanoseconds since the Unix epoch, used for timestamps and aligned rounds.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 pub struct Wall(pub u64);
 
-/// Both readings, taken together.
+/// A simultaneous reading of both clocks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Now {
-    /// Drives deadlines.
+    /// The time used for deadlines. It must never decrease.
     pub monotonic: Monotonic,
-    /// Appears in `sent_at` and `received_at`.
+    /// The time used for timestamps such as `sent_at` and `received_at`.
     pub wall: Wall,
 }
 
 impl Monotonic {
-    /// The earliest of some deadlines; `None` if none of them ever comes.
+    /// Returns the earliest of `deadlines`, or `None` if each is `None` or `u64::MAX`.
     #[must_use]
     pub fn earliest<const N: usize>(deadlines: [Option<Self>; N]) -> Option<Self> {
         let never = Self(u64::MAX);
@@ -43,7 +42,7 @@ impl Monotonic {
         (earliest < never).then_some(earliest)
     }
 
-    /// The time from `earlier` to here; zero if `earlier` is later.
+    /// Returns the time elapsed since `earlier`, or zero if `earlier` is later.
     #[must_use]
     pub fn since(self, earlier: Self) -> Duration {
         Duration::from_nanos(self.0.saturating_sub(earlier.0))
@@ -53,7 +52,7 @@ impl Monotonic {
 impl Add<Duration> for Monotonic {
     type Output = Self;
 
-    /// Saturates: a deadline beyond the end of time never comes.
+    /// Saturates at `u64::MAX`, a deadline that never expires.
     fn add(self, duration: Duration) -> Self {
         let nanos = u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX);
         Self(self.0.saturating_add(nanos))
@@ -63,7 +62,7 @@ impl Add<Duration> for Monotonic {
 impl Sub<Duration> for Monotonic {
     type Output = Self;
 
-    /// Saturates at the start of the clock.
+    /// Saturates at zero.
     fn sub(self, duration: Duration) -> Self {
         let nanos = u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX);
         Self(self.0.saturating_sub(nanos))
@@ -71,7 +70,7 @@ impl Sub<Duration> for Monotonic {
 }
 
 impl Wall {
-    /// The time from `earlier` to here; zero where a clock stepped back in between.
+    /// Returns the time elapsed since `earlier`, or zero if `earlier` is later.
     #[must_use]
     pub fn since(self, earlier: Self) -> Duration {
         Duration::from_nanos(self.0.saturating_sub(earlier.0))

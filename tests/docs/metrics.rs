@@ -1,4 +1,4 @@
-//! `--metrics`: what Prometheus and probes get, and what other clients cannot do.
+//! The `--metrics` endpoint: series, probes and misbehaving clients.
 
 use std::fs::{self, File};
 use std::io::{Read, Write};
@@ -9,7 +9,7 @@ use rustix::process::Signal;
 use crate::generated;
 use crate::harness::{Lab, PATIENCE, finish, path_to_program, signal, wait_for};
 
-/// The code and the body of the answer; 0 where there is none.
+/// Returns the response's status and body, or status 0 if the request failed.
 fn get(port: u16, path: &str) -> (u16, String) {
     let answer = minreq::get(format!("http://127.0.0.1:{port}{path}"))
         .with_timeout(PATIENCE.as_secs())
@@ -17,7 +17,7 @@ fn get(port: u16, path: &str) -> (u16, String) {
     answer.map(|it| (it.status_code, it.as_str().unwrap().to_owned())).unwrap_or_default()
 }
 
-/// Starts a network, and gives the port of node 1's metrics.
+/// Starts a network, and returns node 1's metrics port.
 fn start(lab: &Lab, nodes: u32) -> u16 {
     let origin = lab.ports_origin() + 40;
     let said = lab.start(&format!("circular -n {nodes} --metrics {origin}"));

@@ -1,4 +1,4 @@
-//! The asking side: a connection to one node's control port.
+//! A blocking client for a node's control port.
 
 use std::io::{self, BufReader, ErrorKind};
 use std::net::{SocketAddr, TcpStream};
@@ -10,13 +10,13 @@ use crossbeam_channel::after;
 use super::frame;
 use super::{FRAME_BYTES_MAX, Hello, Request, Response, Token, VERSION};
 
-/// How long to wait where a node has no place for a connection, before the next try.
+/// The delay before reconnecting to a busy node.
 const TRY_AGAIN_AFTER: Duration = Duration::from_millis(5);
-/// How often a connection may be closed before the node let it in. A node closes one for another in a flood of
-/// connections; a program that is no node closes all.
+/// How many connections may be closed before authentication. A node closes some during a connection
+/// flood, whereas an unrelated program closes all.
 const CLOSED_MAX: u32 = 20;
 
-/// A connection to one node. Every wait on it has a deadline.
+/// A connection to one node. Every request has a timeout.
 #[derive(Debug)]
 pub struct Client {
     stream: TcpStream,
@@ -24,7 +24,7 @@ pub struct Client {
     timeout: Duration,
 }
 
-/// What a node pushes.
+/// A stream of events from a node.
 #[derive(Debug)]
 pub struct Subscription {
     stream: BufReader<TcpStream>,
@@ -32,67 +32,68 @@ pub struct Subscription {
 }
 
 impl Subscription {
-    /// The next response, waited for as long as the node is there: [`Response::Event`],
-    /// [`Response::Lost`], or [`Response::Done`], which tells nothing.
+    /// Blocks, without a timeout, for the next [`Response::Event`], [`Response::Lost`] or
+    /// keep-alive [`Response::Done`].
     ///
     /// # Errors
     ///
-    /// [`Error`]; the connection is of no further use then.
+    /// Fails if the connection is closed or broken. The subscription is then unusable.
     pub fn wait(&mut self) -> Result<Response, Error> {
         frame::read(&mut self.stream).map_err(failed(self.addr, Duration::ZERO))
     }
 }
 
-/// Why a node gave no answer. `Display` speaks of the node as "it".
+/// A failed control connection or request. Messages refer to the node as "it".
+///
+/// A request that fails with [`TimedOut`](Self::TimedOut), [`Closed`](Self::Closed),
+/// [`Busy`](Self::Busy) or [`Io`](Self::Io) may still take effect.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// Nothing listens there.
-    #[error("nothing listens on its control port {0}")]
+    /// The connection was refused.
+    #[error("nothing is listening on its control port {0}")]
     Refused(SocketAddr),
-    /// No answer in time.
-    #[error("its control port {0} was silent for {1:?}; it may be stopped or overloaded")]
+    /// The node did not reply within the timeout.
+    #[error("its control port {0} did not respond within {1:?}; it may be paused or overloaded")]
     TimedOut(SocketAddr, Duration),
-    /// It answered something that is not ours.
-    #[error("the program that listens on {0} does not speak gossip's control protocol")]
+    /// The reply is not valid in the control protocol.
+    #[error("the program listening on {0} does not speak gossip's control protocol")]
     Rubbish(SocketAddr),
-    /// The node does not take our token: it belongs to another network.
-    #[error("the node on {0} belongs to a network with another key")]
+    /// The node rejected the token because it has a different key.
+    #[error("the node on {0} belongs to a network with a different key")]
     NotAllowed(SocketAddr),
-    /// The node speaks another version of the control format.
-    #[error(
-        "the node on {0} speaks version {1} of the control protocol, and this program version {VERSION}"
-    )]
+    /// The node uses another version of the control protocol.
+    #[error("the node on {0} uses control protocol version {1}, but this program uses {VERSION}")]
     OtherVersion(SocketAddr, u32),
-    /// The node has as many connections as it takes, or no time to answer.
-    #[error("the node on {0} has too many connections, or too much to do")]
+    /// The node is overloaded or has too many connections.
+    #[error("the node on {0} is overloaded or has too many connections")]
     Busy(SocketAddr),
-    /// It hung up before anything could be asked.
-    #[error("it hung up on {0} again and again before it could be asked; it may be ending")]
+    /// The node repeatedly closed the connection before any request was sent.
+    #[error("it keeps closing new connections to {0}; it may be shutting down")]
     NotLetIn(SocketAddr),
-    /// It hung up before it answered.
-    #[error("it hung up on {0} before its answer; it may be ending")]
+    /// The node closed the connection before replying.
+    #[error("it closed the connection to {0} before replying; it may be shutting down")]
     Closed(SocketAddr),
-    /// The request is longer than a frame.
-    #[error("it is longer than {FRAME_BYTES_MAX} bytes")]
+    /// The request exceeds [`FRAME_BYTES_MAX`] and was not sent.
+    #[error("the request exceeds the limit of {FRAME_BYTES_MAX} bytes")]
     TooLong,
-    /// Anything else the system said.
+    /// Any other I/O error.
     #[error("the connection to {0} failed: {1}")]
     Io(SocketAddr, #[source] io::Error),
 }
 
 impl Client {
-    /// Connects, says hello, and waits to be let in. `timeout` bounds each of these and every later wait.
+    /// Connects and authenticates. `timeout` applies to each step and to every later request.
     ///
-    /// A node that has no place for the connection, or gave it up for another one, is tried again for that
-    /// time: nothing was asked yet, so nothing is done twice.
+    /// If the node is busy or closes the connection, this retries until `timeout` expires. That is
+    /// safe because no request has been sent yet.
     ///
     /// # Errors
     ///
-    /// [`Error`].
+    /// Fails if the node is unreachable or stays busy, or rejects the token or protocol version.
     pub fn connect(addr: SocketAddr, token: &Token, timeout: Duration) -> Result<Self, Error> {
         let (over, mut closed) = (after(timeout), 0);
         loop {
-            let answered = Self::say_hello(addr, token, timeout);
+            let answered = Self::handshake(addr, token, timeout);
             closed += u32::from(matches!(answered, Err(Error::Closed(_))));
             match answered {
                 Err(Error::Closed(_)) if closed >= CLOSED_MAX => return Err(Error::NotLetIn(addr)),
@@ -105,7 +106,7 @@ impl Client {
         }
     }
 
-    fn say_hello(addr: SocketAddr, token: &Token, timeout: Duration) -> Result<Self, Error> {
+    fn handshake(addr: SocketAddr, token: &Token, timeout: Duration) -> Result<Self, Error> {
         let connect = || {
             let stream = TcpStream::connect_timeout(&addr, timeout)?;
             stream.set_nodelay(true)?;
@@ -122,27 +123,27 @@ impl Client {
         }
     }
 
-    /// Asks one question and waits for its answer.
+    /// Sends a request and waits for its response.
     ///
     /// # Errors
     ///
-    /// [`Error`]; the connection is of no further use then.
+    /// Fails on a timeout, an I/O error or a busy node. The connection is then unusable.
     pub fn ask(&mut self, request: &Request) -> Result<Response, Error> {
         self.write(request)?;
         self.read()
     }
 
-    /// Has the node push what happens from now on.
+    /// Subscribes to the node's future events.
     ///
     /// # Errors
     ///
-    /// [`Error`].
+    /// The same as [`Client::ask`].
     pub fn subscribe(mut self) -> Result<Subscription, Error> {
         match self.ask(&Request::Subscribe)? {
             Response::Done => {}
             _ => return Err(Error::Rubbish(self.addr)),
         }
-        // A node that is paused says nothing for long, and is not gone for that.
+        // A paused node may be silent indefinitely.
         self.stream.set_read_timeout(None).map_err(failed(self.addr, self.timeout))?;
         Ok(Subscription { stream: BufReader::new(self.stream), addr: self.addr })
     }
@@ -162,7 +163,7 @@ impl Client {
     }
 }
 
-/// What an error of the system, or of [`frame`], means for the node at this address.
+/// Classifies an I/O or framing error.
 fn failed(addr: SocketAddr, timeout: Duration) -> impl Fn(io::Error) -> Error {
     move |error| match error.kind() {
         ErrorKind::ConnectionRefused => Error::Refused(addr),

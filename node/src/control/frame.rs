@@ -11,25 +11,24 @@ use serde::de::DeserializeOwned;
 
 use super::FRAME_BYTES_MAX;
 
-/// Reads one frame. Never reserves more than what has arrived, whatever the length claims.
+/// Reads one frame, allocating only as data arrives.
 ///
 /// # Errors
 ///
-/// `UnexpectedEof` where the stream ended between two frames; `InvalidData` for what is no frame
-/// of ours: too long, malformed, or broken off. Else what the system says; a timeout shows as
-/// `WouldBlock` or `TimedOut`. The stream is of no further use then.
+/// Returns `UnexpectedEof` if the stream ended between frames, and `InvalidData` if the frame is
+/// too long, malformed or truncated. Other I/O errors pass through; a timeout is `WouldBlock` or
+/// `TimedOut`. The stream is unusable after any error.
 pub fn read<T: DeserializeOwned>(from: &mut impl Read) -> io::Result<T> {
     read_up_to(from, FRAME_BYTES_MAX)
 }
 
-/// As [`read`], but refuses a frame of more than `bytes_max` bytes.
+/// Like [`read`], but rejects frames longer than `bytes_max`.
 ///
 /// # Errors
 ///
-/// As for [`read`].
+/// The same as [`read`].
 pub fn read_up_to<T: DeserializeOwned>(from: &mut impl Read, bytes_max: u32) -> io::Result<T> {
-    // `read_to_end` goes on after a signal: a reader that was stopped (Ctrl-Z) and goes on has
-    // missed nothing.
+    // `read_to_end` retries after a signal, so suspending the process (Ctrl-Z) loses nothing.
     let mut bytes = Vec::new();
     from.take(4).read_to_end(&mut bytes)?;
     let length = match bytes.first_chunk() {
@@ -48,20 +47,20 @@ pub fn read_up_to<T: DeserializeOwned>(from: &mut impl Read, bytes_max: u32) -> 
     codec::decode(&bytes).map_err(|_| ErrorKind::InvalidData.into())
 }
 
-/// Writes one frame in one piece.
+/// Writes one frame from a single buffer.
 ///
 /// # Errors
 ///
-/// What the system says; `InvalidInput` for a value that is longer than a frame may be.
+/// Returns `InvalidInput` if the value exceeds [`FRAME_BYTES_MAX`], or any I/O error.
 pub fn write<T: Serialize>(to: &mut impl Write, value: &T) -> io::Result<()> {
     write_all(to, std::slice::from_ref(value))
 }
 
-/// Writes several frames in one piece.
+/// Writes several frames from a single buffer.
 ///
 /// # Errors
 ///
-/// As for [`write()`]; nothing was written if one of them is too long.
+/// The same as [`write()`]. If any value is too long, nothing is written.
 pub fn write_all<T: Serialize>(to: &mut impl Write, values: &[T]) -> io::Result<()> {
     let mut bytes = Vec::new();
     for value in values {
@@ -70,20 +69,20 @@ pub fn write_all<T: Serialize>(to: &mut impl Write, values: &[T]) -> io::Result<
         codec::encode_into(value, &mut bytes);
         let length = u32::try_from(bytes.len() - start - 4).unwrap_or(u32::MAX);
         if length > FRAME_BYTES_MAX {
-            return Err(io::Error::new(ErrorKind::InvalidInput, "longer than a frame may be"));
+            return Err(io::Error::new(ErrorKind::InvalidInput, "frame too long"));
         }
         bytes[start..start + 4].copy_from_slice(&length.to_le_bytes());
     }
     to.write_all(&bytes)
 }
 
-/// Reads from a stream until a deadline, however often something arrives before it: a peer that
-/// sends a byte now and then cannot hold its reader for longer than two timeouts of the stream.
+/// Wraps `stream` in a reader with an overall deadline, so that a peer that trickles bytes cannot
+/// hold it for longer than `time` plus the stream's read timeout.
 pub fn timed(stream: &mut TcpStream, time: Duration) -> impl Read {
     Timed { stream, over: crossbeam_channel::after(time) }
 }
 
-/// See [`timed`]. `T` is what the deadline's channel tells, which nobody asks for.
+/// See [`timed`]. `T` is the deadline channel's unused message type.
 struct Timed<'a, T> {
     stream: &'a mut TcpStream,
     over: Receiver<T>,

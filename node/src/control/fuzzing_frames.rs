@@ -1,4 +1,4 @@
-//! The body of the fuzz target for the control format; see `protocol::fuzzing`.
+//! The fuzz target for the control protocol.
 
 use std::fmt::Debug;
 
@@ -7,7 +7,7 @@ use serde::de::DeserializeOwned;
 
 use super::{Hello, Request, Response, frame};
 
-/// A stream of frames is refused or read; each value read is written and read again the same.
+/// Checks that every frame that decodes from `data` survives a round trip.
 pub fn control(data: &[u8]) {
     frames_of::<Hello>(data);
     frames_of::<Request>(data);
@@ -15,7 +15,7 @@ pub fn control(data: &[u8]) {
 }
 
 fn frames_of<T: DeserializeOwned + Serialize + Debug>(data: &[u8]) {
-    // As they come, and with a length in front that fits.
+    // Try the input both as is and with a valid length prefix.
     let mut framed = u32::try_from(data.len()).unwrap_or(u32::MAX).to_le_bytes().to_vec();
     framed.extend_from_slice(data);
     for mut stream in [data, &framed] {
@@ -23,7 +23,7 @@ fn frames_of<T: DeserializeOwned + Serialize + Debug>(data: &[u8]) {
             let mut again = Vec::new();
             frame::write(&mut again, &value).expect("a value that was read can be written");
             let reread = frame::read::<T>(&mut &again[..]).expect("and read again");
-            // By what it shows: a probability may be no number, and does not equal itself then.
+            // Compare the debug output, because a probability may be NaN.
             assert_eq!(format!("{reread:?}"), format!("{value:?}"));
         }
     }

@@ -1,5 +1,6 @@
-//! The answering side: accepts connections, checks tokens, and hands each question to a
-//! [`Service`]. One thread accepts; each connection has a thread as long as it lasts.
+//! The control server, which authenticates connections and passes their requests to a [`Service`].
+//!
+//! One thread accepts, and each connection gets its own thread.
 
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind};
@@ -11,43 +12,42 @@ use std::time::Duration;
 
 use super::{Hello, Request, Response, Token, VERSION, frame};
 
-/// The most connections at a time that have not shown the token. For one more the oldest is closed: a program without the
-/// token, which connects again and again, must not keep others out.
+/// The maximum number of unauthenticated connections. At the limit the oldest is closed, so that a
+/// client without the token cannot lock others out.
 pub const STRANGERS_MAX: usize = 64;
-/// How long a connection may say nothing, or leave an answer unread.
+/// How long a connection may be idle or leave a response unread.
 pub const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long a subscriber may read nothing. Until then the events it misses are counted, so it
-/// may be stopped for a while and go on.
+/// How long a subscriber may stop reading before it is disconnected. Events that it misses in the
+/// meantime are counted.
 pub const SUBSCRIBER_TIMEOUT: Duration = Duration::from_secs(30);
-/// How long a new connection may take to prove that it belongs here, and the length of the frame
-/// that does. Strangers give their place up soon.
+/// The time and frame size allowed for authentication.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(1);
 const HELLO_BYTES_MAX: u32 = 256;
-/// How long to wait after the system refused a connection, for want of file descriptors say.
+/// The delay after a failed `accept`, for example when out of file descriptors.
 const RETRY_ACCEPT_AFTER: Duration = Duration::from_millis(20);
 /// Enough for decoding a request and encoding a page of messages, both of which live on the heap.
 const STACK_BYTES: usize = 128 << 10;
 
-/// Answers questions. Shared by all connections' threads.
+/// Handles control requests. Shared by all connection threads.
 pub trait Service: Send + Sync + 'static {
-    /// The most connections at a time that have shown the token; one more is told to try again.
+    /// Returns the maximum number of authenticated connections. Others get [`Response::Busy`].
     fn connections_max(&self) -> usize;
 
-    /// One more was told so.
+    /// Called for each connection refused because of that maximum.
     fn refused(&self);
 
-    /// Answers one question; `None` where the node is ending.
+    /// Handles a request. Returns `None` if the node is shutting down.
     fn answer(&self, request: Request) -> Option<Response>;
 
-    /// Pushes events through `send`, several at a time, until it fails or the node ends.
+    /// Passes batches of events to `send` until it fails or the node stops.
     fn subscribe(&self, send: &mut dyn FnMut(&[Response]) -> io::Result<()>);
 }
 
-/// Accepts connections in a thread of its own until the returned guard is dropped.
+/// Accepts connections on a new thread until the returned guard is dropped.
 ///
 /// # Errors
 ///
-/// If the system refuses the thread.
+/// Fails if the listener's address cannot be read or the thread cannot be spawned.
 pub fn spawn(
     listener: TcpListener,
     token: Token,
@@ -62,7 +62,7 @@ pub fn spawn(
     Ok(Accepting { ended, addr, thread: Some(thread) })
 }
 
-/// The accepting thread; ends when dropped.
+/// A guard that stops the accepting thread when dropped.
 #[derive(Debug)]
 pub struct Accepting {
     ended: Arc<AtomicBool>,
@@ -73,7 +73,7 @@ pub struct Accepting {
 impl Drop for Accepting {
     fn drop(&mut self) {
         self.ended.store(true, Ordering::Release);
-        // A connection of our own gets the thread out of `accept`.
+        // Connect once to unblock `accept`.
         if TcpStream::connect_timeout(&self.addr, Duration::from_secs(1)).is_ok()
             && let Some(thread) = self.thread.take()
         {
@@ -82,10 +82,10 @@ impl Drop for Accepting {
     }
 }
 
-/// Accepts until told to end. Errors such as too many open files pass; they are not ours.
+/// Accepts until `ended` is set. Errors, such as too many open files, are treated as transient.
 fn accept(listener: &TcpListener, token: Token, service: &Arc<dyn Service>, ended: &AtomicBool) {
-    let (mut strangers, open, members) = (VecDeque::new(), Arc::new(()), Arc::new(()));
-    // Those that are about to end are among them.
+    let (mut pending, open, members) = (VecDeque::new(), Arc::new(()), Arc::new(()));
+    // Allows for threads that are about to exit.
     let threads_max = service.connections_max() + 2 * STRANGERS_MAX;
     loop {
         let accepted = listener.accept();
@@ -93,74 +93,73 @@ fn accept(listener: &TcpListener, token: Token, service: &Arc<dyn Service>, ende
             return;
         }
         match accepted {
-            // A stranger's thread may end a moment after its place went to another. The client of a
-            // connection that closes tries again.
+            // An evicted connection's thread may linger briefly. The dropped client retries.
             Ok((stream, _)) if Arc::strong_count(&open) > threads_max => drop(stream),
             Ok((stream, _)) => {
-                make_room(&mut strangers);
+                make_room(&mut pending);
                 let members = Arc::downgrade(&members);
-                strangers.extend(connection(stream, token, service, &open, &members));
+                pending.extend(connection(stream, token, service, &open, &members));
             }
             Err(error) if error.kind() == ErrorKind::Interrupted => {}
-            // Nothing to do but to give others a chance to finish; a connection that waits is
-            // accepted at the next turn.
+            // Let other connections finish. Pending ones stay in the backlog.
             Err(_) => thread::park_timeout(RETRY_ACCEPT_AFTER),
         }
     }
 }
 
-/// A connection that has not shown the token yet, as the accepting thread sees it.
-struct Stranger {
-    /// It has shown the token, or was closed: whichever came first.
+/// The accepting thread's handle to a connection that has not yet authenticated.
+struct Unauthenticated {
+    /// Set by whichever comes first: the end of authentication, or eviction.
     is_decided: Arc<AtomicBool>,
     stream: TcpStream,
 }
 
-/// Closes the oldest stranger, if there are too many.
-fn make_room(strangers: &mut VecDeque<Stranger>) {
-    strangers.retain(|stranger| !stranger.is_decided.load(Ordering::Acquire));
-    if strangers.len() >= STRANGERS_MAX
-        && let Some(oldest) = strangers.pop_front()
+/// Closes the oldest unauthenticated connection if there are too many.
+fn make_room(pending: &mut VecDeque<Unauthenticated>) {
+    pending.retain(|unauthenticated| !unauthenticated.is_decided.load(Ordering::Acquire));
+    if pending.len() >= STRANGERS_MAX
+        && let Some(oldest) = pending.pop_front()
         && !oldest.is_decided.swap(true, Ordering::AcqRel)
     {
-        // Its thread finds that it has ended.
+        // This unblocks its thread.
         let _ = oldest.stream.shutdown(Shutdown::Both);
     }
 }
 
-/// Gives a connection its thread, which has a copy of `open`. `members` counts the connections that have
-/// shown the token.
+/// Spawns a connection's thread. The reference counts of `open` and `members` track all connections
+/// and the authenticated ones.
 fn connection(
     mut stream: TcpStream,
     token: Token,
     service: &Arc<dyn Service>,
     open: &Arc<()>,
     members: &Weak<()>,
-) -> io::Result<Stranger> {
+) -> io::Result<Unauthenticated> {
     stream.set_read_timeout(Some(IDLE_TIMEOUT))?;
     stream.set_write_timeout(Some(IDLE_TIMEOUT))?;
     stream.set_nodelay(true)?;
-    let stranger = Stranger { is_decided: Arc::default(), stream: stream.try_clone()? };
-    let is_decided = Arc::clone(&stranger.is_decided);
+    let unauthenticated =
+        Unauthenticated { is_decided: Arc::default(), stream: stream.try_clone()? };
+    let is_decided = Arc::clone(&unauthenticated.is_decided);
     let (service, open, members) = (Arc::clone(service), Arc::clone(open), Weak::clone(members));
     let named = thread::Builder::new().name("connection".into()).stack_size(STACK_BYTES);
     named.spawn(move || {
         let refusal = refusal(&mut stream, token);
         let was_closed = is_decided.swap(true, Ordering::AcqRel);
-        // It ends the same way for any reason: the connection closes, and the client says so.
+        // On any error the connection closes, which the client reports.
         let _ = refusal.and_then(|refusal| match refusal {
             _ if was_closed => Ok(()),
             Some(refusal) => frame::write(&mut stream, &refusal),
             None => serve_member(&mut stream, service.as_ref(), &members),
         });
-        // The accepting thread may still have it, too.
+        // The accepting thread may still hold a clone of the stream.
         let _ = stream.shutdown(Shutdown::Both);
         drop(open);
     })?;
-    Ok(stranger)
+    Ok(unauthenticated)
 }
 
-/// Serves a connection that has shown the token, unless there are too many such.
+/// Serves an authenticated connection, unless there are too many.
 fn serve_member(
     stream: &mut TcpStream,
     service: &dyn Service,
@@ -175,22 +174,22 @@ fn serve_member(
     serve(stream, service)
 }
 
-/// Waits for a connection to show the token, and says why it is refused, if it is.
+/// Reads the [`Hello`] and returns the rejection to send, if any.
 fn refusal(stream: &mut TcpStream, token: Token) -> io::Result<Option<Response>> {
     stream.set_read_timeout(Some(HELLO_TIMEOUT))?;
     let mut timed = frame::timed(stream, HELLO_TIMEOUT);
     let hello: Hello = frame::read_up_to(&mut timed, HELLO_BYTES_MAX)?;
-    // Compared in a time that does not depend on where they differ.
+    // `Hash` compares in constant time.
     if blake3::Hash::from(hello.token.0) != blake3::Hash::from(token.0) {
         return Ok(Some(Response::NotAllowed));
     }
     Ok((hello.version != VERSION).then_some(Response::OtherVersion(VERSION)))
 }
 
-/// Answers one connection's questions until it ends or breaks the format.
+/// Serves requests until the connection closes or sends an invalid frame.
 fn serve(stream: &mut TcpStream, service: &dyn Service) -> io::Result<()> {
     stream.set_read_timeout(Some(IDLE_TIMEOUT))?;
-    // The client is let in, and may ask.
+    // Accept the `Hello`.
     frame::write(stream, &Response::Done)?;
     loop {
         let request = frame::read(stream)?;

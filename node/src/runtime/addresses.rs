@@ -1,18 +1,18 @@
-//! Addresses of both families, as nodes pass them on and as sockets take them.
+//! Conversions between IPv4 and IPv4-mapped IPv6 addresses.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-/// An address as all nodes understand it: IPv6 sockets have a form of their own for those of IPv4.
+/// Converts an IPv4-mapped IPv6 address to IPv4. Other addresses are returned unchanged.
 #[must_use]
 pub fn canonical(addr: SocketAddr) -> SocketAddr {
     match addr.ip().to_canonical() {
         ip @ IpAddr::V4(_) => SocketAddr::new(ip, addr.port()),
-        // With its scope.
+        // Keep the scope id.
         IpAddr::V6(_) => addr,
     }
 }
 
-/// The same address as a socket that is bound to `local` takes it.
+/// Converts `addr` to the form that a socket bound to `local` accepts.
 pub(super) fn mapped(addr: SocketAddr, local: &SocketAddr) -> SocketAddr {
     match addr {
         SocketAddr::V4(v4) if local.is_ipv6() => (v4.ip().to_ipv6_mapped(), v4.port()).into(),
@@ -20,7 +20,7 @@ pub(super) fn mapped(addr: SocketAddr, local: &SocketAddr) -> SocketAddr {
     }
 }
 
-/// Where a socket that is bound to any address reaches itself.
+/// Returns the address at which a socket reaches itself: loopback, if it is bound to a wildcard.
 pub(super) fn reachable(local: SocketAddr) -> SocketAddr {
     match local {
         SocketAddr::V4(v4) if v4.ip().is_unspecified() => (Ipv4Addr::LOCALHOST, v4.port()).into(),

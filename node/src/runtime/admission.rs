@@ -1,8 +1,8 @@
-//! Where texts wait until the send window opens for them.
+//! The queue of messages waiting for the send window.
 //!
-//! A node that took in more than its network carries would have to lose something sooner or
-//! later. So texts are accepted only while few enough messages wait to be acknowledged, first come,
-//! first served. A client is answered when its texts are accepted, and slowed thereby.
+//! A node that accepted more than the network can carry would eventually lose messages. Requests
+//! are therefore admitted in FIFO order as the window opens. A client gets its reply only then,
+//! which slows it down.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -12,14 +12,14 @@ use gossip_protocol::{Monotonic, Node, Now, Refused};
 
 use crate::control::Response;
 
-/// After this time something is accepted whatever the send window is: a network that carries
-/// next to nothing is slow, and nobody is told that it failed.
-const PATIENCE: Duration = Duration::from_secs(2);
-/// The most texts of one request that are looked at: all others are for the next request. So
-/// what waits is bounded, and the answer, with an id for each, fits into a frame.
+/// After this wait, one message is accepted even if the window is closed, so that a nearly stalled
+/// network is slow rather than failing.
+const ADMISSION_TIMEOUT: Duration = Duration::from_secs(2);
+/// The most messages taken from one request; the client resends the rest. This bounds the queue and
+/// keeps the reply within one frame.
 pub(super) const TEXTS_MAX: usize = 1_024;
 
-/// Texts handed in together, and the channel that their client awaits the answer on.
+/// The messages of one request, and the channel for its reply.
 #[derive(Debug)]
 pub(super) struct Texts {
     texts: Vec<String>,
@@ -39,7 +39,7 @@ impl Texts {
         Self { texts, relays, reply, since: now, held_up: false }
     }
 
-    /// Has the node accept as many of them as its send window lets in, and at least one.
+    /// Submits as many messages as the send window allows, and at least one.
     fn accept(&self, now: Now, node: &mut Node) -> Response {
         let (mut ids, mut refused) = (Vec::new(), None);
         for text in &self.texts {
@@ -60,24 +60,24 @@ impl Texts {
     }
 }
 
-/// All texts that wait.
+/// The waiting requests.
 #[derive(Debug, Default)]
 pub(super) struct Admission(VecDeque<Texts>);
 
 impl Admission {
-    /// Adds some at the end: no more than the send window is ever wide.
+    /// Enqueues a request, truncated to the maximum send window.
     pub(super) fn put(&mut self, mut texts: Texts, node: &Node) {
         texts.texts.truncate(node.send_window_max().clamp(1, TEXTS_MAX));
         texts.texts.shrink_to_fit();
         self.0.push_back(texts);
     }
 
-    /// When the first of them have waited long enough.
+    /// When the oldest request times out.
     pub(super) fn deadline(&self) -> Option<Monotonic> {
-        self.0.front().map(|texts| texts.since + PATIENCE)
+        self.0.front().map(|texts| texts.since + ADMISSION_TIMEOUT)
     }
 
-    /// Has the node accept as many as its send window lets in. The answers go to `replies`.
+    /// Admits as many requests as the send window allows, and appends their responses to `replies`.
     pub(super) fn open(
         &mut self,
         now: Now,
@@ -86,11 +86,11 @@ impl Admission {
     ) {
         while let Some(first) = self.0.front_mut() {
             let window = node.send_window(now);
-            // Not one by one as the window opens: a few larger answers keep all less busy.
+            // Wait for room for a batch: fewer, larger replies are cheaper.
             let enough = first.texts.len().min(node.send_window_size() / 4).max(1);
-            // A node that leaves refuses, and says so at once.
+            // A leaving node refuses immediately.
             let may_wait = !node.is_leaving();
-            if may_wait && window < enough && now.monotonic.since(first.since) < PATIENCE {
+            if may_wait && window < enough && now.monotonic.since(first.since) < ADMISSION_TIMEOUT {
                 if !std::mem::replace(&mut first.held_up, true) {
                     node.count_held_up();
                 }
@@ -148,7 +148,7 @@ mod tests {
         }
     }
 
-    fn hand_in(
+    fn submit(
         admission: &mut Admission,
         node: &Node,
         texts: usize,
@@ -183,8 +183,8 @@ mod tests {
     #[test]
     fn texts_beyond_the_send_window_wait_and_are_counted_once() {
         let (mut node, mut admission) = (node(), Admission::default());
-        let first = hand_in(&mut admission, &node, 10, at(1));
-        let second = hand_in(&mut admission, &node, 1, at(1));
+        let first = submit(&mut admission, &node, 10, at(1));
+        let second = submit(&mut admission, &node, 1, at(1));
         open(&mut admission, &mut node, at(1));
         assert_eq!((accepted(&first), accepted(&second)), (Some(4), None));
         open(&mut admission, &mut node, at(2));
@@ -196,8 +196,8 @@ mod tests {
     #[test]
     fn a_client_that_waits_for_long_is_answered_all_the_same() {
         let (mut node, mut admission) = (node(), Admission::default());
-        let first = hand_in(&mut admission, &node, 4, at(1));
-        let second = hand_in(&mut admission, &node, 3, at(1));
+        let first = submit(&mut admission, &node, 4, at(1));
+        let second = submit(&mut admission, &node, 3, at(1));
         open(&mut admission, &mut node, at(1));
         assert_eq!((accepted(&first), accepted(&second)), (Some(4), None));
         open(&mut admission, &mut node, at(2_001));
@@ -208,7 +208,7 @@ mod tests {
     #[test]
     fn a_bad_text_ends_its_request_and_those_before_it_are_accepted() {
         let (mut node, mut admission) = (node(), Admission::default());
-        let answer = hand_in(&mut admission, &node, 1, at(1));
+        let answer = submit(&mut admission, &node, 1, at(1));
         let (reply, row) = bounded(1);
         let texts = ["pear", "", "plum"].map(String::from).to_vec();
         admission.put(Texts::new(texts, 1, reply, at(1).monotonic), &node);
@@ -221,14 +221,14 @@ mod tests {
     #[test]
     fn no_more_texts_wait_than_the_send_window_is_ever_wide() {
         let (mut node, mut admission) = (node(), Admission::default());
-        drop(hand_in(&mut admission, &node, 1_000_000, at(1)));
+        drop(submit(&mut admission, &node, 1_000_000, at(1)));
         assert_eq!((admission.0[0].texts.len(), admission.0[0].texts.capacity()), (4, 4));
         let mut config =
             Config::new(NodeId(1), gossip_protocol::testing::start(1), Key([1; 32]), 1);
         config.limits_mut().in_flight_max = usize::MAX;
         config.limits_mut().messages_max = usize::MAX;
         node = Node::new(&config, at(0));
-        let answer = hand_in(&mut admission, &node, 100_000, at(1));
+        let answer = submit(&mut admission, &node, 100_000, at(1));
         open(&mut admission, &mut node, at(1));
         assert_eq!(accepted(&answer), Some(TEXTS_MAX));
     }
@@ -237,7 +237,7 @@ mod tests {
     fn few_bytes_in_flight_let_in_few_texts() {
         let (mut node, mut admission) =
             (node_with(|limits| limits.retained_bytes_max = 1), Admission::default());
-        let first = hand_in(&mut admission, &node, 4, at(1));
+        let first = submit(&mut admission, &node, 4, at(1));
         open(&mut admission, &mut node, at(1));
         assert_eq!(accepted(&first), Some(1));
     }
@@ -245,9 +245,9 @@ mod tests {
     #[test]
     fn several_clients_are_served_in_turn_and_one_that_hung_up_holds_up_nobody() {
         let (mut node, mut admission) = (node(), Admission::default());
-        let first = hand_in(&mut admission, &node, 4, at(1));
-        drop(hand_in(&mut admission, &node, 1, at(2)));
-        let third = hand_in(&mut admission, &node, 2, at(3));
+        let first = submit(&mut admission, &node, 4, at(1));
+        drop(submit(&mut admission, &node, 1, at(2)));
+        let third = submit(&mut admission, &node, 2, at(3));
         open(&mut admission, &mut node, at(4));
         assert_eq!((accepted(&first), accepted(&third)), (Some(4), None));
         open(&mut admission, &mut node, at(2_002));
@@ -259,10 +259,10 @@ mod tests {
     #[test]
     fn a_bad_text_behind_a_closed_send_window_is_refused_in_its_turn() {
         let (mut node, mut admission) = (node(), Admission::default());
-        drop(hand_in(&mut admission, &node, 4, at(1)));
+        drop(submit(&mut admission, &node, 4, at(1)));
         let (reply, bad) = bounded(1);
         admission.put(Texts::new(vec![String::new()], 1, reply, at(1).monotonic), &node);
-        let last = hand_in(&mut admission, &node, 1, at(1_000));
+        let last = submit(&mut admission, &node, 1, at(1_000));
         open(&mut admission, &mut node, at(1));
         assert!(bad.try_recv().is_err());
         open(&mut admission, &mut node, at(2_001));
@@ -274,10 +274,10 @@ mod tests {
     #[test]
     fn a_node_that_leaves_refuses_at_once_what_waits() {
         let (mut node, mut admission) = (node(), Admission::default());
-        drop(hand_in(&mut admission, &node, 4, at(1)));
+        drop(submit(&mut admission, &node, 4, at(1)));
         open(&mut admission, &mut node, at(1));
-        let row = hand_in(&mut admission, &node, 2, at(2));
-        let alone = hand_in(&mut admission, &node, 1, at(2));
+        let row = submit(&mut admission, &node, 2, at(2));
+        let alone = submit(&mut admission, &node, 1, at(2));
         node.leave(at(3));
         open(&mut admission, &mut node, at(3));
         let refused = Response::Sent { ids: Vec::new(), refused: Some(Refused::Leaving) };

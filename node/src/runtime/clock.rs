@@ -1,22 +1,21 @@
-//! The one place that reads the clocks.
+//! System clock access. No other module reads a clock.
 
 use gossip_protocol::{Monotonic, Now, Wall};
 use rustix::time::{ClockId, clock_gettime};
 
-/// Both clocks, read one after the other.
+/// Reads the monotonic and wall clocks.
 #[must_use]
 pub fn now() -> Now {
     Now { monotonic: monotonic(), wall: Wall(nanos(ClockId::Realtime)) }
 }
 
-/// The clock that never steps, alone.
+/// Reads the monotonic clock.
 #[must_use]
 pub fn monotonic() -> Monotonic {
     Monotonic(nanos(ClockId::Monotonic))
 }
 
-/// What a clock shows, in nanoseconds. Asked directly: std's way leads over the C library, whose
-/// code and data are cold when a node wakes up.
+/// Reads a clock in nanoseconds. This bypasses libc, whose code and data are cold after a wake-up.
 #[expect(clippy::disallowed_methods, reason = "the one place that may read a clock")]
 fn nanos(clock: ClockId) -> u64 {
     let time = clock_gettime(clock);

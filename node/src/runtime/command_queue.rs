@@ -1,4 +1,4 @@
-//! The command queue: where other threads hand in commands and wake the socket loop.
+//! The queue through which other threads send commands to the socket loop and wake it.
 
 use std::io;
 use std::net::{SocketAddr, UdpSocket};
@@ -16,36 +16,36 @@ use crate::control::{Request, Response, server};
 /// How long a connection waits for the socket loop.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long to wait for an answer before the loop is woken once more, and how often that is done.
-const RING_AGAIN_AFTER: Duration = Duration::from_millis(20);
-const RINGS_MAX: u128 = ANSWER_TIMEOUT.as_millis() / RING_AGAIN_AFTER.as_millis();
-/// How often a subscription without events looks whether its client is still there.
+const WAKE_RETRY_INTERVAL: Duration = Duration::from_millis(20);
+const WAKE_RETRIES_MAX: u128 = ANSWER_TIMEOUT.as_millis() / WAKE_RETRY_INTERVAL.as_millis();
+/// The interval between keep-alives on an idle subscription.
 const KEEP_ALIVE: Duration = Duration::from_secs(5);
-/// The most bytes of events that are written at once, about, and what one takes beside its text.
+/// The approximate size of a batch of events, and of one event without its payload.
 const BATCH_BYTES_MAX: usize = 64 << 10;
 const EVENT_BYTES: usize = 64;
-/// How long to let events gather where they come one upon another.
+/// How long to accumulate events between batches.
 const PAUSE: Duration = Duration::from_millis(100);
-/// The lowest there is.
+/// The highest nice value.
 #[cfg(target_os = "linux")]
 const LOWEST_PRIORITY: i32 = 19;
 
-/// What the socket loop may be told.
+/// A command for the socket loop.
 #[derive(Debug)]
 pub(super) enum Command {
-    /// Answer this.
+    /// Handle a request.
     Ask(Request, Sender<Response>),
-    /// Push events into this, from the answer on.
+    /// Add a subscriber, which gets all events after the reply.
     Subscribe(Subscriber, Sender<Response>),
 }
 
-/// Takes commands in.
+/// The sending side of the queue.
 #[derive(Debug)]
 pub(super) struct CommandQueue {
     commands: Sender<Command>,
     wake: UdpSocket,
     /// The socket loop's own address.
     addr: SocketAddr,
-    /// A wake-up call is under way, so that another is not needed.
+    /// Whether a wake-up is already pending.
     waiting: AtomicBool,
     /// The most control connections, and how many were refused since the loop last asked.
     connections_max: usize,
@@ -63,7 +63,7 @@ impl CommandQueue {
         Self { commands, wake, addr, waiting, connections_max, refused }
     }
 
-    /// How many connections were refused since this was last asked.
+    /// Returns and resets the count of refused connections.
     pub(super) fn take_refused(&self) -> u64 {
         self.refused.swap(0, Ordering::Relaxed)
     }
@@ -88,25 +88,25 @@ impl CommandQueue {
         self.waiting.store(true, Ordering::Release);
     }
 
-    /// Hands in a command, if the queue takes it before the timeout, and wakes the loop.
-    fn hand_in(&self, command: Command) -> bool {
+    /// Queues a command and wakes the loop. Returns `false` if it could not be queued in time.
+    fn submit(&self, command: Command) -> bool {
         let taken = self.commands.send_timeout(command, ANSWER_TIMEOUT).is_ok();
         if !self.waiting.swap(true, Ordering::AcqRel) {
-            self.ring();
+            self.wake_loop();
         }
         taken
     }
 
-    /// Hands in a command and waits for the loop's answer; `None` where the loop has ended.
+    /// Queues a command and waits for the response. Returns `None` if the loop has stopped.
     fn ask(&self, command: impl FnOnce(Sender<Response>) -> Command) -> Option<Response> {
         let (reply, answer) = bounded(1);
-        if self.hand_in(command(reply)) {
-            for _ in 0..RINGS_MAX {
-                match answer.recv_timeout(RING_AGAIN_AFTER) {
-                    // The wake-up call is a datagram, and may be lost like any other.
-                    Err(RecvTimeoutError::Timeout) if self.has_waiting() => self.ring(),
+        if self.submit(command(reply)) {
+            for _ in 0..WAKE_RETRIES_MAX {
+                match answer.recv_timeout(WAKE_RETRY_INTERVAL) {
+                    // The wake-up datagram may have been lost.
+                    Err(RecvTimeoutError::Timeout) if self.has_waiting() => self.wake_loop(),
                     Err(RecvTimeoutError::Timeout) => {}
-                    told => return told.ok(),
+                    result => return result.ok(),
                 }
             }
         }
@@ -114,7 +114,7 @@ impl CommandQueue {
     }
 
     /// Wakes the loop. If the socket refuses even this, the loop wakes at its next deadline.
-    fn ring(&self) {
+    fn wake_loop(&self) {
         let _ = self.wake.send_to(&[], self.addr);
     }
 }
@@ -125,12 +125,12 @@ impl server::Service for CommandQueue {
     }
 
     fn refused(&self) {
-        // The loop counts it with the next command: those that are connected have some.
+        // The loop collects this count with the next command.
         self.refused.fetch_add(1, Ordering::Relaxed);
     }
 
     fn answer(&self, mut request: Request) -> Option<Response> {
-        // Before it waits in the queue: a frame holds very many very short ones.
+        // Truncate before queueing: one frame can hold very many short messages.
         if let Request::Send { texts, .. } = &mut request {
             texts.truncate(TEXTS_MAX);
             texts.shrink_to_fit();
@@ -140,30 +140,29 @@ impl server::Service for CommandQueue {
 
     fn subscribe(&self, send: &mut dyn FnMut(&[Response]) -> io::Result<()>) {
         let (subscriber, events) = Subscriber::new();
-        // The client hears that the loop took it in.
+        // Confirm the subscription to the client.
         let taken = self.ask(|reply| Command::Subscribe(subscriber, reply));
         if taken != Some(Response::Done) || send(&[Response::Done]).is_err() {
             return;
         }
-        yield_to_others();
+        lower_priority();
         loop {
             let mut batch = match events.wait(KEEP_ALIVE) {
-                Ok(told) => vec![pushed(told)],
+                Ok(notification) => vec![to_response(notification)],
                 Err(RecvTimeoutError::Timeout) => vec![Response::Done],
                 Err(RecvTimeoutError::Disconnected) => return,
             };
             let mut bytes = 0;
             while bytes < BATCH_BYTES_MAX
-                && let Some(told) = events.take()
+                && let Some(notification) = events.take()
             {
-                bytes += told.text_bytes() + EVENT_BYTES;
-                batch.push(pushed(told));
+                bytes += notification.text_bytes() + EVENT_BYTES;
+                batch.push(to_response(notification));
             }
             if send(&batch).is_err() {
                 return;
             }
-            // Where events come one upon another, a pause makes few large batches of them, and
-            // spares the socket loop from waking this thread for each.
+            // Pausing makes batches larger and saves the socket loop a wake-up per event.
             if bytes < BATCH_BYTES_MAX {
                 events.pause(PAUSE);
             }
@@ -171,17 +170,17 @@ impl server::Service for CommandQueue {
     }
 }
 
-/// What a subscriber is sent.
-fn pushed(told: Told) -> Response {
-    match told.event {
-        Some(event) => Response::Event { at: told.at.0, event, lost: told.lost },
-        None => Response::Lost(told.lost),
+/// Converts a notification to its control protocol form.
+fn to_response(notification: Told) -> Response {
+    match notification.event {
+        Some(event) => Response::Event { at: notification.at.0, event, lost: notification.lost },
+        None => Response::Lost(notification.lost),
     }
 }
 
-/// Has this thread, which only tells of events, wait for those that do the work. Where the
-/// machine is busy, subscribers lose events rather than slow the network.
-fn yield_to_others() {
+/// Lowers this thread's priority, so that a busy machine drops events rather than slowing the
+/// network.
+fn lower_priority() {
     // On Linux a priority is a thread's own; elsewhere this would be about the whole process.
     #[cfg(target_os = "linux")]
     let _ = rustix::process::setpriority_process(None, LOWEST_PRIORITY);
@@ -192,9 +191,9 @@ fn yield_to_others() {
 pub struct Stopper(pub(super) Arc<CommandQueue>);
 
 impl Stopper {
-    /// Has the node say goodbye to its neighbours and end.
+    /// Asks the node to leave the network gracefully and stop. Does not wait for it to finish.
     pub fn stop(&self) {
         // Nobody waits for the answer.
-        self.0.hand_in(Command::Ask(Request::Leave, bounded(1).0));
+        self.0.submit(Command::Ask(Request::Leave, bounded(1).0));
     }
 }

@@ -1,7 +1,7 @@
-//! `/metrics`, `/health` and `/ready` over HTTP: one request a connection, and nothing that changes the node.
+//! A read-only HTTP server for `/metrics`, `/health` and `/ready`, with one request per connection.
 //!
-//! A request asks the socket loop for the node's status, as `show-network` does. All else happens in the connection's own thread, so
-//! the way of a datagram is the same with and without it.
+//! Each request fetches the node's status from the socket loop. All other work happens on the
+//! connection's own thread, so the datagram path is unaffected.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -20,9 +20,9 @@ use crate::control::{Request, Response, frame};
 const CONNECTIONS_MAX: usize = 16;
 /// The longest request, headers included.
 const REQUEST_BYTES_MAX: u64 = 8 << 10;
-/// How long a client may take to ask, and to take a piece of the answer.
+/// The timeout for reading a request, and for each write.
 const TIMEOUT: Duration = Duration::from_secs(2);
-/// How long to wait after the system refused a connection, for want of file descriptors say.
+/// The delay after a failed `accept`, for example when out of file descriptors.
 const RETRY_AFTER: Duration = Duration::from_millis(20);
 /// Requests and answers live on the heap.
 const STACK_BYTES: usize = 128 << 10;
@@ -32,16 +32,18 @@ const UNAVAILABLE: &str = "503 Service Unavailable";
 
 struct Exporter {
     queue: Arc<CommandQueue>,
-    /// A node that began without neighbours is ready alone: others may wait for that before they start.
+    /// A node that began without neighbours is ready alone: others may wait for that before they
+    /// start.
     needs_neighbour: bool,
 }
 
 impl Runtime {
-    /// Answers Prometheus and probes at this TCP address until the process ends.
+    /// Serves Prometheus metrics (`/metrics`) and probes (`/health`, `/ready`) over HTTP at `addr`
+    /// until the process exits. There is no authentication.
     ///
     /// # Errors
     ///
-    /// If the system refuses the address or a thread.
+    /// Fails if the address cannot be bound or the thread cannot be spawned.
     pub fn serve_metrics(&self, addr: SocketAddr) -> io::Result<()> {
         let listener = TcpListener::bind(addr)?;
         let needs_neighbour = !self.node.peers().is_empty();
@@ -79,7 +81,7 @@ impl Exporter {
         let (code, body) = match (method, path) {
             ("GET" | "HEAD", "/metrics" | "/health" | "/ready") => self.answer(path),
             ("GET" | "HEAD", _) => ("404 Not Found", "try /metrics, /health or /ready\n".into()),
-            _ => ("501 Not Implemented", "only GET and HEAD are answered\n".into()),
+            _ => ("501 Not Implemented", "only GET and HEAD are supported\n".into()),
         };
         let head = format!(
             "HTTP/1.1 {code}\r\nContent-Type: text/plain; version=0.0.4; charset=utf-8\r\n\
@@ -91,7 +93,7 @@ impl Exporter {
 
     fn answer(&self, path: &str) -> (&'static str, String) {
         let Some(Response::Status(status)) = self.queue.answer(Request::Status) else {
-            return (UNAVAILABLE, "the node is ending, or too busy to answer\n".into());
+            return (UNAVAILABLE, "the node is shutting down or overloaded\n".into());
         };
         match path {
             "/metrics" => (OK, series::text(&status)),
@@ -105,7 +107,8 @@ impl Exporter {
     }
 }
 
-/// The first line of a request. The headers are read, too: to close with unread bytes would reset the connection.
+/// The first line of a request. The headers are read, too: to close with unread bytes would reset
+/// the connection.
 fn request_line(stream: &mut TcpStream) -> io::Result<String> {
     let mut lines = BufReader::new(frame::timed(stream, TIMEOUT).take(REQUEST_BYTES_MAX)).lines();
     let mut next = || lines.next().unwrap_or(Err(io::ErrorKind::UnexpectedEof.into()));

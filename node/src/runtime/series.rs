@@ -1,4 +1,4 @@
-//! A node's status as Prometheus reads it: the names of the series, and their text. `exporter` serves it.
+//! A node's status in the Prometheus text format.
 
 use gossip_protocol::{Counters, PeerState, Status};
 use prometheus_client::encoding::prometheus_text::encode;
@@ -13,13 +13,17 @@ pub(super) fn text(status: &Status) -> String {
     let peers = |state| status.peers.iter().filter(|peer| peer.state == state).count() as u64;
     let in_flight = status.peers.iter().map(|peer| u64::from(peer.in_flight)).sum();
     for (name, help, value) in [
-        ("alive_neighbours", "Neighbours that were heard from lately", peers(PeerState::Alive)),
-        ("suspected_neighbours", "Neighbours that are silent", peers(PeerState::Suspected)),
-        ("known_nodes", "Other nodes that this one knows of", status.known_nodes),
-        ("retained_messages", "Messages held", status.messages),
-        ("retained_bytes", "Bytes that the messages held take", status.retained_bytes),
-        ("missing_messages", "Messages known to exist and not here yet", status.missing),
-        ("in_flight_messages", "Messages not yet acknowledged, over all links", in_flight),
+        ("alive_neighbours", "Neighbours heard from recently", peers(PeerState::Alive)),
+        (
+            "suspected_neighbours",
+            "Neighbours suspected of having failed",
+            peers(PeerState::Suspected),
+        ),
+        ("known_nodes", "Other nodes known to this node", status.known_nodes),
+        ("retained_messages", "Messages retained", status.messages),
+        ("retained_bytes", "Bytes used by retained messages", status.retained_bytes),
+        ("missing_messages", "Messages known to exist but not yet received", status.missing),
+        ("in_flight_messages", "Unacknowledged messages, summed over all links", in_flight),
     ] {
         registry.register(name, help, ConstGauge::new(value));
     }
@@ -30,7 +34,7 @@ pub(super) fn text(status: &Status) -> String {
         registry.register(unit_last(counter), help, ConstCounter::new(value));
     }
     let mut text = String::new();
-    encode(&mut text, &registry).expect("a string takes all that is written to it");
+    encode(&mut text, &registry).expect("writing to a string cannot fail");
     text
 }
 

@@ -1,4 +1,4 @@
-//! Clients that want to hear of events. A slow one loses events, counted; it never slows the node.
+//! Event subscriptions. A slow subscriber loses events, which are counted; it never slows the node.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -8,20 +8,20 @@ use std::time::Duration;
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, TrySendError, bounded};
 use gossip_protocol::{Event, Monotonic, Wall};
 
-/// The most events that wait for one subscriber, and the most bytes of their texts, about.
+/// The capacity of a subscriber's queue, in events and approximate payload bytes.
 const EVENTS_MAX: usize = 4_096;
 const TEXT_BYTES_MAX: usize = 4 << 20;
-/// How long a node that ends waits for what it told last to be written.
-const LAST_WORDS_MAX: Duration = Duration::from_millis(500);
+/// How long a stopping node waits for subscribers to write their last events.
+const DRAIN_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// An event on its way to a subscriber.
+/// A notification for a subscriber.
 #[derive(Debug)]
 pub struct Told {
-    /// When, by the node's wall clock.
+    /// When it occurred, by the node's wall clock.
     pub at: Wall,
-    /// `None` where there is nothing to tell but what was lost.
+    /// The event, or `None` if this only reports dropped events.
     pub event: Option<Event>,
-    /// Events lost since the last one told.
+    /// The number of events dropped since the previous notification.
     pub lost: u64,
 }
 
@@ -29,17 +29,17 @@ pub struct Told {
 #[derive(Debug)]
 pub(super) struct Subscriber {
     channel: Sender<Told>,
-    /// Bytes of the texts that wait.
+    /// The queued payload bytes.
     waiting: Arc<AtomicUsize>,
     lost: u64,
     is_gone: bool,
     /// Closed when this subscriber is gone.
     _over: Sender<Infallible>,
-    /// Closed when its end is gone, and all is written.
+    /// Closed when the receiver is dropped, after it has written everything.
     done: Receiver<Infallible>,
 }
 
-/// A subscriber's end: where its events arrive.
+/// The receiving end of [`Runtime::subscribe`](super::Runtime::subscribe).
 #[derive(Debug)]
 pub struct Events {
     channel: Receiver<Told>,
@@ -49,29 +49,29 @@ pub struct Events {
 }
 
 impl Events {
-    /// The next one, waited for no longer than this.
+    /// Waits up to `timeout` for the next notification.
     ///
     /// # Errors
     ///
-    /// If none came in time, or the node has ended and all was told.
+    /// Fails on timeout, or if the node has stopped and the queue is empty.
     pub fn wait(&self, timeout: Duration) -> Result<Told, RecvTimeoutError> {
-        self.channel.recv_timeout(timeout).map(|told| self.took(told))
+        self.channel.recv_timeout(timeout).map(|notification| self.on_dequeued(notification))
     }
 
-    /// The next one, if it is there.
+    /// Returns the next notification without blocking, if there is one.
     #[must_use]
     pub fn take(&self) -> Option<Told> {
-        self.channel.try_recv().ok().map(|told| self.took(told))
+        self.channel.try_recv().ok().map(|notification| self.on_dequeued(notification))
     }
 
-    /// Lets some gather for so long; no longer than there may be more.
+    /// Sleeps for `time`, or until the node stops.
     pub(super) fn pause(&self, time: Duration) {
         let _ = self.over.recv_timeout(time);
     }
 
-    fn took(&self, told: Told) -> Told {
-        self.waiting.fetch_sub(told.text_bytes(), Ordering::Relaxed);
-        told
+    fn on_dequeued(&self, notification: Told) -> Told {
+        self.waiting.fetch_sub(notification.text_bytes(), Ordering::Relaxed);
+        notification
     }
 }
 
@@ -84,7 +84,7 @@ impl Told {
 impl Subscriber {
     /// A subscriber, and where its events arrive.
     pub(super) fn new() -> (Self, Events) {
-        // The last place is for what was lost when the node ended.
+        // The extra slot is for the final count of dropped events.
         let (sender, receiver) = bounded(EVENTS_MAX + 1);
         let waiting = Arc::new(AtomicUsize::new(0));
         let (_over, over) = bounded(0);
@@ -93,18 +93,22 @@ impl Subscriber {
         (Self { channel: sender, waiting, lost: 0, is_gone: false, _over, done }, events)
     }
 
-    /// Tells one event, or only what was lost. Notes if nobody listens any more.
-    fn tell(&mut self, at: Wall, event: Option<Event>) {
-        let told = Told { at, event, lost: self.lost };
-        let bytes = told.text_bytes();
+    /// Queues an event, or only the count of dropped ones. Detects a disconnected receiver.
+    fn notify(&mut self, at: Wall, event: Option<Event>) {
+        let notification = Told { at, event, lost: self.lost };
+        let bytes = notification.text_bytes();
         let waiting = self.waiting.fetch_add(bytes, Ordering::Relaxed);
         let sent = match waiting {
-            0..=TEXT_BYTES_MAX if self.channel.len() < EVENTS_MAX => self.channel.try_send(told),
-            _ => Err(TrySendError::Full(told)),
+            0..=TEXT_BYTES_MAX if self.channel.len() < EVENTS_MAX => {
+                self.channel.try_send(notification)
+            }
+            _ => Err(TrySendError::Full(notification)),
         };
         match sent {
             Ok(()) => return self.lost = 0,
-            Err(TrySendError::Full(told)) => self.lost += u64::from(told.event.is_some()),
+            Err(TrySendError::Full(notification)) => {
+                self.lost += u64::from(notification.event.is_some());
+            }
             Err(TrySendError::Disconnected(_)) => self.is_gone = true,
         }
         self.waiting.fetch_sub(bytes, Ordering::Relaxed);
@@ -116,18 +120,18 @@ impl Subscriber {
 pub(super) struct Subscribers(Vec<Subscriber>);
 
 impl Subscribers {
-    /// Takes one in: it is told all that happens from now on.
+    /// Adds a subscriber for all future events.
     pub(super) fn add(&mut self, subscriber: Subscriber) {
         self.0.push(subscriber);
     }
 
-    /// Lets all of them go, and gives them a moment to write what they were told last.
+    /// Disconnects all subscribers and waits briefly for them to write their last events.
     pub(super) fn finish(self, at: Wall, clock: impl Fn() -> Monotonic) {
-        let until = clock() + LAST_WORDS_MAX;
+        let until = clock() + DRAIN_TIMEOUT;
         for Subscriber { channel, lost, .. } in self.0.iter().filter(|one| one.lost > 0) {
             let _ = channel.try_send(Told { at, event: None, lost: *lost });
         }
-        // All first: each ends its pause when it is let go.
+        // Disconnect all before waiting for any, since that ends their pauses.
         let ends: Vec<Receiver<Infallible>> = self.0.into_iter().map(|one| one.done).collect();
         for end in ends {
             let _ = end.recv_timeout(until.since(clock()));
@@ -139,24 +143,23 @@ impl Subscribers {
         self.0.is_empty()
     }
 
-    /// Tells all of them; the events are used up. Where there are none, subscribers that lost some
-    /// hear how many, as soon as their channels take it.
-    pub(super) fn tell(&mut self, at: Wall, events: &mut Vec<Event>) {
+    /// Drains `events` to all subscribers. If there are no events, reports pending drop counts.
+    pub(super) fn notify(&mut self, at: Wall, events: &mut Vec<Event>) {
         if self.0.is_empty() {
             return;
         }
         if events.is_empty() {
             for subscriber in self.0.iter_mut().filter(|subscriber| subscriber.lost > 0) {
-                subscriber.tell(at, None);
+                subscriber.notify(at, None);
             }
         }
         for event in events.drain(..) {
-            // The last one gets the event itself: mostly there is no other.
+            // The last subscriber, usually the only one, needs no clone.
             let Some((last, others)) = self.0.split_last_mut() else { break };
             for other in others {
-                other.tell(at, Some(event.clone()));
+                other.notify(at, Some(event.clone()));
             }
-            last.tell(at, Some(event));
+            last.notify(at, Some(event));
         }
         self.0.retain(|subscriber| !subscriber.is_gone);
     }
@@ -178,13 +181,13 @@ mod tests {
         let (subscriber, events) = Subscriber::new();
         subscribers.add(subscriber);
         let mut burst: Vec<Event> = (0..EVENTS_MAX + 3).map(|_| dead()).collect();
-        subscribers.tell(Wall(1), &mut burst);
-        let told = || std::iter::from_fn(|| events.take());
-        assert_eq!(told().filter(|told| told.lost == 0).count(), EVENTS_MAX);
-        subscribers.tell(Wall(2), &mut vec![dead()]);
-        assert_eq!(events.take().map(|told| told.lost), Some(3));
+        subscribers.notify(Wall(1), &mut burst);
+        let drain = || std::iter::from_fn(|| events.take());
+        assert_eq!(drain().filter(|notification| notification.lost == 0).count(), EVENTS_MAX);
+        subscribers.notify(Wall(2), &mut vec![dead()]);
+        assert_eq!(events.take().map(|notification| notification.lost), Some(3));
         drop(events);
-        subscribers.tell(Wall(3), &mut vec![dead()]);
+        subscribers.notify(Wall(3), &mut vec![dead()]);
         assert!(subscribers.is_empty());
     }
 
@@ -193,14 +196,14 @@ mod tests {
         let mut subscribers = Subscribers::default();
         let (subscriber, events) = Subscriber::new();
         subscribers.add(subscriber);
-        subscribers.tell(Wall(1), &mut (0..EVENTS_MAX + 5).map(|_| dead()).collect());
-        subscribers.tell(Wall(2), &mut Vec::new());
-        while events.take().is_some_and(|told| told.event.is_some()) {}
+        subscribers.notify(Wall(1), &mut (0..EVENTS_MAX + 5).map(|_| dead()).collect());
+        subscribers.notify(Wall(2), &mut Vec::new());
+        while events.take().is_some_and(|notification| notification.event.is_some()) {}
         assert!(events.take().is_none(), "the channel was too full to tell it");
-        subscribers.tell(Wall(3), &mut Vec::new());
-        let told = events.take().unwrap();
-        assert_eq!((told.event, told.lost), (None, 5));
-        subscribers.tell(Wall(4), &mut Vec::new());
+        subscribers.notify(Wall(3), &mut Vec::new());
+        let notification = events.take().unwrap();
+        assert_eq!((notification.event, notification.lost), (None, 5));
+        subscribers.notify(Wall(4), &mut Vec::new());
         assert!(events.take().is_none());
     }
 
@@ -209,11 +212,14 @@ mod tests {
         let mut subscribers = Subscribers::default();
         let (subscriber, events) = Subscriber::new();
         subscribers.add(subscriber);
-        subscribers.tell(Wall(1), &mut (0..EVENTS_MAX + 5).map(|_| dead()).collect());
+        subscribers.notify(Wall(1), &mut (0..EVENTS_MAX + 5).map(|_| dead()).collect());
         subscribers.finish(Wall(2), || Monotonic(0));
-        let told: Vec<Told> = std::iter::from_fn(|| events.take()).collect();
-        assert_eq!(told.len(), EVENTS_MAX + 1);
-        assert_eq!(told.last().map(|told| (told.event.is_none(), told.lost)), Some((true, 5)));
+        let all: Vec<Told> = std::iter::from_fn(|| events.take()).collect();
+        assert_eq!(all.len(), EVENTS_MAX + 1);
+        assert_eq!(
+            all.last().map(|notification| (notification.event.is_none(), notification.lost)),
+            Some((true, 5))
+        );
     }
 
     #[test]
@@ -223,11 +229,11 @@ mod tests {
         subscribers.add(subscriber);
         let id = MessageId::new(1, 1, 1);
         let long = || Event::Accepted { id, payload: vec![b'x'; 1 << 20] };
-        subscribers.tell(Wall(1), &mut (0..100).map(|_| long()).collect());
-        let told = std::iter::from_fn(|| events.take()).count();
-        assert!((4..=6).contains(&told), "{told}");
-        subscribers.tell(Wall(2), &mut vec![long()]);
-        assert_eq!(events.take().unwrap().lost, 100 - told as u64);
+        subscribers.notify(Wall(1), &mut (0..100).map(|_| long()).collect());
+        let count = std::iter::from_fn(|| events.take()).count();
+        assert!((4..=6).contains(&count), "{count}");
+        subscribers.notify(Wall(2), &mut vec![long()]);
+        assert_eq!(events.take().unwrap().lost, 100 - count as u64);
     }
 
     #[test]
@@ -235,15 +241,15 @@ mod tests {
         let mut subscribers = Subscribers::default();
         let (subscriber, events) = Subscriber::new();
         subscribers.add(subscriber);
-        subscribers.tell(Wall(1), &mut vec![dead()]);
+        subscribers.notify(Wall(1), &mut vec![dead()]);
         let (written, reader) = bounded(8);
         let (begun, began) = bounded(0);
         std::thread::scope(|scope| {
             scope.spawn(move || {
                 begun.send(()).unwrap();
                 events.pause(Duration::from_secs(3_600));
-                while let Some(told) = events.take() {
-                    written.send(told.event).unwrap();
+                while let Some(notification) = events.take() {
+                    written.send(notification.event).unwrap();
                 }
                 drop(events);
             });
@@ -258,7 +264,7 @@ mod tests {
         let mut subscribers = Subscribers::default();
         let (subscriber, events) = Subscriber::new();
         subscribers.add(subscriber);
-        subscribers.tell(Wall(1), &mut vec![dead()]);
+        subscribers.notify(Wall(1), &mut vec![dead()]);
         subscribers.finish(Wall(2), || Monotonic(0));
         assert!(events.take().is_some());
     }

@@ -1,19 +1,18 @@
-//! The part of one node in one aggregation.
+//! One node's state in one aggregation.
 //!
-//! Mass moves in halves. A node gives half of its mass to a partner, and asks again and again until that answers. The partner counts each
-//! half once, and remembers its answer: so mass is neither lost nor doubled with datagrams. With push-pull the answer is half of the
-//! partner's mass, which leaves both with the mean; with push-sum it is empty.
+//! A node sends half of its mass to a partner and retransmits until it gets a reply. The partner
+//! counts each half once and caches its reply, so lost or duplicated datagrams do not change the
+//! total. With push-pull the reply is half of the partner's mass, which leaves both with the mean;
+//! with push-sum it is empty.
 //!
-//! | A half | Then |
-//! |---|---|
-//! | comes in within four rounds | it counts |
-//! | comes in later, or there is no room to remember it | it goes back as the answer |
-//! | is not answered within eight rounds ([`TRIES`]) | its sender takes it back: the partner is gone |
+//! - A half that arrives within four rounds is counted.
+//! - A half that arrives later, or finds the reply cache full, is returned in the reply.
+//! - A half without a reply after eight rounds ([`TRIES`] attempts) is reclaimed by its sender.
 //!
-//! So a node that dies takes along the mass that it held, and no other. A half would count twice only if its sender lived, and every answer to
-//! some thirty tries were lost.
+//! A node that dies therefore takes only its own mass with it. A half counts twice only if the
+//! replies to some thirty attempts are all lost.
 //!
-//! Extremes are mass that is not divided: both sides go on with the lesser, or the larger one.
+//! For the minimum and maximum, mass is not split: both sides keep the more extreme value.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -28,8 +27,8 @@ use crate::time::timers::between;
 
 /// How often a partner is asked for an answer within [`AggregationTask::answered_within`].
 const TRIES: u32 = 64;
-/// For so many rounds a node remembers the halves that it took in: for longer than anybody asks. There is room for one of each
-/// possible partner in each of them.
+/// For so many rounds a node remembers the halves that it took in: for longer than anybody asks.
+/// There is room for one of each possible partner in each of them.
 const REMEMBERED: u32 = 16;
 /// How long the result is kept once nobody asks for an answer any more.
 const KEPT_FOR: Duration = Duration::from_secs(10);
@@ -47,7 +46,8 @@ pub(super) struct Part {
     began: Monotonic,
     /// After how many it is over here.
     rounds: u32,
-    /// When it is forgotten: not before it is over everywhere, or another node might begin it here anew.
+    /// When it is forgotten: not before it is over everywhere, or another node might begin it here
+    /// anew.
     kept_until: Monotonic,
     /// When this node calls a partner, if it did not yet in this round.
     calls_at: Option<Monotonic>,

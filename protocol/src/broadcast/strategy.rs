@@ -1,12 +1,11 @@
-//! Strategies: how copies of a message find their way.
+//! Broadcast strategies, which decide who gets a copy of a message and when.
 //!
-//! A strategy is one file: a pure state machine that is told what happens and answers with [`Act`]s. It
-//! never sends, and knows neither frames, nor the store, nor addresses. `relay` turns its acts about a copy
-//! that comes in into frames and counts them, and `signals` does so with what it does by itself: in rounds, and when
-//! the strategy of a neighbour tells it something. What is lost, and who was passed over, are for `acks` and `repair`,
-//! which can be switched off: then a node sends nothing but what its strategy says.
+//! A strategy is a pure state machine that receives inputs and returns [`Act`]s. It knows nothing
+//! about frames, storage or addresses; the rest of `broadcast` turns its actions into frames.
+//! Recovering from loss is the job of repair. With repair disabled, a node sends only what its
+//! strategy decides.
 //!
-//! To add one, write its file with an [`Entry`], and name that in [`ALL`].
+//! To add a strategy, define an [`Entry`] in a new file and list it in [`ALL`].
 
 use std::fmt::Debug;
 use std::time::Duration;
@@ -43,7 +42,7 @@ const ALL: [&Entry; 6] = [
     &mesh::ENTRY,
 ];
 
-/// What a strategy decides. In memory of its own only where a node has very many links.
+/// A strategy's actions. Heap-allocated only if a node has very many links.
 pub(crate) type Acts = SmallVec<[Act; 16]>;
 
 /// One thing that a strategy can have the node do about a message.
@@ -53,7 +52,8 @@ pub(crate) enum Act {
     Copy(LinkId),
     /// The same without the payload: the other end said that it has the message.
     BareCopy(LinkId),
-    /// Tell the strategy at the other end of this link something about the message, and a number with it.
+    /// Tell the strategy at the other end of this link something about the message, and a number
+    /// with it.
     Tell(LinkId, Signal, u32),
 }
 
@@ -84,7 +84,7 @@ pub(crate) struct Turn<'a> {
     pub(crate) copies: &'a Copies,
     /// The links that may get a copy, in the order of their ids.
     pub(crate) links: &'a mut dyn Iterator<Item = LinkId>,
-    /// All chance comes from here.
+    /// The only source of randomness.
     pub(crate) rng: &'a mut Xoshiro256PlusPlus,
     /// The answer. Empty at first.
     pub(crate) acts: &'a mut Acts,
@@ -95,9 +95,10 @@ pub(crate) struct Moment<'a> {
     pub(crate) now: Now,
     pub(crate) partners: &'a dyn Partners,
     pub(crate) messages: &'a dyn Messages,
-    /// All chance comes from here.
+    /// The only source of randomness.
     pub(crate) rng: &'a mut Xoshiro256PlusPlus,
-    /// The answer about single messages. Empty at first. Of messages that are not held, no copies are sent.
+    /// The answer about single messages. Empty at first. Of messages that are not held, no copies
+    /// are sent.
     pub(crate) acts: &'a mut Vec<(MessageId, Act)>,
     /// What else to tell neighbours, each with a list of its own. Empty at first.
     pub(crate) signals: &'a mut Vec<(LinkId, Signal, Vec<About>)>,
@@ -144,18 +145,20 @@ pub(crate) trait Strategy: Debug + Send {
     /// A copy came in over a link.
     fn copied(&mut self, turn: Turn<'_>, from: LinkId, came: Came);
 
-    /// What a neighbour is told that sent a copy of a message which is known here, and not held any more.
+    /// What a neighbour is told that sent a copy of a message which is known here, and not held any
+    /// more.
     fn answer_to_evicted(&self) -> Option<Signal> {
         None
     }
 
-    /// Whether a neighbour that gets a copy sends one back, unless it has no other neighbour. That copy
-    /// acknowledges the message. Otherwise each copy is acknowledged by its id.
+    /// Whether a neighbour that gets a copy sends one back, unless it has no other neighbour. That
+    /// copy acknowledges the message. Otherwise each copy is acknowledged by its id.
     fn copies_come_back(&self) -> bool {
         false
     }
 
-    /// The strategy of the neighbour at the other end of a link told something about some messages, or about none.
+    /// The strategy of the neighbour at the other end of a link told something about some messages,
+    /// or about none.
     fn told(&mut self, _moment: Moment<'_>, _from: LinkId, _signal: Signal, _about: &[About]) {}
 
     /// The time of [`Strategy::deadline`] has come.
@@ -166,7 +169,8 @@ pub(crate) trait Strategy: Debug + Send {
         None
     }
 
-    /// Whether it keeps some links for copies, as a tree or a mesh does, and this is one of them for a message.
+    /// Whether it keeps some links for copies, as a tree or a mesh does, and this is one of them
+    /// for a message.
     fn is_eager(&self, _id: MessageId, _link: LinkId) -> bool {
         false
     }
@@ -186,8 +190,8 @@ pub(crate) trait Strategy: Debug + Send {
         false
     }
 
-    /// How long a message may take to everybody for the pauses that this strategy makes. Nobody takes it for
-    /// missing before.
+    /// How long a message may take to everybody for the pauses that this strategy makes. Nobody
+    /// takes it for missing before.
     fn pauses(&self) -> Duration {
         Duration::ZERO
     }

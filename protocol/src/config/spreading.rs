@@ -1,49 +1,49 @@
-//! How a node spreads messages: plain data. `broadcast::strategy` has the strategies.
+//! Broadcast settings. The strategies themselves are in `broadcast::strategy`.
 
 use serde::{Deserialize, Serialize};
 
-/// How a node spreads messages, and which of its guarantees are on. All nodes of a network have the same.
+/// How a node spreads messages. All nodes of a network must use the same settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Spreading {
-    /// Which neighbours get a copy, and when.
+    /// Decides which partners get a copy, and when. Default: `flood`.
     pub strategy: StrategyChoice,
-    /// Whether lost copies are sent again, and nodes that were passed over fetch what they lack. Without it, a node
-    /// sends nothing of a message but what its strategy says, and nobody promises that it arrives.
+    /// Whether nodes retransmit lost copies and fetch missing messages. Without repair, only the
+    /// strategy's own traffic is sent and delivery is not guaranteed. Default: `true`.
     pub repair: bool,
-    /// Whether nodes link up with others where a neighbour is gone.
+    /// Whether nodes create links to replace lost neighbours. Default: `true`.
     pub healing: bool,
-    /// Who gets copies.
+    /// The nodes that the strategy may send to. Default: the neighbours.
     pub partners: PartnerChoice,
-    /// When the rounds begin, of strategies that have rounds.
+    /// When rounds begin, if the strategy has rounds. Default: at random offsets.
     pub rounds: RoundPhase,
 }
 
-/// Among whom a strategy chooses.
+/// The nodes from which a strategy chooses its partners.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum PartnerChoice {
-    /// The neighbours of a node.
+    /// The node's neighbours.
     #[default]
     Neighbours,
-    /// All nodes that were there at the start: each knows where all are, and watches its neighbours only.
+    /// All initial nodes. Each knows every address but monitors only its neighbours.
     Everybody,
 }
 
-/// When the rounds of a strategy begin.
+/// When a strategy's rounds begin.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum RoundPhase {
-    /// At each node at a time of its own.
+    /// At a random offset on each node.
     #[default]
     Random,
-    /// At all nodes at once, as far as their wall clocks agree: the model of most papers.
+    /// Simultaneously on all nodes, as far as their wall clocks agree. Most papers assume this.
     Aligned,
 }
 
 impl Default for Spreading {
-    /// The flood, with all guarantees.
+    /// Flooding, with repair and healing enabled.
     fn default() -> Self {
         Self {
             strategy: StrategyChoice::default(),
@@ -58,11 +58,16 @@ impl Default for Spreading {
 /// The most parameters of a strategy.
 const PARAMETERS_MAX: usize = 6;
 
-/// A strategy, and a value for each of its parameters. Read from `NAME` or `NAME:KEY=VALUE,…`, and written so.
+/// A strategy with its parameter values, parsed from and displayed as `NAME[:KEY=VALUE,…]`.
+///
+/// The strategies are `flood`, `push`, `mongering`, `push-pull`, `tree` and `mesh`; see
+/// [`parameters`](Self::parameters). Durations use the syntax of
+/// [`parse_duration`](crate::parse_duration) and must be whole milliseconds, as in
+/// `mongering:mode=pull,round=1.5s`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub struct StrategyChoice {
-    /// Its place in the table of strategies.
+    /// The index into the table of strategies.
     pub(crate) strategy: u8,
     /// In the order of the strategy's parameters; 0 where there are fewer.
     pub(crate) values: [u32; PARAMETERS_MAX],

@@ -1,10 +1,8 @@
-//! The one place that knows bincode.
+//! Binary encoding for datagrams and the control port. No other module uses bincode directly.
 //!
-//! Everything that travels, between nodes or to a control port, is encoded and decoded here, so
-//! that the format library can be replaced in a day. `config::standard()` means little endian
-//! with integers of variable length: one byte up to 250, then a marker and 2, 4 or 8 bytes.
-//! Decoding is always bounded (without a limit a ten-byte input that claims 2⁶⁰ elements ends
-//! the process) and says how much it consumed.
+//! Integers are little-endian varints: one byte up to 250, otherwise a marker and 2, 4 or 8 bytes.
+//! Decoding is always bounded, because a ten-byte input that claims 2⁶⁰ elements would otherwise
+//! abort the process.
 
 use serde::Serialize;
 use serde::de::{Deserialize, DeserializeOwned};
@@ -19,14 +17,14 @@ const FORMAT: bincode::config::Configuration<
     bincode::config::Limit<DECODED_BYTES_MAX>,
 > = bincode::config::standard().with_limit::<DECODED_BYTES_MAX>();
 
-/// The bytes are not what they were taken for.
+/// The error returned when decoding fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
-    /// They end too early, claim too much, or break the format.
-    #[error("the bytes break the format")]
+    /// The input is truncated, claims too much memory or is otherwise invalid.
+    #[error("malformed input")]
     Malformed,
-    /// They go on after the value.
-    #[error("there are bytes after the end")]
+    /// The input continues after the value.
+    #[error("trailing bytes after the value")]
     Trailing,
 }
 
@@ -41,7 +39,7 @@ pub fn encode_into<T: Serialize>(value: &T, to: &mut Vec<u8>) {
         .expect("our types encode into memory without failing");
 }
 
-/// The encoding of `value`.
+/// Returns the encoding of `value`.
 #[must_use]
 pub fn encode<T: Serialize>(value: &T) -> Vec<u8> {
     let mut bytes = Vec::new();
@@ -49,22 +47,20 @@ pub fn encode<T: Serialize>(value: &T) -> Vec<u8> {
     bytes
 }
 
-/// Decodes one value from the start of `bytes`, which it may borrow from, and says how many
-/// bytes it took.
+/// Decodes a value from the start of `bytes`, and returns it with the number of bytes read.
 ///
 /// # Errors
 ///
-/// [`DecodeError::Malformed`] if there is no such value.
+/// Returns [`DecodeError::Malformed`] if the input is invalid.
 pub fn decode_prefix<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<(T, usize), DecodeError> {
     bincode::serde::borrow_decode_from_slice(bytes, FORMAT).map_err(|_| DecodeError::Malformed)
 }
 
-/// The number at the start of `bytes`, and how many bytes it took: what [`decode_prefix`] says,
-/// with nothing to call where it has up to 16 bits.
+/// Like [`decode_prefix`] for a `u32`, with a fast path for values of up to 16 bits.
 ///
 /// # Errors
 ///
-/// [`DecodeError::Malformed`] if there is no such number.
+/// Returns [`DecodeError::Malformed`] if the input is invalid.
 pub fn decode_number(bytes: &[u8]) -> Result<(u32, usize), DecodeError> {
     match bytes {
         // Most node numbers are this small, and each copy has one for every hop.
@@ -74,11 +70,11 @@ pub fn decode_number(bytes: &[u8]) -> Result<(u32, usize), DecodeError> {
     }
 }
 
-/// Decodes one value that fills `bytes` to the last.
+/// Decodes a value that spans all of `bytes`.
 ///
 /// # Errors
 ///
-/// Either kind of [`DecodeError`].
+/// Fails if the input is invalid or has trailing bytes.
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
     let (value, used) =
         bincode::serde::decode_from_slice(bytes, FORMAT).map_err(|_| DecodeError::Malformed)?;

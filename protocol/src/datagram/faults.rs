@@ -1,8 +1,8 @@
-//! Faults on purpose: a stage between a node and the network, so that no experiment needs root.
+//! Fault injection between a node and the network, without root privileges.
 //!
-//! The node knows nothing of it. Its driver puts the stage behind the flush: it drops, delays,
-//! doubles or changes finished datagrams. Processes and simulator use this same code. Without rules
-//! it does nothing and costs nothing.
+//! The driver passes each flush through [`Faults`], which drops, delays, duplicates or corrupts
+//! datagrams without the node's knowledge. Processes and the simulator share this code. Without
+//! rules it does no work.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU64;
@@ -19,41 +19,41 @@ use crate::ids::{NodeId, PeerAddr};
 use crate::time::Monotonic;
 use crate::time::timers;
 
-/// A set of nodes as ranges of numbers, both ends included; none means all.
+/// A set of nodes as inclusive ranges of numbers. An empty list means all nodes.
 pub type NodeRanges = Vec<(u32, u32)>;
 
-/// What happens to datagrams from some nodes to others.
+/// A fault that applies to datagrams from one set of nodes to another.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct FaultRule {
     /// The senders it applies to.
     pub from: NodeRanges,
     /// The receivers it applies to.
     pub to: NodeRanges,
-    /// What happens.
+    /// The fault to apply.
     pub effect: Effect,
 }
 
-/// What happens to a datagram. Probabilities are from 0 to 1.
+/// The faults applied to a datagram. Probabilities range from 0 to 1.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Effect {
-    /// The probability of being lost.
+    /// The probability of dropping it.
     pub loss: f64,
-    /// How long it is held back.
+    /// A fixed delay.
     pub delay: Duration,
-    /// At most how much longer, drawn uniformly.
+    /// The maximum additional delay, drawn uniformly.
     pub jitter: Duration,
-    /// The probability of being sent twice.
+    /// The probability of sending it twice.
     pub duplicate: f64,
-    /// The probability of being held back until others have passed it: see [`REORDER_HOLD`].
+    /// The probability of delaying it by [`REORDER_HOLD`], so that others overtake it.
     pub reorder: f64,
-    /// The probability that one bit is flipped.
+    /// The probability of flipping one bit.
     pub corrupt: f64,
-    /// The bits a second that get to each receiver: see [`LinkQueue`]. `None`: as many as are sent.
+    /// The rate limit per receiver in bits per second, or `None` for no limit; see [`LinkQueue`].
     pub bandwidth: Option<NonZeroU64>,
 }
 
-/// The datagrams that wait for one direction of a link with a bandwidth: first in, first out, and dropped at the tail. Their
-/// UDP payloads count, not the headers of UDP and IP.
+/// A tail-drop FIFO queue for one direction of a rate-limited link. It holds up to 250 ms of
+/// traffic and counts only UDP payload bytes.
 #[derive(Debug, Default)]
 pub struct LinkQueue {
     empty_at: Monotonic,
@@ -63,7 +63,8 @@ pub struct LinkQueue {
 const QUEUED_MAX: Duration = Duration::from_millis(250);
 
 impl LinkQueue {
-    /// Adds a datagram, and says how long it takes until its last bit is sent. `None`: the queue is full, and it is lost.
+    /// Enqueues a datagram and returns the time until its last bit is sent, or `None` if the queue
+    /// is full and it is dropped.
     pub fn add(&mut self, now: Monotonic, bytes: usize, bandwidth: NonZeroU64) -> Option<Duration> {
         let waits = Some(self.empty_at.since(now)).filter(|waits| *waits <= QUEUED_MAX)?;
         let takes = Duration::from_nanos((bytes as u64).saturating_mul(8_000_000_000) / bandwidth);
@@ -72,17 +73,17 @@ impl LinkQueue {
     }
 }
 
-/// How long a reordered datagram is held back beyond its delay.
+/// The additional delay of a reordered datagram.
 pub const REORDER_HOLD: Duration = Duration::from_millis(10);
 
 impl FaultRule {
-    /// Whether the rule has anything to do with what this node sends.
+    /// Returns whether the rule applies to datagrams from `node`.
     #[must_use]
     pub fn concerns_sender(&self, node: NodeId) -> bool {
         covers(&self.from, node)
     }
 
-    /// Whether the rule has anything to do with what this node receives.
+    /// Returns whether the rule applies to datagrams to `node`.
     #[must_use]
     pub fn concerns_receiver(&self, node: NodeId) -> bool {
         covers(&self.to, node)
@@ -94,20 +95,20 @@ fn covers(ranges: &[(u32, u32)], node: NodeId) -> bool {
     ranges.is_empty() || ranges.iter().any(|(first, last)| (*first..=*last).contains(&node.0))
 }
 
-/// What is to become of one datagram that is not lost.
+/// The outcome for a datagram that is not dropped.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Decision {
-    /// How many copies arrive.
+    /// The number of copies to deliver.
     pub copies: u8,
-    /// How much later than without faults.
+    /// The injected delay.
     pub delay: Duration,
-    /// The bytes, where they were changed.
+    /// The corrupted bytes, if the datagram was corrupted.
     pub changed: Option<Vec<u8>>,
-    /// The least bandwidth on its way. The time in that [`LinkQueue`] comes on top of the delay.
+    /// The lowest rate limit that applies. Time in its [`LinkQueue`] adds to the delay.
     pub bandwidth: Option<NonZeroU64>,
 }
 
-/// Throws the dice for one datagram under these effects, one after another; `None`: it is lost.
+/// Draws the outcome of applying `effects` to a datagram in order. Returns `None` if it is dropped.
 pub fn decide(
     effects: impl Iterator<Item = Effect>,
     bytes: &[u8],
@@ -135,20 +136,18 @@ pub fn decide(
     Some(decided)
 }
 
-/// Counts of the datagrams of one flush that the stage changed or lost, for its node: see
-/// [`Node::count_faults`](crate::Node::count_faults).
+/// The faults applied to one flush; pass them to [`Node::count_faults`](crate::Node::count_faults).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct FaultCounts {
-    /// Datagrams dropped, delayed, doubled or changed.
+    /// Datagrams dropped, delayed, duplicated or corrupted.
     pub applied: u64,
-    /// Delayed datagrams dropped, because too many are held back.
+    /// Datagrams dropped because too many were already delayed.
     pub overflowed: u64,
 }
 
-/// The stage: one node's rules, and the datagrams it holds back.
+/// One node's fault injector: its rules and its delayed datagrams.
 ///
-/// A driver hands it what each flush of the node gave, and sends what is left. The stage is due at
-/// [`Faults::deadline`].
+/// Call [`Faults::treat`] after each flush and at [`Faults::deadline`], then send what remains.
 #[derive(Debug)]
 pub struct Faults {
     node: NodeId,
@@ -162,8 +161,7 @@ pub struct Faults {
 }
 
 impl Faults {
-    /// A stage without rules behind the node of this configuration. Its dice
-    /// follow from the same seed, and it holds back up to
+    /// Creates an injector without rules. It derives its RNG from `config.seed` and holds up to
     /// [`Limits::delayed_datagrams_max`](crate::Limits::delayed_datagrams_max) datagrams.
     #[must_use]
     pub fn new(config: &Config) -> Self {
@@ -180,32 +178,34 @@ impl Faults {
         }
     }
 
-    /// Replaces the rules. Those about other senders are left out. Datagrams held back stay held back.
+    /// Replaces the rules, ignoring those for other senders. Already delayed datagrams are
+    /// unaffected.
     pub fn set(&mut self, rules: &[FaultRule]) {
         let mine = rules.iter().filter(|rule| rule.concerns_sender(self.node));
         self.rules = mine.cloned().collect();
     }
 
-    /// The rules in force.
+    /// Returns the active rules.
     #[must_use]
     pub fn rules(&self) -> &[FaultRule] {
         &self.rules
     }
 
-    /// Whether anything is held back.
+    /// Returns whether any datagram is being delayed.
     #[must_use]
     pub fn holds_any(&self) -> bool {
         !self.held.is_empty()
     }
 
-    /// When the next datagram that is held back is due.
+    /// Returns when the next delayed datagram is due.
     #[must_use]
     pub fn deadline(&self) -> Option<Monotonic> {
         self.held.first_key_value().map(|((at, _), _)| *at)
     }
 
-    /// Mistreats the datagrams of a flush, and adds those whose delay is over before them. Clear the
-    /// datagrams before the next flush, or they are treated twice.
+    /// Applies the rules to the datagrams in `out`, and prepends delayed ones that are now due.
+    ///
+    /// Clear the datagrams before the next flush, or faults are applied to them twice.
     pub fn treat(&mut self, now: Monotonic, out: &mut Outputs) -> FaultCounts {
         let mut counts = FaultCounts::default();
         if self.rules.is_empty() && self.held.is_empty() {

@@ -1,4 +1,4 @@
-//! The beginning and the end of a datagram: its sender, its session, its counter, and the tag.
+//! Encoding of a datagram's header (sender, session, counter) and its authentication tag.
 //!
 //! | Form | Fields after magic and version | Tagged with |
 //! |---|---|---|
@@ -21,8 +21,8 @@
 //! | counter | varint | 1–9 | counts up with each datagram of a session, so that each counts once |
 //! | tag | BLAKE3, keyed, over all before it, first 16 bytes | 16 | keeps strangers out, and other sessions |
 //!
-//! This is bytes and back, and no behaviour. No key is known here: [`Sealed::is_tagged`] is handed one.
-//! The version changes with any change of these bytes or of those of the frames, [`super::wire`].
+//! This module holds no keys; [`Sealed::is_tagged`] takes one as an argument. Any change to this
+//! layout or to that of the frames ([`super::wire`]) needs a new version.
 
 use std::net::SocketAddr;
 
@@ -32,14 +32,14 @@ use crate::datagram::codec;
 use crate::ids::{Incarnation, NodeId, Origin};
 use crate::report::Counters;
 
-/// The first two bytes of every datagram. Neither ASCII nor valid UTF-8, nor the start of any
-/// common protocol.
+/// The first two bytes of every datagram. They are not valid UTF-8 and start no common protocol.
 pub const MAGIC: [u8; 2] = [0x67, 0xc5];
-/// The third.
+/// The wire format version, which is the third byte of every datagram.
 pub const VERSION: u8 = 2;
-/// The length of the tag.
+/// The length of the authentication tag that ends every datagram.
 pub const TAG_BYTES: usize = 16;
-/// The longest header before frames: magic (2), version, form, sender (5), incarnation (9), nonces (32), counter (9).
+/// The longest header before frames: magic (2), version, form, sender (5), incarnation (9), nonces
+/// (32), counter (9).
 pub(crate) const HEADER_BYTES_MAX: usize = 59;
 /// The longest datagram that is taken apart. UDP carries no more, but other drivers might.
 const DATAGRAM_BYTES_MAX: usize = u16::MAX as usize;

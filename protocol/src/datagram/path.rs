@@ -1,8 +1,7 @@
-//! Hop paths as they travel and as they are kept: node numbers, back to back, as one byte string.
+//! Encoded hop paths: node numbers concatenated into one byte string.
 //!
-//! A rumor that turns out to be a duplicate is never taken apart, and one that is passed on grows
-//! by one number at its end. The number 0, which no node has, marks where a path that became too
-//! long was cut in its middle.
+//! Paths stay encoded, so a duplicate's is never unpacked and relaying only appends one number. The
+//! number 0 marks where the middle of an overlong path was removed.
 
 use crate::datagram::codec;
 use crate::ids::{NodeId, Path};

@@ -1,11 +1,11 @@
-//! Frames: what datagrams carry, to bytes and back. No behaviour.
+//! Encoding and validation of frames.
 //!
-//! A datagram is a header (see [`super::header`]), one or more frames back to back, and a tag. A frame is a varint for
-//! its kind, then its fields, as [`Frame`] and the types below declare them.
+//! A datagram consists of a header (see [`super::header`]), one or more frames and a tag. A frame
+//! is a varint kind followed by the fields that [`Frame`] declares.
 //!
-//! A varint is bincode 2's: one byte up to 250; `fb` and two bytes, `fc` and four, `fd` and
-//! eight, little endian. A list or string is its length as a varint and its parts. Full datagrams, byte by
-//! byte, stand in `docs/wire-format.md`, and `tests/wire.rs` holds both to the code.
+//! Varints are those of bincode 2: one byte up to 250, or `fb`, `fc` or `fd` followed by 2, 4 or 8
+//! little-endian bytes. Lists and strings have a varint length prefix. `docs/wire-format.md` shows
+//! complete datagrams, which tests check against this code.
 
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
@@ -19,8 +19,8 @@ use crate::ids::{MessageId, NodeId, Origin, PeerAddr};
 use crate::report::{AggregationId, AggregationTask, Mass, MessageInfo};
 use crate::time::Wall;
 
-/// The bytes of a datagram with one rumor, payload and path aside, at most: header, tag, and of the frame its kind
-/// (1), id (23), time (9), relays, flag (2), hops (5), lengths (10).
+/// The bytes of a datagram with one rumor, payload and path aside, at most: header, tag, and of the
+/// frame its kind (1), id (23), time (9), relays, flag (2), hops (5), lengths (10).
 pub(crate) const RUMOR_OVERHEAD_BYTES_MAX: usize = HEADER_BYTES_MAX + TAG_BYTES + 50;
 
 /// The most frames that memory is reserved for before they are decoded.
@@ -160,7 +160,7 @@ pub(crate) struct Share {
     pub(crate) mass: Mass,
 }
 
-/// The most messages that one signal is about: as many as fit a packet of any path, whatever their numbers.
+/// The maximum message ids in one strategy signal, chosen so that it always fits in one packet.
 pub const ABOUT_MAX: usize = 36;
 
 /// One unit inside a datagram.
@@ -360,7 +360,7 @@ impl Rumor<'_> {
 }
 
 impl MessageInfo {
-    /// The bytes of the frame that takes it from its origin to a neighbour. No copy has fewer: a path grows.
+    /// Returns the frame size of the message on its first hop. Later copies carry a longer path.
     #[must_use]
     pub fn copy_bytes_min(&self) -> u64 {
         let mut path = Vec::new();

@@ -1,8 +1,7 @@
-//! A map by origin that is small where it holds little.
+//! A map keyed by origin, optimised for few entries.
 //!
-//! A node's own memory has an entry for each node that ever sent a message: mostly a handful, now
-//! and then a hundred thousand. The smallest tree takes memory for eleven entries, so a few are
-//! kept in a sorted list.
+//! A node has one entry per origin that ever sent a message: usually a handful, sometimes 100,000.
+//! The smallest B-tree node has room for eleven, so small maps use a sorted list instead.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Links: what membership tells broadcast of them.
+//! Link identifiers, and the link changes that membership reports to broadcast.
 
 use super::NodeId;
 
@@ -18,7 +18,8 @@ impl LinkId {
         Self(u32::MAX - node.0)
     }
 
-    /// The node at its other end, if nobody watches it. No node makes so many links that their ids get there.
+    /// The node at its other end, if nobody watches it. No node makes so many links that their ids
+    /// get there.
     pub(crate) fn unwatched_node(self) -> Option<NodeId> {
         (self.0 > u32::MAX / 2).then_some(NodeId(u32::MAX - self.0))
     }

@@ -1,4 +1,4 @@
-//! Numbers of one origin's messages, as sorted ranges that neither overlap nor touch.
+//! A set of one origin's sequence numbers, stored as sorted, disjoint, non-adjacent ranges.
 
 use smallvec::SmallVec;
 

@@ -1,8 +1,8 @@
-//! Sets of message ids as ranges, and the account of such a set: a count and a fingerprint.
+//! Sets of message ids stored as ranges, and their digests.
 //!
-//! Sequence numbers leave no gaps, so a node that has everything knows one range per origin. Two
-//! nodes compare sets by [`Account`]: a sum over ids, so it does not depend on order, and the
-//! difference of two accounts is the account of what one side has and the other has not.
+//! Sequence numbers are consecutive, so a complete set has one range per origin. Nodes compare sets
+//! by [`Account`], a count and a fingerprint. Both are sums over the ids, so they are independent
+//! of order and can be subtracted.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! Aggregations: the question, and the answer of a node. Plain values; `aggregation` has the rules.
+//! Aggregation requests and results. The algorithm is in `aggregation`.
 
 use std::time::Duration;
 
@@ -6,26 +6,28 @@ use serde::{Deserialize, Serialize};
 
 use crate::ids::Origin;
 
-/// The figure that is computed over the values of all nodes.
+/// The function computed over the values of all nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum Aggregate {
-    /// Their mean.
+    /// The arithmetic mean.
     Average,
-    /// Their sum.
+    /// The sum.
     Sum,
-    /// How many nodes there are, whatever their values.
+    /// The number of nodes, regardless of their values.
     Count,
-    /// The least of them.
+    /// The minimum.
     Min,
-    /// The largest.
+    /// The maximum.
     Max,
 }
 
 impl Aggregate {
-    /// The mass that a node with this value brings in. The weights decide what value / weight is once it is the same everywhere:
-    /// with a weight at each node it is the average, and with one at the starter alone the sum.
+    /// Returns the initial mass of a node with `value`.
+    ///
+    /// The ratio value / weight converges to the average if every node has a weight, and to the sum
+    /// if only the starter has one.
     #[must_use]
     pub fn mass(self, value: f64, is_starter: bool) -> Mass {
         let at_starter = f64::from(u8::from(is_starter));
@@ -37,46 +39,48 @@ impl Aggregate {
     }
 }
 
-/// How nodes mix what they hold.
+/// The algorithm by which nodes exchange mass.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum Mixing {
-    /// In each round every node calls one partner, at a time of its own, and both go on with the mean of what they held
-    /// (Jelasity, Montresor, Babaoglu 2005).
+    /// Once per round, at a random time, each node averages its mass with one partner (Jelasity,
+    /// Montresor, Babaoglu 2005).
     PushPull,
-    /// In each round all nodes at once send half of what they hold to one partner each (Kempe, Dobra, Gehrke 2003).
+    /// At the start of each round, each node sends half of its mass to one partner (Kempe, Dobra,
+    /// Gehrke 2003).
     PushSum,
 }
 
-/// An aggregation, as it is asked for.
+/// The parameters of an aggregation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AggregationTask {
-    /// The figure to compute.
+    /// The function to compute.
     pub aggregate: Aggregate,
-    /// How.
+    /// The algorithm to use.
     pub mixing: Mixing,
-    /// How long a round takes, in milliseconds: some round trips at least. From 10 to 60,000.
+    /// The round length in milliseconds, from [`ROUND_MS_MIN`] to [`ROUND_MS_MAX`]. Allow a few
+    /// RTTs.
     pub round_ms: u32,
-    /// After how many rounds it is over at the latest. From 1 to 1,000.
+    /// The maximum number of rounds, from 1 to [`ROUNDS_MAX`].
     pub rounds: u32,
 }
 
 impl AggregationTask {
-    /// Whether nodes take part in such a one.
+    /// Returns whether the round length and count are in range. Nodes reject other tasks.
     #[must_use]
     pub fn is_sound(&self) -> bool {
         (ROUND_MS_MIN..=ROUND_MS_MAX).contains(&self.round_ms)
             && (1..=ROUNDS_MAX).contains(&self.rounds)
     }
 
-    /// The length of a round.
+    /// Returns the round length.
     #[must_use]
     pub fn round(&self) -> Duration {
         Duration::from_millis(self.round_ms.into())
     }
 
-    /// How long a node asks a partner for an answer, before it takes its half back.
+    /// Returns how long a node waits for a partner's reply before reclaiming the mass it sent.
     #[must_use]
     pub fn answered_within(&self) -> Duration {
         self.round() * ANSWERED_WITHIN
@@ -85,34 +89,35 @@ impl AggregationTask {
 
 /// In rounds. A partner that lives answers in the first, but for very many losses in a row.
 const ANSWERED_WITHIN: u32 = 8;
-/// The shortest and the longest round.
+/// The minimum round length of an aggregation, in milliseconds.
 pub const ROUND_MS_MIN: u32 = 10;
-/// See [`ROUND_MS_MIN`].
+/// The maximum round length of an aggregation, in milliseconds.
 pub const ROUND_MS_MAX: u32 = 1_000;
-/// The most rounds. Each leaves 16 bytes at each node.
+/// The maximum number of rounds. Each node stores 16 bytes per round.
 pub const ROUNDS_MAX: u32 = 1_000;
 
-/// The name of an aggregation: the node that started it, and its number there.
+/// Identifies an aggregation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct AggregationId {
-    /// The node, and which start of it.
+    /// The node that started it, and that node's incarnation.
     pub starter: Origin,
-    /// Counts from 1.
+    /// The starter's sequence number for it, from 1.
     pub number: u32,
 }
 
-/// Nodes hold mass, and pass it on; none is made or lost. A node's estimate is its value for each unit of weight.
+/// The conserved quantity that nodes exchange in an aggregation. A node's estimate is value /
+/// weight.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Mass {
-    /// A share of the values of all nodes.
+    /// This node's portion of the total value.
     pub value: f64,
-    /// A share of all weights.
+    /// This node's portion of the total weight.
     pub weight: f64,
 }
 
 impl Mass {
-    /// The estimate of a node that holds this; `None` before any weight came to it.
+    /// Returns value / weight, or `None` while the weight is zero.
     #[must_use]
     pub fn estimate(self) -> Option<f64> {
         (self.weight != 0.0).then(|| self.value / self.weight)
@@ -124,13 +129,13 @@ impl Mass {
     }
 }
 
-/// A node's account of an aggregation.
+/// One node's progress in an aggregation.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct AggregationInfo {
-    /// Its mass when each round began, and after the last one: first the mass that it brought in.
+    /// The mass at the start of each round and after the last, beginning with the initial mass.
     pub held: Vec<Mass>,
-    /// Its mass now.
+    /// The current mass.
     pub holds: Mass,
-    /// How many partners have yet to answer.
+    /// The number of exchanges awaiting a reply.
     pub under_way: u64,
 }

@@ -1,35 +1,35 @@
-//! A node's account of all that it sent about one message.
+//! What a node sent about one message.
 
 use serde::{Deserialize, Serialize};
 
 use crate::ids::NodeId;
 
-/// All that a node sent to others about a message, and the links that get the next one at once.
+/// Everything that a node's strategy sent about one message, and the node's eager links.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sent {
-    /// To whom, what, and how many times.
+    /// The recipient, kind and count of each transmission.
     pub list: Vec<(NodeId, What, u32)>,
-    /// Whether that is all: a node remembers only its last signals, and not where links led that are gone.
+    /// Whether the list is complete. A node forgets old signals and the peers of dropped links.
     pub is_all: bool,
 }
 
-/// Something that a strategy has a node send. Copies that others asked for by repair are none of these.
+/// A kind of transmission made by a strategy. Repairs are not included.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum What {
-    /// A copy with the text.
+    /// A copy with the payload.
     Text,
-    /// A copy without the text, to a node that had sent one here.
+    /// A copy without the payload, to a peer that already has it.
     Bare,
-    /// The word that the message is here.
+    /// An announcement that the sender has the message.
     Announcement,
-    /// The wish for this message.
+    /// A request for the message.
     Request,
-    /// The wish for copies from now on.
+    /// A request to receive future messages eagerly.
     Graft,
-    /// The wish for no more copies.
+    /// A request to stop receiving messages eagerly.
     Prune,
-    /// Nothing yet: the link is one of the tree or of the mesh, and gets the next message at once.
+    /// Not a transmission: the link is in the tree or mesh, so it gets the next message eagerly.
     Eager,
 }

@@ -1,11 +1,11 @@
-//! How long something takes to come back, and how long to wait for it (RFC 6298, section 2).
+//! RTT estimation and retransmission timeouts (RFC 6298, section 2).
 
 use std::time::Duration;
 
 use crate::time::Monotonic;
 
-/// The clock as it travels with a question, and comes back with the answer (RFC 7323, section 4): microseconds that wrap
-/// around. It tells which of several equal questions was answered.
+/// The clock as it travels with a question, and comes back with the answer (RFC 7323, section 4):
+/// microseconds that wrap around. It tells which of several equal questions was answered.
 pub(crate) fn timestamp(now: Monotonic) -> u32 {
     (now.0 / 1_000) as u32
 }
@@ -42,14 +42,15 @@ impl RoundTrip {
         self.smoothed = smooth(self.smoothed, sample, 8).max(1);
     }
 
-    /// The same for something that is measured seldom. A time far shorter than those before takes their place: they were of
-    /// a node that was stopped, or of another path.
+    /// The same for something that is measured seldom. A time far shorter than those before takes
+    /// their place: they were of a node that was stopped, or of another path.
     pub(crate) fn measure_afresh(&mut self, sample: Duration) {
         self.is_guess |= self.smoothed().is_some_and(|smoothed| sample < smoothed / 16);
         self.measure(sample);
     }
 
-    /// Notes that it takes at least this long: what was waited for came otherwise. Until the next measurement.
+    /// Notes that it takes at least this long: what was waited for came otherwise. Until the next
+    /// measurement.
     pub(crate) fn take_longer_than(&mut self, time: Duration) {
         let least = u32::try_from(time.as_micros()).unwrap_or(u32::MAX);
         if least > self.smoothed {
@@ -67,8 +68,8 @@ impl RoundTrip {
         Duration::from_micros(self.variation.into())
     }
 
-    /// How long to wait before it is taken for lost: four times the variation longer than it takes, and at least
-    /// `least` longer.
+    /// How long to wait before it is taken for lost: four times the variation longer than it takes,
+    /// and at least `least` longer.
     pub(crate) fn timeout(self, least: Duration) -> Option<Duration> {
         Some(self.smoothed()? + (self.variation() * 4).max(least))
     }

@@ -1,4 +1,4 @@
-//! When a node is due, and RFC 6206's Trickle timer. Both are told the time, like everything here.
+//! Deadlines, backoff and the Trickle timer (RFC 6206).
 
 use std::time::Duration;
 

@@ -1,11 +1,12 @@
-//! The flood: a new message goes to every neighbour but the one that it came from.
+//! Flooding: a node relays a new message to every neighbour except the sender.
 //!
-//! A later copy goes on as well, to every other neighbour that got fewer than `relays`. So R copies from a
-//! neighbour make R on every other link, and no link ever carries more than R each way: 2·|E|·R in all, where every node
-//! has two links or more.
+//! Duplicates are relayed too, on every other link that has carried fewer than `relays` copies.
+//! With a limit of R, no link carries more than R copies in each direction, for a total of 2·|E|·R
+//! if every node has at least two links.
 //!
-//! A long text takes a while on a narrow link, and the neighbour may get it elsewhere meanwhile. So a short signal goes ahead
-//! of it, as IDONTWANT does in gossipsub 1.2, and the neighbour's copy comes without the text.
+//! A long payload takes time on a slow link, during which the neighbour may get it elsewhere. A
+//! short signal therefore precedes it, like IDONTWANT in gossipsub 1.2, and the neighbour omits the
+//! payload from its own copy.
 
 use std::collections::BTreeSet;
 
@@ -18,7 +19,8 @@ use crate::ids::link::LinkId;
 pub(super) const ENTRY: Entry =
     Entry { name: "flood", parameters: &[], make: |_, _| Box::<Flood>::default() };
 
-/// The most signals that wait for their messages. Some messages never come; to forget a signal costs one text.
+/// The most signals that wait for their messages. Some messages never come; to forget a signal
+/// costs one text.
 const UNWANTED_MAX: usize = 4_096;
 
 #[derive(Debug, Default)]
@@ -103,9 +105,10 @@ mod tests {
         }
     }
 
-    /// A branching process: a node is missed over one of its links by a share h = (p + (1 − p)h)^(d − 1), where a share p of
-    /// copies is lost and nodes have d links; and by all links together by (p + (1 − p)h)^d.
-    /// That is so unless the message dies out near its origin, which happens as often.
+    /// A branching process: a node is missed over one of its links by a share h = (p + (1 − p)h)^(d
+    /// − 1), where a share p of copies is lost and nodes have d links; and by all links together by
+    /// (p + (1 − p)h)^d. That is so unless the message dies out near its origin, which happens as
+    /// often.
     #[test]
     fn under_loss_it_reaches_as_many_as_a_branching_process_says() {
         for (degree, lost) in

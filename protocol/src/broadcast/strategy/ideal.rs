@@ -1,4 +1,5 @@
-//! A network of strategies and nothing else, for their unit tests: what is sent arrives a millisecond later, but for copies that are to get lost.
+//! An idealised network for unit tests of strategies, with 1 ms latency and optional loss of
+//! copies.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
@@ -145,7 +146,8 @@ impl Ideal {
         }
     }
 
-    /// Lets a message spread from a node until nobody spreads it any more. It is sent in the middle of a round.
+    /// Lets a message spread from a node until nobody spreads it any more. It is sent in the middle
+    /// of a round.
     pub(super) fn spread(&mut self, origin: u32, relays: u8) -> Course {
         let began = self.now / ROUND * ROUND + ROUND / 2;
         while self.step(began) {}
@@ -280,8 +282,9 @@ pub(super) fn complete(nodes: u32) -> Vec<Vec<u32>> {
     (0..nodes).map(|node| (0..nodes).filter(|other| *other != node).collect()).collect()
 }
 
-/// A random graph in which all nodes have this many neighbours, but for a few that were drawn twice: rings through all
-/// nodes, each in an order of its own, and for an odd number every second link of one more.
+/// A random graph in which all nodes have this many neighbours, but for a few that were drawn
+/// twice: rings through all nodes, each in an order of its own, and for an odd number every second
+/// link of one more.
 pub(super) fn regular(nodes: u32, degree: u32, seed: u64) -> Vec<Vec<u32>> {
     let mut rng = Xoshiro256PlusPlus::seed_from_u64(seed);
     let mut neighbours = vec![BTreeSet::new(); nodes as usize];

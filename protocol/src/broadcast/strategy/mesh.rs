@@ -1,14 +1,14 @@
-//! A mesh as in gossipsub (libp2p's specification, versions 1.1 and 1.2): copies go to a few neighbours, which are kept up by a heartbeat, and some
-//! others are told what there is.
+//! A gossipsub mesh (libp2p specification 1.1 and 1.2): copies go to a few neighbours, and some of
+//! the others get announcements.
 //!
-//! | Parameter | Means |
-//! |---|---|
-//! | `degree`, `low`, `high` | how many neighbours get copies: links are grafted where there are fewer than `low`, and pruned where there are more than `high`, until there are `degree` |
-//! | `lazy` | how many of the other neighbours are told in each heartbeat which messages came in the last three |
-//! | `heartbeat` | the time between two of them |
+//! - `degree`: the target number of mesh links, which receive copies.
+//! - `low`, `high`: each heartbeat grafts or prunes back to `degree` if outside these bounds.
+//! - `lazy`: how many other neighbours get an announcement of the last three heartbeats' messages.
+//! - `heartbeat`: the interval between heartbeats.
 //!
-//! Whoever is told of a message that it lacks asks for it. Whoever gets a long one says at once that it wants no more copies (1.2). Peers have no
-//! scores here, and the messages of a node's own go the same way as all others.
+//! A node requests announced messages that it lacks. On receiving a long message, it tells its mesh
+//! not to send duplicates (1.2). There is no peer scoring, and a node's own messages take the same
+//! route as all others.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -54,12 +54,14 @@ pub(super) const ENTRY: Entry = Entry {
     },
 };
 
-/// The heartbeats for which a message is announced, and those for which a pruned link is left alone: mcache_gossip, and the prune back-off of a minute.
+/// The heartbeats for which a message is announced, and those for which a pruned link is left
+/// alone: mcache_gossip, and the prune back-off of a minute.
 const ANNOUNCED_FOR: usize = 3;
 const PRUNED_FOR: u32 = 60;
 /// The most messages announced by one node in one heartbeat, and asked for: max_ihave_length.
 const ANNOUNCED_MAX: usize = 5_000;
-/// Where many neighbours get no copies, one in so many hears what came, each heartbeat: GossipFactor.
+/// Where many neighbours get no copies, one in so many hears what came, each heartbeat:
+/// GossipFactor.
 const ANNOUNCED_TO: usize = 4;
 
 #[derive(Debug)]

@@ -1,17 +1,19 @@
-//! Rumor mongering: who has news tells random partners of it, round by round, and loses interest when most know it
-//! already (Demers et al. 1987, section 1.4).
+//! Rumor mongering (Demers et al. 1987, section 1.4): a node spreads a message to random partners
+//! in rounds, and stops once its contacts are mostly needless.
 //!
-//! | Parameter | Means |
-//! |---|---|
-//! | `mode` | `push`: a node with news sends it to one random partner each round. `pull`: each node asks one random partner for news each round, also when there are none. `push-pull`: both |
-//! | `feedback` | `yes`: a partner says whether what it got was news to it, and only a round in which it was news to nobody counts. `no`: each round with a partner counts |
-//! | `stop`, `k` | `counter`: a node loses interest after `k` rounds that count. `coin`: after each of them with a probability of one in `k` |
-//! | `digest` | `yes`: who asks for news says what it heard lately, and is not sent that: no copy is needless |
-//! | `round` | how long a round takes. Longer than a few round trips |
+//! - `mode`: `push` sends active messages to one random partner per round; `pull` polls one, even
+//!   when idle; `push-pull` does both.
+//! - `feedback`: with `yes`, partners report whether a message was new, and a round counts only if
+//!   it was new to none. With `no`, every round with a contact counts.
+//! - `stop`, `k`: `counter` stops after `k` counted rounds; `coin` stops after each with
+//!   probability 1/`k`.
+//! - `digest`: with `yes`, a pull lists recently seen messages, which are then not sent.
+//! - `round`: the round length. Allow a few RTTs.
 //!
-//! Where all nodes have the same rounds, it does what was published: a node knows in a round what it knew at its start, and a useful
-//! round begins the count anew. Otherwise a partner judges by the moment, and useful rounds leave the count as it is:
-//! the share s of nodes that never hear of a message then solves s = e^(−(k+1)(1−s)).
+//! With aligned rounds this follows the paper: a node acts on what it knew at the start of the
+//! round, and a useful round resets the count. Otherwise a partner answers from its current state
+//! and useful rounds leave the count unchanged. The fraction s of nodes never reached then solves s
+//! = e^(−(k+1)(1−s)).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -28,7 +30,8 @@ use crate::ids::link::LinkId;
 use crate::time::Monotonic;
 use crate::time::timers::below;
 
-/// The defaults are the first line of the paper's first table: push, feedback, counter, k = 1. A round is a choice of this program.
+/// The defaults are the first line of the paper's first table: push, feedback, counter, k = 1. A
+/// round is a choice of this program.
 pub(super) const ENTRY: Entry = Entry {
     name: "mongering",
     parameters: &[
@@ -60,7 +63,8 @@ pub(super) const ENTRY: Entry = Entry {
     },
 };
 
-/// Most who ever hear of a message by themselves do within as many rounds: the last of a thousand nodes after 17, or 32 with a coin.
+/// Most who ever hear of a message by themselves do within as many rounds: the last of a thousand
+/// nodes after 17, or 32 with a coin.
 const ROUNDS_MAX: u32 = 20;
 
 #[derive(Debug)]
@@ -82,7 +86,8 @@ struct Mongering {
 struct Interest {
     /// The rounds that counted so far.
     counted: u32,
-    /// Whether it was news to some partner in this round, and whether some partner had it, or may have.
+    /// Whether it was news to some partner in this round, and whether some partner had it, or may
+    /// have.
     useful: bool,
     needless: bool,
     /// It came in this round, which other nodes have as well. It is passed on from the next one on.
@@ -229,8 +234,8 @@ mod tests {
         1.0 - course.reached as f64 / NODES
     }
 
-    /// Holds a mean over runs to a number of three digits that was had in another way. Chance exceeds four standard errors once in
-    /// 15,000 times, and the seeds are fixed.
+    /// Holds a mean over runs to a number of three digits that was had in another way. Chance
+    /// exceeds four standard errors once in 15,000 times, and the seeds are fixed.
     fn assert_near(what: &str, (mean, error): (f64, f64), expected: f64) {
         println!("{what}: {mean:.5} ± {error:.5}, expected {expected}");
         let most = 4.0 * error + expected * 0.005;

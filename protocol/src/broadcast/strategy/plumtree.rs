@@ -1,16 +1,19 @@
-//! Plumtree (Leitão, Pereira, Rodrigues 2007): copies run along a tree that they leave behind themselves, and all other links
-//! carry announcements.
+//! Plumtree (Leitão, Pereira, Rodrigues 2007): copies follow a spanning tree formed by earlier
+//! messages, and all other links carry announcements.
 //!
-//! At first each link is *eager*: it gets copies. A needless copy prunes its link, which is *lazy* from then on, and gets
-//! an announcement instead. Whoever was announced a message that does not come asks for it over that link, which grafts it into the tree.
+//! Every link starts *eager* and carries copies. A duplicate prunes its link, making it *lazy*: it
+//! carries only announcements. If an announced message does not arrive, the node requests it, which
+//! grafts that link back into the tree.
 //!
-//! | Parameter | Means |
-//! |---|---|
-//! | `prune-after` | the needless copies in a row that prune a link. More leave a tree that grows slower, and lasts longer where links differ little |
-//! | `graft-timeout` | how long an announced message is waited for before its link is grafted. Longer than a copy takes along the tree |
-//! | `graft-retry` | how long a grafted link is given before the next one that announced the message is tried |
-//! | `optimisation` | an announcement that crossed as many links less than the copy has its link take the place of the one that the copy came by; 0: never |
-//! | `roots` | `shared`: one tree for all. `per-source`: a node's first message takes the shared tree, and its later ones a tree of its own, which begins as a copy of that. `separate`: each node's own tree begins with a flood, and so has the fastest ways |
+//! - `prune-after`: consecutive duplicates that prune a link. Higher values form the tree more
+//!   slowly but keep it stable if links have similar latency.
+//! - `graft-timeout`: the wait for an announced message before grafting. Keep it above the latency
+//!   along the tree.
+//! - `graft-retry`: the wait before trying the next link that announced the message.
+//! - `optimisation`: switch to a lazy link if its announcement saves this many hops; 0 disables it.
+//! - `roots`: `shared` uses one tree. `per-source` sends a node's first message on the shared tree
+//!   and later ones on its own copy of it. `separate` builds each node's tree from a flood, which
+//!   finds the fastest paths.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -25,7 +28,8 @@ use crate::ids::{MessageId, NodeId};
 use crate::time::timers::Due;
 use crate::time::{Monotonic, Now};
 
-/// The paper prunes with the first needless copy, and leaves the times to whoever runs it: these suit links of some milliseconds.
+/// The paper prunes with the first needless copy, and leaves the times to whoever runs it: these
+/// suit links of some milliseconds.
 pub(super) const ENTRY: Entry = Entry {
     name: "tree",
     parameters: &[
@@ -54,9 +58,11 @@ pub(super) const ENTRY: Entry = Entry {
     },
 };
 
-/// The most trees that are remembered: one for each of as many nodes that send. The tree of another begins anew.
+/// The most trees that are remembered: one for each of as many nodes that send. The tree of another
+/// begins anew.
 const TREES_MAX: usize = 1_024;
-/// The most messages that were announced and did not come; announcements of others are passed over. Repair finds those.
+/// The most messages that were announced and did not come; announcements of others are passed over.
+/// Repair finds those.
 const ANNOUNCED_MAX: usize = 10_000;
 /// Grafts go one after the other along a branch that broke.
 const GRAFTS_FORESEEN: u32 = 5;
@@ -104,7 +110,8 @@ struct Announced {
 }
 
 impl PlumTree {
-    /// Whether a message is the first of a sender that has no tree yet. Its id says so, and so all nodes agree.
+    /// Whether a message is the first of a sender that has no tree yet. Its id says so, and so all
+    /// nodes agree.
     fn is_first_of_sender(&self, id: MessageId) -> bool {
         self.roots == Roots::PerSource && id.sequence == 1
     }
@@ -121,7 +128,8 @@ impl PlumTree {
         self.trees.entry(root).or_insert_with(|| self.shared.clone())
     }
 
-    /// Sends copies along the tree, and announcements elsewhere. Nothing goes back to where the message came from.
+    /// Sends copies along the tree, and announcements elsewhere. Nothing goes back to where the
+    /// message came from.
     fn pass_on(&mut self, turn: &mut Turn<'_>, from: Option<LinkId>) {
         let (branches, hops) = (self.branches(turn.id), turn.hops);
         let others = turn.links.filter(|link| Some(*link) != from);
@@ -134,7 +142,8 @@ impl PlumTree {
         }));
     }
 
-    /// A message came over a link: was it announced over a shorter way? Then that way replaces this one.
+    /// A message came over a link: was it announced over a shorter way? Then that way replaces this
+    /// one.
     fn optimise(&mut self, turn: &mut Turn<'_>, from: LinkId) {
         let Some(announced) = self.announced.remove(&turn.id) else { return };
         let shortest = announced.by.iter().min_by_key(|(_, hops)| *hops);
@@ -278,7 +287,8 @@ mod tests {
 
     const NODES: u32 = 1_000;
 
-    /// The relative message redundancy, m / (n − 1) − 1, of ten messages after twenty that built the tree.
+    /// The relative message redundancy, m / (n − 1) − 1, of ten messages after twenty that built
+    /// the tree.
     fn redundancy(strategy: &str, one_sender: bool) -> f64 {
         let mut network = Ideal::new(strategy, &regular(NODES, 6, 1), 1);
         let mut rng = Xoshiro256PlusPlus::seed_from_u64(2);

@@ -1,8 +1,9 @@
-//! Infect and die: a node that hears of a message sends it to some partners drawn at random, once.
+//! Infect-and-die push: a node sends each new message once, to `fanout` random partners.
 //!
-//! The share z of nodes that get a message solves z = 1 − e^(−f(1 − p)z) on a large complete graph, with
-//! fanout f and loss p: the final size of an epidemic (Kermack, McKendrick 1927). Fanout 3 reaches 94 %. To reach
-//! everybody with probability e^(−e^(−c)), f(1 − p) must be ln n + c (Kermarrec, Massoulié, Ganesh 2003).
+//! On a large complete graph with fanout f and loss p, the fraction z of nodes reached solves z = 1
+//! − e^(−f(1 − p)z), the final size of an epidemic (Kermack, McKendrick 1927). Fanout 3 reaches 94
+//! %. Reaching every node with probability e^(−e^(−c)) takes f(1 − p) = ln n + c (Kermarrec,
+//! Massoulié, Ganesh 2003).
 
 use super::choice::{Entry, Parameter, Values};
 use super::{Act, Came, Strategy, Turn};

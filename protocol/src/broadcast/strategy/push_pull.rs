@@ -1,15 +1,15 @@
-//! Push and pull with the median counter (Karp, Schindelhauer, Shenker, Vöcking 2000, section 3): in each round every
-//! node calls one random partner, and both send each other what they spread. Counters tell when most know a message, without anybody knowing
-//! how many nodes there are.
+//! Push-pull with the median counter (Karp, Schindelhauer, Shenker, Vöcking 2000, section 3).
 //!
-//! | Parameter | Means |
-//! |---|---|
-//! | `counter` | the highest count, and the rounds for which a node goes on after it. The logarithm of the logarithm of the number of nodes, and some more: 3 |
-//! | `round` | how long a round takes. Longer than a few round trips |
+//! In each round every node contacts one random partner, and the two exchange their active
+//! messages. Counters detect when most nodes have a message, without knowing the network's size.
 //!
-//! A node begins to count at 1 when a message comes. It counts up after a round in which more of its partners had counted as far as it had,
-//! or further, than had not. Beyond the highest count, or once it hears from a node that is there or was, it spreads the message for
-//! some last rounds.
+//! - `counter`: the maximum count, and the number of final rounds after it. Use a little more than
+//!   log log n.
+//! - `round`: the round length. Allow a few RTTs.
+//!
+//! A message's count starts at 1 and increases after a round in which most partners had an equal or
+//! higher count. A node enters the final rounds when its count exceeds the maximum, or when it
+//! meets a node that has entered or finished them.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -23,7 +23,8 @@ use crate::ids::MessageId;
 use crate::ids::link::LinkId;
 use crate::time::Monotonic;
 
-/// With 3 a thousand nodes are reached in nearly all runs, and ten thousand. A round is a choice of this program.
+/// With 3 a thousand nodes are reached in nearly all runs, and ten thousand. A round is a choice of
+/// this program.
 pub(super) const ENTRY: Entry = Entry {
     name: "push-pull",
     parameters: &[
@@ -40,8 +41,9 @@ pub(super) const ENTRY: Entry = Entry {
     },
 };
 
-/// No message is spread by one node for longer: a million nodes are reached in fewer rounds. Counters alone may take for ever where
-/// so many messages are spread at a time that partners cannot name them all.
+/// No message is spread by one node for longer: a million nodes are reached in fewer rounds.
+/// Counters alone may take for ever where so many messages are spread at a time that partners
+/// cannot name them all.
 const ROUNDS_MAX: u32 = 20;
 
 #[derive(Debug)]
@@ -105,7 +107,8 @@ impl PushPull {
         over.map(|id| About { id, value: self.highest + 1 }).collect()
     }
 
-    /// Compares with how far a partner has counted; messages that it did not name it does not spread.
+    /// Compares with how far a partner has counted; messages that it did not name it does not
+    /// spread.
     fn compare(&mut self, theirs: &[About]) {
         for (id, count) in &mut self.spread {
             let their = theirs.iter().find(|their| their.id == *id).map_or(0, |their| their.value);
@@ -172,7 +175,8 @@ mod tests {
     use super::super::ideal::{courses, mean};
     use super::*;
 
-    /// Karp et al. 2000 give log₃ n + log₂ ln n rounds, here 9.1, and n ln ln n copies but for a factor.
+    /// Karp et al. 2000 give log₃ n + log₂ ln n rounds, here 9.1, and n ln ln n copies but for a
+    /// factor.
     #[test]
     fn a_thousand_nodes_are_reached_in_nine_rounds() {
         // Where rounds begin at any time, a message goes more than one step in each.

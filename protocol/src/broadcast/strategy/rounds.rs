@@ -1,4 +1,4 @@
-//! Rounds: the beat in which some strategies act.
+//! The round timer of periodic strategies.
 
 use std::time::Duration;
 
@@ -8,7 +8,8 @@ use crate::config::RoundPhase;
 use crate::time::timers::between;
 use crate::time::{Monotonic, Now};
 
-/// The rounds of one node, one after the other without a gap. It acts at the start of those that it has something to do in.
+/// The rounds of one node, one after the other without a gap. It acts at the start of those that it
+/// has something to do in.
 #[derive(Debug)]
 pub(super) struct Rounds {
     every: Duration,
