@@ -1,6 +1,7 @@
-//! The documents of `--json`, as types, and their schema. The commands fill them in.
+//! The documents that `--json` prints, and their schema.
 //!
-//! Only a type in the table below can be printed, so the schema misses none. `docs/json.md` is made from the types and their comments.
+//! Only types listed in `documents!` can be printed, so the schema is always complete. Their doc
+//! comments become the descriptions in the schema and in `docs/json.md`.
 
 use schemars::generate::SchemaSettings;
 use schemars::transform::RecursiveTransform;
@@ -20,15 +21,15 @@ pub(crate) use networks::*;
 pub(crate) use nodes::*;
 pub(crate) use studies::*;
 
-/// Raised when a field goes away or changes its meaning; not for a new field.
+/// The format version. It increases if a field is removed or changes meaning, not if one is added.
 const FORMAT: u32 = 1;
 
-/// Something that a command prints for programs.
+/// A top-level JSON document.
 pub(crate) trait Document: Serialize + Sized {
     /// The name of its type in the schema.
     const NAME: &'static str;
 
-    /// Its fields, after the number of the format.
+    /// Returns the document with its format version and deprecated fields.
     fn written(&self) -> Value {
         #[derive(Serialize)]
         struct Numbered<T> {
@@ -88,31 +89,36 @@ documents! {
     Failure: "any command that fails",
 }
 
-/// A new key file.
+/// A newly created key file.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct KeyMade {
+    /// The path of the key file.
     pub(crate) file: String,
 }
 
 /// The man pages that were written.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct PagesWritten {
+    /// The directory that contains them.
     pub(crate) directory: String,
+    /// The number of pages.
     pub(crate) page_count: usize,
 }
 
-/// An error. It goes to stderr.
+/// An error, printed on stderr.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct Failure {
-    /// What happened.
+    /// What failed.
     pub(crate) error: String,
+    /// The cause.
     pub(crate) why: String,
-    /// What to do about it.
+    /// The suggested next step.
     pub(crate) next: String,
+    /// The exit code: 1 for a failure, 2 for invalid arguments or an invalid file.
     pub(crate) exit_code: u8,
 }
 
-/// The JSON Schema of all that `--json` prints. Each document has the commands that print it as its title.
+/// Returns the JSON Schema of all `--json` output. Each document's title lists its commands.
 #[must_use]
 pub fn json_schema() -> Value {
     let settings = SchemaSettings::draft2020_12().for_serialize();
@@ -122,7 +128,7 @@ pub fn json_schema() -> Value {
     let documents: Vec<Value> = all(&mut generator).into_iter().map(titled).collect();
     let mut schema = json!({
         "$schema": generator.settings().meta_schema,
-        "properties": { "format": { "const": FORMAT } },
+        "properties": { "format": { "const": FORMAT, "description": "The format version." } },
         "required": ["format"],
         "anyOf": documents,
         "$defs": generator.take_definitions(true),
@@ -131,7 +137,7 @@ pub fn json_schema() -> Value {
     schema
 }
 
-/// Seeds may be above 2⁵³, and `escape::json` puts such numbers in quotes.
+/// Allows seeds to be strings, which is how integers above 2⁵³ are printed.
 fn quote_seeds(schema: &mut Schema) {
     let fields = schema.get_mut("properties").and_then(Value::as_object_mut);
     for (_, field) in fields.into_iter().flatten().filter(|(name, _)| name.ends_with("seed")) {

@@ -1,4 +1,4 @@
-//! The documents about messages.
+//! JSON documents about messages.
 
 use gossip_protocol::{NodeId, Path};
 use gossip_sim::analysis::spread::{Coverage, Trace};
@@ -10,77 +10,93 @@ use crate::compat;
 /// A message that a node accepted.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct MessageSent {
+    /// The message id, such as `8.1`.
     pub(crate) id: String,
 }
 
-/// The lines of stdin that a node accepted.
+/// The lines from stdin that a node accepted as messages.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct LinesSent {
+    /// The node's number.
     pub(crate) node: NodeId,
+    /// The number of messages accepted.
     pub(crate) count: u64,
-    /// The id of the first.
+    /// The id of the first message; null if there was none.
     pub(crate) first: Option<String>,
-    /// The id of the last.
+    /// The id of the last message; null if there was none.
     pub(crate) last: Option<String>,
+    /// The time taken to send them.
     pub(crate) elapsed_us: u64,
-    /// Messages a second.
+    /// Messages per second.
     pub(crate) rate: f64,
 }
 
-/// The messages that a node holds.
+/// The messages that a node retains.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct MessageList {
+    /// The node's number.
     pub(crate) node: NodeId,
+    /// The matching messages, in order of arrival.
     pub(crate) messages: Vec<Message>,
 }
 
-/// A message, as one node has it.
+/// A message, as received by one node.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct Message {
+    /// The message id, such as `8.1`.
     pub(crate) id: String,
+    /// The message text.
     pub(crate) text: String,
+    /// The node that sent the message.
     pub(crate) origin: NodeId,
+    /// When the origin accepted the message, by the origin's clock.
     pub(crate) sent_at: String,
+    /// When the first copy arrived, by this node's clock.
     pub(crate) received_at: String,
-    /// From its sending to its first copy here, by the clocks of both ends.
+    /// The time from sending to the first copy's arrival, by the two nodes' clocks.
     pub(crate) latency_us: u64,
+    /// Whether this is the first time that the message is shown.
     pub(crate) unread: bool,
-    /// The links that the first copy crossed.
+    /// The number of links that the first copy crossed.
     pub(crate) hops: u32,
-    /// Copies whose paths were not kept.
+    /// The number of copies whose paths were not kept.
     pub(crate) paths_dropped: u64,
-    /// Each from the origin to this node; null stands where a long one was cut.
+    /// The path of each copy from the origin to this node; null marks a truncated middle.
     pub(crate) paths: Vec<Path>,
 }
 
-/// A message that came as far as it should.
+/// A message that reached the required coverage.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct MessageAwaited {
+    /// The network's name.
     pub(crate) network: String,
     #[serde(flatten)]
     pub(crate) reach: Reach,
 }
 
-/// How far a message came.
+/// The coverage of a message.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct Reach {
+    /// The message id, such as `8.1`.
     pub(crate) id: String,
-    /// `have` ÷ `node_count`; null where it is not known of all nodes.
+    /// `have` / `node_count`; null if it cannot be determined for all nodes.
     pub(crate) coverage: Option<f64>,
-    /// The nodes known to have got it.
+    /// The number of nodes known to have received the message.
     pub(crate) have: u64,
-    /// These, and the living nodes known to lack it.
+    /// `have` plus the number of live nodes known to lack the message.
     pub(crate) node_count: u64,
-    /// The nodes that cannot be asked.
+    /// The number of nodes that could not be queried.
     pub(crate) unknown: u64,
-    /// False where nodes have neighbours on other machines.
+    /// False if some nodes have neighbours on other machines.
     pub(crate) all_known: bool,
 }
 
-/// How messages spread.
+/// The traces of one or more messages.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct Traces {
+    /// The network's name.
     pub(crate) network: String,
+    /// One trace per message.
     pub(crate) traces: Vec<Traced>,
 }
 
@@ -89,6 +105,7 @@ pub(crate) struct Traces {
 pub(crate) struct Traced {
     #[serde(flatten)]
     pub(crate) trace: Trace,
+    /// When the origin accepted the message, by the origin's clock.
     pub(crate) sent_at: String,
     #[serde(flatten)]
     #[schemars(skip)]

@@ -1,4 +1,4 @@
-//! The documents about whole networks, and their faults.
+//! JSON documents about networks and injected faults.
 
 use std::net::SocketAddr;
 
@@ -11,268 +11,361 @@ use serde::Serialize;
 use super::messages::Reach;
 use crate::network::Rewiring;
 
-/// Which nodes were linked at the start.
+/// The topology with which a network started.
 #[derive(Clone, Debug, Serialize, JsonSchema)]
 pub(crate) struct Topology {
     #[serde(flatten)]
     pub(crate) kind: Kind,
-    /// The file that the links come from.
+    /// The file from which the topology was read.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) file: Option<String>,
 }
 
-/// The figures of a topology.
+/// The graph metrics of a topology.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct Graph {
+    /// The number of links.
     pub(crate) link_count: usize,
+    /// The lowest number of neighbours of any node.
     pub(crate) degree_min: usize,
+    /// The mean number of neighbours.
     pub(crate) degree_mean: f64,
+    /// The highest number of neighbours of any node.
     pub(crate) degree_max: usize,
-    /// The hops between the two nodes that are farthest apart.
+    /// The longest shortest path, in hops.
     pub(crate) diameter: u32,
-    /// The mean of the hops between two nodes.
+    /// The mean shortest path, in hops.
     pub(crate) mean_path: f64,
-    /// From how many nodes distances were measured. They are estimates unless these are all.
+    /// The number of nodes from which distances were measured. Unless that is all of them,
+    /// `diameter` and `mean_path` are estimates.
     pub(crate) measured_from: usize,
 }
 
-/// How messages spread.
+/// The broadcast settings.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct Spreading {
-    /// As `--strategy` takes it.
+    /// The strategy and its parameters, in the syntax of `--strategy`.
     pub(crate) strategy: String,
+    /// Whether lost and missed messages are repaired.
     pub(crate) repair: bool,
-    /// `healing` or `fixed`.
+    /// `healing` if nodes replace lost links, otherwise `fixed`.
     pub(crate) overlay: &'static str,
+    /// The nodes from which the strategy chooses partners.
     pub(crate) partners: PartnerChoice,
+    /// When the strategy's rounds begin.
     pub(crate) round_phase: RoundPhase,
 }
 
-/// A network that was just started.
+/// A newly started network.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct NetworkStarted {
+    /// The network's name.
     pub(crate) network: String,
+    /// The initial topology; null if the nodes were started individually.
     pub(crate) topology: Option<Topology>,
+    /// The number of nodes.
     pub(crate) node_count: usize,
+    /// The number of links.
     pub(crate) link_count: usize,
+    /// The graph metrics of the topology.
     pub(crate) graph: Graph,
-    /// The first and the last.
+    /// The lowest and highest UDP port of the nodes; null if there are no nodes.
     pub(crate) ports: Option<(u16, u16)>,
+    /// The broadcast settings; null if the nodes were started individually.
     pub(crate) spreading: Option<Spreading>,
+    /// The network's random seed.
     pub(crate) seed: u64,
-    /// The file that `--plot` wrote.
+    /// The file written by `--plot`; null without that option.
     pub(crate) plot: Option<String>,
 }
 
-/// What became of the nodes of a network that was stopped.
+/// The outcome of stopping a network.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct NetworkStopped {
+    /// The network's name.
     pub(crate) network: String,
-    /// They ended when asked.
+    /// The nodes that exited on request.
     pub(crate) asked: Vec<NodeId>,
-    /// They had to be killed.
+    /// The nodes that had to be killed.
     pub(crate) signalled: Vec<NodeId>,
-    /// They had ended before.
+    /// The nodes that had already exited.
     pub(crate) gone: Vec<NodeId>,
-    /// They could not be ended.
+    /// The nodes that could not be stopped.
     pub(crate) left: Vec<NodeId>,
 }
 
 /// A network and each of its nodes.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct NetworkShown {
+    /// The network's name.
     pub(crate) network: String,
-    /// Null where the nodes were started by hand, as are `spreading` and `seed`.
+    /// The initial topology; null if the nodes were started individually.
     pub(crate) topology: Option<Topology>,
+    /// The broadcast settings; null if the nodes were started individually.
     pub(crate) spreading: Option<Spreading>,
+    /// The network's random seed; null if the nodes were started individually.
     pub(crate) seed: Option<u64>,
+    /// The settings of the last `rewire-network`; null if there was none.
     pub(crate) rewired: Option<Rewiring>,
+    /// The active faults.
     pub(crate) faults: Vec<Fault>,
-    /// Node N has this port plus N.
+    /// The base port: by default, node N listens on this port plus N.
     pub(crate) ports_origin: u16,
+    /// When the network was started.
     pub(crate) started_at: String,
+    /// Sums over the nodes.
     pub(crate) totals: Totals,
+    /// One entry per node.
     pub(crate) nodes: Vec<NodeShown>,
 }
 
-/// Sums over the nodes of a network.
+/// Sums over the nodes that respond.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct Totals {
+    /// The number of nodes, including those that do not respond.
     pub(crate) node_count: usize,
-    /// How many answer. The sums below are over these.
+    /// The number of nodes that respond.
     pub(crate) up: usize,
+    /// The total of retained messages, counted once per node.
     pub(crate) message_count: u64,
+    /// The total of unread messages, counted once per node.
     pub(crate) unread_count: u64,
+    /// The sum of each counter.
     pub(crate) counters: Counters,
 }
 
-/// One node. Its counts and its status are null unless it answers.
+/// One node of a network.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct NodeShown {
+    /// The node's number.
     pub(crate) node: NodeId,
-    /// Its label in the file of the topology.
+    /// The node's label in the topology file, if any.
     pub(crate) name: Option<String>,
+    /// The node's UDP address.
     pub(crate) addr: SocketAddr,
-    /// Where it serves metrics, after `start-network --metrics`.
+    /// The address of the metrics endpoint; null without `start-network --metrics`.
     pub(crate) metrics_addr: Option<SocketAddr>,
+    /// The node's process id; null if it is not running.
     pub(crate) pid: Option<u32>,
+    /// The node's incarnation, which increases with each restart.
     pub(crate) incarnation: u64,
+    /// The node's state.
     pub(crate) state: NodeState,
-    /// The neighbours that it was given.
+    /// The node's initial neighbours.
     pub(crate) started_with: Vec<NodeId>,
-    /// Its links in use.
+    /// The number of links in use; null if the node does not respond.
     pub(crate) peer_count: Option<u64>,
+    /// The number of retained messages; null if the node does not respond.
     pub(crate) message_count: Option<u64>,
+    /// The number of unread messages; null if the node does not respond.
     pub(crate) unread_count: Option<u64>,
+    /// The node's own report; null if it does not respond.
     pub(crate) status: Option<Status>,
 }
 
-/// Your networks on this machine.
+/// The current user's networks on this machine.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct NetworkList {
+    /// One entry per network.
     pub(crate) networks: Vec<Listed>,
 }
 
-/// One network of a list.
+/// One network in a list.
 #[derive(Debug, Serialize, JsonSchema)]
 #[serde(untagged)]
 pub(crate) enum Listed {
-    /// It runs.
+    /// A running network.
     Running {
+        /// The network's name.
         network: String,
+        /// The initial topology; null if the nodes were started individually.
         topology: Option<Topology>,
+        /// The settings of the last `rewire-network`; null if there was none.
         rewired: Option<Rewiring>,
+        /// The number of nodes.
         node_count: usize,
+        /// The number of nodes that respond.
         up: usize,
+        /// The lowest and highest UDP port of the nodes; null if there are no nodes.
         ports: Option<(u16, u16)>,
     },
-    /// Its record cannot be read; `broken` says why.
-    Broken { network: String, broken: String },
+    /// A network whose record cannot be read.
+    Broken {
+        /// The network's name.
+        network: String,
+        /// Why the network's record cannot be read.
+        broken: String,
+    },
 }
 
-/// How your networks are.
+/// The health of the current user's networks.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct Overview {
+    /// One entry per network.
     pub(crate) networks: Vec<Health>,
 }
 
-/// How one network is.
+/// The health of one network.
 #[derive(Debug, Serialize, JsonSchema)]
 #[serde(untagged)]
 pub(crate) enum Health {
-    /// It runs.
+    /// A running network.
     Running {
+        /// The network's name.
         network: String,
+        /// The number of nodes.
         node_count: usize,
+        /// The number of nodes that respond.
         up: usize,
+        /// The number of connected components among the nodes that are up.
         components: usize,
+        /// The active faults.
         faults: Vec<Fault>,
+        /// The coverage of the latest message; null if there is none or it is unknown.
         last_message: Option<Reach>,
     },
-    /// Its record cannot be read; `broken` says why.
-    Broken { network: String, broken: String },
+    /// A network whose record cannot be read.
+    Broken {
+        /// The network's name.
+        network: String,
+        /// Why the network's record cannot be read.
+        broken: String,
+    },
 }
 
-/// A network that is as it was waited for.
+/// A network that reached the awaited state.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct NetworkAwaited {
+    /// The network's name.
     pub(crate) network: String,
-    /// How many nodes answer.
+    /// The number of nodes that respond.
     pub(crate) up: usize,
-    /// Null without `--quiet`.
+    /// True if the command waited for the network to become idle; otherwise null.
     pub(crate) quiet: Option<bool>,
 }
 
-/// The new links of a network.
+/// The result of rewiring a network.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct NetworkRewired {
+    /// The network's name.
     pub(crate) network: String,
+    /// The number of nodes.
     pub(crate) node_count: u32,
+    /// The number of links.
     pub(crate) link_count: u64,
     #[serde(flatten)]
     pub(crate) rewiring: Rewiring,
-    /// The nodes that did not hear of it.
+    /// The nodes that could not be told about the change.
     pub(crate) unreached: Vec<NodeId>,
 }
 
-/// The new strategy of a network.
+/// The result of changing a network's strategy.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct StrategySet {
+    /// The network's name.
     pub(crate) network: String,
+    /// The strategy and its parameters, in the syntax of `--strategy`.
     pub(crate) strategy: String,
-    /// The nodes that did not hear of it.
+    /// The nodes that could not be told about the change.
     pub(crate) unreached: Vec<NodeId>,
 }
 
-/// The overlay, as a picture shows it.
+/// The overlay shown in a plot.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct NetworkDrawn {
+    /// The network's name.
     pub(crate) network: String,
+    /// The initial topology; null if the nodes were started individually.
     pub(crate) topology: Option<Topology>,
+    /// The output file.
     pub(crate) file: String,
-    /// As `--format` takes it.
+    /// The file's format, as accepted by `--format`.
     pub(crate) file_format: String,
-    /// Into how many pieces the nodes that are up fall.
+    /// The number of connected components among the nodes that are up.
     pub(crate) components: usize,
+    /// The active faults.
     pub(crate) faults: Vec<Fault>,
+    /// The nodes in the plot.
     pub(crate) nodes: Vec<NodeDrawn>,
+    /// The links in the plot.
     pub(crate) links: Vec<LinkDrawn>,
 }
 
-/// A node in a picture.
+/// A node in a plot.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct NodeDrawn {
+    /// The node's number.
     pub(crate) node: NodeId,
+    /// The node's state.
     pub(crate) state: NodeState,
 }
 
-/// A link in a picture.
+/// A link in a plot.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct LinkDrawn {
+    /// The link's two endpoints.
     pub(crate) nodes: [NodeId; 2],
+    /// Whether the link carries messages.
     pub(crate) in_use: bool,
+    /// Whether the link is in use and the nodes created it themselves.
     pub(crate) made_by_nodes: bool,
+    /// Whether either endpoint suspects the other.
     pub(crate) suspected: bool,
-    /// A fault mistreats what crosses it.
+    /// Whether an injected fault affects the link.
     pub(crate) faulty: bool,
-    /// Nothing crosses it.
+    /// Whether the link is cut, so that nothing crosses it.
     pub(crate) cut: bool,
 }
 
-/// A fault. Sets of nodes are lists of ranges, both ends included.
+/// An injected fault. A set of nodes is a list of inclusive ranges.
 #[derive(Debug, Serialize, JsonSchema)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 pub(crate) enum Fault {
-    /// Datagrams are mistreated; null stands for all nodes.
+    /// A fault that affects individual datagrams.
     Effect {
+        /// The affected senders; null means all.
         senders: Option<NodeRanges>,
+        /// The affected receivers; null means all.
         receivers: Option<NodeRanges>,
+        /// The probability of dropping a datagram.
         loss: f64,
+        /// The fixed delay.
         delay_us: u64,
+        /// The maximum additional random delay.
         jitter_us: u64,
+        /// The probability of duplicating a datagram.
         duplicate: f64,
+        /// The probability of reordering a datagram.
         reorder: f64,
+        /// The probability of flipping one bit of a datagram.
         corrupt: f64,
     },
-    /// Nothing passes between the groups.
-    Partition { groups: Vec<NodeRanges> },
+    /// A network partition.
+    Partition {
+        /// The groups of nodes, between which nothing passes.
+        groups: Vec<NodeRanges>,
+    },
 }
 
-/// The faults in force.
+/// A network's active faults.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct FaultList {
+    /// The network's name.
     pub(crate) network: String,
+    /// The active faults.
     pub(crate) faults: Vec<Fault>,
-    /// The nodes that did not hear of a new one.
+    /// The nodes that could not be told about the new fault.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) unreached: Option<Vec<NodeId>>,
 }
 
-/// The faults that were taken away.
+/// The result of removing faults.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct NetworkHealed {
+    /// The network's name.
     pub(crate) network: String,
+    /// The faults that were removed.
     pub(crate) healed: Vec<Fault>,
-    /// The nodes that did not hear of it.
+    /// The nodes that could not be told about the change.
     pub(crate) unreached: Vec<NodeId>,
 }

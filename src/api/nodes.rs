@@ -1,4 +1,4 @@
-//! The documents about single nodes, and about what happens to them.
+//! JSON documents about individual nodes and their events.
 
 use std::net::SocketAddr;
 
@@ -8,125 +8,226 @@ use serde::Serialize;
 
 use super::networks::Fault;
 
-/// What a command did with a node.
+/// The result of a command on one node.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct NodeChanged {
+    /// The network's name.
     pub(crate) network: String,
+    /// The node's number.
     pub(crate) node: NodeId,
     #[serde(flatten)]
     pub(crate) change: Change,
 }
 
-/// What was done.
+/// The change made to a node.
 #[derive(Debug, Serialize, JsonSchema)]
 #[serde(untagged)]
 pub(crate) enum Change {
-    /// By `add-node` and `start-node`.
-    Started { addr: SocketAddr, pid: u32, incarnation: u64, peers: Vec<NodeId> },
-    /// By `remove-node`, which kills a node that does not leave.
-    Removed { removed: bool, killed: bool },
-    /// By `kill-node`.
-    Killed { killed: bool },
-    /// By `pause-node`.
-    Paused { paused: bool },
-    /// By `resume-node`; false where it was not paused.
-    Resumed { resumed: bool },
-    /// By `set-value`.
-    Valued { value: f64 },
+    /// From `add-node` and `start-node`.
+    Started {
+        /// The node's UDP address.
+        addr: SocketAddr,
+        /// The node's process id.
+        pid: u32,
+        /// The node's incarnation, which increases with each restart.
+        incarnation: u64,
+        /// The node's initial neighbours.
+        peers: Vec<NodeId>,
+    },
+    /// From `remove-node`.
+    Removed {
+        /// Always true.
+        removed: bool,
+        /// Whether the node had to be killed because it did not leave.
+        killed: bool,
+    },
+    /// From `kill-node`.
+    Killed {
+        /// Always true.
+        killed: bool,
+    },
+    /// From `pause-node`.
+    Paused {
+        /// Always true.
+        paused: bool,
+    },
+    /// From `resume-node`.
+    Resumed {
+        /// False if the node was not paused.
+        resumed: bool,
+    },
+    /// From `set-value`.
+    Valued {
+        /// The node's new input to aggregations.
+        value: f64,
+    },
 }
 
-/// What a command did with several nodes.
+/// The result of a command on several nodes.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct NodesChanged {
+    /// The network's name.
     pub(crate) network: String,
+    /// One result per node.
     pub(crate) nodes: Vec<NodeChanged>,
 }
 
-/// The neighbours of a node, and with `--depth` theirs.
+/// A node's neighbours and, with `--depth`, more distant nodes.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct PeerList {
+    /// The node's number.
     pub(crate) node: NodeId,
+    /// The value of `--depth`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) depth: Option<u32>,
+    /// The peers found.
     pub(crate) peers: Vec<Peer>,
-    /// The nodes that could not be asked for theirs.
+    /// The nodes that could not be queried for their neighbours.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) unreached: Option<Vec<NodeId>>,
 }
 
-/// A peer, as the node tells of it that is linked to it.
+/// A peer, as reported by a node linked to it.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct Peer {
     #[serde(flatten)]
     pub(crate) info: PeerInfo,
-    /// The fewest links to it.
+    /// The distance from the queried node, in hops.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) hops: Option<u32>,
-    /// The node that told of it.
+    /// The node that reported this peer.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) via: Option<NodeId>,
 }
 
-/// Something that happened; one a line.
+/// An event. Each is printed on its own line.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct Event {
+    /// When the event occurred.
     pub(crate) at: String,
-    /// Null for faults, which are of the whole network.
+    /// The node concerned; null for faults, which concern the whole network.
     pub(crate) node: Option<NodeId>,
     #[serde(flatten)]
     pub(crate) what: Happened,
 }
 
-/// What happened.
+/// The kind of event, and its details.
 #[derive(Debug, Serialize, JsonSchema)]
 #[serde(tag = "event", rename_all = "snake_case")]
 pub(crate) enum Happened {
-    /// A message started here.
-    Accepted { id: String, text: String },
-    /// The first copy of a message came in.
-    Delivered { id: String, text: String, from: NodeId, hops: u32, latency_us: u64 },
-    /// A neighbour is silent.
-    PeerSuspected { peer: NodeId },
-    /// A neighbour answered no probe.
-    PeerDead { peer: NodeId },
-    /// A neighbour said goodbye.
-    PeerLeft { peer: NodeId },
-    /// A neighbour was heard from, again or for the first time.
-    PeerAlive { peer: NodeId },
-    /// A link was made.
-    LinkMade { peer: NodeId },
-    /// A link was given up, though it worked.
-    LinkDropped { peer: NodeId },
-    /// A link was given up because it carries nothing.
-    LinkBroken { peer: NodeId },
-    /// A text does not get through to a neighbour.
-    MessageStuck { id: String, peer: NodeId },
+    /// The node accepted a message for broadcast.
+    Accepted {
+        /// The message id, such as `8.1`.
+        id: String,
+        /// The message text.
+        text: String,
+    },
+    /// The first copy of a message arrived.
+    Delivered {
+        /// The message id, such as `8.1`.
+        id: String,
+        /// The message text.
+        text: String,
+        /// The peer that sent the copy.
+        from: NodeId,
+        /// The number of links that the first copy crossed.
+        hops: u32,
+        /// The time from sending to the first copy's arrival, by the two nodes' clocks.
+        latency_us: u64,
+    },
+    /// A neighbour is silent and now suspected.
+    PeerSuspected {
+        /// The other node's number.
+        peer: NodeId,
+    },
+    /// A neighbour answered no probes and was declared dead.
+    PeerDead {
+        /// The other node's number.
+        peer: NodeId,
+    },
+    /// A neighbour left the network.
+    PeerLeft {
+        /// The other node's number.
+        peer: NodeId,
+    },
+    /// A new, suspected or dead neighbour was heard from.
+    PeerAlive {
+        /// The other node's number.
+        peer: NodeId,
+    },
+    /// A link was created.
+    LinkMade {
+        /// The other node's number.
+        peer: NodeId,
+    },
+    /// A working link was dropped.
+    LinkDropped {
+        /// The other node's number.
+        peer: NodeId,
+    },
+    /// A link was dropped because it failed in at least one direction.
+    LinkBroken {
+        /// The other node's number.
+        peer: NodeId,
+    },
+    /// A message repeatedly fails to reach a neighbour.
+    MessageStuck {
+        /// The message id, such as `8.1`.
+        id: String,
+        /// The other node's number.
+        peer: NodeId,
+    },
     /// A limit was reached for the first time.
-    LimitHit { limit: String },
-    /// Others know a later start of this node.
-    IncarnationRaised { before: u64, known: u64, now: u64 },
-    /// Another node has this one's number.
-    NumberTaken { addr: SocketAddr },
-    /// A node with another key called.
-    OtherKey { addr: SocketAddr },
-    /// By `add-node` or `start-node`.
+    LimitHit {
+        /// The name of the limit's counter.
+        limit: String,
+    },
+    /// Peers know a later incarnation of the node, so it raised its own.
+    IncarnationRaised {
+        /// The previous incarnation.
+        before: u64,
+        /// The incarnation known to peers.
+        known: u64,
+        /// The new incarnation.
+        now: u64,
+    },
+    /// Another node has the same number.
+    NumberTaken {
+        /// The other node's address.
+        addr: SocketAddr,
+    },
+    /// A node with a different key attempted a handshake.
+    OtherKey {
+        /// The other node's address.
+        addr: SocketAddr,
+    },
+    /// The node was started by `add-node` or `start-node`.
     Started,
-    /// By `kill-node`.
+    /// The node was killed by `kill-node`.
     Killed,
-    /// By `remove-node`.
+    /// The node was removed by `remove-node`.
     Removed,
-    /// By `pause-node`.
+    /// The node was paused by `pause-node`.
     Paused,
-    /// By `resume-node`.
+    /// The node was resumed by `resume-node`.
     Resumed,
-    /// By `inject-faults` or `partition-network`.
-    FaultInjected { fault: Fault },
-    /// By `heal-network`.
-    FaultHealed { fault: Fault },
-    /// The node is watched from now on.
+    /// A fault was added by `inject-faults` or `partition-network`.
+    FaultInjected {
+        /// The added fault.
+        fault: Fault,
+    },
+    /// A fault was removed by `heal-network`.
+    FaultHealed {
+        /// The removed fault.
+        fault: Fault,
+    },
+    /// The command started watching the node.
     Joined,
-    /// The node hung up.
+    /// The connection to the node was closed.
     Gone,
-    /// Events came too fast to be shown; null where nobody counted them.
-    Lost { count: Option<u64> },
+    /// Events were dropped because they arrived too fast.
+    Lost {
+        /// The number of dropped events; null if unknown.
+        count: Option<u64>,
+    },
 }

@@ -1,9 +1,9 @@
-//! `docs/json.md` and the schema beside it are those of the program's types, and these keep to the rules of that page.
+//! Generates `docs/json.md` and `docs/json.schema.json`, and checks the schema's conventions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use gossip::cli::json_schema;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::generated;
 
@@ -29,7 +29,7 @@ fn is_deprecated(field: &Value) -> bool {
     field["deprecated"] == true
 }
 
-/// `list of integer, or null`.
+/// Describes a type in words, such as `list of integer or null`.
 fn shape(schema: &Value) -> String {
     if let Some(name) = referred(schema) {
         return format!("[{name}](#{})", name.to_lowercase());
@@ -50,7 +50,7 @@ fn shape(schema: &Value) -> String {
     types(schema).map(one).chain(choices(schema).map(shape)).collect::<Vec<_>>().join(" or ")
 }
 
-/// The first paragraph of a comment, without what only readers of Rust understand.
+/// The first paragraph of a description, without rustdoc syntax.
 fn about(schema: &Value) -> String {
     let text = schema["description"].as_str().unwrap_or_default().split("\n\n").next().unwrap();
     let plain = [
@@ -75,12 +75,14 @@ fn section((name, schema): (&String, &Value)) -> String {
         let mut fields: Vec<_> = entries(&choice["properties"]).collect();
         fields.sort_by_key(|(_, field)| field.get("const").is_none());
         let fields = fields.iter().map(|(name, field)| {
-            let note =
-                if is_deprecated(field) { format!(" ({})", about(field)) } else { String::new() };
+            let note = match about(field).trim_end_matches('.') {
+                "" => String::new(),
+                description => format!(" ({description})"),
+            };
             format!("`{name}`: {}{note}", shape(field))
         });
-        let told: Vec<String> = fields.chain(choice.get("const").map(|_| shape(choice))).collect();
-        format!("| {} | {} |\n", told.join(", "), about(choice))
+        let parts: Vec<String> = fields.chain(choice.get("const").map(|_| shape(choice))).collect();
+        format!("| {} | {} |\n", parts.join("<br>"), about(choice))
     };
     let tables: [(&str, String); 2] = [
         (
@@ -104,7 +106,7 @@ fn the_page_and_the_schema_are_up_to_date() {
     let head = "\n## Documents\n\n| Command | Prints |\n|---|---|";
     generated::holds("docs/json.md", &format!("{head}\n{rows}\n## Types\n{sections}"));
 
-    // A line for each type: the page is for people, and a diff still shows which type changed.
+    // One line per type keeps the file short, and a diff still shows which type changed.
     let line = |(name, value): (&String, &Value)| format!("\"{name}\": {value}");
     let head: Vec<String> =
         entries(&schema).filter(|(name, _)| *name != "$defs").map(line).collect();
@@ -113,7 +115,7 @@ fn the_page_and_the_schema_are_up_to_date() {
     generated::holds("docs/json.schema.json", &text);
 }
 
-/// The JSON type that a field has where it is not null.
+/// The JSON type of a field's non-null values.
 fn kind<'a>(all: &'a Value, schema: &'a Value) -> &'a str {
     match (referred(schema), types(schema).next()) {
         (Some(name), _) => kind(all, &all[name]),
@@ -124,10 +126,10 @@ fn kind<'a>(all: &'a Value, schema: &'a Value) -> &'a str {
 }
 
 #[test]
-fn one_word_has_one_shape() {
+fn a_field_name_has_one_type_in_all_documents() {
     let all = &json_schema()["$defs"];
     let mut words: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
-    // The keys of these two are names of figures and of parameters, as the page says.
+    // The page exempts these two, whose keys name metrics and parameters.
     for (_, schema) in
         entries(all).filter(|(name, _)| !["Figures", "Topology"].contains(&name.as_str()))
     {
@@ -142,4 +144,41 @@ fn one_word_has_one_shape() {
     assert!(words.len() > 200 && !words.contains_key("format"));
     words.retain(|_, kinds| kinds.len() > 1);
     assert!(words.is_empty(), "{words:?}");
+}
+
+/// Returns the path of every field in `schema` that lacks a description.
+fn undescribed(path: &str, schema: &Value) -> Vec<String> {
+    let mut found = Vec::new();
+    for (name, field) in entries(&schema["properties"]) {
+        let path = format!("{path}.{name}");
+        // The tag of an enum variant is explained by the variant's description.
+        let is_described_tag = field.get("const").is_some() && !about(schema).is_empty();
+        found.extend(undescribed(&path, field));
+        if about(field).is_empty() && !is_described_tag {
+            found.push(path);
+        }
+    }
+    let lists = ["allOf", "prefixItems"].into_iter().filter_map(|key| schema[key].as_array());
+    let inline = ["items", "additionalProperties"].into_iter().filter_map(|key| schema.get(key));
+    for child in choices(schema).chain(lists.flatten()).chain(inline) {
+        found.extend(undescribed(path, child));
+    }
+    found
+}
+
+#[test]
+fn every_field_has_a_description() {
+    let schema = json_schema();
+    let mut missing = undescribed("", &schema);
+    missing.extend(entries(&schema["$defs"]).flat_map(|(name, schema)| undescribed(name, schema)));
+    assert!(missing.is_empty(), "these fields need a doc comment: {missing:#?}");
+}
+
+#[test]
+fn a_missing_description_is_found_in_structs_and_variants() {
+    let schema = json!({
+        "properties": { "a": { "description": "Described." }, "b": {} },
+        "oneOf": [{ "description": "Variant.", "properties": { "tag": { "const": 1 }, "c": {} } }],
+    });
+    assert_eq!(undescribed("T", &schema), ["T.b", "T.c"]);
 }
