@@ -1,12 +1,13 @@
-//! Documents that are made from the program: compared with it, or written anew where `GOSSIP_WRITE_DOCS` is set.
+//! Checks generated documentation, or rewrites it if `GOSSIP_WRITE_DOCS` is set.
 
 use std::path::Path;
 use std::{env, fs};
 
-/// People write what stands above this line of a page. A file without it is generated as a whole.
+/// Separates a page's hand-written head from the rest. A file without it is entirely generated.
 const MARK: &str =
     "<!-- The rest is generated: GOSSIP_WRITE_DOCS=1 cargo test --test docs up_to_date -->\n";
 
+/// Asserts that the generated part of `file` equals `generated`.
 #[track_caller]
 pub(crate) fn holds(file: &str, generated: &str) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(file);
@@ -18,6 +19,6 @@ pub(crate) fn holds(file: &str, generated: &str) {
     }
     assert!(
         found == wanted,
-        "{file} is out of date: `GOSSIP_WRITE_DOCS=1 cargo test --test docs up_to_date` writes it"
+        "{file} is out of date; run `GOSSIP_WRITE_DOCS=1 cargo test --test docs up_to_date`"
     );
 }

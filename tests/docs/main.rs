@@ -8,6 +8,7 @@ mod harness;
 mod architecture;
 mod generated;
 mod json_page;
+mod limits;
 mod metrics;
 mod recipes;
 mod transcripts;
