@@ -20,18 +20,3 @@ pub mod statistics;
 pub mod summary;
 pub mod theory;
 pub mod trace;
-
-// BEGIN TEMPORARY PATHS
-#[doc(hidden)]
-pub mod measurement {
-    pub use super::metrics::Message;
-    pub use super::summary::*;
-    pub use super::{curve, theory};
-}
-#[doc(hidden)]
-pub mod spread {
-    #[cfg(feature = "testing")]
-    pub use super::trace::testing as testing_answers;
-    pub use super::trace::*;
-}
-// END TEMPORARY PATHS

@@ -1,7 +1,7 @@
 //! JSON documents about messages.
 
 use gossip_protocol::{NodeId, Path};
-use gossip_sim::analysis::spread::{Coverage, Trace};
+use gossip_sim::analysis::trace::{Coverage, Trace};
 use schemars::JsonSchema;
 use serde::Serialize;
 

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use gossip_protocol::{Counters, NodeId, NodeRanges, PartnerChoice, RoundPhase, Status};
-use gossip_sim::analysis::spread::NodeState;
+use gossip_sim::analysis::trace::NodeState;
 use gossip_sim::topology::Kind;
 use schemars::JsonSchema;
 use serde::Serialize;

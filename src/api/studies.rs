@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use gossip_protocol::{Aggregate, Mass, Mixing, NodeId, NodeRanges};
-use gossip_sim::analysis::metrics::Estimate;
+use gossip_sim::analysis::statistics::Estimate;
 use schemars::JsonSchema;
 use serde::Serialize;
 

@@ -1,6 +1,6 @@
 //! The message selector and the coverage check of `trace-message` and `wait-message`.
 
-use gossip_sim::analysis::spread::Trace;
+use gossip_sim::analysis::trace::Trace;
 
 use super::Error;
 use super::render::percent;

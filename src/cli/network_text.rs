@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use gossip_protocol::NodeId;
-use gossip_sim::analysis::spread::NodeState;
+use gossip_sim::analysis::trace::NodeState;
 
 use super::render::{count, word};
 use crate::network::query::NodeAnswer;

@@ -1,7 +1,7 @@
 //! Formats data as text or JSON for the commands to print.
 
 use gossip_protocol::NodeId;
-use gossip_sim::analysis::spread::NodeState;
+use gossip_sim::analysis::trace::NodeState;
 use gossip_sim::topology::Kind;
 use gossip_sim::topology::file::Particulars;
 use serde::Serialize;

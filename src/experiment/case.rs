@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use gossip_protocol::MessageId;
-use gossip_sim::analysis::measurement::Measured;
+use gossip_sim::analysis::summary::Measured;
 use gossip_sim::simulator::experiment::Experiment;
 
 use super::error::Error;

@@ -1,8 +1,8 @@
 //! Runs grouped by case, and compared with theory.
 
-use gossip_sim::analysis::measurement::theory::{Law, Shape, laws};
-use gossip_sim::analysis::measurement::{FIGURES, Figure, Measured, estimate, place};
-use gossip_sim::analysis::metrics::Estimate;
+use gossip_sim::analysis::statistics::Estimate;
+use gossip_sim::analysis::summary::{FIGURES, Figure, Measured, estimate, place};
+use gossip_sim::analysis::theory::{Law, Shape, laws};
 use gossip_sim::topology::{Graph, Kind, measure};
 
 use super::case::{Case, Run};

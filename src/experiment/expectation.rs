@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use gossip_sim::analysis::measurement::{FIGURES, Figure, Measured, Unit, place};
-use gossip_sim::analysis::metrics::{Estimate, student_errors};
+use gossip_sim::analysis::statistics::{Estimate, student_errors};
+use gossip_sim::analysis::summary::{FIGURES, Figure, Measured, Unit, place};
 use serde::Deserialize;
 
 use super::case::Case;

@@ -9,7 +9,8 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use gossip_sim::analysis::measurement::{FIGURES, Measured, Message};
+use gossip_sim::analysis::metrics::Message;
+use gossip_sim::analysis::summary::{FIGURES, Measured};
 use gossip_sim::simulator::experiment::STEPS;
 
 use super::case::{Case, PlannedRun, Run};

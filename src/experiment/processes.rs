@@ -14,9 +14,10 @@ use gossip_node::runtime::clock;
 use gossip_protocol::{
     Counters, Effect, FaultRule, Incarnation, Limits, MessageId, Monotonic, NodeId, Status,
 };
-use gossip_sim::analysis::measurement::{Account, Measured, Message};
+use gossip_sim::analysis::metrics::Message;
 use gossip_sim::analysis::metrics::{Delivery, Spread};
-use gossip_sim::analysis::spread::Trace;
+use gossip_sim::analysis::summary::{Account, Measured};
+use gossip_sim::analysis::trace::Trace;
 use gossip_sim::simulator::Action;
 use gossip_sim::simulator::experiment::{Experiment, Plan, STEPS};
 use procfs::process::Process;

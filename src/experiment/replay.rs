@@ -11,8 +11,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use gossip_protocol::{Counters, Effect, MessageId, PartnerChoice, Spreading, StrategyChoice};
-use gossip_sim::analysis::measurement::{Account, Measured, Message};
+use gossip_sim::analysis::metrics::Message;
 use gossip_sim::analysis::metrics::{Delivery, Spread};
+use gossip_sim::analysis::summary::{Account, Measured};
 use gossip_sim::simulator::experiment::{Experiment, STEPS, Seeds};
 use gossip_sim::topology::Graph;
 use gossip_sim::topology::file::link_traits::LinkTraits;

@@ -1,6 +1,6 @@
 //! The simulator backend.
 
-use gossip_sim::analysis::measurement::Measured;
+use gossip_sim::analysis::summary::Measured;
 use gossip_sim::simulator::experiment::{Ending, Outcome, Running};
 
 use super::case::{Case, PlannedRun, Run, Shortfall};

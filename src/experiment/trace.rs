@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use gossip_protocol::{MessageId, NodeId, Spreading, Wall};
-use gossip_sim::analysis::spread::{Faults, NodeState, Past, Period, Said, Trace};
+use gossip_sim::analysis::trace::{Faults, NodeState, Past, Period, Said, Trace};
 use gossip_sim::simulator::experiment::{Chosen, Incident, Outcome};
 use gossip_sim::simulator::{Life, Simulation};
 

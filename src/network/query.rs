@@ -7,7 +7,7 @@ use gossip_node::control::client::{self, Client};
 use gossip_node::control::{Request, Response};
 use gossip_node::runtime::clock;
 use gossip_protocol::{NodeId, PeerInfo, Status};
-use gossip_sim::analysis::spread::NodeState;
+use gossip_sim::analysis::trace::NodeState;
 
 use super::{NodeRecord, Record};
 

@@ -7,7 +7,7 @@ use gossip_node::control::{Request, Response};
 use gossip_protocol::{
     Holding, MessageId, MessageInfo, MessageQuery, Origin, PeerInfo, Wall, Which,
 };
-use gossip_sim::analysis::spread::{Faults, NodeState, Overlay, Period, Said, Trace};
+use gossip_sim::analysis::trace::{Faults, NodeState, Overlay, Period, Said, Trace};
 
 use super::query::{self, NodeAnswer, QueryError, Reply};
 use super::{Fault, Matter, Record, Trouble};

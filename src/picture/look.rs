@@ -3,7 +3,7 @@
 //! Colour is never the only cue: every abnormal state also has its own line style. The palette is
 //! colour-blind safe, and node numbers are legible on every fill.
 
-use gossip_sim::analysis::spread::NodeState;
+use gossip_sim::analysis::trace::NodeState;
 
 use super::{Link, Node};
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use gossip_protocol::NodeId;
-use gossip_sim::analysis::spread::{self, Faults, NodeState, Overlay};
+use gossip_sim::analysis::trace::{self, Faults, NodeState, Overlay};
 
 use super::look::{self, Colour, LinkLook, NodeLook, Sample};
 use super::{Link, Node, Picture, Scene, counted};
@@ -25,7 +25,7 @@ pub fn overlay(
         Node { number, look }
     };
     let nodes: Vec<Node> = overlay.nodes.iter().map(node).collect();
-    let link = |link: &spread::Link| Link { from: link.u.0, to: link.v.0, look: look(link) };
+    let link = |link: &trace::Link| Link { from: link.u.0, to: link.v.0, look: look(link) };
     let mut links: Vec<Link> = overlay.shown().map(link).collect();
     // Draw heavier links on top.
     links.sort_by(|a, b| a.look.style().width.total_cmp(&b.look.style().width));
@@ -57,9 +57,9 @@ fn title(network: &str, scene: &Scene, overlay: &Overlay) -> String {
 
 /// Returns the most important look that applies. Links created by the nodes outrank suspicion and
 /// faults, so that the picture agrees with the count that `plot-network` prints.
-fn look(link: &spread::Link) -> LinkLook {
+fn look(link: &trace::Link) -> LinkLook {
     match () {
-        () if link.state == spread::LinkState::Cut => LinkLook::Cut,
+        () if link.state == trace::LinkState::Cut => LinkLook::Cut,
         () if !link.used => LinkLook::Gone,
         () if !link.planned => LinkLook::Made,
         () if link.suspected => LinkLook::Suspected,
@@ -99,8 +99,8 @@ fn legend(nodes: &[Node], links: &[Link]) -> Vec<Vec<Sample>> {
 #[cfg(test)]
 mod tests {
     use gossip_protocol::{Effect, FaultRule, PeerInfo, PeerState};
-    use gossip_sim::analysis::spread::Said;
-    use gossip_sim::analysis::spread::testing_answers::said;
+    use gossip_sim::analysis::trace::Said;
+    use gossip_sim::analysis::trace::testing::said;
     use gossip_sim::topology::Kind;
 
     use super::*;
@@ -185,7 +185,7 @@ mod tests {
         let mut ring = Ring::new();
         ring.faults.partitions = vec![vec![vec![(1, 2)], vec![(4, 4)]]];
         let overlay = Overlay::of(&ring.said, &ring.planned, &ring.faults);
-        let count = |is: fn(&&spread::Link) -> bool| overlay.shown().filter(is).count();
+        let count = |is: fn(&&trace::Link) -> bool| overlay.shown().filter(is).count();
         assert_eq!([count(|link| link.is_in_use()), count(|link| link.is_made())], [1, 0]);
         let picture = ring.picture();
         let drawn = |look| picture.links.iter().filter(|link| link.look == look).count();

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use gossip_protocol::What;
-use gossip_sim::analysis::spread::{Has, Span, Trace, TraceLink, TraceNode};
+use gossip_sim::analysis::trace::{Has, Span, Trace, TraceLink, TraceNode};
 use serde_json::{Value, json};
 
 use super::dot::html_escaped;
@@ -154,7 +154,7 @@ fn message(trace: &Trace, index: &BTreeMap<u32, usize>) -> Value {
 
 #[cfg(test)]
 mod tests {
-    use gossip_sim::analysis::spread::testing_answers::{held, ring, trace};
+    use gossip_sim::analysis::trace::testing::{held, ring, trace};
     use gossip_sim::topology::file::Labels;
 
     use super::*;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use gossip_protocol::What;
-use gossip_sim::analysis::spread::{Has, Span, Trace, TraceLink, TraceNode};
+use gossip_sim::analysis::trace::{Has, Span, Trace, TraceLink, TraceNode};
 
 use super::look::{self, Colour, LinkLook, NodeLook, Sample};
 use super::{Link, Node, Picture, Scene};
@@ -165,8 +165,8 @@ fn legend(nodes: &[Node], links: &[Link], most: u32) -> Vec<Vec<Sample>> {
 #[cfg(test)]
 mod tests {
     use gossip_protocol::NodeId;
-    use gossip_sim::analysis::spread::testing_answers::{ring, trace};
-    use gossip_sim::analysis::spread::{Away, NodeState, TraceSent};
+    use gossip_sim::analysis::trace::testing::{ring, trace};
+    use gossip_sim::analysis::trace::{Away, NodeState, TraceSent};
 
     use super::*;
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use gossip_protocol::{Effect, FaultRule, MessageId, NodeId};
-use gossip_sim::analysis::spread::{Faults, NodeState, Said, Trace};
+use gossip_sim::analysis::trace::{Faults, NodeState, Said, Trace};
 use gossip_sim::simulator::{Life, Options, Simulation};
 use gossip_sim::topology::{self, Graph, Kind};
 

@@ -1,7 +1,7 @@
 //! Traces of simulated messages: figures with known answers.
 
 use gossip_protocol::{Effect, NodeId, What};
-use gossip_sim::analysis::spread::{Figure, Figures, Has, Lacks, Trace};
+use gossip_sim::analysis::trace::{Figure, Figures, Has, Lacks, Trace};
 use gossip_sim::topology::{Kind, measure};
 
 use super::harness::{

@@ -14,7 +14,7 @@ use crate::harness::{Lab, make_directory};
 use browser::{ARROW_LEFT, ARROW_RIGHT, Browser, END, HOME, url_of};
 use gossip::picture::{Scene, page};
 use gossip_protocol::{Holding, MessageId, NodeId, Wall, What};
-use gossip_sim::analysis::spread::{Faults, Lacks, NodeState, PassedOn, Past, Period, Said, Trace};
+use gossip_sim::analysis::trace::{Faults, Lacks, NodeState, PassedOn, Past, Period, Said, Trace};
 use gossip_sim::topology::{Kind, build};
 use serde_json::Value;
 

@@ -201,15 +201,6 @@ fn ratio(a: u64, b: u64) -> f64 {
     if b == 0 { 0.0 } else { a as f64 / b as f64 }
 }
 
-// BEGIN TEMPORARY PATHS
-pub use super::statistics::{Estimate, student_errors};
-#[doc(hidden)]
-pub mod convergence {
-    pub use crate::analysis::convergence::*;
-    pub use crate::analysis::theory::{PUSH_PULL, push_sum};
-}
-// END TEMPORARY PATHS
-
 #[cfg(test)]
 mod tests {
     use super::*;

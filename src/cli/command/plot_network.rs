@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use gossip_protocol::NodeId;
-use gossip_sim::analysis::spread::{Link, LinkState, NodeState, Overlay};
+use gossip_sim::analysis::trace::{Link, LinkState, NodeState, Overlay};
 
 use crate::api;
 use crate::cli::plot::{Format, default_file, scene};

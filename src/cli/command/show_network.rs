@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use gossip_protocol::{Counters, NodeId, PeerInfo, PeerState, Status, Wall};
-use gossip_sim::analysis::spread::NodeState;
+use gossip_sim::analysis::trace::NodeState;
 
 use crate::api;
 use crate::cli::args::{self, strategy_options};

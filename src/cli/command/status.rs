@@ -1,6 +1,6 @@
 //! `gossip status`.
 
-use gossip_sim::analysis::spread::{NodeState, Trace};
+use gossip_sim::analysis::trace::{NodeState, Trace};
 
 use crate::api;
 use crate::cli::network_text::{ports_text, states_text};

@@ -3,7 +3,7 @@
 use std::io;
 
 use gossip_protocol::MessageId;
-use gossip_sim::analysis::spread::Trace;
+use gossip_sim::analysis::trace::Trace;
 
 use crate::cli::message_options::{check_coverage, selector};
 use crate::cli::plot::{self, Pictures};

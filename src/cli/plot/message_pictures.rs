@@ -3,7 +3,7 @@
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 
-use gossip_sim::analysis::spread::Trace;
+use gossip_sim::analysis::trace::Trace;
 
 use super::file::PlotFile;
 use super::format::{Format, warn_misnamed};

@@ -1,7 +1,7 @@
 //! Formats message traces for `trace-message`.
 
 use gossip_protocol::{NodeId, StrategyChoice, What};
-use gossip_sim::analysis::spread::{Coverage, Faults, Figure, Has, Lacks, Point, Trace};
+use gossip_sim::analysis::trace::{Coverage, Faults, Figure, Has, Lacks, Point, Trace};
 
 use super::columns::{table, visible};
 use super::time_text::{self, Detail, span_of_us};
@@ -242,7 +242,7 @@ pub(crate) mod tests {
         Holding, MessageId, MessageInfo, NodeId, PathInfo, PeerInfo, PeerState, Sent, Spreading,
         Wall,
     };
-    use gossip_sim::analysis::spread::{Faults, NodeState, Said};
+    use gossip_sim::analysis::trace::{Faults, NodeState, Said};
     use gossip_sim::topology::file::Labels;
     use serde_json::json;
 

@@ -4,7 +4,7 @@
 //! Without `--full`, lines are truncated to the width, and the tree to the depth that fits on a
 //! screen.
 
-use gossip_sim::analysis::spread::{Branch, Trace, Tree};
+use gossip_sim::analysis::trace::{Branch, Trace, Tree};
 use gossip_sim::topology::file::Labels;
 
 use super::columns::visible;
@@ -207,7 +207,7 @@ fn after(us: f64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use gossip_sim::analysis::spread::Said;
+    use gossip_sim::analysis::trace::Said;
 
     use super::super::spread_text::tests::{held, ring, trace, view};
     use super::*;

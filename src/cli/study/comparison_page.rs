@@ -1,7 +1,7 @@
 //! A comparison as an HTML page: coverage curves, a table, and theory.
 
-use gossip_sim::analysis::measurement::curve::{Scale, curve};
-use gossip_sim::analysis::measurement::{Measured, Unit};
+use gossip_sim::analysis::curve::{Scale, curve};
+use gossip_sim::analysis::summary::{Measured, Unit};
 
 use super::metric_format;
 use crate::cli::render::time_text::micros;

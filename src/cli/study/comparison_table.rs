@@ -1,7 +1,7 @@
 //! A comparison as tables and as JSON: one row per case.
 
-use gossip_sim::analysis::measurement::{FIGURES, Figure, estimate, estimate_of_all, place};
-use gossip_sim::analysis::metrics::Estimate;
+use gossip_sim::analysis::statistics::Estimate;
+use gossip_sim::analysis::summary::{FIGURES, Figure, estimate, estimate_of_all, place};
 
 use super::metric_format;
 use crate::api::{self, Mean};

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use gossip_sim::analysis::measurement::FIGURES;
+use gossip_sim::analysis::summary::FIGURES;
 use gossip_sim::simulator::Violation;
 
 use crate::cli::Error;

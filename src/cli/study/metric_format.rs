@@ -1,7 +1,7 @@
 //! Formats metric values for display.
 
-use gossip_sim::analysis::measurement::Unit;
-use gossip_sim::analysis::metrics::Estimate;
+use gossip_sim::analysis::statistics::Estimate;
+use gossip_sim::analysis::summary::Unit;
 
 use crate::cli::render::time_text::span_of_us;
 

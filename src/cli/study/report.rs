@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use gossip_sim::analysis::measurement::{FIGURES, Figure, estimate_of_all, place};
-use gossip_sim::analysis::metrics::Estimate;
+use gossip_sim::analysis::statistics::Estimate;
+use gossip_sim::analysis::summary::{FIGURES, Figure, estimate_of_all, place};
 
 use super::comparison_table::BackendPair;
 use super::metric_format;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use gossip_protocol::NodeRanges;
 use gossip_sim::analysis::metrics::Spread;
-use gossip_sim::analysis::spread::Faults;
+use gossip_sim::analysis::trace::Faults;
 use petgraph::unionfind::UnionFind;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};

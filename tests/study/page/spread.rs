@@ -3,7 +3,7 @@
 use gossip_protocol::{
     Holding, MessageId, MessageInfo, NodeId, PathInfo, PeerInfo, PeerState, Sent, Wall, What,
 };
-use gossip_sim::analysis::spread::{Faults, NodeState, Said, Trace};
+use gossip_sim::analysis::trace::{Faults, NodeState, Said, Trace};
 use gossip_sim::topology::{Graph, measure, neighbours};
 
 const SENT: u64 = 1_785_499_402_000_000_000;

@@ -3,7 +3,8 @@
 use gossip_protocol::{
     Aggregate, AggregationId, AggregationInfo, AggregationTask, Mass, Mixing, NodeId,
 };
-use gossip_sim::analysis::metrics::convergence::{Estimates, Held, PUSH_PULL, push_sum};
+use gossip_sim::analysis::convergence::{Estimates, Held};
+use gossip_sim::analysis::theory::{PUSH_PULL, push_sum};
 
 use super::nodes::{Nodes, Setup, interrupted};
 use crate::api;

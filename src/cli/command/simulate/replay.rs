@@ -1,6 +1,6 @@
 //! The output of `simulate --replay`: a real message beside its simulated runs.
 
-use gossip_sim::analysis::measurement::{FIGURES, estimate_of_all, place};
+use gossip_sim::analysis::summary::{FIGURES, estimate_of_all, place};
 
 use crate::api;
 use crate::cli::render::columns::table;

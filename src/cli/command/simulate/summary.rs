@@ -1,7 +1,7 @@
 //! The output of `simulate --seeds K`: the mean of each metric over all runs.
 
-use gossip_sim::analysis::measurement::{FIGURES, Figure, estimate, place};
-use gossip_sim::analysis::metrics::Estimate;
+use gossip_sim::analysis::statistics::Estimate;
+use gossip_sim::analysis::summary::{FIGURES, Figure, estimate, place};
 use serde_json::Number;
 
 use super::incidents;
