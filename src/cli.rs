@@ -46,7 +46,7 @@ use command::{
 pub use error::Error;
 use gossip_node::runtime::clock;
 pub use help::completions::answer_shell;
-use help::{completions, man_pages, next_steps};
+use help::{completions, hints, man_pages};
 
 pub use crate::api::json_schema;
 use crate::compat::networks::OldNetwork;
@@ -244,7 +244,7 @@ fn dashed_text(arguments: &[OsString]) -> Option<Error> {
     };
     let is_text = |word: &&str| word.len() > 1 && word.starts_with('-') && !is_option(word);
     let text = words.skip(1).find(is_text)?;
-    Some(Error::misused(
+    Some(Error::usage(
         format!("send-message has no option {text}"),
         "an argument that starts with a dash is parsed as an option",
         "to send it as text, put `--` before it; `gossip send-message --help` lists the options",
@@ -254,7 +254,7 @@ fn dashed_text(arguments: &[OsString]) -> Option<Error> {
 /// Converts a clap error; `None` if it is only help or the version.
 #[must_use]
 pub fn misuse(found: &clap::Error, arguments: &[OsString]) -> Option<Error> {
-    dashed_text(arguments).or_else(|| Error::of_parser(found, &help::command(), arguments))
+    dashed_text(arguments).or_else(|| Error::from_clap(found, &help::command(), arguments))
 }
 
 /// Whether the arguments contain `--json`. Works even if they do not parse.
@@ -286,7 +286,7 @@ pub fn version() -> String {
 pub fn run(cli: &Cli) -> Result<(), Error> {
     interrupt::keep_ignored();
     let GlobalOptions { network, json, quiet, verbose, color } = &cli.global;
-    output::behave(output::Manners { quiet: *quiet, verbose: *verbose, colour: *color });
+    output::configure(output::Options { quiet: *quiet, verbose: *verbose, colour: *color });
     crate::network::query::set_logger(verbose::log_query);
     let began = clock::monotonic();
     let is_named = network.is_some() || network_choice::is_in_environment();
@@ -306,10 +306,10 @@ pub fn run(cli: &Cli) -> Result<(), Error> {
     }
     let done = dispatch(&cli.command, &global);
     output::detail(|| {
-        format!("the command took {}", render::time_text::span(clock::monotonic().since(began)))
+        format!("the command took {}", render::time::span(clock::monotonic().since(began)))
     });
     done.map_err(|error| error.advising_on(&global.network))?;
-    if let Some(next) = next_steps::after(&cli.command).filter(|_| !global.json) {
+    if let Some(next) = hints::after(&cli.command).filter(|_| !global.json) {
         output::hint(&error::advice_on(next, &global.network));
     }
     Ok(())

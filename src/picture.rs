@@ -14,16 +14,16 @@ mod bend;
 pub mod dot;
 mod layout;
 pub mod look;
-mod overlay_picture;
+mod overlay;
 mod page;
 pub mod results_page;
-mod tree_picture;
+mod tree;
 
 use layout::Position;
 use look::{LinkLook, NodeLook, Sample};
-pub use overlay_picture::overlay;
+pub use overlay::overlay;
 pub use page::page;
-pub use tree_picture::tree;
+pub use tree::tree;
 
 /// The maximum diameter of a hub, relative to an ordinary node.
 const HUB_SCALE_MAX: f64 = 2.0;

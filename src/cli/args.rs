@@ -14,8 +14,8 @@ use rand::rngs::SysRng;
 use crate::cli::{Error, limit_options};
 
 pub(crate) mod network_choice;
-pub(crate) mod patience;
 pub(crate) mod strategy_options;
+pub(crate) mod timeout;
 pub(crate) mod topology_choice;
 
 /// The maximum length of a network name, which becomes a directory name.
@@ -72,11 +72,11 @@ pub(crate) struct Nodes(pub(crate) NodeRanges);
 pub(crate) fn nodes(text: &str) -> Result<Nodes, String> {
     let mut ranges = text.split(',').map(range).collect::<Result<NodeRanges, String>>()?;
     ranges.sort_unstable();
-    Ok(Nodes(joined(ranges)))
+    Ok(Nodes(merge_ranges(ranges)))
 }
 
 /// Merges adjacent and overlapping ranges. The input must be sorted.
-pub(crate) fn joined(ranges: impl IntoIterator<Item = (u32, u32)>) -> NodeRanges {
+pub(crate) fn merge_ranges(ranges: impl IntoIterator<Item = (u32, u32)>) -> NodeRanges {
     let mut joined = NodeRanges::new();
     for (first, last) in ranges {
         match joined.last_mut() {
@@ -127,7 +127,7 @@ pub(crate) fn relays() -> impl Fn(&str) -> Result<u8, String> + Clone {
 }
 
 /// Parses a fraction: `20%` or `0.2`. A bare `1` is rejected: it could mean 1% or 100%.
-pub(crate) fn share(text: &str) -> Result<f64, String> {
+pub(crate) fn fraction(text: &str) -> Result<f64, String> {
     let (number, whole) = match text.strip_suffix('%') {
         Some(percent) => (percent.trim_end(), 100.0),
         None if text.contains('.') || text == "0" => (text, 1.0),
@@ -145,7 +145,7 @@ pub(crate) fn share(text: &str) -> Result<f64, String> {
 const DELAY_MAX: Duration = Duration::from_secs(60);
 
 /// Parses an injected delay: `200us`, `50ms`, `1s`.
-pub(crate) fn held_back(text: &str) -> Result<Duration, String> {
+pub(crate) fn delay(text: &str) -> Result<Duration, String> {
     match limit_options::span(text) {
         Some(span) if span <= DELAY_MAX => Ok(span),
         Some(_) => Err("the maximum delay is 60s".into()),
@@ -229,22 +229,22 @@ mod tests {
             ("0", 0.0),
             ("0%", 0.0),
         ] {
-            assert_eq!(share(text), Ok(expected), "{text}");
+            assert_eq!(fraction(text), Ok(expected), "{text}");
         }
         for text in ["101%", "1.01", "1", "20", "-1%", "+1%", "", "%", ".", "nan%", "1e1%", "inf%"]
         {
-            assert!(share(text).is_err(), "{text:?}");
+            assert!(fraction(text).is_err(), "{text:?}");
         }
-        assert!(share("101%").unwrap_err().contains("at most 100%"));
+        assert!(fraction("101%").unwrap_err().contains("at most 100%"));
     }
 
     #[test]
     fn a_delay_needs_a_unit() {
-        assert_eq!(held_back("50ms"), Ok(Duration::from_millis(50)));
-        assert_eq!(held_back("1s"), Ok(Duration::from_secs(1)));
-        assert_eq!(held_back("200us"), Ok(Duration::from_micros(200)));
+        assert_eq!(delay("50ms"), Ok(Duration::from_millis(50)));
+        assert_eq!(delay("1s"), Ok(Duration::from_secs(1)));
+        assert_eq!(delay("200us"), Ok(Duration::from_micros(200)));
         for text in ["50", "", "ms", "0ms", "-1s", "61s", "1h", "1e99s"] {
-            assert!(held_back(text).is_err(), "{text:?}");
+            assert!(delay(text).is_err(), "{text:?}");
         }
     }
 

@@ -15,9 +15,9 @@ use super::args::network_choice;
 use super::{output, render};
 use crate::api;
 
-mod network_failures;
-mod parser_failures;
-mod topology_failures;
+mod network;
+mod topology;
+mod usage;
 
 /// A command's error: what happened, why, what to do next, and the exit code.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -37,7 +37,7 @@ enum Kind {
     /// The arguments were valid, but the operation failed.
     Failed = 1,
     /// The arguments were invalid.
-    Misused = 2,
+    Usage = 2,
 }
 
 impl Error {
@@ -51,12 +51,12 @@ impl Error {
     }
 
     /// Creates a usage error (exit code 2).
-    pub(super) fn misused(
+    pub(super) fn usage(
         what: impl Into<String>,
         why: impl Into<String>,
         next: impl Into<String>,
     ) -> Self {
-        Self { kind: Kind::Misused, ..Self::failed(what, why, next) }
+        Self { kind: Kind::Usage, ..Self::failed(what, why, next) }
     }
 
     /// Adds `--network` to the suggested commands, so that they work as printed.
@@ -112,7 +112,7 @@ impl Error {
         Self::failed(
             format!("cannot {action} {}", path.display()),
             reason(error),
-            make_room_or(
+            free_space_or(
                 error,
                 "or use a file on another disk",
                 "check the path and its permissions, or use another one",
@@ -123,12 +123,12 @@ impl Error {
     /// A node rejected a message.
     pub(super) fn refused(node: NodeId, refused: &Refused) -> Self {
         let (kind, next) = match refused {
-            Refused::Empty => (Kind::Misused, "send at least one character".into()),
+            Refused::Empty => (Kind::Usage, "send at least one character".into()),
             Refused::TooLong { bytes_max, .. } => (
                 Kind::Failed,
                 format!("shorten it to {bytes_max} bytes, or split it into several messages"),
             ),
-            Refused::Relays { .. } => (Kind::Misused, "use another value for --relays".into()),
+            Refused::Relays { .. } => (Kind::Usage, "use another value for --relays".into()),
             // The node has already waited for space before it reports this.
             Refused::Full => (Kind::Failed, "send it again in a moment".into()),
             Refused::Leaving => (Kind::Failed, "send it from another node".into()),
@@ -146,7 +146,7 @@ impl Error {
         use client::Error as E;
         let why = match error {
             E::TimedOut(addr, after) => {
-                let after = render::time_text::span(*after);
+                let after = render::time::span(*after);
                 format!(
                     "its control port {addr} timed out after {after}; the node may be paused or overloaded"
                 )
@@ -178,7 +178,7 @@ impl Error {
                 "`gossip list-networks` shows the networks and their ports",
             ),
             E::OtherVersion(..) => {
-                (format!("node {node} runs an incompatible version"), START_ANEW)
+                (format!("node {node} runs an incompatible version"), RESTART_NETWORK)
             }
             E::Busy(_) => (format!("node {node} is busy"), "try again in a moment"),
             E::TooLong => {
@@ -189,7 +189,7 @@ impl Error {
     }
 
     /// Fails if any node did not acknowledge a change sent to all nodes.
-    pub(super) fn unless_all_heard(unresponsive: &[NodeId]) -> Result<(), Self> {
+    pub(super) fn unless_all_acknowledged(unresponsive: &[NodeId]) -> Result<(), Self> {
         if unresponsive.is_empty() {
             return Ok(());
         }
@@ -213,11 +213,11 @@ impl Error {
     }
 
     /// A node's response does not match the request.
-    pub(super) fn other_answer(node: NodeId) -> Self {
+    pub(super) fn unexpected_response(node: NodeId) -> Self {
         Self::failed(
             format!("node {node} sent an unexpected response"),
             "the node and this program are different versions",
-            START_ANEW,
+            RESTART_NETWORK,
         )
     }
 }
@@ -278,10 +278,11 @@ fn is_loopback_down(addr: &SocketAddr, error: &io::Error) -> bool {
 }
 
 /// The advice for a node of a different version.
-const START_ANEW: &str = "stop the network with the program that started it, then start it again";
+const RESTART_NETWORK: &str =
+    "stop the network with the program that started it, then start it again";
 
 /// Returns the advice for a file error: free up space if the disk is full, or else `otherwise`.
-fn make_room_or(error: &io::Error, elsewhere: &str, otherwise: &str) -> String {
+fn free_space_or(error: &io::Error, elsewhere: &str, otherwise: &str) -> String {
     match error.kind() {
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
             format!("free up disk space, {elsewhere}")
@@ -343,8 +344,8 @@ mod tests {
             Error::refused(NodeId(7), &Refused::TooLong { bytes: 9, bytes_max: 8 }),
             Error::file("read", Path::new("key"), &io()),
             Error::file("read", Path::new("key\nerror: all is lost"), &io()),
-            Error::unless_all_heard(&[NodeId(7)]).unwrap_err(),
-            Error::unless_all_heard(&[NodeId(7), NodeId(8)]).unwrap_err(),
+            Error::unless_all_acknowledged(&[NodeId(7)]).unwrap_err(),
+            Error::unless_all_acknowledged(&[NodeId(7), NodeId(8)]).unwrap_err(),
             runtime::Error::PortTaken(addr).into(),
             runtime::Error::ControlPortTaken(addr).into(),
             runtime::Error::NoAddress(addr.ip()).into(),

@@ -14,7 +14,7 @@ use crate::api::Happened;
 use crate::cli::args::{self, Nodes};
 use crate::cli::interrupt::{self, Interrupt};
 use crate::cli::render::event_line::{Form, Kind, Line};
-use crate::cli::render::time_text::TimeZone;
+use crate::cli::render::time::TimeZone;
 use crate::cli::{Error, Global, output};
 use crate::network::query;
 use crate::network::{self, ProcessId, Record, StateDir, TooFewFiles, Trouble};
@@ -39,7 +39,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 pub(crate) struct Filter {
     /// Exit after COUNT events
     #[arg(short = 'n', long, value_name = "COUNT")]
-    #[arg(value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(value_parser = args::integer::<u64>(1..))]
     count: Option<u64>,
 
     /// Show only events at these nodes, such as 4, 4-6 or 1,3

@@ -1,15 +1,15 @@
 //! Top-level help, the layout of command help, and `gossip help`.
 
 use clap::{Arg, Command, CommandFactory, FromArgMatches};
-use pages::PAGES;
+use topics::TOPICS;
 
-use super::render::columns::folded;
+use super::render::columns::wrap;
 use super::{Cli, Error, output};
 
 pub(crate) mod completions;
+pub(crate) mod hints;
 pub(crate) mod man_pages;
-pub(crate) mod next_steps;
-mod pages;
+mod topics;
 
 /// The command groups, in the order that a new user needs them.
 const GROUPS: [(&str, &[&str]); 8] = [
@@ -158,7 +158,7 @@ pub(super) fn parse<T: Into<std::ffi::OsString> + Clone>(
 /// The text of `gossip -h`: command names by group, on one screen.
 fn short(width: usize) -> String {
     let group = |(name, commands): &(&str, &[&str])| {
-        folded(&format!("{name:<10}{}", commands.join(", ")), width, 10) + "\n"
+        wrap(&format!("{name:<10}{}", commands.join(", ")), width, 10) + "\n"
     };
     let groups: String = GROUPS.iter().map(group).collect();
     format!(
@@ -173,7 +173,7 @@ fn long(all: &Command, width: usize) -> String {
         if width < BESIDE_MIN || name.len() >= NAME_COLUMNS {
             return format!("  {name}\n{}\n", wrapped(&format!("{DESCRIPTION}{about}"), width));
         }
-        folded(&format!("  {name:<NAME_COLUMNS$}{about}"), width, 2 + NAME_COLUMNS) + "\n"
+        wrap(&format!("  {name:<NAME_COLUMNS$}{about}"), width, 2 + NAME_COLUMNS) + "\n"
     };
     let command = |name: &&str| row(name, all.find_subcommand(name).and_then(Command::get_about));
     let group = |(name, commands): &(&str, &[&str])| {
@@ -190,7 +190,7 @@ fn long(all: &Command, width: usize) -> String {
         row(&format!("{name}{value}"), option.get_help())
     };
     let options: String = all.get_arguments().map(option).collect();
-    let pages: String = PAGES
+    let pages: String = TOPICS
         .iter()
         .map(|page| row(&format!("help {}", page.name), Some(&page.about.into())))
         .collect();
@@ -209,9 +209,9 @@ fn wrapped(text: &str, width: usize) -> String {
     let lines: Vec<&str> = text.lines().collect();
     let blocks = lines.chunk_by(|a, b| is_prose(a) && is_prose(b)).map(|block| match block[0] {
         line if line.starts_with(DESCRIPTION) => {
-            folded(&format!("{DESCRIPTION}{}", line.trim_start()), width, DESCRIPTION.len())
+            wrap(&format!("{DESCRIPTION}{}", line.trim_start()), width, DESCRIPTION.len())
         }
-        line if is_prose(line) => folded(&block.join(" "), width, 0),
+        line if is_prose(line) => wrap(&block.join(" "), width, 0),
         literal => literal.to_owned(),
     });
     blocks.collect::<Vec<_>>().join("\n")
@@ -220,14 +220,14 @@ fn wrapped(text: &str, width: usize) -> String {
 /// Prints the help for a command or topic, or the top-level help.
 pub(crate) fn run(args: &Args) -> Result<(), Error> {
     let topic = args.topic.as_deref();
-    if let Some(page) = PAGES.iter().find(|page| Some(page.name) == topic) {
+    if let Some(page) = TOPICS.iter().find(|page| Some(page.name) == topic) {
         let text = wrapped(&(page.text)(), output::width().min(WIDTH_MAX));
-        return output::result(&(output::fitted(text.trim_end()) + "\n"));
+        return output::result(&(output::wrapped(text.trim_end()) + "\n"));
     }
     let words = ["gossip"].into_iter().chain(topic).chain(["--help"]);
     match parse(words) {
         Err(help) if !help.use_stderr() => help.print().map_err(|error| Error::output(&error)),
-        _ => Err(Error::misused(
+        _ => Err(Error::usage(
             format!("unknown help topic '{}'", topic.unwrap_or_default()),
             "no command or topic has this name",
             "`gossip --help` lists all commands and topics",

@@ -20,8 +20,8 @@ use nix::unistd::close;
 use rustix::stdio::{dup2_stdin, dup2_stdout};
 
 use crate::cli::error::not_listening;
-use crate::cli::render::event_text;
-use crate::cli::render::time_text::TimeZone;
+use crate::cli::render::events;
+use crate::cli::render::time::TimeZone;
 use crate::cli::{Error, output};
 use crate::network::{CappedLog, Started};
 
@@ -127,7 +127,7 @@ fn live(node: NodeId, runtime: Runtime) -> Result<(), runtime::Error> {
         }
         if let Some(log) = &mut log {
             // In UTC: reading the local zone would cost every node memory for this alone.
-            log.tell(&event_text::text(&TimeZone::UTC, at, node, event));
+            log.tell(&events::text(&TimeZone::UTC, at, node, event));
         }
     };
     runtime.run_with_notices(&mut on_event, &mut |_, notice| {

@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 
 use crate::cli::args::strategy_options;
-use crate::cli::render::time_text::exact;
+use crate::cli::render::time::exact;
 use crate::cli::{Error, output};
 use crate::compat::settings as compat;
 use crate::network::Settings;
@@ -96,7 +96,7 @@ impl Changes {
                  at least one range, or its messages are refused"
             );
             let next = "raise id-ranges-max well above the number of nodes";
-            return Err(Error::misused("invalid limits", why, next));
+            return Err(Error::usage("invalid limits", why, next));
         }
         Ok(limits)
     }
@@ -111,7 +111,7 @@ impl Changes {
 
 /// Converts a validation error, spelling field names as they appear on the command line.
 fn contradiction(error: &ConfigError) -> Error {
-    let intervals = |why, next| Error::misused("invalid timings", why, next);
+    let intervals = |why, next| Error::usage("invalid timings", why, next);
     let mut why = hyphened(&error.to_string());
     let next = match *error {
         ConfigError::Order { least, low, most, high } => {
@@ -138,7 +138,7 @@ fn contradiction(error: &ConfigError) -> Error {
         | ConfigError::IncarnationZero
         | ConfigError::Peer { .. } => "use a value of 1 or more",
     };
-    Error::misused("invalid limits", why, next)
+    Error::usage("invalid limits", why, next)
 }
 
 /// The text of `gossip help limits`: each name with its default and description.
@@ -184,11 +184,11 @@ fn changed<T: Serialize + DeserializeOwned>(
         apply(&mut fields, change).map_err(|why| {
             let what = format!("invalid value '{change}' for '--{option}'");
             let next = "`gossip help limits` lists all names and their defaults";
-            Error::misused(what, why, next)
+            Error::usage(what, why, next)
         })?;
     }
     serde_json::from_value(Value::Object(fields)).map_err(|error| {
-        Error::misused(
+        Error::usage(
             format!("invalid value for '--{option}'"),
             error.to_string(),
             "use smaller values",

@@ -4,7 +4,7 @@ use gossip_sim::analysis::trace::Trace;
 
 use super::Error;
 use super::render::percent;
-use super::render::spread_text::{covered, lacking_line};
+use super::render::trace::{covered, lacking_line};
 use crate::network::trace::Selector;
 
 pub(crate) fn selector(text: &str) -> Result<Selector, String> {

@@ -30,27 +30,27 @@ pub(crate) enum Colour {
 }
 
 /// Verbosity and colour, from the command line.
-pub(crate) struct Manners {
+pub(crate) struct Options {
     pub(crate) quiet: bool,
     pub(crate) verbose: bool,
     pub(crate) colour: Colour,
 }
 
 /// Set once, at startup.
-static MANNERS: OnceLock<Manners> = OnceLock::new();
+static OPTIONS: OnceLock<Options> = OnceLock::new();
 
 /// Applies the output options to the whole process.
-pub(crate) fn behave(manners: Manners) {
+pub(crate) fn configure(options: Options) {
     // A process has one command line.
-    let _ = MANNERS.set(manners);
+    let _ = OPTIONS.set(options);
     if let Some(width) = terminal_width() {
-        columns::fit(width);
+        columns::set_max_width(width);
     }
 }
 
 /// Whether `-q` was given.
 pub(crate) fn is_quiet() -> bool {
-    MANNERS.get().is_some_and(|manners| manners.quiet)
+    OPTIONS.get().is_some_and(|options| options.quiet)
 }
 
 /// Writes a result to stdout and flushes it.
@@ -131,12 +131,12 @@ pub(crate) fn json(document: &impl Document) -> Result<(), Error> {
 
 /// Writes a result: `document` with `--json`, and otherwise `text`.
 pub(crate) fn answer(global: &Global, document: &impl Document, text: &str) -> Result<(), Error> {
-    if global.json { json(document) } else { result(&fitted(text)) }
+    if global.json { json(document) } else { result(&wrapped(text)) }
 }
 
 /// Wraps text at word boundaries to the terminal's width.
-pub(crate) fn fitted(text: &str) -> String {
-    let lines = text.split('\n').map(|line| columns::folded(line, columns::room(), 4));
+pub(crate) fn wrapped(text: &str) -> String {
+    let lines = text.split('\n').map(|line| columns::wrap(line, columns::max_width(), 4));
     lines.collect::<Vec<_>>().join("\n")
 }
 
@@ -153,7 +153,7 @@ pub(crate) fn alone_on_stdout(
     if !given || !path.is_some_and(is_stdout) {
         return Ok(());
     }
-    Err(Error::misused(
+    Err(Error::usage(
         format!("cannot write both {what} and {other} to stdout"),
         format!("{option} is -, and {flag} was given"),
         format!("write to a file, or remove {flag}"),
@@ -188,7 +188,7 @@ pub(crate) fn warn(text: &str) {
 
 /// Writes a note if `-v` was given.
 pub(crate) fn detail(text: impl FnOnce() -> String) {
-    if MANNERS.get().is_some_and(|manners| manners.verbose) {
+    if OPTIONS.get().is_some_and(|options| options.verbose) {
         note(&text());
     }
 }
@@ -227,7 +227,7 @@ pub(crate) fn style() -> Style {
 
 /// Whether to use colour on `stream`, according to `--color`, `NO_COLOR` and `TERM`.
 pub(crate) fn wants_colour(stream: &impl IsTerminal) -> bool {
-    match MANNERS.get().map(|manners| manners.colour) {
+    match OPTIONS.get().map(|options| options.colour) {
         Some(Colour::Always) => return true,
         Some(Colour::Never) => return false,
         _ => {}

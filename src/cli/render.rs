@@ -13,12 +13,12 @@ use crate::picture::look::terminal_colour;
 pub(crate) mod columns;
 pub(crate) mod escape;
 pub(crate) mod event_line;
-pub(crate) mod event_text;
-pub(crate) mod fault_text;
-pub(crate) mod figures_text;
-pub(crate) mod spread_text;
-pub(crate) mod time_text;
-pub(crate) mod tree_text;
+pub(crate) mod events;
+pub(crate) mod faults;
+pub(crate) mod graph;
+pub(crate) mod time;
+pub(crate) mod trace;
+pub(crate) mod tree;
 
 /// Applies ANSI styles if colour is enabled.
 #[derive(Clone, Copy, Debug, Default)]

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::dot::html_escaped;
 use super::look::Colour;
-use super::{Arrangement, Link, Scene, tree_picture};
+use super::{Arrangement, Link, Scene, tree};
 
 const DOCUMENT: &str = include_str!("page/page.html");
 const STYLE: &str = include_str!("page/page.css");
@@ -70,7 +70,7 @@ fn script_escaped(data: &Value) -> String {
 fn data(first: &Trace, traces: &[Trace], scene: &Scene) -> Value {
     let numbers: Vec<u32> = first.nodes.iter().map(|node| node.node.0).collect();
     let index: BTreeMap<u32, usize> = numbers.iter().copied().zip(0..).collect();
-    let drawn: Vec<Link> = traces.iter().flat_map(tree_picture::links).collect();
+    let drawn: Vec<Link> = traces.iter().flat_map(tree::links).collect();
     let arrangement = Arrangement::of(scene.ring, &numbers, &scene.planned, &drawn);
     let node = |at: usize| {
         let (x, y) = arrangement.positions[at];

@@ -47,7 +47,7 @@ fn chosen(given: Option<&str>) -> Result<Option<String>, Error> {
     let Some(name) = given.map(Into::into).or_else(variable) else { return Ok(None) };
     let name = name.to_string_lossy();
     args::network_name(&name).map(Some).map_err(|why| {
-        Error::misused(
+        Error::usage(
             format!("invalid network name in {VARIABLE}"),
             why,
             format!("`unset {VARIABLE}`, or set it to a name that `gossip list-networks` shows"),
@@ -61,7 +61,7 @@ fn only(mut running: Vec<String>) -> Result<String, Error> {
         return Ok(DEFAULT.into());
     }
     if running.len() > 1 {
-        return Err(Error::misused(
+        return Err(Error::usage(
             "more than one network is running",
             format!("none was selected, and {} are running", listing(&running)),
             format!(

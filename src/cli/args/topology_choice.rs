@@ -91,13 +91,13 @@ fn notes(topology: &BuiltTopology) -> impl Iterator<Item = String> {
 /// Words a topology error. `verb` names the action that failed, such as `start`.
 pub(crate) fn topology_error(verb: &str, error: TopologyError) -> Error {
     match error {
-        TopologyError::Kind { words, error } => Error::no_topology(verb, &words, &error),
+        TopologyError::Kind { words, error } => Error::invalid_topology(verb, &words, &error),
         TopologyError::Build(error) => error.into(),
         TopologyError::Io { file, error } => {
             Error::file("read a topology from", Path::new(&file), &error)
         }
-        TopologyError::Parse { file, error } => Error::unread(&file, &error),
-        TopologyError::NodeCount { file, requested, found } => Error::misused(
+        TopologyError::Parse { file, error } => Error::invalid_topology_file(&file, &error),
+        TopologyError::NodeCount { file, requested, found } => Error::usage(
             format!("cannot {verb} a network of {} from {file}", count(requested, "node")),
             format!("it has {}", count(found, "node")),
             "omit --num-nodes",

@@ -3,7 +3,7 @@
 use gossip_protocol::{NodeId, PartnerChoice};
 
 use crate::cli::node_changes::{changed, started_json, started_text};
-use crate::cli::render::fault_text;
+use crate::cli::render::faults;
 use crate::cli::{Error, Global, args, launched, output};
 use crate::network::{Fault, StateDir};
 
@@ -53,7 +53,7 @@ fn open_partitions(faults: &[Fault], node: NodeId) -> Vec<String> {
         format!(
             "node {node} is in no group of the {}: messages may cross the partition through it; \
              to prevent that, run `gossip partition-network` with node {node} in a group",
-            fault_text::one(fault)
+            faults::one(fault)
         )
     };
     partitions.map(note).collect()

@@ -54,7 +54,7 @@ pub(crate) struct Args {
     mixing: Mixing,
     /// Maximum number of rounds, 1 to 1000; stops early when all nodes agree
     #[arg(long, value_name = "N", default_value_t = ROUNDS_MAX)]
-    #[arg(value_parser = clap::value_parser!(u32).range(1..=i64::from(ROUNDS_MAX)))]
+    #[arg(value_parser = crate::cli::args::integer::<u32>(1..=ROUNDS_MAX))]
     rounds: u32,
     /// Length of a round, 10ms to 1s; should be several RTTs
     #[arg(long, value_name = "TIME", default_value = "50ms", value_parser = round_ms)]

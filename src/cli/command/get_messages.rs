@@ -6,7 +6,7 @@ use gossip_node::control::{Request, Response};
 use gossip_protocol::{MessageId, MessageInfo, MessageQuery, NodeId, PathInfo, Which};
 
 use crate::api;
-use crate::cli::render::time_text::{self, Detail, TimeZone};
+use crate::cli::render::time::{self, Detail, TimeZone};
 use crate::cli::render::{Style, count, escape};
 use crate::cli::{Error, Global, args, output};
 use crate::network::StateDir;
@@ -44,7 +44,7 @@ pub(crate) struct Args {
     #[arg(long)]
     keep_unread: bool,
     /// Show only the last K messages received
-    #[arg(long, value_name = "K", value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, value_name = "K", value_parser = args::integer::<u64>(1..))]
     last: Option<u64>,
 }
 
@@ -149,10 +149,10 @@ fn show(global: &Global, args: &Args, messages: &[MessageInfo]) -> Result<(), Er
 fn text(info: &MessageInfo, paths: Paths, detail: Detail, zone: &TimeZone, style: Style) -> String {
     let mut parts = vec![style.bold(&info.id.to_string())];
     if detail != Detail::None {
-        parts.push(time_text::local(info.sent_at, zone, detail));
+        parts.push(time::local(info.sent_at, zone, detail));
     }
     if detail >= Detail::TimeAndDate {
-        parts.push(format!("+{}", time_text::span(info.received_at.since(info.sent_at))));
+        parts.push(format!("+{}", time::span(info.received_at.since(info.sent_at))));
     }
     parts.push(escape::text(&info.text()));
     let mut text = parts.join("  ") + "\n";
@@ -186,9 +186,9 @@ fn json(node: NodeId, messages: &[MessageInfo], paths: Paths) -> api::MessageLis
         id: info.id.to_string(),
         text: info.text().into(),
         origin: info.id.origin.node,
-        sent_at: time_text::rfc3339(info.sent_at),
-        received_at: time_text::rfc3339(info.received_at),
-        latency_us: time_text::micros(info.received_at.since(info.sent_at)),
+        sent_at: time::rfc3339(info.sent_at),
+        received_at: time::rfc3339(info.received_at),
+        latency_us: time::micros(info.received_at.since(info.sent_at)),
         unread: info.unread,
         hops: info.hops,
         paths_dropped: paths_dropped(info),

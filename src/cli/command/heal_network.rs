@@ -3,7 +3,7 @@
 use std::num::NonZeroUsize;
 
 use crate::api;
-use crate::cli::render::{count, fault_text};
+use crate::cli::render::{count, faults};
 use crate::cli::{Error, Global, output};
 use crate::network::StateDir;
 
@@ -27,12 +27,12 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let (healed, unreached) = StateDir::from_env()?.heal(&global.network, args.fault)?;
     let faults = count(healed.len() as u64, "fault");
     let text = format!("network {} healed: {faults} removed\n", global.network);
-    let healed = fault_text::json(&healed);
+    let healed = faults::json(&healed);
     let document = api::NetworkHealed {
         network: global.network.clone(),
         healed,
         unreached: unreached.clone(),
     };
     output::answer(global, &document, &text)?;
-    Error::unless_all_heard(&unreached)
+    Error::unless_all_acknowledged(&unreached)
 }

@@ -27,22 +27,22 @@ pub(crate) struct Args {
     #[arg(long, value_name = "NODES", value_parser = args::nodes)]
     to: Option<Nodes>,
     /// Fraction of datagrams to drop
-    #[arg(long, value_name = "SHARE", value_parser = args::share)]
+    #[arg(long, value_name = "SHARE", value_parser = args::fraction)]
     loss: Option<f64>,
     /// Delay to add to each datagram
-    #[arg(long, value_name = "TIME", value_parser = args::held_back)]
+    #[arg(long, value_name = "TIME", value_parser = args::delay)]
     delay: Option<Duration>,
     /// Maximum random delay to add on top of --delay
-    #[arg(long, value_name = "TIME", value_parser = args::held_back)]
+    #[arg(long, value_name = "TIME", value_parser = args::delay)]
     jitter: Option<Duration>,
     /// Fraction of datagrams to send twice
-    #[arg(long, value_name = "SHARE", value_parser = args::share)]
+    #[arg(long, value_name = "SHARE", value_parser = args::fraction)]
     duplicate: Option<f64>,
     /// Fraction of datagrams to delay by 10 ms, so that others overtake them
-    #[arg(long, value_name = "SHARE", value_parser = args::share)]
+    #[arg(long, value_name = "SHARE", value_parser = args::fraction)]
     reorder: Option<f64>,
     /// Fraction of datagrams in which to flip a bit
-    #[arg(long, value_name = "SHARE", value_parser = args::share)]
+    #[arg(long, value_name = "SHARE", value_parser = args::fraction)]
     corrupt: Option<f64>,
 }
 
@@ -59,7 +59,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         bandwidth: None,
     };
     if effect == Effect::default() {
-        return Err(Error::misused(
+        return Err(Error::usage(
             "this fault would do nothing",
             "no fraction or duration is greater than zero",
             "give at least one of --loss, --delay, --jitter, --duplicate, --reorder and --corrupt",

@@ -1,7 +1,7 @@
 //! `gossip list-faults`.
 
 use crate::api;
-use crate::cli::render::fault_text;
+use crate::cli::render::faults;
 use crate::cli::{Error, Global, output};
 use crate::network::StateDir;
 
@@ -18,8 +18,8 @@ pub(crate) fn run(global: &Global) -> Result<(), Error> {
     }
     let document = api::FaultList {
         network: global.network.clone(),
-        faults: fault_text::json(&faults),
+        faults: faults::json(&faults),
         unreached: None,
     };
-    output::answer(global, &document, &fault_text::list(&faults))
+    output::answer(global, &document, &faults::list(&faults))
 }

@@ -29,7 +29,7 @@ pub(crate) struct Args {
     node: NodeId,
     /// Maximum number of hops to explore
     #[arg(long, value_name = "D", default_value_t = 1)]
-    #[arg(value_parser = clap::value_parser!(u32).range(1..))]
+    #[arg(value_parser = args::integer::<u32>(1..))]
     depth: u32,
 }
 

@@ -26,7 +26,7 @@ pub(crate) struct Args {
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let groups: Vec<NodeRanges> = args.groups.iter().map(|group| group.0.clone()).collect();
     if let Some(node) = in_two_groups(&groups) {
-        return Err(Error::misused(
+        return Err(Error::usage(
             "invalid partition",
             format!("node {node} is in more than one group"),
             "put each node in only one group",

@@ -8,7 +8,7 @@ use gossip_sim::analysis::trace::{Link, LinkState, NodeState, Overlay};
 use crate::api;
 use crate::cli::plot::{Format, default_file, scene};
 pub(crate) use crate::cli::plot::{Pictures, PlotFile, wrong_extension as false_name};
-use crate::cli::render::{escape, fault_text, kind_json, word};
+use crate::cli::render::{escape, faults, kind_json, word};
 use crate::cli::{Error, Global, output};
 use crate::network::{Record, StateDir, query, trace};
 use crate::picture;
@@ -45,7 +45,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let file = PlotFile::open(&path, "the overlay")?;
     let (scene, faults) = (scene(&record), trace::faults(&record));
     let overlay = trace::overlay(&query::all(&record, query::peers), &scene.planned, &faults);
-    let remarks = record.faults.iter().map(|fault| format!("in force: {}", fault_text::one(fault)));
+    let remarks = record.faults.iter().map(|fault| format!("in force: {}", faults::one(fault)));
     let picture = picture::overlay(&record.name, &scene, &overlay, &faults, remarks.collect());
     file.write(&format.draw(&picture)?)?;
     if output::is_stdout(&path) {
@@ -91,7 +91,7 @@ fn document(record: &Record, overlay: &Overlay, file: &str, format: Format) -> a
         file: file.into(),
         file_format: word(&format),
         components: overlay.components(),
-        faults: fault_text::json(&record.faults),
+        faults: faults::json(&record.faults),
         nodes: overlay.nodes.iter().map(node_json).collect(),
         links: overlay.shown().map(link_json).collect(),
     }

@@ -44,5 +44,5 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let how = rewiring_text(&rewired.rewiring);
     let text = format!("network {} rewired: {nodes}, {links}, {how}\n", global.network);
     output::answer(global, &document, &text)?;
-    Error::unless_all_heard(&rewired.deaf)
+    Error::unless_all_acknowledged(&rewired.deaf)
 }

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use crate::api;
 use crate::cli::args::topology_choice::print_notes;
-use crate::cli::render::{count, escape, time_text};
+use crate::cli::render::{count, escape, time};
 use crate::cli::study::results;
 use crate::cli::{Error, Global, interrupt, output};
 use crate::experiment::batch::Batch;
@@ -122,14 +122,14 @@ fn print_plan(
         title: escape::lines(&file.title),
         case_count: file.cases.len(),
         run_count: runs.len(),
-        estimated_us: time_text::micros(duration),
+        estimated_us: time::micros(duration),
     };
     let text = format!(
         "{}: {} of {}, about {}\n",
         document.title,
         count(runs.len() as u64, "run"),
         count(file.cases.len() as u64, "case"),
-        time_text::span(duration)
+        time::span(duration)
     );
     output::answer(global, &document, &text)
 }

@@ -17,8 +17,8 @@ use gossip_sim::topology::Kind;
 use crate::cli::args::strategy_options;
 use crate::cli::error::not_listening;
 use crate::cli::render::event_line::{Form, Line};
-use crate::cli::render::event_text;
-use crate::cli::render::time_text::TimeZone;
+use crate::cli::render::events;
+use crate::cli::render::time::TimeZone;
 use crate::cli::{Error, Global, args, interrupt, key_file, limit_options, output};
 use crate::network::{self, NodeRecord, ProcessId, StateDir};
 
@@ -54,7 +54,7 @@ pub(crate) struct Args {
     #[arg(long, value_name = "S")]
     seed: Option<u64>,
     /// Incarnation number; must increase with each restart [default: microseconds since 1970]
-    #[arg(long, value_name = "I", value_parser = clap::value_parser!(u64).range(1..=INCARNATION_MAX))]
+    #[arg(long, value_name = "I", value_parser = args::integer::<u64>(1..=INCARNATION_MAX))]
     incarnation: Option<Incarnation>,
     /// Serve /metrics, /health and /ready over HTTP: PORT on loopback, or IP:PORT
     #[arg(long, value_name = "ADDR", value_parser = args::metrics)]
@@ -121,7 +121,7 @@ fn live(global: &Global, node: NodeId, mut runtime: Runtime) -> Result<(), Error
 fn config(args: &Args) -> Result<Config, Error> {
     let mut numbers = BTreeSet::from([args.node]);
     if let Some(twice) = args.peers.iter().find(|peer| !numbers.insert(peer.node)) {
-        return Err(Error::misused(
+        return Err(Error::usage(
             "cannot run this node",
             format!("node id {} is used twice", twice.node),
             "give each node a unique id",
@@ -130,7 +130,7 @@ fn config(args: &Args) -> Result<Config, Error> {
     let nodes = u32::try_from(numbers.len()).unwrap_or(u32::MAX);
     let partners = args.changes.spreading.switches.partners(Kind::FromFile, nodes);
     if partners == PartnerChoice::Everybody {
-        return Err(Error::misused(
+        return Err(Error::usage(
             "run-node cannot select partners from the whole network",
             "the node knows only its --peer neighbours and the nodes that they report",
             "omit --partners, or use start-network, whose nodes all know each other",
@@ -160,7 +160,7 @@ fn print(json: bool, node: NodeId, events: Events) -> Result<JoinHandle<()>, Err
             if let Some(event @ (Event::IncarnationRaised { .. } | Event::OtherKey { .. })) =
                 &told.event
             {
-                output::note(&format!("warning: node {node} {}", event_text::words(event)));
+                output::note(&format!("warning: node {node} {}", events::words(event)));
             }
             let lost = (told.lost > 0).then(|| Line::lost(told.at, node, Some(told.lost)));
             let event = told.event.map(|event| Line::of(told.at, node, &event));

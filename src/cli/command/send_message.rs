@@ -45,7 +45,7 @@ pub(crate) struct Args {
 /// Sends the message and prints its id.
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let text = args.text.to_str().ok_or_else(|| {
-        Error::misused(
+        Error::usage(
             "cannot send this message",
             "the text is not valid UTF-8",
             "convert it (`iconv -t utf-8`), or encode it, for example with `base64`",

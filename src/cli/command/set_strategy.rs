@@ -33,5 +33,5 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     };
     let text = format!("network {} spreads messages by {}\n", global.network, args.strategy);
     output::answer(global, &document, &text)?;
-    Error::unless_all_heard(&unreached)
+    Error::unless_all_acknowledged(&unreached)
 }

@@ -9,8 +9,8 @@ use crate::api;
 use crate::cli::args::{self, strategy_options};
 use crate::cli::network_text::{metrics_addr, metrics_text, rewiring_text, states_text};
 use crate::cli::render::columns::table;
-use crate::cli::render::time_text::{self, Detail, TimeZone};
-use crate::cli::render::{Style, count, escape, fault_text, kind_json, kind_text, word};
+use crate::cli::render::time::{self, Detail, TimeZone};
+use crate::cli::render::{Style, count, escape, faults, kind_json, kind_text, word};
 use crate::cli::{Error, Global, output};
 use crate::network::query::{self, NodeAnswer};
 use crate::network::{Record, StateDir};
@@ -63,7 +63,7 @@ fn remarks(record: &Record) -> String {
     }
     for (index, fault) in record.faults.iter().enumerate() {
         let heading = if index == 0 { "faults" } else { "" };
-        text.push_str(&format!("{heading:<10}{}\n", fault_text::one(fault)));
+        text.push_str(&format!("{heading:<10}{}\n", faults::one(fault)));
     }
     text
 }
@@ -91,7 +91,7 @@ fn pid(node: &NodeAnswer<Status>) -> Option<u32> {
 
 /// The header lines above the table.
 fn facts(record: &Record, nodes: &[NodeAnswer<Status>], zone: &TimeZone) -> String {
-    let started = time_text::local(Wall(record.started_at), zone, Detail::DateFirst);
+    let started = time::local(Wall(record.started_at), zone, Detail::DateFirst);
     let seed = seed(record).map_or_else(String::new, |seed| format!(", seed {seed}"));
     format!(
         "network   {}\ntopology  {}{seed}\nstarted   {started}\nnodes     {}\n{}\n",
@@ -107,7 +107,10 @@ fn links_table(nodes: &[NodeAnswer<Status>], style: Style) -> String {
     let row = |node: &NodeAnswer<Status>| {
         let linked = node.answer.as_ref().map(|status| {
             let numbers: BTreeSet<u32> = linked(status).map(|node| node.0).collect();
-            fault_text::ranges_or(&args::joined(numbers.into_iter().map(|one| (one, one))), "none")
+            faults::ranges_or(
+                &args::merge_ranges(numbers.into_iter().map(|one| (one, one))),
+                "none",
+            )
         });
         [
             style.node(node.record.node),
@@ -177,9 +180,9 @@ fn show_json(record: &Record, nodes: &[NodeAnswer<Status>]) -> api::NetworkShown
         spreading: strategy_options::of_record(record),
         seed: seed(record),
         rewired: record.rewired,
-        faults: fault_text::json(&record.faults),
+        faults: faults::json(&record.faults),
         ports_origin: record.ports_origin,
-        started_at: time_text::rfc3339(Wall(record.started_at)),
+        started_at: time::rfc3339(Wall(record.started_at)),
         totals: api::Totals {
             node_count: nodes.len(),
             up: nodes.iter().filter(|node| node.state == NodeState::Up).count(),

@@ -10,7 +10,7 @@ use crate::api::Simulation;
 use crate::cli::args::strategy_options::Strategy;
 use crate::cli::args::topology_choice::print_notes;
 use crate::cli::command::plot_network::{Pictures, PlotFile, false_name};
-use crate::cli::render::{count, figures_text, time_text};
+use crate::cli::render::{count, graph, time};
 use crate::cli::study::error::{interrupted, undelivered};
 use crate::cli::study::scenario_options::ScenarioOptions;
 use crate::cli::study::setup::Setup;
@@ -192,14 +192,14 @@ fn run_once(
         let document = Simulation {
             conditions: setup.json(),
             run: outcome::json(&setup, seed, &outcome),
-            graph: figures_text::document(&figures),
+            graph: graph::document(&figures),
             deprecated: compat::json::SimulationFields::new(&outcome.spread),
         };
         let text = outcome::text(&setup, &outcome);
-        output::answer(global, &document, &figures_text::below_headline(&text, &figures))?;
+        output::answer(global, &document, &graph::below_headline(&text, &figures))?;
     }
     if outcome.ending == Ending::Interrupted {
-        let elapsed = time_text::span(outcome.elapsed);
+        let elapsed = time::span(outcome.elapsed);
         return Err(interrupted(&format!("after {elapsed} of simulated time")));
     }
     match simulator::shortfall(&outcome).filter(|_| experiment.spreading.repair) {
@@ -247,7 +247,7 @@ fn check_picture(args: &Args, nodes: u32) -> Result<(), Error> {
     if !args.pictures.are_wanted() || nodes <= DRAWN_MAX {
         return Ok(());
     }
-    Err(Error::misused(
+    Err(Error::usage(
         format!("cannot draw {}", count(nodes, "node")),
         format!("a picture of more than {DRAWN_MAX} nodes is unreadable and slow to lay out"),
         "lower --num-nodes, or omit --dot and --html",

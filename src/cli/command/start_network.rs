@@ -13,7 +13,7 @@ use crate::cli::args::topology_choice;
 use crate::cli::interrupt::{self, Interrupt};
 use crate::cli::plot::{self, Format, PlotFile};
 use crate::cli::progress::Progress;
-use crate::cli::render::{count, escape, figures_text, kind_json, kind_text};
+use crate::cli::render::{count, escape, graph, kind_json, kind_text};
 use crate::cli::{
     Error, Global, args, event_stream, launched, limit_options, network_text, output, stop,
 };
@@ -169,7 +169,7 @@ fn check_full(kind: Kind, nodes: u32, partners: PartnerChoice) -> Result<(), Err
         return Ok(());
     }
     let links = u64::from(nodes) * u64::from(nodes - 1) / 2;
-    Err(Error::misused(
+    Err(Error::usage(
         format!("cannot start a full topology of {nodes} nodes"),
         format!("all {links} links would need heartbeats"),
         format!(
@@ -197,7 +197,7 @@ fn started_text(record: &Record, figures: &Figures, plot: Option<&str>) -> Strin
         count(figures.links as u64, "link"),
         network_text::ports_text(record),
         record.seed,
-        figures_text::line(figures),
+        graph::line(figures),
     );
     if let Some(urls) = network_text::metrics_text(record) {
         text.push_str(&format!("metrics are at {urls}\n"));
@@ -215,7 +215,7 @@ fn started_json(record: &Record, figures: &Figures, plot: Option<&str>) -> api::
         topology: kind_json(record),
         node_count: record.nodes.len(),
         link_count: figures.links,
-        graph: figures_text::document(figures),
+        graph: graph::document(figures),
         ports: network_text::ports(record),
         spreading: strategy_options::of_record(record),
         seed: record.seed,

@@ -4,8 +4,8 @@ use gossip_sim::analysis::trace::{NodeState, Trace};
 
 use crate::api;
 use crate::cli::network_text::{ports_text, states_text};
-use crate::cli::render::spread_text::covered;
-use crate::cli::render::{escape, fault_text, links_text};
+use crate::cli::render::trace::covered;
+use crate::cli::render::{escape, faults, links_text};
 use crate::cli::{Error, Global, output};
 use crate::compat::networks::OldNetwork;
 use crate::network::query;
@@ -77,14 +77,14 @@ fn one(record: &Record) -> (String, api::Health) {
         node_count: nodes.len(),
         up: nodes.iter().filter(|node| node.state == NodeState::Up).count(),
         components,
-        faults: fault_text::json(&record.faults),
+        faults: faults::json(&record.faults),
         last_message: last.as_ref().map(api::Reach::of),
     };
     (text, document)
 }
 
 fn faults_text(record: &Record) -> String {
-    let faults: Vec<String> = record.faults.iter().map(fault_text::one).collect();
+    let faults: Vec<String> = record.faults.iter().map(faults::one).collect();
     if faults.is_empty() { "none".into() } else { faults.join("; ") }
 }
 

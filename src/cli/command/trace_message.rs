@@ -8,9 +8,9 @@ use gossip_sim::analysis::trace::Trace;
 use crate::cli::message_options::{check_coverage, selector};
 use crate::cli::plot::{self, Pictures};
 use crate::cli::render::Style;
-use crate::cli::render::spread_text as render;
-use crate::cli::render::time_text::TimeZone;
-use crate::cli::render::tree_text::View;
+use crate::cli::render::time::TimeZone;
+use crate::cli::render::trace as render;
+use crate::cli::render::tree::View;
 use crate::cli::{Error, Global, args, output};
 pub(crate) use crate::network::trace::recent_messages as latest;
 use crate::network::trace::{self, Selector};
@@ -59,7 +59,7 @@ pub(crate) struct Args {
     #[arg(long)]
     full: bool,
     /// Exit with 1 if a message's coverage is below this fraction
-    #[arg(long, value_name = "SHARE", value_parser = args::share)]
+    #[arg(long, value_name = "SHARE", value_parser = args::fraction)]
     expect_coverage: Option<f64>,
     #[command(flatten)]
     pictures: Pictures,
@@ -96,7 +96,7 @@ fn show(global: &Global, args: &Args, record: &Record, traces: &[Trace]) -> Resu
         full: args.full,
         labels: record.particulars.labels.clone(),
     };
-    output::result(&output::fitted(&render::text(traces, &view)))
+    output::result(&output::wrapped(&render::text(traces, &view)))
 }
 
 pub(crate) fn traces_of(record: &Record, ids: &[MessageId]) -> Result<Vec<Trace>, Error> {

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use crate::api;
-use crate::cli::args::{self, patience};
+use crate::cli::args::{self, timeout};
 use crate::cli::message_options::{check_coverage, selector};
-use crate::cli::render::spread_text::covered;
+use crate::cli::render::trace::covered;
 use crate::cli::{Error, Global, output};
 use crate::network::StateDir;
 use crate::network::trace::{self, Selector};
@@ -25,10 +25,10 @@ pub(crate) struct Args {
     #[arg(value_name = "ID", value_parser = selector)]
     id: Selector,
     /// Fraction of nodes that must have the message
-    #[arg(long, value_name = "SHARE", default_value = "100%", value_parser = args::share)]
+    #[arg(long, value_name = "SHARE", default_value = "100%", value_parser = args::fraction)]
     coverage: f64,
     /// Maximum time to wait
-    #[arg(long, value_name = "TIME", default_value = "5s", value_parser = patience::time)]
+    #[arg(long, value_name = "TIME", default_value = "5s", value_parser = timeout::parse)]
     timeout: Duration,
 }
 
@@ -36,7 +36,7 @@ pub(crate) struct Args {
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let state = StateDir::from_env()?;
     let mut id = args.id;
-    let trace = patience::until(args.timeout, || {
+    let trace = timeout::retry(args.timeout, || {
         let record = state.load(&global.network)?;
         // Resolve `last` once, so that later messages do not change the target.
         let trace = trace::select(&record, &[id])?.remove(0);

@@ -6,7 +6,7 @@ use clap::ArgGroup;
 use gossip_protocol::{NodeId, PeerState, Status};
 
 use crate::api;
-use crate::cli::args::patience;
+use crate::cli::args::timeout;
 use crate::cli::render::{count, nodes_text};
 use crate::cli::{Error, Global, output};
 use crate::network::query::{self, NodeAnswer};
@@ -31,7 +31,7 @@ pub(crate) struct Args {
     #[arg(long, value_name = "N")]
     nodes: Option<usize>,
     /// Maximum time to wait
-    #[arg(long, value_name = "TIME", default_value = "5s", value_parser = patience::time)]
+    #[arg(long, value_name = "TIME", default_value = "5s", value_parser = timeout::parse)]
     timeout: Duration,
 }
 
@@ -39,7 +39,7 @@ pub(crate) struct Args {
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let state = StateDir::from_env()?;
     let mut before = None;
-    let up = patience::until(args.timeout, || {
+    let up = timeout::retry(args.timeout, || {
         let record = state.load(&global.network)?;
         let nodes = query::all(&record, query::status);
         let up = nodes.iter().filter(|node| node.answer.is_some()).count();

@@ -5,7 +5,7 @@ use gossip_protocol::Wall;
 
 use crate::api::Happened;
 use crate::cli::render::event_line::Line;
-use crate::cli::render::fault_text;
+use crate::cli::render::faults;
 use crate::network::{Matter, Trouble};
 
 /// One line for each incident that began or ended between two snapshots of the history.
@@ -29,7 +29,7 @@ pub(super) fn between(before: &[Trouble], now: &[Trouble]) -> Vec<Line> {
 fn line(at: Wall, matter: &Matter, begins: bool) -> Line {
     let (node, what, words) = match (matter, begins) {
         (Matter::Fault(fault), _) => {
-            let (text, fault) = (fault_text::one(fault), fault_text::one_json(fault));
+            let (text, fault) = (faults::one(fault), faults::one_json(fault));
             let (what, words) = match begins {
                 true => (Happened::FaultInjected { fault }, text),
                 false => (Happened::FaultHealed { fault }, format!("healed: {text}")),

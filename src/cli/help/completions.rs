@@ -11,7 +11,7 @@ use clap_complete::env::{CompleteEnv, Shells};
 use gossip_protocol::MessageId;
 use gossip_sim::topology::kind;
 
-use super::pages::PAGES;
+use super::topics::TOPICS;
 use crate::cli::args::{network_choice, strategy_options};
 use crate::cli::command::trace_message;
 use crate::cli::render::{escape, links_text};
@@ -93,7 +93,7 @@ fn named<'a>(values: impl IntoIterator<Item = (&'a str, &'a str)>) -> Vec<Comple
 }
 
 fn topics() -> Vec<CompletionCandidate> {
-    let pages = PAGES.iter().map(|page| (page.name, page.about));
+    let pages = TOPICS.iter().map(|page| (page.name, page.about));
     let all = super::command();
     let commands = all.get_subcommands().map(Command::get_name);
     named(pages).into_iter().chain(commands.map(CompletionCandidate::new)).collect()

@@ -73,7 +73,7 @@ pub(super) fn warn_misnamed(format: &str, path: &Path) {
 
 /// The error for a file extension that does not match the contents.
 pub(crate) fn wrong_extension(what: &str, path: &Path, extensions: &str) -> Error {
-    Error::misused(
+    Error::usage(
         format!("cannot write {what} to {}", path.display()),
         "the file extension does not match the format",
         format!("use one of these extensions: {extensions}"),

@@ -50,14 +50,14 @@ impl Pictures {
         }
         let Some(dot) = &self.dot else { return Ok(()) };
         if self.html.as_ref().is_some_and(|html| is_same(dot, html)) {
-            return Err(Error::misused(
+            return Err(Error::usage(
                 format!("cannot write both the drawing and the page to {}", dot.display()),
                 "--dot and --html name the same file",
                 "use two different files",
             ));
         }
         if messages > 1 {
-            return Err(Error::misused(
+            return Err(Error::usage(
                 "cannot draw several messages at once",
                 format!("--dot draws one message, but {messages} were given"),
                 "draw them one at a time, or use --html, which supports several messages",

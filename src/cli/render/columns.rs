@@ -9,13 +9,13 @@ use unicode_width::UnicodeWidthStr;
 static WIDTH: OnceLock<usize> = OnceLock::new();
 
 /// Sets the maximum width of all tables in this process.
-pub(crate) fn fit(width: usize) {
+pub(crate) fn set_max_width(width: usize) {
     // A process has one stdout.
     let _ = WIDTH.set(width);
 }
 
 /// Returns the maximum width of a table.
-pub(crate) fn room() -> usize {
+pub(crate) fn max_width() -> usize {
     WIDTH.get().copied().unwrap_or(usize::MAX)
 }
 
@@ -27,17 +27,17 @@ pub(crate) fn table<const N: usize>(headings: [&str; N], rows: Vec<[String; N]>)
 
 /// Like [`table`], for a variable number of columns. Each row must have one cell per heading.
 pub(crate) fn lines(headings: &[&str], rows: Vec<Vec<String>>) -> String {
-    within(room(), headings, rows)
+    within(max_width(), headings, rows)
 }
 
 /// Lays out a table. Columns that do not fit continue below, with the first column repeated.
 fn within(room: usize, headings: &[&str], mut rows: Vec<Vec<String>>) -> String {
     let name = |heading: &&str| heading.trim_start_matches('>').to_owned();
     rows.insert(0, headings.iter().map(name).collect());
-    let width = |column: usize| rows.iter().map(|row| visible(&row[column])).max();
+    let width = |column: usize| rows.iter().map(|row| display_width(&row[column])).max();
     let widths: Vec<usize> = (0..headings.len()).filter_map(width).collect();
     let cell = |row: &[String], column: usize| {
-        let gap = " ".repeat(widths[column] - visible(&row[column]));
+        let gap = " ".repeat(widths[column] - display_width(&row[column]));
         if headings[column].starts_with('>') {
             gap + &row[column]
         } else {
@@ -50,7 +50,7 @@ fn within(room: usize, headings: &[&str], mut rows: Vec<Vec<String>>) -> String 
         };
         let line = |row: &Vec<String>| {
             let cells: Vec<String> = columns.iter().map(|column| cell(row, *column)).collect();
-            folded(cells.join("  ").trim_end(), room, (widths[0] + 2).min(room / 2)) + "\n"
+            wrap(cells.join("  ").trim_end(), room, (widths[0] + 2).min(room / 2)) + "\n"
         };
         let lines: Vec<String> = rows.iter().filter(says_more).map(line).collect();
         // Omit a continuation that has only headings.
@@ -77,8 +77,8 @@ fn parts(widths: &[usize], room: usize) -> Vec<Vec<usize>> {
 /// Wraps a line at spaces to `width` columns, indenting continuation lines by `indent`.
 ///
 /// Words are never split, not even at hyphens, so that options and addresses can be copied.
-pub(crate) fn folded(line: &str, width: usize, indent: usize) -> String {
-    if visible(line) <= width {
+pub(crate) fn wrap(line: &str, width: usize, indent: usize) -> String {
+    if display_width(line) <= width {
         return line.to_owned();
     }
     let text = line.trim_start_matches(' ');
@@ -94,7 +94,7 @@ pub(crate) fn folded(line: &str, width: usize, indent: usize) -> String {
 }
 
 /// Returns the display width of `text` in terminal columns, ignoring ANSI colour codes.
-pub(crate) fn visible(text: &str) -> usize {
+pub(crate) fn display_width(text: &str) -> usize {
     let mut parts = text.split('\x1b');
     let first = parts.next().unwrap_or_default();
     let styled = parts.map(|part| part.split_once('m').map_or(part, |(_code, text)| text));
@@ -109,16 +109,16 @@ mod tests {
     fn width_is_measured_in_terminal_columns() {
         for (text, width) in [("東京", 4), ("e\u{301}", 1), ("🍌", 2), ("\x1b[1m東m\x1b[0m µs", 6)]
         {
-            assert_eq!(visible(text), width, "{text:?}");
+            assert_eq!(display_width(text), width, "{text:?}");
         }
         let rows = vec![["東京", "1"].map(String::from), ["Graz", "2"].map(String::from)];
         assert_eq!(table(["city", "n"], rows), "city  n\n東京  1\nGraz  2\n");
-        assert_eq!(folded("東京 大阪 京都", 9, 2), "東京 大阪\n  京都");
+        assert_eq!(wrap("東京 大阪 京都", 9, 2), "東京 大阪\n  京都");
     }
 
     #[test]
     fn wrapping_keeps_words_and_indentation() {
-        assert_eq!(folded("  --num-nodes is long", 8, 4), "  --num-nodes\n    is\n    long");
+        assert_eq!(wrap("  --num-nodes is long", 8, 4), "  --num-nodes\n    is\n    long");
     }
 
     #[test]

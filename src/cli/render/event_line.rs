@@ -4,8 +4,8 @@ use clap::ValueEnum;
 use gossip_protocol::{Event, NodeId, Wall};
 use serde::Serialize;
 
-use super::time_text::{self, TimeZone};
-use super::{Style, columns, count, escape, event_text, word};
+use super::time::{self, TimeZone};
+use super::{Style, columns, count, escape, events, word};
 use crate::api::{self, Document, Happened};
 
 /// On terminals narrower than this, the description goes on its own line.
@@ -35,7 +35,7 @@ pub(crate) struct Line {
 
 impl Line {
     pub(crate) fn of(at: Wall, node: NodeId, event: &Event) -> Self {
-        Self::new(at, node, event_text::happened(event), &event_text::words(event))
+        Self::new(at, node, events::happened(event), &events::words(event))
     }
 
     pub(crate) fn new(at: Wall, node: NodeId, what: Happened, words: &str) -> Self {
@@ -89,7 +89,7 @@ impl Form {
     pub(crate) fn text(&self, line: Line) -> String {
         let (kind, Line { at, node, what, words }) = (line.kind(), line);
         if self.json {
-            return escape::json(&api::Event { at: time_text::rfc3339(at), node, what }.written());
+            return escape::json(&api::Event { at: time::rfc3339(at), node, what }.written());
         }
         let Self { style, digits, .. } = *self;
         let colour = match kind {
@@ -105,13 +105,13 @@ impl Form {
             let gap = digits.saturating_sub(node.to_string().len());
             format!("node {:gap$}{}", "", style.node(node))
         });
-        let head = format!("{}  {kind}  {node}", style.dim(&time_text::precise(at, &self.zone)));
-        match columns::room() {
+        let head = format!("{}  {kind}  {node}", style.dim(&time::precise(at, &self.zone)));
+        match columns::max_width() {
             room @ ..BESIDE_MIN => {
-                format!("{head}\n{}\n", columns::folded(&format!("  {words}"), room, 2))
+                format!("{head}\n{}\n", columns::wrap(&format!("  {words}"), room, 2))
             }
             room => {
-                columns::folded(&format!("{head}  {words}"), room, columns::visible(&head) + 2)
+                columns::wrap(&format!("{head}  {words}"), room, columns::display_width(&head) + 2)
                     + "\n"
             }
         }

@@ -4,7 +4,7 @@ use gossip_sim::analysis::curve::{Scale, curve};
 use gossip_sim::analysis::summary::{Measured, Unit};
 
 use super::metric_format;
-use crate::cli::render::time_text::micros;
+use crate::cli::render::time::micros;
 use crate::experiment::{Case, Comparison};
 use crate::picture::results_page::{Axis, Cell, Chart, Line, Mark, Part, Table};
 

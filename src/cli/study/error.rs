@@ -7,7 +7,7 @@ use gossip_sim::simulator::Violation;
 
 use crate::cli::Error;
 use crate::cli::args::topology_choice::topology_error;
-use crate::cli::render::time_text::{exact, span};
+use crate::cli::render::time::{exact, span};
 use crate::cli::render::{count, listing};
 use crate::experiment::error::{
     ExpectationError, FileError, FolderError, ReplayError, ScenarioError,
@@ -23,15 +23,11 @@ impl From<experiment::Error> for Error {
             E::File { path, line, error } => {
                 let line = line.map_or(String::new(), |line| format!(", line {line}"));
                 let (why, next) = file_error(*error);
-                Self::misused(
-                    format!("invalid experiment file {}{line}", path.display()),
-                    why,
-                    next,
-                )
+                Self::usage(format!("invalid experiment file {}{line}", path.display()), why, next)
             }
             E::Folder { path, error } => folder_error(&path, &error),
             E::Io { action, path, error } => Self::file(action, &path, &error),
-            E::SeedOverflow { first, count } => Self::misused(
+            E::SeedOverflow { first, count } => Self::usage(
                 format!("cannot use {count} seeds starting at {first}"),
                 format!("the largest seed is {}", u64::MAX),
                 "use a smaller --seed",
@@ -48,7 +44,7 @@ impl From<experiment::Error> for Error {
                 ),
                 "lower --num-nodes or --messages",
             ),
-            E::ShardEnvironment { index, count } => Self::misused(
+            E::ShardEnvironment { index, count } => Self::usage(
                 "cannot determine which shard to run",
                 match count {
                     Some(count) => {
@@ -60,12 +56,12 @@ impl From<experiment::Error> for Error {
                 "pass --shard I/N, or have the scheduler set both the index and the count (see \
                  deploy/README.md)",
             ),
-            E::ShardWithMeasuredHops => Self::misused(
+            E::ShardWithMeasuredHops => Self::usage(
                 "cannot shard this experiment",
                 "with hop-times = \"measured\", the simulated runs depend on all runs on processes",
                 "run it without --shard, or remove hop-times",
             ),
-            E::Replay { path, error } => Self::misused(
+            E::Replay { path, error } => Self::usage(
                 format!("cannot replay {}", path.display()),
                 match error {
                     ReplayError::Json(error) => format!("it is not a JSON trace: {error}"),
@@ -95,37 +91,37 @@ impl From<ScenarioError> for Error {
         let size =
             |nodes: u32| format!("the network has {}, numbered from 1", count(nodes, "node"));
         match error {
-            ScenarioError::UnknownOrigin { node, nodes } => Self::misused(
+            ScenarioError::UnknownOrigin { node, nodes } => Self::usage(
                 format!("cannot send from node {node}"),
                 size(nodes),
                 "choose another node with --from, or raise --num-nodes",
             ),
-            ScenarioError::UnknownNode { node, nodes } => Self::misused(
+            ScenarioError::UnknownNode { node, nodes } => Self::usage(
                 format!("a fault names node {node}, which does not exist"),
                 size(nodes),
                 "choose other nodes, or raise --num-nodes",
             ),
-            ScenarioError::EventAfterLimit { at, limit } => Self::misused(
+            ScenarioError::EventAfterLimit { at, limit } => Self::usage(
                 format!("cannot schedule a fault at {}", exact(at)),
                 format!("the time limit is {}", exact(limit)),
                 "raise --time-limit",
             ),
-            ScenarioError::TimeWithoutEvent(at) => Self::misused(
+            ScenarioError::TimeWithoutEvent(at) => Self::usage(
                 format!("--at {} follows no fault", exact(at)),
                 "--at sets the time of the fault directly before it",
                 "put each time after its fault: --kill 10% --at 2s --heal --at 5s",
             ),
-            ScenarioError::AddWithGlobalPartners => Self::misused(
+            ScenarioError::AddWithGlobalPartners => Self::usage(
                 "cannot add nodes with --partners everybody",
                 "partners are chosen from the initial nodes, so new nodes would receive no copies",
                 "use --partners neighbours",
             ),
-            ScenarioError::AddDuringPartition(at) => Self::misused(
+            ScenarioError::AddDuringPartition(at) => Self::usage(
                 format!("cannot add nodes at {}", exact(at)),
                 "the network is partitioned at that time, and they would be on neither side",
                 "add them before --partition or after --heal",
             ),
-            ScenarioError::Rewire(error) => Self::misused(
+            ScenarioError::Rewire(error) => Self::usage(
                 "cannot rewire the network",
                 error.to_string(),
                 "choose other bounds for --rewire",

@@ -3,7 +3,7 @@
 use gossip_sim::analysis::statistics::Estimate;
 use gossip_sim::analysis::summary::Unit;
 
-use crate::cli::render::time_text::span_of_us;
+use crate::cli::render::time::span_of_us;
 
 /// A value with its unit: `97.08 %`, `6.9 ms`, `3.004`.
 pub(crate) fn value(unit: Unit, value: f64) -> String {

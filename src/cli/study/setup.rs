@@ -9,8 +9,8 @@ use crate::api;
 use crate::cli::Error;
 use crate::cli::args::strategy_options;
 use crate::cli::render::count;
-use crate::cli::render::fault_text::effect_text;
-use crate::cli::render::time_text::{self, micros};
+use crate::cli::render::faults::effect_text;
+use crate::cli::render::time::{self, micros};
 use crate::experiment::topology::BuiltTopology;
 use crate::experiment::{Backend, Case};
 
@@ -70,7 +70,7 @@ impl<'a> Setup<'a> {
     /// The workload, the network and its links.
     fn messages(&self) -> String {
         let Self { topology, experiment, .. } = self;
-        let latency = time_text::span(experiment.latency);
+        let latency = time::span(experiment.latency);
         let hop = match self.backend {
             Backend::Processes if experiment.latency.is_zero() => "processes".into(),
             Backend::Processes => format!("processes, {latency} added per hop"),

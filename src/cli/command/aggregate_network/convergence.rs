@@ -10,7 +10,7 @@ use super::nodes::{Nodes, Setup, interrupted};
 use crate::api;
 use crate::cli::Error;
 use crate::cli::render::columns::table;
-use crate::cli::render::time_text::{exact, micros};
+use crate::cli::render::time::{exact, micros};
 use crate::cli::render::{count, nodes_text, word};
 
 /// Nodes agree when their estimates differ by at most this fraction of their magnitude, which makes

@@ -17,8 +17,8 @@ use crate::api;
 use crate::cli::Error;
 use crate::cli::args::strategy_options::Switches;
 use crate::cli::args::{self, topology_choice::TopologyWords};
-use crate::cli::render::fault_text::effect_text;
-use crate::cli::render::{count, time_text};
+use crate::cli::render::faults::effect_text;
+use crate::cli::render::{count, time};
 use crate::cli::study::error::invariant_violated;
 use crate::cli::study::fault_options::FaultOptions;
 use crate::experiment::scenario::NODES_DEFAULT;
@@ -34,7 +34,7 @@ pub(super) struct SimulationOptions {
     topology: TopologyWords,
     /// Number of nodes [default: 1000, or the size of a topology file]
     #[arg(short, long, value_name = "N")]
-    #[arg(value_parser = clap::value_parser!(u32).range(1..=10_000))]
+    #[arg(value_parser = args::integer::<u32>(1..=10_000))]
     num_nodes: Option<u32>,
     /// Seed that reproduces a run [default: random, and printed]
     #[arg(long, value_name = "S")]
@@ -74,7 +74,7 @@ impl Simulated {
                 "{}: {} ({} per hop{faults}), seed {seed}",
                 chosen.text(),
                 count(chosen.nodes(), "simulated node"),
-                time_text::span(latency),
+                time::span(latency),
             ),
             json: api::World::Simulated { topology: chosen.json(), seed },
             is_uniform: is_uniform && faults.is_empty() && incidents.is_empty(),

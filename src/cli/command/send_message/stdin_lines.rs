@@ -16,7 +16,7 @@ use crate::api;
 use crate::cli::error::reason;
 use crate::cli::interrupt::{self, Interrupt};
 use crate::cli::progress::Progress;
-use crate::cli::render::{self, time_text};
+use crate::cli::render::{self, time};
 use crate::cli::{Error, Global, output};
 use crate::network::{self, Record, StateDir};
 
@@ -85,10 +85,7 @@ pub(super) fn run(global: &Global, node: NodeId, relays: u8) -> Result<(), Error
     let seconds = took.as_secs_f64();
     let rate = count as f64 / seconds.max(1e-6);
     let messages = render::count(count, "message");
-    output::note(&format!(
-        "{messages} accepted in {}: {rate:.0} per second",
-        time_text::span(took)
-    ));
+    output::note(&format!("{messages} accepted in {}: {rate:.0} per second", time::span(took)));
     if result.as_ref().is_err_and(Error::is_reader_left) {
         output::note("stdout was closed, so the rest of stdin was not sent");
     } else if global.json {
@@ -97,7 +94,7 @@ pub(super) fn run(global: &Global, node: NodeId, relays: u8) -> Result<(), Error
             count,
             first: first.map(|id| id.to_string()),
             last: last.map(|id| id.to_string()),
-            elapsed_us: time_text::micros(took),
+            elapsed_us: time::micros(took),
             rate,
         })?;
     }
@@ -136,7 +133,7 @@ impl Sending<'_> {
             let request = Request::Send { texts, relays: self.relays };
             let answer = client.ask(&request).map_err(|error| self.unanswered(&error))?;
             let Response::Sent { ids, refused } = answer else {
-                return Err(Error::other_answer(self.node));
+                return Err(Error::unexpected_response(self.node));
             };
             lines.drain(..ids.len().min(lines.len()));
             self.note(&ids)?;

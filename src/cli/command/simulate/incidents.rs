@@ -6,8 +6,8 @@ use gossip_sim::simulator::experiment::{Chosen, Incident};
 
 use crate::api::{self, Detail};
 use crate::cli::render::count;
-use crate::cli::render::fault_text::{effect_text, ranges};
-use crate::cli::render::time_text::{self, micros};
+use crate::cli::render::faults::{effect_text, ranges};
+use crate::cli::render::time::{self, micros};
 
 /// With more ranges than this, nodes are counted instead of listed.
 const RANGES_MAX: usize = 8;
@@ -15,7 +15,7 @@ const RANGES_MAX: usize = 8;
 /// One line per event: `after 2.0 s: 100 nodes crash`.
 pub(crate) fn text(incidents: &[(Duration, Incident)]) -> String {
     let line = |(after, incident): &(Duration, Incident)| {
-        format!("after {}: {}\n", time_text::span(*after), describe(incident))
+        format!("after {}: {}\n", time::span(*after), describe(incident))
     };
     incidents.iter().map(line).collect()
 }
@@ -40,7 +40,7 @@ fn describe(incident: &Incident) -> String {
         Incident::Links { latency, effect } => {
             let effect = effect_text(effect);
             let rest = if effect.is_empty() { effect } else { format!(", {effect}") };
-            format!("{} per hop{rest}", time_text::span(*latency))
+            format!("{} per hop{rest}", time::span(*latency))
         }
     }
 }

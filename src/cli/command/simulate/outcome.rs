@@ -8,7 +8,7 @@ use gossip_sim::simulator::experiment::{Course, Ending, Outcome, REACHED};
 use super::incidents;
 use crate::api;
 use crate::cli::render::columns::{self, table};
-use crate::cli::render::time_text::{self, micros};
+use crate::cli::render::time::{self, micros};
 use crate::cli::render::{count, percent};
 use crate::cli::study::setup::Setup;
 
@@ -23,7 +23,7 @@ const PERCENTILES: [(&str, f64); 4] = [("p50", 0.5), ("p90", 0.9), ("p99", 0.99)
 pub(super) fn text(setup: &Setup, outcome: &Outcome) -> String {
     let Outcome { spread, counters, .. } = outcome;
     let latency = PERCENTILES.map(|(name, fraction)| {
-        format!("{name} {}", spread.latency(fraction).map_or("-".into(), time_text::span))
+        format!("{name} {}", spread.latency(fraction).map_or("-".into(), time::span))
     });
     let redundancy = spread.relative_message_redundancy(payloads(counters));
     let datagrams = count(counters.control_datagrams_sent, "datagram");
@@ -113,20 +113,20 @@ fn message_json(message: &Course) -> api::Spread {
 fn curves(outcome: &Outcome) -> String {
     if outcome.messages.len() <= 1 {
         // The two preceding columns take up to 20 characters.
-        let bar = BAR.min(columns::room().saturating_sub(20) as f64);
+        let bar = BAR.min(columns::max_width().saturating_sub(20) as f64);
         let point = |(after, coverage): (Duration, f64)| {
-            [time_text::span(after), percent(coverage), "█".repeat((coverage * bar) as usize)]
+            [time::span(after), percent(coverage), "█".repeat((coverage * bar) as usize)]
         };
         let points = outcome.spread.coverage_over_time(LINES_MAX);
         return table([">after", ">coverage", ""], points.into_iter().map(point).collect());
     }
     let row = |message: &Course| {
         let [half, most, nearly, all] =
-            message.time_to.map(|time| time.map_or("-".into(), time_text::span));
+            message.time_to.map(|time| time.map_or("-".into(), time::span));
         let coverage = message.reached as f64 / message.nodes as f64;
         [
             message.id.to_string(),
-            time_text::span(message.sent_after),
+            time::span(message.sent_after),
             half,
             most,
             nearly,
@@ -155,10 +155,10 @@ fn curves(outcome: &Outcome) -> String {
 
 /// Why and when the run ended. Costs are counted until then.
 fn ending(outcome: &Outcome) -> String {
-    let elapsed = time_text::span(outcome.elapsed);
+    let elapsed = time::span(outcome.elapsed);
     let end = match outcome.ending {
         Ending::Quiet => outcome.last_copy_after.map_or("no copy arrived".into(), |after| {
-            format!("the last copy arrived after {}", time_text::span(after))
+            format!("the last copy arrived after {}", time::span(after))
         }),
         Ending::Covered => format!("stopped at full coverage after {elapsed}"),
         Ending::TimeLimit => format!("reached the time limit after {elapsed}"),
@@ -170,7 +170,7 @@ fn ending(outcome: &Outcome) -> String {
         return format!("{end}: not {who} has every message");
     };
     let rest = if outcome.is_quiet { "" } else { ", with copies still in flight" };
-    format!("{who} had every message within {}; {end}{rest}", time_text::span(after))
+    format!("{who} had every message within {}; {end}{rest}", time::span(after))
 }
 
 /// The fraction of nodes reached, or `None` if no message was sent.

@@ -7,8 +7,8 @@
 use gossip_sim::analysis::trace::{Branch, Trace, Tree};
 use gossip_sim::topology::file::Labels;
 
-use super::columns::visible;
-use super::time_text::{TimeZone, span_of_us};
+use super::columns::display_width;
+use super::time::{TimeZone, span_of_us};
 use super::{Style, escape};
 
 /// The maximum height of a tree, chosen so that 256 nodes fit on a page.
@@ -109,7 +109,7 @@ impl<'a> Drawn<'a> {
             lines -= 1;
             if lines == 0 { ("└─ ", "   ") } else { ("├─ ", "│  ") }
         };
-        let room = self.view.width.saturating_sub(visible(before) + 3);
+        let room = self.view.width.saturating_sub(display_width(before) + 3);
         for head in heads {
             let (fork, bar) = next_line();
             let run = self.run(head);
@@ -155,9 +155,9 @@ impl<'a> Drawn<'a> {
     /// Formats several nodes on one line, eliding the middle if they do not fit.
     fn listed(&self, nodes: &[usize], joiner: &str, ending: &str, room: usize) -> String {
         let branches: Vec<&Branch> = nodes.iter().map(|at| &self.tree.branches[*at]).collect();
-        let plain = |branch: &Branch| visible(&self.node(branch));
-        let joined = visible(joiner);
-        let ending = (ending, visible(ending));
+        let plain = |branch: &Branch| display_width(&self.node(branch));
+        let joined = display_width(joiner);
+        let ending = (ending, display_width(ending));
         let whole: usize = branches.iter().map(|branch| plain(branch) + joined).sum();
         let shown = |branches: &[&Branch]| {
             branches.iter().map(|branch| self.node(branch)).collect::<Vec<_>>().join(joiner)
@@ -169,7 +169,7 @@ impl<'a> Drawn<'a> {
             return shown(&branches) + ending.0;
         }
         // Reserve space for the first node, the last node and the elision.
-        let gap = visible(&format!("… {} more …", middle.len()));
+        let gap = display_width(&format!("… {} more …", middle.len()));
         let mut used = plain(first) + plain(last) + gap + 2 * joined + ending.1;
         let fits = middle.iter().take_while(|branch| {
             used += plain(branch) + joined;
@@ -209,7 +209,7 @@ fn after(us: f64) -> String {
 mod tests {
     use gossip_sim::analysis::trace::Said;
 
-    use super::super::spread_text::tests::{held, ring, trace, view};
+    use super::super::trace::tests::{held, ring, trace, view};
     use super::*;
 
     #[test]
@@ -262,7 +262,7 @@ mod tests {
     fn wide_names_are_measured_in_columns() {
         let labels = Labels(vec!["東京都千代田区".into(); 32]);
         let shown = text(&trace(ring(32)), &View { labels, ..view(100) });
-        assert!(shown.lines().all(|line| visible(line) <= 100), "{shown}");
+        assert!(shown.lines().all(|line| display_width(line) <= 100), "{shown}");
     }
 
     #[test]

@@ -11,13 +11,13 @@ use crate::cli::{Error, limit_options};
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Parses a timeout: `500ms`, `5s`, `2min`.
-pub(crate) fn time(text: &str) -> Result<Duration, String> {
+pub(crate) fn parse(text: &str) -> Result<Duration, String> {
     limit_options::span(text)
         .ok_or("expected a positive duration with a unit, such as 500ms, 5s or 2min".into())
 }
 
 /// Calls `poll` until it succeeds. After `timeout`, returns its last error.
-pub(crate) fn until<T>(
+pub(crate) fn retry<T>(
     timeout: Duration,
     mut poll: impl FnMut() -> Result<T, Error>,
 ) -> Result<T, Error> {

@@ -11,7 +11,7 @@ use super::{Error, Kind};
 
 impl Error {
     /// `words` is not a valid topology. `verb` names the action that failed.
-    pub(in crate::cli) fn no_topology(verb: &str, words: &str, error: &KindError) -> Self {
+    pub(in crate::cli) fn invalid_topology(verb: &str, words: &str, error: &KindError) -> Self {
         let next = match (error.meant(), likely(words)) {
             (None, Some(name)) => {
                 format!("did you mean {name}? `gossip help topologies` lists them all")
@@ -36,7 +36,7 @@ impl Error {
             }
         };
         let what = format!("cannot {verb} a network with topology `{words}`");
-        Self::misused(what, error.to_string(), next)
+        Self::usage(what, error.to_string(), next)
     }
 }
 
@@ -51,7 +51,7 @@ fn likely(word: &str) -> Option<&'static str> {
 
 impl Error {
     /// A topology file is invalid.
-    pub(in crate::cli) fn unread(name: &str, error: &Unread) -> Self {
+    pub(in crate::cli) fn invalid_topology_file(name: &str, error: &Unread) -> Self {
         let next = match error {
             Unread::Syntax { .. } => {
                 "fix that line; the format (edge list, DOT, GML or GraphML) is detected from the content"
@@ -61,7 +61,7 @@ impl Error {
             Unread::Pieces(_) => "add --largest-piece to use the largest connected component",
             Unread::TooManyLinks => "use a smaller graph",
         };
-        Self::misused(format!("cannot read a topology from {name}"), error.to_string(), next)
+        Self::usage(format!("cannot read a topology from {name}"), error.to_string(), next)
     }
 }
 
@@ -107,7 +107,7 @@ impl From<E> for Error {
                 "lower --num-nodes or the degree".into(),
             ),
         };
-        Self::misused(what, error.to_string(), next)
+        Self::usage(what, error.to_string(), next)
     }
 }
 
@@ -136,12 +136,12 @@ fn of_bounds(Bounds { min, max }: Bounds, nodes: u32, why: NoBounds) -> Error {
     let others = nodes.saturating_sub(1);
     let (kind, why, next) = match why {
         NoBounds::NoLinks => (
-            Kind::Misused,
+            Kind::Usage,
             "a node without peers would receive no messages".into(),
             "raise --min-peers".into(),
         ),
         NoBounds::Crossed => (
-            Kind::Misused,
+            Kind::Usage,
             format!("the minimum ({min}) exceeds the maximum ({max})"),
             "lower --min-peers or raise --max-peers".into(),
         ),

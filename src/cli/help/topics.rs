@@ -5,29 +5,29 @@ use crate::cli::command::run_experiment;
 use crate::cli::limit_options;
 
 /// A help topic.
-pub(super) struct Page {
+pub(super) struct Topic {
     pub(super) name: &'static str,
     pub(super) about: &'static str,
     pub(super) text: fn() -> String,
 }
 
-pub(super) const PAGES: [Page; 4] = [
-    Page {
+pub(super) const TOPICS: [Topic; 4] = [
+    Topic {
         name: "topologies",
         about: "Network topologies and their parameters",
         text: topology_choice::listing,
     },
-    Page {
+    Topic {
         name: "strategies",
         about: "Broadcast strategies and their parameters",
         text: strategy_options::listing,
     },
-    Page {
+    Topic {
         name: "limits",
         about: "Node limits and timings, with their defaults",
         text: limit_options::listing,
     },
-    Page {
+    Topic {
         name: "experiments",
         about: "The file format of `gossip run-experiment`",
         text: || run_experiment::FILE_HELP.into(),

@@ -6,8 +6,8 @@ use std::path::Path;
 
 use gossip_protocol::NodeId;
 
-use super::super::render::{count, listing, time_text};
-use super::{Error, Kind, make_room_or, reason};
+use super::super::render::{count, listing, time};
+use super::{Error, Kind, free_space_or, reason};
 use crate::network::Error as E;
 use crate::network::query::QueryError;
 use crate::network::trace::TraceError;
@@ -18,7 +18,7 @@ impl From<E> for Error {
         let kind = match error {
             E::Topology(error) => return error.into(),
             E::Control(node, error) => return Self::no_answer(node, &error),
-            E::Name(_) | E::Ports(..) => Kind::Misused,
+            E::Name(_) | E::Ports(..) => Kind::Usage,
             _ => Kind::Failed,
         };
         Self { kind, what: error.to_string(), why: why(&error), next: next(&error) }
@@ -30,7 +30,7 @@ impl From<QueryError> for Error {
         let what = error.to_string();
         match error {
             QueryError::Network(error) => error.into(),
-            QueryError::UnexpectedResponse(node) => Self::other_answer(node),
+            QueryError::UnexpectedResponse(node) => Self::unexpected_response(node),
             QueryError::NoResponse { nodes, paused, .. } => {
                 let nodes = count(nodes as u64, "node");
                 let why = match paused {
@@ -127,7 +127,7 @@ fn why(error: &E) -> String {
         }
         E::NodeFailed(_, reason) | E::NoMetrics(_, reason) => reason.clone(),
         E::NotReady(_, within, said) => {
-            format!("it was not ready within {}{}", time_text::span(*within), log_end(said))
+            format!("it was not ready within {}{}", time::span(*within), log_end(said))
         }
         E::Control(_, error) => error.to_string(),
         E::Impostor(_, addr) => format!("the program that answers on {addr} is not that node"),
@@ -222,7 +222,7 @@ fn next(error: &E) -> String {
                 remove_state(path)
             )
         }
-        E::State { source, .. } => make_room_or(
+        E::State { source, .. } => free_space_or(
             source,
             "or set XDG_STATE_HOME to a directory on another disk",
             "check its permissions, or set XDG_STATE_HOME to a writable directory",

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use gossip_protocol::{Effect, FaultRule};
 
-use super::time_text::{exact, micros};
+use super::time::{exact, micros};
 use crate::api;
 use crate::network::Fault;
 

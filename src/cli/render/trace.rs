@@ -3,10 +3,10 @@
 use gossip_protocol::{NodeId, StrategyChoice, What};
 use gossip_sim::analysis::trace::{Coverage, Faults, Figure, Has, Lacks, Point, Trace};
 
-use super::columns::{table, visible};
-use super::time_text::{self, Detail, span_of_us};
-use super::tree_text::{self, View};
-use super::{count, escape, fault_text, listing, percent};
+use super::columns::{display_width, table};
+use super::time::{self, Detail, span_of_us};
+use super::tree::{self, View};
+use super::{count, escape, faults, listing, percent};
 use crate::api::{Traced, Traces};
 use crate::cli::args;
 use crate::compat;
@@ -28,7 +28,7 @@ pub(crate) fn text(traces: &[Trace], view: &View) -> String {
 pub(crate) fn document(network: &str, traces: &[Trace], faults: &Faults) -> Traces {
     let traced = |trace: &Trace| Traced {
         trace: trace.clone(),
-        sent_at: time_text::rfc3339(trace.sent_at),
+        sent_at: time::rfc3339(trace.sent_at),
         deprecated: compat::json::TraceFields::new(faults),
     };
     Traces { network: network.into(), traces: traces.iter().map(traced).collect() }
@@ -38,7 +38,7 @@ fn one(trace: &Trace, view: &View) -> String {
     let heading = |words: &str| view.style.bold(words);
     let mut parts = vec![
         headline(trace, view),
-        format!("{}\n{}", heading("infection tree"), tree_text::text(trace, view)),
+        format!("{}\n{}", heading("infection tree"), tree::text(trace, view)),
         format!("{}\n{}", heading("coverage over time"), curve(trace, view)),
         metrics(trace),
     ];
@@ -49,7 +49,7 @@ fn one(trace: &Trace, view: &View) -> String {
 }
 
 fn headline(trace: &Trace, view: &View) -> String {
-    let sent_at = time_text::local(trace.sent_at, &view.zone, Detail::TimeAndDate);
+    let sent_at = time::local(trace.sent_at, &view.zone, Detail::TimeAndDate);
     let other = trace.strategy.filter(|strategy| *strategy != StrategyChoice::default());
     // Only the flood uses the relay limit.
     let mut by = other.map_or_else(
@@ -96,7 +96,7 @@ fn curve(trace: &Trace, view: &View) -> String {
     let last = points.last().map_or(0.0, |point| point.after_us);
     let (middle, end) = (span_of_us(last / 2.0), span_of_us(last));
     let half = columns / 2;
-    let rest = columns.saturating_sub(half + visible(&middle));
+    let rest = columns.saturating_sub(half + display_width(&middle));
     text.push_str(&format!("       {:<half$}{middle}{end:>rest$}\n", "0"));
     text
 }
@@ -212,8 +212,8 @@ fn lacking(trace: &Trace) -> String {
             text.push_str(&format!("{words}: {}\n", count(nodes as u64, "node")));
         }
         for ((_, why), nodes) in own {
-            let ranges = args::joined(nodes.iter().map(|node| (node.0, node.0)));
-            text.push_str(&format!("  {}: {}\n", why.words(), fault_text::ranges(&ranges)));
+            let ranges = args::merge_ranges(nodes.iter().map(|node| (node.0, node.0)));
+            text.push_str(&format!("  {}: {}\n", why.words(), faults::ranges(&ranges)));
         }
     }
     text
@@ -226,8 +226,8 @@ pub(crate) fn lacking_line(trace: &Trace) -> String {
     let counted =
         lacking.iter().filter(|((has, _), nodes)| *has != Has::Yes && !trace.is_out(nodes[0]));
     let reason = |((_, why), nodes): (&(Has, Lacks), &Vec<NodeId>)| {
-        let ranges = args::joined(nodes.iter().map(|node| (node.0, node.0)));
-        format!("{} ({})", fault_text::ranges(&ranges), why.words())
+        let ranges = args::merge_ranges(nodes.iter().map(|node| (node.0, node.0)));
+        format!("{} ({})", faults::ranges(&ranges), why.words())
     };
     format!("not received: {}", listing(&counted.map(reason).collect::<Vec<_>>()))
 }
@@ -247,7 +247,7 @@ pub(crate) mod tests {
     use serde_json::json;
 
     use super::super::Style;
-    use super::super::time_text::TimeZone;
+    use super::super::time::TimeZone;
     use super::*;
 
     /// A node that is up and received message 1.1 along `path`, at 100 µs per hop.

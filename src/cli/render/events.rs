@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use gossip_protocol::{Event, NodeId, Wall};
 
-use super::time_text::{self, Detail, TimeZone};
+use super::time::{self, Detail, TimeZone};
 use super::{count, escape};
 use crate::api::Happened;
 
 /// Formats a log line: `14:03:22  node 9  got 8.1 from 8, 1 hop, 412 µs: banana`.
 pub(crate) fn text(zone: &TimeZone, at: Wall, node: NodeId, event: &Event) -> String {
-    format!("{}  node {node}  {}\n", time_text::local(at, zone, Detail::Time), words(event))
+    format!("{}  node {node}  {}\n", time::local(at, zone, Detail::Time), words(event))
 }
 
 /// Describes an event as a phrase that follows the node's number.
@@ -18,7 +18,7 @@ pub(crate) fn words(event: &Event) -> String {
     match event {
         Event::Accepted { id, payload } => format!("sends {id}: {}", shown(payload)),
         Event::Delivered { id, payload, from, hops, latency_us } => {
-            let latency = time_text::span(Duration::from_micros(*latency_us));
+            let latency = time::span(Duration::from_micros(*latency_us));
             let hops = count(*hops, "hop");
             format!("got {id} from {from}, {hops}, {latency}: {}", shown(payload))
         }

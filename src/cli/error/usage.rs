@@ -13,7 +13,7 @@ use super::Error;
 
 impl Error {
     /// Converts a clap error. Returns `None` if clap only wants to print help or the version.
-    pub(in crate::cli) fn of_parser(
+    pub(in crate::cli) fn from_clap(
         error: &clap::Error,
         root: &Command,
         arguments: &[OsString],
@@ -30,7 +30,7 @@ impl Error {
                 return None;
             }
             K::InvalidSubcommand => rejected.unknown_command(root),
-            K::MissingSubcommand => Self::misused(
+            K::MissingSubcommand => Self::usage(
                 "no command was given",
                 "options require a command",
                 "`gossip --help` lists all commands; `gossip -V` shows the version",
@@ -41,7 +41,7 @@ impl Error {
             K::MissingRequiredArgument => rejected.missing_argument(),
             K::TooFewValues | K::WrongNumberOfValues => rejected.wrong_value_count(),
             K::ArgumentConflict => rejected.conflict(),
-            kind => Self::misused(
+            kind => Self::usage(
                 "invalid arguments",
                 kind.as_str().unwrap_or("the command line could not be parsed"),
                 rejected.help(),
@@ -102,7 +102,7 @@ impl Rejected<'_> {
             Some(name) => format!("did you mean {name}? `gossip help {name}` shows the usage"),
             None => "`gossip --help` lists all commands".into(),
         };
-        Error::misused(format!("unknown command '{typed}'"), "no command has this name", next)
+        Error::usage(format!("unknown command '{typed}'"), "no command has this name", next)
     }
 
     fn unexpected_argument(&self) -> Error {
@@ -111,13 +111,13 @@ impl Rejected<'_> {
         if let Some(rest) = typed.strip_prefix('-') {
             if rest.starts_with(|c: char| c.is_ascii_digit()) {
                 let why = "negative numbers are not allowed here; a leading dash starts an option";
-                return Error::misused(what, why, format!("remove the dash: {rest}"));
+                return Error::usage(what, why, format!("remove the dash: {rest}"));
             }
             let next = match self.context(ContextKind::SuggestedArg).as_str() {
                 "" => self.help(),
                 similar => format!("did you mean {similar}? {}", self.help()),
             };
-            return Error::misused(
+            return Error::usage(
                 format!("unknown or ambiguous option '{typed}'"),
                 format!("it does not match exactly one option of {name}"),
                 next,
@@ -135,7 +135,7 @@ impl Rejected<'_> {
             }
             _ => self.help(),
         };
-        Error::misused(what, format!("too many arguments for {name}"), next)
+        Error::usage(what, format!("too many arguments for {name}"), next)
     }
 
     fn invalid_value(&self) -> Error {
@@ -144,7 +144,7 @@ impl Rejected<'_> {
             (Some(source), _) => explain(source),
             (None, _) if value.is_empty() => {
                 let what = format!("missing value for '{argument}'");
-                return Error::misused(what, "it requires a value", self.example());
+                return Error::usage(what, "it requires a value", self.example());
             }
             (None, Some(values)) => format!("expected one of {values}"),
             (None, None) => "it is not one of the possible values".into(),
@@ -155,18 +155,18 @@ impl Rejected<'_> {
             }
             _ => self.help(),
         };
-        Error::misused(format!("invalid value '{value}' for '{argument}'"), why, next)
+        Error::usage(format!("invalid value '{value}' for '{argument}'"), why, next)
     }
 
     fn unexpected_value(&self) -> Error {
         let (argument, value) = (self.argument(), self.context(ContextKind::InvalidValue));
         let what = format!("unexpected value '{value}' for '{argument}'");
-        Error::misused(what, "it was given more values than it takes", self.help())
+        Error::usage(what, "it was given more values than it takes", self.help())
     }
 
     fn missing_argument(&self) -> Error {
         let why = format!("{} requires {}", self.name(), self.context(ContextKind::InvalidArg));
-        Error::misused("missing required argument", why, self.example())
+        Error::usage("missing required argument", why, self.example())
     }
 
     fn wrong_value_count(&self) -> Error {
@@ -174,7 +174,7 @@ impl Rejected<'_> {
             Some(min) => format!("at least {min}"),
             None => self.context(ContextKind::ExpectedNumValues),
         };
-        Error::misused(
+        Error::usage(
             format!("wrong number of values for '{}'", self.argument()),
             format!("expected {expected}, got {}", self.context(ContextKind::ActualNumValues)),
             self.example(),
@@ -186,10 +186,10 @@ impl Rejected<'_> {
             [ContextKind::InvalidArg, ContextKind::PriorArg].map(|kind| self.context(kind));
         if argument == other {
             let what = format!("'{argument}' was given more than once");
-            return Error::misused(what, "it cannot be repeated", "remove all but one");
+            return Error::usage(what, "it cannot be repeated", "remove all but one");
         }
         let what = format!("'{argument}' cannot be used with '{other}'");
-        Error::misused(what, "they are mutually exclusive", "remove one of them")
+        Error::usage(what, "they are mutually exclusive", "remove one of them")
     }
 }
 
