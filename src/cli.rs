@@ -30,7 +30,6 @@ mod progress;
 mod render;
 mod stop;
 mod study;
-mod survey;
 #[cfg(test)]
 mod test_record;
 mod verbose;

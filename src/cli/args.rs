@@ -4,14 +4,15 @@ use std::fmt::Display;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::ops::{Bound, RangeBounds};
 use std::str::FromStr;
-use std::time::Duration;
 
 use gossip_node::runtime::canonical;
-use gossip_protocol::{NodeId, NodeRanges, PeerAddr, RELAYS_MAX};
+use gossip_protocol::{NodeRanges, PeerAddr, RELAYS_MAX};
 use rand::TryRng;
 use rand::rngs::SysRng;
 
-use crate::cli::{Error, limit_options};
+use crate::cli::Error;
+use crate::experiment::value::{self, ValueError};
+pub(crate) use crate::experiment::value::{delay, fraction, merge_ranges, node};
 
 pub(crate) mod network_choice;
 pub(crate) mod strategy_options;
@@ -35,26 +36,12 @@ pub(crate) fn network_name(text: &str) -> Result<String, String> {
     Ok(text.into())
 }
 
-/// An optional, case-insensitive prefix of node numbers, as used by earlier programs.
-const NODE_NAME: &str = "gossip-node-";
-
-/// Parses a node number (`5`) or name (`Gossip-Node-5`).
-pub(crate) fn node(text: &str) -> Result<NodeId, String> {
-    let is_name = text.get(..NODE_NAME.len()).is_some_and(|it| it.eq_ignore_ascii_case(NODE_NAME));
-    let number = if is_name { &text[NODE_NAME.len()..] } else { text };
-    match number.parse() {
-        Ok(0) => Err("nodes are numbered from 1".into()),
-        Ok(number) => Ok(NodeId(number)),
-        Err(_) => Err("expected a node number, 1 or greater".into()),
-    }
-}
-
 /// Parses a peer: `NODE@IP:PORT`.
 pub(crate) fn peer(text: &str) -> Result<PeerAddr, String> {
     let shape = "expected NODE@IP:PORT, such as 2@127.0.0.1:7002; host names are not supported";
     let (number, addr) = text.split_once('@').ok_or(shape)?;
     let addr = canonical(addr.parse().map_err(|_| shape)?);
-    Ok(PeerAddr { node: node(number)?, addr })
+    Ok(PeerAddr { node: node(number).map_err(|error| error.to_string())?, addr })
 }
 
 /// Parses the metrics endpoint: a loopback port or a socket address.
@@ -69,38 +56,8 @@ pub(crate) fn metrics(text: &str) -> Result<SocketAddr, String> {
 pub(crate) struct Nodes(pub(crate) NodeRanges);
 
 /// Parses comma-separated node numbers and ranges.
-pub(crate) fn nodes(text: &str) -> Result<Nodes, String> {
-    let mut ranges = text.split(',').map(range).collect::<Result<NodeRanges, String>>()?;
-    ranges.sort_unstable();
-    Ok(Nodes(merge_ranges(ranges)))
-}
-
-/// Merges adjacent and overlapping ranges. The input must be sorted.
-pub(crate) fn merge_ranges(ranges: impl IntoIterator<Item = (u32, u32)>) -> NodeRanges {
-    let mut joined = NodeRanges::new();
-    for (first, last) in ranges {
-        match joined.last_mut() {
-            Some((_, end)) if first <= end.saturating_add(1) => *end = last.max(*end),
-            _ => joined.push((first, last)),
-        }
-    }
-    joined
-}
-
-fn range(text: &str) -> Result<(u32, u32), String> {
-    // Try a single node first: `gossip-node-3` contains dashes but is not a range.
-    if let Ok(NodeId(number)) = node(text) {
-        return Ok((number, number));
-    }
-    let (first, last) = text.split_once('-').unwrap_or((text, text));
-    let why = |_| "expected node numbers or ranges, 1 or greater, such as 1-8,12".to_owned();
-    let number = |text| node(text).map(|node| node.0).map_err(why);
-    match (number(first)?, number(last)?) {
-        (first, last) if first > last => {
-            Err(format!("the range {first}-{last} is reversed; did you mean {last}-{first}?"))
-        }
-        range => Ok(range),
-    }
+pub(crate) fn nodes(text: &str) -> Result<Nodes, ValueError> {
+    value::nodes(text).map(Nodes)
 }
 
 /// Returns a parser for integers in `range`. Unlike clap's, its error states the range in words.
@@ -124,45 +81,6 @@ pub(crate) fn integer<T: FromStr + PartialOrd + Display>(
 /// Returns the parser for `--relays`.
 pub(crate) fn relays() -> impl Fn(&str) -> Result<u8, String> + Clone {
     integer(1..=RELAYS_MAX)
-}
-
-/// Parses a fraction: `20%` or `0.2`. A bare `1` is rejected: it could mean 1% or 100%.
-pub(crate) fn fraction(text: &str) -> Result<f64, String> {
-    let (number, whole) = match text.strip_suffix('%') {
-        Some(percent) => (percent.trim_end(), 100.0),
-        None if text.contains('.') || text == "0" => (text, 1.0),
-        None => return Err("expected a percentage (20%) or a fraction (0.2)".into()),
-    };
-    let plain = number.chars().all(|c| c.is_ascii_digit() || c == '.');
-    match number.parse::<f64>() {
-        Ok(number) if plain && number <= whole => Ok(number / whole),
-        Ok(_) if plain => Err("it must be at most 100%".into()),
-        _ => Err("expected a percentage (20%) or a fraction (0.2)".into()),
-    }
-}
-
-/// The maximum injected delay. No timeout waits longer for a reply.
-const DELAY_MAX: Duration = Duration::from_secs(60);
-
-/// Parses an injected delay: `200us`, `50ms`, `1s`.
-pub(crate) fn delay(text: &str) -> Result<Duration, String> {
-    match limit_options::span(text) {
-        Some(span) if span <= DELAY_MAX => Ok(span),
-        Some(_) => Err("the maximum delay is 60s".into()),
-        None => Err("expected a positive duration with a unit, such as 200us, 50ms or 1s".into()),
-    }
-}
-
-/// The maximum simulated time.
-const SIMULATED_MAX: Duration = Duration::from_secs(24 * 60 * 60);
-
-/// Parses a simulated duration: `200us`, `50ms`, `90s`.
-pub(crate) fn simulated(text: &str) -> Result<Duration, String> {
-    match limit_options::span(text) {
-        Some(span) if span <= SIMULATED_MAX => Ok(span),
-        Some(_) => Err("the maximum simulated time is 24 hours".into()),
-        None => Err("expected a positive duration with a unit, such as 50ms, 1s or 2min".into()),
-    }
 }
 
 /// Returns the given seed, or 32 random bits: enough to distinguish runs, and short enough to
@@ -190,6 +108,8 @@ fn no_randomness(error: impl ToString) -> Error {
 
 #[cfg(test)]
 mod tests {
+    use gossip_protocol::NodeId;
+
     use super::*;
 
     #[test]
@@ -199,53 +119,6 @@ mod tests {
             assert!(integer(1..=16u8)(text).unwrap_err().contains("from 1 to 16"), "{text:?}");
         }
         assert!(integer(1u32..)("0").unwrap_err().contains("1 or greater"));
-    }
-
-    #[test]
-    fn nodes_are_numbers_and_ranges() {
-        let of = |text| nodes(text).map(|nodes| nodes.0);
-        assert_eq!(of("7"), Ok(vec![(7, 7)]));
-        assert_eq!(of("1-8,12"), Ok(vec![(1, 8), (12, 12)]));
-        assert_eq!(of("gossip-node-3,7"), Ok(vec![(3, 3), (7, 7)]));
-        assert_eq!(of("9-16,20,1,2,3-4,12-17"), Ok(vec![(1, 4), (9, 17), (20, 20)]));
-        assert_eq!(of("1-4294967295,5"), Ok(vec![(1, u32::MAX)]));
-        for text in ["", ",", "1,", "0", "0-3", "a", "1-", "-3", "1-2-3", "1 2", "1..3", "%"] {
-            assert!(of(text).is_err(), "{text:?}");
-        }
-        assert!(of("8-1").unwrap_err().contains("did you mean 1-8?"));
-    }
-
-    #[test]
-    fn fractions_parse_with_or_without_percent() {
-        for (text, expected) in [
-            ("20%", 0.2),
-            ("20 %", 0.2),
-            ("0.2", 0.2),
-            (".2", 0.2),
-            ("7%", 0.07),
-            ("0.5%", 0.005),
-            ("100%", 1.0),
-            ("1.0", 1.0),
-            ("0", 0.0),
-            ("0%", 0.0),
-        ] {
-            assert_eq!(fraction(text), Ok(expected), "{text}");
-        }
-        for text in ["101%", "1.01", "1", "20", "-1%", "+1%", "", "%", ".", "nan%", "1e1%", "inf%"]
-        {
-            assert!(fraction(text).is_err(), "{text:?}");
-        }
-        assert!(fraction("101%").unwrap_err().contains("at most 100%"));
-    }
-
-    #[test]
-    fn a_delay_needs_a_unit() {
-        assert_eq!(delay("50ms"), Ok(Duration::from_millis(50)));
-        assert_eq!(delay("1s"), Ok(Duration::from_secs(1)));
-        assert_eq!(delay("200us"), Ok(Duration::from_micros(200)));
-        for text in ["50", "", "ms", "0ms", "-1s", "61s", "1h", "1e99s"] {
-            assert!(delay(text).is_err(), "{text:?}");
-        }
     }
 
     #[test]
@@ -260,8 +133,8 @@ mod tests {
 
     #[test]
     fn nodes_are_numbered_from_one() {
-        assert_eq!(node("1"), Ok(NodeId(1)));
-        assert_eq!(node("Gossip-Node-5"), Ok(NodeId(5)));
+        assert_eq!(node("1").unwrap(), NodeId(1));
+        assert_eq!(node("Gossip-Node-5").unwrap(), NodeId(5));
         for text in ["0", "-1", "", "one", "4294967296", "1.0", "gossip-node-", "gossip-node-0"] {
             assert!(node(text).is_err(), "{text:?}");
         }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use gossip_sim::analysis::statistics::{Method, quantile};
 use gossip_sim::analysis::statistics::{Estimate, student_errors};
 use gossip_sim::analysis::summary::{FIGURES, Figure, Measured, Unit, place};
 use serde::Deserialize;
@@ -173,8 +174,9 @@ impl Expectation {
             // A run that lacks the metric, such as a time to 100% that was never reached, ranks
             // above all others.
             Statistic::Quantile(fraction) => {
-                let rank = (runs.len() as f64 * fraction).ceil() as usize;
-                values.get(rank.max(1) - 1).copied()
+                let mut all = values.clone();
+                all.resize(runs.len(), f64::INFINITY);
+                quantile(&all, fraction, Method::NearestRank).filter(|value| value.is_finite())
             }
             Statistic::Mean => {
                 estimate.filter(|estimate| estimate.runs == runs.len()).map(|it| it.mean)

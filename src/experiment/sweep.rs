@@ -8,7 +8,8 @@ use serde::de::value::{Error as DeError, MapDeserializer};
 
 use super::case::{Backend, Case};
 use super::error::{Error, FileError};
-use super::scenario::Scenario;
+use super::scenario::{self, Scenario};
+use super::timeline;
 use super::topology::BuiltTopology;
 
 /// The most cases in one experiment.
@@ -73,14 +74,36 @@ impl Parameter {
     }
 }
 
-/// A topology may carry its own import options, as in `file:a.gml --undirected`, so that they can
-/// differ between the files of one list.
+/// A topology may be followed by flags of `simulate`, as in `file:a.gml --undirected` or
+/// `random 3 -n 50`, so that they can differ between the topologies of one list.
 fn topology_entries(value: &str) -> Vec<(String, String)> {
-    let (options, words): (Vec<&str>, Vec<&str>) = value
-        .split_whitespace()
-        .partition(|word| ["--undirected", "--largest-piece"].contains(word));
-    let options = options.into_iter().map(|option| (option[2..].into(), "true".into()));
-    options.chain([("topology".into(), words.join(" "))]).collect()
+    let (mut entries, mut topology) = (Vec::new(), Vec::new());
+    let mut words = value.split_whitespace();
+    while let Some(word) = words.next() {
+        match flag(word) {
+            None => topology.push(word),
+            Some((key, Some(value))) => entries.push((key.into(), value.into())),
+            Some((key @ ("undirected" | "largest-piece" | "heal"), None)) => {
+                entries.push((key.into(), "true".into()));
+            }
+            Some((key, None)) => entries.push((key.into(), words.next().unwrap_or("").into())),
+        }
+    }
+    entries.push(("topology".into(), topology.join(" ")));
+    entries
+}
+
+/// The scenario key that a flag sets, and the value if it is part of the same word.
+fn flag(word: &str) -> Option<(&str, Option<&str>)> {
+    let Some(long) = word.strip_prefix("--") else {
+        let short = [("-n", "num-nodes"), ("-m", "messages"), ("-r", "relays")];
+        let (flag, key) = short.into_iter().find(|(flag, _)| word.starts_with(flag))?;
+        let value = word[flag.len()..].trim_start_matches('=');
+        return Some((key, Some(value).filter(|value| !value.is_empty())));
+    };
+    let (key, value) = long.split_once('=').map_or((long, None), |(key, value)| (key, Some(value)));
+    let mut known = scenario::KEYS.into_iter().chain(timeline::fault_keys()).chain(["at"]);
+    known.any(|known| known == key).then_some((key, value))
 }
 
 fn scenario(entries: Vec<(String, String)>) -> Result<Scenario, DeError> {
@@ -143,5 +166,23 @@ impl Sweep {
             }
         }
         Ok(cases)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_topology_may_be_followed_by_flags() {
+        let expected = scenario(vec![
+            ("topology".into(), "random 3".into()),
+            ("num-nodes".into(), "50".into()),
+        ]);
+        for text in ["random 3 -n 50", "random 3 -n50", "--num-nodes=50 random 3"] {
+            assert_eq!(scenario(topology_entries(text)), expected, "{text}");
+        }
+        assert!(expected.is_ok());
+        assert!(scenario(topology_entries("random 3 --bananas 2")).is_err());
     }
 }

@@ -9,7 +9,6 @@ use crate::cli::output;
 use crate::experiment::spreading::SpreadingSpec;
 use crate::network::Record;
 
-pub(crate) use crate::experiment::spreading::FULL_WATCHED_MAX;
 
 /// The strategy and its switches.
 #[derive(Clone, Copy, Debug, Default, clap::Args)]

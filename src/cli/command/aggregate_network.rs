@@ -18,8 +18,6 @@ pub(crate) mod processes;
 mod simulated;
 mod values;
 
-pub(crate) use processes as node_values;
-pub(crate) use values::value;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:

@@ -7,7 +7,7 @@ use gossip_protocol::StrategyChoice;
 use crate::api;
 use crate::cli::args::strategy_options;
 use crate::cli::args::topology_choice::print_notes;
-use crate::cli::command::plot_network::{PlotFile, false_name};
+use crate::cli::plot::{PlotFile, wrong_extension};
 use crate::cli::study::error::{interrupted, undelivered};
 use crate::cli::study::scenario_options::ScenarioOptions;
 use crate::cli::study::setup::Setup;
@@ -174,7 +174,7 @@ fn open(
 ) -> Result<Option<PlotFile>, Error> {
     match path {
         Some(path) if path.extension().is_some_and(|other| other != extension) => {
-            Err(false_name(description, path, extension))
+            Err(wrong_extension(description, path, extension))
         }
         path => path.map(|path| PlotFile::open(path, description)).transpose(),
     }

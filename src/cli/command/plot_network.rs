@@ -6,8 +6,7 @@ use gossip_protocol::NodeId;
 use gossip_sim::analysis::trace::{Link, LinkState, NodeState, Overlay};
 
 use crate::api;
-use crate::cli::plot::{Format, default_file, scene};
-pub(crate) use crate::cli::plot::{Pictures, PlotFile, wrong_extension as false_name};
+use crate::cli::plot::{Format, PlotFile, default_file, scene};
 use crate::cli::render::{escape, faults, kind_json, word};
 use crate::cli::{Error, Global, output};
 use crate::network::{Record, StateDir, query, trace};

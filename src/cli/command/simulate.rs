@@ -9,7 +9,7 @@ use gossip_sim::topology::measure::Figures;
 use crate::api::Simulation;
 use crate::cli::args::strategy_options::Strategy;
 use crate::cli::args::topology_choice::print_notes;
-use crate::cli::command::plot_network::{Pictures, PlotFile, false_name};
+use crate::cli::plot::{Pictures, PlotFile, wrong_extension};
 use crate::cli::render::{count, graph, time};
 use crate::cli::study::error::{interrupted, undelivered};
 use crate::cli::study::scenario_options::ScenarioOptions;
@@ -237,7 +237,7 @@ fn check_capture(args: &Args, json: bool) -> Result<(), Error> {
     output::alone_on_stdout(capture, ("a picture", "--dot or --html", args.pictures.to_stdout()))?;
     match &args.capture {
         Some(path) if path.extension().is_some_and(|extension| extension != "pcapng") => {
-            Err(false_name("the capture", path, "pcapng"))
+            Err(wrong_extension("the capture", path, "pcapng"))
         }
         _ => Ok(()),
     }

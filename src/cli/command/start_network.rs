@@ -8,7 +8,8 @@ use gossip_sim::topology::Kind;
 use gossip_sim::topology::measure::Figures;
 
 use crate::api;
-use crate::cli::args::strategy_options::{self, FULL_WATCHED_MAX};
+use crate::cli::args::strategy_options;
+use crate::experiment::spreading::FULL_WATCHED_MAX;
 use crate::cli::args::topology_choice;
 use crate::cli::interrupt::{self, Interrupt};
 use crate::cli::plot::{self, Format, PlotFile};

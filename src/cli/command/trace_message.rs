@@ -2,7 +2,6 @@
 
 use std::io;
 
-use gossip_protocol::MessageId;
 use gossip_sim::analysis::trace::Trace;
 
 use crate::cli::message_options::{check_coverage, selector};
@@ -12,7 +11,6 @@ use crate::cli::render::time::TimeZone;
 use crate::cli::render::trace as render;
 use crate::cli::render::tree::View;
 use crate::cli::{Error, Global, args, output};
-pub(crate) use crate::network::trace::recent_messages as latest;
 use crate::network::trace::{self, Selector};
 use crate::network::{Record, StateDir};
 
@@ -99,6 +97,3 @@ fn show(global: &Global, args: &Args, record: &Record, traces: &[Trace]) -> Resu
     output::result(&output::wrapped(&render::text(traces, &view)))
 }
 
-pub(crate) fn traces_of(record: &Record, ids: &[MessageId]) -> Result<Vec<Trace>, Error> {
-    Ok(trace::gather(record, ids)?)
-}

@@ -13,7 +13,7 @@ use gossip_sim::topology::kind;
 
 use super::topics::TOPICS;
 use crate::cli::args::{network_choice, strategy_options};
-use crate::cli::command::trace_message;
+use crate::network::trace;
 use crate::cli::render::{escape, links_text};
 use crate::cli::{Error, output};
 use crate::network::{NodeRecord, Record, StateDir};
@@ -134,7 +134,7 @@ fn nodes(is_meant: fn(&Record, &NodeRecord) -> bool) -> Vec<CompletionCandidate>
 /// Returns the IDs of the latest messages, each with its text.
 fn messages() -> Vec<CompletionCandidate> {
     let newest =
-        record().and_then(|record| trace_message::latest(&record).ok()).unwrap_or_default();
+        record().and_then(|record| trace::recent_messages(&record).ok()).unwrap_or_default();
     let newest: BTreeMap<_, _> =
         newest.into_iter().map(|info| (info.id, info.text().into_owned())).collect();
     let one = |(id, text): (MessageId, String)| {

@@ -8,6 +8,7 @@ use gossip_protocol::{AggregationId, AggregationInfo, AggregationTask, NodeId, P
 use gossip_sim::topology::Kind;
 
 use super::nodes::{Nodes, Setup};
+use crate::cli::node_value;
 use crate::api;
 use crate::cli::Error;
 use crate::cli::interrupt::Interrupt;
@@ -34,7 +35,7 @@ impl<'a> Processes<'a> {
             let running = record.nodes.iter().filter(|node| record.is_running(node));
             let values = running.map(|node| Ok((node.node, value_from(node.node)?)));
             for (node, value) in values.collect::<Result<Vec<_>, Error>>()? {
-                set(&record, node, value)?;
+                node_value::set(&record, node, value)?;
             }
         }
         let answers = query::all(&record, query::status);
@@ -48,14 +49,6 @@ impl<'a> Processes<'a> {
     }
 }
 
-/// Sets the value of one node.
-pub(crate) fn set(record: &Record, node: NodeId, value: f64) -> Result<(), Error> {
-    query::one(record, node, |client| match client.ask(&Request::SetValue(value))? {
-        Response::Done => Ok(Some(())),
-        _ => Ok(None),
-    })?;
-    Ok(())
-}
 
 impl Nodes for Processes<'_> {
     fn values(&self) -> &[(NodeId, f64)] {

@@ -1,4 +1,4 @@
-//! Node values: their syntax, and the shell command of `--value-from`.
+//! Node values from the shell command of `--value-from`.
 
 use std::io::Read;
 use std::process::{ChildStdout, Command, Stdio};
@@ -8,17 +8,8 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 
 use super::nodes::interrupted;
-use crate::cli::Error;
+use crate::cli::{Error, node_value};
 use crate::cli::interrupt::Interrupt;
-
-/// The largest magnitude of a value, so that a sum of squares stays finite.
-const VALUE_MAX: f64 = 1e100;
-
-/// Parses the value of a node.
-pub(crate) fn value(text: &str) -> Result<f64, String> {
-    let value = text.trim().parse().ok().filter(|value: &f64| value.abs() <= VALUE_MAX);
-    value.ok_or_else(|| "expected a number from -1e100 to 1e100, such as 17.5".into())
-}
 
 /// Runs a shell command for a node, and parses its output as the node's value.
 pub(super) fn from_command(
@@ -52,7 +43,7 @@ pub(super) fn from_command(
         return Err(failed(format!("`{command}` failed ({status})")));
     }
     let text = String::from_utf8_lossy(&printed);
-    value(&text).map_err(|why| failed(format!("`{command}` printed {:?}: {why}", text.trim())))
+    node_value::parse(&text).map_err(|why| failed(format!("`{command}` printed {:?}: {why}", text.trim())))
 }
 
 /// The most output that is read; no number is longer.
