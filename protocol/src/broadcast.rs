@@ -1,160 +1,216 @@
-//! Broadcast: what goes over the links, and what is kept.
+//! Broadcast: relays messages over links, stores them, and recovers the ones that are lost.
 //!
-//! It knows links and nodes by number, and no address. Membership's decisions reach it as
-//! [`LinkChange`]s. Its own frames go to the outbox, by the receiver's number.
+//! This layer identifies nodes and links by id and never sees an address. Membership reports
+//! topology changes as [`LinkChange`]s, and outgoing frames go to the outbox.
 //!
-//! | File | What it does |
+//! [`Broadcast`] is the coordinator. It owns the components below, routes each input to one of
+//! them, and lends it the [`Store`] and the [`Links`]. The relay path (`relay`) and the calls into
+//! the strategy (`strategy_driver`) span several components, so they belong to the coordinator.
+//!
+//! | Component | Responsibility |
 //! |---|---|
-//! | `strategy` | decides which links get a copy of a message, one file for each strategy |
-//! | `relay` | takes a copy in, delivers it, passes it on |
-//! | `signals` | has the strategy act by itself, and talk to those of neighbours |
-//! | `acks` | what is in flight, what acknowledges it, asking about what did not come back |
-//! | `repair` | asks for what is missing, and sends what others ask for |
-//! | `long_texts` | sends a text that does not get through ever more rarely |
-//! | `reconcile` | compares notes: summaries, listings, offers |
-//! | `send_window` | how many more messages may start here |
-//! | `back_pressure` | asks all nodes to hold back where a neighbour lags behind |
-//! | `store` | the messages held, and the ids of all that were ever known |
-//! | `links`, `exchange` | what is noted of each link, the copies of each message among it, and of each peer |
+//! | [`Strategy`] | Chooses the links that get a copy of a message |
+//! | [`Signals`] | Batches the control messages of the strategy |
+//! | [`AntiEntropy`] | Compares message ids with peers to find what is missing |
+//! | [`Recovery`] | Acknowledges copies, probes for lost ones, and repairs them |
+//! | [`FlowControl`] | Limits new messages with a send window and back-pressure |
+//!
+//! Anti-entropy calls into recovery, and recovery into flow control, never the other way round.
 
-use std::collections::BTreeMap;
-
-use back_pressure::BackPressureState;
-use exchange::Exchange;
+use anti_entropy::{AntiEntropy, Context};
+use flow_control::FlowControl;
 use links::Links;
-use reconcile::Recent;
-use repair::Repair;
-use send_window::SendWindow;
+use recovery::Recovery;
+use signals::Signals;
 use store::Store;
 use strategy::Strategy;
 
 use crate::config::Config;
+use crate::datagram::wire::{BackPressure, Offer, Ranges, Summary};
 use crate::effects::Effects;
-use crate::ids::link::{LinkChange, LinkState};
+use crate::ids::link::{LinkChange, LinkId, LinkState, Sender};
+use crate::ids::set::IdRange;
 use crate::ids::{MessageId, NodeId};
 use crate::time::Monotonic;
-use crate::time::timers::Due;
 
-mod acks;
-mod back_pressure;
-pub(crate) mod exchange;
+mod anti_entropy;
+mod flow_control;
 pub(crate) mod links;
-mod long_texts;
-mod reconcile;
+mod recovery;
 mod relay;
-mod repair;
-mod send_window;
 mod signals;
 pub(crate) mod store;
 pub(crate) mod strategy;
+mod strategy_driver;
 
-pub(crate) use send_window::window_max;
+pub(crate) use flow_control::send_window::window_max;
 
-/// The machine that decides what goes over the links.
+/// The broadcast state machine of one node.
 #[derive(Debug, Default)]
 pub(crate) struct Broadcast {
     pub(crate) store: Store,
     pub(crate) links: Links,
-    /// Comparing notes with each peer that there is something to note of: mostly none.
-    pub(crate) exchanges: BTreeMap<NodeId, Exchange>,
-    pub(crate) repair: Repair,
     pub(crate) strategy: Box<dyn Strategy>,
-    recent: Recent,
-    window: SendWindow,
-    back_pressure: BackPressureState,
-    /// Acknowledgements that go out with the next flush: to whom, and of which message.
-    owed: Vec<(NodeId, MessageId)>,
-    /// What the strategy has to tell those of neighbours, with the next flush.
-    told: Vec<signals::Told>,
-    /// The last of these words, which a trace shows; `None` before the first.
-    told_lately: Option<Box<signals::ToldLately>>,
-    /// The bytes of copies that went to strategies that asked, since the last flush.
-    asked_bytes: u64,
-    /// When anything else than messages in flight is due.
-    due: Due,
-    /// When to look after messages in flight; a timer of its own, which stops when nothing is.
-    ack_due: Due,
-    /// Whether events of messages are told, which hold the payload.
-    pub(crate) tells_messages: bool,
+    signals: Signals,
+    pub(crate) anti_entropy: AntiEntropy,
+    pub(crate) recovery: Recovery,
+    pub(crate) flow: FlowControl,
+    /// Whether to emit the events that carry a payload.
+    pub(crate) emits_messages: bool,
     /// The sequence number of the last message that this incarnation accepted.
     pub(crate) sequence: u64,
-    /// Something was missing somewhere: heartbeats, and summaries with them, should come sooner.
-    pub(crate) out_of_step: bool,
-    /// A node that is no neighbour sent a missing message. Neighbours may have evicted more that others still hold.
-    pub(crate) repaired_by_stranger: bool,
 }
 
 impl Broadcast {
     pub(crate) fn new(config: &Config) -> Self {
         let links = Links::new(config.node, &config.directory);
-        let mut broadcast = Self { links, tells_messages: true, ..Self::default() };
+        let mut broadcast = Self { links, emits_messages: true, ..Self::default() };
         broadcast.begin_strategy(config);
         broadcast
     }
 
-    /// Spreads messages as the configuration says.
+    /// Switches to a new instance of the configured strategy.
     pub(crate) fn begin_strategy(&mut self, config: &Config) {
-        self.strategy = config.spreading.strategy.make(config.spreading.rounds);
+        self.set_strategy(config.spreading.strategy.make(config.spreading.rounds));
     }
 
-    /// Membership changed a link.
+    /// Switches to `strategy`, and to the kind of acknowledgement that it needs.
+    pub(crate) fn set_strategy(&mut self, strategy: Box<dyn Strategy>) {
+        self.recovery.acks.are_implicit = strategy.copies_come_back();
+        self.strategy = strategy;
+    }
+
+    /// Applies a link change from membership.
     pub(crate) fn on_link_change(&mut self, now: Monotonic, change: LinkChange) {
         match change {
             LinkChange::Up(link) => {
                 let before = self.links.up(link);
                 let was_quiet = before.is_some_and(|before| before != LinkState::Alive);
                 if was_quiet && link.state == LinkState::Alive {
-                    // Messages that waited for it are due, and senders wait for it again.
-                    self.due.at(now);
-                    self.store.look_again();
+                    // Its messages in flight are due for a probe, and count for flow control again.
+                    self.recovery.repair.timer.at(now);
+                    self.store.rescan_in_flight();
                 }
             }
             LinkChange::Down(node) => self.links.down(node),
-            // The exchange goes first: `stop_asking` then passes the node over.
             LinkChange::Gone(node) => {
                 self.links.down(node);
-                self.repair.long_texts.forget(node);
-                if self.exchanges.remove(&node).is_some() || self.repair.owes(node) {
-                    self.stop_asking(now, node);
-                }
+                self.anti_entropy.on_peer_gone(node);
+                self.recovery.on_peer_gone(now, node);
             }
         }
     }
 
-    /// Does what is due. `membership_ticked` says that membership just did.
+    /// Runs the timers that have expired. `membership_ticked` is whether membership's just did.
     pub(crate) fn tick(&mut self, fx: &mut Effects, membership_ticked: bool) {
-        // Without messages, too, a loss is forgotten: in half a minute of heartbeats.
-        self.links.watched = self.links.watched.saturating_sub(membership_ticked.into());
-        self.notice_own_absence(fx);
-        let is_due = self.due.take_if_over(fx.now);
-        if self.ack_due.take_if_over(fx.now) || is_due || membership_ticked {
-            self.ask_about_in_flight(fx);
+        let Self { store, links, recovery: Recovery { probes, repair, .. }, flow, .. } = self;
+        // An idle node also forgets a loss, after about 30 s of heartbeats.
+        links.watched = links.watched.saturating_sub(membership_ticked.into());
+        probes.discount_local_pause(fx, links);
+        // These two timers fire together, and each component then sets its own again.
+        let is_due = repair.timer.take_if_over(fx.now) || flow.back_pressure.is_due(fx.now);
+        if is_due {
+            repair.timer = Default::default();
+            flow.back_pressure.clear_timer();
+        }
+        if probes.take_timeout(fx.now) || is_due || membership_ticked {
+            probes.send_overdue(fx, store, links);
+            flow.check_lag(fx, store, links);
         }
         if is_due {
-            self.ask_again(fx);
-            self.note_end_of_back_pressure(fx.now);
+            repair.retry(fx, links);
+            flow.back_pressure.set_timer(fx.now);
         }
-        self.act_by_itself(fx);
+        self.tick_strategy(fx);
     }
 
-    /// When the next tick is due.
+    /// Returns when the next tick is due.
     pub(crate) fn deadline(&self) -> Option<Monotonic> {
-        let all = [self.due.earliest(), self.ack_due.earliest(), self.strategy.deadline()];
-        Monotonic::earliest(all)
+        let back_pressure = self.flow.back_pressure.deadline();
+        Monotonic::earliest([self.recovery.deadline(), back_pressure, self.strategy.deadline()])
     }
 
-    /// How many messages are known to exist and not here yet.
-    pub(crate) fn missing(&self) -> u64 {
-        // A hostile member may offer more ids than there are numbers.
-        let offered = |range: u64, more: u64| range.saturating_add(more).saturating_add(1);
-        // Peers mostly offer the same messages, so the longest offer counts, not their sum.
-        let offers = self.exchanges.values().map(|peer| peer.offers.ids().iter());
-        let offers = offers.map(|ranges| ranges.fold(0, |sum, range| offered(sum, range.more)));
-        offers.max().unwrap_or(0).saturating_add(self.repair.wanted.len() as u64)
+    /// Moves batched acknowledgements, replies and signals to the outbox. Call before each flush.
+    pub(crate) fn flush(&mut self, fx: &mut Effects) {
+        self.recovery.flush(fx, &mut self.store, &mut self.links, &mut self.flow);
+        self.signals.flush(fx);
     }
 
-    /// Gives back the memory that is kept for the next messages.
+    /// Returns how many more messages this node may originate now.
+    pub(crate) fn send_window(&mut self, fx: &Effects) -> usize {
+        let last_sent = MessageId { origin: fx.me(), sequence: self.sequence };
+        self.flow.available(fx, &mut self.store, &self.links, last_sent)
+    }
+
+    /// Sends a summary to each of `to`; see [`AntiEntropy::send_summaries`].
+    pub(crate) fn send_summaries(&mut self, fx: &mut Effects, to: &[NodeId], is_periodic: bool) {
+        let (anti_entropy, mut cx) = self.anti_entropy_with(fx);
+        anti_entropy.send_summaries(&mut cx, to, is_periodic);
+    }
+
+    /// Handles datagrams that the session layer found to be lost.
+    pub(crate) fn on_losses(&mut self, now: Monotonic, lost: u64) {
+        self.recovery.probes.on_losses(&mut self.links, now, lost);
+    }
+
+    /// Handles a datagram that was presumed lost. The path reorders, so signs of loss mean little.
+    pub(crate) fn on_reordering(&mut self) {
+        self.links.watched = 0;
+    }
+
+    pub(crate) fn on_have(&mut self, fx: &mut Effects, from: Sender, ids: &[IdRange]) {
+        self.recovery.on_have(fx, &mut self.store, &mut self.links, &mut self.flow, from, ids);
+    }
+
+    pub(crate) fn on_got(&mut self, fx: &mut Effects, from: Sender, ids: &[IdRange]) {
+        self.recovery.on_got(fx, &mut self.store, &mut self.links, &mut self.flow, from, ids);
+    }
+
+    pub(crate) fn on_want(&mut self, fx: &mut Effects, from: Sender, ids: &[IdRange]) {
+        self.recovery.on_want(fx, &mut self.store, &mut self.links, from, ids);
+    }
+
+    pub(crate) fn on_lacks(&mut self, fx: &mut Effects, from: Sender, ids: &[IdRange]) {
+        self.recovery.repair.on_lacks(fx, &self.store, &self.links, from.node, ids);
+    }
+
+    pub(crate) fn on_echo(&mut self, fx: &Effects, link: LinkId, stamp: u32) {
+        if self.links.on_echo(link, fx.now, stamp, &fx.config.timing) {
+            self.store.rescan_in_flight();
+        }
+    }
+
+    pub(crate) fn on_summary(&mut self, fx: &mut Effects, from: Sender, summary: &Summary) {
+        let (anti_entropy, mut cx) = self.anti_entropy_with(fx);
+        anti_entropy.on_summary(&mut cx, from.node, summary);
+    }
+
+    pub(crate) fn on_ranges(&mut self, fx: &mut Effects, from: Sender, ranges: &Ranges) {
+        let (anti_entropy, mut cx) = self.anti_entropy_with(fx);
+        anti_entropy.on_ranges(&mut cx, from.node, ranges);
+    }
+
+    pub(crate) fn on_offer(&mut self, fx: &mut Effects, from: Sender, offer: &Offer) {
+        let (anti_entropy, mut cx) = self.anti_entropy_with(fx);
+        anti_entropy.on_offer(&mut cx, from.node, offer);
+    }
+
+    pub(crate) fn on_back_pressure(&mut self, fx: &mut Effects, from: NodeId, frame: BackPressure) {
+        self.flow.on_back_pressure(fx, &self.links, from, frame);
+    }
+
+    /// Frees the memory that is kept for the next messages.
     pub(crate) fn release_buffers(&mut self) {
-        self.owed.shrink_to_fit();
+        self.recovery.acks.release_buffers();
+    }
+
+    /// Borrows anti-entropy together with the state that it works on.
+    fn anti_entropy_with<'a>(
+        &'a mut self,
+        fx: &'a mut Effects,
+    ) -> (&'a mut AntiEntropy, Context<'a>) {
+        let Self { store, links, strategy, anti_entropy, recovery, .. } = self;
+        let repair = &mut recovery.repair;
+        (anti_entropy, Context { fx, store, links, strategy: &**strategy, repair })
     }
 }

@@ -7,8 +7,9 @@ use rand::SeedableRng;
 use rand::rngs::Xoshiro256PlusPlus;
 
 use crate::config::Config;
-use crate::datagram::outbox::{Encoded, FRAME_BYTES_MAX, Outbox, Outputs, Packing, is_near};
+use crate::datagram::outbox::{Encoded, FRAME_BYTES_MAX, Outbox, Outputs, is_near};
 use crate::datagram::sessions::Sessions;
+use crate::datagram::sessions::packing::Packing;
 use crate::datagram::wire::{Frame, Rumor};
 use crate::ids::set::{self, IdRange};
 use crate::ids::{MessageId, NodeId, Origin, PeerAddr};
@@ -97,7 +98,7 @@ impl Effects {
                 Some(config.directory[at].addr)
             };
             let addr_of = |node| addr_of(node).or_else(|| in_directory(node));
-            outbox.pack(addr_of, &mut Packing { config, now: *now, sessions, out, counters });
+            Packing { config, now: *now, sessions, out, counters }.pack(outbox, addr_of);
         }
         sessions.flush(out, counters);
     }
@@ -139,7 +140,7 @@ impl Effects {
     }
 
     /// Asks a peer about ids, or for them, with a timestamp that times the answer.
-    pub(crate) fn ask(
+    pub(crate) fn send_timed(
         &mut self,
         to: NodeId,
         kind: fn(Vec<IdRange>) -> Frame<'static>,

@@ -173,8 +173,12 @@ impl Node {
         within("lost nodes in the sample", membership.sample.lost.len(), limits.sample_max)?;
         within("ranges known", store.known().ranges(), limits.id_ranges_max)?;
         within("aggregations", self.aggregation.len(), limits.aggregations_max)?;
-        within("replies waiting", broadcast.repair.queued.len(), limits.repair_replies_max)?;
-        for peer in broadcast.exchanges.values() {
+        within(
+            "replies waiting",
+            broadcast.recovery.replies.queued.len(),
+            limits.repair_replies_max,
+        )?;
+        for peer in broadcast.recovery.repair.sources.values() {
             within("messages asked of one peer", peer.asked, limits.wanted_per_peer_max)?;
             within("ranges on offer", peer.offers.ranges(), limits.id_ranges_max)?;
         }

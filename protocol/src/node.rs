@@ -38,7 +38,7 @@ pub struct Node {
 }
 
 /// Where the copies of a new message go before it is recorded, and what sends them.
-type AtOnce<'a> = (&'a mut Outputs, &'a mut dyn FnMut(&mut Outputs));
+type EarlySend<'a> = (&'a mut Outputs, &'a mut dyn FnMut(&mut Outputs));
 
 impl Node {
     /// A node that starts now. [`Config::validate`] says whether the configuration makes sense.
@@ -49,7 +49,7 @@ impl Node {
         let broadcast = Broadcast::new(config);
         let (aggregation, report_once) = <(Aggregation, ReportOnce)>::default();
         let mut node = Self { fx, membership, broadcast, aggregation, report_once };
-        node.exchange_news();
+        node.sync_layers();
         node
     }
 
@@ -58,13 +58,13 @@ impl Node {
     /// learn each other's links some tenths of a second later; until then nobody can close ranks.
     pub fn skip_greetings(&mut self) {
         self.membership.skip_greetings(&mut self.fx);
-        self.exchange_news();
+        self.sync_layers();
     }
 
     /// Takes in a datagram, whatever it is. One that is not sound, or not of this network,
     /// changes nothing but a counter.
     pub fn receive(&mut self, now: Now, from: SocketAddr, bytes: &[u8]) {
-        self.take_in(now, from, bytes, None);
+        self.on_datagram(now, from, bytes, None);
     }
 
     /// As [`Node::receive`], for a datagram that came alone. If that is a new message and nothing
@@ -79,14 +79,20 @@ impl Node {
         out: &mut Outputs,
         send: &mut dyn FnMut(&mut Outputs),
     ) {
-        self.take_in(now, from, bytes, Some((out, send)));
+        self.on_datagram(now, from, bytes, Some((out, send)));
     }
 
-    fn take_in(&mut self, now: Now, from: SocketAddr, bytes: &[u8], at_once: Option<AtOnce<'_>>) {
+    fn on_datagram(
+        &mut self,
+        now: Now,
+        from: SocketAddr,
+        bytes: &[u8],
+        early_send: Option<EarlySend<'_>>,
+    ) {
         self.fx.set_time(now);
         // First of all: a node that was stopped must not take its own absence for others' silence.
         self.membership.notice_own_absence(&self.fx);
-        self.exchange_news();
+        self.sync_layers();
         self.fx.counters.datagrams_received += 1;
         self.fx.counters.bytes_received += bytes.len() as u64;
         if bytes.is_empty() {
@@ -99,11 +105,11 @@ impl Node {
             Ok(Some(datagram)) => datagram,
             // Of no concern to membership and broadcast.
             Ok(None) => return,
-            Err(reason) => return self.drop_for(reason, from, bytes),
+            Err(reason) => return self.on_dropped(reason, from, bytes),
         };
-        self.broadcast.note_losses(now.monotonic, self.fx.counters.datagrams_lost - lost);
+        self.broadcast.on_losses(now.monotonic, self.fx.counters.datagrams_lost - lost);
         if self.fx.counters.datagrams_late > late {
-            self.broadcast.note_reordering();
+            self.broadcast.on_reordering();
         }
         // It came in a session, so it shows that this incarnation of the sender lives, and where.
         let sender = datagram.sender;
@@ -116,7 +122,7 @@ impl Node {
             return;
         }
         // Before the frames: a sender that came back or started anew has another link now.
-        self.exchange_news();
+        self.sync_layers();
         if datagram.frames.is_empty() {
             self.membership.on_session(&mut self.fx, sender.node);
         }
@@ -126,13 +132,13 @@ impl Node {
         }
         // A single rumor is the usual datagram, and the only one whose copies may go out at once.
         if let [Frame::Rumor(rumor)] = datagram.frames.as_slice() {
-            self.on_rumor(sender.node, rumor, at_once);
+            self.on_rumor(sender.node, rumor, early_send);
         } else {
             // One that was overtaken may have been held back, so it shows no life.
             let counts = |frame: &&Frame<'_>| datagram.is_newest || !frame.shows_life();
             for frame in datagram.frames.iter().filter(counts) {
                 self.on_frame(sender.node, frame);
-                self.exchange_news();
+                self.sync_layers();
             }
         }
         self.send_summaries(false);
@@ -140,7 +146,7 @@ impl Node {
 
     /// Goes on as a later incarnation than this one, which others know: the clock was ahead at an earlier start, or is
     /// behind now. Messages that were accepted before keep their ids.
-    fn outdo(&mut self, known: Incarnation) {
+    fn raise_incarnation(&mut self, known: Incarnation) {
         // Not simply the next one: another start may have taken that, and nobody here has heard of it.
         let [a, b, ..] = self.fx.config.start.nonce;
         let later = known.checked_add(1 + u64::from(u16::from_le_bytes([a, b])));
@@ -187,10 +193,10 @@ impl Node {
     }
 
     /// Hands a copy of a message to broadcast, and has what it leads to sent at once, if told so.
-    fn on_rumor(&mut self, from: NodeId, rumor: &Rumor<'_>, at_once: Option<AtOnce<'_>>) {
+    fn on_rumor(&mut self, from: NodeId, rumor: &Rumor<'_>, early_send: Option<EarlySend<'_>>) {
         let Some(from) = self.membership.sender(from) else { return };
         let Self { fx, membership, broadcast, .. } = self;
-        let Some((out, send)) = at_once else {
+        let Some((out, send)) = early_send else {
             return broadcast.on_rumor(fx, from, rumor, None);
         };
         let mut send_now = |fx: &mut Effects| {
@@ -203,24 +209,24 @@ impl Node {
     }
 
     /// Tells broadcast what membership changed, and membership whether broadcast is out of step.
-    fn exchange_news(&mut self) {
+    fn sync_layers(&mut self) {
         for change in std::mem::take(&mut self.membership.changes) {
             self.broadcast.on_link_change(self.fx.now, change);
         }
-        if std::mem::take(&mut self.broadcast.out_of_step) {
+        if std::mem::take(&mut self.broadcast.anti_entropy.out_of_step) {
             self.membership.hurry(&mut self.fx);
         }
-        if std::mem::take(&mut self.broadcast.repaired_by_stranger) {
+        if std::mem::take(&mut self.broadcast.recovery.repair.repaired_by_stranger) {
             self.membership.sample.shuffle_early();
         }
     }
 
     /// Has broadcast send a summary to each peer that membership just greeted. Only those that are sent
     /// in turn, with heartbeats, are beyond the bound of what is sent at once.
-    fn send_summaries(&mut self, in_turn: bool) {
+    fn send_summaries(&mut self, is_periodic: bool) {
         let greeted = std::mem::take(&mut self.membership.greeted);
         if !greeted.is_empty() {
-            self.broadcast.send_summaries(&mut self.fx, &greeted, in_turn);
+            self.broadcast.send_summaries(&mut self.fx, &greeted, is_periodic);
         }
     }
 
@@ -229,11 +235,11 @@ impl Node {
         self.fx.set_time(now);
         self.membership.notice_own_absence(&self.fx);
         let membership_ticked = self.membership.tick(&mut self.fx);
-        self.exchange_news();
+        self.sync_layers();
         self.send_summaries(true);
         self.broadcast.tick(&mut self.fx, membership_ticked);
         self.aggregation.tick(&mut self.fx, &self.broadcast.links);
-        self.exchange_news();
+        self.sync_layers();
         if membership_ticked {
             self.report_once.check_limits(&mut self.fx);
         }
@@ -249,7 +255,7 @@ impl Node {
     /// Appends what is to be sent and told to `out`.
     pub fn flush(&mut self, out: &mut Outputs) {
         let Self { fx, membership, broadcast, .. } = self;
-        broadcast.send_owed(fx);
+        broadcast.flush(fx);
         fx.flush(|node| membership.addr_of(node), out);
     }
 
@@ -272,7 +278,7 @@ impl Node {
         // A message that is never accepted is refused as such, not because the window is closed.
         self.check(payload, relays)?;
         if self.broadcast.send_window(&self.fx) == 0 {
-            if self.broadcast.note_refusal() {
+            if self.broadcast.flow.window.on_refused() {
                 self.count_held_up();
             }
             return Err(Refused::Full);
@@ -328,7 +334,7 @@ impl Node {
     /// than [`Node::send_window_max`] until the network turns out to carry as much.
     #[must_use]
     pub fn send_window_size(&self) -> usize {
-        self.broadcast.send_window_size(&self.fx.config.limits)
+        self.broadcast.flow.window.size(&self.fx.config.limits)
     }
 
     /// The largest send window: [`Limits::in_flight_max`](crate::Limits::in_flight_max), or less
@@ -341,21 +347,21 @@ impl Node {
     /// Messages that some neighbour, not a suspected one, was sent and is not known to have.
     #[must_use]
     pub fn in_flight(&self) -> u64 {
-        self.broadcast.in_flight()
+        self.broadcast.links.in_flight_max()
     }
 
     /// Links up with these peers, in addition to those it has.
     pub fn link(&mut self, now: Now, peers: &[PeerAddr]) {
         self.fx.set_time(now);
         self.membership.link(&mut self.fx, peers);
-        self.exchange_news();
+        self.sync_layers();
     }
 
     /// Has these neighbours and no others, once the new links stand.
     pub fn rewire(&mut self, now: Now, peers: &[PeerAddr]) {
         self.fx.set_time(now);
         self.membership.rewire(&mut self.fx, peers);
-        self.exchange_news();
+        self.sync_layers();
     }
 
     /// Spreads messages in another way from now on. Those that the former strategy had yet to spread are left to
@@ -371,7 +377,7 @@ impl Node {
     pub fn leave(&mut self, now: Now) {
         self.fx.set_time(now);
         self.membership.leave(&mut self.fx);
-        self.exchange_news();
+        self.sync_layers();
     }
 
     /// Whether the node was told to leave, and accepts no more messages.
@@ -399,7 +405,7 @@ impl Node {
     /// Whether [`Event::Accepted`] and [`Event::Delivered`] are told, as they are at first. Each
     /// holds a copy of the payload, which is a waste where nobody listens.
     pub fn tell_messages(&mut self, tell: bool) {
-        self.broadcast.tells_messages = tell;
+        self.broadcast.emits_messages = tell;
     }
 
     /// Marks messages as shown, once they were.
@@ -421,9 +427,9 @@ impl Node {
     }
 
     /// Counts a datagram that was dropped, and sees to what it shows.
-    fn drop_for(&mut self, reason: Dropped, from: SocketAddr, bytes: &[u8]) {
+    fn on_dropped(&mut self, reason: Dropped, from: SocketAddr, bytes: &[u8]) {
         match reason {
-            Dropped::Outdated(known) => self.outdo(known),
+            Dropped::Outdated(known) => self.raise_incarnation(known),
             Dropped::NumberTaken => self.fx.events.push(Event::NumberTaken { addr: from }),
             Dropped::Key => self.report_once.on_other_key(&mut self.fx, from),
             // From a peer that uses our version, it is a corrupted datagram.

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use in_flight::{InFlight, Paces};
-use questions::Questions;
+use health::{LinkHealth, echo_age_max};
+use in_flight::{InFlight, RttEstimates};
 
 use super::store::Slot;
 use super::strategy::Partners;
@@ -12,12 +12,14 @@ use crate::config::Timing;
 use crate::ids::link::{Link, LinkId, LinkState, Sender, place};
 use crate::ids::{MessageId, NodeId, PeerAddr};
 use crate::time::Monotonic;
-use crate::time::round_trip::RoundTrip;
+use crate::time::round_trip::{self, RoundTrip};
 
 pub(crate) mod copies;
+pub(crate) mod health;
 pub(crate) mod in_flight;
-mod questions;
-mod silence;
+
+/// An older echo is no RTT sample: the neighbour was suspended, or the datagram was held back.
+const RTT_SAMPLE_MAX: Duration = Duration::from_secs(4);
 
 /// All links up, in the order of their ids: each copy of each message looks for a link by its id.
 #[derive(Debug, Default)]
@@ -28,7 +30,7 @@ pub(crate) struct Links {
     /// The newest link id met so far.
     pub(crate) newest: LinkId,
     /// What all of them measured.
-    pub(crate) paces: Paces,
+    pub(crate) rtt: RttEstimates,
     /// So many of the next copies are watched: neighbours are asked about them as soon as they could have answered.
     pub(crate) watched: u8,
     /// Everybody, where copies go to anybody: see [`LinkId::unwatched`]. Shared, where one process has many nodes; so
@@ -48,7 +50,7 @@ impl LinkRecord {
     /// Whether senders wait for what is in flight here. They do not wait for a suspected node, nor on a
     /// link that loses most of what it carries.
     pub(crate) fn is_awaited(&self) -> bool {
-        self.link.state != LinkState::Suspected && self.in_flight.is_answered()
+        self.link.state != LinkState::Suspected && self.in_flight.is_responsive()
     }
 }
 
@@ -103,14 +105,14 @@ impl Links {
 
     /// Notes that a first copy of a message of `bytes` went out over a link. Gives the link, and when
     /// to look after the message.
-    pub(crate) fn expect(
+    pub(crate) fn on_sent(
         &mut self,
         id: LinkId,
         now: Monotonic,
         (slot, bytes): (Slot, u64),
         timing: &Timing,
     ) -> Option<(Link, Monotonic)> {
-        self.get_mut(id)?.in_flight.expect(now, slot, bytes);
+        self.get_mut(id)?.in_flight.on_sent(now, slot, bytes);
         let record = self.get(id)?;
         let wait = self.ack_timeout(record, timing).min(record.in_flight.ping_after(timing));
         let expected = (record.link, now + wait);
@@ -120,7 +122,7 @@ impl Links {
     }
 
     /// Notes that messages of so many bytes in all were offered over a link.
-    pub(crate) fn expect_answer(
+    pub(crate) fn on_offered(
         &mut self,
         id: LinkId,
         now: Monotonic,
@@ -130,7 +132,7 @@ impl Links {
         let Ok(at) = self.place(id) else { return };
         let timeout = self.answer_timeout(self.list[at].link.node, timing);
         let sent = &mut self.list[at].in_flight;
-        sent.note_question(now, ids, false, timeout, timing);
+        sent.on_probe_sent(now, ids, false, timeout, timing);
         sent.messages += ids.len() as u32;
         sent.bytes += bytes;
         self.in_flight += ids.len() as u64;
@@ -138,14 +140,14 @@ impl Links {
 
     /// How long a message may be in flight on this link before the neighbour is asked about it.
     pub(crate) fn ack_timeout(&self, record: &LinkRecord, timing: &Timing) -> Duration {
-        record.in_flight.timeout(&self.paces, self.watched > 0, timing)
+        record.in_flight.timeout(&self.rtt, self.watched > 0, timing)
     }
 
     /// Notes how long a copy took that went over a link to be acknowledged there.
-    pub(crate) fn note_return(&mut self, id: LinkId, now: Monotonic, took: Duration) {
+    pub(crate) fn on_ack_rtt(&mut self, id: LinkId, now: Monotonic, took: Duration) {
         let Some(record) = self.get_mut(id) else { return };
-        if let Some(slowest) = record.in_flight.note_return(now, took) {
-            self.paces.returns.measure(slowest);
+        if let Some(slowest) = record.in_flight.on_ack_rtt(now, took) {
+            self.rtt.ack.measure(slowest);
         }
     }
 
@@ -153,40 +155,86 @@ impl Links {
     pub(crate) fn stop_timing(&mut self, id: LinkId, now: Monotonic, slot: Slot) {
         let took = self.get_mut(id).and_then(|record| record.in_flight.stop_timing(now, slot));
         if let Some(took) = took {
-            self.note_return(id, now, took);
+            self.on_ack_rtt(id, now, took);
         }
     }
 
     /// How long a neighbour takes to answer questions, or how long others take, if it was never asked.
-    pub(crate) fn round_trip(&self, node: NodeId) -> RoundTrip {
-        let own = self.to(node).map(|record| record.in_flight.paces.answers);
+    pub(crate) fn probe_rtt(&self, node: NodeId) -> RoundTrip {
+        let own = self.to(node).map(|record| record.in_flight.rtt.probe);
         let is_measured = |own: &RoundTrip| own.smoothed().is_some();
-        own.map_or_else(RoundTrip::default, |own| {
-            if is_measured(&own) { own } else { self.paces.answers }
-        })
+        own.map_or_else(
+            RoundTrip::default,
+            |own| {
+                if is_measured(&own) { own } else { self.rtt.probe }
+            },
+        )
     }
 
     /// How long to wait for an answer of a peer. Where datagrams get lost, the silence of a neighbour that was never timed
     /// more likely shows a loss than a long way.
     pub(crate) fn answer_timeout(&self, node: NodeId, timing: &Timing) -> Duration {
-        let measured = self.round_trip(node).timeout(timing.ack_timeout_min);
+        let measured = self.probe_rtt(node).timeout(timing.ack_timeout_min);
         let watched = || self.to(node).filter(|_| self.watched > 0);
         let guessed = || watched().map(|record| self.ack_timeout(record, timing));
         measured.or_else(guessed).unwrap_or(timing.ack_timeout_initial)
     }
 
+    /// Takes an RTT sample from an echoed timestamp. Returns whether the link had timed out.
+    pub(crate) fn on_echo(
+        &mut self,
+        id: LinkId,
+        now: Monotonic,
+        stamp: u32,
+        timing: &Timing,
+    ) -> bool {
+        let Ok(at) = self.place(id) else { return false };
+        let sent = &mut self.list[at].in_flight;
+        let sample = round_trip::since_timestamp(now, stamp);
+        let health = sent.health.get_or_insert_default();
+        if sample <= RTT_SAMPLE_MAX {
+            health.latest_rtt = Some(sample);
+            sent.rtt.probe.measure_afresh(sample);
+            self.rtt.probe.measure_afresh(sample);
+        }
+        health.on_round_trip(now - sample.min(echo_age_max(timing)))
+    }
+
+    /// Records that a message was acknowledged. The link works, however slowly: a ping may be
+    /// queued behind everything that is in flight.
+    pub(crate) fn on_progress(&mut self, id: LinkId, now: Monotonic) {
+        if let Some(health) = self.health_mut(id) {
+            health.on_progress(now);
+        }
+    }
+
+    /// Returns the links that flow control waits for.
+    pub(crate) fn awaited(&self) -> impl Iterator<Item = &LinkRecord> {
+        self.list.iter().filter(|link| link.is_awaited())
+    }
+
+    /// Returns the most messages in flight on any awaited link.
+    pub(crate) fn in_flight_max(&self) -> u64 {
+        self.awaited().map(|link| u64::from(link.in_flight.messages)).max().unwrap_or(0)
+    }
+
+    /// Returns the most bytes in flight on any awaited link.
+    pub(crate) fn bytes_in_flight_max(&self) -> u64 {
+        self.awaited().map(|link| link.in_flight.bytes).max().unwrap_or(0)
+    }
+
     /// The questions over a link, if there were any.
-    pub(crate) fn questions(&mut self, id: LinkId) -> Option<&mut Questions> {
-        self.get_mut(id)?.in_flight.questions.as_deref_mut()
+    pub(crate) fn health_mut(&mut self, id: LinkId) -> Option<&mut LinkHealth> {
+        self.get_mut(id)?.in_flight.health.as_deref_mut()
     }
 
     /// A message of `bytes` that was in flight on a link is acknowledged there, or gone. Gives the
     /// link, if it is still up.
-    pub(crate) fn acknowledged(&mut self, id: LinkId, bytes: u64) -> Option<&mut LinkRecord> {
+    pub(crate) fn on_acked(&mut self, id: LinkId, bytes: u64) -> Option<&mut LinkRecord> {
         let at = self.place(id).ok()?;
         self.in_flight = self.in_flight.saturating_sub(1);
         let record = self.list.get_mut(at)?;
-        record.in_flight.acknowledged(bytes);
+        record.in_flight.on_acked(bytes);
         Some(record)
     }
 
@@ -196,7 +244,6 @@ impl Links {
     }
 
     /// All links, to be changed.
-    #[cfg(test)]
     pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = &mut LinkRecord> {
         self.list.iter_mut()
     }

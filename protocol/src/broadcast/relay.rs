@@ -36,12 +36,12 @@ impl Broadcast {
         let passed = self.pass_on(fx, &rumor, None, false);
         fx.counters.accepted += 1;
         // Own messages alone use up the window: see `send_window`.
-        self.window.note(store::in_flight_bytes(payload.len()));
-        if self.tells_messages {
+        self.flow.window.on_accepted(store::in_flight_bytes(payload.len()));
+        if self.emits_messages {
             fx.events.push(Event::Accepted { id, payload: payload.into() });
         }
         self.record(fx, &rumor, passed);
-        self.note_recent(fx, id);
+        self.anti_entropy.on_relayed(fx, &self.links, &*self.strategy, id);
         self.evict(fx);
         id
     }
@@ -78,16 +78,18 @@ impl Broadcast {
         let link = self.links.way_to(from);
         // Nobody waits for partners that are no neighbours.
         let is_awaited = fx.config.spreading.repair && link == from.link;
-        if is_awaited && !self.strategy.copies_come_back() {
-            self.owed.push((from.node, rumor.id));
+        if is_awaited {
+            self.recovery.acks.on_copy(from.node, rumor.id);
         }
         match self.store.find(rumor.id) {
             Found::Held(slot) => return self.on_duplicate(fx, (from.node, link), rumor, slot),
             // An evicted or refused message neither returns nor is passed on.
             Found::Gone => {
                 fx.counters.rumors_duplicate += 1;
-                let answer = self.strategy.answer_to_evicted();
-                return self.told.extend(answer.map(|it| (from.node, it, rumor.id.into())));
+                if let Some(signal) = self.strategy.answer_to_evicted() {
+                    self.signals.queue(from.node, signal, rumor.id.into());
+                }
+                return;
             }
             Found::Unknown => {}
         }
@@ -99,7 +101,7 @@ impl Broadcast {
             self.links.watched = self.links.watched.max(WATCHED_AFTER_REPAIR);
         }
         // A new message, whether it was asked for or not.
-        let (catching_up, asked) = self.arrived(fx, from, rumor);
+        let (catching_up, asked) = self.recovery.repair.on_message(fx, &self.links, from, rumor);
         if self.may_keep(fx, rumor) {
             let passed = self.pass_on(fx, rumor, Some(link), catching_up);
             if let Some(send_now) = send_now {
@@ -110,7 +112,7 @@ impl Broadcast {
         // Last: the message has to be known before more is asked for, or it might be asked for
         // again.
         if let Some(asked) = asked {
-            self.pump(fx, asked);
+            self.recovery.repair.request(fx, &self.store, &self.links, asked);
         }
     }
 
@@ -127,7 +129,7 @@ impl Broadcast {
         let copies = || self.store.at(slot)?.copies.get(link);
         let is_answer = rumor.repaired && !rumor.payload.is_empty();
         if is_answer && copies().is_some_and(|copies| copies.received > 0) {
-            self.note_needless_answer(from);
+            self.recovery.repair.on_spurious_reply(from);
         }
         self.pass_on_again(fx, rumor, slot, link);
         self.evict(fx);
@@ -135,8 +137,10 @@ impl Broadcast {
 
     /// Asks for a message that a neighbour takes for known here: this node had it before it started anew.
     fn fetch_payload(&mut self, fx: &mut Effects, from: NodeId, id: MessageId) {
-        if fx.config.spreading.repair && self.take_offer(fx, from, &[IdRange::one(id)]) {
-            self.pump(fx, from);
+        if fx.config.spreading.repair
+            && self.recovery.repair.add_offers(fx, &self.store, from, &[IdRange::one(id)])
+        {
+            self.recovery.repair.request(fx, &self.store, &self.links, from);
         }
     }
 
@@ -166,7 +170,7 @@ impl Broadcast {
         catching_up: bool,
     ) {
         self.record(fx, rumor, passed);
-        if self.tells_messages {
+        if self.emits_messages {
             let latency = fx.wall.since(rumor.sent_at).as_micros();
             fx.events.push(Event::Delivered {
                 id: rumor.id,
@@ -178,7 +182,7 @@ impl Broadcast {
         }
         // A message that is not passed on is not on its way to the neighbours.
         if !catching_up {
-            self.note_recent(fx, rumor.id);
+            self.anti_entropy.on_relayed(fx, &self.links, &*self.strategy, rumor.id);
         }
         self.evict(fx);
     }
@@ -189,11 +193,7 @@ impl Broadcast {
         let arrival = Arrival { rumor: *rumor, received_at, arrived, newest_link };
         let slot = self.store.insert(&arrival, passed);
         fx.counters.delivered += 1;
-        let waits = self.expect_back(fx, slot, LinkCopies::is_in_flight);
-        if !waits && fx.config.spreading.repair {
-            self.owe(slot);
-        }
-        self.offer_to_passed_over(fx);
+        self.recovery.on_stored(fx, &mut self.store, &mut self.links, &mut self.flow, slot);
     }
 
     /// Passes a message on that is yet to be recorded.
@@ -204,7 +204,7 @@ impl Broadcast {
         from: Option<LinkId>,
         catching_up: bool,
     ) -> Passed {
-        let Self { links, strategy, told, .. } = self;
+        let Self { links, strategy, signals, .. } = self;
         let (mut copies, mut acts) = (Copies::default(), Acts::new());
         // One allocation at most, however many links there are.
         copies.reserve(links.len());
@@ -232,13 +232,13 @@ impl Broadcast {
             Some(from) => strategy.copied(turn, from, Came::First),
         }
         let mut copier = Copier::new(rumor, links);
-        copier.carry_out(fx, acts, &mut copies, told, |_| ());
+        copier.execute(fx, acts, &mut copies, signals, |_| ());
         Passed { copies, sent: copier.sent, bytes: copier.bytes }
     }
 
     /// Passes on a later copy of a message, if that counts.
     fn pass_on_again(&mut self, fx: &mut Effects, rumor: &Rumor<'_>, slot: Slot, from: LinkId) {
-        let Self { store, links, strategy, told, .. } = self;
+        let Self { store, links, strategy, signals, .. } = self;
         let mut first: SmallVec<[LinkId; 4]> = SmallVec::new();
         let outcome = store.update_at(slot, |record| {
             let acknowledged = record.acknowledges(from);
@@ -266,7 +266,7 @@ impl Broadcast {
             let whole = Rumor { payload, ..*rumor };
             let mut copier = Copier::new(&whole, links);
             // Seldom any: a node that has just caught up passed nothing on before.
-            copier.carry_out(fx, acts, copies, told, |link| first.push(link));
+            copier.execute(fx, acts, copies, signals, |link| first.push(link));
             let Copier { sent, bytes, .. } = copier;
             // All others had as many copies as they may get. With that link they are all: the
             // duplicates to come need not look at any. A hub gets one from each neighbour.
@@ -285,24 +285,24 @@ impl Broadcast {
         let Some((kept, acknowledged, since)) = outcome else { return };
         fx.counters.limit_paths_dropped += u64::from(!kept);
         // Other strategies send copies at times of their own.
-        if let Some(since) = since.filter(|_| self.strategy.copies_come_back()) {
-            self.links.note_return(from, fx.now, fx.now.since(since));
+        if let Some(since) = since.filter(|_| self.recovery.acks.are_implicit) {
+            self.links.on_ack_rtt(from, fx.now, fx.now.since(since));
         }
         if let Some(bytes) = acknowledged {
-            self.acknowledge(from, bytes);
-            self.note_progress(from, fx.now);
+            self.recovery.probes.on_acked(&mut self.links, from, bytes);
+            self.links.on_progress(from, fx.now);
         }
         if !first.is_empty() {
             first.sort_unstable();
-            self.expect_back(fx, slot, |copies| first.binary_search(&copies.link).is_ok());
+            self.recovery.probes.on_copies_sent(fx, &self.store, &mut self.links, slot, |copies| {
+                first.binary_search(&copies.link).is_ok()
+            });
         }
     }
 
     /// Evicts the oldest messages until all limits hold.
     pub(super) fn evict(&mut self, fx: &mut Effects) {
-        while let Some(record) = self.store.evict(&fx.config.limits, &mut fx.counters) {
-            self.forget_evicted(fx, &record);
-        }
+        self.flow.evict(fx, &mut self.store, &mut self.links);
     }
 }
 

@@ -92,13 +92,13 @@ impl Store {
     }
 
     /// Looks at all messages anew for whether they are acknowledged: more links may count now.
-    pub(crate) fn look_again(&mut self) {
+    pub(crate) fn rescan_in_flight(&mut self) {
         self.acknowledged_before = self.messages.first;
         self.acknowledged = self.went;
     }
 
     /// The same from a mark's first message on, which is held.
-    pub(crate) fn look_again_from(&mut self, mark: Mark) {
+    pub(crate) fn rescan_in_flight_from(&mut self, mark: Mark) {
         self.acknowledged_before = self.acknowledged_before.min(mark.first);
         self.acknowledged = self.acknowledged.min(mark.bytes_before);
     }
@@ -122,7 +122,7 @@ impl Store {
     }
 
     /// All that came from the first message on that is not acknowledged. Each message is looked at
-    /// once: one that is acknowledged stays so, but for [`Store::look_again`].
+    /// once: one that is acknowledged stays so, but for [`Store::rescan_in_flight`].
     pub(crate) fn in_flight(&mut self, is_in_flight: impl Fn(&Record) -> bool) -> Mark {
         while let Some(record) = self.messages.get(Slot(self.acknowledged_before)) {
             if is_in_flight(record) {
@@ -144,6 +144,15 @@ impl Store {
         let bytes = u128::from(self.came - mark.bytes_before) * self.bytes as u128;
         let bytes = u64::try_from(bytes / u128::from(held)).unwrap_or(u64::MAX);
         (self.messages.end - mark.first, bytes)
+    }
+
+    /// Returns whether the messages since `mark` take more than 1/`divisor` of a retention limit.
+    pub(crate) fn exceeds_fraction(&self, limits: &Limits, mark: Mark, divisor: u64) -> bool {
+        let (messages, bytes) = self.since(mark);
+        // A single message is no lag, however large it is.
+        messages > 1
+            && (messages > limits.messages_max as u64 / divisor
+                || bytes > limits.retained_bytes_max as u64 / divisor)
     }
 
     /// The fate of a message: held, gone, or unknown. No other message ever lies where one lay.

@@ -11,11 +11,9 @@ use crate::config::{Config, UDP_PAYLOAD_BYTES_MAX};
 use crate::datagram::codec;
 use crate::datagram::header::{HEADER_BYTES_MAX, TAG_BYTES};
 use crate::datagram::path;
-use crate::datagram::sessions::Sessions;
 use crate::datagram::wire::{self, Frame, Rumor};
 use crate::ids::{NodeId, PeerAddr};
 use crate::report::{Counters, Event};
-use crate::time::Monotonic;
 
 /// The most bytes of control frames that are sent at once. One datagram full of questions has
 /// no more than this for an answer.
@@ -24,7 +22,7 @@ const CONTROL_BYTES_MAX: usize = 128 << 10;
 /// The largest datagram made by packing several frames together for a receiver that is not on this
 /// host's loopback. Every path carries as much in one packet (RFC 8200 asks for 1,280 bytes, headers
 /// included): where fragments are dropped, short messages would else be lost together.
-const REMOTE_BYTES_MAX: usize = 1_200;
+pub(super) const REMOTE_BYTES_MAX: usize = 1_200;
 /// The most bytes of a frame that any path carries in one packet.
 pub(crate) const FRAME_BYTES_MAX: usize = REMOTE_BYTES_MAX - HEADER_BYTES_MAX - TAG_BYTES;
 
@@ -70,8 +68,8 @@ impl Outputs {
 pub(crate) struct Encoded {
     start: usize,
     end: usize,
-    rumor: bool,
-    summary: bool,
+    pub(super) rumor: bool,
+    pub(super) summary: bool,
 }
 
 impl Encoded {
@@ -79,15 +77,20 @@ impl Encoded {
     pub(crate) fn len(&self) -> usize {
         self.end - self.start
     }
+
+    /// Returns the frame's bytes within the outbox's `buffer`.
+    pub(super) fn bytes<'a>(&self, buffer: &'a [u8]) -> &'a [u8] {
+        &buffer[self.start..self.end]
+    }
 }
 
 /// One frame to one receiver.
 #[derive(Clone, Copy, Debug)]
-struct Item {
+pub(super) struct Item {
     to: NodeId,
     /// The address, where another frame named it.
     named: Option<SocketAddr>,
-    frame: Encoded,
+    pub(super) frame: Encoded,
     /// The first copy of a message, as far as this node knows.
     is_first: bool,
 }
@@ -181,10 +184,10 @@ impl Outbox {
 
     /// Packs everything into datagrams, and is empty again. `addr_of` says where a node is. A node that is
     /// nowhere to be found gets nothing.
-    pub(crate) fn pack(
+    pub(super) fn drain(
         &mut self,
         addr_of: impl Fn(NodeId) -> Option<SocketAddr>,
-        packing: &mut Packing<'_>,
+        mut send: impl FnMut(PeerAddr, &[Item], &[u8]),
     ) {
         // The sort is stable: frames to one receiver keep their order.
         self.items.sort_by_key(|item| (item.to, item.named));
@@ -196,59 +199,13 @@ impl Outbox {
             {
                 let node = items[0].to;
                 let Some(addr) = items[0].named.or_else(|| addr_of(node)) else { continue };
-                self.pack_for(PeerAddr { node, addr }, items, packing);
+                send(PeerAddr { node, addr }, items, &self.bytes);
             }
         }
         self.items.clear();
         self.bytes.clear();
         self.control_bytes = 0;
     }
-
-    /// Packs the frames to one receiver.
-    fn pack_for(&self, to: PeerAddr, mut items: &[Item], packing: &mut Packing<'_>) {
-        let Packing { config, now, sessions, out, counters } = packing;
-        let bytes = |item: &Item| &self.bytes[item.frame.start..item.frame.end];
-        let Some(session) = sessions.ready(config, *now, to, counters) else {
-            for item in items {
-                if item.frame.summary {
-                    sessions.owe_summary(to.node);
-                } else {
-                    sessions.wait(*now, to.node, bytes(item), item.frame.rumor, counters);
-                }
-            }
-            return;
-        };
-        while !items.is_empty() {
-            let (packed, later) = items.split_at(fitting(items, to.addr, config));
-            items = later;
-            let length = sessions.seal(session, config, out, |datagram| {
-                packed.iter().for_each(|item| datagram.extend_from_slice(bytes(item)));
-            });
-            count(packed.iter().any(|item| item.frame.rumor), length, counters);
-        }
-    }
-}
-
-/// All that packing takes beside the frames.
-pub(crate) struct Packing<'a> {
-    pub(crate) config: &'a Config,
-    pub(crate) now: Monotonic,
-    pub(crate) sessions: &'a mut Sessions,
-    /// Where datagrams are appended.
-    pub(crate) out: &'a mut Outputs,
-    pub(crate) counters: &'a mut Counters,
-}
-
-/// How many of these frames to one receiver, the first at least, go into one datagram.
-fn fitting(items: &[Item], to: SocketAddr, config: &Config) -> usize {
-    let path_max = if is_near(to) { UDP_PAYLOAD_BYTES_MAX } else { REMOTE_BYTES_MAX };
-    let bytes_max = config.limits.packed_datagram_bytes_max.min(path_max);
-    let mut bytes = HEADER_BYTES_MAX + TAG_BYTES;
-    let fits = items.iter().take_while(|item| {
-        bytes += item.frame.len();
-        bytes <= bytes_max
-    });
-    fits.count().max(1)
 }
 
 /// Whether this address is on the host's loopback.
@@ -265,160 +222,5 @@ pub(crate) fn count(has_rumors: bool, bytes: usize, counters: &mut Counters) {
     } else {
         counters.control_datagrams_sent += 1;
         counters.control_bytes_sent += bytes as u64;
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::config::Key;
-    use crate::ids::MessageId;
-    use crate::ids::set::IdRange;
-
-    const NOW: Monotonic = Monotonic(1_000_000_000);
-
-    fn peer(node: u32) -> NodeId {
-        NodeId(node)
-    }
-
-    fn addr(node: NodeId) -> SocketAddr {
-        ([127, 0, 0, 1], 7000 + node.0 as u16).into()
-    }
-
-    /// Node 1, launched together with 40 neighbours.
-    fn config() -> Config {
-        let mut config = Config::new(NodeId(1), crate::testing::start(1), Key([1; 32]), 1);
-        let neighbours = (2..=41).map(NodeId);
-        config.neighbours = neighbours.map(|node| PeerAddr { node, addr: addr(node) }).collect();
-        config.launch = Some([9; 16]);
-        config
-    }
-
-    /// The frames sent to each receiver, as it takes them in, and the length of each datagram.
-    fn pack(outbox: &mut Outbox, config: &Config) -> (Vec<(u32, String, usize)>, Counters) {
-        let (mut out, mut counters) = (Outputs::default(), Counters::default());
-        let (mut sessions, settings) = (Sessions::new(config, NOW), config.clone());
-        let packing = &mut Packing {
-            config: &settings,
-            now: NOW,
-            sessions: &mut sessions,
-            out: &mut out,
-            counters: &mut counters,
-        };
-        outbox.pack(|node| Some(addr(node)), packing);
-        let seen = |(to, range): &(PeerAddr, Range<usize>)| {
-            let mut theirs = config.clone();
-            theirs.node = to.node;
-            theirs.neighbours = vec![PeerAddr { node: NodeId(1), addr: addr(NodeId(1)) }];
-            let mut sessions = Sessions::new(&theirs, NOW);
-            let (settings, mut counters) = (theirs.clone(), Counters::default());
-            let bytes = &out.bytes[range.clone()];
-            let opened = sessions.open(&settings, NOW, addr(NodeId(1)), bytes, &mut counters);
-            let frames = opened.unwrap().unwrap().frames;
-            (to.node.0, format!("{frames:?}"), bytes.len())
-        };
-        (out.datagrams.iter().map(seen).collect(), counters)
-    }
-
-    fn send(outbox: &mut Outbox, to: u32, frame: &Frame<'_>) {
-        outbox.send(NodeId(to), None, frame, &mut Counters::default());
-    }
-
-    fn receivers(datagrams: &[(u32, String, usize)]) -> Vec<u32> {
-        datagrams.iter().map(|datagram| datagram.0).collect()
-    }
-
-    #[test]
-    fn frames_to_one_receiver_share_a_datagram_in_order() {
-        let mut outbox = Outbox::default();
-        send(&mut outbox, 3, &Frame::Leave);
-        send(&mut outbox, 2, &Frame::Unlink);
-        send(&mut outbox, 3, &Frame::Unlink);
-        let (datagrams, counters) = pack(&mut outbox, &config());
-        assert_eq!(receivers(&datagrams), vec![2, 3]);
-        assert_eq!(datagrams[1].1, "[Leave, Unlink]");
-        assert_eq!(counters.control_datagrams_sent, 2);
-        assert!(outbox.is_empty());
-    }
-
-    #[test]
-    fn every_receiver_gets_its_frames_in_order() {
-        for receivers in [3u32, 9, 40] {
-            let mut outbox = Outbox::default();
-            for frame in 1..=20 {
-                let frame = outbox.encode(&Frame::Vouch { node: NodeId(frame) });
-                (2..2 + receivers).rev().for_each(|to| outbox.put(peer(to), frame));
-            }
-            let (datagrams, _) = pack(&mut outbox, &config());
-            assert_eq!(self::receivers(&datagrams), (2..2 + receivers).collect::<Vec<_>>());
-            let all: Vec<_> = (1..=20).map(|node| Frame::Vouch { node: NodeId(node) }).collect();
-            assert!(datagrams.iter().all(|datagram| datagram.1 == format!("{all:?}")));
-        }
-    }
-
-    #[test]
-    fn first_copies_come_before_copies_that_go_back() {
-        let mut outbox = Outbox::default();
-        let frame = outbox.encode(&Frame::Leave);
-        outbox.put(peer(2), frame);
-        outbox.put_first(peer(4), frame);
-        outbox.put(peer(3), frame);
-        outbox.put_first(peer(5), frame);
-        let (datagrams, _) = pack(&mut outbox, &config());
-        assert_eq!(receivers(&datagrams), vec![4, 5, 2, 3]);
-    }
-
-    #[test]
-    fn a_datagram_that_leaves_the_host_is_packed_for_any_path() {
-        for (ip, bytes_max) in [
-            ("127.0.0.1", 8_192),
-            ("::ffff:127.0.0.1", 8_192),
-            ("::1", 8_192),
-            ("192.0.2.1", 1_200),
-            ("2001:db8::1", 1_200),
-        ] {
-            let mut outbox = Outbox::default();
-            for node in 1..=10_000 {
-                send(&mut outbox, 2, &Frame::Vouch { node: NodeId(node) });
-            }
-            // A larger frame goes alone.
-            send(&mut outbox, 2, &Frame::Have(vec![IdRange::one(MessageId::new(1, 1, 1)); 2_000]));
-            let (mut out, mut counters) = (Outputs::default(), Counters::default());
-            let addr = SocketAddr::new(ip.parse().unwrap(), 7_000);
-            let mut sessions = Sessions::new(&config(), NOW);
-            outbox.pack(
-                |_| Some(addr),
-                &mut Packing {
-                    config: &config(),
-                    now: NOW,
-                    sessions: &mut sessions,
-                    out: &mut out,
-                    counters: &mut counters,
-                },
-            );
-            let mut lengths: Vec<usize> = out.datagrams().map(|(_, bytes)| bytes.len()).collect();
-            let have = lengths.pop().unwrap();
-            let longest = lengths.into_iter().max().unwrap();
-            // The longest header takes 49 bytes more than this one.
-            assert!(
-                have > 8_000 && (bytes_max - 60..=bytes_max).contains(&longest),
-                "{ip}: {longest}"
-            );
-        }
-    }
-
-    #[test]
-    fn a_datagram_is_packed_no_larger_than_its_limit() {
-        let mut config = config();
-        config.limits_mut().packed_datagram_bytes_max = 150;
-        let mut outbox = Outbox::default();
-        for node in 1..=30 {
-            send(&mut outbox, 2, &Frame::Vouch { node: NodeId(node * 100_000) });
-        }
-        let (datagrams, _) = pack(&mut outbox, &config);
-        assert!(datagrams.len() > 1);
-        assert!(datagrams.iter().all(|datagram| datagram.2 <= 150));
-        let frames = |d: &(u32, String, usize)| d.1.matches("Vouch").count();
-        assert_eq!(datagrams.iter().map(frames).sum::<usize>(), 30);
     }
 }

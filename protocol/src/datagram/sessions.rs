@@ -37,6 +37,7 @@ use crate::time::Monotonic;
 
 mod handshake;
 mod incoming;
+pub(crate) mod packing;
 mod replay_window;
 mod session;
 mod waiting;

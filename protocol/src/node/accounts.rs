@@ -49,17 +49,17 @@ impl Node {
         let info = |peer: &Peer| {
             let link = links.to(peer.addr.node);
             let micros = |time: Duration| u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
-            let returns = link.map(|link| link.in_flight.paces.returns).unwrap_or_default();
+            let ack_rtt = link.map(|link| link.in_flight.rtt.ack).unwrap_or_default();
             Some(PeerInfo {
                 node: peer.addr.node,
                 addr: peer.addr.addr,
                 state: peer.state()?,
                 neighbours: peer.neighbours.to_vec(),
                 in_flight: link.map_or(0, |link| link.in_flight.messages),
-                ack_time_us: returns.smoothed().map(micros),
-                ack_variation_us: returns.smoothed().map(|_| micros(returns.variation())),
+                ack_time_us: ack_rtt.smoothed().map(micros),
+                ack_variation_us: ack_rtt.smoothed().map(|_| micros(ack_rtt.variation())),
                 ack_timeout_us: link.map_or(0, |link| micros(links.ack_timeout(link, timing))),
-                asked_in_vain: link.map_or(0, |link| link.in_flight.asked_in_vain()),
+                asked_in_vain: link.map_or(0, |link| link.in_flight.spurious_probes()),
             })
         };
         self.membership.peers.iter().filter_map(info).collect()
@@ -74,7 +74,7 @@ impl Node {
     /// Whether it has yet to send a copy: one that it was asked for, or that its strategy has in mind.
     #[must_use]
     pub fn owes_copies(&self) -> bool {
-        !self.broadcast.repair.replies.is_empty() || self.broadcast.strategy.is_spreading()
+        self.broadcast.recovery.replies.is_pending() || self.broadcast.strategy.is_spreading()
     }
 
     /// The node's account of itself.
@@ -92,7 +92,7 @@ impl Node {
             unread: broadcast.store.unread,
             retained_bytes: broadcast.store.bytes as u64,
             known_messages: broadcast.store.account.count,
-            missing: broadcast.missing(),
+            missing: broadcast.recovery.repair.missing(),
             owes_copies: self.owes_copies(),
             limits: (*fx.config.limits).clone(),
             counters: fx.counters.clone(),

@@ -356,17 +356,17 @@ impl Node {
         for peer in self.membership.peers.iter() {
             assert!(peer.neighbours.len() <= limits.neighbours_max, "a list of neighbours grows");
         }
-        for peer in self.broadcast.exchanges.values() {
+        for peer in self.broadcast.recovery.repair.sources.values() {
             let offers = peer.offers.ranges();
             assert!(offers <= limits.id_ranges_max, "{offers} ranges on offer");
         }
-        let repair = &self.broadcast.repair;
-        let replies: usize = repair.replies.iter().map(|(_, ids)| ids.len()).sum();
-        let wanted = repair.wanted.len();
+        let recovery = &self.broadcast.recovery;
+        let replies: usize = recovery.replies.queues.iter().map(|(_, ids)| ids.len()).sum();
+        let wanted = recovery.repair.wanted.len();
         let wanted_max = limits.wanted_per_peer_max * limits.neighbours_max;
         assert!(wanted <= wanted_max, "{wanted} messages asked for");
         assert!(replies <= limits.repair_replies_max, "{replies} replies wait");
-        assert_eq!(replies, repair.queued.len(), "each reply is noted once");
+        assert_eq!(replies, recovery.replies.queued.len(), "each reply is noted once");
     }
 }
 

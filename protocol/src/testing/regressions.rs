@@ -76,7 +76,8 @@ fn offers_are_bounded() {
             .collect();
         table.feed(1, 2, &[Frame::Have(ids)]);
     }
-    let ranges = table.node(1).broadcast.exchanges.get(&NodeId(2)).unwrap().offers.ranges();
+    let ranges =
+        table.node(1).broadcast.recovery.repair.sources.get(&NodeId(2)).unwrap().offers.ranges();
     assert!(ranges <= 1000, "{ranges}");
 }
 
@@ -226,7 +227,7 @@ fn a_peer_is_not_blamed_for_anothers_silence() {
     table.run(SECOND * 3 / 2);
     table.passes = Box::new(|_, _, _| true);
     table.run(SECOND / 5);
-    let time = table.node(1).broadcast.exchanges.get(&NodeId(3)).unwrap().answer_time;
+    let time = table.node(1).broadcast.recovery.repair.sources.get(&NodeId(3)).unwrap().answer_time;
     assert_eq!(table.held(1), 40);
     assert!(time < Duration::from_millis(100), "{time:?}");
 }

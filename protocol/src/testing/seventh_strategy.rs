@@ -40,7 +40,7 @@ fn a_seventh_strategy_has_all_guarantees_and_none_where_they_are_off() {
         let mut table = Table::with(16, &links, |config| {
             Arc::make_mut(&mut config.spreading).repair = repair;
         });
-        (1..=16).for_each(|node| table.node(node).broadcast.strategy = Box::new(OneNeighbour));
+        (1..=16).for_each(|node| table.node(node).broadcast.set_strategy(Box::new(OneNeighbour)));
         table.run(Duration::from_secs(1));
         table.send(3, "banana");
         table.run(Duration::from_secs(5));

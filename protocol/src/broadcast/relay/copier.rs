@@ -2,7 +2,7 @@
 
 use crate::broadcast::links::Links;
 use crate::broadcast::links::copies::{Ack, Copies};
-use crate::broadcast::signals::Told;
+use crate::broadcast::signals::Signals;
 use crate::broadcast::strategy::Act;
 use crate::datagram::outbox::Encoded;
 use crate::datagram::wire::{About, Frame, Rumor, Signal};
@@ -32,13 +32,13 @@ impl<'a> Copier<'a> {
 
     /// Sends the copies and counts them, and notes the words for the next flush. Says of each link that it got the first
     /// copy to a neighbour not known to have the message.
-    pub(in crate::broadcast) fn carry_out(
+    pub(in crate::broadcast) fn execute(
         &mut self,
         fx: &mut Effects,
         acts: impl IntoIterator<Item = Act>,
         copies: &mut Copies,
-        told: &mut Vec<Told>,
-        mut tell_first: impl FnMut(LinkId),
+        signals: &mut Signals,
+        mut on_first: impl FnMut(LinkId),
     ) {
         let repair = fx.config.spreading.repair;
         for act in acts {
@@ -49,8 +49,9 @@ impl<'a> Copier<'a> {
                     continue;
                 }
                 Act::Tell(link, signal, value) => {
-                    let to = self.links.node(link);
-                    told.extend(to.map(|to| (to, signal, About { id: self.rumor.id, value })));
+                    if let Some(to) = self.links.node(link) {
+                        signals.queue(to, signal, About { id: self.rumor.id, value });
+                    }
                     continue;
                 }
             };
@@ -65,7 +66,7 @@ impl<'a> Copier<'a> {
                 // Nobody waits for an acknowledgement.
                 on_link.ack = Ack::Settled;
             } else if is_first {
-                tell_first(link);
+                on_first(link);
             }
         }
     }

@@ -84,8 +84,8 @@ fn a_message_is_recent_for_longer_where_it_takes_longer_and_nothing_is_lost() {
     {
         let mut lone = Lone::with(&[2], spread_by(strategy));
         let now = lone.table.now;
-        lone.node().broadcast.links.paces.returns.measure(MS * returns);
-        lone.node().broadcast.note_losses(now, lost);
+        lone.node().broadcast.links.rtt.ack.measure(MS * returns);
+        lone.node().broadcast.on_losses(now, lost);
         lone.copy(2, 1, false, "banana");
         lone.wait(500);
         assert_eq!(recent(&mut lone), 1);

@@ -3,7 +3,7 @@
 use super::*;
 
 fn answer_time(lone: &mut Lone) -> Duration {
-    lone.node().broadcast.exchanges[&NodeId(2)].answer_time
+    lone.node().broadcast.recovery.repair.sources[&NodeId(2)].answer_time
 }
 
 /// Whether a message that a peer offers and then sends is passed on.

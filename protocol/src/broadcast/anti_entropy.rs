@@ -11,14 +11,17 @@
 //! The other node answers with the ids it holds beyond these ([`Frame::Offer`]), and notes the ids
 //! it lacks itself. Messages on offer are then asked for one by one: see `repair`.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use super::Broadcast;
+use super::links::Links;
+use super::recovery::repair::Repair;
+use super::recovery::replies::TRANSIT_TIME_MAX;
+use super::store::Store;
+use super::strategy::Strategy;
 use crate::datagram::outbox::FRAME_BYTES_MAX;
 use crate::datagram::wire::{Frame, Offer, Page, Ranges, Summary};
 use crate::effects::Effects;
-use crate::ids::link::Sender;
 use crate::ids::set::{self, Account, IdRange, IdSet};
 use crate::ids::{MessageId, NodeId};
 use crate::time::Monotonic;
@@ -29,95 +32,126 @@ const RANGES_PER_FRAME_MAX: usize = 1_000;
 /// The most bytes of each such list to another host. Two of them, two accounts and a page fit one packet
 /// of any path: where fragments are dropped, nothing that is missing would else be found.
 const FAR_LIST_BYTES_MAX: usize = (FRAME_BYTES_MAX - 80) / 2;
-/// A message that is on its way for longer is looked for in any case.
-pub(super) const RECENT_WINDOW_MAX: Duration = Duration::from_secs(5);
 /// The most known ids that the recent ones of a summary may be compared with.
 const RECENT_IDS_MAX: usize = 65_536;
 /// Where the first page begins.
 const START: MessageId =
     MessageId { origin: crate::ids::Origin { node: NodeId(0), incarnation: 0 }, sequence: 0 };
 
-/// Ids that flooded in lately, oldest first.
-pub(crate) type Recent = VecDeque<(Monotonic, MessageId)>;
+/// The anti-entropy state of one node.
+#[derive(Debug, Default)]
+pub(crate) struct AntiEntropy {
+    /// Recently relayed ids and their arrival times, oldest first.
+    recent: VecDeque<(Monotonic, MessageId)>,
+    /// The peers whose ids have differed from this node's. Usually empty.
+    comparisons: BTreeMap<NodeId, Comparison>,
+    /// Set when either side lacked a message, so that the next heartbeat and summary come sooner.
+    pub(crate) out_of_step: bool,
+}
 
-impl Broadcast {
-    /// Notes that a message is on its way to the neighbours by the flood.
-    pub(super) fn note_recent(&mut self, fx: &Effects, id: MessageId) {
-        self.forget_recent(fx);
-        // Mostly one message is under way at a time, so memory is taken for one.
+/// The state of the comparison with one peer.
+#[derive(Debug, Default)]
+struct Comparison {
+    /// A difference between the accounts in which there is nothing to fetch.
+    agreed: Account,
+    /// When the outstanding listing times out.
+    listing_until: Option<Monotonic>,
+    /// Whether any page of the current listing found a missing message.
+    found: bool,
+}
+
+/// What anti-entropy borrows from the coordinator to handle one input.
+pub(super) struct Context<'a> {
+    pub(super) fx: &'a mut Effects,
+    pub(super) store: &'a Store,
+    pub(super) links: &'a Links,
+    pub(super) strategy: &'a dyn Strategy,
+    pub(super) repair: &'a mut Repair,
+}
+
+impl Context<'_> {
+    fn recent_window(&self) -> Duration {
+        recent_window(self.fx, self.links, self.strategy)
+    }
+
+    fn request(&mut self, from: NodeId) {
+        self.repair.request(self.fx, self.store, self.links, from);
+    }
+}
+
+impl AntiEntropy {
+    /// Records that a message is in transit to the neighbours.
+    pub(super) fn on_relayed(
+        &mut self,
+        fx: &Effects,
+        links: &Links,
+        strategy: &dyn Strategy,
+        id: MessageId,
+    ) {
+        self.expire_recent(fx.now - recent_window(fx, links, strategy));
+        // Usually one message is in transit at a time, so start with room for one.
         self.recent.reserve_exact(usize::from(self.recent.capacity() == 0));
         self.recent.push_back((fx.now, id));
     }
 
-    /// For how long a message may be on its way, as far as nobody looks for it.
-    fn recent_window(&self, fx: &Effects) -> Duration {
-        // On a large ring with far neighbours a message needs seconds to all, and as long to come back. Where some got lost, that
-        // says nothing.
-        let returns = self.links.paces.returns.timeout(Duration::ZERO).unwrap_or_default();
-        let returns = if self.links.watched > 0 { Duration::ZERO } else { returns };
-        let least = fx.config.timing.recent_window + self.strategy.pauses();
-        least.max(returns.min(RECENT_WINDOW_MAX))
-    }
-
-    fn forget_recent(&mut self, fx: &Effects) {
-        let start = fx.now - self.recent_window(fx);
-        // By age, and by number where messages come so fast that age alone bounds nothing.
-        while self.recent.front().is_some_and(|(at, _)| *at < start)
-            || self.recent.len() > RECENT_IDS_MAX / 2
-        {
-            self.recent.pop_front();
-        }
+    pub(super) fn on_peer_gone(&mut self, node: NodeId) {
+        self.comparisons.remove(&node);
     }
 
     /// Sends a summary to each of these nodes: in turn with heartbeats, or within the bound of what is
     /// sent at once.
-    pub(crate) fn send_summaries(&mut self, fx: &mut Effects, to: &[NodeId], in_turn: bool) {
-        if !fx.config.spreading.repair {
+    pub(super) fn send_summaries(
+        &mut self,
+        cx: &mut Context<'_>,
+        to: &[NodeId],
+        is_periodic: bool,
+    ) {
+        if !cx.fx.config.spreading.repair {
             return;
         }
-        fx.counters.summaries_sent += to.len() as u64;
+        cx.fx.counters.summaries_sent += to.len() as u64;
         let (near, far): (Vec<NodeId>, Vec<NodeId>) =
-            to.iter().copied().partition(|node| fx.is_near(*node));
+            to.iter().copied().partition(|node| cx.fx.is_near(*node));
         for (to, list_bytes_max) in [(near, usize::MAX), (far, 2 * FAR_LIST_BYTES_MAX)] {
             if to.is_empty() {
                 continue;
             }
-            let summary = Frame::Summary(self.summary(fx, list_bytes_max));
-            if in_turn {
-                let summary = fx.outbox.encode(&summary);
-                to.iter().for_each(|node| fx.outbox.put(*node, summary));
+            let summary = Frame::Summary(self.summary(cx, list_bytes_max));
+            if is_periodic {
+                let summary = cx.fx.outbox.encode(&summary);
+                to.iter().for_each(|node| cx.fx.outbox.put(*node, summary));
             } else {
-                to.iter().for_each(|node| fx.send(*node, &summary));
+                to.iter().for_each(|node| cx.fx.send(*node, &summary));
             }
         }
     }
 
     /// What this node knows, in brief.
-    fn summary(&mut self, fx: &Effects, list_bytes_max: usize) -> Summary {
-        self.forget_recent(fx);
+    fn summary(&mut self, cx: &Context<'_>, list_bytes_max: usize) -> Summary {
+        self.expire_recent(cx.fx.now - cx.recent_window());
         let mut recent = set::to_ranges(self.recent.iter().map(|(_, id)| *id).collect());
         // Ids that do not fit stay in the account. At worst they look like a difference there,
         // which costs a listing.
         recent.truncate(set::fitting(&recent, list_bytes_max).min(RANGES_PER_FRAME_MAX));
         // Each id is told once: those listed leave the account.
-        let listed = recent.iter().flat_map(|range| self.store.known().known_in(*range));
-        let account = listed.fold(self.store.account, |rest, id| rest.minus(Account::of(id)));
+        let listed = recent.iter().flat_map(|range| cx.store.known().known_in(*range));
+        let account = listed.fold(cx.store.account, |rest, id| rest.minus(Account::of(id)));
         Summary { account, recent }
     }
 
     /// The account of what a peer knows and this node doesn't, less that of the reverse, as far
     /// as a summary tells; nothing where both agree.
-    fn difference(&self, fx: &Effects, theirs: &Summary) -> Account {
-        let known = self.store.known();
+    fn difference(&self, cx: &Context<'_>, theirs: &Summary) -> Account {
+        let known = cx.store.known();
         // First, leave out of this side what the peer left out of its own.
         let listed = theirs.recent.iter().flat_map(|range| known.known_in(*range));
         let mut mine = listed
             .take(RECENT_IDS_MAX)
-            .fold(self.store.account, |rest, id| rest.minus(Account::of(id)));
+            .fold(cx.store.account, |rest, id| rest.minus(Account::of(id)));
         // Second, leave out what came in just now and may still be on its way to the peer. Half
         // the window is enough: an id that already left the peer's list for its account got there
         // a whole window ago, and hardly took half of that to come here.
-        let start = fx.now - self.recent_window(fx) / 2;
+        let start = cx.fx.now - cx.recent_window() / 2;
         // Newest first: the walk ends at the first id that is too old.
         for (_, id) in self.recent.iter().rev().take_while(|(at, _)| *at >= start) {
             if !lists(&theirs.recent, *id) {
@@ -128,77 +162,46 @@ impl Broadcast {
     }
 
     /// A peer tells what it knows, in brief.
-    pub(crate) fn on_summary(&mut self, fx: &mut Effects, from: Sender, summary: &Summary) {
-        let difference = self.difference(fx, summary);
-        let from = from.node;
-        let agreed = self.exchanges.get(&from).map_or(Account::default(), |peer| peer.agreed);
+    pub(super) fn on_summary(&mut self, cx: &mut Context<'_>, from: NodeId, summary: &Summary) {
+        let difference = self.difference(cx, summary);
+        let agreed = self.comparisons.get(&from).map_or(Account::default(), |peer| peer.agreed);
         // Both sets are equal again, so an earlier agreement to differ is void.
         if difference == Account::default() && agreed != difference {
-            self.exchanges.entry(from).or_default().agreed = difference;
+            self.comparison(cx, from).agreed = difference;
         }
         if difference == agreed || difference == Account::default() {
             return;
         }
-        fx.counters.summaries_differing += 1;
+        cx.fx.counters.summaries_differing += 1;
         // Messages on offer are fetched before anything is listed: they may be all the difference.
-        let peer = self.exchanges.entry(from).or_default();
-        let fetching = !peer.offers.is_empty() || peer.asked > 0;
+        let fetching = cx.repair.is_fetching_from(from);
+        let peer = self.comparison(cx, from);
         // One listing at a time, unless the last one may be taken for lost.
-        let listing = peer.listing_until.is_some_and(|until| until > fx.now);
+        let listing = peer.listing_until.is_some_and(|until| until > cx.fx.now);
         if fetching {
-            self.pump(fx, from);
+            cx.request(from);
         } else if !listing {
             // A comparison starts anew at its first page.
             peer.found = false;
-            self.list_ranges(fx, from, START);
+            self.list_ranges(cx, from, START);
         }
     }
 
     /// Lists what is known from `first` on to a peer.
-    fn list_ranges(&mut self, fx: &mut Effects, to: NodeId, first: MessageId) {
-        let list_bytes_max = list_bytes_max(fx, to);
-        let (page, held, gone) = self.page_of_ranges(first, list_bytes_max);
-        let summary = self.summary(fx, list_bytes_max);
-        let until = fx.now + fx.config.timing.listing_timeout;
-        self.exchanges.entry(to).or_default().listing_until = Some(until);
-        fx.counters.ranges_sent += 1;
-        fx.send(to, &Frame::Ranges(Box::new(Ranges { summary, page, held, gone })));
-    }
-
-    /// As many ranges from `first` on as go into one frame.
-    fn page_of_ranges(
-        &self,
-        first: MessageId,
-        list_bytes_max: usize,
-    ) -> (Page, Vec<IdRange>, Vec<IdRange>) {
-        let (mut held, mut gone, mut bytes) = (Vec::new(), Vec::new(), 0);
-        for range in self.store.known().between(first, None) {
-            // A range known falls into parts held and parts gone. They are merged in the order of
-            // their numbers, so that a page may end between any two of them.
-            let mut parts: Vec<(u64, bool, IdRange)> = Vec::new();
-            let all = self.store.held();
-            // One more than fits shows where the next page begins.
-            let one_more = RANGES_PER_FRAME_MAX + 1;
-            parts.extend(all.common_with(range).take(one_more).map(|r| (r.first, true, r)));
-            parts.extend(all.missing_in(range).take(one_more).map(|r| (r.first, false, r)));
-            parts.sort_unstable_by_key(|(first, ..)| *first);
-            for (sequence, is_held, part) in parts {
-                bytes += part.encoded_bytes();
-                if held.len() + gone.len() >= RANGES_PER_FRAME_MAX || bytes > list_bytes_max {
-                    // The page is full, and ends just before the first part that is left out.
-                    let end = Some(MessageId { origin: range.origin, sequence });
-                    return (Page { first, end }, held, gone);
-                }
-                if is_held { held.push(part) } else { gone.push(part) }
-            }
-        }
-        (Page { first, end: None }, held, gone)
+    fn list_ranges(&mut self, cx: &mut Context<'_>, to: NodeId, first: MessageId) {
+        let list_bytes_max = list_bytes_max(cx.fx, to);
+        let (page, held, gone) = page_of_ranges(cx.store, first, list_bytes_max);
+        let summary = self.summary(cx, list_bytes_max);
+        let until = cx.fx.now + cx.fx.config.timing.listing_timeout;
+        self.comparison(cx, to).listing_until = Some(until);
+        cx.fx.counters.ranges_sent += 1;
+        cx.fx.send(to, &Frame::Ranges(Box::new(Ranges { summary, page, held, gone })));
     }
 
     /// A peer lists what it knows.
-    pub(crate) fn on_ranges(&mut self, fx: &mut Effects, from: Sender, theirs: &Ranges) {
+    pub(super) fn on_ranges(&mut self, cx: &mut Context<'_>, from: NodeId, theirs: &Ranges) {
         // First, note what the peer holds and this node lacks.
-        let wanting = self.take_offer(fx, from.node, &theirs.held);
+        let wanting = cx.repair.add_offers(cx.fx, cx.store, from, &theirs.held);
         let mut listed = IdSet::default();
         // An id whose message is gone counts as listed: the peer would not take it in again.
         for range in theirs.held.iter().chain(&theirs.gone) {
@@ -208,12 +211,12 @@ impl Broadcast {
         }
         // Second, find what this node holds within the page and the peer did not list. Ids that do
         // not fit the answer come up with a later listing.
-        let held = self.store.held().between(theirs.page.first, theirs.page.end);
+        let held = cx.store.held().between(theirs.page.first, theirs.page.end);
         let mut held: Vec<IdRange> = held
             .flat_map(|range| listed.ids().missing_in(range))
             .take(RANGES_PER_FRAME_MAX)
             .collect();
-        let list_bytes_max = list_bytes_max(fx, from.node);
+        let list_bytes_max = list_bytes_max(cx.fx, from);
         held.truncate(set::fitting(&held, list_bytes_max));
         // Only a listing in one page shows all that the peer knows. Where it takes several, the
         // peer alone sees whether any of them found something: see `on_offer`.
@@ -222,23 +225,22 @@ impl Broadcast {
             // Heartbeats come sooner, so that the next summary checks the result soon.
             self.out_of_step = true;
         } else if whole {
-            self.agree(fx, from.node, &theirs.summary);
+            self.agree(cx, from, &theirs.summary);
         }
-        let summary = self.summary(fx, list_bytes_max);
+        let summary = self.summary(cx, list_bytes_max);
         let offer = Offer { summary, page: theirs.page, wanting, held };
-        fx.send(from.node, &Frame::Offer(Box::new(offer)));
-        self.pump(fx, from.node);
+        cx.fx.send(from, &Frame::Offer(Box::new(offer)));
+        cx.request(from);
     }
 
     /// A peer answers a listing.
-    pub(crate) fn on_offer(&mut self, fx: &mut Effects, from: Sender, offer: &Offer) {
-        let from = from.node;
-        let found = self.take_offer(fx, from, &offer.held) || offer.wanting;
+    pub(super) fn on_offer(&mut self, cx: &mut Context<'_>, from: NodeId, offer: &Offer) {
+        let found = cx.repair.add_offers(cx.fx, cx.store, from, &offer.held) || offer.wanting;
         if found {
             self.out_of_step = true;
         }
         // An answer to no question changes nothing but what is on offer.
-        let listing = self.exchanges.get_mut(&from).filter(|peer| peer.listing_until.is_some());
+        let listing = self.comparisons.get_mut(&from).filter(|peer| peer.listing_until.is_some());
         if let Some(peer) = listing {
             peer.listing_until = None;
             peer.found |= found;
@@ -246,19 +248,76 @@ impl Broadcast {
             // something was found, and the next summary compares again. An answer has to lead
             // on: a page that ends where it began would be listed again and again.
             match offer.page.end {
-                Some(next) if next > offer.page.first => self.list_ranges(fx, from, next),
-                _ if !peer.found => self.agree(fx, from, &offer.summary),
+                Some(next) if next > offer.page.first => self.list_ranges(cx, from, next),
+                _ if !peer.found => self.agree(cx, from, &offer.summary),
                 _ => {}
             }
         }
-        self.pump(fx, from);
+        cx.request(from);
     }
 
     /// Remembers a difference that holds nothing to gain.
-    fn agree(&mut self, fx: &Effects, from: NodeId, summary: &Summary) {
-        let difference = self.difference(fx, summary);
-        self.exchanges.entry(from).or_default().agreed = difference;
+    fn agree(&mut self, cx: &mut Context<'_>, from: NodeId, summary: &Summary) {
+        let difference = self.difference(cx, summary);
+        self.comparison(cx, from).agreed = difference;
     }
+
+    /// Returns the comparison with `node`, starting one if needed. A peer that differs is also a
+    /// potential source for repair.
+    fn comparison(&mut self, cx: &mut Context<'_>, node: NodeId) -> &mut Comparison {
+        cx.repair.add_source(node);
+        self.comparisons.entry(node).or_default()
+    }
+
+    /// Drops the recent ids that arrived before `start`.
+    fn expire_recent(&mut self, start: Monotonic) {
+        // By age, and by number where messages come so fast that age alone bounds nothing.
+        while self.recent.front().is_some_and(|(at, _)| *at < start)
+            || self.recent.len() > RECENT_IDS_MAX / 2
+        {
+            self.recent.pop_front();
+        }
+    }
+}
+
+/// Returns how long a message may be in transit before its absence counts as a difference.
+fn recent_window(fx: &Effects, links: &Links, strategy: &dyn Strategy) -> Duration {
+    // On a large ring with slow links, a message takes seconds to reach everyone and as long to
+    // come back. After a loss, that estimate is unreliable.
+    let ack_time = links.rtt.ack.timeout(Duration::ZERO).unwrap_or_default();
+    let ack_time = if links.watched > 0 { Duration::ZERO } else { ack_time };
+    let least = fx.config.timing.recent_window + strategy.pauses();
+    least.max(ack_time.min(TRANSIT_TIME_MAX))
+}
+
+/// As many ranges from `first` on as go into one frame.
+fn page_of_ranges(
+    store: &Store,
+    first: MessageId,
+    list_bytes_max: usize,
+) -> (Page, Vec<IdRange>, Vec<IdRange>) {
+    let (mut held, mut gone, mut bytes) = (Vec::new(), Vec::new(), 0);
+    for range in store.known().between(first, None) {
+        // A range known falls into parts held and parts gone. They are merged in the order of
+        // their numbers, so that a page may end between any two of them.
+        let mut parts: Vec<(u64, bool, IdRange)> = Vec::new();
+        let all = store.held();
+        // One more than fits shows where the next page begins.
+        let one_more = RANGES_PER_FRAME_MAX + 1;
+        parts.extend(all.common_with(range).take(one_more).map(|r| (r.first, true, r)));
+        parts.extend(all.missing_in(range).take(one_more).map(|r| (r.first, false, r)));
+        parts.sort_unstable_by_key(|(first, ..)| *first);
+        for (sequence, is_held, part) in parts {
+            bytes += part.encoded_bytes();
+            if held.len() + gone.len() >= RANGES_PER_FRAME_MAX || bytes > list_bytes_max {
+                // The page is full, and ends just before the first part that is left out.
+                let end = Some(MessageId { origin: range.origin, sequence });
+                return (Page { first, end }, held, gone);
+            }
+            if is_held { held.push(part) } else { gone.push(part) }
+        }
+    }
+    (Page { first, end: None }, held, gone)
 }
 
 /// The most bytes of each list in a frame to this node.

@@ -4,26 +4,24 @@
 //! marked as repaired. Questions about messages in flight (see `acks`) and the comparison of
 //! summaries (see `reconcile`) tell it which messages it lacks.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use smallvec::SmallVec;
+use source::{Source, WANT_WAIT_MAX};
 
-use super::Broadcast;
-use super::exchange::{Exchange, WANT_WAIT_MAX};
-use super::long_texts::LongTexts;
+use crate::broadcast::links::Links;
+use crate::broadcast::store::Store;
 use crate::datagram::wire::{Frame, Rumor};
 use crate::effects::Effects;
 use crate::ids::link::Sender;
 use crate::ids::set::IdRange;
 use crate::ids::{MessageId, NodeId};
 use crate::time::Monotonic;
-use crate::time::timers::back_off;
+use crate::time::timers::{Due, back_off};
 
-mod replies;
+mod source;
 
-/// The most ids asked about, or looked at for one frame, in one go.
-pub(super) const IDS_PER_FRAME_MAX: usize = 1_024;
 /// How many times a message is asked for before the next summary has to bring it up again.
 const WANT_ATTEMPTS_MAX: u8 = 20;
 /// The longest time that a peer is assumed to take. It grows while requests and answers get lost, and must not outlast that
@@ -34,7 +32,7 @@ const LOOKS_PER_LACKS_MAX: usize = 65_536;
 /// Stands where no node is asked for a message: none has this number.
 const NOBODY: NodeId = NodeId(0);
 /// Timers of single messages are kept this coarse, so that a busy node ticks seldom.
-const GRAIN: Duration = Duration::from_millis(1);
+const GRANULARITY: Duration = Duration::from_millis(1);
 /// With as many messages missing, a node is catching up, and does not pass on what it gets. Not with fewer: where many
 /// datagrams get lost, some hundred that are under way may be missing, and each hop would wait for a summary.
 const CATCHING_UP_FROM: usize = 256;
@@ -44,15 +42,13 @@ const CATCHING_UP_FROM: usize = 256;
 pub(crate) struct Repair {
     /// Messages asked for.
     pub(crate) wanted: BTreeMap<MessageId, Wanted>,
-    /// Messages to be sent because they were asked for: those to each peer in the order of its
-    /// questions, and first the peer whose turn it is.
-    pub(crate) replies: VecDeque<(NodeId, VecDeque<MessageId>)>,
-    /// The same, each once.
-    pub(crate) queued: BTreeSet<(NodeId, MessageId)>,
-    /// The bytes of replies sent in the interval that ends then.
-    reply_bytes: usize,
-    replies_until: Monotonic,
-    pub(super) long_texts: LongTexts,
+    /// The peers that messages are, or may be, requested from. Usually empty.
+    pub(crate) sources: BTreeMap<NodeId, Source>,
+    /// The next retry, or the next batch of replies.
+    pub(in crate::broadcast) timer: Due,
+    /// Set when a non-neighbour supplied a missing message. The neighbours may then have evicted
+    /// more messages that other nodes still hold.
+    pub(crate) repaired_by_stranger: bool,
     /// So much was missing that nothing of it is passed on until all of it is here.
     catching_up: bool,
 }
@@ -71,34 +67,53 @@ pub(crate) struct Wanted {
 }
 
 impl Repair {
-    /// Whether a peer waits for messages that it asked for.
-    pub(super) fn owes(&self, node: NodeId) -> bool {
-        self.replies.iter().any(|(to, _)| *to == node)
+    /// Returns how many messages are known to exist but have not arrived.
+    pub(crate) fn missing(&self) -> u64 {
+        // A hostile member may offer more ids than there are numbers.
+        let offered = |range: u64, more: u64| range.saturating_add(more).saturating_add(1);
+        // Peers mostly offer the same messages, so the longest offer counts, not their sum.
+        let offers = self.sources.values().map(|peer| peer.offers.ids().iter());
+        let offers = offers.map(|ranges| ranges.fold(0, |sum, range| offered(sum, range.more)));
+        offers.max().unwrap_or(0).saturating_add(self.wanted.len() as u64)
     }
-}
 
-impl Broadcast {
+    /// Starts tracking `node` as a source, unless it is one already.
+    pub(in crate::broadcast) fn add_source(&mut self, node: NodeId) {
+        self.sources.entry(node).or_default();
+    }
+
+    /// Forgets a source. Returns whether `node` was one.
+    pub(super) fn remove_source(&mut self, node: NodeId) -> bool {
+        self.sources.remove(&node).is_some()
+    }
+
+    /// Returns whether `node` has offers or requests outstanding.
+    pub(in crate::broadcast) fn is_fetching_from(&self, node: NodeId) -> bool {
+        self.sources.get(&node).is_some_and(|peer| !peer.offers.is_empty() || peer.asked > 0)
+    }
+
     /// Notes what a peer has and this node lacks; says whether there was anything. However wide
     /// the ranges and however ragged what is known, this takes a bounded number of steps.
-    pub(super) fn take_offer(
+    pub(in crate::broadcast) fn add_offers(
         &mut self,
         fx: &mut Effects,
+        store: &Store,
         from: NodeId,
         ranges: &[IdRange],
     ) -> bool {
         let ranges_max = fx.config.limits.id_ranges_max;
-        let known = self.store.known();
+        let known = store.known();
         let mut any = false;
         let missing = ranges.iter().flat_map(|range| known.missing_in(*range));
         // Counted in ranges, not ids: a single forged range may name 2⁶⁴ − 1 ids.
         for part in missing.take(ranges_max) {
             // It would be refused as it comes, and brought up by each summary.
-            if self.store.is_beyond_ranges(part.first_id(), &fx.config.limits) {
+            if store.is_beyond_ranges(part.first_id(), &fx.config.limits) {
                 fx.counters.limit_ranges_refused += 1;
                 continue;
             }
             any = true;
-            let offers = &mut self.exchanges.entry(from).or_default().offers;
+            let offers = &mut self.sources.entry(from).or_default().offers;
             if offers.ranges() >= ranges_max {
                 fx.counters.limit_ranges_refused += 1;
                 break;
@@ -110,34 +125,39 @@ impl Broadcast {
 
     /// Asks a peer for as many of the messages it has to offer as may be under way at a time. Says whether it
     /// asked for any.
-    pub(super) fn pump(&mut self, fx: &mut Effects, from: NodeId) -> bool {
-        let Self { exchanges, repair, store, due, links, .. } = self;
+    pub(in crate::broadcast) fn request(
+        &mut self,
+        fx: &mut Effects,
+        store: &Store,
+        links: &Links,
+        from: NodeId,
+    ) -> bool {
         let limits = &fx.config.limits;
-        let Some(peer) = exchanges.get_mut(&from) else { return false };
+        let Some(peer) = self.sources.get_mut(&from) else { return false };
         let wanted_max = peer.window.messages(limits.request_max());
         // Ask in batches: not one request for each message that comes in.
         if peer.offers.is_empty() || peer.asked > wanted_max * 3 / 4 {
             return false;
         }
-        let (round_trip, timing) = (links.round_trip(from), &fx.config.timing);
+        let (rtt, timing) = (links.probe_rtt(from), &fx.config.timing);
         let wait = peer.want_wait(links.answer_timeout(from, timing), timing);
         // Where datagrams get lost, a second offer more likely shows a loss than a long way.
         let unknown = if links.watched > 0 { Duration::ZERO } else { wait / 2 };
-        let round_trip = round_trip.smoothed().unwrap_or(unknown).max(peer.answer_time);
+        let rtt = rtt.smoothed().unwrap_or(unknown).max(peer.answer_time);
         let (at, until) = (fx.now, fx.now + wait);
         let mut ask = Vec::new();
         // Peers may be forgotten faster than what they were asked for is given up.
         let all_max = limits.wanted_per_peer_max.saturating_mul(limits.neighbours_max);
-        while peer.asked < wanted_max && repair.wanted.len() < all_max {
+        while peer.asked < wanted_max && self.wanted.len() < all_max {
             let Some(id) = peer.offers.pop_first() else { break };
             // The flood may have brought it since it was offered.
             if store.knows(id) {
                 continue;
             }
-            if let Some(wanted) = repair.wanted.get_mut(&id) {
+            if let Some(wanted) = self.wanted.get_mut(&id) {
                 // A message is asked of one peer at a time. If that peer offers it again, the
                 // request or its answer was lost, unless request and offer crossed on the way.
-                if wanted.asked == from && at.since(wanted.at) > round_trip * 9 / 8 {
+                if wanted.asked == from && at.since(wanted.at) > rtt * 9 / 8 {
                     (wanted.at, wanted.until) = (at, until);
                     ask.push(id);
                 } else if wanted.asked != from && !wanted.others.contains(&from) {
@@ -148,17 +168,17 @@ impl Broadcast {
             // Nobody was asked for it yet.
             let others = SmallVec::new();
             let wanted = Wanted { asked: from, since: at, at, until, attempts: 0, others };
-            repair.wanted.insert(id, wanted);
+            self.wanted.insert(id, wanted);
             peer.asked += 1;
             ask.push(id);
         }
         // It holds until nothing is missing, so that the tail of what a newcomer fetches is not
         // flooded on either.
-        let missing = repair.wanted.len();
-        repair.catching_up |= peer.offers_many(CATCHING_UP_FROM.saturating_sub(missing));
+        let missing = self.wanted.len();
+        self.catching_up |= peer.offers_many(CATCHING_UP_FROM.saturating_sub(missing));
         // All that was on offer may have come by other ways.
-        repair.catching_up &= missing > 0;
-        due.at(until);
+        self.catching_up &= missing > 0;
+        self.timer.at(until);
         let asks = !ask.is_empty();
         want(fx, from, ask);
         asks
@@ -167,29 +187,30 @@ impl Broadcast {
     /// A message came in: nobody needs to ask for it any more. Says whether it was asked for among
     /// many, and of which node, if of any; once the message is recorded, [`Broadcast::pump`] is due
     /// for that node.
-    pub(super) fn arrived(
+    pub(in crate::broadcast) fn on_message(
         &mut self,
         fx: &mut Effects,
+        links: &Links,
         Sender { node: from, link }: Sender,
         rumor: &Rumor<'_>,
     ) -> (bool, Option<NodeId>) {
-        let Some(wanted) = self.repair.wanted.remove(&rumor.id) else { return (false, None) };
+        let Some(wanted) = self.wanted.remove(&rumor.id) else { return (false, None) };
         fx.counters.repairs_received += u64::from(rumor.repaired);
         // A copy that came by another way says nothing about the peer that was asked.
         let is_answer = rumor.repaired && from == wanted.asked;
-        self.repaired_by_stranger |= is_answer && self.links.get(link).is_none();
-        if let Some(peer) = self.exchanges.get_mut(&wanted.asked) {
+        self.repaired_by_stranger |= is_answer && links.get(link).is_none();
+        if let Some(peer) = self.sources.get_mut(&wanted.asked) {
             // Saturating: the peer may have gone and come back since, with nothing asked of it.
             peer.asked = peer.asked.saturating_sub(1);
         }
-        if let Some(peer) = self.exchanges.get_mut(&wanted.asked).filter(|_| is_answer) {
-            peer.window.note_arrival(fx.now, wanted.at, rumor.payload.len());
+        if let Some(peer) = self.sources.get_mut(&wanted.asked).filter(|_| is_answer) {
+            peer.window.on_arrival(fx.now, wanted.at, rumor.payload.len());
             // As with Karn's algorithm, only what was asked for once shows which request was answered. Else
             // lost ones would seem to take long, and the next ones wait for that. Until there is such
             // an answer, the time runs from the first request, unless questions showed how far the peer is.
             let was_asked_once = wanted.since == wanted.at;
-            let is_first = peer.answered == Monotonic::default()
-                && self.links.round_trip(from).smoothed().is_none();
+            let is_first =
+                peer.answered == Monotonic::default() && links.probe_rtt(from).smoothed().is_none();
             if was_asked_once || is_first {
                 // A shorter time counts at once, and a longer one by an eighth.
                 let (sample, time) = (fx.now.since(wanted.since), peer.answer_time);
@@ -201,46 +222,45 @@ impl Broadcast {
             if was_asked_once && peer.answered < wanted.at {
                 peer.answered = wanted.at;
                 // An eighth of a round trip (RFC 9002, section 6.1.2).
-                let until = fx.now + (peer.answer_time / 8).max(GRAIN);
+                let until = fx.now + (peer.answer_time / 8).max(GRANULARITY);
                 let is_lost = |other: &&mut Wanted| {
                     other.asked == wanted.asked && other.at < wanted.at && other.until > until
                 };
-                for lost in self.repair.wanted.values_mut().filter(is_lost) {
+                for lost in self.wanted.values_mut().filter(is_lost) {
                     lost.until = until;
-                    self.due.at(until);
+                    self.timer.at(until);
                 }
             }
         }
         // The message that ends catching up still belongs to it.
-        let catching_up = self.repair.catching_up;
+        let catching_up = self.catching_up;
         let offers_more =
-            self.exchanges.get(&wanted.asked).is_some_and(|peer| !peer.offers.is_empty());
-        self.repair.catching_up &= offers_more || !self.repair.wanted.is_empty();
+            self.sources.get(&wanted.asked).is_some_and(|peer| !peer.offers.is_empty());
+        self.catching_up &= offers_more || !self.wanted.is_empty();
         (catching_up, Some(wanted.asked))
     }
 
     /// A peer sent a message twice: perhaps it was asked again while its answer was on
     /// the way. It is given more time, until an answer to a single question shows what it takes.
-    pub(super) fn note_needless_answer(&mut self, from: NodeId) {
-        if let Some(peer) = self.exchanges.get_mut(&from) {
-            peer.answer_time = (peer.answer_time * 5 / 4 + GRAIN).min(ANSWER_TIME_MAX);
+    pub(in crate::broadcast) fn on_spurious_reply(&mut self, from: NodeId) {
+        if let Some(peer) = self.sources.get_mut(&from) {
+            peer.answer_time = (peer.answer_time * 5 / 4 + GRANULARITY).min(ANSWER_TIME_MAX);
         }
     }
 
     /// Asks again, or elsewhere, for what did not come in time.
-    pub(super) fn ask_again(&mut self, fx: &mut Effects) {
+    pub(in crate::broadcast) fn retry(&mut self, fx: &mut Effects, links: &Links) {
         let mut ask: BTreeMap<NodeId, Vec<MessageId>> = BTreeMap::new();
         let mut given_up = Vec::new();
-        let Self { repair, exchanges, due, links, .. } = self;
-        for (id, wanted) in &mut repair.wanted {
+        for (id, wanted) in &mut self.wanted {
             if wanted.until <= fx.now {
                 wanted.attempts += 1;
                 // Some texts never get through. They must not hold up the first that shows how long texts are.
-                if let Some(peer) = exchanges.get_mut(&wanted.asked) {
+                if let Some(peer) = self.sources.get_mut(&wanted.asked) {
                     peer.window.assume_length();
                 }
                 // In turns: the peer asked last goes to the end of the queue.
-                let next = next_to_ask(wanted, exchanges, fx.config.limits.request_max());
+                let next = next_source(wanted, &mut self.sources, fx.config.limits.request_max());
                 // Given up if this was the last attempt, or if no peer that has it may be asked
                 // now.
                 let Some(next) = next.filter(|_| wanted.attempts <= WANT_ATTEMPTS_MAX) else {
@@ -248,7 +268,7 @@ impl Broadcast {
                     continue;
                 };
                 wanted.asked = wanted.others.remove(next);
-                let peer = exchanges.entry(wanted.asked).or_default();
+                let peer = self.sources.entry(wanted.asked).or_default();
                 peer.asked += 1;
                 // Each peer is given the time that it needs; several attempts make it longer.
                 let timing = &fx.config.timing;
@@ -258,12 +278,12 @@ impl Broadcast {
                 ask.entry(wanted.asked).or_default().push(*id);
             }
             // Requests whose time is over within one grain share a tick.
-            due.at(wanted.until.max(fx.now + GRAIN));
+            self.timer.at(wanted.until.max(fx.now + GRANULARITY));
         }
         // Messages given up must not keep the node catching up for ever.
-        repair.catching_up &= repair.wanted.len() > given_up.len();
+        self.catching_up &= self.wanted.len() > given_up.len();
         for id in given_up {
-            let Some(wanted) = repair.wanted.remove(&id) else { continue };
+            let Some(wanted) = self.wanted.remove(&id) else { continue };
             // All peers were asked often enough: only a later summary brings it up again.
             if wanted.attempts > WANT_ATTEMPTS_MAX {
                 continue;
@@ -271,7 +291,7 @@ impl Broadcast {
             // Its peers have enough to send. It goes back on offer, and is asked for once they have
             // sent some of that.
             for node in wanted.others {
-                exchanges.entry(node).or_default().offers.insert(id);
+                self.sources.entry(node).or_default().offers.insert(id);
             }
         }
         for (node, ids) in ask {
@@ -280,57 +300,61 @@ impl Broadcast {
     }
 
     /// A peer is gone: messages asked of it are asked of others at the next tick.
-    pub(super) fn stop_asking(&mut self, now: Monotonic, node: NodeId) {
-        // The next tick finds that the node asked has no exchange any more, and passes it over.
-        for wanted in self.repair.wanted.values_mut().filter(|wanted| wanted.asked == node) {
+    pub(super) fn expire_requests(&mut self, now: Monotonic, node: NodeId) {
+        // The next tick finds that the requested node has no source entry any more, and passes it over.
+        for wanted in self.wanted.values_mut().filter(|wanted| wanted.asked == node) {
             wanted.until = now;
         }
-        self.repair.replies.retain(|(to, _)| *to != node);
-        self.repair.queued.retain(|(to, _)| *to != node);
-        self.due.at(now);
+        self.timer.at(now);
     }
 
     /// A peer does not send these, which it was asked for: others are asked at once, if they have
     /// them. A message on offer may be evicted there before it is asked for, or so new that it may come another way.
-    pub(crate) fn on_lacks(&mut self, fx: &mut Effects, from: Sender, ranges: &[IdRange]) {
-        let Self { repair, exchanges, .. } = self;
-        let Some(peer) = exchanges.get_mut(&from.node) else { return };
+    pub(in crate::broadcast) fn on_lacks(
+        &mut self,
+        fx: &mut Effects,
+        store: &Store,
+        links: &Links,
+        from: NodeId,
+        ranges: &[IdRange],
+    ) {
+        let Some(peer) = self.sources.get_mut(&from) else { return };
         peer.window.assume_length();
         let before = peer.asked;
         let mut looks = LOOKS_PER_LACKS_MAX;
         for range in ranges {
             let Some(sequence) = range.last() else { continue };
             let last = MessageId { origin: range.origin, sequence };
-            for (_, wanted) in repair.wanted.range_mut(range.first_id()..=last).take(looks) {
+            for (_, wanted) in self.wanted.range_mut(range.first_id()..=last).take(looks) {
                 looks -= 1;
-                if wanted.asked == from.node {
+                if wanted.asked == from {
                     (wanted.asked, wanted.until) = (NOBODY, fx.now);
                     peer.asked = peer.asked.saturating_sub(1);
                 }
             }
         }
         if peer.asked < before {
-            self.ask_again(fx);
-            self.pump(fx, from.node);
+            self.retry(fx, links);
+            self.request(fx, store, links, from);
         }
     }
 }
 
 /// The place among `wanted.others` of the node to ask next. The node asked last is one of them.
-fn next_to_ask(
+fn next_source(
     wanted: &mut Wanted,
-    exchanges: &mut BTreeMap<NodeId, Exchange>,
+    sources: &mut BTreeMap<NodeId, Source>,
     asked_max: usize,
 ) -> Option<usize> {
     // The request that went unanswered makes way for another one.
-    if let Some(peer) = exchanges.get_mut(&wanted.asked) {
+    if let Some(peer) = sources.get_mut(&wanted.asked) {
         peer.asked = peer.asked.saturating_sub(1);
     }
     wanted.others.push(wanted.asked);
-    // A node that is gone has no exchange any more.
-    wanted.others.retain(|node| exchanges.contains_key(node));
+    // A node that is gone has no source entry any more.
+    wanted.others.retain(|node| sources.contains_key(node));
     let may_be_asked = |node: &NodeId| {
-        exchanges.get(node).is_some_and(|peer| peer.asked < peer.window.messages(asked_max))
+        sources.get(node).is_some_and(|peer| peer.asked < peer.window.messages(asked_max))
     };
     wanted.others.iter().position(may_be_asked)
 }
@@ -339,7 +363,7 @@ fn next_to_ask(
 fn want(fx: &mut Effects, to: NodeId, ids: Vec<MessageId>) {
     if !ids.is_empty() {
         fx.counters.wants_sent += 1;
-        fx.ask(to, Frame::Want, ids);
+        fx.send_timed(to, Frame::Want, ids);
     }
 }
 

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use crate::config::Timing;
-use crate::ids::set::{Account, IdSet};
+use crate::ids::set::IdSet;
 use crate::time::Monotonic;
 
 /// The state of comparing notes with one peer. Made when there is something to note.
 #[derive(Debug, Default)]
-pub(crate) struct Exchange {
+pub(crate) struct Source {
     /// What it holds and this node lacks, not asked for yet.
     pub(crate) offers: IdSet,
     /// How many messages it was asked for and did not send yet.
@@ -17,16 +17,10 @@ pub(crate) struct Exchange {
     pub(crate) answered: Monotonic,
     /// How long it takes to send what it is asked for, at best of late.
     pub(crate) answer_time: Duration,
-    /// The difference between both accounts that turned out to hold nothing to gain.
-    pub(crate) agreed: Account,
-    /// When the listing sent last may be taken for lost.
-    pub(crate) listing_until: Option<Monotonic>,
-    /// Whether the pages of the listing under way found anything so far.
-    pub(crate) found: bool,
     pub(crate) window: RequestWindow,
 }
 
-impl Exchange {
+impl Source {
     /// How long the peer is given to send what it is asked for: twice what it took of late, so that a
     /// busy one is not asked twice for the same message, and at least what an answer to a question takes.
     pub(crate) fn want_wait(&self, answer_timeout: Duration, timing: &Timing) -> Duration {
@@ -114,7 +108,7 @@ impl RequestWindow {
     }
 
     /// A message came in that was asked for at this time.
-    pub(crate) fn note_arrival(&mut self, now: Monotonic, asked: Monotonic, bytes: usize) {
+    pub(crate) fn on_arrival(&mut self, now: Monotonic, asked: Monotonic, bytes: usize) {
         let before = if self.message_bytes == 0 { bytes } else { self.message_bytes };
         self.message_bytes = (before * 7 + bytes).div_ceil(8);
         // It was asked for after the round trip had begun, so that is over.

@@ -1,4 +1,4 @@
-//! Long texts that do not get through: sent ever more rarely, so that nobody waits for them.
+//! Long messages that do not get through: sent ever more rarely, so that nobody waits for them.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,14 +11,14 @@ const STUCK_FROM: u8 = 8;
 /// The waits before a stuck text is sent again: the first doubles up to the last.
 const STUCK_WAIT_MIN: Duration = Duration::from_secs(1);
 const STUCK_WAIT_MAX: Duration = Duration::from_secs(30);
-/// The most texts that are noted, and how long each is: a peer that still lacks it asks again sooner.
-const LONG_TEXTS_MAX: usize = 1_024;
-const LONG_TEXT_NOTED_FOR: Duration = Duration::from_secs(60);
+/// The most messages that are noted, and how long each is: a peer that still lacks it asks again sooner.
+const TRACKED_MAX: usize = 1_024;
+const TRACKED_FOR: Duration = Duration::from_secs(60);
 
 /// Texts too long for one packet that were sent to a peer because it asked for them, and may have been
-/// before. Many paths drop fragments: they carry all short texts, and none of these.
+/// before. Many paths drop fragments: they carry all short messages, and none of these.
 #[derive(Debug, Default)]
-pub(crate) struct LongTexts(BTreeMap<(NodeId, MessageId), Sent>);
+pub(super) struct StuckMessages(BTreeMap<(NodeId, MessageId), Sent>);
 
 #[derive(Debug)]
 struct Sent {
@@ -26,9 +26,9 @@ struct Sent {
     last: Monotonic,
 }
 
-impl LongTexts {
+impl StuckMessages {
     /// Whether a text may be sent to a peer now.
-    pub(super) fn may_go(&self, now: Monotonic, to: NodeId, id: MessageId) -> bool {
+    pub(super) fn may_send(&self, now: Monotonic, to: NodeId, id: MessageId) -> bool {
         self.0.get(&(to, id)).is_none_or(|sent| {
             let doublings = sent.times.checked_sub(STUCK_FROM).map(u32::from);
             let wait = doublings.map_or(Duration::ZERO, |n| STUCK_WAIT_MIN * (1 << n.min(5)));
@@ -36,16 +36,16 @@ impl LongTexts {
         })
     }
 
-    /// Forgets a peer that is gone. If it starts anew, it asks again for texts that did get through.
+    /// Forgets a peer that is gone. If it starts anew, it asks again for messages that did get through.
     pub(super) fn forget(&mut self, node: NodeId) {
         self.0.retain(|(to, _), _| *to != node);
     }
 
     /// Notes that a text was sent to a peer; says whether it is stuck from now on.
-    pub(super) fn note(&mut self, now: Monotonic, to: NodeId, id: MessageId) -> bool {
-        if self.0.len() >= LONG_TEXTS_MAX {
-            self.0.retain(|_, sent| now.since(sent.last) < LONG_TEXT_NOTED_FOR);
-            if self.0.len() >= LONG_TEXTS_MAX {
+    pub(super) fn on_sent(&mut self, now: Monotonic, to: NodeId, id: MessageId) -> bool {
+        if self.0.len() >= TRACKED_MAX {
+            self.0.retain(|_, sent| now.since(sent.last) < TRACKED_FOR);
+            if self.0.len() >= TRACKED_MAX {
                 return false;
             }
         }
@@ -60,20 +60,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_long_text_that_is_sent_in_vain_goes_ever_more_rarely() {
-        let (mut texts, to, id) = (LongTexts::default(), NodeId(2), MessageId::new(1, 1, 1));
+    fn a_stuck_message_is_retransmitted_with_backoff() {
+        let (mut messages, to, id) = (StuckMessages::default(), NodeId(2), MessageId::new(1, 1, 1));
         let mut now = Monotonic(1);
         let mut waits = Vec::new();
         for _ in 0..16 {
             let began = now;
-            while !texts.may_go(now, to, id) {
+            while !messages.may_send(now, to, id) {
                 now = now + Duration::from_secs(1);
             }
             waits.push(now.since(began).as_secs());
-            let is_stuck = texts.note(now, to, id);
+            let is_stuck = messages.on_sent(now, to, id);
             assert_eq!(is_stuck, waits.len() == 8, "told once");
         }
         assert_eq!(waits, [0, 0, 0, 0, 0, 0, 0, 0, 1, 2, 4, 8, 16, 30, 30, 30]);
-        assert!(texts.may_go(now, NodeId(3), id), "to others at once");
+        assert!(messages.may_send(now, NodeId(3), id), "to others at once");
     }
 }

@@ -1,247 +1,135 @@
-//! The send window: how many more messages may start at this node now.
+//! Flow control: keeps senders from outrunning the slowest node.
 //!
-//! A message that was accepted has to stay here until all neighbours have it. So the measure is
-//! what some of them still lack: in messages, and in bytes beside those that may be retained.
-//! Messages of other nodes count as well, for they need the same memory.
-//!
-//! As in TCP (RFC 5681), a node does not know how much the network carries, nor how many others are
-//! about to send. So the window is small at first, doubles once all of it was acknowledged, and
-//! halves after a node could not keep up. Other nodes may double theirs at the same time, so a
-//! window doubles only if no neighbour would lag behind with twice as much accepted everywhere.
-//! Messages of others do not use up this window, or a node that starts while they fill their links
-//! would never get its turn. For the same reason, links that others keep full take one message a second.
+//! An accepted message must stay in the store until every neighbour has it. The [`SendWindow`]
+//! stops a node from overrunning its own links. [`BackPressureState`] pauses all senders when their
+//! messages pile up elsewhere. Both limit new messages only; relaying never waits.
 
-use std::time::Duration;
+use back_pressure::BackPressureState;
+use send_window::{LAG_DIVISOR, SendWindow, window_max};
 
-use super::Broadcast;
-use super::links::LinkRecord;
-use super::store::Mark;
-use crate::config::Limits;
+use super::links::Links;
+use super::store::{Mark, Store};
+use crate::datagram::wire::BackPressure;
 use crate::effects::Effects;
-use crate::ids::MessageId;
 use crate::ids::link::LinkState;
+use crate::ids::{MessageId, NodeId};
 use crate::time::Monotonic;
 
-mod passed_over;
+mod back_pressure;
+pub(super) mod send_window;
 
-/// One part in this many of what may be retained may be in flight. So as many nodes may fill their
-/// links at the same moment, before they hear of each other, and nothing is evicted too early.
-const IN_FLIGHT_PART: usize = 16;
-/// All nodes hold back once one part in this many of what may be retained came after a message that
-/// a neighbour still lacks: the rest is for messages that nodes accept until they hear of it.
-pub(super) const LAG_PART: u64 = 4;
-/// The most times the window is halved: to a sixty-fourth of the largest.
-const HALVED_MAX: u32 = 6;
-/// The window after a rest, in messages, unless the largest is smaller.
-const FIRST: usize = 8;
-/// A node that was not asked for its window in this long begins anew. A window that was used waits
-/// this long for acknowledgements, before it is renewed at the same size.
-const REST: Duration = Duration::from_secs(1);
-
-/// How much of the largest window is open.
+/// The flow control state of one node.
 #[derive(Debug, Default)]
-pub(super) struct SendWindow {
-    halved: u32,
-    /// What was accepted since the window last doubled or halved, or after a rest.
-    accepted: Accepted,
-    /// Half of the window was used while these messages were in flight, at this time: it doubles
-    /// when all but a few of them are acknowledged.
-    used: Option<(Mark, Monotonic)>,
-    /// When a caller last asked for the window.
-    asked: Option<Monotonic>,
-    /// Since when a full link has kept every message out.
-    full_since: Option<Monotonic>,
-    /// The last message offered was refused.
-    refused: bool,
-    /// Where the messages begin that neighbours were not offered yet: see `passed_over`.
-    not_offered: Mark,
+pub(crate) struct FlowControl {
+    pub(crate) window: SendWindow,
+    pub(super) back_pressure: BackPressureState,
 }
 
-/// Messages, and their bytes as `in_flight_bytes` counts them.
-#[derive(Clone, Copy, Debug, Default)]
-struct Accepted {
-    messages: usize,
-    bytes: u64,
-}
-
-impl SendWindow {
-    /// A message was accepted.
-    pub(super) fn note(&mut self, bytes: u64) {
-        (self.refused, self.full_since) = (false, None);
-        self.accepted.messages += 1;
-        self.accepted.bytes += bytes;
-    }
-
-    /// A node could not keep up.
-    pub(super) fn halve(&mut self) {
-        self.change((self.halved + 1).min(HALVED_MAX));
-    }
-
-    /// Begins to count anew.
-    fn change(&mut self, halved: u32) {
-        self.halved = halved;
-        self.accepted = Accepted::default();
-        self.used = None;
-    }
-
-    /// A caller asks for the window, which has at most `most` messages.
-    fn begin(&mut self, now: Monotonic, most: usize) {
-        if self.asked.is_none_or(|asked| now.since(asked) > REST) {
-            // As many halvings as lead from the largest window to the first one, and no fewer than
-            // there are: a rest teaches nothing about the network.
-            let halved = (most / FIRST).checked_ilog2().unwrap_or(0);
-            self.change(halved.min(HALVED_MAX).max(self.halved));
-            self.full_since = None;
-        }
-        self.asked = Some(now);
-    }
-
-    /// The window while it is not the largest there is.
-    fn now(&self, limits: &Limits) -> Accepted {
-        let messages = (window_max(limits) >> self.halved).max(1);
-        Accepted { messages, bytes: bytes_max(limits) >> self.halved }
-    }
-
-    /// What is left of it.
-    fn left(&self, limits: &Limits) -> usize {
-        let (most, Accepted { messages, bytes }) = (self.now(limits), self.accepted);
-        // A fully open window is bounded by what is in flight alone, and an unused one takes any
-        // message, however large.
-        match () {
-            () if self.halved == 0 => usize::MAX,
-            () if bytes > 0 && bytes >= most.bytes => 0,
-            () => most.messages.saturating_sub(messages),
-        }
-    }
-}
-
-/// The most messages in a window: [`Limits::in_flight_max`], or less where few are retained.
-pub(crate) fn window_max(limits: &Limits) -> usize {
-    limits.in_flight_max.min(limits.messages_max / IN_FLIGHT_PART).max(1)
-}
-
-/// The most bytes that may be in flight on a link.
-fn bytes_max(limits: &Limits) -> u64 {
-    (limits.retained_bytes_max / IN_FLIGHT_PART) as u64
-}
-
-impl Broadcast {
-    /// How many more messages may start here now.
-    pub(crate) fn send_window(&mut self, fx: &Effects) -> usize {
+impl FlowControl {
+    /// Returns how many more messages this node may originate now. `last_sent` is its latest one.
+    pub(super) fn available(
+        &mut self,
+        fx: &Effects,
+        store: &mut Store,
+        links: &Links,
+        last_sent: MessageId,
+    ) -> usize {
         let limits = &fx.config.limits;
-        self.window.begin(fx.now, window_max(limits));
-        let in_flight = self.first_in_flight();
-        // Nothing starts while some node cannot keep up, or while a neighbour here is about to say
-        // so.
-        if self.back_pressure.holds(fx.now) || self.is_much(limits, in_flight, LAG_PART) {
+        self.window.on_poll(fx.now, window_max(limits));
+        let backlog = backlog(store, links);
+        // Closed during back-pressure, and when this node is about to signal it.
+        if self.back_pressure.is_active(fx.now)
+            || store.exceeds_fraction(limits, backlog, LAG_DIVISOR)
+        {
             return 0;
         }
-        // Only asking renews the window: a node that sends nothing needs none.
-        self.renew_window(limits, fx.now, in_flight);
-        // The fullest link decides, in bytes and in messages: its neighbour is the last to have
-        // them.
-        let bytes = self.bytes_in_flight();
-        // An empty link takes any message, however large.
-        let takes_bytes = bytes == 0 || bytes < bytes_max(limits);
-        let messages = usize::try_from(self.in_flight()).unwrap_or(usize::MAX);
-        let room = if takes_bytes && messages < window_max(limits) {
-            self.window.full_since = None;
-            window_max(limits) - messages
-        } else {
-            usize::from(self.is_crowded_out(fx))
-        };
-        room.min(self.window.left(limits))
+        self.window.available(fx, store, links, backlog, last_sent)
     }
 
-    /// Whether messages of other nodes have kept a link full for long, while all neighbours have this node's last one.
-    fn is_crowded_out(&mut self, fx: &Effects) -> bool {
-        if fx.now.since(*self.window.full_since.get_or_insert(fx.now)) <= REST {
-            return false;
+    /// Signals back-pressure to all nodes if a neighbour lags, unless some node just did.
+    pub(super) fn check_lag(&mut self, fx: &mut Effects, store: &mut Store, links: &Links) {
+        if !self.back_pressure.may_renew(fx.now) {
+            return;
         }
-        let last = self.store.get(MessageId { origin: fx.me(), sequence: self.sequence });
-        let is_awaited = |link| self.links.get(link).is_some_and(LinkRecord::is_awaited);
-        let mut copies = last.iter().flat_map(|last| last.copies.iter());
-        !copies.any(|copies| copies.is_in_flight() && is_awaited(copies.link))
-    }
-
-    /// Notes that a message was refused; says whether the one before was not.
-    pub(crate) fn note_refusal(&mut self) -> bool {
-        !std::mem::replace(&mut self.window.refused, true)
-    }
-
-    /// The messages of the window when nothing of it is used.
-    pub(crate) fn send_window_size(&self, limits: &Limits) -> usize {
-        self.window.now(limits).messages
-    }
-
-    /// Opens the next window, twice as large, when what was sent of the last one is acknowledged
-    /// but for a few; or one of the same size, when that takes long: messages that cannot be
-    /// delivered must not stop all that follow.
-    fn renew_window(&mut self, limits: &Limits, now: Monotonic, in_flight: Mark) {
-        let (most, Accepted { messages, bytes }) = (self.window.now(limits), self.window.accepted);
-        // Half of it, so that the other half is under way while this is acknowledged.
-        if messages * 2 >= most.messages || bytes * 2 >= most.bytes {
-            self.window.used.get_or_insert((in_flight, now));
-        }
-        let Some((used, since)) = self.window.used else { return };
-        // A few stragglers on a lossy link must not keep the window small.
-        let few_are_left = self.in_flight() * 4 <= most.messages as u64
-            && self.bytes_in_flight() * 4 <= most.bytes;
-        if used.end <= in_flight.first || few_are_left {
-            // Twice the part, since the other nodes may double their windows as well.
-            let was_easy = !self.is_much(limits, used, LAG_PART * 2);
-            self.window.change(self.window.halved.saturating_sub(u32::from(was_easy)));
-        } else if now.since(since) > REST {
-            self.window.change(self.window.halved);
+        let backlog = backlog(store, links);
+        if store.exceeds_fraction(&fx.config.limits, backlog, LAG_DIVISOR) {
+            self.start_wave(fx, links, self.back_pressure.wave().saturating_add(1), None);
         }
     }
 
-    /// Messages sent that some neighbour is not known to have.
-    pub(crate) fn in_flight(&self) -> u64 {
-        self.awaited().map(|link| u64::from(link.in_flight.messages)).max().unwrap_or(0)
+    /// Handles a peer's request that all nodes pause.
+    pub(super) fn on_back_pressure(
+        &mut self,
+        fx: &mut Effects,
+        links: &Links,
+        from: NodeId,
+        theirs: BackPressure,
+    ) {
+        // An equal number is the same wave arriving by another path, and is ignored.
+        if theirs.wave > self.back_pressure.wave() {
+            self.start_wave(fx, links, theirs.wave, Some(from));
+        } else if theirs.wave < self.back_pressure.wave() {
+            // The peer restarted, or two networks merged. Its waves would be ignored, so send it
+            // the current number.
+            self.back_pressure.send(fx, from);
+        }
     }
 
-    /// The bytes of such messages.
-    fn bytes_in_flight(&self) -> u64 {
-        self.awaited().map(|link| link.in_flight.bytes).max().unwrap_or(0)
+    /// Evicts the oldest messages until the store is within its limits, and pauses this node if one
+    /// of them was still in flight.
+    pub(super) fn evict(&mut self, fx: &mut Effects, store: &mut Store, links: &mut Links) {
+        while let Some(record) = store.evict(&fx.config.limits, &mut fx.counters) {
+            let mut too_early = false;
+            for copies in record.copies.iter().filter(|copies| copies.is_in_flight()) {
+                // An evicted message cannot be probed for or retransmitted, so stop waiting for it.
+                let link = links.on_acked(copies.link, record.in_flight_bytes());
+                too_early |= link.is_some_and(|link| link.is_awaited());
+            }
+            // A neighbour could not keep up, and may now miss this message permanently.
+            if too_early {
+                fx.counters.limit_in_flight_evicted += 1;
+                self.pause(fx.now);
+            }
+        }
     }
 
-    /// The links that senders wait for.
-    fn awaited(&self) -> impl Iterator<Item = &LinkRecord> {
-        self.links.iter().filter(|link| link.is_awaited())
+    /// Pauses this node and forwards `wave` to all live neighbours except `from`.
+    fn start_wave(&mut self, fx: &mut Effects, links: &Links, wave: u64, from: Option<NodeId>) {
+        self.pause(fx.now);
+        self.back_pressure.forward(fx, links, wave, from);
     }
 
-    /// What came since the first message that a living neighbour is not known to have.
-    pub(super) fn first_in_flight(&mut self) -> Mark {
-        let Self { store, links, .. } = self;
-        // A neighbour that is suspected, or still joining, may never answer: nothing waits for it
-        // here.
-        let lives = |id| {
-            let link = links.get(id);
-            link.is_some_and(|link| link.link.state == LinkState::Alive && link.is_awaited())
-        };
-        store.in_flight(|record| {
-            record.copies.iter().any(|copies| copies.is_in_flight() && lives(copies.link))
-        })
+    /// Closes the window briefly and shrinks the next one.
+    fn pause(&mut self, now: Monotonic) {
+        // One pause halves the window once, however many waves extend it.
+        if !self.back_pressure.is_active(now) {
+            self.window.halve();
+        }
+        self.back_pressure.activate(now);
     }
+}
 
-    /// Whether what came since then is more than this part of what may be retained.
-    pub(super) fn is_much(&self, limits: &Limits, mark: Mark, part: u64) -> bool {
-        let (messages, bytes) = self.store.since(mark);
-        // A single message is no lag, however large it is.
-        messages > 1
-            && (messages > limits.messages_max as u64 / part
-                || bytes > limits.retained_bytes_max as u64 / part)
-    }
+/// Returns the stored messages from the oldest one that a live neighbour has not acknowledged.
+fn backlog(store: &mut Store, links: &Links) -> Mark {
+    // A suspected or joining neighbour may never answer, so it does not count.
+    let lives = |id| {
+        let link = links.get(id);
+        link.is_some_and(|link| link.link.state == LinkState::Alive && link.is_awaited())
+    };
+    store.in_flight(|record| {
+        record.copies.iter().any(|copies| copies.is_in_flight() && lives(copies.link))
+    })
 }
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
+    use super::back_pressure::BACK_PRESSURE_FOR;
+    use super::send_window::{IDLE_TIMEOUT, INITIAL_WINDOW};
     use super::*;
     use crate::Config;
-    use crate::broadcast::back_pressure::BACK_PRESSURE_FOR;
     use crate::datagram::wire::Frame;
-    use crate::ids::NodeId;
     use crate::ids::link::{Link, LinkChange};
     use crate::testing::table::Table;
 
@@ -293,7 +181,8 @@ mod tests {
             });
             let began = table.now;
             send_all_at_once(&mut table, 300, &"x".repeat(5_000));
-            let missing: u64 = (1..=NODES).map(|node| table.node(node).broadcast.missing()).sum();
+            let missing: u64 =
+                (1..=NODES).map(|node| table.node(node).broadcast.recovery.repair.missing()).sum();
             let early = table.count(|c| c.limit_in_flight_evicted);
             println!("{lost_in_four} in 4 lost: {:?}, {early} early", table.now.since(began));
             assert_eq!((table.count(|c| c.delivered), missing, early), (8 * 8 * 300, 0, 0));
@@ -390,7 +279,7 @@ mod tests {
         table.run(SECOND);
         table.passes = Box::new(|_, to, frames| to != 2 || !frames.iter().any(is_bad));
         // More than the few stragglers for which no window waits.
-        for _ in 0..FIRST / 2 {
+        for _ in 0..INITIAL_WINDOW / 2 {
             let now = table.now();
             assert!(table.node(1).send_window(now) > 0);
             table.send(1, "bad");
@@ -405,7 +294,7 @@ mod tests {
             }
             table.run(Duration::from_millis(1));
         }
-        assert!((3 * FIRST..6 * FIRST).contains(&sent), "{sent} in five seconds");
+        assert!((3 * INITIAL_WINDOW..6 * INITIAL_WINDOW).contains(&sent), "{sent} in five seconds");
     }
 
     fn is_bad(frame: &Frame<'_>) -> bool {
@@ -436,11 +325,11 @@ mod tests {
         let now = table.now();
         assert_eq!(table.node(1).send_window(now), 0, "more than a quarter");
         let broadcast = &mut table.node(1).broadcast;
-        let mark = broadcast.first_in_flight();
+        let mark = backlog(&mut broadcast.store, &broadcast.links);
         let link = broadcast.links.to(NodeId(2)).unwrap().link;
         let mut turn = |state| {
             broadcast.on_link_change(now.monotonic, LinkChange::Up(Link { state, ..link }));
-            broadcast.first_in_flight()
+            backlog(&mut broadcast.store, &broadcast.links)
         };
         assert_ne!(turn(LinkState::Suspected), mark, "a suspected neighbour is not waited for");
         assert_eq!(turn(LinkState::Alive), mark);
@@ -461,9 +350,9 @@ mod tests {
         }
         table.run(Duration::from_millis(1));
         let now = table.now();
-        assert!(table.node(2).in_flight() > FIRST as u64);
-        assert_eq!(table.node(2).send_window(now), FIRST);
-        for left in (0..FIRST).rev() {
+        assert!(table.node(2).in_flight() > INITIAL_WINDOW as u64);
+        assert_eq!(table.node(2).send_window(now), INITIAL_WINDOW);
+        for left in (0..INITIAL_WINDOW).rev() {
             table.send(2, "apple");
             assert_eq!(table.node(2).send_window(now), left);
         }
@@ -509,11 +398,11 @@ mod tests {
             table.run(Duration::from_millis(10));
         }
         assert_eq!(windows, [8, 16, 32, 64, 128, 256, 256, 256]);
-        table.run(REST);
+        table.run(IDLE_TIMEOUT);
         let now = table.now();
         assert_eq!(table.node(1).send_window(now), 8);
         // Nobody knows whether the network carries a window that nobody used.
-        table.run(REST / 2);
+        table.run(IDLE_TIMEOUT / 2);
         let now = table.now();
         assert_eq!(table.node(1).send_window(now), 8);
     }
@@ -524,9 +413,15 @@ mod tests {
         table.kill(2);
         table.send(1, "banana");
         let now = table.now();
-        assert_eq!((table.node(1).in_flight(), table.node(1).send_window(now)), (1, FIRST));
+        assert_eq!(
+            (table.node(1).in_flight(), table.node(1).send_window(now)),
+            (1, INITIAL_WINDOW)
+        );
         table.send(1, "apple");
-        assert_eq!((table.node(1).in_flight(), table.node(1).send_window(now)), (2, FIRST - 1));
+        assert_eq!(
+            (table.node(1).in_flight(), table.node(1).send_window(now)),
+            (2, INITIAL_WINDOW - 1)
+        );
         table.run(SECOND * 31);
         assert_eq!(table.node(1).in_flight(), 0, "it was given up");
     }

@@ -1,0 +1,174 @@
+//! Back-pressure: a node whose neighbour lags far behind asks all nodes to pause.
+//!
+//! Messages that pile up at one node come from all senders together, so the request
+//! ([`BackPressure`]) is flooded. It expires quickly unless it is renewed. Requests are numbered in
+//! waves, and a node obeys and forwards only a wave that is newer than all it has seen. No request
+//! therefore circulates forever, and simultaneous requests merge.
+
+use std::time::Duration;
+
+use crate::broadcast::links::Links;
+use crate::datagram::wire::{BackPressure, Frame};
+use crate::effects::Effects;
+use crate::ids::NodeId;
+use crate::time::Monotonic;
+use crate::time::timers::Due;
+
+/// How long one wave keeps the send windows closed.
+pub(super) const BACK_PRESSURE_FOR: Duration = Duration::from_millis(100);
+/// How long before its end a wave may be renewed. Renewing earlier would only add frames.
+const RENEWED_BEFORE: Duration = Duration::from_millis(75);
+
+/// The back-pressure that this node is under.
+#[derive(Debug, Default)]
+pub(in crate::broadcast) struct BackPressureState {
+    /// The send window is closed until this time.
+    until: Monotonic,
+    /// The newest wave seen.
+    wave: u64,
+    /// Wakes the driver when the pause ends, because a sender may be waiting.
+    timer: Due,
+}
+
+impl BackPressureState {
+    pub(super) fn is_active(&self, now: Monotonic) -> bool {
+        now < self.until
+    }
+
+    pub(super) fn may_renew(&self, now: Monotonic) -> bool {
+        !self.is_active(now + RENEWED_BEFORE)
+    }
+
+    pub(super) fn wave(&self) -> u64 {
+        self.wave
+    }
+
+    /// Starts or extends a pause.
+    pub(super) fn activate(&mut self, now: Monotonic) {
+        self.until = now + BACK_PRESSURE_FOR;
+        self.set_timer(now);
+    }
+
+    /// Adopts `wave` and sends it to all live neighbours except `from`.
+    pub(super) fn forward(
+        &mut self,
+        fx: &mut Effects,
+        links: &Links,
+        wave: u64,
+        from: Option<NodeId>,
+    ) {
+        self.wave = wave;
+        for node in links.alive().map(|link| link.node).filter(|node| Some(*node) != from) {
+            self.send(fx, node);
+        }
+    }
+
+    /// Repeats the active wave along with an acknowledgement, which would otherwise open the
+    /// neighbour's window. The wave may have been lost: on a ring with 40% loss it travels only two
+    /// hops by itself.
+    pub(in crate::broadcast) fn repeat(&self, fx: &mut Effects, to: NodeId) {
+        if self.is_active(fx.now) {
+            self.send(fx, to);
+        }
+    }
+
+    pub(super) fn send(&self, fx: &mut Effects, to: NodeId) {
+        fx.counters.back_pressure_sent += 1;
+        fx.send(to, &Frame::BackPressure(BackPressure { wave: self.wave }));
+    }
+
+    pub(in crate::broadcast) fn deadline(&self) -> Option<Monotonic> {
+        self.timer.earliest()
+    }
+
+    pub(in crate::broadcast) fn is_due(&self, now: Monotonic) -> bool {
+        self.deadline().is_some_and(|deadline| deadline <= now)
+    }
+
+    pub(in crate::broadcast) fn clear_timer(&mut self) {
+        self.timer = Due::default();
+    }
+
+    /// Sets the timer to the end of the pause, if there is one.
+    pub(in crate::broadcast) fn set_timer(&mut self, now: Monotonic) {
+        if self.is_active(now) {
+            self.timer.at(self.until);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Node;
+    use crate::testing::table::Table;
+    use crate::time::Now;
+
+    const SECOND: Duration = Duration::from_secs(1);
+
+    fn pass_on(node: &mut Node, now: Now, wave: u64) {
+        node.fx.set_time(now);
+        node.broadcast.flow.start_wave(&mut node.fx, &node.broadcast.links, wave, None);
+    }
+
+    #[test]
+    fn the_end_of_back_pressure_wakes_the_driver_however_often_it_was_put_off() {
+        let mut table = Table::ring(3);
+        table.run(SECOND);
+        for wave in 1..=3 {
+            table.feed(1, 2, &[Frame::BackPressure(BackPressure { wave })]);
+            table.run(Duration::from_millis(60));
+        }
+        let now = table.now();
+        let node = table.node(1);
+        assert_eq!(node.send_window(now), 0);
+        assert!(node.deadline().is_some_and(|due| due <= node.broadcast.flow.back_pressure.until));
+    }
+
+    fn windows_open(table: &mut Table) -> Vec<bool> {
+        let now = table.now();
+        (1..=3).map(|node| table.node(node).send_window(now) > 0).collect()
+    }
+
+    #[test]
+    fn a_request_to_hold_back_goes_round_once_and_expires() {
+        let mut table = Table::ring(3);
+        table.run(SECOND);
+        let word = |wave| [Frame::BackPressure(BackPressure { wave })];
+        table.feed(1, 2, &word(7));
+        table.run(BACK_PRESSURE_FOR / 2);
+        assert_eq!(windows_open(&mut table), [false; 3]);
+        assert_eq!(table.count(|c| c.back_pressure_sent), 3, "not to where it came from");
+        table.run(BACK_PRESSURE_FOR);
+        assert_eq!(windows_open(&mut table), [true; 3]);
+        // A word that is recorded and repeated says nothing new.
+        table.feed(1, 2, &word(7));
+        table.feed(1, 3, &word(6));
+        table.run(Duration::from_millis(10));
+        assert_eq!(windows_open(&mut table), [true; 3]);
+        assert_eq!(table.count(|c| c.back_pressure_sent), 4, "a node that is behind hears so");
+    }
+
+    #[test]
+    fn a_node_that_counts_requests_from_the_start_is_heeded_all_the_same() {
+        let mut table = Table::ring(3);
+        table.run(SECOND);
+        for node in [2, 3] {
+            table.node(node).broadcast.flow.back_pressure.wave = 1_000;
+        }
+        let now = table.now();
+        pass_on(table.node(1), now, 1);
+        table.run(BACK_PRESSURE_FOR * 2);
+        let now = table.now();
+        let wave = table.node(1).broadcast.flow.back_pressure.wave;
+        pass_on(table.node(1), now, wave + 1);
+        table.run(Duration::from_millis(10));
+        assert_eq!(windows_open(&mut table), [false; 3]);
+        table.feed(1, 2, &[Frame::BackPressure(BackPressure { wave: u64::MAX })]);
+        table.run(BACK_PRESSURE_FOR);
+        let now = table.now();
+        pass_on(table.node(1), now, u64::MAX);
+        table.run(BACK_PRESSURE_FOR * 2);
+        assert_eq!(windows_open(&mut table), [true; 3], "no number is the end");
+    }
+}

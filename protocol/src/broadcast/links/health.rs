@@ -1,0 +1,172 @@
+//! Link health: whether a link with messages in flight still works in both directions.
+//!
+//! Only acknowledgements and echoed timestamps prove that. Heartbeats and requests do not, since a
+//! neighbour that receives nothing sends them too. Flow control stops waiting for a link, until it
+//! recovers, in two cases:
+//!
+//! - It is lossy: most probes go unanswered.
+//! - It is silent: nothing has proved it for `suspect_after`. Every probe carries a timestamp, and
+//!   from half that time on, timestamps are also sent alone as pings.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use crate::config::Timing;
+use crate::ids::MessageId;
+use crate::time::Monotonic;
+use crate::time::timers::{Due, back_off};
+
+/// A link is lossy after this much unanswered probing: about the time to suspect a silent node.
+const UNANSWERED_MAX: Duration = Duration::from_secs(2);
+/// Each answer cancels this much unanswered time, or this many RTTs if that is more. One probe in
+/// four is answered at 50% loss, and one in 25 at 80%.
+const ANSWER_CREDIT: Duration = Duration::from_millis(100);
+const ANSWER_CREDIT_RTTS: u32 = 8;
+/// Retries are at least 1/16 of the unanswered or stalled time apart.
+const RETRY_DIVISOR: u32 = 16;
+/// Pings are 1/16 of `suspect_after` apart, so that eight are sent before the link times out.
+const PING_DIVISOR: u32 = 16;
+
+/// An echo proves that the link worked when its timestamp was sent. Its age is capped at this
+/// value, so that a slow neighbour is waited for as long as it answers.
+pub(in crate::broadcast) fn echo_age_max(timing: &Timing) -> Duration {
+    timing.suspect_after / 4
+}
+
+/// Returns how long a message is in flight on a healthy link before the first ping.
+pub(super) fn default_ping_after(timing: &Timing) -> Duration {
+    timing.suspect_after / 2
+}
+
+/// The probes and pings on one link, and what their answers show. Allocated on first use, because
+/// most links never need a probe.
+#[derive(Debug, Default)]
+pub(crate) struct LinkHealth {
+    /// The messages that were probed for, by the time of their retry.
+    retries: BTreeSet<(Monotonic, MessageId)>,
+    probed_at: Monotonic,
+    is_probe_outstanding: bool,
+    /// The latest RTT sample from an echo.
+    pub(super) latest_rtt: Option<Duration>,
+    /// The number of retries since the last answer.
+    retry_count: u8,
+    /// The time spent retrying, minus the credit for answers.
+    unanswered: Duration,
+    /// The last time that the link is known to have worked.
+    silent_since: Monotonic,
+    /// Since when messages have been in flight without any acknowledgement.
+    stalled_since: Monotonic,
+    next_ping: Monotonic,
+    /// Whether the silence has lasted for `suspect_after`.
+    timed_out: bool,
+    /// The number of probes for messages that the neighbour already had.
+    pub(crate) spurious_probes: u64,
+}
+
+impl LinkHealth {
+    /// Returns whether flow control should wait for this link.
+    pub(super) fn is_responsive(&self) -> bool {
+        self.unanswered < UNANSWERED_MAX && !self.timed_out
+    }
+
+    pub(crate) fn is_probe_outstanding(&self) -> bool {
+        self.is_probe_outstanding
+    }
+
+    /// Records a probe for `ids` and schedules its retry, based on the ack `timeout`.
+    pub(super) fn on_probe_sent(
+        &mut self,
+        now: Monotonic,
+        ids: &[MessageId],
+        is_retry: bool,
+        timeout: Duration,
+        timing: &Timing,
+    ) {
+        let wait = back_off(timeout, self.retry_count);
+        // If the RTT is known, silence means loss, and backing off further does not help.
+        let wait = if self.latest_rtt.is_some() { wait.min(timeout * 3) } else { wait };
+        // Probes that make no progress, answered or not, take bandwidth from payloads.
+        let stalled = if is_retry { now.since(self.stalled_since) } else { Duration::ZERO };
+        let wait = wait.max(self.unanswered.max(stalled) / RETRY_DIVISOR).min(timing.ack_retry_max);
+        self.retries.extend(ids.iter().map(|id| (now + wait, *id)));
+        if is_retry {
+            // Capped, because this node may have been the one that paused.
+            let silent = now.since(self.probed_at).min(wait * 2);
+            // Capped, so that three answers in a row restore the link.
+            self.unanswered = (self.unanswered + silent).min(UNANSWERED_MAX + 2 * ANSWER_CREDIT);
+            self.retry_count = self.retry_count.saturating_add(1);
+        }
+        // A probe for other messages does not restart the clock.
+        if is_retry || !self.is_probe_outstanding {
+            (self.probed_at, self.is_probe_outstanding) = (now, true);
+        }
+    }
+
+    /// Records an answer to a probe. Returns whether that made the link responsive again.
+    pub(crate) fn on_answer(&mut self) -> bool {
+        (self.retry_count, self.is_probe_outstanding) = (0, false);
+        let was_responsive = self.is_responsive();
+        let credit = ANSWER_CREDIT.max(self.latest_rtt.unwrap_or_default() * ANSWER_CREDIT_RTTS);
+        self.unanswered = self.unanswered.saturating_sub(credit);
+        !was_responsive && self.is_responsive()
+    }
+
+    /// Records that the link worked in both directions at `at`. Returns whether it had timed out.
+    pub(crate) fn on_round_trip(&mut self, at: Monotonic) -> bool {
+        self.restart_silence(at);
+        std::mem::take(&mut self.timed_out)
+    }
+
+    /// Records that a message was acknowledged at `at`, or that none in flight is older than that.
+    pub(crate) fn on_progress(&mut self, at: Monotonic) {
+        self.restart_silence(at);
+        self.stalled_since = self.stalled_since.max(at);
+    }
+
+    /// Counts the silence from `at` at the earliest.
+    pub(crate) fn restart_silence(&mut self, at: Monotonic) {
+        self.silent_since = self.silent_since.max(at);
+    }
+
+    /// Times the link out if it has been silent for too long, and sets `timer` for the next check.
+    /// Returns whether to send a ping now.
+    pub(crate) fn poll_ping(&mut self, now: Monotonic, timing: &Timing, timer: &mut Due) -> bool {
+        self.next_ping = self.next_ping.max(self.silent_since + self.ping_after(timing));
+        let timeout_at = self.silent_since + timing.suspect_after;
+        self.timed_out |= timeout_at <= now;
+        let is_due = self.next_ping <= now;
+        if is_due {
+            let divisor = if self.timed_out { 2 } else { PING_DIVISOR };
+            self.next_ping = now + timing.suspect_after / divisor;
+        }
+        timer.at(self.next_ping);
+        if !self.timed_out {
+            timer.at(timeout_at);
+        }
+        is_due
+    }
+
+    /// Returns the delay before the first ping. It is shorter if the echo would come too late.
+    pub(super) fn ping_after(&self, timing: &Timing) -> Duration {
+        if self.timed_out {
+            return Duration::ZERO;
+        }
+        let excess = self.latest_rtt.unwrap_or_default().saturating_sub(echo_age_max(timing));
+        default_ping_after(timing).saturating_sub(excess)
+    }
+
+    /// Returns the messages that have a retry scheduled.
+    pub(crate) fn probed(&self) -> impl Iterator<Item = MessageId> {
+        self.retries.iter().map(|(_, id)| *id)
+    }
+
+    pub(super) fn next_retry(&self) -> Option<Monotonic> {
+        self.retries.first().map(|(at, _)| *at)
+    }
+
+    /// Dequeues a message whose retry is due by `until`.
+    pub(super) fn take_retry(&mut self, until: Monotonic) -> Option<MessageId> {
+        self.next_retry().filter(|at| *at <= until)?;
+        self.retries.pop_first().map(|(_, id)| id)
+    }
+}

@@ -1,0 +1,182 @@
+//! Loss recovery: acknowledgements, probes and repair.
+//!
+//! A copy is in flight on a link until the neighbour acknowledges it ([`Acks`]). If that takes too
+//! long, the sender probes with [`Frame::Have`] ([`Probes`]), and repeats the probe for as long as
+//! the neighbour is alive. The neighbour answers [`Frame::Got`], or requests the message with
+//! [`Frame::Want`] ([`Repair`]), and the sender retransmits it ([`Replies`]).
+//!
+//! Flow control does not wait for a message that the path cannot carry, nor for a link that loses
+//! most probes or their answers: such a link is broken, not slow.
+
+use acks::Acks;
+use passed_over::PassedOver;
+use probes::Probes;
+use repair::Repair;
+use replies::Replies;
+
+use super::flow_control::FlowControl;
+use super::links::Links;
+use super::links::copies::LinkCopies;
+use super::store::{Slot, Store};
+use crate::datagram::wire::Frame;
+use crate::effects::Effects;
+use crate::ids::link::Sender;
+use crate::ids::set::IdRange;
+use crate::ids::{MessageId, NodeId};
+use crate::report::Event;
+use crate::time::Monotonic;
+
+mod acks;
+mod passed_over;
+mod probes;
+pub(super) mod repair;
+pub(super) mod replies;
+
+/// The most ids that one frame carries or causes to be examined.
+const IDS_PER_FRAME_MAX: usize = 1_024;
+
+/// The loss recovery state of one node.
+#[derive(Debug, Default)]
+pub(crate) struct Recovery {
+    pub(super) acks: Acks,
+    pub(super) probes: Probes,
+    pub(crate) repair: Repair,
+    pub(crate) replies: Replies,
+    passed_over: PassedOver,
+}
+
+impl Recovery {
+    /// Starts tracking the copies of a message that was just stored.
+    pub(super) fn on_stored(
+        &mut self,
+        fx: &mut Effects,
+        store: &mut Store,
+        links: &mut Links,
+        flow: &mut FlowControl,
+        slot: Slot,
+    ) {
+        let Self { acks, probes, passed_over, .. } = self;
+        let awaits_ack = probes.on_copies_sent(fx, store, links, slot, LinkCopies::is_in_flight);
+        if !fx.config.spreading.repair {
+            return;
+        }
+        if !awaits_ack {
+            acks.queue_upstream(store, links, slot);
+        }
+        if acks.are_implicit && fx.config.directory.is_empty() {
+            passed_over.offer_all(fx, store, links, probes, flow);
+        } else {
+            passed_over.offer_if_many(fx, store, links, probes, flow);
+        }
+    }
+
+    /// Handles a probe: the peer has these messages and asks whether this node does.
+    pub(super) fn on_have(
+        &mut self,
+        fx: &mut Effects,
+        store: &mut Store,
+        links: &mut Links,
+        flow: &mut FlowControl,
+        from: Sender,
+        ranges: &[IdRange],
+    ) {
+        // The peer has these messages, so its probe also acknowledges them.
+        self.acks.on_ack(fx.now, store, links, &mut self.probes, from.link, ranges);
+        flow.evict(fx, store, links);
+        let (known, limits) = (store.known(), &fx.config.limits);
+        // Evicted and refused messages are acknowledged too: they would not be accepted again.
+        let refused = |part: &IdRange| store.is_beyond_ranges(part.first_id(), limits);
+        let got = ranges.iter().flat_map(|range| {
+            let missing = known.missing_in(*range).take(IDS_PER_FRAME_MAX);
+            known.common_with(*range).chain(missing.filter(refused))
+        });
+        let got: Vec<IdRange> = got.take(IDS_PER_FRAME_MAX).collect();
+        let lacks_any = self.repair.add_offers(fx, store, from.node, ranges);
+        self.probes.on_losses(links, fx.now, lacks_any.into());
+        let knows_any = !got.is_empty();
+        fx.send_ids(from.node, Frame::Got, got);
+        flow.back_pressure.repeat(fx, from.node);
+        let requested = self.repair.request(fx, store, links, from.node);
+        if !knows_any && !requested {
+            // Everything is requested already. An empty answer shows that the link still works.
+            fx.send(from.node, &Frame::Got(Vec::new()));
+        }
+    }
+
+    /// Handles an explicit acknowledgement.
+    pub(super) fn on_got(
+        &mut self,
+        fx: &mut Effects,
+        store: &mut Store,
+        links: &mut Links,
+        flow: &mut FlowControl,
+        from: Sender,
+        ranges: &[IdRange],
+    ) {
+        let was_probed = probes::on_answer(store, links, from.link);
+        if links.health_mut(from.link).is_some_and(|health| health.on_round_trip(fx.now)) {
+            store.rescan_in_flight();
+        }
+        let before = links.in_flight;
+        let had_some = self.acks.on_ack(fx.now, store, links, &mut self.probes, from.link, ranges);
+        // Recording acknowledgements can grow the store.
+        flow.evict(fx, store, links);
+        if links.in_flight < before {
+            links.on_progress(from.link, fx.now);
+        }
+        if let Some(health) = links.health_mut(from.link).filter(|_| was_probed && had_some) {
+            health.spurious_probes += 1;
+            fx.counters.haves_in_vain += 1;
+        }
+    }
+
+    /// Handles a request for messages.
+    pub(super) fn on_want(
+        &mut self,
+        fx: &mut Effects,
+        store: &mut Store,
+        links: &mut Links,
+        from: Sender,
+        ranges: &[IdRange],
+    ) {
+        probes::on_answer(store, links, from.link);
+        let lost = self.replies.on_want(fx, store, links, self.acks.are_implicit, from, ranges);
+        self.probes.on_losses(links, fx.now, lost);
+    }
+
+    /// Forgets a peer. Messages requested from it are requested elsewhere at the next tick.
+    pub(super) fn on_peer_gone(&mut self, now: Monotonic, node: NodeId) {
+        let had_replies = self.replies.on_peer_gone(node);
+        if self.repair.remove_source(node) || had_replies {
+            self.repair.expire_requests(now, node);
+        }
+    }
+
+    /// Sends the queued acknowledgements and replies.
+    pub(super) fn flush(
+        &mut self,
+        fx: &mut Effects,
+        store: &mut Store,
+        links: &mut Links,
+        flow: &mut FlowControl,
+    ) {
+        let Self { acks, probes, repair, replies, .. } = self;
+        acks.flush(fx, store, links, flow);
+        // A stuck message leaves the flight. The peer still requests it after each summary.
+        let on_stuck = |fx: &mut Effects, store: &mut Store, to: NodeId, id: MessageId| {
+            fx.counters.messages_stuck += 1;
+            fx.events.push(Event::MessageStuck { id, node: to });
+            if let Some(link) = links.to(to).map(|record| record.link.id) {
+                acks.settle(store, links, probes, link, true, id);
+            }
+        };
+        if let Some(resume_at) = replies.flush(fx, store, on_stuck) {
+            repair.timer.at(resume_at);
+        }
+    }
+
+    /// Returns when the next probe, retry or reply is due.
+    pub(super) fn deadline(&self) -> Option<Monotonic> {
+        Monotonic::earliest([self.repair.timer.earliest(), self.probes.deadline()])
+    }
+}

@@ -1,0 +1,280 @@
+//! Acknowledgements, sent and received.
+//!
+//! In a flood, the copy that comes back over a link acknowledges the message implicitly. A node
+//! that sends no copy back acknowledges explicitly with [`Frame::Got`] in its next flush: a leaf
+//! immediately, an inner node of a tree once all nodes downstream of it have.
+
+use super::IDS_PER_FRAME_MAX;
+use super::probes::Probes;
+use crate::broadcast::flow_control::FlowControl;
+use crate::broadcast::links::Links;
+use crate::broadcast::links::copies::Ack;
+use crate::broadcast::store::{Found, Record, Slot, Store};
+use crate::datagram::wire::Frame;
+use crate::effects::Effects;
+use crate::ids::link::{LinkId, LinkState};
+use crate::ids::set::{self, IdRange};
+use crate::ids::{MessageId, NodeId};
+use crate::time::Monotonic;
+
+/// Queues outgoing acknowledgements and applies incoming ones.
+#[derive(Debug, Default)]
+pub(in crate::broadcast) struct Acks {
+    /// Whether the strategy returns a copy over each link, which serves as the acknowledgement.
+    pub(in crate::broadcast) are_implicit: bool,
+    /// The receiver and message of each acknowledgement for the next flush.
+    queued: Vec<(NodeId, MessageId)>,
+}
+
+impl Acks {
+    /// Queues an acknowledgement of a received copy, unless a returning copy will serve as one.
+    pub(in crate::broadcast) fn on_copy(&mut self, from: NodeId, id: MessageId) {
+        if !self.are_implicit {
+            self.queued.push((from, id));
+        }
+    }
+
+    /// Queues an acknowledgement to each neighbour that sent the message and will get no copy back.
+    ///
+    /// While a live neighbour has yet to acknowledge, its copy may still arrive and be relayed
+    /// upstream, so nothing is queued. On a tree, acknowledgements therefore travel from the leaves
+    /// to the origin. If every pair of nodes has two paths, none is needed.
+    pub(super) fn queue_upstream(&mut self, store: &mut Store, links: &Links, slot: Slot) {
+        if !self.are_implicit {
+            return;
+        }
+        let alive = |link| {
+            let link = links.get(link)?.link;
+            (link.state == LinkState::Alive).then_some(link.node)
+        };
+        let waits = store.update_at(slot, |record| record.waits(|link| alive(link).is_some()));
+        let Some(record) = store.at(slot).filter(|_| waits == Some(false)) else { return };
+        let upstream =
+            record.copies.iter().filter(|copies| copies.received > 0 && copies.sent == 0);
+        self.queued.extend(upstream.filter_map(|copies| Some((alive(copies.link)?, record.id))));
+    }
+
+    /// Sends the queued acknowledgements.
+    pub(super) fn flush(
+        &mut self,
+        fx: &mut Effects,
+        store: &mut Store,
+        links: &Links,
+        flow: &mut FlowControl,
+    ) {
+        if self.queued.is_empty() {
+            return;
+        }
+        // Acknowledgements open send windows, so check for a lagging neighbour first.
+        flow.check_lag(fx, store, links);
+        self.queued.sort_unstable();
+        for acks in self.queued.chunk_by(|a, b| a.0 == b.0) {
+            let to = acks[0].0;
+            for batch in acks.chunks(IDS_PER_FRAME_MAX) {
+                let ids = batch.iter().map(|(_, id)| *id).collect();
+                fx.send_ids(to, Frame::Got, set::to_ranges(ids));
+            }
+            flow.back_pressure.repeat(fx, to);
+        }
+        self.queued.clear();
+    }
+
+    /// Marks messages as acknowledged on `link`. Returns whether any of them was in flight and
+    /// arrived without repair.
+    pub(super) fn on_ack(
+        &mut self,
+        now: Monotonic,
+        store: &mut Store,
+        links: &mut Links,
+        probes: &mut Probes,
+        link: LinkId,
+        ranges: &[IdRange],
+    ) -> bool {
+        let held = store.held();
+        // Bounded by messages held: a forged range may name 2⁶⁴ − 1 ids.
+        let ids: Vec<MessageId> =
+            ranges.iter().flat_map(|range| held.known_in(*range)).take(IDS_PER_FRAME_MAX).collect();
+        let is_up = links.get(link).is_some();
+        let mut had_some = false;
+        for id in ids {
+            had_some |= self.sample_rtt(now, store, links, link, id);
+            self.settle(store, links, probes, link, is_up, id);
+        }
+        had_some
+    }
+
+    /// Takes an RTT sample from an acknowledgement. Returns `false` if the message was not in
+    /// flight, or was retransmitted, which makes the sample ambiguous.
+    fn sample_rtt(
+        &self,
+        now: Monotonic,
+        store: &Store,
+        links: &mut Links,
+        link: LinkId,
+        id: MessageId,
+    ) -> bool {
+        let Found::Held(slot) = store.find(id) else { return false };
+        let is_timed = |record: &Record| record.acknowledges(link) && record.repairs_sent == 0;
+        let is_timed = store.at(slot).is_some_and(is_timed);
+        // Watched copies are acknowledged before the flood brings one back.
+        let is_early = self.are_implicit && links.watched > 0;
+        if is_timed && !is_early {
+            links.stop_timing(link, now, slot);
+        }
+        is_timed
+    }
+
+    /// Stops waiting for the acknowledgement of a message on `link`.
+    pub(super) fn settle(
+        &mut self,
+        store: &mut Store,
+        links: &mut Links,
+        probes: &mut Probes,
+        link: LinkId,
+        is_up: bool,
+        id: MessageId,
+    ) {
+        let Found::Held(slot) = store.find(id) else { return };
+        let acknowledged = store.update_at(slot, |record| {
+            // Only record links that a copy took or may take: forged senders must cost no memory.
+            if record.copies.get(link).is_none() && !(is_up && link <= record.newest_link) {
+                return None;
+            }
+            let copies = record.copies.on(link);
+            let was_in_flight = copies.is_in_flight();
+            copies.ack = Ack::Settled;
+            was_in_flight.then(|| record.in_flight_bytes())
+        });
+        if let Some(Some(bytes)) = acknowledged {
+            probes.on_acked(links, link, bytes);
+            self.queue_upstream(store, links, slot);
+        }
+    }
+
+    /// Frees the memory of the queue.
+    pub(in crate::broadcast) fn release_buffers(&mut self) {
+        self.queued.shrink_to_fit();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+    use std::time::Duration;
+
+    use super::*;
+    use crate::broadcast::store::Arrival;
+    use crate::datagram::wire::Rumor;
+    use crate::node::Node;
+    use crate::report::Event;
+    use crate::testing::table::Table;
+    use crate::time::Wall;
+
+    const SECOND: Duration = Duration::from_secs(1);
+    /// Shorter than any time after which a node asks about a message.
+    const MOMENT: Duration = Duration::from_millis(20);
+    const LINE: [(u32, u32); 4] = [(1, 2), (2, 3), (3, 4), (4, 5)];
+    const STAR: [(u32, u32); 4] = [(1, 2), (1, 3), (1, 4), (1, 5)];
+
+    fn in_flight(table: &mut Table) -> u64 {
+        let nodes = 1..=u32::try_from(table.nodes.len()).unwrap();
+        nodes.map(|node| table.nodes[node as usize - 1].as_ref().map_or(0, Node::in_flight)).sum()
+    }
+
+    #[test]
+    fn a_tree_acknowledges_from_its_leaves_to_the_origin_and_nobody_asks() {
+        let ways = [(2, &LINE[..1], 1), (5, &STAR, 1), (5, &STAR, 3), (5, &LINE, 1), (5, &LINE, 3)];
+        for (nodes, links, origin) in ways {
+            let mut table = Table::with_links(nodes, links);
+            table.run(SECOND);
+            // More than one frame acknowledges.
+            for _ in 0..2_000 {
+                table.send(origin, "banana");
+            }
+            table.run(MOMENT);
+            let asked = table.count(|c| c.haves_sent);
+            assert_eq!((in_flight(&mut table), asked), (0, 0), "{origin} of {links:?}");
+        }
+    }
+
+    #[test]
+    fn where_each_node_has_two_ways_copies_alone_acknowledge() {
+        let mut table = Table::ring(5);
+        table.run(SECOND);
+        table.passes = Box::new(|_, _, frames| {
+            assert!(!frames.iter().any(|frame| matches!(frame, Frame::Got(_))));
+            true
+        });
+        for node in 1..=5 {
+            table.send(node, "banana");
+        }
+        table.run(SECOND);
+        assert_eq!(in_flight(&mut table), 0);
+    }
+
+    #[test]
+    fn a_suspected_leaf_holds_up_no_acknowledgement_of_the_nodes_before_it() {
+        let mut table = Table::with_links(3, &LINE[..2]);
+        table.run(SECOND);
+        table.kill(3);
+        let suspected = Event::PeerSuspected { node: NodeId(3) };
+        while table.told(|_, event| *event == suspected) == 0 {
+            table.run(MOMENT);
+        }
+        table.send(1, "banana");
+        table.run(MOMENT);
+        assert_eq!(table.node(1).in_flight(), 0);
+    }
+
+    #[test]
+    fn an_acknowledgement_that_is_lost_is_asked_for() {
+        let mut table = Table::with_links(2, &LINE[..1]);
+        table.run(SECOND);
+        let mut lost = 0;
+        table.passes = Box::new(move |_, _, frames| {
+            let acknowledges = frames.iter().any(|frame| matches!(frame, Frame::Got(_)));
+            lost += u32::from(acknowledges);
+            !acknowledges || lost > 1
+        });
+        table.send(1, "banana");
+        table.run(MOMENT);
+        assert_eq!(table.node(1).in_flight(), 1);
+        table.run(SECOND);
+        assert_eq!((table.node(1).in_flight(), table.count(|c| c.haves_sent)), (0, 1));
+    }
+
+    #[test]
+    fn acknowledgements_from_made_up_senders_take_no_memory() {
+        let mut table = Table::ring(3);
+        table.run(SECOND);
+        let id = table.send(1, "banana");
+        table.run(SECOND);
+        let bytes = table.node(1).status().retained_bytes;
+        for sender in 10..4_010 {
+            table.feed(1, sender, &[Frame::Got(vec![IdRange::one(id)])]);
+        }
+        assert_eq!(table.node(1).status().retained_bytes, bytes);
+    }
+
+    /// Messages that a node fetched went over none of its links.
+    #[test]
+    fn acknowledgements_of_messages_that_were_fetched_stay_within_the_limit_of_bytes() {
+        let mut table = Table::with_links(5, &STAR);
+        table.run(SECOND);
+        let (id, sent_at, payload) = (MessageId::new(9, 1, 1), Wall(1), &b"banana"[..]);
+        let rumor = Rumor { id, sent_at, relays: 1, repaired: true, hops: 1, path: &[9], payload };
+        for sequence in 1..=100 {
+            let rumor = Rumor { id: MessageId { sequence, ..id }, ..rumor };
+            let (received_at, arrived, newest_link) = (Wall(1), Monotonic(1), LinkId(4));
+            let arrival = Arrival { rumor, received_at, arrived, newest_link };
+            table.node(1).broadcast.store.insert(&arrival, Default::default());
+        }
+        let all = IdRange { more: 99, ..IdRange::one(id) };
+        let bytes = table.node(1).broadcast.store.bytes;
+        Arc::make_mut(&mut table.node(1).fx.config.limits).retained_bytes_max = bytes;
+        for neighbour in 2..=5 {
+            table.feed(1, neighbour, &[Frame::Got(vec![all])]);
+        }
+        assert!(table.node(1).broadcast.store.bytes <= bytes);
+    }
+}

@@ -1,0 +1,94 @@
+//! Offers messages to the neighbours that the strategy skipped or has not reached yet.
+//!
+//! Nothing is in flight to those neighbours, so nothing would slow a sender down, and messages
+//! would be evicted before a summary shows that they are missing. Once enough newer messages have
+//! arrived, each neighbour that is not known to have a message is therefore probed for it. From
+//! then on the message is in flight and counts for flow control.
+
+use super::probes::Probes;
+use crate::broadcast::flow_control::FlowControl;
+use crate::broadcast::flow_control::send_window::window_max;
+use crate::broadcast::links::Links;
+use crate::broadcast::store::{Mark, Slot, Store};
+use crate::effects::Effects;
+use crate::ids::link::Link;
+
+/// The newest 1/128 of the retention limit is left to the strategy. Each sender can send that much
+/// before anything slows it down; with twice as much, twelve senders lost messages in simulations.
+const NOT_OFFERED_DIVISOR: u64 = 128;
+/// The most messages in one offer: few enough not to put a neighbour into catch-up mode.
+const OFFERED_MAX: usize = 64;
+
+/// Tracks which stored messages have been offered.
+#[derive(Debug, Default)]
+pub(super) struct PassedOver {
+    /// The first message that has not been offered.
+    not_offered: Mark,
+}
+
+impl PassedOver {
+    /// Offers all messages but the newest. A flood skips nobody, but an earlier strategy may have.
+    pub(super) fn offer_all(
+        &mut self,
+        fx: &mut Effects,
+        store: &mut Store,
+        links: &mut Links,
+        probes: &mut Probes,
+        flow: &mut FlowControl,
+    ) {
+        let mut backlog = store.up_to_now(self.not_offered);
+        while backlog.first + 1 < backlog.end {
+            self.offer_oldest(fx, store, links, probes, flow, backlog);
+            backlog = self.not_offered;
+        }
+        self.not_offered = store.next();
+    }
+
+    /// Offers the oldest messages if the backlog has grown too long.
+    pub(super) fn offer_if_many(
+        &mut self,
+        fx: &mut Effects,
+        store: &mut Store,
+        links: &mut Links,
+        probes: &mut Probes,
+        flow: &mut FlowControl,
+    ) {
+        let backlog = store.up_to_now(self.not_offered);
+        if store.exceeds_fraction(&fx.config.limits, backlog, NOT_OFFERED_DIVISOR) {
+            self.offer_oldest(fx, store, links, probes, flow, backlog);
+        }
+    }
+
+    /// Offers up to half of a backlog of two or more messages, on each link that they never took.
+    fn offer_oldest(
+        &mut self,
+        fx: &mut Effects,
+        store: &mut Store,
+        links: &mut Links,
+        probes: &mut Probes,
+        flow: &mut FlowControl,
+        backlog: Mark,
+    ) {
+        // An offer must not fill a link by itself.
+        let most = (window_max(&fx.config.limits) / 4).clamp(1, OFFERED_MAX) as u64;
+        let end = backlog.first.midpoint(backlog.end).min(backlog.first + most);
+        self.not_offered = store.rest_from(backlog, end);
+        for link in links.awaited().map(|record| record.link).collect::<Vec<Link>>() {
+            let (mut ids, mut bytes) = (Vec::new(), 0);
+            for slot in backlog.first..end {
+                store.update_at(Slot(slot), |record| {
+                    if record.copies.on(link.id).offer() {
+                        record.copied = fx.now;
+                        ids.push(record.id);
+                        bytes += record.in_flight_bytes();
+                    }
+                });
+            }
+            if !ids.is_empty() {
+                probes.send_offer(fx, store, links, link, ids, bytes);
+            }
+        }
+        store.rescan_in_flight_from(backlog);
+        flow.check_lag(fx, store, links);
+    }
+}

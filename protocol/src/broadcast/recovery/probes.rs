@@ -1,0 +1,244 @@
+//! Probes for messages that stay unacknowledged, and pings for links that stay silent.
+//!
+//! A probe is a [`Frame::Have`] with a timestamp. It costs a few bytes whatever the size of the
+//! message, so a spurious timeout never retransmits a payload. It is unrelated to the
+//! [`Frame::Probe`] of membership's failure detector.
+
+use std::time::Duration;
+
+use super::IDS_PER_FRAME_MAX;
+use crate::broadcast::links::Links;
+use crate::broadcast::links::copies::LinkCopies;
+use crate::broadcast::links::health::echo_age_max;
+use crate::broadcast::store::{Record, Slot, Store};
+use crate::config::Timing;
+use crate::datagram::wire::Frame;
+use crate::effects::Effects;
+use crate::ids::MessageId;
+use crate::ids::link::{Link, LinkId, LinkState};
+use crate::time::timers::Due;
+use crate::time::{Monotonic, round_trip};
+
+/// Messages that time out within this interval share a probe.
+const GRANULARITY: Duration = Duration::from_micros(250);
+
+/// Each loss adds this many copies to [`Links::watched`].
+const WATCHED_AFTER_LOSS: u8 = 64;
+
+/// Schedules and sends probes. The state of each link is in [`Links`].
+#[derive(Debug, Default)]
+pub(in crate::broadcast) struct Probes {
+    /// The next probe or ping on any link. Stopped while nothing is in flight.
+    timer: Due,
+}
+
+impl Probes {
+    /// Puts a stored message in flight on the links that `was_sent` selects. Returns whether any of
+    /// them leads to a live neighbour.
+    pub(in crate::broadcast) fn on_copies_sent(
+        &mut self,
+        fx: &Effects,
+        store: &Store,
+        links: &mut Links,
+        slot: Slot,
+        was_sent: impl Fn(&LinkCopies) -> bool,
+    ) -> bool {
+        let Some(record) = store.at(slot) else { return false };
+        let (message, timing) = ((slot, record.in_flight_bytes()), &fx.config.timing);
+        let mut any_alive = false;
+        for copies in record.copies.iter().filter(|copies| was_sent(copies)) {
+            let Some((link, at)) = links.on_sent(copies.link, fx.now, message, timing) else {
+                continue;
+            };
+            self.timer.at(at + GRANULARITY);
+            any_alive |= link.state == LinkState::Alive;
+        }
+        any_alive
+    }
+
+    /// Takes an acknowledged message of `bytes` out of flight on `link`.
+    pub(in crate::broadcast) fn on_acked(&mut self, links: &mut Links, link: LinkId, bytes: u64) {
+        if links.on_acked(link, bytes).is_some() && links.in_flight == 0 {
+            self.timer = Due::default();
+        }
+    }
+
+    /// Shortens the probe timeout after `lost` datagrams were lost in either direction.
+    pub(in crate::broadcast) fn on_losses(&mut self, links: &mut Links, now: Monotonic, lost: u64) {
+        if lost == 0 {
+            return;
+        }
+        links.watched = links.watched.saturating_add(WATCHED_AFTER_LOSS);
+        if links.in_flight > 0 {
+            self.timer.at(now + GRANULARITY);
+        }
+    }
+
+    pub(super) fn deadline(&self) -> Option<Monotonic> {
+        self.timer.earliest()
+    }
+
+    /// Stops the timer if it has expired, and returns whether it had.
+    pub(in crate::broadcast) fn take_timeout(&mut self, now: Monotonic) -> bool {
+        self.timer.take_if_over(now)
+    }
+
+    /// Restarts the silence timeouts after a late tick: a node that was suspended or starved of CPU
+    /// must not blame its neighbours for that time.
+    pub(in crate::broadcast) fn discount_local_pause(&self, fx: &Effects, links: &mut Links) {
+        let timing = &fx.config.timing;
+        let is_late = |due| fx.now.since(due) > timing.late_tick.min(echo_age_max(timing));
+        if self.timer.earliest().is_some_and(is_late) {
+            for record in links.iter_mut().filter(|record| record.in_flight.messages > 0) {
+                record.in_flight.health.get_or_insert_default().restart_silence(fx.now);
+            }
+        }
+    }
+
+    /// Probes for all overdue messages. Suspected neighbours are skipped until they are heard from.
+    pub(in crate::broadcast) fn send_overdue(
+        &mut self,
+        fx: &mut Effects,
+        store: &Store,
+        links: &mut Links,
+    ) {
+        links.forget_evicted(|slot| store.at(slot).is_none());
+        // On a lossy network, a joining neighbour may only have lost its first heartbeat.
+        let is_probed = |link: &Link| match link.state {
+            LinkState::Alive => true,
+            LinkState::Joining => links.watched > 0,
+            LinkState::Suspected => false,
+        };
+        let probed: Vec<Link> = links.iter().map(|record| record.link).filter(is_probed).collect();
+        for link in probed {
+            let first_sent = oldest_unprobed(store, links, link.id);
+            let ids = self.take_overdue(&fx.config.timing, fx.now, store, links, link);
+            if !ids.is_empty() {
+                fx.counters.haves_sent += 1;
+                fx.send_timed(link.node, Frame::Have, ids);
+            }
+            self.check_health(fx, links, link, first_sent);
+        }
+    }
+
+    /// Probes for messages, `bytes` in total, that were never sent on `link`, and puts them in
+    /// flight.
+    pub(super) fn send_offer(
+        &mut self,
+        fx: &mut Effects,
+        store: &Store,
+        links: &mut Links,
+        link: Link,
+        ids: Vec<MessageId>,
+        bytes: u64,
+    ) {
+        let is_idle = links.get(link.id).is_some_and(|record| record.in_flight.messages == 0);
+        let first_sent =
+            if is_idle { Some(fx.now) } else { oldest_unprobed(store, links, link.id) };
+        links.on_offered(link.id, fx.now, (&ids, bytes), &fx.config.timing);
+        self.check_health(fx, links, link, first_sent);
+        // The next tick computes the time of the retry.
+        self.timer.at(fx.now + fx.config.timing.ack_timeout_min);
+        fx.counters.haves_sent += 1;
+        fx.send_timed(link.node, Frame::Have, ids);
+    }
+
+    /// Pings a silent link, or times it out, if that is due. `first_sent` is the result of
+    /// [`oldest_unprobed`].
+    fn check_health(
+        &mut self,
+        fx: &mut Effects,
+        links: &mut Links,
+        link: Link,
+        first_sent: Option<Monotonic>,
+    ) {
+        let record = links.get_mut(link.id).filter(|record| record.in_flight.messages > 0);
+        let Some(sent) = record.map(|record| &mut record.in_flight) else { return };
+        let (timing, first_sent) = (&fx.config.timing, first_sent.unwrap_or_default());
+        let ping_at = first_sent + sent.ping_after(timing);
+        // Most links never need their health allocated.
+        if sent.health.is_none() && fx.now < ping_at {
+            return self.timer.at(ping_at);
+        }
+        let health = sent.health.get_or_insert_default();
+        health.on_progress(first_sent);
+        if health.poll_ping(fx.now, timing, &mut self.timer) {
+            fx.send(link.node, &Frame::Timestamp(round_trip::timestamp(fx.now)));
+        }
+    }
+
+    /// Dequeues the messages that are due for a probe on `link`, and sets the timer for the rest.
+    fn take_overdue(
+        &mut self,
+        timing: &Timing,
+        now: Monotonic,
+        store: &Store,
+        links: &mut Links,
+        link: Link,
+    ) -> Vec<MessageId> {
+        let (all, is_lossy) = (links.rtt, links.watched > 0);
+        let Some(record) = links.get_mut(link.id) else { return Vec::new() };
+        let (link, sent) = (link.id, &mut record.in_flight);
+        // Queues are not searched when a message is acknowledged or evicted: its entry is found
+        // stale here.
+        let in_flight = |record: Option<&Record>| {
+            let record = record?;
+            record.copies.get(link).is_some_and(LinkCopies::is_in_flight).then_some(record.id)
+        };
+        let timeout = sent.timeout(&all, is_lossy, timing);
+        // Once a probe is certain to go out, retries that are due soon join it.
+        let soon = now + timing.ack_timeout_min;
+        let (mut ids, mut again_until) = (Vec::new(), now);
+        let mut repeats = false;
+        while ids.len() < IDS_PER_FRAME_MAX {
+            // Retries first, as they have waited longest; then first probes, in send order.
+            let (overdue, is_repeated) = if let Some(id) = sent.take_retry(again_until) {
+                (in_flight(store.get(id)), true)
+            } else if sent.pending.front().is_some_and(|(at, _)| *at + timeout <= now) {
+                let Some((_, slot)) = sent.pending.pop_front() else { break };
+                (in_flight(store.at(slot)), false)
+            } else {
+                break;
+            };
+            if let Some(id) = overdue {
+                ids.push(id);
+                repeats |= is_repeated;
+                again_until = soon;
+            }
+        }
+        if !ids.is_empty() {
+            sent.on_probe_sent(now, &ids, repeats, timeout, timing);
+        }
+        // Messages acknowledged meanwhile leave the front of the queue: they need not wake the
+        // node.
+        while sent.pending.front().is_some_and(|(_, slot)| in_flight(store.at(*slot)).is_none()) {
+            sent.pending.pop_front();
+        }
+        let first = sent.pending.front().map(|(at, _)| *at + timeout);
+        for at in first.into_iter().chain(sent.next_retry()) {
+            self.timer.at(at.max(now) + GRANULARITY);
+        }
+        ids
+    }
+}
+
+/// Records that a neighbour reported what it has or lacks. Returns whether a probe was outstanding.
+pub(super) fn on_answer(store: &mut Store, links: &mut Links, link: LinkId) -> bool {
+    let Some(health) = links.health_mut(link) else { return false };
+    let was_probed = health.is_probe_outstanding();
+    if health.on_answer() {
+        store.rescan_in_flight();
+    }
+    was_probed
+}
+
+/// Returns when the oldest message in flight on `link` was sent, or `None` if it has been probed.
+fn oldest_unprobed(store: &Store, links: &Links, link: LinkId) -> Option<Monotonic> {
+    let sent = &links.get(link)?.in_flight;
+    let is_in_flight = |record: Option<&Record>| record.is_some_and(|it| it.acknowledges(link));
+    let mut probed = sent.health.iter().flat_map(|health| health.probed());
+    if probed.any(|id| is_in_flight(store.get(id))) {
+        return None;
+    }
+    sent.pending.iter().find(|(_, slot)| is_in_flight(store.at(*slot))).map(|(at, _)| *at)
+}

@@ -1,0 +1,226 @@
+//! Packs the frames in the outbox into datagrams and seals each in its receiver's session.
+//!
+//! Frames for a receiver without a session are queued until the handshake completes.
+
+use std::net::SocketAddr;
+
+use super::Sessions;
+use crate::config::{Config, UDP_PAYLOAD_BYTES_MAX};
+use crate::datagram::header::{HEADER_BYTES_MAX, TAG_BYTES};
+use crate::datagram::outbox::{Item, Outbox, Outputs, REMOTE_BYTES_MAX, count, is_near};
+use crate::ids::{NodeId, PeerAddr};
+use crate::report::Counters;
+use crate::time::Monotonic;
+
+/// All that packing takes beside the frames.
+pub(crate) struct Packing<'a> {
+    pub(crate) config: &'a Config,
+    pub(crate) now: Monotonic,
+    pub(crate) sessions: &'a mut Sessions,
+    /// Where datagrams are appended.
+    pub(crate) out: &'a mut Outputs,
+    pub(crate) counters: &'a mut Counters,
+}
+
+impl Packing<'_> {
+    /// Empties `outbox` into datagrams. Frames for a node that `addr_of` cannot find are dropped.
+    pub(crate) fn pack(
+        &mut self,
+        outbox: &mut Outbox,
+        addr_of: impl Fn(NodeId) -> Option<SocketAddr>,
+    ) {
+        outbox.drain(addr_of, |to, items, buffer| self.pack_for(to, items, buffer));
+    }
+
+    /// Packs the frames for one receiver.
+    fn pack_for(&mut self, to: PeerAddr, mut items: &[Item], buffer: &[u8]) {
+        let Self { config, now, sessions, out, counters } = self;
+        let bytes = |item: &Item| item.frame.bytes(buffer);
+        let Some(session) = sessions.ready(config, *now, to, counters) else {
+            for item in items {
+                if item.frame.summary {
+                    sessions.owe_summary(to.node);
+                } else {
+                    sessions.wait(*now, to.node, bytes(item), item.frame.rumor, counters);
+                }
+            }
+            return;
+        };
+        while !items.is_empty() {
+            let (packed, later) = items.split_at(fitting(items, to.addr, config));
+            items = later;
+            let length = sessions.seal(session, config, out, |datagram| {
+                packed.iter().for_each(|item| datagram.extend_from_slice(bytes(item)));
+            });
+            count(packed.iter().any(|item| item.frame.rumor), length, counters);
+        }
+    }
+}
+
+/// How many of these frames to one receiver, the first at least, go into one datagram.
+fn fitting(items: &[Item], to: SocketAddr, config: &Config) -> usize {
+    let path_max = if is_near(to) { UDP_PAYLOAD_BYTES_MAX } else { REMOTE_BYTES_MAX };
+    let bytes_max = config.limits.packed_datagram_bytes_max.min(path_max);
+    let mut bytes = HEADER_BYTES_MAX + TAG_BYTES;
+    let fits = items.iter().take_while(|item| {
+        bytes += item.frame.len();
+        bytes <= bytes_max
+    });
+    fits.count().max(1)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::ops::Range;
+
+    use super::*;
+    use crate::config::Key;
+    use crate::datagram::wire::Frame;
+    use crate::ids::MessageId;
+    use crate::ids::set::IdRange;
+
+    const NOW: Monotonic = Monotonic(1_000_000_000);
+
+    fn peer(node: u32) -> NodeId {
+        NodeId(node)
+    }
+
+    fn addr(node: NodeId) -> SocketAddr {
+        ([127, 0, 0, 1], 7000 + node.0 as u16).into()
+    }
+
+    /// Node 1, launched together with 40 neighbours.
+    fn config() -> Config {
+        let mut config = Config::new(NodeId(1), crate::testing::start(1), Key([1; 32]), 1);
+        let neighbours = (2..=41).map(NodeId);
+        config.neighbours = neighbours.map(|node| PeerAddr { node, addr: addr(node) }).collect();
+        config.launch = Some([9; 16]);
+        config
+    }
+
+    /// The frames sent to each receiver, as it takes them in, and the length of each datagram.
+    fn pack(outbox: &mut Outbox, config: &Config) -> (Vec<(u32, String, usize)>, Counters) {
+        let (mut out, mut counters) = (Outputs::default(), Counters::default());
+        let (mut sessions, settings) = (Sessions::new(config, NOW), config.clone());
+        let packing = &mut Packing {
+            config: &settings,
+            now: NOW,
+            sessions: &mut sessions,
+            out: &mut out,
+            counters: &mut counters,
+        };
+        packing.pack(outbox, |node| Some(addr(node)));
+        let seen = |(to, range): &(PeerAddr, Range<usize>)| {
+            let mut theirs = config.clone();
+            theirs.node = to.node;
+            theirs.neighbours = vec![PeerAddr { node: NodeId(1), addr: addr(NodeId(1)) }];
+            let mut sessions = Sessions::new(&theirs, NOW);
+            let (settings, mut counters) = (theirs.clone(), Counters::default());
+            let bytes = &out.bytes[range.clone()];
+            let opened = sessions.open(&settings, NOW, addr(NodeId(1)), bytes, &mut counters);
+            let frames = opened.unwrap().unwrap().frames;
+            (to.node.0, format!("{frames:?}"), bytes.len())
+        };
+        (out.datagrams.iter().map(seen).collect(), counters)
+    }
+
+    fn send(outbox: &mut Outbox, to: u32, frame: &Frame<'_>) {
+        outbox.send(NodeId(to), None, frame, &mut Counters::default());
+    }
+
+    fn receivers(datagrams: &[(u32, String, usize)]) -> Vec<u32> {
+        datagrams.iter().map(|datagram| datagram.0).collect()
+    }
+
+    #[test]
+    fn frames_to_one_receiver_share_a_datagram_in_order() {
+        let mut outbox = Outbox::default();
+        send(&mut outbox, 3, &Frame::Leave);
+        send(&mut outbox, 2, &Frame::Unlink);
+        send(&mut outbox, 3, &Frame::Unlink);
+        let (datagrams, counters) = pack(&mut outbox, &config());
+        assert_eq!(receivers(&datagrams), vec![2, 3]);
+        assert_eq!(datagrams[1].1, "[Leave, Unlink]");
+        assert_eq!(counters.control_datagrams_sent, 2);
+        assert!(outbox.is_empty());
+    }
+
+    #[test]
+    fn every_receiver_gets_its_frames_in_order() {
+        for receivers in [3u32, 9, 40] {
+            let mut outbox = Outbox::default();
+            for frame in 1..=20 {
+                let frame = outbox.encode(&Frame::Vouch { node: NodeId(frame) });
+                (2..2 + receivers).rev().for_each(|to| outbox.put(peer(to), frame));
+            }
+            let (datagrams, _) = pack(&mut outbox, &config());
+            assert_eq!(self::receivers(&datagrams), (2..2 + receivers).collect::<Vec<_>>());
+            let all: Vec<_> = (1..=20).map(|node| Frame::Vouch { node: NodeId(node) }).collect();
+            assert!(datagrams.iter().all(|datagram| datagram.1 == format!("{all:?}")));
+        }
+    }
+
+    #[test]
+    fn first_copies_come_before_copies_that_go_back() {
+        let mut outbox = Outbox::default();
+        let frame = outbox.encode(&Frame::Leave);
+        outbox.put(peer(2), frame);
+        outbox.put_first(peer(4), frame);
+        outbox.put(peer(3), frame);
+        outbox.put_first(peer(5), frame);
+        let (datagrams, _) = pack(&mut outbox, &config());
+        assert_eq!(receivers(&datagrams), vec![4, 5, 2, 3]);
+    }
+
+    #[test]
+    fn a_datagram_that_leaves_the_host_is_packed_for_any_path() {
+        for (ip, bytes_max) in [
+            ("127.0.0.1", 8_192),
+            ("::ffff:127.0.0.1", 8_192),
+            ("::1", 8_192),
+            ("192.0.2.1", 1_200),
+            ("2001:db8::1", 1_200),
+        ] {
+            let mut outbox = Outbox::default();
+            for node in 1..=10_000 {
+                send(&mut outbox, 2, &Frame::Vouch { node: NodeId(node) });
+            }
+            // A larger frame goes alone.
+            send(&mut outbox, 2, &Frame::Have(vec![IdRange::one(MessageId::new(1, 1, 1)); 2_000]));
+            let (mut out, mut counters) = (Outputs::default(), Counters::default());
+            let addr = SocketAddr::new(ip.parse().unwrap(), 7_000);
+            let mut sessions = Sessions::new(&config(), NOW);
+            Packing {
+                config: &config(),
+                now: NOW,
+                sessions: &mut sessions,
+                out: &mut out,
+                counters: &mut counters,
+            }
+            .pack(&mut outbox, |_| Some(addr));
+            let mut lengths: Vec<usize> = out.datagrams().map(|(_, bytes)| bytes.len()).collect();
+            let have = lengths.pop().unwrap();
+            let longest = lengths.into_iter().max().unwrap();
+            // The longest header takes 49 bytes more than this one.
+            assert!(
+                have > 8_000 && (bytes_max - 60..=bytes_max).contains(&longest),
+                "{ip}: {longest}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_datagram_is_packed_no_larger_than_its_limit() {
+        let mut config = config();
+        config.limits_mut().packed_datagram_bytes_max = 150;
+        let mut outbox = Outbox::default();
+        for node in 1..=30 {
+            send(&mut outbox, 2, &Frame::Vouch { node: NodeId(node * 100_000) });
+        }
+        let (datagrams, _) = pack(&mut outbox, &config);
+        assert!(datagrams.len() > 1);
+        assert!(datagrams.iter().all(|datagram| datagram.2 <= 150));
+        let frames = |d: &(u32, String, usize)| d.1.matches("Vouch").count();
+        assert_eq!(datagrams.iter().map(frames).sum::<usize>(), 30);
+    }
+}
