@@ -1,5 +1,5 @@
-//! All that the machines inside a node may ask for: frames to send, events to tell, counts,
-//! random numbers, the time, and the configuration. Nothing else of the outside reaches them.
+//! The only interface between a node's state machines and the outside: outgoing frames, events,
+//! counters, the RNG, the time and the configuration.
 
 use std::net::SocketAddr;
 
@@ -16,16 +16,16 @@ use crate::ids::{MessageId, NodeId, Origin, PeerAddr};
 use crate::report::{Counters, Event};
 use crate::time::{Monotonic, Now, Wall, round_trip};
 
-/// The bytes of a frame of ids beside these: its kind and their number.
+/// The size of an id frame without its ids: the frame type and the count.
 const IDS_OVERHEAD_BYTES: usize = 4;
 
-/// The state that the machines of a node share.
+/// The state that all state machines of a node share.
 #[derive(Debug)]
 pub(crate) struct Effects {
-    /// The time at this call: what drives timers, and what people read.
+    /// The time of the current call: monotonic for timers, wall-clock for display.
     pub(crate) now: Monotonic,
     pub(crate) wall: Wall,
-    /// Without the peers that the node began with: they are needed only then.
+    /// The configuration, without the initial peers, which are needed only at startup.
     pub(crate) config: Config,
     pub(crate) rng: Xoshiro256PlusPlus,
     pub(crate) outbox: Outbox,
@@ -34,7 +34,9 @@ pub(crate) struct Effects {
     pub(crate) events: Vec<Event>,
 }
 
-/// Memory that a node needs from one flush to the next, and not for longer.
+/// Scratch memory that a node needs only between two flushes.
+///
+/// See [`Node::lend_buffers`](crate::Node::lend_buffers).
 #[derive(Debug, Default)]
 pub struct Buffers {
     outbox: Outbox,
@@ -55,34 +57,34 @@ impl Effects {
         }
     }
 
-    /// Says what time it is. Every door into the node does.
+    /// Sets the current time. Every entry point of the node calls this first.
     pub(crate) fn set_time(&mut self, now: Now) {
         (self.now, self.wall) = (now.monotonic, now.wall);
     }
 
-    /// What time it is, by both clocks.
+    /// Returns the current time on both clocks.
     pub(crate) fn now(&self) -> Now {
         Now { monotonic: self.now, wall: self.wall }
     }
 
-    /// This life of this node.
+    /// Returns this node's id and incarnation.
     pub(crate) fn me(&self) -> Origin {
         Origin { node: self.config.node, incarnation: self.config.start.incarnation }
     }
 
-    /// Whether a peer is known to be on this host's loopback, which carries datagrams of any length.
+    /// Returns whether a peer is known to be on loopback, which carries datagrams of any size.
     pub(crate) fn is_near(&self, node: NodeId) -> bool {
         self.sessions.addr_of(node).is_some_and(is_near)
     }
 
-    /// Encodes a rumor as this node passes it on.
+    /// Encodes a rumor for relaying.
     pub(crate) fn encode_onward(&mut self, rumor: &Rumor<'_>) -> Encoded {
         let (frame, was_cut) = self.outbox.encode_onward(rumor, &self.config);
         self.counters.limit_paths_cut += u64::from(was_cut);
         frame
     }
 
-    /// Appends what is to be sent and told to `out`. `addr_of` says where a node is.
+    /// Appends the pending datagrams and events to `out`. `addr_of` looks up a node's address.
     pub(crate) fn flush(
         &mut self,
         addr_of: impl Fn(NodeId) -> Option<SocketAddr>,
@@ -103,7 +105,7 @@ impl Effects {
         sessions.flush(out, counters);
     }
 
-    /// Uses this memory, unless something waits for the next flush already.
+    /// Adopts each of the buffers, unless the one it would replace is in use.
     pub(crate) fn lend_buffers(&mut self, Buffers { outbox, events }: Buffers) {
         if self.outbox.is_empty() {
             self.outbox = outbox;
@@ -113,7 +115,7 @@ impl Effects {
         }
     }
 
-    /// Gives back the memory that is kept for the next flush.
+    /// Takes the scratch buffers.
     pub(crate) fn take_buffers(&mut self) -> Buffers {
         debug_assert!(self.outbox.is_empty(), "what waits is packed first");
         let (outbox, events) = (&mut self.outbox, &mut self.events);
@@ -125,7 +127,7 @@ impl Effects {
         self.outbox.send(to, None, frame, &mut self.counters);
     }
 
-    /// Sends ids in one control frame, or in several where they would not fit a packet of any path.
+    /// Sends ids in as many control frames as it takes to fit each into one packet on any path.
     pub(crate) fn send_ids(
         &mut self,
         to: NodeId,
@@ -139,7 +141,7 @@ impl Effects {
         }
     }
 
-    /// Asks a peer about ids, or for them, with a timestamp that times the answer.
+    /// Sends a probe or a request, preceded by a timestamp whose echo measures the RTT.
     pub(crate) fn send_timed(
         &mut self,
         to: NodeId,
@@ -150,7 +152,7 @@ impl Effects {
         self.send_ids(to, kind, set::to_ranges(ids));
     }
 
-    /// Sends a control frame to the address that another frame named, whatever membership knows.
+    /// Sends a control frame to an explicit address, bypassing membership's address book.
     pub(crate) fn send_to(&mut self, to: PeerAddr, frame: &Frame<'_>) {
         self.outbox.send(to.node, Some(to.addr), frame, &mut self.counters);
     }

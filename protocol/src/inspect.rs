@@ -1,7 +1,7 @@
-//! Looking into nodes and datagrams from outside the protocol: for the simulator's checks.
+//! Read-only inspection of nodes and datagrams, for the simulator's checks.
 //!
-//! Nothing here changes anything, and nothing in the protocol uses it. Public for the simulator,
-//! which is in the package above, and hidden: no promise to anybody else.
+//! The protocol itself does not use this module. It is public only because the simulator is a
+//! separate crate, and it is not part of the stable API.
 
 use std::fmt::Write as _;
 use std::net::SocketAddr;
@@ -23,11 +23,11 @@ use crate::time::Monotonic;
 pub struct RumorSeen {
     /// The message it is a copy of.
     pub id: MessageId,
-    /// Whether it, or a copy it descends from, was asked for.
+    /// Whether this copy, or one that it was relayed from, was sent as a repair.
     pub repaired: bool,
 }
 
-/// The header and frames of a datagram of ours, its tag unchecked; `None` if it is none. Handshakes have no frames.
+/// Parses a datagram without verifying its tag. Handshakes have no frames.
 pub(crate) fn parse(bytes: &[u8]) -> Option<(Header, Frames<'_>)> {
     let datagram = header::read(bytes).ok()?;
     let frames = match datagram.frames {
@@ -37,13 +37,13 @@ pub(crate) fn parse(bytes: &[u8]) -> Option<(Header, Frames<'_>)> {
     Some((datagram.header, frames))
 }
 
-/// Whether these bytes are a datagram of frames, not a handshake.
+/// Returns whether `bytes` is a valid datagram with frames, as opposed to a handshake.
 #[must_use]
 pub fn has_frames(bytes: &[u8]) -> bool {
     parse(bytes).is_some_and(|(_, frames)| !frames.is_empty())
 }
 
-/// Whether a datagram holds an answer, or a copy, which may acknowledge a message.
+/// Returns whether a datagram contains an echo, an acknowledgement or a copy of a message.
 #[must_use]
 pub fn answers(bytes: &[u8]) -> bool {
     let answers =
@@ -61,10 +61,12 @@ pub fn rumors(bytes: &[u8], mut see: impl FnMut(RumorSeen)) {
     }
 }
 
-/// A datagram as a line of text, to read traces by.
+/// Formats a datagram as one line of a trace.
 pub fn describe(bytes: &[u8]) -> String {
     let length = bytes.len();
-    let Some((header, frames)) = parse(bytes) else { return format!("{length} bytes of rubbish") };
+    let Some((header, frames)) = parse(bytes) else {
+        return format!("invalid datagram ({length} B)");
+    };
     let mut text = match header {
         Header::Hello { sender, .. } => format!("hello #{} {length} B", sender.incarnation),
         Header::Welcome { sender, .. } => format!("welcome #{} {length} B", sender.incarnation),
@@ -88,40 +90,41 @@ pub fn describe(bytes: &[u8]) -> String {
 }
 
 impl Node {
-    /// Whether this node holds a message.
+    /// Returns whether the message is stored.
     pub fn holds(&self, id: MessageId) -> bool {
         self.broadcast.store.get(id).is_some()
     }
 
-    /// Whether this node holds a message, or did.
+    /// Returns whether the id is known, even if the message is no longer stored.
     pub fn knows(&self, id: MessageId) -> bool {
         self.broadcast.store.knows(id)
     }
 
-    /// Which start of it this is.
+    /// Returns the node's current incarnation.
     pub fn incarnation(&self) -> Incarnation {
         self.fx.config.start.incarnation
     }
 
-    /// Its neighbours, past ones included, and how it sees them: [`Node::peers`] in brief.
+    /// Returns the state of each current and former neighbour; cheaper than [`Node::peers`].
     pub fn links(&self) -> Vec<(NodeId, PeerState)> {
         let known = self.membership.peers.iter();
         known.filter_map(|peer| Some((peer.addr.node, peer.state()?))).collect()
     }
 
-    /// Where its peers are, as far as it knows.
+    /// Returns the addresses of all known peers.
     pub fn addresses(&self) -> impl Iterator<Item = SocketAddr> {
         self.membership.peers.iter().map(|peer| peer.addr.addr)
     }
 
-    /// The neighbours that have yet to acknowledge something, and that senders wait for.
+    /// Returns the neighbours with unacknowledged messages that flow control waits for.
     pub fn awaited(&self) -> impl Iterator<Item = PeerAddr> {
         let links = self.broadcast.links.iter();
         let awaited = links.filter(|link| link.in_flight.messages > 0 && link.is_awaited());
         awaited.filter_map(|record| Some(self.membership.peers.get(record.link.node)?.addr))
     }
 
-    /// When the oldest message was last copied that a neighbour has yet to acknowledge. Looks at all messages.
+    /// Returns the earliest time at which a message that `peer` has not acknowledged was last
+    /// copied. Scans all messages.
     pub fn in_flight_since(&self, peer: NodeId) -> Option<Monotonic> {
         let link = self.broadcast.links.to(peer)?.link.id;
         let all = &self.broadcast.store.messages;
@@ -129,22 +132,22 @@ impl Node {
         held.filter(|message| message.acknowledges(link)).map(|message| message.copied).min()
     }
 
-    /// What it counted: [`Node::status`] in brief.
+    /// Returns the counters; cheaper than [`Node::status`].
     pub fn counters(&self) -> Counters {
         self.fx.counters.clone()
     }
 
-    /// How many datagrams with copies of messages it has sent.
+    /// Returns the number of datagrams sent that contained copies of messages.
     pub fn rumor_datagrams_sent(&self) -> u64 {
         self.fx.counters.rumor_datagrams_sent
     }
 
-    /// How many copies of messages it has received.
+    /// Returns the number of copies of messages received.
     pub fn rumors_received(&self) -> u64 {
         self.fx.counters.rumors_received
     }
 
-    /// Where the tables lie that most datagrams need: for a driver that has the processor fetch them ahead.
+    /// Returns the memory ranges that most datagrams touch, so that a driver can prefetch them.
     pub fn tables(&self) -> [Range<*const u8>; 5] {
         let (numbers, peers) = self.membership.peers.tables();
         [
@@ -156,8 +159,12 @@ impl Node {
         ]
     }
 
-    /// Checks what must hold between any two inputs, after the flush: each limit, and that the
-    /// books agree with each other. Cheap enough for every step: it looks at peers, not messages.
+    /// Checks the limits and invariants that must hold after each flush. It scans peers but not
+    /// messages, so it is cheap enough for every step.
+    ///
+    /// # Errors
+    ///
+    /// Returns a description of the first violation.
     pub fn audit(&self) -> Result<(), String> {
         let Self { fx, membership, broadcast, .. } = self;
         let (limits, store, peers) = (&fx.config.limits, &broadcast.store, &membership.peers);
@@ -185,12 +192,12 @@ impl Node {
         fx.sessions.audit(&fx.config)?;
         self.audit_links()?;
         if !fx.outbox.is_empty() {
-            return Err("frames wait after a flush".into());
+            return Err("the outbox is not empty after a flush".into());
         }
         Ok(())
     }
 
-    /// Checks that both machines speak of the same links.
+    /// Checks that membership and broadcast agree on the links.
     pub(super) fn audit_links(&self) -> Result<(), String> {
         let link = |peer: &Peer| {
             Some(Link { id: peer.link, node: peer.addr.node, state: peer.link_state()? })
@@ -205,8 +212,11 @@ impl Node {
         Err(format!("membership has the links {pushed:?}, and broadcast {known:?}"))
     }
 
-    /// Checks that what is counted as in flight is what the messages held say. Takes a look at
-    /// each of them.
+    /// Checks the in-flight counts against the stored messages. Scans all messages.
+    ///
+    /// # Errors
+    ///
+    /// Returns a description of the first mismatch.
     pub fn audit_in_flight(&self) -> Result<(), String> {
         let mut in_all = 0;
         for record in self.broadcast.links.iter() {
@@ -234,12 +244,12 @@ impl Node {
     }
 }
 
-/// Says if a limit is exceeded.
+/// Fails if `used` exceeds `most`.
 fn within(what: &str, used: usize, most: usize) -> Result<(), String> {
-    if used <= most { Ok(()) } else { Err(format!("{used} {what}, and {most} is the limit")) }
+    if used <= most { Ok(()) } else { Err(format!("{what}: {used} exceeds the limit of {most}")) }
 }
 
-/// Where a value lies.
+/// Returns the address range that `value` occupies.
 pub fn memory_of<T: ?Sized>(value: &T) -> Range<*const u8> {
     let start = std::ptr::from_ref(value).cast::<u8>();
     start..start.wrapping_add(size_of_val(value))

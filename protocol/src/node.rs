@@ -1,9 +1,9 @@
-//! One node of the network: the doors in, and which part answers what.
+//! [`Node`]: the public entry points of the protocol, and the dispatch of incoming frames.
 //!
-//! A datagram is opened here, its sender noted by membership, and each of its frames handed to one
-//! `on_…` method of membership or broadcast: the `match` below is the protocol's list of frames.
-//! Broadcast hears of changed links before the next frame, and a summary goes to every peer that was
-//! greeted.
+//! A datagram is authenticated by its session and reported to membership as a sign of life. Each
+//! frame then goes to one `on_<frame>` handler; the `match` in `Node::on_frame` lists them all.
+//! Broadcast learns of link changes before the next frame is handled, and every peer that gets a
+//! heartbeat also gets a summary.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -27,7 +27,15 @@ mod aggregating;
 mod driver_counts;
 mod report_once;
 
-/// One node of the network. The [crate's documentation](crate) says how to drive it.
+/// One node of a gossip network, as a state machine that performs no I/O.
+///
+/// The caller, or *driver*, owns the socket and the clock. It passes incoming datagrams to
+/// [`receive`](Self::receive) and new messages to [`send`](Self::send), and calls
+/// [`tick`](Self::tick) when [`deadline`](Self::deadline) is reached. After one or more inputs it
+/// calls [`flush`](Self::flush) to collect the datagrams to transmit and the events.
+///
+/// Given the same [`Config`] and inputs, a node produces the same outputs. See the [crate
+/// documentation](crate) for an example.
 #[derive(Debug)]
 pub struct Node {
     pub(crate) fx: Effects,
@@ -37,11 +45,13 @@ pub struct Node {
     report_once: ReportOnce,
 }
 
-/// Where the copies of a new message go before it is recorded, and what sends them.
+/// The buffer and the callback for transmitting copies of a message before it is stored.
 type EarlySend<'a> = (&'a mut Outputs, &'a mut dyn FnMut(&mut Outputs));
 
 impl Node {
-    /// A node that starts now. [`Config::validate`] says whether the configuration makes sense.
+    /// Creates a node that starts at `now`.
+    ///
+    /// The configuration is not checked here; call [`Config::validate`] first.
     #[must_use]
     pub fn new(config: &Config, now: Now) -> Self {
         let mut fx = Effects::new(config, now);
@@ -53,24 +63,30 @@ impl Node {
         node
     }
 
-    /// Takes the links to all neighbours for made, without the first heartbeats and their answers. For a driver of very many
-    /// nodes, right after [`Node::new`], that knows that all of them were launched together and hear each other. Neighbours
-    /// learn each other's links some tenths of a second later; until then nobody can close ranks.
+    /// Treats the links to all neighbours as established, skipping the initial heartbeats.
+    ///
+    /// This is for simulators of large networks whose nodes were launched together and can all
+    /// reach each other. Call it right after [`Node::new`]. Nodes learn their neighbours' links a
+    /// few tenths of a second later, and cannot reconnect around a failed node until then.
     pub fn skip_greetings(&mut self) {
         self.membership.skip_greetings(&mut self.fx);
         self.sync_layers();
     }
 
-    /// Takes in a datagram, whatever it is. One that is not sound, or not of this network,
-    /// changes nothing but a counter.
+    /// Handles an incoming datagram.
+    ///
+    /// Any bytes are safe to pass. An invalid datagram, or one from another network, is dropped and
+    /// counted.
     pub fn receive(&mut self, now: Now, from: SocketAddr, bytes: &[u8]) {
         self.on_datagram(now, from, bytes, None);
     }
 
-    /// As [`Node::receive`], for a datagram that came alone. If that is a new message and nothing
-    /// else, its first copies are flushed to `out` and handed to `send` before the message is
-    /// recorded: each node on the way waits for that. `send` is called once at most. It may clear
-    /// the datagrams, but not the events. Those that it leaves come with the next [`Node::flush`].
+    /// Like [`Node::receive`], with lower relay latency. Use it when no other datagram is waiting.
+    ///
+    /// If the datagram contains only a new message, its copies are flushed to `out` and passed to
+    /// `send` before the message is stored, which shortens every hop. `send` is called at most
+    /// once. It may clear the datagrams in `out`, but not the events. Datagrams that it leaves are
+    /// still there after the next [`Node::flush`].
     pub fn receive_alone(
         &mut self,
         now: Now,
@@ -114,7 +130,7 @@ impl Node {
         // It came in a session, so it shows that this incarnation of the sender lives, and where.
         let sender = datagram.sender;
         if datagram.is_newest && !self.membership.hear(&mut self.fx, sender, datagram.incarnation) {
-            // Its sessions were forgotten since that incarnation, or it would have been told before.
+            // The sessions have forgotten the newer incarnation, or they would have caught this.
             let known = self.membership.peers.get(sender.node).map_or(0, |peer| peer.incarnation);
             let Effects { sessions, config, counters, .. } = &mut self.fx;
             sessions.say_hello(config, now.monotonic, sender, known, None, counters);
@@ -144,10 +160,10 @@ impl Node {
         self.send_summaries(false);
     }
 
-    /// Goes on as a later incarnation than this one, which others know: the clock was ahead at an earlier start, or is
-    /// behind now. Messages that were accepted before keep their ids.
+    /// Continues as an incarnation later than `known`, which peers remember: the clock was ahead at
+    /// an earlier start, or is behind now. Messages already accepted keep their ids.
     fn raise_incarnation(&mut self, known: Incarnation) {
-        // Not simply the next one: another start may have taken that, and nobody here has heard of it.
+        // Skip ahead at random: another start, unknown here, may have used the next number.
         let [a, b, ..] = self.fx.config.start.nonce;
         let later = known.checked_add(1 + u64::from(u16::from_le_bytes([a, b])));
         let Some(now) = later else { return };
@@ -158,7 +174,7 @@ impl Node {
         self.broadcast.sequence = 0;
     }
 
-    /// Hands a frame to its handler.
+    /// Dispatches a frame to its handler.
     fn on_frame(&mut self, from: NodeId, frame: &Frame<'_>) {
         let Some(sender) = self.membership.sender(from) else { return };
         let Self { fx, membership, broadcast, .. } = self;
@@ -192,7 +208,7 @@ impl Node {
         }
     }
 
-    /// Hands a copy of a message to broadcast, and has what it leads to sent at once, if told so.
+    /// Passes a copy of a message to broadcast, relaying it through `early_send` if given.
     fn on_rumor(&mut self, from: NodeId, rumor: &Rumor<'_>, early_send: Option<EarlySend<'_>>) {
         let Some(from) = self.membership.sender(from) else { return };
         let Self { fx, membership, broadcast, .. } = self;
@@ -208,7 +224,7 @@ impl Node {
         broadcast.on_rumor(fx, from, rumor, Some(&mut send_now));
     }
 
-    /// Tells broadcast what membership changed, and membership whether broadcast is out of step.
+    /// Reports link changes to broadcast, and signs of missing messages to membership.
     fn sync_layers(&mut self) {
         for change in std::mem::take(&mut self.membership.changes) {
             self.broadcast.on_link_change(self.fx.now, change);
@@ -221,8 +237,8 @@ impl Node {
         }
     }
 
-    /// Has broadcast send a summary to each peer that membership just greeted. Only those that are sent
-    /// in turn, with heartbeats, are beyond the bound of what is sent at once.
+    /// Sends a summary to each peer that membership just sent a heartbeat. Only periodic summaries
+    /// are exempt from the limit on control bytes per flush.
     fn send_summaries(&mut self, is_periodic: bool) {
         let greeted = std::mem::take(&mut self.membership.greeted);
         if !greeted.is_empty() {
@@ -230,7 +246,7 @@ impl Node {
         }
     }
 
-    /// Does what is due.
+    /// Runs the timers that have expired. Calling it early is harmless.
     pub fn tick(&mut self, now: Now) {
         self.fx.set_time(now);
         self.membership.notice_own_absence(&self.fx);
@@ -245,33 +261,41 @@ impl Node {
         }
     }
 
-    /// When the driver owes the next [`Node::tick`]; `None`: never. May be early, never late.
+    /// Returns when [`Node::tick`] must next be called, or `None` if no timer is running.
+    ///
+    /// The deadline may be earlier than necessary, but never later. Any input can change it.
     #[must_use]
     pub fn deadline(&self) -> Option<Monotonic> {
         let Self { membership, broadcast, aggregation, .. } = self;
         Monotonic::earliest([membership.deadline(), broadcast.deadline(), aggregation.deadline()])
     }
 
-    /// Appends what is to be sent and told to `out`.
+    /// Appends the pending datagrams and events to `out`.
     pub fn flush(&mut self, out: &mut Outputs) {
         let Self { fx, membership, broadcast, .. } = self;
         broadcast.flush(fx);
         fx.flush(|node| membership.addr_of(node), out);
     }
 
-    /// Takes the oldest pending [`Notice`]. Their number is bounded, so a driver may ignore them.
+    /// Removes and returns the oldest pending [`Notice`].
+    ///
+    /// The queue is bounded, so a driver may ignore notices.
     pub fn next_notice(&mut self) -> Option<Notice> {
         self.report_once.notices.pop()
     }
 
-    /// Accepts a message for all nodes, to be passed on in up to `relays` copies a link. From
-    /// now on it is delivered to every node that can be reached.
+    /// Broadcasts `payload` and returns the id of the new message.
+    ///
+    /// Each node sends at most `relays` copies of the message on each link. Once accepted, the
+    /// message is delivered to every reachable node.
     ///
     /// # Errors
     ///
-    /// [`Refused`] says why not; nothing was accepted then. [`Refused::Full`] is no failure: offer
-    /// the message again after every datagram and every tick. The first of several refused
-    /// offers counts in
+    /// Returns [`Refused`], and accepts nothing, if the payload is empty or too long, `relays` is
+    /// out of range, the node is leaving, or the send window is closed.
+    ///
+    /// [`Refused::Full`] is temporary: retry after each datagram and each tick. The first of a
+    /// series of such refusals is counted in
     /// [`Counters::limit_in_flight_held_up`](crate::Counters::limit_in_flight_held_up).
     pub fn send(&mut self, now: Now, payload: &[u8], relays: u8) -> Result<MessageId, Refused> {
         self.fx.set_time(now);
@@ -286,12 +310,14 @@ impl Node {
         Ok(self.broadcast.send(&mut self.fx, payload, relays))
     }
 
-    /// As [`Node::send`], whether the send window is open or not: for a driver whose caller has
-    /// waited long enough. Such a message may push out others that not every node has.
+    /// Like [`Node::send`], but ignores the send window.
+    ///
+    /// Use it when the caller cannot wait any longer. The message may evict others that have not
+    /// reached every node yet.
     ///
     /// # Errors
     ///
-    /// As [`Node::send`], but for [`Refused::Full`].
+    /// The same as for [`Node::send`], except that it never returns [`Refused::Full`].
     pub fn send_anyway(
         &mut self,
         now: Now,
@@ -303,7 +329,7 @@ impl Node {
         Ok(self.broadcast.send(&mut self.fx, payload, relays))
     }
 
-    /// Whether a message may be sent, the send window aside.
+    /// Validates a message, regardless of the send window.
     fn check(&mut self, payload: &[u8], relays: u8) -> Result<(), Refused> {
         let bytes_max = self.fx.config.limits.text_bytes_max;
         if self.is_leaving() {
@@ -322,71 +348,81 @@ impl Node {
         Ok(())
     }
 
-    /// How many more messages [`Node::send`] takes now. Long messages close the window sooner, so
-    /// ask after each. A node that is not asked for a second begins with a small window again.
+    /// Returns how many more messages [`Node::send`] accepts now.
+    ///
+    /// Large messages close the window sooner, so check again after each one. The window shrinks to
+    /// its initial size if neither this method nor `send` is called for one second.
     #[must_use]
     pub fn send_window(&mut self, now: Now) -> usize {
         self.fx.set_time(now);
         self.broadcast.send_window(&self.fx)
     }
 
-    /// The present size of the send window, of which [`Node::send_window`] says what is left: less
-    /// than [`Node::send_window_max`] until the network turns out to carry as much.
+    /// Returns the current size of the send window in messages, including the part in use.
+    ///
+    /// It grows towards [`Node::send_window_max`] as the network acknowledges messages.
     #[must_use]
     pub fn send_window_size(&self) -> usize {
         self.broadcast.flow.window.size(&self.fx.config.limits)
     }
 
-    /// The largest send window: [`Limits::in_flight_max`](crate::Limits::in_flight_max), or less
-    /// where few messages are retained.
+    /// Returns the maximum size of the send window in messages.
+    ///
+    /// This is [`Limits::in_flight_max`](crate::Limits::in_flight_max), or less if the node retains
+    /// few messages.
     #[must_use]
     pub fn send_window_max(&self) -> usize {
         broadcast::window_max(&self.fx.config.limits)
     }
 
-    /// Messages that some neighbour, not a suspected one, was sent and is not known to have.
+    /// Returns the number of unacknowledged messages on the link that has the most.
+    ///
+    /// Suspected neighbours and unresponsive links are not counted.
     #[must_use]
     pub fn in_flight(&self) -> u64 {
         self.broadcast.links.in_flight_max()
     }
 
-    /// Links up with these peers, in addition to those it has.
+    /// Adds links to `peers`, keeping the existing ones.
     pub fn link(&mut self, now: Now, peers: &[PeerAddr]) {
         self.fx.set_time(now);
         self.membership.link(&mut self.fx, peers);
         self.sync_layers();
     }
 
-    /// Has these neighbours and no others, once the new links stand.
+    /// Replaces the neighbours with `peers`. The old links are dropped once the new ones are up.
     pub fn rewire(&mut self, now: Now, peers: &[PeerAddr]) {
         self.fx.set_time(now);
         self.membership.rewire(&mut self.fx, peers);
         self.sync_layers();
     }
 
-    /// Spreads messages in another way from now on. Those that the former strategy had yet to spread are left to
-    /// repair.
+    /// Switches to another broadcast strategy.
+    ///
+    /// Messages that the previous strategy had not finished spreading are left to repair.
     pub fn set_strategy(&mut self, now: Now, strategy: StrategyChoice) {
         self.fx.set_time(now);
         Arc::make_mut(&mut self.fx.config.spreading).strategy = strategy;
         self.broadcast.begin_strategy(&self.fx.config);
     }
 
-    /// Begins to leave: the neighbours close ranks at once. They are sent the messages that they
-    /// lack before [`Node::has_left`] turns true, or until a deadline.
+    /// Starts a graceful shutdown.
+    ///
+    /// The neighbours reconnect around this node immediately. Keep driving it until
+    /// [`Node::has_left`] returns `true`, so that they get the messages they still lack.
     pub fn leave(&mut self, now: Now) {
         self.fx.set_time(now);
         self.membership.leave(&mut self.fx);
         self.sync_layers();
     }
 
-    /// Whether the node was told to leave, and accepts no more messages.
+    /// Returns whether [`Node::leave`] was called. A leaving node accepts no new messages.
     #[must_use]
     pub fn is_leaving(&self) -> bool {
         self.leaves_by().is_some()
     }
 
-    /// Whether a node that was told to leave has done what it could, and may end.
+    /// Returns whether the graceful shutdown has finished or timed out, so the node can be dropped.
     #[must_use]
     pub fn has_left(&self, now: Now) -> bool {
         let Some(by) = self.leaves_by() else { return false };
@@ -396,37 +432,39 @@ impl Node {
         said_goodbye && (is_over || is_done)
     }
 
-    /// When a node that was told to leave ends at the latest; `None` for one that stays.
+    /// Returns when the graceful shutdown times out, or `None` if the node is not leaving.
     #[must_use]
     pub fn leaves_by(&self) -> Option<Monotonic> {
         self.membership.leaving
     }
 
-    /// Whether [`Event::Accepted`] and [`Event::Delivered`] are told, as they are at first. Each
-    /// holds a copy of the payload, which is a waste where nobody listens.
+    /// Enables or disables [`Event::Accepted`] and [`Event::Delivered`]. Enabled by default.
+    ///
+    /// Each of these events copies the payload, so disable them if nothing consumes them.
     pub fn tell_messages(&mut self, tell: bool) {
         self.broadcast.emits_messages = tell;
     }
 
-    /// Marks messages as shown, once they were.
+    /// Marks messages as read. Ids of messages that are not stored are ignored.
     pub fn mark_shown(&mut self, ids: &[MessageId]) {
         self.broadcast.store.mark_shown(ids);
     }
 
-    /// Lends memory to the node, which uses it until [`Node::take_buffers`]. For drivers of very many nodes: they have
-    /// all nodes use the same, one after the other.
+    /// Lends scratch buffers to the node until [`Node::take_buffers`] is called.
+    ///
+    /// A driver of many nodes saves memory by passing one set of buffers from node to node.
     pub fn lend_buffers(&mut self, buffers: Buffers) {
         self.fx.lend_buffers(buffers);
     }
 
-    /// Gives back the memory that is kept for the next flush; to be called right after a flush.
+    /// Takes the node's scratch buffers. Call it right after [`Node::flush`].
     pub fn take_buffers(&mut self) -> Buffers {
         self.membership.release_buffers();
         self.broadcast.release_buffers();
         self.fx.take_buffers()
     }
 
-    /// Counts a datagram that was dropped, and sees to what it shows.
+    /// Counts a dropped datagram and reacts to the reason.
     fn on_dropped(&mut self, reason: Dropped, from: SocketAddr, bytes: &[u8]) {
         match reason {
             Dropped::Outdated(known) => self.raise_incarnation(known),

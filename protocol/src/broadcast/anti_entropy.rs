@@ -1,15 +1,16 @@
-//! Comparing notes: summaries, listings of ranges, offers.
+//! Anti-entropy: finds missing messages by comparing ids with peers.
 //!
-//! A heartbeat carries a [`Summary`]: the account of all ids known. Messages under way must not
-//! look like a difference, so ids that flooded in lately are listed one by one instead, and the
-//! receiver leaves its own latest arrivals out of the comparison as well. Accounts are sums, so
-//! the difference of two accounts is the account of the difference: where an exchange finds
-//! nothing to gain (one side knows ids whose messages are gone everywhere), that difference is
-//! remembered as agreed, and stays agreed however many messages both sides gain together.
+//! Each heartbeat carries a [`Summary`] with the [`Account`], an additive checksum, of all known
+//! ids. Messages in transit must not look like a difference, so recent ids are listed individually
+//! instead, and the receiver also leaves its own latest arrivals out of the comparison.
 //!
-//! A node that sees any other difference lists its ranges, a page at a time ([`Frame::Ranges`]).
-//! The other node answers with the ids it holds beyond these ([`Frame::Offer`]), and notes the ids
-//! it lacks itself. Messages on offer are then asked for one by one: see `repair`.
+//! A node that sees a difference lists its id ranges, one page at a time ([`Frame::Ranges`]). The
+//! peer answers with the ids that it holds beyond these ([`Frame::Offer`]), and records the ones
+//! that it lacks itself. [`Repair`] then requests the messages.
+//!
+//! A comparison may find nothing to fetch, because one side knows ids whose messages are evicted
+//! everywhere. That difference is remembered as agreed. Accounts are sums, so it stays the same
+//! however many messages both sides receive afterwards.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -29,8 +30,8 @@ use crate::time::Monotonic;
 /// The most ranges in one listing, offer, or list of recent ids: some 5 KB. A listing holds two
 /// such lists, and fits a datagram even if every number in it takes its full length (28 bytes).
 const RANGES_PER_FRAME_MAX: usize = 1_000;
-/// The most bytes of each such list to another host. Two of them, two accounts and a page fit one packet
-/// of any path: where fragments are dropped, nothing that is missing would else be found.
+/// The most bytes of each such list sent to another host. Two lists, two accounts and a page fit
+/// one packet on any path, so anti-entropy works even if fragments are dropped.
 const FAR_LIST_BYTES_MAX: usize = (FRAME_BYTES_MAX - 80) / 2;
 /// The most known ids that the recent ones of a summary may be compared with.
 const RECENT_IDS_MAX: usize = 65_536;
@@ -98,8 +99,8 @@ impl AntiEntropy {
         self.comparisons.remove(&node);
     }
 
-    /// Sends a summary to each of these nodes: in turn with heartbeats, or within the bound of what is
-    /// sent at once.
+    /// Sends a summary to each of `to`. Periodic summaries, which accompany heartbeats, are exempt
+    /// from the limit on control bytes per flush.
     pub(super) fn send_summaries(
         &mut self,
         cx: &mut Context<'_>,
@@ -126,7 +127,7 @@ impl AntiEntropy {
         }
     }
 
-    /// What this node knows, in brief.
+    /// Builds the summary of the ids known here.
     fn summary(&mut self, cx: &Context<'_>, list_bytes_max: usize) -> Summary {
         self.expire_recent(cx.fx.now - cx.recent_window());
         let mut recent = set::to_ranges(self.recent.iter().map(|(_, id)| *id).collect());
@@ -139,8 +140,8 @@ impl AntiEntropy {
         Summary { account, recent }
     }
 
-    /// The account of what a peer knows and this node doesn't, less that of the reverse, as far
-    /// as a summary tells; nothing where both agree.
+    /// Returns the account of the ids that only the peer knows, minus that of the ids that only
+    /// this node knows. It is zero if both agree.
     fn difference(&self, cx: &Context<'_>, theirs: &Summary) -> Account {
         let known = cx.store.known();
         // First, leave out of this side what the peer left out of its own.
@@ -161,7 +162,7 @@ impl AntiEntropy {
         theirs.account.minus(mine)
     }
 
-    /// A peer tells what it knows, in brief.
+    /// Compares a peer's summary with the local ids, and starts a listing if they differ.
     pub(super) fn on_summary(&mut self, cx: &mut Context<'_>, from: NodeId, summary: &Summary) {
         let difference = self.difference(cx, summary);
         let agreed = self.comparisons.get(&from).map_or(Account::default(), |peer| peer.agreed);
@@ -187,7 +188,7 @@ impl AntiEntropy {
         }
     }
 
-    /// Lists what is known from `first` on to a peer.
+    /// Sends a peer one page of the known ids, starting at `first`.
     fn list_ranges(&mut self, cx: &mut Context<'_>, to: NodeId, first: MessageId) {
         let list_bytes_max = list_bytes_max(cx.fx, to);
         let (page, held, gone) = page_of_ranges(cx.store, first, list_bytes_max);
@@ -198,7 +199,7 @@ impl AntiEntropy {
         cx.fx.send(to, &Frame::Ranges(Box::new(Ranges { summary, page, held, gone })));
     }
 
-    /// A peer lists what it knows.
+    /// Answers a peer's listing with an offer.
     pub(super) fn on_ranges(&mut self, cx: &mut Context<'_>, from: NodeId, theirs: &Ranges) {
         // First, note what the peer holds and this node lacks.
         let wanting = cx.repair.add_offers(cx.fx, cx.store, from, &theirs.held);
@@ -233,13 +234,13 @@ impl AntiEntropy {
         cx.request(from);
     }
 
-    /// A peer answers a listing.
+    /// Handles the answer to a listing.
     pub(super) fn on_offer(&mut self, cx: &mut Context<'_>, from: NodeId, offer: &Offer) {
         let found = cx.repair.add_offers(cx.fx, cx.store, from, &offer.held) || offer.wanting;
         if found {
             self.out_of_step = true;
         }
-        // An answer to no question changes nothing but what is on offer.
+        // An unsolicited answer only adds offers.
         let listing = self.comparisons.get_mut(&from).filter(|peer| peer.listing_until.is_some());
         if let Some(peer) = listing {
             peer.listing_until = None;
@@ -256,7 +257,7 @@ impl AntiEntropy {
         cx.request(from);
     }
 
-    /// Remembers a difference that holds nothing to gain.
+    /// Remembers a difference in which there is nothing to fetch.
     fn agree(&mut self, cx: &mut Context<'_>, from: NodeId, summary: &Summary) {
         let difference = self.difference(cx, summary);
         self.comparison(cx, from).agreed = difference;
@@ -290,7 +291,7 @@ fn recent_window(fx: &Effects, links: &Links, strategy: &dyn Strategy) -> Durati
     least.max(ack_time.min(TRANSIT_TIME_MAX))
 }
 
-/// As many ranges from `first` on as go into one frame.
+/// Returns the page from `first` that fits one frame, with its stored and its evicted ranges.
 fn page_of_ranges(
     store: &Store,
     first: MessageId,
@@ -325,8 +326,8 @@ fn list_bytes_max(fx: &Effects, to: NodeId) -> usize {
     if fx.is_near(to) { usize::MAX } else { FAR_LIST_BYTES_MAX }
 }
 
-/// Whether sorted ranges cover this id. Where a forger did not sort them, the comparison differs,
-/// and a listing follows: no harm.
+/// Returns whether sorted `ranges` contain `id`. Unsorted ranges from a faulty peer cause only an
+/// unnecessary listing.
 fn lists(ranges: &[IdRange], id: MessageId) -> bool {
     // The last range that begins at the id or before it.
     let at =

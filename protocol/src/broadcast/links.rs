@@ -1,4 +1,4 @@
-//! The links that messages are pushed over, and what is in flight on each.
+//! The links that messages are relayed over, and what is in flight on each.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,7 +21,7 @@ pub(crate) mod in_flight;
 /// An older echo is no RTT sample: the neighbour was suspended, or the datagram was held back.
 const RTT_SAMPLE_MAX: Duration = Duration::from_secs(4);
 
-/// All links up, in the order of their ids: each copy of each message looks for a link by its id.
+/// The links that are up, sorted by id, because every copy of a message looks one up by id.
 #[derive(Debug, Default)]
 pub(crate) struct Links {
     list: Vec<LinkRecord>,
@@ -29,12 +29,12 @@ pub(crate) struct Links {
     pub(crate) in_flight: u64,
     /// The newest link id met so far.
     pub(crate) newest: LinkId,
-    /// What all of them measured.
+    /// The RTT estimates over all links.
     pub(crate) rtt: RttEstimates,
-    /// So many of the next copies are watched: neighbours are asked about them as soon as they could have answered.
+    /// How many of the next copies use the short probe timeout, because of a recent loss.
     pub(crate) watched: u8,
-    /// Everybody, where copies go to anybody: see [`LinkId::unwatched`]. Shared, where one process has many nodes; so
-    /// this node is in it, at that place.
+    /// All nodes, if copies may go to any of them; see [`LinkId::unwatched`]. The nodes of one
+    /// process share it, so it includes this node, at index `own_place`.
     directory: Arc<[PeerAddr]>,
     own_place: Option<usize>,
 }
@@ -47,15 +47,14 @@ pub(crate) struct LinkRecord {
 }
 
 impl LinkRecord {
-    /// Whether senders wait for what is in flight here. They do not wait for a suspected node, nor on a
-    /// link that loses most of what it carries.
+    /// Returns whether flow control waits for this link: it is responsive and not suspected.
     pub(crate) fn is_awaited(&self) -> bool {
         self.link.state != LinkState::Suspected && self.in_flight.is_responsive()
     }
 }
 
 impl Links {
-    /// Notes that a link is up, or how it is now. Says in which state it was, if it was there.
+    /// Adds or updates a link. Returns its previous state, if it existed.
     pub(crate) fn up(&mut self, link: Link) -> Option<LinkState> {
         self.meet(link.id);
         // The same link in another state keeps what is in flight on it.
@@ -71,7 +70,7 @@ impl Links {
         None
     }
 
-    /// Notes that there is no link to this node.
+    /// Removes the link to `node`, if any.
     pub(crate) fn down(&mut self, node: NodeId) {
         let Some(at) = self.list.iter().position(|record| record.link.node == node) else { return };
         let gone = self.list.remove(at);
@@ -103,8 +102,8 @@ impl Links {
         self.list.iter().find(|record| record.link.node == node)
     }
 
-    /// Notes that a first copy of a message of `bytes` went out over a link. Gives the link, and when
-    /// to look after the message.
+    /// Puts the first copy of a message of `bytes` in flight. Returns the link and when to check on
+    /// the message.
     pub(crate) fn on_sent(
         &mut self,
         id: LinkId,
@@ -121,7 +120,7 @@ impl Links {
         Some(expected)
     }
 
-    /// Notes that messages of so many bytes in all were offered over a link.
+    /// Puts offered messages of `bytes` in total in flight.
     pub(crate) fn on_offered(
         &mut self,
         id: LinkId,
@@ -138,12 +137,12 @@ impl Links {
         self.in_flight += ids.len() as u64;
     }
 
-    /// How long a message may be in flight on this link before the neighbour is asked about it.
+    /// Returns how long a message may be in flight on a link before it is probed for.
     pub(crate) fn ack_timeout(&self, record: &LinkRecord, timing: &Timing) -> Duration {
         record.in_flight.timeout(&self.rtt, self.watched > 0, timing)
     }
 
-    /// Notes how long a copy took that went over a link to be acknowledged there.
+    /// Records how long a copy took to be acknowledged.
     pub(crate) fn on_ack_rtt(&mut self, id: LinkId, now: Monotonic, took: Duration) {
         let Some(record) = self.get_mut(id) else { return };
         if let Some(slowest) = record.in_flight.on_ack_rtt(now, took) {
@@ -151,7 +150,7 @@ impl Links {
         }
     }
 
-    /// The node at the other end said that it has a message. Measures how long that took, if the message is timed.
+    /// Takes an RTT sample from an explicit acknowledgement, if its message is being timed.
     pub(crate) fn stop_timing(&mut self, id: LinkId, now: Monotonic, slot: Slot) {
         let took = self.get_mut(id).and_then(|record| record.in_flight.stop_timing(now, slot));
         if let Some(took) = took {
@@ -159,7 +158,7 @@ impl Links {
         }
     }
 
-    /// How long a neighbour takes to answer questions, or how long others take, if it was never asked.
+    /// Returns a neighbour's probe RTT, or the estimate over all links if it has no sample.
     pub(crate) fn probe_rtt(&self, node: NodeId) -> RoundTrip {
         let own = self.to(node).map(|record| record.in_flight.rtt.probe);
         let is_measured = |own: &RoundTrip| own.smoothed().is_some();
@@ -171,8 +170,8 @@ impl Links {
         )
     }
 
-    /// How long to wait for an answer of a peer. Where datagrams get lost, the silence of a neighbour that was never timed
-    /// more likely shows a loss than a long way.
+    /// Returns how long to wait for a peer's answer. On a lossy network, silence from a neighbour
+    /// without an RTT sample more likely means loss than distance.
     pub(crate) fn answer_timeout(&self, node: NodeId, timing: &Timing) -> Duration {
         let measured = self.probe_rtt(node).timeout(timing.ack_timeout_min);
         let watched = || self.to(node).filter(|_| self.watched > 0);
@@ -223,13 +222,13 @@ impl Links {
         self.awaited().map(|link| link.in_flight.bytes).max().unwrap_or(0)
     }
 
-    /// The questions over a link, if there were any.
+    /// Returns the health of a link, if it has been allocated.
     pub(crate) fn health_mut(&mut self, id: LinkId) -> Option<&mut LinkHealth> {
         self.get_mut(id)?.in_flight.health.as_deref_mut()
     }
 
-    /// A message of `bytes` that was in flight on a link is acknowledged there, or gone. Gives the
-    /// link, if it is still up.
+    /// Takes an acknowledged or evicted message of `bytes` out of flight. Returns the link if it is
+    /// still up.
     pub(crate) fn on_acked(&mut self, id: LinkId, bytes: u64) -> Option<&mut LinkRecord> {
         let at = self.place(id).ok()?;
         self.in_flight = self.in_flight.saturating_sub(1);
@@ -309,7 +308,7 @@ impl Links {
         Self { directory: Arc::clone(directory), own_place, ..Self::default() }
     }
 
-    /// Forgets messages that are evicted, the oldest first, on links over which nobody is asked about them.
+    /// Drops the oldest evicted messages from the queues of links that are not probed.
     pub(crate) fn forget_evicted(&mut self, is_evicted: impl Fn(Slot) -> bool) {
         let idle = self.list.iter_mut().filter(|record| record.link.state != LinkState::Alive);
         for record in idle {

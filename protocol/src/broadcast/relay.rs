@@ -1,6 +1,7 @@
-//! The relay path: from a copy that comes in, or a payload handed in, to the copies that go out.
+//! The relay path: from an incoming copy or a new payload to the outgoing copies.
 //!
-//! On the flood, no timer and no round stands in between. What `acks` needs to know is noted on the way.
+//! In a flood, no timer or round delays this path. Recovery's bookkeeping happens after the copies
+//! are in the outbox.
 
 use std::time::Duration;
 
@@ -20,7 +21,7 @@ use crate::report::Event;
 
 pub(super) mod copier;
 
-/// After a message that was repaired elsewhere, so many copies are watched: its own, and a few more.
+/// After a message that was repaired upstream, this many copies use the short probe timeout.
 const WATCHED_AFTER_REPAIR: u8 = 16;
 
 /// Sends the copies that wait in the outbox, before anything else is done.
@@ -46,8 +47,8 @@ impl Broadcast {
         id
     }
 
-    /// The name of the next message that starts here. Names that are taken are passed over: a
-    /// node that was wrongly started again as the same incarnation may meet its former messages.
+    /// Returns the id for a new message, skipping known ids: a node that was wrongly restarted as
+    /// the same incarnation may have received its earlier messages.
     fn next_id(&mut self, fx: &Effects) -> MessageId {
         loop {
             self.sequence += 1;
@@ -125,7 +126,8 @@ impl Broadcast {
         slot: Slot,
     ) {
         fx.counters.rumors_duplicate += 1;
-        // Other copies of a repaired message are marked, too, but come without the payload, or over other links.
+        // Other copies of a repaired message are marked, too, but come without the payload, or over
+        // other links.
         let copies = || self.store.at(slot)?.copies.get(link);
         let is_answer = rumor.repaired && !rumor.payload.is_empty();
         if is_answer && copies().is_some_and(|copies| copies.received > 0) {
@@ -135,7 +137,7 @@ impl Broadcast {
         self.evict(fx);
     }
 
-    /// Asks for a message that a neighbour takes for known here: this node had it before it started anew.
+    /// Requests a message that came without its payload, because this node had it before a restart.
     fn fetch_payload(&mut self, fx: &mut Effects, from: NodeId, id: MessageId) {
         if fx.config.spreading.repair
             && self.recovery.repair.add_offers(fx, &self.store, from, &[IdRange::one(id)])
@@ -144,7 +146,7 @@ impl Broadcast {
         }
     }
 
-    /// Whether a new message is within the limits. If not, that is counted.
+    /// Returns whether a new message is within the limits, and counts it if not.
     fn may_keep(&mut self, fx: &mut Effects, rumor: &Rumor<'_>) -> bool {
         let limits = &fx.config.limits;
         if self.store.is_beyond_ranges(rumor.id, limits) {
@@ -375,7 +377,8 @@ mod tests {
         assert_eq!(table.count(|c| c.rumors_duplicate), 4);
     }
 
-    /// Of 32 links, 15 carry the text to a node that lacks it. Over the other 17 it may cross itself.
+    /// Of 32 links, 15 carry the text to a node that lacks it. Over the other 17 it may cross
+    /// itself.
     #[test]
     fn whoever_sent_a_text_gets_copies_without_it() {
         // A ring of 16 with chords to the fifth node on: four links each.

@@ -62,11 +62,11 @@ impl Signals {
     }
 }
 
-/// The last signals about single messages that this node sent, for traces.
+/// The latest signals about single messages that this node sent.
 #[derive(Debug, Default)]
 struct History {
     list: VecDeque<(Monotonic, MessageId, NodeId, What)>,
-    /// The time of the newest one that is forgotten.
+    /// The time of the newest entry that was dropped.
     forgotten: Option<Monotonic>,
 }
 

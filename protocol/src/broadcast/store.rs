@@ -1,9 +1,8 @@
-//! What a node holds: messages, their paths, and the ids of all it ever knew.
+//! The message store: payloads, their paths, and the ids of all messages ever seen.
 //!
-//! It has no notion of neighbours or time-outs: `flood` says which neighbours get copies, `repair`
-//! what is missing.
-//! Messages are retained in the order of their arrival up to two limits; beyond them the oldest
-//! go, and only their ids stay known, so that they neither return nor count as missing.
+//! Messages are retained in arrival order, up to a limit on their number and one on their bytes.
+//! Beyond these, the oldest are evicted. Their ids stay known, so that they are neither delivered
+//! again nor counted as missing. The store knows nothing about neighbours or timeouts.
 
 mod log;
 mod origins;
@@ -91,13 +90,13 @@ impl Store {
         self.messages.len()
     }
 
-    /// Looks at all messages anew for whether they are acknowledged: more links may count now.
+    /// Makes [`Store::in_flight`] scan all messages again, because more links may count now.
     pub(crate) fn rescan_in_flight(&mut self) {
         self.acknowledged_before = self.messages.first;
         self.acknowledged = self.went;
     }
 
-    /// The same from a mark's first message on, which is held.
+    /// Like [`Store::rescan_in_flight`], from the first message of `mark`, which must be stored.
     pub(crate) fn rescan_in_flight_from(&mut self, mark: Mark) {
         self.acknowledged_before = self.acknowledged_before.min(mark.first);
         self.acknowledged = self.acknowledged.min(mark.bytes_before);

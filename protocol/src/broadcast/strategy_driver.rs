@@ -1,4 +1,5 @@
-//! What strategies do by themselves: in rounds, and when the strategy of a neighbour tells them something.
+//! Runs the strategy outside the relay path, on its timer and on signals from peers, and executes
+//! the actions that it returns.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +13,7 @@ use crate::ids::link::Sender;
 use crate::ids::{MessageId, NodeId};
 use crate::report::{Sent, What};
 
-/// So many times as many bytes may be sent because others ask where repair is off.
+/// With repair off, the budget for responses to signals is this many times larger.
 const BUDGET_FACTOR_WITHOUT_REPAIR: usize = 16;
 
 impl Messages for Store {
@@ -26,7 +27,7 @@ impl Messages for Store {
 }
 
 impl Broadcast {
-    /// The strategy of a neighbour tells this one's something.
+    /// Passes a peer's signal to the strategy.
     pub(crate) fn on_signal(
         &mut self,
         fx: &mut Effects,
@@ -34,7 +35,7 @@ impl Broadcast {
         signal: Signal,
         about: &[About],
     ) {
-        // Messages go over links. Who has none here any more may not know that yet.
+        // The sender may not know yet that its link is down.
         let link = self.links.way_to(from);
         if self.links.has(link) {
             // Without repair nothing brings what is left out.
@@ -46,15 +47,15 @@ impl Broadcast {
         }
     }
 
-    /// Has the strategy act by itself where it is time to.
+    /// Runs the strategy if its deadline has passed.
     pub(super) fn tick_strategy(&mut self, fx: &mut Effects) {
         if self.strategy.deadline().is_some_and(|deadline| deadline <= fx.now) {
             self.run_strategy(fx, None, |strategy, moment| strategy.act(moment));
         }
     }
 
-    /// Has the strategy act. Because others ask, it may send so many bytes of copies until the next flush, and one message
-    /// more: a member could else make this node send any amount.
+    /// Calls the strategy and executes its actions. `budget` limits the bytes of copies per flush,
+    /// plus one message, so that a peer's signals cannot make this node send without bound.
     fn run_strategy(
         &mut self,
         fx: &mut Effects,
@@ -97,7 +98,7 @@ impl Broadcast {
         }
     }
 
-    /// Sends the copies of a message that came earlier.
+    /// Sends copies of a stored message.
     fn send_copies(&mut self, fx: &mut Effects, acts: &[(MessageId, Act)]) {
         let Some((id, _)) = acts.first() else { return };
         let copies = acts.iter().map(|(_, act)| *act).filter(|act| !matches!(act, Act::Tell(..)));
@@ -125,7 +126,7 @@ impl Broadcast {
         self.evict(fx);
     }
 
-    /// All that the strategy sent about a message that is held.
+    /// Returns what the strategy sent about a stored message, and to whom.
     pub(crate) fn sent(&self, id: MessageId) -> Sent {
         let Some(record) = self.store.get(id) else { return Sent::default() };
         let mut sent: BTreeMap<(NodeId, What), u32> = BTreeMap::new();

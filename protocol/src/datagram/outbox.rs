@@ -1,8 +1,8 @@
-//! Frames on their way out: encoded once, packed per receiver, sealed at the flush.
+//! Outgoing frames, buffered until the next flush.
 //!
-//! A frame for several receivers is stored once. Frames to one receiver keep their order. Receivers that
-//! wait for a first copy of a message come before those that get one back. Where there is no session with a
-//! receiver yet, its frames wait (see [`super::sessions`]).
+//! A frame for several receivers is encoded and stored once. Frames to one receiver keep their
+//! order. Receivers that get the first copy of a message are served before those whose copy is only
+//! an acknowledgement. `sessions::packing` turns the frames into datagrams.
 
 use std::net::SocketAddr;
 use std::ops::Range;
@@ -15,41 +15,40 @@ use crate::datagram::wire::{self, Frame, Rumor};
 use crate::ids::{NodeId, PeerAddr};
 use crate::report::{Counters, Event};
 
-/// The most bytes of control frames that are sent at once. One datagram full of questions has
-/// no more than this for an answer.
+/// The most bytes of control frames per flush, which bounds the response to any one datagram.
 const CONTROL_BYTES_MAX: usize = 128 << 10;
 
-/// The largest datagram made by packing several frames together for a receiver that is not on this
-/// host's loopback. Every path carries as much in one packet (RFC 8200 asks for 1,280 bytes, headers
-/// included): where fragments are dropped, short messages would else be lost together.
+/// The largest datagram that frames are packed into, except on loopback. It fits one packet on any
+/// path (RFC 8200 requires 1,280 bytes, headers included), so short messages get through even if
+/// fragments are dropped.
 pub(super) const REMOTE_BYTES_MAX: usize = 1_200;
 /// The most bytes of a frame that any path carries in one packet.
 pub(crate) const FRAME_BYTES_MAX: usize = REMOTE_BYTES_MAX - HEADER_BYTES_MAX - TAG_BYTES;
 
-/// What a node wants done: datagrams to send, in order, and events to tell of.
+/// The datagrams and events that a node has produced; see [`Node::flush`](crate::Node::flush).
 ///
-/// The caller owns it and uses it again and again, so that a steady node allocates nothing.
+/// Reuse one value for all flushes, so that a node in a steady state does not allocate.
 #[derive(Debug, Default)]
 pub struct Outputs {
     pub(crate) bytes: Vec<u8>,
     pub(crate) datagrams: Vec<(PeerAddr, Range<usize>)>,
-    /// What happened since the last flush.
+    /// The events, oldest first.
     pub events: Vec<Event>,
 }
 
 impl Outputs {
-    /// The datagrams to send, in order.
+    /// Returns the destination and bytes of each datagram, in the order in which to send them.
     pub fn datagrams(&self) -> impl Iterator<Item = (SocketAddr, &[u8])> {
         self.datagrams.iter().map(|(to, range)| (to.addr, &self.bytes[range.clone()]))
     }
 
-    /// Forgets the datagrams, which were sent, and keeps the memory.
+    /// Removes the datagrams, keeping the events and the allocated memory.
     pub fn clear_datagrams(&mut self) {
         self.bytes.clear();
         self.datagrams.clear();
     }
 
-    /// Forgets everything, and keeps the memory.
+    /// Removes the datagrams and the events, keeping the allocated memory.
     pub fn clear(&mut self) {
         self.clear_datagrams();
         self.events.clear();
@@ -112,7 +111,7 @@ impl Outbox {
         self.items.is_empty()
     }
 
-    /// The same without what was encoded and never put.
+    /// Discards frames that were encoded but never queued.
     pub(crate) fn emptied(mut self) -> Self {
         self.bytes.clear();
         self
@@ -163,9 +162,8 @@ impl Outbox {
         self.items.insert(0, Item { to, named: None, frame, is_first: rumor });
     }
 
-    /// Encodes a control frame for one receiver, at the address named or where membership knows it.
-    /// Beyond a bound it is lost, as on the way: no datagram that comes in makes a node send more
-    /// than that at once.
+    /// Queues a control frame, for the `named` address if given. Frames beyond
+    /// [`CONTROL_BYTES_MAX`] are dropped and counted, which limits amplification.
     pub(crate) fn send(
         &mut self,
         to: NodeId,
@@ -182,8 +180,8 @@ impl Outbox {
         self.items.push(Item { to, named, frame, is_first: false });
     }
 
-    /// Packs everything into datagrams, and is empty again. `addr_of` says where a node is. A node that is
-    /// nowhere to be found gets nothing.
+    /// Empties the outbox, calling `send` with each receiver, its frames and the buffer that holds
+    /// their bytes. Frames for a node that `addr_of` cannot find are dropped.
     pub(super) fn drain(
         &mut self,
         addr_of: impl Fn(NodeId) -> Option<SocketAddr>,

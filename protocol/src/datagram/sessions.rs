@@ -1,23 +1,25 @@
-//! Sessions: a datagram counts once, at one receiver, from where its sender is.
+//! Sessions: authentication and replay protection for datagrams.
 //!
-//! Frames travel in sessions. A session has a key of its own, which only its two ends can make, for
-//! these starts of both; a counter, so that a datagram counts once; and an address at each
-//! end. So what somebody recorded means nothing to any other node, at any other time, from any other place.
+//! Frames travel in sessions. Each session has a key that only the current incarnations of its two
+//! ends can derive, a counter that makes every datagram valid once, and a fixed address at each
+//! end. A recorded datagram is therefore useless at any other node, time or source address.
 //!
-//! Two small datagrams make one. A *hello* has a nonce, a *welcome* sends it back with another, and the next datagram, an
-//! *opening*, has both beside its frames. Neither end keeps anything before the other has shown that it is where it
-//! says it is: nonces are made again, not remembered (`handshake`). Nodes that were launched together begin with a session to each
-//! of their neighbours.
+//! The handshake takes two small datagrams. A *hello* carries a nonce, and a *welcome* returns it
+//! with a second one. The next datagram, an *opening*, carries both along with its frames. Neither
+//! end stores anything until the other has proved its address: nonces are recomputed, not
+//! remembered (`handshake`). Nodes that were launched together start with a session to each
+//! neighbour.
 //!
-//! | Heard in the session | Sent |
+//! | Peer last heard in the session | What is sent |
 //! |---|---|
-//! | within `suspect_after` | frames |
-//! | within four times that, or 8 s | frames, and a hello beside them: the peer may have forgotten, or moved |
-//! | before, or never | a hello; the frames wait (`waiting`) |
+//! | Within `suspect_after` | Frames |
+//! | Within four times that, or 8 s | Frames and a hello: the peer may have forgotten or moved |
+//! | Earlier, or never | A hello; the frames are queued (`waiting`) |
 //!
-//! Both ends may say hello at once, and then make two sessions. Each sends in the one that it made last, and takes in
-//! both. An end that said hello goes back to the session before if the peer still uses that: the first datagram of the new one may be lost, and the
-//! nonces in it over. Neither membership nor broadcast knows that there are sessions.
+//! If both ends send a hello at once, they create two sessions. Each sends in the one that it
+//! created last, and receives in both. An initiator falls back to the previous session if the peer
+//! still uses it, since the opening may have been lost and its nonces may have expired. Sessions
+//! are invisible to membership and broadcast.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -45,15 +47,16 @@ mod waiting;
 /// How often a peer is told hello at most: while frames wait for it, and while they need not.
 const HELLO_INTERVAL_WAITING: Duration = Duration::from_millis(50);
 const HELLO_INTERVAL: Duration = Duration::from_millis(100);
-/// Sessions are kept for at least this long after the peer was heard, longer than nonces are good; and where there is
-/// room, for longer than most nodes are stopped.
+/// Sessions are kept for at least this long after the peer was heard, longer than nonces are good;
+/// and where there is room, for longer than most nodes are stopped.
 const KEPT_MIN: Duration = Duration::from_secs(20);
 const KEPT_IF_ROOM: Duration = Duration::from_secs(60);
-/// For so long after a launch, a session with anybody in the directory is made without a handshake. It must not be made
-/// again once it was forgotten, or what was sent in it would count again: so for less than `KEPT_MIN`.
+/// For so long after a launch, a session with anybody in the directory is made without a handshake.
+/// It must not be made again once it was forgotten, or what was sent in it would count again: so
+/// for less than `KEPT_MIN`.
 const LAUNCH_LASTS: Duration = Duration::from_secs(10);
-/// Of two sessions with a peer, the one not heard for this much longer than the other is over: what was sent in it
-/// was held back.
+/// Of two sessions with a peer, the one not heard for this much longer than the other is over: what
+/// was sent in it was held back.
 const OVER_AFTER: Duration = Duration::from_secs(4);
 /// The most answers to handshakes between two flushes.
 const REPLIES_MAX: usize = 64;
@@ -64,8 +67,8 @@ pub(crate) struct Datagram<'a> {
     /// The peer, and where it showed that it is.
     pub(crate) sender: PeerAddr,
     pub(crate) incarnation: Incarnation,
-    /// Whether no later datagram of the peer came in before. Others may have been held back by somebody, so they
-    /// are no sign of life.
+    /// Whether no later datagram of the peer came in before. Others may have been held back by
+    /// somebody, so they are no sign of life.
     pub(crate) is_newest: bool,
     /// None in a welcome.
     pub(crate) frames: Frames<'a>,
@@ -84,7 +87,8 @@ pub(crate) struct Sessions {
     started: Monotonic,
     /// When a node with this one's number may be asked again whether it is there.
     ask_own_number_from: Monotonic,
-    /// Those of them that a summary was for. It would be old by the time that it gets there, so another is made.
+    /// Those of them that a summary was for. It would be old by the time that it gets there, so
+    /// another is made.
     pub(crate) owed: Vec<NodeId>,
 }
 
@@ -178,8 +182,8 @@ impl Entry {
         }
     }
 
-    /// Takes in a new session. False if it must not be: a session that was used, and leaves while its
-    /// nonces are good, could be made again, and what it counted would count again.
+    /// Takes in a new session. False if it must not be: a session that was used, and leaves while
+    /// its nonces are good, could be made again, and what it counted would count again.
     fn renew(&mut self, session: Session) -> bool {
         let Some(newest) = &self.newest else {
             self.newest = Some(session);
@@ -242,7 +246,8 @@ impl Sessions {
         self.peers[at].renew(session);
     }
 
-    /// Has a session with a stranger in the directory, just after both were launched. Gives its place.
+    /// Has a session with a stranger in the directory, just after both were launched. Gives its
+    /// place.
     fn know_by_launch(&mut self, config: &Config, now: Monotonic, node: NodeId) -> Option<usize> {
         let is_early = now < self.started + LAUNCH_LASTS;
         let launch = config.launch.filter(|_| is_early && node != config.node)?;
@@ -331,7 +336,8 @@ impl Sessions {
         }
     }
 
-    /// Appends hellos and welcomes. They go behind frames, which may show that there is no need of them.
+    /// Appends hellos and welcomes. They go behind frames, which may show that there is no need of
+    /// them.
     pub(crate) fn flush(&mut self, out: &mut Outputs, counters: &mut Counters) {
         for (to, bytes) in std::mem::take(&mut self.replies) {
             outbox::count(false, bytes.len(), counters);
@@ -339,8 +345,8 @@ impl Sessions {
         }
     }
 
-    /// Where the session with a peer is that frames may be sent in now; `None` if they must wait. Says
-    /// hello to the peer if it is time to.
+    /// Where the session with a peer is that frames may be sent in now; `None` if they must wait.
+    /// Says hello to the peer if it is time to.
     pub(crate) fn ready(
         &mut self,
         config: &Config,
@@ -377,8 +383,8 @@ impl Sessions {
         (!waits).then_some(at)
     }
 
-    /// Says hello to a peer, which is known as this incarnation, or as none: 0. If a node with its number is heard
-    /// elsewhere, it is told so.
+    /// Says hello to a peer, which is known as this incarnation, or as none: 0. If a node with its
+    /// number is heard elsewhere, it is told so.
     pub(crate) fn say_hello(
         &mut self,
         config: &Config,
@@ -403,8 +409,9 @@ impl Sessions {
         self.replies.push((to, bytes));
     }
 
-    /// This node goes on as another incarnation, so no session of the last one counts any more. Frames that wait go
-    /// into the outbox again, and so another hello to each peer that they are for.
+    /// This node goes on as another incarnation, so no session of the last one counts any more.
+    /// Frames that wait go into the outbox again, and so another hello to each peer that they are
+    /// for.
     pub(crate) fn begin_anew(&mut self) {
         for entry in &mut self.peers {
             let waiting = std::mem::take(&mut entry.meeting().waiting);
@@ -487,8 +494,8 @@ impl Sessions {
     }
 }
 
-/// The most peers that there are sessions with: all neighbours, contacts, and as many of whom little is known; and
-/// everybody, where copies go to anybody.
+/// The most peers that there are sessions with: all neighbours, contacts, and as many of whom
+/// little is known; and everybody, where copies go to anybody.
 fn peers_max(limits: &Limits, directory: usize) -> usize {
     let others = limits.contacts_max.saturating_mul(2).saturating_add(directory);
     limits.neighbours_max.saturating_add(others)

@@ -1,4 +1,4 @@
-//! What a node says of itself, its neighbours and its messages. Asking changes nothing.
+//! Read-only queries about a node, its neighbours and its messages.
 
 use std::time::Duration;
 
@@ -8,19 +8,19 @@ use crate::membership::peers::Peer;
 use crate::report::{Holding, MessageInfo, MessagePage, MessageQuery, PeerInfo, Status};
 
 impl Node {
-    /// A page of messages; see [`MessageQuery`]. Asking marks nothing as shown.
+    /// Returns one page of the stored messages that match `query`, without marking them as read.
     #[must_use]
     pub fn messages(&self, query: &MessageQuery) -> MessagePage {
         self.broadcast.store.page(query, self.fx.config.node)
     }
 
-    /// One message, as this node has it; `None` if it is not held.
+    /// Returns a stored message, or `None` if it is unknown or was evicted.
     #[must_use]
     pub fn message(&self, id: MessageId) -> Option<MessageInfo> {
         self.broadcast.store.info(id, self.fx.config.node)
     }
 
-    /// What this node can say of one message.
+    /// Returns whether a message is stored, gone or unknown, with its details if it is stored.
     #[must_use]
     pub fn holding(&self, id: MessageId) -> Holding {
         match self.message(id) {
@@ -30,8 +30,9 @@ impl Node {
         }
     }
 
-    /// The ids known of messages with this number at this node: one for each of its starts that sent
-    /// as many.
+    /// Returns the known ids with this origin node and sequence number.
+    ///
+    /// There is one for each incarnation of `node` whose message with that number is known here.
     #[must_use]
     pub fn numbered(&self, node: NodeId, sequence: u64) -> Vec<MessageId> {
         let ranges = self.broadcast.store.known().iter().filter(|range| range.origin.node == node);
@@ -42,7 +43,7 @@ impl Node {
         ids.collect()
     }
 
-    /// The neighbours, past ones included.
+    /// Returns the current and former neighbours.
     #[must_use]
     pub fn peers(&self) -> Vec<PeerInfo> {
         let (links, timing) = (&self.broadcast.links, &self.fx.config.timing);
@@ -65,19 +66,21 @@ impl Node {
         self.membership.peers.iter().filter_map(info).collect()
     }
 
-    /// Whether datagrams got lost here of late. Then [`Node::deadline`] is about a round trip away, and worth an exact timer.
+    /// Returns whether datagrams were lost recently.
+    ///
+    /// If so, [`Node::deadline`] is about one RTT away, and a precise timer speeds up recovery.
     #[must_use]
     pub fn sees_losses(&self) -> bool {
         self.broadcast.links.watched > 0
     }
 
-    /// Whether it has yet to send a copy: one that it was asked for, or that its strategy has in mind.
+    /// Returns whether copies are still to be sent, as replies to requests or by the strategy.
     #[must_use]
     pub fn owes_copies(&self) -> bool {
         self.broadcast.recovery.replies.is_pending() || self.broadcast.strategy.is_spreading()
     }
 
-    /// The node's account of itself.
+    /// Returns a snapshot of the node's state, limits and counters.
     #[must_use]
     pub fn status(&self) -> Status {
         let Self { fx, membership, broadcast, .. } = self;

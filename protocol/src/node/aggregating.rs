@@ -1,4 +1,4 @@
-//! Aggregations: the doors to them, and whom they may turn to.
+//! The aggregation API of a node, and the choice of aggregation partners.
 
 use rand::rngs::Xoshiro256PlusPlus;
 
@@ -11,7 +11,7 @@ use crate::node::Node;
 use crate::report::{AggregationId, AggregationInfo, AggregationTask};
 use crate::time::Now;
 
-/// The partners are those of strategies.
+/// Aggregations use the same partners as broadcast strategies.
 impl Others for Links {
     fn draw(&self, rng: &mut Xoshiro256PlusPlus) -> Option<NodeId> {
         let partners: &dyn Partners = self;
@@ -24,31 +24,37 @@ impl Others for Links {
 }
 
 impl Node {
-    /// Sets the value that this node brings into aggregations from now on; 0 at first, and where it is not finite.
+    /// Sets the value that this node contributes to future aggregations.
+    ///
+    /// The default is 0. A value that is not finite is replaced by 0.
     pub fn set_value(&mut self, value: f64) {
         self.aggregation.set_value(value);
     }
 
-    /// Has all nodes compute a figure over their values. `None` if the task is not sound, or if too many run
-    /// ([`Limits::aggregations_max`](crate::Limits::aggregations_max)).
+    /// Starts an aggregation over the values of all nodes and returns its id.
+    ///
+    /// Returns `None` if the task is invalid or
+    /// [`Limits::aggregations_max`](crate::Limits::aggregations_max) aggregations are running.
     pub fn aggregate(&mut self, now: Now, task: AggregationTask) -> Option<AggregationId> {
         self.fx.set_time(now);
         self.aggregation.start(&mut self.fx, &self.broadcast.links, task)
     }
 
-    /// Has this node rest in an aggregation before its last round: once all nodes agree, there is nothing left to do.
+    /// Stops this node's rounds of an aggregation early, for example because all nodes agree.
     pub fn end_aggregation(&mut self, id: AggregationId) {
         self.aggregation.end(id);
     }
 
-    /// How far an aggregation is here; `None` if this node did not hear of it, or has forgotten it: ten seconds or more after
-    /// its last round.
+    /// Returns the local progress of an aggregation.
+    ///
+    /// Returns `None` if this node has not heard of it or has forgotten it, which happens no sooner
+    /// than ten seconds after its last round.
     #[must_use]
     pub fn aggregation(&self, id: AggregationId) -> Option<AggregationInfo> {
         self.aggregation.progress(id)
     }
 
-    /// Mass of an aggregation came in.
+    /// Handles a peer's share of an aggregation's mass.
     pub(super) fn on_share(&mut self, from: NodeId, share: &Share) {
         let Some(peer) = self.membership.peers.get(from) else { return };
         let from = Origin { node: from, incarnation: peer.incarnation };

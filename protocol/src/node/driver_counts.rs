@@ -1,26 +1,26 @@
-//! Counts that come from the driver of a node: the node itself sees no socket and no connection.
+//! Counters that the driver updates, because the node sees no sockets or connections.
 
 use crate::datagram::faults::FaultCounts;
 use crate::node::Node;
 
 impl Node {
-    /// Counts a message, or several, that had to wait for the send window.
+    /// Counts one wait for the send window, by one message or by a batch.
     pub fn count_held_up(&mut self) {
         self.fx.counters.limit_in_flight_held_up += 1;
     }
 
-    /// Counts what the driver's socket could not do: lost, like any other datagram.
+    /// Counts failed socket sends and receives. The protocol treats these datagrams as lost.
     pub fn count_socket_errors(&mut self, sending: u64, receiving: u64) {
         self.fx.counters.send_errors += sending;
         self.fx.counters.receive_errors += receiving;
     }
 
-    /// Counts control connections that the driver had no place for.
+    /// Counts control connections that the driver refused because it was at its limit.
     pub fn count_refused_connections(&mut self, refused: u64) {
         self.fx.counters.limit_connections_refused += refused;
     }
 
-    /// Counts what the stage of faults behind this node did.
+    /// Counts the faults that the driver injected into this node's outgoing datagrams.
     pub fn count_faults(&mut self, counts: FaultCounts) {
         self.fx.counters.faults_applied += counts.applied;
         self.fx.counters.limit_delayed_dropped += counts.overflowed;

@@ -1,4 +1,4 @@
-//! Paths that lose some of what they carry: repair takes what they have, and no more.
+//! Tests on lossy paths: repair uses the capacity that they have, and no more.
 
 use std::cell::Cell;
 use std::net::SocketAddr;
@@ -33,8 +33,8 @@ fn before_a_newcomer(texts: usize, bytes: usize) -> Table {
     table
 }
 
-/// Runs until node 2 has all texts; says how long that took, and how many bytes node 1 sent for each
-/// that was needed.
+/// Runs until node 2 has all texts; says how long that took, and how many bytes node 1 sent for
+/// each that was needed.
 fn caught_up(mut table: Table, bytes: usize) -> (Duration, f64) {
     let (began, texts) = (table.now, table.held(1));
     while table.held(2) < texts {
@@ -45,8 +45,8 @@ fn caught_up(mut table: Table, bytes: usize) -> (Duration, f64) {
     (table.now.since(began), sent as f64 / (texts as f64 * bytes as f64))
 }
 
-/// Long texts cost twelve times their bytes, and after a minute a third of them had not come: answers went out as fast as
-/// ever, while the path dropped most of them.
+/// Long texts cost twelve times their bytes, and after a minute a third of them had not come:
+/// answers went out as fast as ever, while the path dropped most of them.
 #[test]
 fn repair_sends_hardly_more_than_a_path_carries() {
     let ms = Duration::from_millis;
@@ -69,7 +69,8 @@ fn repair_sends_hardly_more_than_a_path_carries() {
     }
 }
 
-/// It grew to two seconds: the more waited in it, the more came in within a round trip, and the more was asked for.
+/// It grew to two seconds: the more waited in it, the more came in within a round trip, and the
+/// more was asked for.
 #[test]
 fn repair_leaves_a_deep_queue_nearly_empty() {
     for (texts, bytes) in [(5_000, 1_000), (500, 10_000)] {
@@ -201,7 +202,8 @@ fn what_is_missing_is_found_where_fragments_are_dropped() {
     assert!(longest <= Some(1_200), "{longest:?}");
 }
 
-/// A ping waits in the queue for longer than suspicion takes, while acknowledgements come in all the time.
+/// A ping waits in the queue for longer than suspicion takes, while acknowledgements come in all
+/// the time.
 #[test]
 fn a_narrow_path_with_a_deep_queue_is_slow_and_not_broken() {
     for links in [&[(1, 2), (1, 3)][..], &[(1, 2), (1, 3), (2, 3)]] {

@@ -1,5 +1,5 @@
-//! Links that carry nothing, one way or both, between nodes that live: nobody is held up for long,
-//! and the links come back.
+//! Tests of links between live nodes that fail in one or both directions: senders are not blocked
+//! for long, and the links recover.
 
 use std::time::Duration;
 

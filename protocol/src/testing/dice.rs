@@ -1,4 +1,4 @@
-//! Inputs that fuzzers make up: choices read from bytes, and frames that make some sense.
+//! Fuzzer input: decisions read from bytes, and plausible frames built from them.
 
 use std::net::SocketAddr;
 use std::time::Duration;

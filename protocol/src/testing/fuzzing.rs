@@ -48,14 +48,16 @@ fn sealed(body: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// Whether a node would take these bytes apart if they were of a session that it has, or a handshake
-/// with it. The dissector in `scripts/gossip.lua` has no key to check tags with, and must agree with this.
+/// Whether a node would take these bytes apart if they were of a session that it has, or a
+/// handshake with it. The dissector in `scripts/gossip.lua` has no key to check tags with, and must
+/// agree with this.
 #[must_use]
 pub fn is_sound(bytes: &[u8]) -> bool {
     inspect::parse(bytes).is_some()
 }
 
-/// A datagram of a few frames of any kind, or a handshake, as `data` decides; sound more often than not.
+/// A datagram of a few frames of any kind, or a handshake, as `data` decides; sound more often than
+/// not.
 #[must_use]
 pub fn some_datagram(data: &[u8]) -> Vec<u8> {
     let dice = &mut Dice(data);

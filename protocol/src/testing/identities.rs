@@ -1,4 +1,4 @@
-//! Who is who: starts of one node in the wrong order, two nodes with one number, nodes with another key.
+//! Tests of node identity: incarnations out of order, duplicate node ids, and mismatched keys.
 
 use std::time::Duration;
 
@@ -163,7 +163,8 @@ fn after_a_number_was_taken() -> Table {
     table
 }
 
-/// Its neighbours went on looking for node 12 there, and linked up with it once they met it elsewhere.
+/// Its neighbours went on looking for node 12 there, and linked up with it once they met it
+/// elsewhere.
 #[test]
 fn a_node_that_had_the_number_of_another_by_mistake_leaves_no_trace() {
     let mut table = after_a_number_was_taken();

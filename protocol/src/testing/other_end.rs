@@ -1,4 +1,4 @@
-//! The other end of a node's sessions, for tests and fuzzers: it shakes hands and seals, and decides nothing.
+//! A minimal session peer for tests and fuzzers. It only performs handshakes and seals datagrams.
 
 use std::net::SocketAddr;
 

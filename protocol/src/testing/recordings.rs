@@ -1,5 +1,5 @@
-//! A recording of the wire is of no use to somebody without the key. And sessions do not stand in the way
-//! of restarts, moves, pauses, a first message.
+//! Tests that recorded datagrams are useless without the key, and that sessions survive restarts,
+//! address changes and pauses and do not lose a first message.
 
 use std::time::Duration;
 
@@ -74,7 +74,8 @@ fn a_killed_node_is_dead_whatever_it_had_sent() {
     }
 }
 
-/// Those of its datagrams that never came in count once, as late ones, and for no more than four seconds.
+/// Those of its datagrams that never came in count once, as late ones, and for no more than four
+/// seconds.
 #[test]
 fn a_killed_node_is_dead_whatever_it_had_sent_in_vain() {
     let plain = dies_after(false);
@@ -85,7 +86,8 @@ fn a_killed_node_is_dead_whatever_it_had_sent_in_vain() {
 #[test]
 fn an_answer_that_was_overtaken_is_no_sign_of_life() {
     let mut table = recorded_ring();
-    // Gaps close together, every two seconds from the first on: that of the answer stays open for four.
+    // Gaps close together, every two seconds from the first on: that of the answer stays open for
+    // four.
     let [_, first] = [0; 2].map(|_| table.sealed(2, 3, &[Frame::Have(vec![])]));
     table.inject(2, 3, &first);
     let [answer, later] = [Frame::Answer { on_behalf_of: None }, Frame::Have(vec![])]
@@ -99,7 +101,8 @@ fn an_answer_that_was_overtaken_is_no_sign_of_life() {
     assert_eq!(state_of(&mut table, 2, 3), PeerState::Suspected);
 }
 
-/// How many half seconds after its end node 3 is dead to node 2, while that is sent what it missed, or not.
+/// How many half seconds after its end node 3 is dead to node 2, while that is sent what it missed,
+/// or not.
 fn dies_after(replays: bool) -> usize {
     let mut table = Table::ring(3);
     table.recorded = Some(Vec::new());
@@ -127,7 +130,8 @@ fn dies_after(replays: bool) -> usize {
     steps
 }
 
-/// Passes on all that node 1 or 2 sends to the eavesdropper's address, to the other of them and from there.
+/// Passes on all that node 1 or 2 sends to the eavesdropper's address, to the other of them and
+/// from there.
 fn pass_on(table: &mut Table) -> usize {
     table.run(MS * 20);
     let to_eve =

@@ -1,4 +1,4 @@
-//! What went wrong once, and must not again: races, forgeries and limits found by reading.
+//! Regression tests for races, forged frames and limits.
 
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! Single rules of the protocol, on one node whose peers the test plays.
 //!
-//! In a network, repair and heartbeats make up for a rule that is broken, so that it only shows as time or traffic. `scripts/mutants`
-//! finds such rules.
+//! In a network, repair and heartbeats make up for a rule that is broken, so that it only shows as
+//! time or traffic. `scripts/mutants` finds such rules.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;

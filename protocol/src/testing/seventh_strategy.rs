@@ -1,4 +1,4 @@
-//! A strategy that this program does not have: to add one takes a file like this, and nothing else has to know of it.
+//! Tests that a new strategy needs only one file, with no changes elsewhere.
 
 use std::sync::Arc;
 use std::time::Duration;

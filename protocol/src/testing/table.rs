@@ -1,4 +1,4 @@
-//! A few nodes on a table, for unit tests: datagrams take a millisecond, unless a test loses them.
+//! A small in-memory network for unit tests. Datagrams take 1 ms unless the test drops them.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;

@@ -1,15 +1,17 @@
-//! The send window: how many more messages may start at this node now.
+//! The send window: how many more messages this node may originate.
 //!
-//! A message that was accepted has to stay here until all neighbours have it. So the measure is
-//! what some of them still lack: in messages, and in bytes beside those that may be retained.
-//! Messages of other nodes count as well, for they need the same memory.
+//! An accepted message must stay in the store until all neighbours have it. The window therefore
+//! limits what is in flight, in messages and in bytes, relative to the retention limits. Relayed
+//! messages count as in flight too, since they need the same memory.
 //!
-//! As in TCP (RFC 5681), a node does not know how much the network carries, nor how many others are
-//! about to send. So the window is small at first, doubles once all of it was acknowledged, and
-//! halves after a node could not keep up. Other nodes may double theirs at the same time, so a
-//! window doubles only if no neighbour would lag behind with twice as much accepted everywhere.
-//! Messages of others do not use up this window, or a node that starts while they fill their links
-//! would never get its turn. For the same reason, links that others keep full take one message a second.
+//! As in TCP (RFC 5681), a node knows neither the network's capacity nor how many others are about
+//! to send. The window starts small, doubles once it has been acknowledged, and halves on
+//! back-pressure. Other nodes may double theirs at the same time, so it doubles only if no
+//! neighbour would lag with twice the load everywhere.
+//!
+//! Relayed messages do not use up the window, or a node that starts while others fill the links
+//! would starve. For the same reason, a link that others keep full still takes one message a
+//! second.
 
 use std::time::Duration;
 
@@ -20,34 +22,34 @@ use crate::effects::Effects;
 use crate::ids::MessageId;
 use crate::time::Monotonic;
 
-/// One part in this many of what may be retained may be in flight. So as many nodes may fill their
-/// links at the same moment, before they hear of each other, and nothing is evicted too early.
+/// At most 1/16 of the retention limit may be in flight, so 16 nodes can fill their links at once,
+/// before they hear of each other, without an early eviction.
 const IN_FLIGHT_DIVISOR: usize = 16;
-/// All nodes hold back once one part in this many of what may be retained came after a message that
-/// a neighbour still lacks: the rest is for messages that nodes accept until they hear of it.
+/// Back-pressure starts when a neighbour lags by 1/4 of the retention limit. The rest is headroom
+/// for the messages that nodes accept before the signal reaches them.
 pub(super) const LAG_DIVISOR: u64 = 4;
-/// The most times the window is halved: to a sixty-fourth of the largest.
+/// The most times that the window is halved: down to 1/64 of the maximum.
 const HALVED_MAX: u32 = 6;
-/// The window after a rest, in messages, unless the largest is smaller.
+/// The window in messages at the start and after idling, unless the maximum is smaller.
 pub(super) const INITIAL_WINDOW: usize = 8;
-/// A node that was not asked for its window in this long begins anew. A window that was used waits
-/// this long for acknowledgements, before it is renewed at the same size.
+/// The window restarts if it is not polled for this long. A used window also waits this long for
+/// acknowledgements before it is renewed at the same size.
 pub(super) const IDLE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// How much of the largest window is open.
+/// The size of the send window, and how much of it is used.
 #[derive(Debug, Default)]
 pub(crate) struct SendWindow {
     halved: u32,
-    /// What was accepted since the window last doubled or halved, or after a rest.
+    /// What was accepted since the window was last reset.
     accepted: Accepted,
-    /// Half of the window was used while these messages were in flight, at this time: it doubles
-    /// when all but a few of them are acknowledged.
+    /// The backlog and the time at which half of the window was used. The window doubles when
+    /// nearly all of that backlog is acknowledged.
     used: Option<(Mark, Monotonic)>,
-    /// When a caller last asked for the window.
+    /// When a caller last polled the window.
     polled: Option<Monotonic>,
     /// Since when a full link has kept every message out.
     full_since: Option<Monotonic>,
-    /// The last message offered was refused.
+    /// Whether the last message was refused.
     refused: bool,
 }
 
@@ -59,30 +61,30 @@ struct Accepted {
 }
 
 impl SendWindow {
-    /// A message was accepted.
+    /// Charges an accepted message of `bytes` to the window.
     pub(in crate::broadcast) fn on_accepted(&mut self, bytes: u64) {
         (self.refused, self.full_since) = (false, None);
         self.accepted.messages += 1;
         self.accepted.bytes += bytes;
     }
 
-    /// A node could not keep up.
+    /// Halves the window after a node could not keep up.
     pub(super) fn halve(&mut self) {
         self.reset((self.halved + 1).min(HALVED_MAX));
     }
 
-    /// Begins to count anew.
+    /// Starts a new, unused window of the maximum size halved `halved` times.
     fn reset(&mut self, halved: u32) {
         self.halved = halved;
         self.accepted = Accepted::default();
         self.used = None;
     }
 
-    /// A caller asks for the window, which has at most `most` messages.
+    /// Restarts the window if it was idle. `most` is its maximum size in messages.
     pub(super) fn on_poll(&mut self, now: Monotonic, most: usize) {
         if self.polled.is_none_or(|polled| now.since(polled) > IDLE_TIMEOUT) {
             // As many halvings as lead from the largest window to the first one, and no fewer than
-            // there are: a rest teaches nothing about the network.
+            // there are: idling reveals nothing about the network.
             let halved = (most / INITIAL_WINDOW).checked_ilog2().unwrap_or(0);
             self.reset(halved.min(HALVED_MAX).max(self.halved));
             self.full_since = None;
@@ -90,13 +92,13 @@ impl SendWindow {
         self.polled = Some(now);
     }
 
-    /// The window while it is not the largest there is.
+    /// Returns the current size of the window.
     fn capacity(&self, limits: &Limits) -> Accepted {
         let messages = (window_max(limits) >> self.halved).max(1);
         Accepted { messages, bytes: bytes_max(limits) >> self.halved }
     }
 
-    /// What is left of it.
+    /// Returns how many more messages fit the window.
     fn left(&self, limits: &Limits) -> usize {
         let (most, Accepted { messages, bytes }) = (self.capacity(limits), self.accepted);
         // A fully open window is bounded by what is in flight alone, and an unused one takes any
@@ -118,7 +120,7 @@ impl SendWindow {
         last_sent: MessageId,
     ) -> usize {
         let limits = &fx.config.limits;
-        // Only asking renews the window: a node that sends nothing needs none.
+        // Only polling renews the window: a node that sends nothing needs none.
         self.renew(limits, fx.now, store, links, backlog);
         // The fullest link decides, in bytes and in messages: its neighbour is the last to have
         // them.
@@ -135,7 +137,8 @@ impl SendWindow {
         room.min(self.left(limits))
     }
 
-    /// Whether messages of other nodes have kept a link full for long, while all neighbours have this node's last one.
+    /// Returns whether relayed messages have kept a link full for too long, although all neighbours
+    /// have this node's last message.
     fn is_starved(
         &mut self,
         now: Monotonic,
@@ -152,19 +155,18 @@ impl SendWindow {
         !copies.any(|copies| copies.is_in_flight() && is_awaited(copies.link))
     }
 
-    /// Notes that a message was refused; says whether the one before was not.
+    /// Records a refused message. Returns whether it is the first in a row.
     pub(crate) fn on_refused(&mut self) -> bool {
         !std::mem::replace(&mut self.refused, true)
     }
 
-    /// The messages of the window when nothing of it is used.
+    /// Returns the current size of the window in messages.
     pub(crate) fn size(&self, limits: &Limits) -> usize {
         self.capacity(limits).messages
     }
 
-    /// Opens the next window, twice as large, when what was sent of the last one is acknowledged
-    /// but for a few; or one of the same size, when that takes long: messages that cannot be
-    /// delivered must not stop all that follow.
+    /// Doubles the window once nearly all of it is acknowledged. If that takes too long, renews it
+    /// at the same size, so that undeliverable messages do not block later ones.
     fn renew(
         &mut self,
         limits: &Limits,
@@ -183,7 +185,7 @@ impl SendWindow {
         let few_are_left = links.in_flight_max() * 4 <= most.messages as u64
             && links.bytes_in_flight_max() * 4 <= most.bytes;
         if used.end <= backlog.first || few_are_left {
-            // Twice the part, since the other nodes may double their windows as well.
+            // Half the threshold, since the other nodes may double their windows as well.
             let was_easy = !store.exceeds_fraction(limits, used, LAG_DIVISOR * 2);
             self.reset(self.halved.saturating_sub(u32::from(was_easy)));
         } else if now.since(since) > IDLE_TIMEOUT {

@@ -38,8 +38,8 @@ impl LinkCopies {
         is_passed_over
     }
 
-    /// Notes a copy that came in. False for one beyond the limit: an honest neighbour sends no more, and one that
-    /// does must not make this node send more, too.
+    /// Notes a copy that came in. False for one beyond the limit: an honest neighbour sends no
+    /// more, and one that does must not make this node send more, too.
     pub(crate) fn take_in(&mut self, relays: u8) -> bool {
         // It shows that the sender has the message, whether it counts or not.
         self.ack = Ack::Settled;
@@ -48,8 +48,8 @@ impl LinkCopies {
         counts
     }
 
-    /// Whether a copy came from the other end, which has the message so. A node that has no link here may have been started
-    /// again since; it asks for what it lacks, if it may.
+    /// Whether a copy came from the other end, which has the message so. A node that has no link
+    /// here may have been started again since; it asks for what it lacks, if it may.
     pub(crate) fn shows_message(&self, repair: bool) -> bool {
         self.received > 0 && (repair || self.link.unwatched_node().is_none())
     }

@@ -1,4 +1,4 @@
-//! What was sent over one link and is not acknowledged yet, and when to ask about it.
+//! The unacknowledged messages on one link, its RTT estimates and its probe timeout.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -10,29 +10,29 @@ use crate::ids::MessageId;
 use crate::time::Monotonic;
 use crate::time::round_trip::RoundTrip;
 
-/// Where datagrams get lost and no answer was timed yet, a neighbour is given this part of `ack_timeout_initial`. A question
-/// that comes too early costs no copy: see [`InFlight::may_be_in_transit`].
+/// After a loss and without an RTT sample, the timeout is 1/32 of `ack_timeout_initial`. A spurious
+/// probe causes no retransmission; see [`InFlight::may_be_in_transit`].
 const INITIAL_PROBE_DIVISOR: u32 = 32;
 
-/// An acknowledgement counts as taking at most this many timeouts, of at least this length. One pause of a node would else
-/// have the next dozens of losses noticed late.
+/// A sample is capped at this many timeouts of at least `OUTLIER_FROM`. Otherwise one pause of a
+/// node would delay the detection of the next dozens of losses.
 const OUTLIER_TIMEOUTS: u32 = 4;
 const OUTLIER_FROM: Duration = Duration::from_millis(10);
 
-/// The most that an acknowledgement is guessed to take, which makes a timeout of 1.5 s. Behind a broken link of a ring none
-/// comes unasked, and each guess is longer than the last.
+/// The cap on a guessed acknowledgement time, which gives a timeout of 1.5 s. Behind a broken link
+/// of a ring, every acknowledgement needs a probe, and each guess exceeds the last.
 const GUESS_MAX: Duration = Duration::from_millis(250);
 
-/// For so long a message is timed.
+/// How long a message is timed before another one takes its place.
 const TIMED_FOR: Duration = Duration::from_secs(2);
 
-/// How fast a link is, or all links of a node are.
+/// The round-trip times of one link, or of all links of a node.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct RttEstimates {
-    /// From a copy that goes out to its acknowledgement. The flood brings a copy back by another way: on a ring that is once
-    /// round.
+    /// From sending a copy to its acknowledgement. A flood returns the copy by another path: on a
+    /// ring, all the way round.
     pub(crate) ack: RoundTrip,
-    /// From a question to its answer, which takes no other way.
+    /// From a probe to its answer, over the link itself.
     pub(crate) probe: RoundTrip,
 }
 
@@ -41,7 +41,7 @@ pub(crate) struct RttEstimates {
 struct Timed {
     slot: Slot,
     since: Monotonic,
-    /// The neighbour was asked about it, so the answer may have come before the acknowledgement.
+    /// Whether it was probed for, so that the answer may have overtaken the acknowledgement.
     was_probed: bool,
 }
 
@@ -50,7 +50,7 @@ struct Timed {
 pub(crate) struct InFlight {
     pub(crate) rtt: RttEstimates,
     timed: Option<Timed>,
-    /// The longest time to an acknowledgement of late, and when it counts.
+    /// The largest sample in the current period, and when the period ends.
     slowest: Duration,
     counts_from: Monotonic,
     pub(crate) health: Option<Box<LinkHealth>>,
@@ -63,7 +63,7 @@ pub(crate) struct InFlight {
 }
 
 impl InFlight {
-    /// Notes that a first copy of a message of `bytes` went out.
+    /// Puts the first copy of a message of `bytes` in flight.
     pub(super) fn on_sent(&mut self, now: Monotonic, slot: Slot, bytes: u64) {
         // Mostly one message is in flight at a time, so memory is taken for one.
         self.pending.reserve_exact(usize::from(self.pending.capacity() == 0));
@@ -76,7 +76,7 @@ impl InFlight {
         }
     }
 
-    /// One message of `bytes` is acknowledged, or gone.
+    /// Takes an acknowledged or evicted message of `bytes` out of flight.
     pub(super) fn on_acked(&mut self, bytes: u64) {
         self.messages = self.messages.saturating_sub(1);
         self.bytes = self.bytes.saturating_sub(bytes);
@@ -85,19 +85,18 @@ impl InFlight {
         }
     }
 
-    /// How long a message may be in flight before the neighbour is asked about it. `all` is what all links measured, for a
-    /// link that measured nothing yet.
+    /// Returns the probe timeout. `all` is the fallback for a link without samples.
     ///
-    /// Mostly a message is left alone until its acknowledgement is late. Where some got lost just now, it is worth a question
-    /// as soon as that could have been answered.
+    /// Normally a message is probed for once its acknowledgement is late. Right after a loss, one
+    /// probe RTT is enough.
     pub(crate) fn timeout(&self, all: &RttEstimates, is_lossy: bool, timing: &Timing) -> Duration {
         let timeout =
             if is_lossy { self.answer_timeout(all, timing) } else { self.ack_timeout(all, timing) };
         timeout.min(timing.ack_timeout_max)
     }
 
-    /// How long to wait for an acknowledgement. Twice the timeout, as copies from different origins come back by ways of
-    /// different lengths.
+    /// Returns how long to wait for an acknowledgement: twice the estimator's timeout, because
+    /// copies from different origins return by paths of different lengths.
     fn ack_timeout(&self, all: &RttEstimates, timing: &Timing) -> Duration {
         let least = timing.ack_timeout_min;
         let measured = self.rtt.ack.timeout(least).or(all.ack.timeout(least));
@@ -111,8 +110,8 @@ impl InFlight {
         measured.unwrap_or((timing.ack_timeout_initial / INITIAL_PROBE_DIVISOR).max(least))
     }
 
-    /// Notes how long a copy took to be acknowledged. Of all that come in within the time that one takes, the longest counts: a
-    /// busy link would else forget within a moment how much the time varies (RFC 7323, appendix G).
+    /// Records an acknowledgement time, and returns the sample if one is taken. Only the largest in
+    /// each RTT counts, or a busy link would quickly forget the variance (RFC 7323, appendix G).
     pub(super) fn on_ack_rtt(&mut self, now: Monotonic, took: Duration) -> Option<Duration> {
         self.slowest = self.slowest.max(took);
         if now < self.counts_from {
@@ -129,8 +128,8 @@ impl InFlight {
         Some(slowest)
     }
 
-    /// The other end said that it has a message. If that one is timed: how long its acknowledgement took. Where the neighbour
-    /// had to be asked, that takes longer yet.
+    /// Returns the acknowledgement time of `slot` if it is the timed message. After a probe, that
+    /// time is only a lower bound: it raises the estimate and is not returned.
     pub(super) fn stop_timing(&mut self, now: Monotonic, slot: Slot) -> Option<Duration> {
         let timed = self.timed.take_if(|timed| timed.slot == slot)?;
         let took = now.since(timed.since);
@@ -141,7 +140,7 @@ impl InFlight {
         Some(took)
     }
 
-    /// The neighbour is asked about these messages now, which were in flight for `timeout` or longer.
+    /// Records a probe for messages that have been in flight for at least `timeout`.
     pub(crate) fn on_probe_sent(
         &mut self,
         now: Monotonic,
@@ -161,32 +160,33 @@ impl InFlight {
         self.health.as_ref().map_or(default_ping_after(timing), |health| health.ping_after(timing))
     }
 
-    /// When the next question is to be repeated.
+    /// Returns when the next probe is to be repeated.
     pub(crate) fn next_retry(&self) -> Option<Monotonic> {
         self.health.as_ref()?.next_retry()
     }
 
-    /// Takes out a message that is to be asked about again by then.
+    /// Dequeues a message whose retry is due by `until`.
     pub(crate) fn take_retry(&mut self, until: Monotonic) -> Option<MessageId> {
         self.health.as_mut()?.take_retry(until)
     }
 
-    /// How many questions were about messages that the neighbour had already.
+    /// Returns the number of probes for messages that the neighbour already had.
     pub(crate) fn spurious_probes(&self) -> u64 {
         self.health.as_ref().map_or(0, |health| health.spurious_probes)
     }
 
-    /// Whether a copy of this age may still arrive, though the neighbour says that it lacks the message. A question that left
-    /// within a round trip of the copy may have overtaken it (the reordering window of RFC 8985), and the answer took another.
+    /// Returns whether a copy of this age may still arrive although the neighbour lacks it. A probe
+    /// sent within one RTT of the copy may have overtaken it (the reordering window of RFC 8985),
+    /// and the answer took another RTT.
     pub(crate) fn may_be_in_transit(&self, all: &RttEstimates, age: Duration) -> bool {
         let health = self.health.as_deref();
         let latest_rtt = health.and_then(|health| health.latest_rtt);
         let round_trip = latest_rtt.or(all.probe.smoothed());
-        // A request may overtake the answer to the first question, which is about to tell.
+        // A request may overtake the answer to the first probe, which brings an RTT sample.
         round_trip.map_or(health.is_some() && age < TIMED_FOR, |round_trip| age < round_trip * 2)
     }
 
-    /// Whether the neighbour answers enough questions to be waited for.
+    /// Returns whether the neighbour answers enough probes to be waited for.
     pub(super) fn is_responsive(&self) -> bool {
         self.health.as_deref().is_none_or(LinkHealth::is_responsive)
     }

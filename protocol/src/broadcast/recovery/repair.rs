@@ -1,8 +1,7 @@
-//! Repair: asking for messages that are missing. `replies` sends those that others ask for.
+//! Repair: requests the messages that this node is missing.
 //!
-//! A node that lacks a message asks one peer at a time for it, and gets it as a rumor that is
-//! marked as repaired. Questions about messages in flight (see `acks`) and the comparison of
-//! summaries (see `reconcile`) tell it which messages it lacks.
+//! Probes and anti-entropy reveal which peers hold a missing message. It is requested from one of
+//! them at a time ([`Frame::Want`]), and arrives as a rumor that is marked as repaired.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -22,25 +21,26 @@ use crate::time::timers::{Due, back_off};
 
 mod source;
 
-/// How many times a message is asked for before the next summary has to bring it up again.
+/// The most retries for one message. After that, only a later summary causes a new request.
 const WANT_ATTEMPTS_MAX: u8 = 20;
-/// The longest time that a peer is assumed to take. It grows while requests and answers get lost, and must not outlast that
-/// by much.
+/// The cap on a source's estimated response time. The estimate grows during loss, and must recover
+/// soon after it.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(1);
-/// The most messages wanted that are looked at for one frame of those that a peer lacks.
+/// The most outstanding requests examined for one [`Frame::Lacks`].
 const LOOKS_PER_LACKS_MAX: usize = 65_536;
-/// Stands where no node is asked for a message: none has this number.
+/// Marks a request that is assigned to no source. No node has this id.
 const NOBODY: NodeId = NodeId(0);
-/// Timers of single messages are kept this coarse, so that a busy node ticks seldom.
+/// The resolution of request timers, which keeps a busy node from ticking too often.
 const GRANULARITY: Duration = Duration::from_millis(1);
-/// With as many messages missing, a node is catching up, and does not pass on what it gets. Not with fewer: where many
-/// datagrams get lost, some hundred that are under way may be missing, and each hop would wait for a summary.
+/// With this many messages missing, a node enters catch-up mode and does not relay what it
+/// receives. Under heavy loss, a hundred or more messages in transit may be missing, so a lower
+/// threshold would make every hop wait for a summary.
 const CATCHING_UP_FROM: usize = 256;
 
-/// What a node does about missing messages.
+/// The outstanding requests of a node, and the peers that can serve them.
 #[derive(Debug, Default)]
 pub(crate) struct Repair {
-    /// Messages asked for.
+    /// The outstanding requests.
     pub(crate) wanted: BTreeMap<MessageId, Wanted>,
     /// The peers that messages are, or may be, requested from. Usually empty.
     pub(crate) sources: BTreeMap<NodeId, Source>,
@@ -49,20 +49,20 @@ pub(crate) struct Repair {
     /// Set when a non-neighbour supplied a missing message. The neighbours may then have evicted
     /// more messages that other nodes still hold.
     pub(crate) repaired_by_stranger: bool,
-    /// So much was missing that nothing of it is passed on until all of it is here.
+    /// Whether the node is in catch-up mode, which lasts until nothing is missing.
     catching_up: bool,
 }
 
-/// A message asked for.
+/// An outstanding request for one message.
 #[derive(Debug)]
 pub(crate) struct Wanted {
     asked: NodeId,
-    /// When it was asked for at first, and at last, and when to ask again.
+    /// The times of the first request, the latest request and the next retry.
     since: Monotonic,
     at: Monotonic,
     until: Monotonic,
     attempts: u8,
-    /// Others that have it.
+    /// Other peers that have the message.
     others: SmallVec<[NodeId; 2]>,
 }
 
@@ -92,8 +92,8 @@ impl Repair {
         self.sources.get(&node).is_some_and(|peer| !peer.offers.is_empty() || peer.asked > 0)
     }
 
-    /// Notes what a peer has and this node lacks; says whether there was anything. However wide
-    /// the ranges and however ragged what is known, this takes a bounded number of steps.
+    /// Records which of `ranges` this node lacks, and returns whether there were any. The work is
+    /// bounded, however wide the ranges or fragmented the known ids.
     pub(in crate::broadcast) fn add_offers(
         &mut self,
         fx: &mut Effects,
@@ -123,8 +123,8 @@ impl Repair {
         any
     }
 
-    /// Asks a peer for as many of the messages it has to offer as may be under way at a time. Says whether it
-    /// asked for any.
+    /// Requests as many offered messages from a peer as its window allows. Returns whether it sent
+    /// a request.
     pub(in crate::broadcast) fn request(
         &mut self,
         fx: &mut Effects,
@@ -184,9 +184,10 @@ impl Repair {
         asks
     }
 
-    /// A message came in: nobody needs to ask for it any more. Says whether it was asked for among
-    /// many, and of which node, if of any; once the message is recorded, [`Broadcast::pump`] is due
-    /// for that node.
+    /// Completes the request for a message that has arrived, if there was one.
+    ///
+    /// Returns whether the message is part of a catch-up, and the peer that it was requested from.
+    /// Call [`Self::request`] for that peer once the message is stored.
     pub(in crate::broadcast) fn on_message(
         &mut self,
         fx: &mut Effects,
@@ -205,9 +206,10 @@ impl Repair {
         }
         if let Some(peer) = self.sources.get_mut(&wanted.asked).filter(|_| is_answer) {
             peer.window.on_arrival(fx.now, wanted.at, rumor.payload.len());
-            // As with Karn's algorithm, only what was asked for once shows which request was answered. Else
-            // lost ones would seem to take long, and the next ones wait for that. Until there is such
-            // an answer, the time runs from the first request, unless questions showed how far the peer is.
+            // As with Karn's algorithm, only what was asked for once shows which request was
+            // answered. Else lost ones would seem to take long, and the next ones wait for that.
+            // Until there is such an answer, the time runs from the first request, unless probes
+            // measured the RTT.
             let was_asked_once = wanted.since == wanted.at;
             let is_first =
                 peer.answered == Monotonic::default() && links.probe_rtt(from).smoothed().is_none();
@@ -217,7 +219,7 @@ impl Repair {
                 let time = if sample < time { sample } else { time + (sample - time) / 8 };
                 peer.answer_time = time.min(ANSWER_TIME_MAX);
             }
-            // Answers come in the order of the questions. So all that was asked for before got lost, and
+            // Replies come in request order. So all that was asked for before got lost, and
             // is asked for again soon: a datagram that was overtaken has some time to come in.
             if was_asked_once && peer.answered < wanted.at {
                 peer.answered = wanted.at;
@@ -240,22 +242,22 @@ impl Repair {
         (catching_up, Some(wanted.asked))
     }
 
-    /// A peer sent a message twice: perhaps it was asked again while its answer was on
-    /// the way. It is given more time, until an answer to a single question shows what it takes.
+    /// Handles a duplicate reply, which suggests a spurious retry. The peer is given more time
+    /// until the next unambiguous sample.
     pub(in crate::broadcast) fn on_spurious_reply(&mut self, from: NodeId) {
         if let Some(peer) = self.sources.get_mut(&from) {
             peer.answer_time = (peer.answer_time * 5 / 4 + GRANULARITY).min(ANSWER_TIME_MAX);
         }
     }
 
-    /// Asks again, or elsewhere, for what did not come in time.
+    /// Retries the requests that have timed out, with another source if there is one.
     pub(in crate::broadcast) fn retry(&mut self, fx: &mut Effects, links: &Links) {
         let mut ask: BTreeMap<NodeId, Vec<MessageId>> = BTreeMap::new();
         let mut given_up = Vec::new();
         for (id, wanted) in &mut self.wanted {
             if wanted.until <= fx.now {
                 wanted.attempts += 1;
-                // Some texts never get through. They must not hold up the first that shows how long texts are.
+                // Some messages never get through. They must not block the first size sample.
                 if let Some(peer) = self.sources.get_mut(&wanted.asked) {
                     peer.window.assume_length();
                 }
@@ -299,17 +301,18 @@ impl Repair {
         }
     }
 
-    /// A peer is gone: messages asked of it are asked of others at the next tick.
+    /// Expires the requests to a removed source, so that the next tick sends them elsewhere.
     pub(super) fn expire_requests(&mut self, now: Monotonic, node: NodeId) {
-        // The next tick finds that the requested node has no source entry any more, and passes it over.
+        // The next tick finds that the requested node has no source entry any more, and passes it
+        // over.
         for wanted in self.wanted.values_mut().filter(|wanted| wanted.asked == node) {
             wanted.until = now;
         }
         self.timer.at(now);
     }
 
-    /// A peer does not send these, which it was asked for: others are asked at once, if they have
-    /// them. A message on offer may be evicted there before it is asked for, or so new that it may come another way.
+    /// Handles a peer's refusal of requests by trying other sources immediately. An offered message
+    /// may have been evicted since, or be so recent that it may still arrive by another path.
     pub(in crate::broadcast) fn on_lacks(
         &mut self,
         fx: &mut Effects,
@@ -340,7 +343,7 @@ impl Repair {
     }
 }
 
-/// The place among `wanted.others` of the node to ask next. The node asked last is one of them.
+/// Returns the index in `wanted.others` of the next source to try, which may be the last one again.
 fn next_source(
     wanted: &mut Wanted,
     sources: &mut BTreeMap<NodeId, Source>,
@@ -359,7 +362,7 @@ fn next_source(
     wanted.others.iter().position(may_be_asked)
 }
 
-/// Asks a peer for messages.
+/// Sends a request, unless `ids` is empty.
 fn want(fx: &mut Effects, to: NodeId, ids: Vec<MessageId>) {
     if !ids.is_empty() {
         fx.counters.wants_sent += 1;

@@ -1,4 +1,4 @@
-//! Sending messages to peers that asked for them, at a bounded rate and in turns.
+//! Retransmits the messages that peers request, rate-limited and round-robin.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
@@ -107,7 +107,8 @@ impl Replies {
         was_pending
     }
 
-    /// Whether the bytes of this interval are not spent. The last message may exceed them, so that a long one is sent, too.
+    /// Returns whether this interval has budget left. The last message may exceed the budget, so
+    /// that large messages are sent too.
     fn may_reply(&mut self, fx: &Effects) -> bool {
         if self.interval_end <= fx.now {
             self.interval_end = fx.now + fx.config.timing.repair_reply_interval;
@@ -116,8 +117,10 @@ impl Replies {
         self.interval_bytes < fx.config.limits.repair_reply_bytes_max
     }
 
-    /// Sends what was asked for, a fixed number of bytes at a time. Peers take turns, so that none waits
-    /// until another has caught up. Due before each flush, so that requests that came together are answered once.
+    /// Sends queued replies until the budget is spent, and returns when to continue if any remain.
+    ///
+    /// Peers take turns, so that none waits for another to catch up. Replying at the flush answers
+    /// repeated requests once. `on_stuck` is called when a message is found to be stuck.
     pub(super) fn flush(
         &mut self,
         fx: &mut Effects,
@@ -140,7 +143,7 @@ impl Replies {
         self.is_pending().then_some(self.interval_end)
     }
 
-    /// Sends one message that was asked for.
+    /// Sends one reply. Returns whether the message has just become stuck.
     fn reply(&mut self, fx: &mut Effects, store: &mut Store, to: NodeId, id: MessageId) -> bool {
         let encoded = store.update(id, |record| {
             let (rumor, _) = record.first_copy();
@@ -236,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn peers_that_ask_for_much_hold_up_no_other_and_get_answers_in_the_order_of_questions() {
+    fn peers_that_ask_for_much_hold_up_no_other_and_get_answers_in_request_order() {
         let mut table = Table::with_links(3, &[(1, 2), (1, 3)]);
         table.run(SECOND);
         let ids = IdRange { more: 199, ..IdRange::one(MessageId::new(9, 1, 1)) };

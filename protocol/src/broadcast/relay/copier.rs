@@ -1,4 +1,4 @@
-//! Copies of one message on their way out: encoded once, put into the outbox for each link, and counted.
+//! Sends the copies of one message: encodes it once, queues it for each link, and counts it.
 
 use crate::broadcast::links::Links;
 use crate::broadcast::links::copies::{Ack, Copies};
@@ -9,14 +9,14 @@ use crate::datagram::wire::{About, Frame, Rumor, Signal};
 use crate::effects::Effects;
 use crate::ids::link::LinkId;
 
-/// Carries out the acts of a strategy about one message.
+/// Executes a strategy's actions for one message.
 ///
-/// A neighbour that sent the message here gets its copies without the payload: they tell it a path, and that the message is
-/// here.
+/// A neighbour that sent the message gets its copies without the payload. They serve as an
+/// acknowledgement and tell it a path.
 pub(in crate::broadcast) struct Copier<'a> {
     rumor: &'a Rumor<'a>,
     links: &'a Links,
-    /// The copy with the payload, and without, once the first of its kind was sent: a duplicate mostly goes nowhere.
+    /// The frames with and without the payload, encoded lazily: a duplicate is rarely relayed.
     whole: Option<Encoded>,
     bare: Option<Encoded>,
     /// Copies sent, and their bytes.
@@ -30,8 +30,8 @@ impl<'a> Copier<'a> {
         Self { rumor, links, whole: None, bare: None, sent: 0, bytes: 0 }
     }
 
-    /// Sends the copies and counts them, and notes the words for the next flush. Says of each link that it got the first
-    /// copy to a neighbour not known to have the message.
+    /// Sends the copies and queues the signals. Calls `on_first` for each link on which the message
+    /// is now in flight.
     pub(in crate::broadcast) fn execute(
         &mut self,
         fx: &mut Effects,
@@ -71,7 +71,7 @@ impl<'a> Copier<'a> {
         }
     }
 
-    /// Says that this node wants no copy: ahead of its own, behind which it would be of no use.
+    /// Tells a neighbour not to send a copy. This goes ahead of the payloads, or it would be late.
     fn send_unwanted(&self, fx: &mut Effects, link: LinkId) {
         let Some(to) = self.links.node(link) else { return };
         let about = vec![About::from(self.rumor.id)];

@@ -139,8 +139,9 @@ impl Record {
         self.copies.get(from).is_some_and(LinkCopies::is_in_flight)
     }
 
-    /// Whether a copy that comes in over this link, perhaps by repair, shows how long the flood takes to bring one back: it is
-    /// the first, and repair had no hand in it. The neighbour may have been asked meanwhile; that changes nothing.
+    /// Whether a copy that comes in over this link, perhaps by repair, shows how long the flood
+    /// takes to bring one back: it is the first, and repair had no hand in it. The neighbour may
+    /// have been asked meanwhile; that changes nothing.
     pub(crate) fn is_timed_by(&self, from: LinkId, repaired: bool) -> bool {
         let is_first = |copies: &LinkCopies| copies.sent > 0 && copies.received == 0;
         let was_repaired = repaired || self.repaired || self.repairs_sent > 0;
@@ -148,8 +149,9 @@ impl Record {
     }
 
     /// Whether some neighbour that got a copy, and that is waited for, has yet to acknowledge it.
-    /// Each is passed over for good once it needs no waiting: as many steps in all as links. A link whose first
-    /// copy comes later, and whose place is among those passed over, is passed over as well.
+    /// Each is passed over for good once it needs no waiting: as many steps in all as links. A link
+    /// whose first copy comes later, and whose place is among those passed over, is passed over as
+    /// well.
     pub(crate) fn waits(&mut self, is_awaited: impl Fn(LinkId) -> bool) -> bool {
         let rest = self.copies.iter().skip(self.settled as usize);
         let is_over = |copies: &&LinkCopies| !copies.is_in_flight() || !is_awaited(copies.link);

@@ -1,11 +1,13 @@
-//! The parts of a handshake: nonces that need not be remembered, and the keys that follow from them.
+//! The parts of a handshake: nonces that need not be remembered, and the keys that follow from
+//! them.
 //!
-//! A nonce is a keyed hash of this start of the node, of the peer, its address and the time, to a few seconds.
-//! So a node recognises its own nonces without a table that somebody could fill, and a nonce that comes back from
-//! its peer shows that the peer is at that address now. Pure functions; nothing is kept here.
+//! A nonce is a keyed hash of this start of the node, of the peer, its address and the time, to a
+//! few seconds. So a node recognises its own nonces without a table that somebody could fill, and a
+//! nonce that comes back from its peer shows that the peer is at that address now. Pure functions;
+//! nothing is kept here.
 //!
-//! A node also says hello to its own number, which another node may have. These nonces are the same for all addresses:
-//! it must know its own hello again, wherever that comes from.
+//! A node also says hello to its own number, which another node may have. These nonces are the same
+//! for all addresses: it must know its own hello again, wherever that comes from.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -36,7 +38,8 @@ pub(super) fn initiator_nonce(config: &Config, peer: PeerAddr, now: Monotonic) -
     nonce(config, HELLO, &[], peer, epoch(now))
 }
 
-/// Whether a node said hello with this nonce, to this peer at this address, within the last seconds.
+/// Whether a node said hello with this nonce, to this peer at this address, within the last
+/// seconds.
 pub(super) fn is_our_hello(config: &Config, peer: PeerAddr, now: Monotonic, said: Nonce) -> bool {
     lately(now).any(|epoch| nonce(config, HELLO, &[], peer, epoch) == said)
 }

@@ -40,7 +40,8 @@ impl<'a> Incoming<'a, '_> {
         let incarnation = session.incarnation;
         match session.take(self.now, self.from, counter, &self.datagram) {
             Ok(noted) => {
-                // The peer uses the other session, and may never have got the first datagram of the newest.
+                // The peer uses the other session, and may never have got the first datagram of the
+                // newest.
                 if entry
                     .newest
                     .as_ref()
@@ -59,8 +60,8 @@ impl<'a> Incoming<'a, '_> {
         }
     }
 
-    /// A member's datagram came from an address that is not its own: it moved, or somebody sends what it sent.
-    /// Only the node itself can answer.
+    /// A member's datagram came from an address that is not its own: it moved, or somebody sends
+    /// what it sent. Only the node itself can answer.
     fn ask_who_is_there(&mut self, at: usize) {
         let entry = &mut self.sessions.peers[at];
         if entry.meeting().ask_elsewhere_from <= self.now {
@@ -71,8 +72,8 @@ impl<'a> Incoming<'a, '_> {
         }
     }
 
-    /// Asks whether a node with this one's number is there, and was there first. Seldom: the reason may be a recording, and
-    /// the address somebody else's by now.
+    /// Asks whether a node with this one's number is there, and was there first. Seldom: the reason
+    /// may be a recording, and the address somebody else's by now.
     fn ask_own_number(&mut self, addr: SocketAddr) {
         if self.sessions.ask_own_number_from <= self.now {
             self.sessions.ask_own_number_from = self.now + HELLO_INTERVAL;
@@ -80,7 +81,8 @@ impl<'a> Incoming<'a, '_> {
         }
     }
 
-    /// How long this node has run. Unlike incarnations, that can be compared where clocks are wrong.
+    /// How long this node has run. Unlike incarnations, that can be compared where clocks are
+    /// wrong.
     fn age_in_millis(&self) -> u64 {
         u64::try_from(self.now.since(self.sessions.started).as_millis()).unwrap_or(u64::MAX)
     }
@@ -118,7 +120,8 @@ impl<'a> Incoming<'a, '_> {
         Ok(datagram)
     }
 
-    /// A peer that has no session asks for one. It may be a recording, so nothing is kept but the answer.
+    /// A peer that has no session asks for one. It may be a recording, so nothing is kept but the
+    /// answer.
     pub(super) fn says_hello(
         &mut self,
         sender: Origin,
@@ -138,13 +141,15 @@ impl<'a> Incoming<'a, '_> {
         if sender.node == config.node && handshake::is_our_hello(config, there, now, initiator) {
             return Err(Dropped::Own);
         }
-        // The sender keeps to a node that has this one's number. Is it still there? Its answer will show.
+        // The sender keeps to a node that has this one's number. Is it still there? Its answer will
+        // show.
         if let Some(addr) = elsewhere {
             self.ask_own_number(addr);
             return Ok(());
         }
         if sender.node == config.node {
-            // A welcome would end the one of the two that has run for longer. This node asks for one instead.
+            // A welcome would end the one of the two that has run for longer. This node asks for
+            // one instead.
             if known > self.age_in_millis() {
                 self.ask_own_number(from);
                 return Ok(());
@@ -155,8 +160,8 @@ impl<'a> Incoming<'a, '_> {
         }
         let entry = self.sessions.place(sender.node).ok().map(|at| &self.sessions.peers[at]);
         let known = entry.map_or(0, Entry::incarnation);
-        // Where the peer was heard just now, it stays: neither a copy of a hello nor another node with its
-        // number diverts anything.
+        // Where the peer was heard just now, it stays: neither a copy of a hello nor another node
+        // with its number diverts anything.
         let elsewhere = entry.and_then(Entry::heard).filter(|session| {
             now.since(session.heard) < config.timing.suspect_after
                 && !same_place(session.addr, from)
@@ -237,7 +242,8 @@ impl<'a> Incoming<'a, '_> {
         if std::mem::take(&mut entry.meeting().waiting.summary) {
             self.sessions.owed.push(peer.node);
         }
-        // Is it still where it was met? Then somebody passed on its handshake (RFC 9000, section 9.3.3).
+        // Is it still where it was met? Then somebody passed on its handshake (RFC 9000, section
+        // 9.3.3).
         if let Some(home) = entry.meeting().home {
             self.say_hello(PeerAddr { node: peer.node, addr: home }, peer.incarnation, None);
         }
@@ -253,7 +259,8 @@ impl<'a> Incoming<'a, '_> {
         Ok(Datagram { sender: PeerAddr { node, addr: self.from }, incarnation, is_newest, frames })
     }
 
-    /// Whether there is room for one more answer. An answer that does not fit is lost, as on the way.
+    /// Whether there is room for one more answer. An answer that does not fit is lost, as on the
+    /// way.
     fn may_reply(&mut self) -> bool {
         let may = self.sessions.replies.len() < REPLIES_MAX;
         self.counters.limit_control_dropped += u64::from(!may);

@@ -12,7 +12,7 @@ use crate::ids::{NodeId, PeerAddr};
 use crate::report::Counters;
 use crate::time::Monotonic;
 
-/// All that packing takes beside the frames.
+/// The state that packing borrows for one flush.
 pub(crate) struct Packing<'a> {
     pub(crate) config: &'a Config,
     pub(crate) now: Monotonic,
@@ -57,7 +57,7 @@ impl Packing<'_> {
     }
 }
 
-/// How many of these frames to one receiver, the first at least, go into one datagram.
+/// Returns how many of `items` fit into one datagram; at least one.
 fn fitting(items: &[Item], to: SocketAddr, config: &Config) -> usize {
     let path_max = if is_near(to) { UDP_PAYLOAD_BYTES_MAX } else { REMOTE_BYTES_MAX };
     let bytes_max = config.limits.packed_datagram_bytes_max.min(path_max);

@@ -1,8 +1,9 @@
 //! Which counters of a session were seen: each datagram counts once.
 //!
-//! A ring of bits, as in RFC 6479: the highest counter so far, and for the last thousand or so whether each was
-//! seen. Late ones count, and a counter below the ring does not. Beside that a floor rises with
-//! time, so that datagrams that were recorded and never arrived cannot be saved up for later.
+//! A ring of bits, as in RFC 6479: the highest counter so far, and for the last thousand or so
+//! whether each was seen. Late ones count, and a counter below the ring does not. Beside that a
+//! floor rises with time, so that datagrams that were recorded and never arrived cannot be saved up
+//! for later.
 
 use std::time::Duration;
 
@@ -45,9 +46,11 @@ pub(super) struct ReplayWindow {
 #[derive(Debug)]
 struct Gaps {
     seen: Ring,
-    /// Gaps below this counter were judged. Those before the first one seen are nobody's loss: this node may not have been there.
+    /// Gaps below this counter were judged. Those before the first one seen are nobody's loss: this
+    /// node may not have been there.
     judged: u64,
-    /// A gap is a loss once more later datagrams than this are here: none, until the path reorders (RFC 8985, section 6.2).
+    /// A gap is a loss once more later datagrams than this are here: none, until the path reorders
+    /// (RFC 8985, section 6.2).
     reordering: u16,
     /// No counter below counts.
     floor: u64,

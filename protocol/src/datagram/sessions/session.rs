@@ -16,14 +16,16 @@ pub(super) struct Session {
     id: SessionId,
     /// The peer's.
     pub(super) incarnation: Incarnation,
-    /// Where the peer showed that it is. Its datagrams come from nowhere else, and ours go nowhere else.
+    /// Where the peer showed that it is. Its datagrams come from nowhere else, and ours go nowhere
+    /// else.
     pub(super) addr: SocketAddr,
     /// Sent along until the peer is known to have the session: only where this end said hello.
     nonces: Option<Box<Nonces>>,
     /// The next counter.
     sent: u64,
     window: ReplayWindow,
-    /// When the peer last sent a datagram that none had overtaken; at first, when the session was made.
+    /// When the peer last sent a datagram that none had overtaken; at first, when the session was
+    /// made.
     pub(super) heard: Monotonic,
     pub(super) made: Monotonic,
 }

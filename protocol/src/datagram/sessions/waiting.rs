@@ -1,4 +1,5 @@
-//! Frames that wait until there is a session to send them in: about one datagram's worth for each peer.
+//! Frames that wait until there is a session to send them in: about one datagram's worth for each
+//! peer.
 
 use std::time::Duration;
 

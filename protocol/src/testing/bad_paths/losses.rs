@@ -1,4 +1,4 @@
-//! What is lost is repaired in a few round trips, and nothing is sent in vain where nothing is lost.
+//! Tests that losses are repaired within a few RTTs, with no spurious traffic on a lossless path.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -23,8 +23,8 @@ fn random_links(nodes: u32, seed: u64) -> Vec<(u32, u32)> {
     chords.filter(is_new).chain((1..=nodes).map(|node| (node, node % nodes + 1))).collect()
 }
 
-/// How many milliseconds messages took to all nodes, in order, where this share of all datagrams is lost. Each takes a
-/// millisecond.
+/// How many milliseconds messages took to all nodes, in order, where this share of all datagrams is
+/// lost. Each takes a millisecond.
 fn times_to_all(table: &mut Table, lost: f64, messages: u32) -> Vec<u128> {
     let nodes = u32::try_from(table.nodes.len()).unwrap();
     let mut dice = Xoshiro256PlusPlus::seed_from_u64(1);
@@ -50,7 +50,8 @@ fn times_to_all(table: &mut Table, lost: f64, messages: u32) -> Vec<u128> {
     times
 }
 
-/// It took 50 to 400 ms: no node asked about a message before 20 to 60 ms had passed, however near its neighbours were.
+/// It took 50 to 400 ms: no node asked about a message before 20 to 60 ms had passed, however near
+/// its neighbours were.
 #[test]
 fn lost_copies_cost_some_round_trips() {
     // Without loss all nodes have a message after 8 ms.
@@ -70,7 +71,8 @@ fn hardly_anybody_is_asked_where_nothing_is_lost() {
     assert_eq!(table.count(|c| c.repairs_sent + c.datagrams_lost), 0);
 }
 
-/// Each new question repeated those of half a round trip ago, with their texts: 394 of 400 messages were asked about twice.
+/// Each new question repeated those of half a round trip ago, with their texts: 394 of 400 messages
+/// were asked about twice.
 #[test]
 fn one_loss_in_a_steady_stream_has_hardly_anything_sent_again() {
     let mut table = Table::ring(8);

@@ -1,4 +1,4 @@
-//! Ways back into one network: for nodes that lost all their neighbours, that moved, or that only seem dead.
+//! Tests of rejoining, for nodes that lost all neighbours, moved, or were wrongly declared dead.
 
 use std::time::Duration;
 

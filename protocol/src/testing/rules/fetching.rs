@@ -59,7 +59,8 @@ fn a_second_offer_repeats_the_request_unless_both_crossed() {
 #[test]
 fn a_peer_is_timed_by_its_first_answer_and_by_those_to_single_requests() {
     let mut lone = Lone::new(&[2, 3]);
-    // Without signs of loss, requests are repeated after 100 ms. A longer time counts by an eighth, and a shorter one at once.
+    // Without signs of loss, requests are repeated after 100 ms. A longer time counts by an eighth,
+    // and a shorter one at once.
     let answers = [
         (160, 2, true, 20),
         (60, 2, true, 25),

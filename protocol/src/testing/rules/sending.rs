@@ -145,7 +145,8 @@ fn one_straggler_does_not_keep_a_window_small() {
     assert_eq!(window(&mut lone).1, 16);
 }
 
-/// A message is in flight to a neighbour that sends heartbeats, and is asked about it after two seconds.
+/// A message is in flight to a neighbour that sends heartbeats, and is asked about it after two
+/// seconds.
 fn patient() -> Lone {
     let mut lone = Lone::with(&[2], |config| config.timing_mut().ack_timeout_initial = MS * 2_000);
     send(&mut lone, 6);

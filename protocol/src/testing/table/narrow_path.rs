@@ -1,4 +1,5 @@
-//! A path as between hosts: it carries so many bytes a second, has a queue before it, and loses packets.
+//! A path as between hosts: it carries so many bytes a second, has a queue before it, and loses
+//! packets.
 
 use std::time::Duration;
 
@@ -7,7 +8,8 @@ use rand::{RngExt, SeedableRng};
 
 use crate::time::Monotonic;
 
-/// The bytes of a datagram that one packet carries; longer ones are lost with any of their fragments.
+/// The bytes of a datagram that one packet carries; longer ones are lost with any of their
+/// fragments.
 const PACKET_BYTES_MAX: usize = 1_472;
 
 /// One direction of a path.
@@ -34,7 +36,8 @@ impl NarrowPath {
         Self { byte_time, queue_max, lost, dice, longest_wait, free_at }
     }
 
-    /// When a datagram has passed; `None` if it is lost. Those of its packets that are not take their time all the same.
+    /// When a datagram has passed; `None` if it is lost. Those of its packets that are not take
+    /// their time all the same.
     pub(crate) fn carry(&mut self, now: Monotonic, mut bytes: usize) -> Option<Monotonic> {
         let mut arrives = true;
         while bytes > 0 {

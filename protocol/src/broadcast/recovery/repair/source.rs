@@ -1,4 +1,4 @@
-//! What broadcast compares with each peer, neighbour or not: what is on offer, what was asked for.
+//! A peer as a source of missing messages: its offers, its response time and its request window.
 
 use std::time::Duration;
 
@@ -6,23 +6,23 @@ use crate::config::Timing;
 use crate::ids::set::IdSet;
 use crate::time::Monotonic;
 
-/// The state of comparing notes with one peer. Made when there is something to note.
+/// The repair state for one peer, which need not be a neighbour.
 #[derive(Debug, Default)]
 pub(crate) struct Source {
-    /// What it holds and this node lacks, not asked for yet.
+    /// The messages that the peer holds and this node lacks, not yet requested.
     pub(crate) offers: IdSet,
-    /// How many messages it was asked for and did not send yet.
+    /// The number of outstanding requests.
     pub(crate) asked: usize,
-    /// When it was asked for the message that it answered last, or a later one.
+    /// When the latest request that the peer has answered was sent.
     pub(crate) answered: Monotonic,
-    /// How long it takes to send what it is asked for, at best of late.
+    /// The peer's response time, biased towards the recent minimum.
     pub(crate) answer_time: Duration,
     pub(crate) window: RequestWindow,
 }
 
 impl Source {
-    /// How long the peer is given to send what it is asked for: twice what it took of late, so that a
-    /// busy one is not asked twice for the same message, and at least what an answer to a question takes.
+    /// Returns the request timeout: twice the recent response time, so that a busy peer is not
+    /// asked twice for a message, and at least `answer_timeout`.
     pub(crate) fn want_wait(&self, answer_timeout: Duration, timing: &Timing) -> Duration {
         // Many messages may have to wait there for the next interval of replies.
         let are_many = self.offers_many(MANY.saturating_sub(self.asked));
@@ -30,7 +30,7 @@ impl Source {
         (answer_timeout + pause).max(self.answer_time * 2).min(WANT_WAIT_MAX)
     }
 
-    /// Whether at least so many messages are on offer. Takes no more steps than that.
+    /// Returns whether at least `messages` are on offer, in at most that many steps.
     pub(crate) fn offers_many(&self, messages: usize) -> bool {
         let ranges = self.offers.ids().iter().take(messages);
         let offered =
@@ -39,40 +39,40 @@ impl Source {
     }
 }
 
-/// The longest that a request waits for its answer before the message is asked for again.
+/// The maximum request timeout.
 pub(super) const WANT_WAIT_MAX: Duration = Duration::from_secs(2);
 
-/// From so many messages on, a request may exceed what a peer sends at once.
+/// A request for this many messages may exceed what a peer sends in one interval.
 const MANY: usize = 16;
 
-/// At least so much is asked for at a time: a path that loses two of five packets, however few it carries, would else
-/// carry next to nothing.
+/// The minimum window. Without it, a path with 40% random loss would carry almost nothing.
 const WINDOW_BYTES_MIN: usize = 32 << 10;
-/// In one of so many round trips more is asked for.
+/// The window is doubled for one round trip in this many, to probe for bandwidth.
 const ROUNDS: u8 = 8;
-/// How many messages are asked for until one shows how long they are.
+/// The window in messages until their size is known.
 const MESSAGES_AT_FIRST: usize = 4;
 const MESSAGE_BYTES_ASSUMED: usize = 1 << 10;
 
-/// How much a peer is asked for at a time: the congestion control of repair, whose messages come at the pace of requests.
+/// Congestion control for repair: how much is requested from a peer at a time.
 ///
-/// It goes by what arrives, as BBR does (Cardwell et al. 2016), not by what is lost: some paths lose packets however few
-/// they carry. As much is under way as comes in at the best rate of late within the shortest round trip of late, in which
-/// hardly anything waited in a queue. In one round trip of eight it is twice as much. If more comes in then, the path carries
-/// more, and so on; if not, all beyond that would wait, or be lost.
+/// Like BBR (Cardwell et al. 2016), it follows the delivery rate and not loss, because some paths
+/// lose packets at any load. The window is the recent maximum rate times the recent minimum RTT,
+/// which includes almost no queueing. It is doubled for one round trip in eight. If more arrives
+/// then, the window grows; if not, the excess would only be queued or lost.
 #[derive(Debug)]
 pub(crate) struct RequestWindow {
-    /// The most bytes that came in within the time of the shortest round trip: of late, and since that was last renewed.
+    /// The bandwidth-delay product in bytes: the current estimate, and the maximum since its
+    /// update.
     best: usize,
     best_since: usize,
-    /// The shortest round trip, likewise.
+    /// The minimum RTT, in the same two forms.
     shortest: Duration,
     shortest_since: Duration,
-    /// The bytes of this round trip, when it began, and how many were before it since the last with more.
+    /// The bytes received in this round trip, its start, and the rounds since the last doubling.
     arrived: usize,
     began: Monotonic,
     rounds: u8,
-    /// How long a message is, smoothed; 0 until one came.
+    /// The smoothed message size, or 0 if unknown.
     message_bytes: usize,
 }
 
@@ -92,22 +92,22 @@ impl Default for RequestWindow {
 }
 
 impl RequestWindow {
-    /// How many messages the peer may be asked for at a time, of at most this many.
+    /// Returns the window in messages, from 1 to `most`.
     pub(crate) fn messages(&self, most: usize) -> usize {
         let bytes = if self.rounds == 0 { self.best * 2 } else { self.best };
         let messages = bytes.checked_div(self.message_bytes).unwrap_or(MESSAGES_AT_FIRST);
         messages.min(most).max(1)
     }
 
-    /// The peer did not send what it was asked for at first. Until some message shows how long they are, they are taken for
-    /// short, and more are asked for.
+    /// Assumes small messages until a size is known, so that an unanswered first request does not
+    /// keep the window at its initial size.
     pub(crate) fn assume_length(&mut self) {
         if self.message_bytes == 0 {
             self.message_bytes = MESSAGE_BYTES_ASSUMED;
         }
     }
 
-    /// A message came in that was asked for at this time.
+    /// Records a reply of `bytes` to a request that was sent at `asked`.
     pub(crate) fn on_arrival(&mut self, now: Monotonic, asked: Monotonic, bytes: usize) {
         let before = if self.message_bytes == 0 { bytes } else { self.message_bytes };
         self.message_bytes = (before * 7 + bytes).div_ceil(8);

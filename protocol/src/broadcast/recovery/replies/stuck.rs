@@ -1,4 +1,4 @@
-//! Long messages that do not get through: sent ever more rarely, so that nobody waits for them.
+//! Backoff for stuck messages: those that need IP fragmentation and repeatedly fail to arrive.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -6,17 +6,18 @@ use std::time::Duration;
 use crate::ids::{MessageId, NodeId};
 use crate::time::Monotonic;
 
-/// A text that was sent to a peer as often, and is asked for again, is stuck: the path does not carry it.
+/// A message is stuck after this many retransmissions to one peer.
 const STUCK_FROM: u8 = 8;
-/// The waits before a stuck text is sent again: the first doubles up to the last.
+/// The delay between retransmissions of a stuck message doubles from the minimum to the maximum.
 const STUCK_WAIT_MIN: Duration = Duration::from_secs(1);
 const STUCK_WAIT_MAX: Duration = Duration::from_secs(30);
-/// The most messages that are noted, and how long each is: a peer that still lacks it asks again sooner.
+/// The most entries, and the age at which one may be dropped. A peer that still lacks the message
+/// requests it again sooner than that.
 const TRACKED_MAX: usize = 1_024;
 const TRACKED_FOR: Duration = Duration::from_secs(60);
 
-/// Texts too long for one packet that were sent to a peer because it asked for them, and may have been
-/// before. Many paths drop fragments: they carry all short messages, and none of these.
+/// Counts repeated retransmissions of messages larger than one packet. Many paths drop fragments,
+/// so they carry every small message and none of these.
 #[derive(Debug, Default)]
 pub(super) struct StuckMessages(BTreeMap<(NodeId, MessageId), Sent>);
 
@@ -27,7 +28,7 @@ struct Sent {
 }
 
 impl StuckMessages {
-    /// Whether a text may be sent to a peer now.
+    /// Returns whether the backoff allows sending a message to a peer now.
     pub(super) fn may_send(&self, now: Monotonic, to: NodeId, id: MessageId) -> bool {
         self.0.get(&(to, id)).is_none_or(|sent| {
             let doublings = sent.times.checked_sub(STUCK_FROM).map(u32::from);
@@ -36,12 +37,12 @@ impl StuckMessages {
         })
     }
 
-    /// Forgets a peer that is gone. If it starts anew, it asks again for messages that did get through.
+    /// Forgets a peer. After a restart it requests messages again that did get through.
     pub(super) fn forget(&mut self, node: NodeId) {
         self.0.retain(|(to, _), _| *to != node);
     }
 
-    /// Notes that a text was sent to a peer; says whether it is stuck from now on.
+    /// Records a retransmission. Returns whether the message has just become stuck.
     pub(super) fn on_sent(&mut self, now: Monotonic, to: NodeId, id: MessageId) -> bool {
         if self.0.len() >= TRACKED_MAX {
             self.0.retain(|_, sent| now.since(sent.last) < TRACKED_FOR);
