@@ -1,10 +1,10 @@
-//! The links that messages are pushed over, and what is in flight on each.
+//! The links that messages are relayed over, and what is in flight on each.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use in_flight::{InFlight, Paces};
-use questions::Questions;
+use health::{LinkHealth, echo_age_max};
+use in_flight::{InFlight, RttEstimates};
 
 use super::store::Slot;
 use super::strategy::Partners;
@@ -12,14 +12,16 @@ use crate::config::Timing;
 use crate::ids::link::{Link, LinkId, LinkState, Sender, place};
 use crate::ids::{MessageId, NodeId, PeerAddr};
 use crate::time::Monotonic;
-use crate::time::round_trip::RoundTrip;
+use crate::time::round_trip::{self, RoundTrip};
 
 pub(crate) mod copies;
+pub(crate) mod health;
 pub(crate) mod in_flight;
-mod questions;
-mod silence;
 
-/// All links up, in the order of their ids: each copy of each message looks for a link by its id.
+/// An older echo is no RTT sample: the neighbour was suspended, or the datagram was held back.
+const RTT_SAMPLE_MAX: Duration = Duration::from_secs(4);
+
+/// The links that are up, sorted by id, because every copy of a message looks one up by id.
 #[derive(Debug, Default)]
 pub(crate) struct Links {
     list: Vec<LinkRecord>,
@@ -27,12 +29,12 @@ pub(crate) struct Links {
     pub(crate) in_flight: u64,
     /// The newest link id met so far.
     pub(crate) newest: LinkId,
-    /// What all of them measured.
-    pub(crate) paces: Paces,
-    /// So many of the next copies are watched: neighbours are asked about them as soon as they could have answered.
+    /// The RTT estimates over all links.
+    pub(crate) rtt: RttEstimates,
+    /// How many of the next copies use the short probe timeout, because of a recent loss.
     pub(crate) watched: u8,
-    /// Everybody, where copies go to anybody: see [`LinkId::unwatched`]. Shared, where one process has many nodes; so
-    /// this node is in it, at that place.
+    /// All nodes, if copies may go to any of them; see [`LinkId::unwatched`]. The nodes of one
+    /// process share it, so it includes this node, at index `own_place`.
     directory: Arc<[PeerAddr]>,
     own_place: Option<usize>,
 }
@@ -45,15 +47,14 @@ pub(crate) struct LinkRecord {
 }
 
 impl LinkRecord {
-    /// Whether senders wait for what is in flight here. They do not wait for a suspected node, nor on a
-    /// link that loses most of what it carries.
+    /// Returns whether flow control waits for this link: it is responsive and not suspected.
     pub(crate) fn is_awaited(&self) -> bool {
-        self.link.state != LinkState::Suspected && self.in_flight.is_answered()
+        self.link.state != LinkState::Suspected && self.in_flight.is_responsive()
     }
 }
 
 impl Links {
-    /// Notes that a link is up, or how it is now. Says in which state it was, if it was there.
+    /// Adds or updates a link. Returns its previous state, if it existed.
     pub(crate) fn up(&mut self, link: Link) -> Option<LinkState> {
         self.meet(link.id);
         // The same link in another state keeps what is in flight on it.
@@ -69,7 +70,7 @@ impl Links {
         None
     }
 
-    /// Notes that there is no link to this node.
+    /// Removes the link to `node`, if any.
     pub(crate) fn down(&mut self, node: NodeId) {
         let Some(at) = self.list.iter().position(|record| record.link.node == node) else { return };
         let gone = self.list.remove(at);
@@ -101,16 +102,16 @@ impl Links {
         self.list.iter().find(|record| record.link.node == node)
     }
 
-    /// Notes that a first copy of a message of `bytes` went out over a link. Gives the link, and when
-    /// to look after the message.
-    pub(crate) fn expect(
+    /// Puts the first copy of a message of `bytes` in flight. Returns the link and when to check on
+    /// the message.
+    pub(crate) fn on_sent(
         &mut self,
         id: LinkId,
         now: Monotonic,
         (slot, bytes): (Slot, u64),
         timing: &Timing,
     ) -> Option<(Link, Monotonic)> {
-        self.get_mut(id)?.in_flight.expect(now, slot, bytes);
+        self.get_mut(id)?.in_flight.on_sent(now, slot, bytes);
         let record = self.get(id)?;
         let wait = self.ack_timeout(record, timing).min(record.in_flight.ping_after(timing));
         let expected = (record.link, now + wait);
@@ -119,8 +120,8 @@ impl Links {
         Some(expected)
     }
 
-    /// Notes that messages of so many bytes in all were offered over a link.
-    pub(crate) fn expect_answer(
+    /// Puts offered messages of `bytes` in total in flight.
+    pub(crate) fn on_offered(
         &mut self,
         id: LinkId,
         now: Monotonic,
@@ -130,63 +131,109 @@ impl Links {
         let Ok(at) = self.place(id) else { return };
         let timeout = self.answer_timeout(self.list[at].link.node, timing);
         let sent = &mut self.list[at].in_flight;
-        sent.note_question(now, ids, false, timeout, timing);
+        sent.on_probe_sent(now, ids, false, timeout, timing);
         sent.messages += ids.len() as u32;
         sent.bytes += bytes;
         self.in_flight += ids.len() as u64;
     }
 
-    /// How long a message may be in flight on this link before the neighbour is asked about it.
+    /// Returns how long a message may be in flight on a link before it is probed for.
     pub(crate) fn ack_timeout(&self, record: &LinkRecord, timing: &Timing) -> Duration {
-        record.in_flight.timeout(&self.paces, self.watched > 0, timing)
+        record.in_flight.timeout(&self.rtt, self.watched > 0, timing)
     }
 
-    /// Notes how long a copy took that went over a link to be acknowledged there.
-    pub(crate) fn note_return(&mut self, id: LinkId, now: Monotonic, took: Duration) {
+    /// Records how long a copy took to be acknowledged.
+    pub(crate) fn on_ack_rtt(&mut self, id: LinkId, now: Monotonic, took: Duration) {
         let Some(record) = self.get_mut(id) else { return };
-        if let Some(slowest) = record.in_flight.note_return(now, took) {
-            self.paces.returns.measure(slowest);
+        if let Some(slowest) = record.in_flight.on_ack_rtt(now, took) {
+            self.rtt.ack.measure(slowest);
         }
     }
 
-    /// The node at the other end said that it has a message. Measures how long that took, if the message is timed.
+    /// Takes an RTT sample from an explicit acknowledgement, if its message is being timed.
     pub(crate) fn stop_timing(&mut self, id: LinkId, now: Monotonic, slot: Slot) {
         let took = self.get_mut(id).and_then(|record| record.in_flight.stop_timing(now, slot));
         if let Some(took) = took {
-            self.note_return(id, now, took);
+            self.on_ack_rtt(id, now, took);
         }
     }
 
-    /// How long a neighbour takes to answer questions, or how long others take, if it was never asked.
-    pub(crate) fn round_trip(&self, node: NodeId) -> RoundTrip {
-        let own = self.to(node).map(|record| record.in_flight.paces.answers);
+    /// Returns a neighbour's probe RTT, or the estimate over all links if it has no sample.
+    pub(crate) fn probe_rtt(&self, node: NodeId) -> RoundTrip {
+        let own = self.to(node).map(|record| record.in_flight.rtt.probe);
         let is_measured = |own: &RoundTrip| own.smoothed().is_some();
-        own.map_or_else(RoundTrip::default, |own| {
-            if is_measured(&own) { own } else { self.paces.answers }
-        })
+        own.map_or_else(
+            RoundTrip::default,
+            |own| {
+                if is_measured(&own) { own } else { self.rtt.probe }
+            },
+        )
     }
 
-    /// How long to wait for an answer of a peer. Where datagrams get lost, the silence of a neighbour that was never timed
-    /// more likely shows a loss than a long way.
+    /// Returns how long to wait for a peer's answer. On a lossy network, silence from a neighbour
+    /// without an RTT sample more likely means loss than distance.
     pub(crate) fn answer_timeout(&self, node: NodeId, timing: &Timing) -> Duration {
-        let measured = self.round_trip(node).timeout(timing.ack_timeout_min);
+        let measured = self.probe_rtt(node).timeout(timing.ack_timeout_min);
         let watched = || self.to(node).filter(|_| self.watched > 0);
         let guessed = || watched().map(|record| self.ack_timeout(record, timing));
         measured.or_else(guessed).unwrap_or(timing.ack_timeout_initial)
     }
 
-    /// The questions over a link, if there were any.
-    pub(crate) fn questions(&mut self, id: LinkId) -> Option<&mut Questions> {
-        self.get_mut(id)?.in_flight.questions.as_deref_mut()
+    /// Takes an RTT sample from an echoed timestamp. Returns whether the link had timed out.
+    pub(crate) fn on_echo(
+        &mut self,
+        id: LinkId,
+        now: Monotonic,
+        stamp: u32,
+        timing: &Timing,
+    ) -> bool {
+        let Ok(at) = self.place(id) else { return false };
+        let sent = &mut self.list[at].in_flight;
+        let sample = round_trip::since_timestamp(now, stamp);
+        let health = sent.health.get_or_insert_default();
+        if sample <= RTT_SAMPLE_MAX {
+            health.latest_rtt = Some(sample);
+            sent.rtt.probe.measure_afresh(sample);
+            self.rtt.probe.measure_afresh(sample);
+        }
+        health.on_round_trip(now - sample.min(echo_age_max(timing)))
     }
 
-    /// A message of `bytes` that was in flight on a link is acknowledged there, or gone. Gives the
-    /// link, if it is still up.
-    pub(crate) fn acknowledged(&mut self, id: LinkId, bytes: u64) -> Option<&mut LinkRecord> {
+    /// Records that a message was acknowledged. The link works, however slowly: a ping may be
+    /// queued behind everything that is in flight.
+    pub(crate) fn on_progress(&mut self, id: LinkId, now: Monotonic) {
+        if let Some(health) = self.health_mut(id) {
+            health.on_progress(now);
+        }
+    }
+
+    /// Returns the links that flow control waits for.
+    pub(crate) fn awaited(&self) -> impl Iterator<Item = &LinkRecord> {
+        self.list.iter().filter(|link| link.is_awaited())
+    }
+
+    /// Returns the most messages in flight on any awaited link.
+    pub(crate) fn in_flight_max(&self) -> u64 {
+        self.awaited().map(|link| u64::from(link.in_flight.messages)).max().unwrap_or(0)
+    }
+
+    /// Returns the most bytes in flight on any awaited link.
+    pub(crate) fn bytes_in_flight_max(&self) -> u64 {
+        self.awaited().map(|link| link.in_flight.bytes).max().unwrap_or(0)
+    }
+
+    /// Returns the health of a link, if it has been allocated.
+    pub(crate) fn health_mut(&mut self, id: LinkId) -> Option<&mut LinkHealth> {
+        self.get_mut(id)?.in_flight.health.as_deref_mut()
+    }
+
+    /// Takes an acknowledged or evicted message of `bytes` out of flight. Returns the link if it is
+    /// still up.
+    pub(crate) fn on_acked(&mut self, id: LinkId, bytes: u64) -> Option<&mut LinkRecord> {
         let at = self.place(id).ok()?;
         self.in_flight = self.in_flight.saturating_sub(1);
         let record = self.list.get_mut(at)?;
-        record.in_flight.acknowledged(bytes);
+        record.in_flight.on_acked(bytes);
         Some(record)
     }
 
@@ -196,7 +243,6 @@ impl Links {
     }
 
     /// All links, to be changed.
-    #[cfg(test)]
     pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = &mut LinkRecord> {
         self.list.iter_mut()
     }
@@ -262,7 +308,7 @@ impl Links {
         Self { directory: Arc::clone(directory), own_place, ..Self::default() }
     }
 
-    /// Forgets messages that are evicted, the oldest first, on links over which nobody is asked about them.
+    /// Drops the oldest evicted messages from the queues of links that are not probed.
     pub(crate) fn forget_evicted(&mut self, is_evicted: impl Fn(Slot) -> bool) {
         let idle = self.list.iter_mut().filter(|record| record.link.state != LinkState::Alive);
         for record in idle {

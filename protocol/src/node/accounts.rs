@@ -1,4 +1,4 @@
-//! What a node says of itself, its neighbours and its messages. Asking changes nothing.
+//! Read-only queries about a node, its neighbours and its messages.
 
 use std::time::Duration;
 
@@ -8,19 +8,19 @@ use crate::membership::peers::Peer;
 use crate::report::{Holding, MessageInfo, MessagePage, MessageQuery, PeerInfo, Status};
 
 impl Node {
-    /// A page of messages; see [`MessageQuery`]. Asking marks nothing as shown.
+    /// Returns one page of the stored messages that match `query`, without marking them as read.
     #[must_use]
     pub fn messages(&self, query: &MessageQuery) -> MessagePage {
         self.broadcast.store.page(query, self.fx.config.node)
     }
 
-    /// One message, as this node has it; `None` if it is not held.
+    /// Returns a stored message, or `None` if it is unknown or was evicted.
     #[must_use]
     pub fn message(&self, id: MessageId) -> Option<MessageInfo> {
         self.broadcast.store.info(id, self.fx.config.node)
     }
 
-    /// What this node can say of one message.
+    /// Returns whether a message is stored, gone or unknown, with its details if it is stored.
     #[must_use]
     pub fn holding(&self, id: MessageId) -> Holding {
         match self.message(id) {
@@ -30,8 +30,9 @@ impl Node {
         }
     }
 
-    /// The ids known of messages with this number at this node: one for each of its starts that sent
-    /// as many.
+    /// Returns the known ids with this origin node and sequence number.
+    ///
+    /// There is one for each incarnation of `node` whose message with that number is known here.
     #[must_use]
     pub fn numbered(&self, node: NodeId, sequence: u64) -> Vec<MessageId> {
         let ranges = self.broadcast.store.known().iter().filter(|range| range.origin.node == node);
@@ -42,42 +43,44 @@ impl Node {
         ids.collect()
     }
 
-    /// The neighbours, past ones included.
+    /// Returns the current and former neighbours.
     #[must_use]
     pub fn peers(&self) -> Vec<PeerInfo> {
         let (links, timing) = (&self.broadcast.links, &self.fx.config.timing);
         let info = |peer: &Peer| {
             let link = links.to(peer.addr.node);
             let micros = |time: Duration| u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
-            let returns = link.map(|link| link.in_flight.paces.returns).unwrap_or_default();
+            let ack_rtt = link.map(|link| link.in_flight.rtt.ack).unwrap_or_default();
             Some(PeerInfo {
                 node: peer.addr.node,
                 addr: peer.addr.addr,
                 state: peer.state()?,
                 neighbours: peer.neighbours.to_vec(),
                 in_flight: link.map_or(0, |link| link.in_flight.messages),
-                ack_time_us: returns.smoothed().map(micros),
-                ack_variation_us: returns.smoothed().map(|_| micros(returns.variation())),
+                ack_time_us: ack_rtt.smoothed().map(micros),
+                ack_variation_us: ack_rtt.smoothed().map(|_| micros(ack_rtt.variation())),
                 ack_timeout_us: link.map_or(0, |link| micros(links.ack_timeout(link, timing))),
-                asked_in_vain: link.map_or(0, |link| link.in_flight.asked_in_vain()),
+                asked_in_vain: link.map_or(0, |link| link.in_flight.spurious_probes()),
             })
         };
         self.membership.peers.iter().filter_map(info).collect()
     }
 
-    /// Whether datagrams got lost here of late. Then [`Node::deadline`] is about a round trip away, and worth an exact timer.
+    /// Returns whether datagrams were lost recently.
+    ///
+    /// If so, [`Node::deadline`] is about one RTT away, and a precise timer speeds up recovery.
     #[must_use]
     pub fn sees_losses(&self) -> bool {
         self.broadcast.links.watched > 0
     }
 
-    /// Whether it has yet to send a copy: one that it was asked for, or that its strategy has in mind.
+    /// Returns whether copies are still to be sent, as replies to requests or by the strategy.
     #[must_use]
     pub fn owes_copies(&self) -> bool {
-        !self.broadcast.repair.replies.is_empty() || self.broadcast.strategy.is_spreading()
+        self.broadcast.recovery.replies.is_pending() || self.broadcast.strategy.is_spreading()
     }
 
-    /// The node's account of itself.
+    /// Returns a snapshot of the node's state, limits and counters.
     #[must_use]
     pub fn status(&self) -> Status {
         let Self { fx, membership, broadcast, .. } = self;
@@ -92,7 +95,7 @@ impl Node {
             unread: broadcast.store.unread,
             retained_bytes: broadcast.store.bytes as u64,
             known_messages: broadcast.store.account.count,
-            missing: broadcast.missing(),
+            missing: broadcast.recovery.repair.missing(),
             owes_copies: self.owes_copies(),
             limits: (*fx.config.limits).clone(),
             counters: fx.counters.clone(),

@@ -48,14 +48,16 @@ fn sealed(body: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// Whether a node would take these bytes apart if they were of a session that it has, or a handshake
-/// with it. The dissector in `scripts/gossip.lua` has no key to check tags with, and must agree with this.
+/// Whether a node would take these bytes apart if they were of a session that it has, or a
+/// handshake with it. The dissector in `scripts/gossip.lua` has no key to check tags with, and must
+/// agree with this.
 #[must_use]
 pub fn is_sound(bytes: &[u8]) -> bool {
     inspect::parse(bytes).is_some()
 }
 
-/// A datagram of a few frames of any kind, or a handshake, as `data` decides; sound more often than not.
+/// A datagram of a few frames of any kind, or a handshake, as `data` decides; sound more often than
+/// not.
 #[must_use]
 pub fn some_datagram(data: &[u8]) -> Vec<u8> {
     let dice = &mut Dice(data);
@@ -356,17 +358,17 @@ impl Node {
         for peer in self.membership.peers.iter() {
             assert!(peer.neighbours.len() <= limits.neighbours_max, "a list of neighbours grows");
         }
-        for peer in self.broadcast.exchanges.values() {
+        for peer in self.broadcast.recovery.repair.sources.values() {
             let offers = peer.offers.ranges();
             assert!(offers <= limits.id_ranges_max, "{offers} ranges on offer");
         }
-        let repair = &self.broadcast.repair;
-        let replies: usize = repair.replies.iter().map(|(_, ids)| ids.len()).sum();
-        let wanted = repair.wanted.len();
+        let recovery = &self.broadcast.recovery;
+        let replies: usize = recovery.replies.queues.iter().map(|(_, ids)| ids.len()).sum();
+        let wanted = recovery.repair.wanted.len();
         let wanted_max = limits.wanted_per_peer_max * limits.neighbours_max;
         assert!(wanted <= wanted_max, "{wanted} messages asked for");
         assert!(replies <= limits.repair_replies_max, "{replies} replies wait");
-        assert_eq!(replies, repair.queued.len(), "each reply is noted once");
+        assert_eq!(replies, recovery.replies.queued.len(), "each reply is noted once");
     }
 }
 

@@ -1,22 +1,22 @@
-//! Copies of one message on their way out: encoded once, put into the outbox for each link, and counted.
+//! Sends the copies of one message: encodes it once, queues it for each link, and counts it.
 
 use crate::broadcast::links::Links;
 use crate::broadcast::links::copies::{Ack, Copies};
-use crate::broadcast::signals::Told;
+use crate::broadcast::signals::Signals;
 use crate::broadcast::strategy::Act;
 use crate::datagram::outbox::Encoded;
 use crate::datagram::wire::{About, Frame, Rumor, Signal};
 use crate::effects::Effects;
 use crate::ids::link::LinkId;
 
-/// Carries out the acts of a strategy about one message.
+/// Executes a strategy's actions for one message.
 ///
-/// A neighbour that sent the message here gets its copies without the payload: they tell it a path, and that the message is
-/// here.
+/// A neighbour that sent the message gets its copies without the payload. They serve as an
+/// acknowledgement and tell it a path.
 pub(in crate::broadcast) struct Copier<'a> {
     rumor: &'a Rumor<'a>,
     links: &'a Links,
-    /// The copy with the payload, and without, once the first of its kind was sent: a duplicate mostly goes nowhere.
+    /// The frames with and without the payload, encoded lazily: a duplicate is rarely relayed.
     whole: Option<Encoded>,
     bare: Option<Encoded>,
     /// Copies sent, and their bytes.
@@ -30,15 +30,15 @@ impl<'a> Copier<'a> {
         Self { rumor, links, whole: None, bare: None, sent: 0, bytes: 0 }
     }
 
-    /// Sends the copies and counts them, and notes the words for the next flush. Says of each link that it got the first
-    /// copy to a neighbour not known to have the message.
-    pub(in crate::broadcast) fn carry_out(
+    /// Sends the copies and queues the signals. Calls `on_first` for each link on which the message
+    /// is now in flight.
+    pub(in crate::broadcast) fn execute(
         &mut self,
         fx: &mut Effects,
         acts: impl IntoIterator<Item = Act>,
         copies: &mut Copies,
-        told: &mut Vec<Told>,
-        mut tell_first: impl FnMut(LinkId),
+        signals: &mut Signals,
+        mut on_first: impl FnMut(LinkId),
     ) {
         let repair = fx.config.spreading.repair;
         for act in acts {
@@ -49,8 +49,9 @@ impl<'a> Copier<'a> {
                     continue;
                 }
                 Act::Tell(link, signal, value) => {
-                    let to = self.links.node(link);
-                    told.extend(to.map(|to| (to, signal, About { id: self.rumor.id, value })));
+                    if let Some(to) = self.links.node(link) {
+                        signals.queue(to, signal, About { id: self.rumor.id, value });
+                    }
                     continue;
                 }
             };
@@ -65,12 +66,12 @@ impl<'a> Copier<'a> {
                 // Nobody waits for an acknowledgement.
                 on_link.ack = Ack::Settled;
             } else if is_first {
-                tell_first(link);
+                on_first(link);
             }
         }
     }
 
-    /// Says that this node wants no copy: ahead of its own, behind which it would be of no use.
+    /// Tells a neighbour not to send a copy. This goes ahead of the payloads, or it would be late.
     fn send_unwanted(&self, fx: &mut Effects, link: LinkId) {
         let Some(to) = self.links.node(link) else { return };
         let about = vec![About::from(self.rumor.id)];

@@ -3,7 +3,7 @@
 use super::*;
 
 fn answer_time(lone: &mut Lone) -> Duration {
-    lone.node().broadcast.exchanges[&NodeId(2)].answer_time
+    lone.node().broadcast.recovery.repair.sources[&NodeId(2)].answer_time
 }
 
 /// Whether a message that a peer offers and then sends is passed on.
@@ -59,7 +59,8 @@ fn a_second_offer_repeats_the_request_unless_both_crossed() {
 #[test]
 fn a_peer_is_timed_by_its_first_answer_and_by_those_to_single_requests() {
     let mut lone = Lone::new(&[2, 3]);
-    // Without signs of loss, requests are repeated after 100 ms. A longer time counts by an eighth, and a shorter one at once.
+    // Without signs of loss, requests are repeated after 100 ms. A longer time counts by an eighth,
+    // and a shorter one at once.
     let answers = [
         (160, 2, true, 20),
         (60, 2, true, 25),

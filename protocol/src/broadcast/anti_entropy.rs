@@ -1,0 +1,460 @@
+//! Anti-entropy: finds missing messages by comparing ids with peers.
+//!
+//! Each heartbeat carries a [`Summary`] with the [`Account`], an additive checksum, of all known
+//! ids. Messages in transit must not look like a difference, so recent ids are listed individually
+//! instead, and the receiver also leaves its own latest arrivals out of the comparison.
+//!
+//! A node that sees a difference lists its id ranges, one page at a time ([`Frame::Ranges`]). The
+//! peer answers with the ids that it holds beyond these ([`Frame::Offer`]), and records the ones
+//! that it lacks itself. [`Repair`] then requests the messages.
+//!
+//! A comparison may find nothing to fetch, because one side knows ids whose messages are evicted
+//! everywhere. That difference is remembered as agreed. Accounts are sums, so it stays the same
+//! however many messages both sides receive afterwards.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use super::links::Links;
+use super::recovery::repair::Repair;
+use super::recovery::replies::TRANSIT_TIME_MAX;
+use super::store::Store;
+use super::strategy::Strategy;
+use crate::datagram::outbox::FRAME_BYTES_MAX;
+use crate::datagram::wire::{Frame, Offer, Page, Ranges, Summary};
+use crate::effects::Effects;
+use crate::ids::set::{self, Account, IdRange, IdSet};
+use crate::ids::{MessageId, NodeId};
+use crate::time::Monotonic;
+
+/// The most ranges in one listing, offer, or list of recent ids: some 5 KB. A listing holds two
+/// such lists, and fits a datagram even if every number in it takes its full length (28 bytes).
+const RANGES_PER_FRAME_MAX: usize = 1_000;
+/// The most bytes of each such list sent to another host. Two lists, two accounts and a page fit
+/// one packet on any path, so anti-entropy works even if fragments are dropped.
+const FAR_LIST_BYTES_MAX: usize = (FRAME_BYTES_MAX - 80) / 2;
+/// The most known ids that the recent ones of a summary may be compared with.
+const RECENT_IDS_MAX: usize = 65_536;
+/// Where the first page begins.
+const START: MessageId =
+    MessageId { origin: crate::ids::Origin { node: NodeId(0), incarnation: 0 }, sequence: 0 };
+
+/// The anti-entropy state of one node.
+#[derive(Debug, Default)]
+pub(crate) struct AntiEntropy {
+    /// Recently relayed ids and their arrival times, oldest first.
+    recent: VecDeque<(Monotonic, MessageId)>,
+    /// The peers whose ids have differed from this node's. Usually empty.
+    comparisons: BTreeMap<NodeId, Comparison>,
+    /// Set when either side lacked a message, so that the next heartbeat and summary come sooner.
+    pub(crate) out_of_step: bool,
+}
+
+/// The state of the comparison with one peer.
+#[derive(Debug, Default)]
+struct Comparison {
+    /// A difference between the accounts in which there is nothing to fetch.
+    agreed: Account,
+    /// When the outstanding listing times out.
+    listing_until: Option<Monotonic>,
+    /// Whether any page of the current listing found a missing message.
+    found: bool,
+}
+
+/// What anti-entropy borrows from the coordinator to handle one input.
+pub(super) struct Context<'a> {
+    pub(super) fx: &'a mut Effects,
+    pub(super) store: &'a Store,
+    pub(super) links: &'a Links,
+    pub(super) strategy: &'a dyn Strategy,
+    pub(super) repair: &'a mut Repair,
+}
+
+impl Context<'_> {
+    fn recent_window(&self) -> Duration {
+        recent_window(self.fx, self.links, self.strategy)
+    }
+
+    fn request(&mut self, from: NodeId) {
+        self.repair.request(self.fx, self.store, self.links, from);
+    }
+}
+
+impl AntiEntropy {
+    /// Records that a message is in transit to the neighbours.
+    pub(super) fn on_relayed(
+        &mut self,
+        fx: &Effects,
+        links: &Links,
+        strategy: &dyn Strategy,
+        id: MessageId,
+    ) {
+        self.expire_recent(fx.now - recent_window(fx, links, strategy));
+        // Usually one message is in transit at a time, so start with room for one.
+        self.recent.reserve_exact(usize::from(self.recent.capacity() == 0));
+        self.recent.push_back((fx.now, id));
+    }
+
+    pub(super) fn on_peer_gone(&mut self, node: NodeId) {
+        self.comparisons.remove(&node);
+    }
+
+    /// Sends a summary to each of `to`. Periodic summaries, which accompany heartbeats, are exempt
+    /// from the limit on control bytes per flush.
+    pub(super) fn send_summaries(
+        &mut self,
+        cx: &mut Context<'_>,
+        to: &[NodeId],
+        is_periodic: bool,
+    ) {
+        if !cx.fx.config.spreading.repair {
+            return;
+        }
+        cx.fx.counters.summaries_sent += to.len() as u64;
+        let (near, far): (Vec<NodeId>, Vec<NodeId>) =
+            to.iter().copied().partition(|node| cx.fx.is_near(*node));
+        for (to, list_bytes_max) in [(near, usize::MAX), (far, 2 * FAR_LIST_BYTES_MAX)] {
+            if to.is_empty() {
+                continue;
+            }
+            let summary = Frame::Summary(self.summary(cx, list_bytes_max));
+            if is_periodic {
+                let summary = cx.fx.outbox.encode(&summary);
+                to.iter().for_each(|node| cx.fx.outbox.put(*node, summary));
+            } else {
+                to.iter().for_each(|node| cx.fx.send(*node, &summary));
+            }
+        }
+    }
+
+    /// Builds the summary of the ids known here.
+    fn summary(&mut self, cx: &Context<'_>, list_bytes_max: usize) -> Summary {
+        self.expire_recent(cx.fx.now - cx.recent_window());
+        let mut recent = set::to_ranges(self.recent.iter().map(|(_, id)| *id).collect());
+        // Ids that do not fit stay in the account. At worst they look like a difference there,
+        // which costs a listing.
+        recent.truncate(set::fitting(&recent, list_bytes_max).min(RANGES_PER_FRAME_MAX));
+        // Each id is told once: those listed leave the account.
+        let listed = recent.iter().flat_map(|range| cx.store.known().known_in(*range));
+        let account = listed.fold(cx.store.account, |rest, id| rest.minus(Account::of(id)));
+        Summary { account, recent }
+    }
+
+    /// Returns the account of the ids that only the peer knows, minus that of the ids that only
+    /// this node knows. It is zero if both agree.
+    fn difference(&self, cx: &Context<'_>, theirs: &Summary) -> Account {
+        let known = cx.store.known();
+        // First, leave out of this side what the peer left out of its own.
+        let listed = theirs.recent.iter().flat_map(|range| known.known_in(*range));
+        let mut mine = listed
+            .take(RECENT_IDS_MAX)
+            .fold(cx.store.account, |rest, id| rest.minus(Account::of(id)));
+        // Second, leave out what came in just now and may still be on its way to the peer. Half
+        // the window is enough: an id that already left the peer's list for its account got there
+        // a whole window ago, and hardly took half of that to come here.
+        let start = cx.fx.now - cx.recent_window() / 2;
+        // Newest first: the walk ends at the first id that is too old.
+        for (_, id) in self.recent.iter().rev().take_while(|(at, _)| *at >= start) {
+            if !lists(&theirs.recent, *id) {
+                mine = mine.minus(Account::of(*id));
+            }
+        }
+        theirs.account.minus(mine)
+    }
+
+    /// Compares a peer's summary with the local ids, and starts a listing if they differ.
+    pub(super) fn on_summary(&mut self, cx: &mut Context<'_>, from: NodeId, summary: &Summary) {
+        let difference = self.difference(cx, summary);
+        let agreed = self.comparisons.get(&from).map_or(Account::default(), |peer| peer.agreed);
+        // Both sets are equal again, so an earlier agreement to differ is void.
+        if difference == Account::default() && agreed != difference {
+            self.comparison(cx, from).agreed = difference;
+        }
+        if difference == agreed || difference == Account::default() {
+            return;
+        }
+        cx.fx.counters.summaries_differing += 1;
+        // Messages on offer are fetched before anything is listed: they may be all the difference.
+        let fetching = cx.repair.is_fetching_from(from);
+        let peer = self.comparison(cx, from);
+        // One listing at a time, unless the last one may be taken for lost.
+        let listing = peer.listing_until.is_some_and(|until| until > cx.fx.now);
+        if fetching {
+            cx.request(from);
+        } else if !listing {
+            // A comparison starts anew at its first page.
+            peer.found = false;
+            self.list_ranges(cx, from, START);
+        }
+    }
+
+    /// Sends a peer one page of the known ids, starting at `first`.
+    fn list_ranges(&mut self, cx: &mut Context<'_>, to: NodeId, first: MessageId) {
+        let list_bytes_max = list_bytes_max(cx.fx, to);
+        let (page, held, gone) = page_of_ranges(cx.store, first, list_bytes_max);
+        let summary = self.summary(cx, list_bytes_max);
+        let until = cx.fx.now + cx.fx.config.timing.listing_timeout;
+        self.comparison(cx, to).listing_until = Some(until);
+        cx.fx.counters.ranges_sent += 1;
+        cx.fx.send(to, &Frame::Ranges(Box::new(Ranges { summary, page, held, gone })));
+    }
+
+    /// Answers a peer's listing with an offer.
+    pub(super) fn on_ranges(&mut self, cx: &mut Context<'_>, from: NodeId, theirs: &Ranges) {
+        // First, note what the peer holds and this node lacks.
+        let wanting = cx.repair.add_offers(cx.fx, cx.store, from, &theirs.held);
+        let mut listed = IdSet::default();
+        // An id whose message is gone counts as listed: the peer would not take it in again.
+        for range in theirs.held.iter().chain(&theirs.gone) {
+            if let Some(last) = range.last() {
+                listed.insert_range(range.origin, range.first, last);
+            }
+        }
+        // Second, find what this node holds within the page and the peer did not list. Ids that do
+        // not fit the answer come up with a later listing.
+        let held = cx.store.held().between(theirs.page.first, theirs.page.end);
+        let mut held: Vec<IdRange> = held
+            .flat_map(|range| listed.ids().missing_in(range))
+            .take(RANGES_PER_FRAME_MAX)
+            .collect();
+        let list_bytes_max = list_bytes_max(cx.fx, from);
+        held.truncate(set::fitting(&held, list_bytes_max));
+        // Only a listing in one page shows all that the peer knows. Where it takes several, the
+        // peer alone sees whether any of them found something: see `on_offer`.
+        let whole = theirs.page.first == START && theirs.page.end.is_none();
+        if wanting || !held.is_empty() {
+            // Heartbeats come sooner, so that the next summary checks the result soon.
+            self.out_of_step = true;
+        } else if whole {
+            self.agree(cx, from, &theirs.summary);
+        }
+        let summary = self.summary(cx, list_bytes_max);
+        let offer = Offer { summary, page: theirs.page, wanting, held };
+        cx.fx.send(from, &Frame::Offer(Box::new(offer)));
+        cx.request(from);
+    }
+
+    /// Handles the answer to a listing.
+    pub(super) fn on_offer(&mut self, cx: &mut Context<'_>, from: NodeId, offer: &Offer) {
+        let found = cx.repair.add_offers(cx.fx, cx.store, from, &offer.held) || offer.wanting;
+        if found {
+            self.out_of_step = true;
+        }
+        // An unsolicited answer only adds offers.
+        let listing = self.comparisons.get_mut(&from).filter(|peer| peer.listing_until.is_some());
+        if let Some(peer) = listing {
+            peer.listing_until = None;
+            peer.found |= found;
+            // More pages follow; or this was the last, and none of them found anything; or
+            // something was found, and the next summary compares again. An answer has to lead
+            // on: a page that ends where it began would be listed again and again.
+            match offer.page.end {
+                Some(next) if next > offer.page.first => self.list_ranges(cx, from, next),
+                _ if !peer.found => self.agree(cx, from, &offer.summary),
+                _ => {}
+            }
+        }
+        cx.request(from);
+    }
+
+    /// Remembers a difference in which there is nothing to fetch.
+    fn agree(&mut self, cx: &mut Context<'_>, from: NodeId, summary: &Summary) {
+        let difference = self.difference(cx, summary);
+        self.comparison(cx, from).agreed = difference;
+    }
+
+    /// Returns the comparison with `node`, starting one if needed. A peer that differs is also a
+    /// potential source for repair.
+    fn comparison(&mut self, cx: &mut Context<'_>, node: NodeId) -> &mut Comparison {
+        cx.repair.add_source(node);
+        self.comparisons.entry(node).or_default()
+    }
+
+    /// Drops the recent ids that arrived before `start`.
+    fn expire_recent(&mut self, start: Monotonic) {
+        // By age, and by number where messages come so fast that age alone bounds nothing.
+        while self.recent.front().is_some_and(|(at, _)| *at < start)
+            || self.recent.len() > RECENT_IDS_MAX / 2
+        {
+            self.recent.pop_front();
+        }
+    }
+}
+
+/// Returns how long a message may be in transit before its absence counts as a difference.
+fn recent_window(fx: &Effects, links: &Links, strategy: &dyn Strategy) -> Duration {
+    // On a large ring with slow links, a message takes seconds to reach everyone and as long to
+    // come back. After a loss, that estimate is unreliable.
+    let ack_time = links.rtt.ack.timeout(Duration::ZERO).unwrap_or_default();
+    let ack_time = if links.watched > 0 { Duration::ZERO } else { ack_time };
+    let least = fx.config.timing.recent_window + strategy.pauses();
+    least.max(ack_time.min(TRANSIT_TIME_MAX))
+}
+
+/// Returns the page from `first` that fits one frame, with its stored and its evicted ranges.
+fn page_of_ranges(
+    store: &Store,
+    first: MessageId,
+    list_bytes_max: usize,
+) -> (Page, Vec<IdRange>, Vec<IdRange>) {
+    let (mut held, mut gone, mut bytes) = (Vec::new(), Vec::new(), 0);
+    for range in store.known().between(first, None) {
+        // A range known falls into parts held and parts gone. They are merged in the order of
+        // their numbers, so that a page may end between any two of them.
+        let mut parts: Vec<(u64, bool, IdRange)> = Vec::new();
+        let all = store.held();
+        // One more than fits shows where the next page begins.
+        let one_more = RANGES_PER_FRAME_MAX + 1;
+        parts.extend(all.common_with(range).take(one_more).map(|r| (r.first, true, r)));
+        parts.extend(all.missing_in(range).take(one_more).map(|r| (r.first, false, r)));
+        parts.sort_unstable_by_key(|(first, ..)| *first);
+        for (sequence, is_held, part) in parts {
+            bytes += part.encoded_bytes();
+            if held.len() + gone.len() >= RANGES_PER_FRAME_MAX || bytes > list_bytes_max {
+                // The page is full, and ends just before the first part that is left out.
+                let end = Some(MessageId { origin: range.origin, sequence });
+                return (Page { first, end }, held, gone);
+            }
+            if is_held { held.push(part) } else { gone.push(part) }
+        }
+    }
+    (Page { first, end: None }, held, gone)
+}
+
+/// The most bytes of each list in a frame to this node.
+fn list_bytes_max(fx: &Effects, to: NodeId) -> usize {
+    if fx.is_near(to) { usize::MAX } else { FAR_LIST_BYTES_MAX }
+}
+
+/// Returns whether sorted `ranges` contain `id`. Unsorted ranges from a faulty peer cause only an
+/// unnecessary listing.
+fn lists(ranges: &[IdRange], id: MessageId) -> bool {
+    // The last range that begins at the id or before it.
+    let at =
+        ranges.partition_point(|range| (range.origin, range.first) <= (id.origin, id.sequence));
+    at.checked_sub(1).is_some_and(|at| {
+        let range = ranges[at];
+        range.origin == id.origin && range.last().is_some_and(|last| id.sequence <= last)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::table::Table;
+
+    const SECOND: Duration = Duration::from_secs(1);
+
+    fn is_summary(frames: &[Frame<'_>]) -> bool {
+        frames.iter().any(|frame| matches!(frame, Frame::Summary(_)))
+    }
+
+    #[test]
+    fn a_newcomer_gets_everything_once_and_passes_nothing_on() {
+        let mut table = Table::with_links(3, &[(1, 2)]);
+        for _ in 0..3_000 {
+            table.send(1, "banana");
+        }
+        table.run(SECOND * 3);
+        let sent = table.count(|c| c.rumors_sent);
+        table.start(3, 2, &[1, 2]);
+        table.run(SECOND * 10);
+        assert_eq!(table.held(3), 3_000);
+        let counters = table.node(3).status().counters;
+        assert_eq!(counters.rumors_received, 3_000, "each of one neighbour");
+        assert_eq!(counters.rumors_sent, 0, "not flooded on");
+        assert_eq!(table.count(|c| c.rumors_sent), sent);
+        assert_eq!(table.node(3).status().missing, 0);
+    }
+
+    #[test]
+    fn messages_under_way_do_not_look_like_a_difference() {
+        let mut table = Table::ring(6);
+        table.run(SECOND * 3);
+        for turn in 0..2_000 {
+            table.send(turn % 6 + 1, "banana");
+            table.run(SECOND / 500);
+        }
+        table.run(SECOND * 3);
+        assert_eq!(table.count(|c| c.summaries_differing), 0);
+        assert!(table.count(|c| c.summaries_sent) > 30);
+    }
+
+    #[test]
+    fn messages_that_are_gone_everywhere_keep_no_node_busy() {
+        let mut table = Table::with(3, &[(1, 2)], |config| config.limits_mut().messages_max = 10);
+        for _ in 0..100 {
+            table.send(1, "banana");
+        }
+        table.run(SECOND * 5);
+        table.start(3, 2, &[1, 2]);
+        table.run(SECOND * 10);
+        assert_eq!(table.held(3), 10);
+        let before = table.count(|c| c.ranges_sent);
+        table.run(SECOND * 60);
+        assert_eq!(table.count(|c| c.ranges_sent), before);
+        // New messages do not disturb that agreement.
+        for _ in 0..5 {
+            table.send(2, "apple");
+            table.run(SECOND * 3);
+        }
+        assert_eq!(table.count(|c| c.ranges_sent), before);
+    }
+
+    #[test]
+    fn a_small_difference_of_large_sets_costs_little() {
+        let mut table = Table::with_links(2, &[(1, 2)]);
+        table.run(SECOND);
+        for _ in 0..5_000 {
+            table.send(1, "banana");
+            table.send(2, "banana");
+        }
+        table.run(SECOND * 5);
+        table.passes = Box::new(|_, _, _| false);
+        for _ in 0..10 {
+            table.send(1, "apple");
+        }
+        table.run(SECOND);
+        table.sent.clear();
+        // From here on only summaries can bring it up.
+        let links = table.node(1).broadcast.links.iter_mut();
+        links.for_each(|record| record.in_flight = Default::default());
+        table.passes = Box::new(|_, _, _| true);
+        table.run(SECOND * 5);
+        assert_eq!(table.held(2), 10_010);
+        let bytes: usize = table.sent.iter().map(|(_, _, bytes)| bytes).sum();
+        assert!(bytes < 5_000, "{bytes}");
+    }
+
+    #[test]
+    fn many_ranges_are_compared_a_page_at_a_time() {
+        let mut table = Table::with_links(2, &[(1, 2)]);
+        table.run(SECOND);
+        table.passes = Box::new(|_, _, frames| is_summary(frames));
+        // Every other id: as many ranges as there are ids.
+        for sequence in 1..=4_000 {
+            let id = MessageId::new(9, 1, sequence * 2);
+            table.node(1).broadcast.store.refuse(id);
+            if sequence != 2_500 {
+                table.node(2).broadcast.store.refuse(id);
+            }
+        }
+        table.send(1, "banana");
+        table.passes = Box::new(|_, _, _| true);
+        table.run(SECOND * 20);
+        assert_eq!(table.held(2), 1);
+        let before = table.count(|c| c.ranges_sent);
+        assert!(before >= 3, "{before}");
+        table.run(SECOND * 20);
+        assert_eq!(table.count(|c| c.ranges_sent), before, "agreed after the last page");
+    }
+
+    #[test]
+    fn sorted_ranges_list_their_ids_and_no_others() {
+        let ids = [1, 2, 3, 7, 9].map(|sequence| MessageId::new(1, 1, sequence)).to_vec();
+        let ranges = set::to_ranges(ids);
+        let listed = |sequence| lists(&ranges, MessageId::new(1, 1, sequence));
+        assert_eq!((0..=10).filter(|s| listed(*s)).collect::<Vec<_>>(), vec![1, 2, 3, 7, 9]);
+        assert!(!lists(&ranges, MessageId::new(1, 2, 1)));
+    }
+}

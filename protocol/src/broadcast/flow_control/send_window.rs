@@ -1,0 +1,205 @@
+//! The send window: how many more messages this node may originate.
+//!
+//! An accepted message must stay in the store until all neighbours have it. The window therefore
+//! limits what is in flight, in messages and in bytes, relative to the retention limits. Relayed
+//! messages count as in flight too, since they need the same memory.
+//!
+//! As in TCP (RFC 5681), a node knows neither the network's capacity nor how many others are about
+//! to send. The window starts small, doubles once it has been acknowledged, and halves on
+//! back-pressure. Other nodes may double theirs at the same time, so it doubles only if no
+//! neighbour would lag with twice the load everywhere.
+//!
+//! Relayed messages do not use up the window, or a node that starts while others fill the links
+//! would starve. For the same reason, a link that others keep full still takes one message a
+//! second.
+
+use std::time::Duration;
+
+use crate::broadcast::links::{LinkRecord, Links};
+use crate::broadcast::store::{Mark, Store};
+use crate::config::Limits;
+use crate::effects::Effects;
+use crate::ids::MessageId;
+use crate::time::Monotonic;
+
+/// At most 1/16 of the retention limit may be in flight, so 16 nodes can fill their links at once,
+/// before they hear of each other, without an early eviction.
+const IN_FLIGHT_DIVISOR: usize = 16;
+/// Back-pressure starts when a neighbour lags by 1/4 of the retention limit. The rest is headroom
+/// for the messages that nodes accept before the signal reaches them.
+pub(super) const LAG_DIVISOR: u64 = 4;
+/// The most times that the window is halved: down to 1/64 of the maximum.
+const HALVED_MAX: u32 = 6;
+/// The window in messages at the start and after idling, unless the maximum is smaller.
+pub(super) const INITIAL_WINDOW: usize = 8;
+/// The window restarts if it is not polled for this long. A used window also waits this long for
+/// acknowledgements before it is renewed at the same size.
+pub(super) const IDLE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The size of the send window, and how much of it is used.
+#[derive(Debug, Default)]
+pub(crate) struct SendWindow {
+    halved: u32,
+    /// What was accepted since the window was last reset.
+    accepted: Accepted,
+    /// The backlog and the time at which half of the window was used. The window doubles when
+    /// nearly all of that backlog is acknowledged.
+    used: Option<(Mark, Monotonic)>,
+    /// When a caller last polled the window.
+    polled: Option<Monotonic>,
+    /// Since when a full link has kept every message out.
+    full_since: Option<Monotonic>,
+    /// Whether the last message was refused.
+    refused: bool,
+}
+
+/// Messages, and their bytes as `in_flight_bytes` counts them.
+#[derive(Clone, Copy, Debug, Default)]
+struct Accepted {
+    messages: usize,
+    bytes: u64,
+}
+
+impl SendWindow {
+    /// Charges an accepted message of `bytes` to the window.
+    pub(in crate::broadcast) fn on_accepted(&mut self, bytes: u64) {
+        (self.refused, self.full_since) = (false, None);
+        self.accepted.messages += 1;
+        self.accepted.bytes += bytes;
+    }
+
+    /// Halves the window after a node could not keep up.
+    pub(super) fn halve(&mut self) {
+        self.reset((self.halved + 1).min(HALVED_MAX));
+    }
+
+    /// Starts a new, unused window of the maximum size halved `halved` times.
+    fn reset(&mut self, halved: u32) {
+        self.halved = halved;
+        self.accepted = Accepted::default();
+        self.used = None;
+    }
+
+    /// Restarts the window if it was idle. `most` is its maximum size in messages.
+    pub(super) fn on_poll(&mut self, now: Monotonic, most: usize) {
+        if self.polled.is_none_or(|polled| now.since(polled) > IDLE_TIMEOUT) {
+            // As many halvings as lead from the largest window to the first one, and no fewer than
+            // there are: idling reveals nothing about the network.
+            let halved = (most / INITIAL_WINDOW).checked_ilog2().unwrap_or(0);
+            self.reset(halved.min(HALVED_MAX).max(self.halved));
+            self.full_since = None;
+        }
+        self.polled = Some(now);
+    }
+
+    /// Returns the current size of the window.
+    fn capacity(&self, limits: &Limits) -> Accepted {
+        let messages = (window_max(limits) >> self.halved).max(1);
+        Accepted { messages, bytes: bytes_max(limits) >> self.halved }
+    }
+
+    /// Returns how many more messages fit the window.
+    fn left(&self, limits: &Limits) -> usize {
+        let (most, Accepted { messages, bytes }) = (self.capacity(limits), self.accepted);
+        // A fully open window is bounded by what is in flight alone, and an unused one takes any
+        // message, however large.
+        match () {
+            () if self.halved == 0 => usize::MAX,
+            () if bytes > 0 && bytes >= most.bytes => 0,
+            () => most.messages.saturating_sub(messages),
+        }
+    }
+
+    /// Returns how many more messages fit the window and the links, back-pressure aside.
+    pub(super) fn available(
+        &mut self,
+        fx: &Effects,
+        store: &Store,
+        links: &Links,
+        backlog: Mark,
+        last_sent: MessageId,
+    ) -> usize {
+        let limits = &fx.config.limits;
+        // Only polling renews the window: a node that sends nothing needs none.
+        self.renew(limits, fx.now, store, links, backlog);
+        // The fullest link decides, in bytes and in messages: its neighbour is the last to have
+        // them.
+        let bytes = links.bytes_in_flight_max();
+        // An empty link takes any message, however large.
+        let takes_bytes = bytes == 0 || bytes < bytes_max(limits);
+        let messages = usize::try_from(links.in_flight_max()).unwrap_or(usize::MAX);
+        let room = if takes_bytes && messages < window_max(limits) {
+            self.full_since = None;
+            window_max(limits) - messages
+        } else {
+            usize::from(self.is_starved(fx.now, store, links, last_sent))
+        };
+        room.min(self.left(limits))
+    }
+
+    /// Returns whether relayed messages have kept a link full for too long, although all neighbours
+    /// have this node's last message.
+    fn is_starved(
+        &mut self,
+        now: Monotonic,
+        store: &Store,
+        links: &Links,
+        last_sent: MessageId,
+    ) -> bool {
+        if now.since(*self.full_since.get_or_insert(now)) <= IDLE_TIMEOUT {
+            return false;
+        }
+        let last = store.get(last_sent);
+        let is_awaited = |link| links.get(link).is_some_and(LinkRecord::is_awaited);
+        let mut copies = last.iter().flat_map(|last| last.copies.iter());
+        !copies.any(|copies| copies.is_in_flight() && is_awaited(copies.link))
+    }
+
+    /// Records a refused message. Returns whether it is the first in a row.
+    pub(crate) fn on_refused(&mut self) -> bool {
+        !std::mem::replace(&mut self.refused, true)
+    }
+
+    /// Returns the current size of the window in messages.
+    pub(crate) fn size(&self, limits: &Limits) -> usize {
+        self.capacity(limits).messages
+    }
+
+    /// Doubles the window once nearly all of it is acknowledged. If that takes too long, renews it
+    /// at the same size, so that undeliverable messages do not block later ones.
+    fn renew(
+        &mut self,
+        limits: &Limits,
+        now: Monotonic,
+        store: &Store,
+        links: &Links,
+        backlog: Mark,
+    ) {
+        let (most, Accepted { messages, bytes }) = (self.capacity(limits), self.accepted);
+        // Half of it, so that the other half is under way while this is acknowledged.
+        if messages * 2 >= most.messages || bytes * 2 >= most.bytes {
+            self.used.get_or_insert((backlog, now));
+        }
+        let Some((used, since)) = self.used else { return };
+        // A few stragglers on a lossy link must not keep the window small.
+        let few_are_left = links.in_flight_max() * 4 <= most.messages as u64
+            && links.bytes_in_flight_max() * 4 <= most.bytes;
+        if used.end <= backlog.first || few_are_left {
+            // Half the threshold, since the other nodes may double their windows as well.
+            let was_easy = !store.exceeds_fraction(limits, used, LAG_DIVISOR * 2);
+            self.reset(self.halved.saturating_sub(u32::from(was_easy)));
+        } else if now.since(since) > IDLE_TIMEOUT {
+            self.reset(self.halved);
+        }
+    }
+}
+
+/// The most messages in a window: [`Limits::in_flight_max`], or less where few are retained.
+pub(crate) fn window_max(limits: &Limits) -> usize {
+    limits.in_flight_max.min(limits.messages_max / IN_FLIGHT_DIVISOR).max(1)
+}
+
+/// The most bytes that may be in flight on a link.
+fn bytes_max(limits: &Limits) -> u64 {
+    (limits.retained_bytes_max / IN_FLIGHT_DIVISOR) as u64
+}

@@ -1,0 +1,80 @@
+//! Backoff for stuck messages: those that need IP fragmentation and repeatedly fail to arrive.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::ids::{MessageId, NodeId};
+use crate::time::Monotonic;
+
+/// A message is stuck after this many retransmissions to one peer.
+const STUCK_FROM: u8 = 8;
+/// The delay between retransmissions of a stuck message doubles from the minimum to the maximum.
+const STUCK_WAIT_MIN: Duration = Duration::from_secs(1);
+const STUCK_WAIT_MAX: Duration = Duration::from_secs(30);
+/// The most entries, and the age at which one may be dropped. A peer that still lacks the message
+/// requests it again sooner than that.
+const TRACKED_MAX: usize = 1_024;
+const TRACKED_FOR: Duration = Duration::from_secs(60);
+
+/// Counts repeated retransmissions of messages larger than one packet. Many paths drop fragments,
+/// so they carry every small message and none of these.
+#[derive(Debug, Default)]
+pub(super) struct StuckMessages(BTreeMap<(NodeId, MessageId), Sent>);
+
+#[derive(Debug)]
+struct Sent {
+    times: u8,
+    last: Monotonic,
+}
+
+impl StuckMessages {
+    /// Returns whether the backoff allows sending a message to a peer now.
+    pub(super) fn may_send(&self, now: Monotonic, to: NodeId, id: MessageId) -> bool {
+        self.0.get(&(to, id)).is_none_or(|sent| {
+            let doublings = sent.times.checked_sub(STUCK_FROM).map(u32::from);
+            let wait = doublings.map_or(Duration::ZERO, |n| STUCK_WAIT_MIN * (1 << n.min(5)));
+            now.since(sent.last) >= wait.min(STUCK_WAIT_MAX)
+        })
+    }
+
+    /// Forgets a peer. After a restart it requests messages again that did get through.
+    pub(super) fn forget(&mut self, node: NodeId) {
+        self.0.retain(|(to, _), _| *to != node);
+    }
+
+    /// Records a retransmission. Returns whether the message has just become stuck.
+    pub(super) fn on_sent(&mut self, now: Monotonic, to: NodeId, id: MessageId) -> bool {
+        if self.0.len() >= TRACKED_MAX {
+            self.0.retain(|_, sent| now.since(sent.last) < TRACKED_FOR);
+            if self.0.len() >= TRACKED_MAX {
+                return false;
+            }
+        }
+        let sent = self.0.entry((to, id)).or_insert(Sent { times: 0, last: now });
+        (sent.times, sent.last) = (sent.times.saturating_add(1), now);
+        sent.times == STUCK_FROM
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_stuck_message_is_retransmitted_with_backoff() {
+        let (mut messages, to, id) = (StuckMessages::default(), NodeId(2), MessageId::new(1, 1, 1));
+        let mut now = Monotonic(1);
+        let mut waits = Vec::new();
+        for _ in 0..16 {
+            let began = now;
+            while !messages.may_send(now, to, id) {
+                now = now + Duration::from_secs(1);
+            }
+            waits.push(now.since(began).as_secs());
+            let is_stuck = messages.on_sent(now, to, id);
+            assert_eq!(is_stuck, waits.len() == 8, "told once");
+        }
+        assert_eq!(waits, [0, 0, 0, 0, 0, 0, 0, 0, 1, 2, 4, 8, 16, 30, 30, 30]);
+        assert!(messages.may_send(now, NodeId(3), id), "to others at once");
+    }
+}
