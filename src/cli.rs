@@ -244,7 +244,7 @@ fn dashed_text(arguments: &[OsString]) -> Option<Error> {
     let is_text = |word: &&str| word.len() > 1 && word.starts_with('-') && !is_option(word);
     let text = words.skip(1).find(is_text)?;
     Some(Error::usage(
-        format!("send-message has no option {text}"),
+        format!("unexpected argument '{text}'"),
         "an argument that starts with a dash is parsed as an option",
         "to send it as text, put `--` before it; `gossip send-message --help` lists the options",
     ))

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use gossip_sim::analysis::statistics::{Method, quantile};
 use gossip_sim::analysis::statistics::{Estimate, student_errors};
+use gossip_sim::analysis::statistics::{Method, quantile};
 use gossip_sim::analysis::summary::{FIGURES, Figure, Measured, Unit, place};
 use serde::Deserialize;
 

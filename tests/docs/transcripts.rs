@@ -84,8 +84,7 @@ fn comparable(line: &str, is_seeded: bool) -> String {
         // How far a copy went is certain; which of two ways was faster is not.
         return line.rsplit("  ").next().unwrap_or_default().to_owned();
     }
-    if ["  with the text ", "relative message redundancy "].iter().any(|row| line.starts_with(row))
-    {
+    if ["  with payload ", "relative message redundancy "].iter().any(|row| line.starts_with(row)) {
         // It depends on which copies cross.
         return line.split("  ").next().unwrap_or_default().to_owned();
     }

@@ -92,13 +92,27 @@ fn assert_node_agrees(traced: &Value, shown: &Value, held: &Value) {
     }
 }
 
+/// `document` without the deprecated fields that `current` lacks. Only `--json` has those.
+fn without_deprecated(document: &Value, current: &Value) -> Value {
+    let Some(fields) = document.as_object() else { return document.clone() };
+    let schema = serde_json::to_value(gossip::cli::json_schema()).unwrap();
+    let is_deprecated = |name: &str| {
+        let mut types = schema["$defs"].as_object().unwrap().values();
+        types.any(|definition| definition["properties"][name]["deprecated"] == true)
+    };
+    let kept =
+        fields.iter().filter(|(name, _)| current.get(name).is_some() || !is_deprecated(name));
+    kept.map(|(name, field)| (name.clone(), without_deprecated(field, &current[name]))).collect()
+}
+
 /// The data inside the page are those of the trace.
 #[track_caller]
 fn assert_page_agrees(trace: &Value, page: &str) {
     let (_, data) = page.split_once("<script id=\"data\" type=\"application/json\">").unwrap();
     let data: Value = serde_json::from_str(data.split_once("</script>").unwrap().0).unwrap();
     let message = &data["messages"][0];
-    assert_eq!((&message["figures"], &message["id"]), (&trace["figures"], &trace["id"]));
+    assert_eq!(message["id"], trace["id"]);
+    assert_eq!(message["figures"], without_deprecated(&trace["figures"], &message["figures"]));
     for (at, traced) in list(&trace["nodes"]).iter().enumerate() {
         assert_eq!(data["nodes"][at]["n"], traced["node"]);
         assert_eq!(message["has"][at], traced["has"]);
@@ -135,7 +149,7 @@ fn assert_text_agrees(trace: &Value, text: &str) {
         ("last delivery hop", &figures["last_delivery_hop"]),
         ("deepest path kept", &figures["deepest_path"]),
         ("copies", &figures["copies"]),
-        ("bytes of the copies", &figures["bytes"]),
+        ("bytes in copies", &figures["bytes"]),
     ] {
         let told = ["value", "floor", "to_floor", "theory", "to_theory", "estimate"];
         let told: Vec<f64> = told.iter().filter_map(|part| figure[part].as_f64()).collect();

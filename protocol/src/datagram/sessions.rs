@@ -469,7 +469,7 @@ impl Sessions {
     }
 
     /// Where there is a session with a peer, whenever that was heard.
-    #[cfg(any(test, feature = "inspect"))]
+    #[cfg(any(test, feature = "testing"))]
     pub(crate) fn with(&self, node: NodeId) -> Option<usize> {
         self.place(node).ok().filter(|at| self.peers[*at].newest.is_some())
     }

@@ -9,7 +9,6 @@ use crate::cli::output;
 use crate::experiment::spreading::SpreadingSpec;
 use crate::network::Record;
 
-
 /// The strategy and its switches.
 #[derive(Clone, Copy, Debug, Default, clap::Args)]
 pub(crate) struct Choice {

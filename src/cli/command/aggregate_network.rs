@@ -18,7 +18,6 @@ pub(crate) mod processes;
 mod simulated;
 mod values;
 
-
 pub(crate) const EXAMPLES: &str = "\
 Examples:
   gossip aggregate-network count

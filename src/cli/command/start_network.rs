@@ -9,7 +9,6 @@ use gossip_sim::topology::measure::Figures;
 
 use crate::api;
 use crate::cli::args::strategy_options;
-use crate::experiment::spreading::FULL_WATCHED_MAX;
 use crate::cli::args::topology_choice;
 use crate::cli::interrupt::{self, Interrupt};
 use crate::cli::plot::{self, Format, PlotFile};
@@ -18,6 +17,7 @@ use crate::cli::render::{count, escape, graph, kind_json, kind_text};
 use crate::cli::{
     Error, Global, args, event_stream, launched, limit_options, network_text, output, stop,
 };
+use crate::experiment::spreading::FULL_WATCHED_MAX;
 use crate::network::{self, Record, StartSpec, StateDir};
 use crate::picture::Picture;
 

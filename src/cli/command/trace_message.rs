@@ -96,4 +96,3 @@ fn show(global: &Global, args: &Args, record: &Record, traces: &[Trace]) -> Resu
     };
     output::result(&output::wrapped(&render::text(traces, &view)))
 }
-

@@ -13,9 +13,9 @@ use gossip_sim::topology::kind;
 
 use super::topics::TOPICS;
 use crate::cli::args::{network_choice, strategy_options};
-use crate::network::trace;
 use crate::cli::render::{escape, links_text};
 use crate::cli::{Error, output};
+use crate::network::trace;
 use crate::network::{NodeRecord, Record, StateDir};
 
 /// The environment variable that a shell sets to its name to request completions.

@@ -151,7 +151,7 @@ fn metrics(trace: &Trace) -> String {
     if let Some(redundancy) = figures.relative_message_redundancy {
         rows.push(row("relative message redundancy", redundancy, hundredths));
     }
-    rows.push(row("bytes of the copies", figures.bytes, number));
+    rows.push(row("bytes in copies", figures.bytes, number));
     let headings = ["", ">measured", ">bound", ">ratio", ">theory", ">ratio", ">estimate"];
     let mut text =
         format!("{:<27}  {}\n{}", "coverage", covered(figures.coverage), table(headings, rows));

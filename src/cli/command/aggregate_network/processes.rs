@@ -8,10 +8,10 @@ use gossip_protocol::{AggregationId, AggregationInfo, AggregationTask, NodeId, P
 use gossip_sim::topology::Kind;
 
 use super::nodes::{Nodes, Setup};
-use crate::cli::node_value;
 use crate::api;
 use crate::cli::Error;
 use crate::cli::interrupt::Interrupt;
+use crate::cli::node_value;
 use crate::network::query::{self, QueryError};
 use crate::network::{Record, StateDir};
 
@@ -48,7 +48,6 @@ impl<'a> Processes<'a> {
         Ok(Self { record, values, interrupt })
     }
 }
-
 
 impl Nodes for Processes<'_> {
     fn values(&self) -> &[(NodeId, f64)] {

@@ -8,8 +8,8 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 
 use super::nodes::interrupted;
-use crate::cli::{Error, node_value};
 use crate::cli::interrupt::Interrupt;
+use crate::cli::{Error, node_value};
 
 /// Runs a shell command for a node, and parses its output as the node's value.
 pub(super) fn from_command(
@@ -43,7 +43,8 @@ pub(super) fn from_command(
         return Err(failed(format!("`{command}` failed ({status})")));
     }
     let text = String::from_utf8_lossy(&printed);
-    node_value::parse(&text).map_err(|why| failed(format!("`{command}` printed {:?}: {why}", text.trim())))
+    node_value::parse(&text)
+        .map_err(|why| failed(format!("`{command}` printed {:?}: {why}", text.trim())))
 }
 
 /// The most output that is read; no number is longer.

@@ -35,8 +35,8 @@ pub(super) fn text(setup: &Setup, outcome: &Outcome) -> String {
         ("last delivery hop", spread.last_delivery_hop().to_string()),
         ("relative message redundancy", redundancy.map_or("-".into(), |it| format!("{it:.3}"))),
         ("copies sent", format!("{}, {repairs} of them by repair", copies(counters))),
-        ("  with the text", payloads(counters).to_string()),
-        ("bytes of the copies", bytes.to_string()),
+        ("  with payload", payloads(counters).to_string()),
+        ("bytes in copies", bytes.to_string()),
         ("control traffic", format!("{datagrams}, {} bytes{start}", counters.control_bytes_sent)),
     ];
     let rows: String = rows.map(|(name, value)| format!("{name:<27}  {value}\n")).concat();
@@ -253,7 +253,7 @@ mod tests {
         let (text, _) = run(&Experiment::default(), 4);
         assert!(
             text.contains("relative message redundancy  2.000\n"),
-            "9 of 12 copies with the text: {text}"
+            "9 of 12 copies with payload: {text}"
         );
     }
 
