@@ -92,7 +92,7 @@ pub(crate) struct Component {
     pub(crate) stable: bool,
 }
 
-/// A request to all nodes to accept no new texts for a moment: see `broadcast::back_pressure`.
+/// A request to all nodes to accept no new texts for a moment: see `broadcast::flow_control::back_pressure`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct BackPressure {
     /// Its index among such frames, as far as its author knew.
