@@ -5,11 +5,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+pub use cluster::{ClusterOptions, ClusterOptionsError};
 use serde::{Deserialize, Serialize};
 pub use spreading::{PartnerChoice, RoundPhase, Spreading, StrategyChoice};
 
 use crate::ids::{NodeId, PeerAddr, Start};
 
+mod cluster;
 mod spreading;
 
 /// The network's shared secret. Datagrams that it does not authenticate are dropped.

@@ -2,6 +2,8 @@
 //! datagrams travel in. Nothing here decides what is sent. `faults` is no part of a node, but a stage that drivers may put behind it.
 
 pub mod codec;
+pub(crate) mod discovery;
+pub(crate) mod extension;
 pub(crate) mod faults;
 pub(crate) mod header;
 pub(crate) mod outbox;

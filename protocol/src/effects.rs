@@ -7,6 +7,8 @@ use rand::SeedableRng;
 use rand::rngs::Xoshiro256PlusPlus;
 
 use crate::config::Config;
+use crate::datagram::discovery::Discovery;
+use crate::datagram::extension::Extension;
 use crate::datagram::outbox::{Encoded, FRAME_BYTES_MAX, Outbox, Outputs, is_near};
 use crate::datagram::sessions::Sessions;
 use crate::datagram::sessions::packing::Packing;
@@ -155,5 +157,23 @@ impl Effects {
     /// Sends a control frame to an explicit address, bypassing membership's address book.
     pub(crate) fn send_to(&mut self, to: PeerAddr, frame: &Frame<'_>) {
         self.outbox.send(to.node, Some(to.addr), frame, &mut self.counters);
+    }
+
+    /// Sends an extension frame to a peer that is known to support it.
+    pub(crate) fn send_extension(&mut self, to: PeerAddr, extension: &Extension) {
+        let (kind, body) = extension.encode();
+        self.send_to(to, &Frame::Extension { kind, body: &body });
+    }
+
+    pub(crate) fn send_discovery(&mut self, to: SocketAddr, discovery: &Discovery) {
+        self.sessions.send_sessionless(to, discovery.seal(&self.config.key), &mut self.counters);
+    }
+
+    /// Contacts another node that has this node's number. The younger of the two then reports
+    /// [`Event::NumberTaken`].
+    pub(crate) fn contest_own_number(&mut self, addr: SocketAddr) {
+        let Self { config, now, sessions, counters, .. } = self;
+        let (rival, age) = (PeerAddr { node: config.node, addr }, sessions.age_in_millis(*now));
+        sessions.say_hello(config, *now, rival, age, None, counters);
     }
 }

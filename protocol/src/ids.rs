@@ -125,6 +125,19 @@ pub struct PeerAddr {
     pub addr: SocketAddr,
 }
 
+impl PeerAddr {
+    /// Translates an address that the node at `reporter` passed on. A loopback address means the
+    /// reporter's own host.
+    pub(crate) fn reported_by(mut self, reporter: Option<SocketAddr>) -> Self {
+        if let Some(reporter) = reporter.filter(|reporter| !reporter.ip().is_loopback())
+            && self.addr.ip().is_loopback()
+        {
+            self.addr.set_ip(reporter.ip());
+        }
+        self
+    }
+}
+
 /// The nodes that a copy passed through, from its origin to the reporting node.
 ///
 /// `None` marks where the middle of an overlong path was removed. Hop counts are unaffected.

@@ -9,6 +9,7 @@ use std::ops::Range;
 
 use crate::broadcast::links::copies::LinkCopies;
 use crate::broadcast::store::Slot;
+use crate::datagram::discovery::Discovery;
 use crate::datagram::header::{self, Header};
 use crate::datagram::wire::{self, Frame, Frames};
 use crate::ids::link::Link;
@@ -64,6 +65,9 @@ pub fn rumors(bytes: &[u8], mut see: impl FnMut(RumorSeen)) {
 /// Formats a datagram as one line of a trace.
 pub fn describe(bytes: &[u8]) -> String {
     let length = bytes.len();
+    if let Some(discovery) = Discovery::parse(bytes) {
+        return format!("{length} B: {discovery:?}");
+    }
     let Some((header, frames)) = parse(bytes) else {
         return format!("invalid datagram ({length} B)");
     };

@@ -131,6 +131,7 @@
 
 mod aggregation;
 mod broadcast;
+mod capabilities;
 mod config;
 mod datagram;
 mod effects;
@@ -141,6 +142,7 @@ pub mod inspect;
 mod membership;
 mod node;
 mod report;
+mod survey;
 #[cfg(any(test, feature = "testing"))]
 #[doc(hidden)]
 pub mod testing;
@@ -148,8 +150,8 @@ mod time;
 
 pub use broadcast::strategy::StrategyError;
 pub use config::{
-    Config, ConfigError, Key, Limits, PartnerChoice, RELAYS_MAX, RoundPhase, Spreading,
-    StrategyChoice, Timing, UDP_PAYLOAD_BYTES_MAX,
+    ClusterOptions, ClusterOptionsError, Config, ConfigError, Key, Limits, PartnerChoice,
+    RELAYS_MAX, RoundPhase, Spreading, StrategyChoice, Timing, UDP_PAYLOAD_BYTES_MAX,
 };
 // One encoding for datagrams and for what programs keep beside them.
 #[doc(hidden)]
@@ -165,6 +167,9 @@ pub use ids::{
     Incarnation, MessageId, NodeId, Origin, ParseIdError, Path, PeerAddr, Start, incarnation_at,
 };
 pub use node::Node;
+pub use report::survey::{
+    Answer, Member, MemberInfo, MemberState, Query, QueryResult, Survey, SurveyBusyError, SurveyId,
+};
 pub use report::{
     Aggregate, AggregationId, AggregationInfo, AggregationTask, Counters, Event, Holding, Mass,
     MessageInfo, MessagePage, MessageQuery, Mixing, Notice, PathInfo, PeerInfo, PeerState,

@@ -10,11 +10,14 @@
 //! | `overlay` | heartbeats; links made, given up, closed over the dead |
 //! | `sample` | random other nodes, by Cyclon's shuffle |
 //! | `partition` | whether the overlay has fallen into components |
+//! | `seeds` | when seed addresses are polled |
+//! | `cluster` | joining through seeds, random neighbours, fixed peers |
 //! | `peer_list` | lists of peers in little memory |
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
+use cluster::Cluster;
 use overlay::Overlay;
 use partition::PartitionDetection;
 use peers::{Peers, Standing};
@@ -27,12 +30,14 @@ use crate::ids::{NodeId, PeerAddr};
 use crate::time::Monotonic;
 use crate::time::timers::{self, Due, Trickle};
 
+mod cluster;
 mod liveness;
 mod overlay;
 mod partition;
 mod peer_list;
 pub(crate) mod peers;
 mod sample;
+mod seeds;
 
 /// The machine that decides about a node's links.
 #[derive(Debug)]
@@ -41,6 +46,7 @@ pub(crate) struct Membership {
     overlay: Overlay,
     pub(crate) sample: Sample,
     partition: PartitionDetection,
+    pub(crate) cluster: Option<Box<Cluster>>,
     /// When heartbeats go out.
     trickle: Trickle,
     due: Due,
@@ -64,6 +70,7 @@ impl Membership {
             overlay: Overlay::new(config.neighbours.len()),
             sample: Sample::new(&config.sample, config.limits.sample_max, fx.now + shuffle_in),
             partition: PartitionDetection::new(fx.me(), fx.now),
+            cluster: None,
             trickle: Trickle::start(fx.now, timing.summary_interval_min),
             due: Due::default(),
             leaving: None,
@@ -102,6 +109,7 @@ impl Membership {
         self.beat(fx);
         self.pass_component_on(fx, None);
         self.shuffle(fx);
+        self.tick_cluster(fx);
         if let Some(until) = self.leaving {
             self.due.at(until.max(fx.now + LEAVING_TICK));
         }

@@ -12,7 +12,9 @@ use report_once::ReportOnce;
 
 use crate::aggregation::Aggregation;
 use crate::broadcast::{self, Broadcast};
+use crate::capabilities;
 use crate::config::{Config, RELAYS_MAX, StrategyChoice};
+use crate::datagram::discovery;
 use crate::datagram::header::{Dropped, MAGIC};
 use crate::datagram::outbox::Outputs;
 use crate::datagram::wire::{Frame, Rumor};
@@ -20,10 +22,12 @@ use crate::effects::{Buffers, Effects};
 use crate::ids::{Incarnation, MessageId, NodeId, PeerAddr};
 use crate::membership::Membership;
 use crate::report::{Event, Notice, Refused};
+use crate::survey::Surveys;
 use crate::time::{Monotonic, Now};
 
 mod accounts;
 mod aggregating;
+mod cluster;
 mod driver_counts;
 mod report_once;
 
@@ -42,7 +46,10 @@ pub struct Node {
     pub(crate) membership: Membership,
     pub(crate) broadcast: Broadcast,
     pub(crate) aggregation: Aggregation,
+    /// Allocated on first use, to keep simulated nodes small.
+    surveys: Option<Box<Surveys>>,
     report_once: ReportOnce,
+    last_was_in_session: bool,
 }
 
 /// The buffer and the callback for transmitting copies of a message before it is stored.
@@ -58,7 +65,15 @@ impl Node {
         let membership = Membership::new(config, &mut fx);
         let broadcast = Broadcast::new(config);
         let (aggregation, report_once) = <(Aggregation, ReportOnce)>::default();
-        let mut node = Self { fx, membership, broadcast, aggregation, report_once };
+        let mut node = Self {
+            fx,
+            membership,
+            broadcast,
+            aggregation,
+            surveys: None,
+            report_once,
+            last_was_in_session: false,
+        };
         node.sync_layers();
         node
     }
@@ -98,6 +113,15 @@ impl Node {
         self.on_datagram(now, from, bytes, Some((out, send)));
     }
 
+    /// Whether the last datagram was accepted in a session, which proves its source address.
+    ///
+    /// A peer expects replies from the address that it sends to. On a host with several addresses,
+    /// a driver uses this to decide when to remember the local address for a peer.
+    #[must_use]
+    pub fn last_datagram_was_in_session(&self) -> bool {
+        self.last_was_in_session
+    }
+
     fn on_datagram(
         &mut self,
         now: Now,
@@ -111,9 +135,13 @@ impl Node {
         self.sync_layers();
         self.fx.counters.datagrams_received += 1;
         self.fx.counters.bytes_received += bytes.len() as u64;
+        self.last_was_in_session = false;
         if bytes.is_empty() {
             self.fx.counters.dropped_empty += 1;
             return;
+        }
+        if discovery::matches(bytes) {
+            return self.on_discovery(from, bytes);
         }
         let Effects { sessions, config, counters, .. } = &mut self.fx;
         let (lost, late) = (counters.datagrams_lost, counters.datagrams_late);
@@ -123,6 +151,7 @@ impl Node {
             Ok(None) => return,
             Err(reason) => return self.on_dropped(reason, from, bytes),
         };
+        self.last_was_in_session = true;
         self.broadcast.on_losses(now.monotonic, self.fx.counters.datagrams_lost - lost);
         if self.fx.counters.datagrams_late > late {
             self.broadcast.on_reordering();
@@ -198,6 +227,14 @@ impl Node {
             Frame::Neighbours(neighbours) => membership.on_neighbours(fx, from, neighbours),
             Frame::Unlink => membership.on_unlink(fx, from),
             Frame::Leave => membership.on_leave(fx, from),
+            Frame::Probe { on_behalf_of } if capabilities::is_probe_by(from, *on_behalf_of) => {
+                self.on_capability_probe(from);
+            }
+            Frame::Answer { on_behalf_of }
+                if capabilities::is_probe_by(fx.config.node, *on_behalf_of) =>
+            {
+                self.on_old_peer(from);
+            }
             Frame::Probe { on_behalf_of } => membership.on_probe(fx, from, *on_behalf_of),
             Frame::Answer { on_behalf_of } => membership.on_answer(fx, from, *on_behalf_of),
             Frame::ProbeFor { target } => membership.on_probe_for(fx, from, *target),
@@ -205,6 +242,7 @@ impl Node {
             Frame::Shuffle { nodes, answer } => membership.on_shuffle(fx, from, nodes, *answer),
             Frame::Component(component) => membership.on_component(fx, from, component),
             Frame::Share(share) => self.on_share(from, share),
+            Frame::Extension { kind, body } => self.on_extension(from, *kind, body),
         }
     }
 
@@ -256,7 +294,13 @@ impl Node {
         self.broadcast.tick(&mut self.fx, membership_ticked);
         self.aggregation.tick(&mut self.fx, &self.broadcast.links);
         self.sync_layers();
+        if let Some(surveys) = &mut self.surveys {
+            surveys.tick(&mut self.fx);
+        }
         if membership_ticked {
+            for addr in self.membership.silent_seeds(now.monotonic) {
+                self.report_once.on_silent_seed(addr);
+            }
             self.report_once.check_limits(&mut self.fx);
         }
     }
@@ -267,7 +311,13 @@ impl Node {
     #[must_use]
     pub fn deadline(&self) -> Option<Monotonic> {
         let Self { membership, broadcast, aggregation, .. } = self;
-        Monotonic::earliest([membership.deadline(), broadcast.deadline(), aggregation.deadline()])
+        let surveys = self.surveys.as_ref().and_then(|surveys| surveys.deadline());
+        Monotonic::earliest([
+            membership.deadline(),
+            broadcast.deadline(),
+            aggregation.deadline(),
+            surveys,
+        ])
     }
 
     /// Appends the pending datagrams and events to `out`.

@@ -12,6 +12,7 @@ use crate::time::Wall;
 mod aggregate;
 mod notice;
 mod sent;
+pub(crate) mod survey;
 
 pub use aggregate::{
     Aggregate, AggregationId, AggregationInfo, AggregationTask, Mass, Mixing, ROUND_MS_MAX,

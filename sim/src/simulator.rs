@@ -24,6 +24,7 @@ use crate::topology::{self, Graph};
 
 mod action;
 mod arrival;
+mod cluster;
 mod departure;
 mod eavesdropper;
 mod event_queue;
@@ -160,6 +161,7 @@ pub struct Simulation {
     buffers: Buffers,
     out: Outputs,
     pool: departure::Pool,
+    cluster: Option<cluster::Cluster>,
 }
 
 impl Simulation {
@@ -211,6 +213,7 @@ impl Simulation {
             buffers: Buffers::default(),
             out: Outputs::default(),
             pool: departure::Pool::default(),
+            cluster: None,
         }
     }
 

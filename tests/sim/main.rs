@@ -8,6 +8,8 @@
 )]
 
 mod aggregates;
+mod churn;
+mod cluster;
 mod draw;
 mod flood;
 mod harness;
@@ -20,6 +22,7 @@ mod replays;
 mod send_window;
 mod soak;
 mod strategies;
+mod surveys;
 mod traced;
 
 use hazards::Hazard;

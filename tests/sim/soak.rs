@@ -4,9 +4,9 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use super::SEEDS;
 use super::hazards::{self, Hazard};
 use super::plan::{Failure, Outcome, Plan};
+use super::{SEEDS, churn};
 
 /// Runs seeds on all cores for as long as `GOSSIP_SOAK_SECONDS` says, from `GOSSIP_SOAK_FROM` on;
 /// stops at the first failure. Each core runs one seed at least.
@@ -71,11 +71,15 @@ impl Soak {
         let outcome = std::panic::catch_unwind(|| Plan::random(seed, &self.hazards).run());
         let outcome =
             outcome.unwrap_or_else(|_| Err(Failure::new(seed, &self.hazards, "panicked")));
-        match outcome {
+        // Each seed also draws a cluster scenario.
+        let churn = std::panic::catch_unwind(|| churn::run(seed));
+        let churn = churn.unwrap_or_else(|_| Err(format!("seed {seed}: churn panicked")));
+        let outcome = outcome.map_err(|failure| failure.to_string());
+        match churn.and(outcome) {
             Ok(outcome) => self.passed.lock().unwrap().push((seed, outcome)),
             Err(failure) => {
                 println!("{failure}");
-                self.failures.lock().unwrap().push(failure.to_string());
+                self.failures.lock().unwrap().push(failure);
             }
         }
     }

@@ -159,10 +159,18 @@ pub(crate) struct Sealed<'a> {
 impl Sealed<'_> {
     /// Whether the tag was made with this key.
     pub(crate) fn is_tagged(&self, key: &[u8; 32]) -> bool {
-        // `blake3::Hash` compares in constant time; a truncated tag must do so by hand.
-        let pairs = tag(self.signed, key).into_iter().zip(*self.tag);
-        pairs.fold(0, |differing, (a, b)| differing | (a ^ b)) == 0
+        tags_match(tag(self.signed, key), *self.tag)
     }
+}
+
+/// Whether a datagram of any form ends with a tag made with this key.
+pub(crate) fn has_valid_tag(bytes: &[u8], key: &[u8; 32]) -> bool {
+    bytes.split_last_chunk().is_some_and(|(signed, found)| tags_match(tag(signed, key), *found))
+}
+
+/// Compares in constant time. `blake3::Hash` does that only for whole hashes.
+fn tags_match(a: [u8; TAG_BYTES], b: [u8; TAG_BYTES]) -> bool {
+    a.into_iter().zip(b).fold(0, |differing, (a, b)| differing | (a ^ b)) == 0
 }
 
 /// Reads a header. Nothing in it is to be believed before the tag was checked.

@@ -462,6 +462,32 @@ impl Sessions {
         }
     }
 
+    /// Queues a datagram that belongs to no session. Like a handshake reply, it is dropped if too
+    /// many are waiting.
+    pub(crate) fn send_sessionless(
+        &mut self,
+        addr: SocketAddr,
+        bytes: Vec<u8>,
+        counters: &mut Counters,
+    ) {
+        if self.replies.len() < REPLIES_MAX {
+            // The receiver's number is unknown, and 0 is no node's.
+            self.replies.push((PeerAddr { node: NodeId(0), addr }, bytes));
+        } else {
+            counters.limit_control_dropped += 1;
+        }
+    }
+
+    /// How long this node has run. Unlike incarnations, that is comparable if clocks are wrong.
+    pub(crate) fn age_in_millis(&self, now: Monotonic) -> u64 {
+        u64::try_from(now.since(self.started).as_millis()).unwrap_or(u64::MAX)
+    }
+
+    /// The incarnation of the peer in the current session, or 0 if there is none.
+    pub(crate) fn peer_incarnation(&self, node: NodeId) -> Incarnation {
+        self.place(node).map_or(0, |at| self.peers[at].incarnation())
+    }
+
     /// The address that datagrams to a peer go to, if there is a session with it.
     pub(crate) fn addr_of(&self, node: NodeId) -> Option<SocketAddr> {
         let entry = &self.peers[self.place(node).ok()?];

@@ -214,6 +214,8 @@ pub(crate) enum Frame<'a> {
     Timestamp(u32),
     /// 22: your timestamp, sent back at once.
     Echo(u32),
+    /// 23: a frame added after release 577b404; see [`super::extension`].
+    Extension { kind: u32, body: &'a [u8] },
 }
 
 /// All ids known to the sender from `page.first` on, as far as one frame goes.
@@ -329,7 +331,7 @@ impl Frame<'_> {
             Self::Signal { about, .. } => about.len() <= ABOUT_MAX,
             Self::Share(share) => share.is_sound(),
             Self::Beat(_) | Self::Unlink | Self::Leave | Self::BackPressure(_) => true,
-            Self::Timestamp(_) | Self::Echo(_) => true,
+            Self::Timestamp(_) | Self::Echo(_) | Self::Extension { .. } => true,
         }
     }
 }

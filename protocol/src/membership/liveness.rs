@@ -88,6 +88,7 @@ impl Membership {
 
     /// There is a session with this peer now. A neighbour is told soon all that it has missed.
     pub(crate) fn on_session(&mut self, fx: &mut Effects, node: NodeId) {
+        self.restore_fixed_link(fx, node);
         if self.peers.get(node).is_some_and(Peer::is_linked) {
             self.hurry(fx);
         }
@@ -106,6 +107,7 @@ impl Membership {
             peer.neighbours_version = 0;
             peer.seen_version = 0;
             peer.vouched = None;
+            peer.advertised = None;
             // It may be unable to hear, and end for that reason: nobody waits for it until it shows
             // that it hears.
             peer.doubt_link(now);
@@ -310,6 +312,9 @@ impl Membership {
         peer.changes.unanswered = true;
         let instead_of = peer.changes.stand_in_for.take();
         self.set_standing(fx, node, Standing::Contact);
+        if self.random_links().is_some() {
+            self.sample.remove(node);
+        }
         if let Some(dead) = instead_of {
             // It is out of the dead one's ranks for good: a long line of dead would else be
             // asked round and round. Should the dead one return, it tells its links anew.
@@ -328,6 +333,9 @@ impl Membership {
     /// A lost peer is back: the old link returns, and the ones made in its stead go.
     fn revive(&mut self, fx: &mut Effects, node: NodeId) {
         fx.counters.peers_returned += 1;
+        if self.is_saturated() && !self.is_fixed(node) {
+            return self.unlink(fx, node);
+        }
         self.set_standing(fx, node, Standing::Alive);
         self.greet(fx, node);
         self.take_spared_links_back(fx);
@@ -352,6 +360,7 @@ impl Membership {
         on_behalf_of: Option<PeerAddr>,
     ) {
         self.prove_link(fx, from);
+        self.restore_fixed_link(fx, from);
         if let Some(asker) = on_behalf_of.filter(|asker| asker.node != fx.config.node) {
             fx.send_to(asker, &Frame::Vouch { node: from });
         }
@@ -360,6 +369,7 @@ impl Membership {
     /// A neighbour cannot reach a third node, and asks this one to try.
     pub(crate) fn on_probe_for(&mut self, fx: &mut Effects, from: NodeId, target: PeerAddr) {
         let Some(asker) = self.peers.get(from).map(|peer| peer.addr) else { return };
+        let target = target.reported_by(Some(asker.addr));
         // Only datagrams of the peer itself count. If nodes vouched for what others vouched for, a
         // dead node would live on for ever.
         let fresh = fx.now - fx.config.timing.late_tick;

@@ -107,7 +107,7 @@ impl Membership {
     }
 
     /// Whether it is worth asking a node for a link.
-    fn may_answer(&self, fx: &Effects, node: NodeId) -> bool {
+    pub(super) fn may_answer(&self, fx: &Effects, node: NodeId) -> bool {
         let memory = fx.config.timing.unlinked_memory;
         node != fx.config.node
             && self.peers.get(node).is_none_or(|peer| match peer.standing {
@@ -122,7 +122,7 @@ impl Membership {
 
     /// Asks a node for a link in the stead of a lost one.
     pub(super) fn stand_in(&mut self, fx: &mut Effects, addr: PeerAddr, lost: NodeId) {
-        if !fx.config.spreading.healing {
+        if !fx.config.spreading.healing || self.is_saturated() {
             return;
         }
         if self.peers.get(addr.node).is_some_and(|peer| peer.is_linked() || peer.is_lost()) {
@@ -131,6 +131,8 @@ impl Membership {
         let until = fx.now + fx.config.timing.stand_in_timeout;
         let peer = self.peers.ensure(addr, fx.now);
         peer.changes.stand_in_for = Some(lost);
+        // A link in no node's stead joins two components.
+        peer.changes.is_random = lost != fx.config.node;
         peer.original = false;
         let was_silent = peer.changes.unanswered || self.sample.lost.contains(addr.node);
         self.join(fx, addr.node, until);
@@ -142,7 +144,7 @@ impl Membership {
     }
 
     /// Asks a peer for a link, and waits for the answer until then.
-    fn join(&mut self, fx: &mut Effects, node: NodeId, until: Monotonic) {
+    pub(super) fn join(&mut self, fx: &mut Effects, node: NodeId, until: Monotonic) {
         let Some(peer) = self.peers.get_mut(node) else { return };
         // Not heard in truth: its silence counts from now.
         peer.heard = fx.now;
@@ -173,7 +175,7 @@ impl Membership {
         let stand_ins =
             self.peers.linked().filter(|p| p.changes.stand_in_for.is_some_and(is_there));
         for stand_in in stand_ins.map(|peer| peer.addr.node).collect::<Vec<NodeId>>() {
-            if self.peers.linked().count() > self.overlay.began_with {
+            if self.peers.linked().count() > self.target_degree() {
                 self.unlink(fx, stand_in);
             }
         }
@@ -183,6 +185,9 @@ impl Membership {
     pub(super) fn find_links(&mut self, fx: &mut Effects) {
         if self.peers.linked().count() < self.overlay.began_with {
             self.take_spared_links_back(fx);
+        }
+        if self.random_links().is_some() {
+            return self.request_links(fx);
         }
         // One that has not joined in time may come yet. But if none has, all of them may be dead.
         let is_late =
@@ -226,7 +231,7 @@ impl Membership {
         let works = |peer: &&Peer| peer.link_state() == Some(LinkState::Alive);
         let alive = || self.peers.iter().filter(works);
         if !fx.config.spreading.healing
-            || alive().count() <= self.overlay.began_with
+            || alive().count() <= self.target_degree()
             || self.peers.linked().count() != alive().count()
         {
             return;
@@ -245,7 +250,7 @@ impl Membership {
         };
         let spare = alive()
             // Both ends can do without it, and links made later go before those of the start.
-            .filter(|peer| peer.spare)
+            .filter(|peer| peer.spare && !self.is_fixed(peer.addr.node))
             .filter(last)
             .max_by_key(|peer| (!peer.original, rank(me, peer.addr.node)))
             .map(|peer| peer.addr.node);
@@ -278,6 +283,7 @@ impl Membership {
         let kept = |node: NodeId| peers.iter().any(|peer| peer.node == node);
         // A rewiring replaces one that is not finished yet.
         self.overlay.retiring.clear();
+        self.retain_fixed(peers);
         for peer in self.peers.iter_mut().filter(|peer| !kept(peer.addr.node)) {
             peer.original = false;
             if peer.is_linked() {

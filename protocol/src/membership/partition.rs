@@ -131,6 +131,11 @@ impl Membership {
         Component { root: partition.root, beat: partition.beat, stable: partition.is_stable(now) }
     }
 
+    /// Whether another node is in a different component, rather than slow to notice a lost root.
+    pub(super) fn is_other_component(&self, theirs: &Component) -> bool {
+        theirs.root != self.partition.root && !self.partition.is_late(theirs)
+    }
+
     /// Before a heartbeat: a root counts its beat up, and any other node checks that its root still
     /// does.
     pub(super) fn renew_component(&mut self, fx: &mut Effects) {

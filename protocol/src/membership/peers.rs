@@ -3,6 +3,8 @@
 //! All that membership knows of each is kept here in one place. `liveness` decides which peers are
 //! alive, and `overlay` which are linked.
 
+use std::net::SocketAddr;
+
 use super::peer_list::PeerList;
 use crate::ids::link::{LinkId, LinkState};
 use crate::ids::{Incarnation, NodeId, PeerAddr};
@@ -32,6 +34,8 @@ pub(crate) enum Standing {
 #[derive(Debug)]
 pub(crate) struct Peer {
     pub(crate) addr: PeerAddr,
+    /// The address that it wants passed on instead of `addr`. Boxed, because few peers have one.
+    pub(crate) advertised: Option<Box<SocketAddr>>,
     /// Its latest incarnation; 0 until heard from.
     pub(crate) incarnation: Incarnation,
     /// The link to this incarnation.
@@ -76,6 +80,8 @@ pub(crate) struct Changes {
     pub(crate) unlinked: Option<Monotonic>,
     /// That was for want of an answer.
     pub(crate) unanswered: bool,
+    /// This node picked the link to reach its target degree, so it may also shed it.
+    pub(crate) is_random: bool,
 }
 
 impl Peer {
@@ -83,6 +89,7 @@ impl Peer {
     fn new(addr: PeerAddr, link: LinkId, now: Monotonic) -> Self {
         Self {
             addr,
+            advertised: None,
             incarnation: 0,
             link,
             told_up: false,
@@ -100,6 +107,14 @@ impl Peer {
             spare: false,
             seen_version: 0,
             changes: Changes::default(),
+        }
+    }
+
+    /// The address at which other nodes should contact it.
+    pub(crate) fn public_addr(&self) -> PeerAddr {
+        PeerAddr {
+            addr: self.advertised.as_deref().copied().unwrap_or(self.addr.addr),
+            ..self.addr
         }
     }
 

@@ -62,6 +62,10 @@ impl Sample {
         self.early = SHUFFLES_AFTER_REPAIR;
     }
 
+    pub(super) fn remove(&mut self, node: NodeId) {
+        self.list = self.list.iter().filter(|entry| entry.node != node).collect();
+    }
+
     /// Remembers a node that did not answer. A random one makes room for it: the oldest may be all that is
     /// left of the other side of a partition.
     fn lose(&mut self, fx: &mut Effects, peer: PeerAddr) {
@@ -105,7 +109,7 @@ impl Membership {
     }
 
     /// Shuffles with a random node of the sample.
-    fn shuffle_with_one(&mut self, fx: &mut Effects) {
+    pub(super) fn shuffle_with_one(&mut self, fx: &mut Effects) {
         let mut sample = self.sample.list.to_vec();
         // A node that was told of nobody begins with the neighbours of its neighbours.
         if sample.is_empty() {
@@ -126,9 +130,23 @@ impl Membership {
         if is_neighbour && self.sample.next_partner.is_none() {
             self.sample.next_partner = Some(partner.node);
         } else {
-            let nodes = self.draw(fx, partner.node);
-            self.meet(fx, partner, nodes);
+            self.shuffle_with(fx, partner);
         }
+    }
+
+    /// Shuffles with a node, which need not be in the sample.
+    pub(super) fn shuffle_with(&mut self, fx: &mut Effects, partner: PeerAddr) {
+        let nodes = self.draw(fx, partner.node);
+        self.meet(fx, partner, nodes);
+    }
+
+    /// Adds entries to the sample, replacing others if it is full.
+    pub(super) fn add_to_sample(&mut self, fx: &mut Effects, entries: &[PeerAddr]) {
+        let mut sample = self.sample.list.to_vec();
+        for entry in entries {
+            self.keep(fx, *entry, &mut sample);
+        }
+        self.sample.list = sample.into_iter().collect();
     }
 
     /// The shuffles that go with heartbeats: those out of turn, and those with a neighbour.
@@ -170,6 +188,8 @@ impl Membership {
             entries.swap_remove(at);
         }
         self.sample.shuffled = entries.iter().map(|entry| entry.node).collect();
+        // The partner would otherwise pass on the source address of the datagram.
+        entries.splice(..0, self.advertised(fx));
         entries
     }
 
@@ -181,7 +201,15 @@ impl Membership {
         nodes: &[PeerAddr],
         answer: bool,
     ) {
-        let Some(asker) = self.peers.get(from).map(|peer| peer.addr) else { return };
+        let Some(peer) = self.peers.get_mut(from) else { return };
+        let nodes = match nodes {
+            [own, others @ ..] if own.node == from => {
+                peer.advertised = Some(Box::new(own.addr));
+                others
+            }
+            _ => nodes,
+        };
+        let (asker, reporter) = (peer.public_addr(), Some(peer.addr.addr));
         if !answer {
             let nodes = self.draw(fx, from);
             fx.send(from, &Frame::Shuffle { nodes, answer: true });
@@ -189,12 +217,9 @@ impl Membership {
         if self.sample.lost.contains(from) {
             self.sample.lost = self.sample.lost.iter().filter(|lost| lost.node != from).collect();
         }
-        let mut sample = self.sample.list.to_vec();
         // No more than honest nodes send, so that one datagram cannot replace the whole sample.
-        for entry in nodes.iter().take(SHUFFLED).chain([&asker]) {
-            self.keep(fx, *entry, &mut sample);
-        }
-        self.sample.list = sample.into_iter().collect();
+        let entries = nodes.iter().take(SHUFFLED).map(|entry| entry.reported_by(reporter));
+        self.add_to_sample(fx, &entries.chain([asker]).collect::<Vec<PeerAddr>>());
         self.sample.shuffled.clear();
     }
 

@@ -22,6 +22,8 @@ enum Condition {
     Limit(&'static str),
     OtherKey(SocketAddr),
     OtherVersion(SocketAddr),
+    SilentSeed(SocketAddr),
+    OldPeer(SocketAddr),
 }
 
 impl ReportOnce {
@@ -46,6 +48,18 @@ impl ReportOnce {
     pub(super) fn on_other_version(&mut self, addr: SocketAddr, version: u8) {
         if self.insert_bounded(Condition::OtherVersion(addr)) {
             self.notices.insert(0, Notice::OtherWireVersion { addr, version });
+        }
+    }
+
+    pub(super) fn on_silent_seed(&mut self, addr: SocketAddr) {
+        if self.insert_bounded(Condition::SilentSeed(addr)) {
+            self.notices.insert(0, Notice::SilentSeed { addr });
+        }
+    }
+
+    pub(super) fn on_old_peer(&mut self, addr: SocketAddr) {
+        if self.insert_bounded(Condition::OldPeer(addr)) {
+            self.notices.insert(0, Notice::QueriesUnsupported { addr });
         }
     }
 

@@ -16,6 +16,20 @@ pub enum Notice {
         /// The peer's wire version.
         version: u8,
     },
+    /// The node has no neighbour, and a seed has not answered for five seconds. Reported once per
+    /// address, for at most 16 addresses. The node keeps trying.
+    #[non_exhaustive]
+    SilentSeed {
+        /// The seed's address.
+        addr: SocketAddr,
+    },
+    /// A peer runs release 577b404, so it cannot answer or forward queries. Reported once per
+    /// address, for at most 16 addresses.
+    #[non_exhaustive]
+    QueriesUnsupported {
+        /// The peer's address.
+        addr: SocketAddr,
+    },
 }
 
 impl fmt::Display for Notice {
@@ -25,6 +39,16 @@ impl fmt::Display for Notice {
                 f,
                 "cannot link to the peer at {addr}, which uses wire version {version}; upgrade the \
                  older of the two nodes"
+            ),
+            Self::SilentSeed { addr } => write!(
+                f,
+                "gets no answer from the seed at {addr}; check that it is running version 0.1.1 or \
+                 later with the same key, and that no firewall blocks UDP"
+            ),
+            Self::QueriesUnsupported { addr } => write!(
+                f,
+                "cannot query the peer at {addr}, which runs an older release; upgrade it to \
+                 include it in member lists and traces"
             ),
         }
     }

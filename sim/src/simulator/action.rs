@@ -219,7 +219,10 @@ impl Simulation {
             ..self.config.clone()
         };
         member.set_faults(&self.config, &self.node_faults);
-        let mut started = Node::new(&config, member.now(self.at));
+        let mut started = match &self.cluster {
+            Some(cluster) => cluster.start(config, member.now(self.at)),
+            None => Node::new(&config, member.now(self.at)),
+        };
         started.tell_messages(!member.is_silent);
         member.node = Some(Box::new(started));
         self.living += 1;

@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
-use gossip_protocol::{Event, MessageId, Node, NodeId, StrategyChoice, Timing, inspect};
+use gossip_protocol::{
+    Event, MessageId, Node, NodeId, PeerState, StrategyChoice, Survey, Timing, inspect,
+};
 
 use super::member::Member;
 use super::virtual_network::node_at;
@@ -288,6 +290,20 @@ impl Checker {
                 member.id,
                 format!("accepted {delivered} messages, but knows {known}"),
             );
+        }
+    }
+
+    /// Checks that a complete survey lists every live neighbour of its members, unless it left.
+    pub(super) fn check_survey(&mut self, at: u64, member: &Member, survey: &Survey) {
+        let answers = survey.members.iter().filter_map(|member| member.answer.as_ref());
+        let peers = || answers.clone().flat_map(|answer| &answer.info.peers);
+        let is_accounted_for = |node: NodeId| {
+            survey.members.binary_search_by_key(&node, |member| member.node).is_ok()
+                || peers().any(|peer| peer.node == node && peer.state == PeerState::Removed)
+        };
+        let missing = peers().find(|it| it.state == PeerState::Alive && !is_accounted_for(it.node));
+        if let Some(missing) = missing.filter(|_| survey.is_complete()) {
+            self.violated(at, member.id, format!("a complete survey lacks node {}", missing.node));
         }
     }
 

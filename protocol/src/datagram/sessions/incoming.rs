@@ -77,14 +77,12 @@ impl<'a> Incoming<'a, '_> {
     fn ask_own_number(&mut self, addr: SocketAddr) {
         if self.sessions.ask_own_number_from <= self.now {
             self.sessions.ask_own_number_from = self.now + HELLO_INTERVAL;
-            self.say_hello(PeerAddr { node: self.config.node, addr }, self.age_in_millis(), None);
+            self.say_hello(
+                PeerAddr { node: self.config.node, addr },
+                self.sessions.age_in_millis(self.now),
+                None,
+            );
         }
-    }
-
-    /// How long this node has run. Unlike incarnations, that can be compared where clocks are
-    /// wrong.
-    fn age_in_millis(&self) -> u64 {
-        u64::try_from(self.now.since(self.sessions.started).as_millis()).unwrap_or(u64::MAX)
     }
 
     /// Says hello, if there is room for one more answer.
@@ -150,7 +148,7 @@ impl<'a> Incoming<'a, '_> {
         if sender.node == config.node {
             // A welcome would end the one of the two that has run for longer. This node asks for
             // one instead.
-            if known > self.age_in_millis() {
+            if known > self.sessions.age_in_millis(self.now) {
                 self.ask_own_number(from);
                 return Ok(());
             }

@@ -67,6 +67,7 @@ impl Membership {
             self.retire_links(fx);
             self.find_links(fx);
             self.spare_a_link(fx);
+            self.prune_overlay(fx);
             self.update_told();
             self.renew_component(fx);
             self.send_beats(fx);
@@ -112,8 +113,19 @@ impl Membership {
                 return;
             }
             self.overlay.told_last = Some(node);
-            fx.outbox.put(node, links);
+            if self.is_fixed(node) {
+                fx.send(node, &Frame::Neighbours(self.neighbours_for(node)));
+            } else {
+                fx.outbox.put(node, links);
+            }
+            self.advertise_to(fx, node);
         }
+    }
+
+    /// This node's links for one neighbour. A fixed peer is never told that its link is spare.
+    fn neighbours_for(&self, node: NodeId) -> Neighbours {
+        let neighbours = self.overlay.neighbours();
+        Neighbours { spare: neighbours.spare && !self.is_fixed(node), ..neighbours }
     }
 
     /// One heartbeat alone, within the bound on what is sent at once.
@@ -127,10 +139,11 @@ impl Membership {
         self.bare_beat(fx, node);
         let news = self.peers.get(node).is_some_and(|peer| self.overlay.is_news_to(peer));
         if news && self.overlay.told_bytes < TOLD_BYTES_MAX {
-            let links = Frame::Neighbours(self.overlay.neighbours());
+            let links = Frame::Neighbours(self.neighbours_for(node));
             let bytes = fx.outbox.encode(&links).len();
             if self.overlay.may_tell(bytes) {
                 fx.send(node, &links);
+                self.advertise_to(fx, node);
             }
         }
     }
@@ -153,9 +166,9 @@ impl Membership {
             .peers
             .linked()
             .filter(|peer| peer.link_state().is_some())
-            .map(|peer| (peer.neighbours.len(), peer.addr))
+            .map(|peer| (peer.neighbours.len(), peer.public_addr()))
             .collect();
-        let spare = links.len() > self.overlay.began_with;
+        let spare = links.len() > self.target_degree();
         // Most links first; the number decides between equals, so that the list is stable.
         links.sort_by_key(|(degree, peer)| (std::cmp::Reverse(*degree), peer.node));
         // The two with most links go to the ends, where a node gains no link when this one goes.
@@ -230,7 +243,8 @@ impl Membership {
         if full {
             fx.counters.limit_neighbours_refused += 1;
         }
-        if full || (unlinked && !asking) {
+        let saturated = self.is_saturated() && !self.is_fixed(node);
+        if full || saturated || (unlinked && !asking) {
             fx.send(peer.addr.node, &Frame::Unlink);
             return false;
         }
@@ -248,7 +262,8 @@ impl Membership {
     pub(crate) fn on_neighbours(&mut self, fx: &Effects, from: NodeId, theirs: &Neighbours) {
         let list_max = fx.config.limits.neighbours_max;
         if let Some(peer) = self.peers.get_mut(from).filter(|peer| peer.is_linked()) {
-            peer.neighbours = theirs.list.iter().take(list_max).copied().collect();
+            let (list, reporter) = (theirs.list.iter().take(list_max), Some(peer.addr.addr));
+            peer.neighbours = list.map(|entry| entry.reported_by(reporter)).collect();
             peer.neighbours_version = theirs.version;
             peer.spare = theirs.spare;
         }

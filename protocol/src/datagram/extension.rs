@@ -1,0 +1,152 @@
+//! Extension frames, which carry everything added since release 577b404.
+//!
+//! An extension is a kind and a length-prefixed body. Unknown kinds, invalid bodies and bytes
+//! after the known fields are skipped, so later releases can add to the protocol. Nodes of
+//! 577b404 drop a whole datagram that contains one: see `capabilities`.
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use crate::datagram::codec;
+use crate::ids::NodeId;
+use crate::time::{Monotonic, Wall};
+
+/// The maximum number of nodes on a route, including both ends.
+pub(crate) const ROUTE_NODES_MAX: usize = 32;
+/// The maximum size of an encoded query.
+pub(crate) const QUERY_BYTES_MAX: usize = 256;
+/// The size of a page of an answer. With the longest route, it still fits a 1,200-byte datagram.
+pub(crate) const PAGE_BYTES: usize = 896;
+
+/// A decoded extension frame.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Extension {
+    /// 0: the features that the sender supports, one bit each.
+    Capabilities(u64),
+    /// 1: a read-only query, on its way to the last node of its route.
+    Request(Request),
+    /// 2: the answer, on its way back to the first node of its route.
+    Response(Response),
+}
+
+/// What a request and its responses have in common.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Envelope {
+    /// The asking node, the nodes that forward, and the node that answers.
+    pub(crate) route: Vec<NodeId>,
+    /// Identifies the survey at the asking node.
+    pub(crate) survey: u64,
+    /// When the request was sent, by the asking node's monotonic clock.
+    pub(crate) sent_at: Monotonic,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Request {
+    pub(crate) envelope: Envelope,
+    /// How many bytes of the answer have arrived.
+    pub(crate) offset: u32,
+    /// An encoded [`Query`](crate::Query). Nodes forward it without decoding it.
+    pub(crate) query: Vec<u8>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Response {
+    pub(crate) envelope: Envelope,
+    pub(crate) outcome: Outcome,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Outcome {
+    /// 0: part of the answer.
+    Page(Page),
+    /// 1: this node of the route does not support queries, or not this one.
+    Unsupported(NodeId),
+    /// 2: a node on the route has no session with the next one.
+    Unreachable,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Page {
+    /// The answering node's wall clock when it sent the page.
+    pub(crate) clock: Wall,
+    /// Increases with each answer that the node encodes. Pages of two snapshots must not be mixed.
+    pub(crate) snapshot: u64,
+    /// The length of the whole answer.
+    pub(crate) length: u32,
+    pub(crate) offset: u32,
+    pub(crate) bytes: Vec<u8>,
+}
+
+impl Extension {
+    /// Returns the kind and the body.
+    pub(crate) fn encode(&self) -> (u32, Vec<u8>) {
+        match self {
+            Self::Capabilities(features) => (0, codec::encode(features)),
+            Self::Request(request) => (1, codec::encode(request)),
+            Self::Response(response) => (2, codec::encode(response)),
+        }
+    }
+
+    /// Returns `None` for a frame to skip.
+    pub(crate) fn decode(kind: u32, body: &[u8]) -> Option<Self> {
+        fn prefix<T: DeserializeOwned>(body: &[u8]) -> Option<T> {
+            codec::decode_prefix(body).ok().map(|(value, _)| value)
+        }
+        let extension = match kind {
+            0 => Self::Capabilities(prefix(body)?),
+            1 => Self::Request(prefix(body)?),
+            2 => Self::Response(prefix(body)?),
+            _ => return None,
+        };
+        extension.is_valid().then_some(extension)
+    }
+
+    fn is_valid(&self) -> bool {
+        let (envelope, fits) = match self {
+            Self::Capabilities(_) => return true,
+            Self::Request(request) => (&request.envelope, request.query.len() <= QUERY_BYTES_MAX),
+            Self::Response(Response { envelope, outcome: Outcome::Page(page) }) => {
+                (envelope, (1..=PAGE_BYTES).contains(&page.bytes.len()))
+            }
+            Self::Response(response) => (&response.envelope, true),
+        };
+        let route = &envelope.route;
+        // Without repeated nodes, no route can loop.
+        fits && (2..=ROUTE_NODES_MAX).contains(&route.len())
+            && route.iter().enumerate().all(|(index, node)| !route[..index].contains(node))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::datagram::outbox::FRAME_BYTES_MAX;
+    use crate::datagram::wire::Frame;
+
+    fn response(route: Vec<NodeId>) -> Extension {
+        let (length, offset, bytes) = (u32::MAX, u32::MAX, vec![255; PAGE_BYTES]);
+        let page = Page { clock: Wall(u64::MAX), snapshot: u64::MAX, length, offset, bytes };
+        let envelope = Envelope { route, survey: u64::MAX, sent_at: Monotonic(u64::MAX) };
+        Extension::Response(Response { envelope, outcome: Outcome::Page(page) })
+    }
+
+    #[test]
+    fn the_largest_response_fits_any_path() {
+        let largest = response((0..=u32::MAX).rev().take(ROUTE_NODES_MAX).map(NodeId).collect());
+        let (kind, body) = largest.encode();
+        assert!(codec::encode(&Frame::Extension { kind, body: &body }).len() <= FRAME_BYTES_MAX);
+        assert_eq!(Extension::decode(kind, &body), Some(largest));
+    }
+
+    #[test]
+    fn additions_of_later_releases_are_skipped() {
+        assert_eq!(Extension::decode(0, &[1, 9, 9]), Some(Extension::Capabilities(1)));
+        assert_eq!(Extension::decode(3, &[1]), None);
+    }
+
+    #[test]
+    fn a_route_with_a_loop_is_invalid() {
+        let (kind, body) = response([1, 2, 3, 2].map(NodeId).into()).encode();
+        assert_eq!(Extension::decode(kind, &body), None);
+    }
+}

@@ -1,0 +1,320 @@
+//! Joining a cluster through seeds, and keeping a random overlay in it.
+//!
+//! A seed only provides first contacts. The joining node then runs a quick series of shuffles,
+//! which is a random walk through the peer samples like HyParView's forward join, and links to
+//! random nodes from its sample. As in Araneola (Melamed and Keidar 2004), a node below its target
+//! degree adds links, and a link is dropped if both ends are above theirs. The overlay stays close
+//! to a random regular graph, and the seeds do not become hubs. All of this uses frames that
+//! release 577b404 knows.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use rand::RngExt;
+use rand::seq::{IndexedRandom, IteratorRandom};
+
+use super::Membership;
+use super::peers::{Changes, Peer, Standing};
+use super::seeds::{self, Seeds};
+use crate::config::ClusterOptions;
+use crate::datagram::discovery::{CONTACTS_MAX, Discover, Discovery, Identity};
+use crate::datagram::wire::Frame;
+use crate::effects::Effects;
+use crate::ids::link::LinkState;
+use crate::ids::{NodeId, PeerAddr};
+use crate::time::Monotonic;
+
+/// The shuffles of a walk, how many of them precede the first link request, and their interval.
+const WALK_STEPS: u8 = 8;
+const WALK_WARM_UP: u8 = 2;
+const WALK_INTERVAL: Duration = Duration::from_millis(100);
+/// How long to wait before asking a node that refused or dropped a link again.
+const RETRY_AFTER: Duration = Duration::from_secs(2);
+/// The time between probes of a fixed peer that is not linked.
+const FIXED_PROBE_INTERVAL: Duration = Duration::from_secs(3);
+/// How long a random neighbour is remembered after it died or left. A drawn number never returns,
+/// and after a longer partition the seeds reconnect the cluster.
+const FORGET_AFTER: Duration = Duration::from_secs(300);
+
+/// The state of a node that was given [`ClusterOptions`].
+#[derive(Debug, Default)]
+pub(crate) struct Cluster {
+    pub(crate) options: ClusterOptions,
+    seeds: Seeds,
+    fixed: Vec<PeerAddr>,
+    next_fixed_probe: Monotonic,
+    /// The remaining shuffles of the walk, and when the next is due.
+    walk: u8,
+    next_step: Monotonic,
+}
+
+impl Membership {
+    pub(crate) fn enter_cluster(&mut self, options: &ClusterOptions, neighbours: &[PeerAddr]) {
+        let fixed = if options.fixed_neighbours { neighbours.to_vec() } else { Vec::new() };
+        self.cluster =
+            Some(Box::new(Cluster { options: options.clone(), fixed, ..Cluster::default() }));
+    }
+
+    pub(crate) fn set_seeds(&mut self, fx: &mut Effects, addrs: &[SocketAddr], unresolved: bool) {
+        let cluster = self.cluster.get_or_insert_default();
+        cluster.options.links.get_or_insert(ClusterOptions::LINKS_DEFAULT);
+        cluster.seeds.set(fx, addrs, unresolved);
+        self.due.at(fx.now);
+    }
+
+    /// Whether the node has a live neighbour, or has no reason to expect one.
+    pub(crate) fn is_ready(&self) -> bool {
+        let has_seeds = self.cluster.as_ref().is_some_and(|cluster| cluster.seeds.has_others());
+        let expects_neighbours = has_seeds || self.overlay.began_with > 0;
+        !expects_neighbours || self.peers.iter().any(|peer| peer.standing == Standing::Alive)
+    }
+
+    /// The seeds that do not answer, if that keeps the node from joining.
+    pub(crate) fn silent_seeds(&self, now: Monotonic) -> Vec<SocketAddr> {
+        let cluster = self.cluster.as_ref().filter(|_| self.is_isolated());
+        cluster.map(|cluster| cluster.seeds.silent(now).collect()).unwrap_or_default()
+    }
+
+    fn is_isolated(&self) -> bool {
+        self.peers.linked().all(|peer| matches!(peer.standing, Standing::Joining { .. }))
+    }
+
+    /// The number of random neighbours to aim for, if the node picks any.
+    pub(super) fn random_links(&self) -> Option<usize> {
+        self.cluster.as_ref()?.options.links
+    }
+
+    /// The degree above which a node can spare a link.
+    pub(super) fn target_degree(&self) -> usize {
+        self.overlay.began_with.max(self.random_links().unwrap_or(0))
+    }
+
+    /// Whether a random overlay allows no further link.
+    pub(super) fn is_saturated(&self) -> bool {
+        self.random_links()
+            .is_some_and(|links| self.peers.linked().count() >= self.target_degree() + links)
+    }
+
+    fn wants_links(&self) -> bool {
+        self.random_links().is_some_and(|links| self.peers.linked().count() < links)
+    }
+
+    pub(super) fn is_fixed(&self, node: NodeId) -> bool {
+        self.cluster.as_ref().is_some_and(|it| it.fixed.iter().any(|peer| peer.node == node))
+    }
+
+    /// After a rewiring, only the fixed peers among the new neighbours remain fixed.
+    pub(super) fn retain_fixed(&mut self, neighbours: &[PeerAddr]) {
+        if let Some(cluster) = &mut self.cluster {
+            cluster.fixed.retain(|fixed| neighbours.iter().any(|peer| peer.node == fixed.node));
+        }
+    }
+
+    /// This node at its advertised address, if it has one.
+    pub(super) fn advertised(&self, fx: &Effects) -> Option<PeerAddr> {
+        Some(PeerAddr { node: fx.config.node, addr: self.cluster.as_ref()?.options.advertise? })
+    }
+
+    /// Sends the advertised address to a neighbour, which passes it on in its neighbour list.
+    pub(super) fn advertise_to(&self, fx: &mut Effects, node: NodeId) {
+        if let Some(me) = self.advertised(fx) {
+            fx.send(node, &Frame::Shuffle { nodes: vec![me], answer: true });
+        }
+    }
+
+    pub(super) fn tick_cluster(&mut self, fx: &mut Effects) {
+        if self.cluster.is_none() || self.leaving.is_some() {
+            return;
+        }
+        let is_isolated = self.is_isolated();
+        if let Some(next) = self.cluster.as_mut().and_then(|it| it.seeds.poll(fx, is_isolated)) {
+            self.due.at(next);
+        }
+        self.probe_fixed_peers(fx);
+        self.continue_walk(fx);
+    }
+
+    /// Answers a poll. Every node does, so that any member can be a seed.
+    pub(crate) fn on_discover(&mut self, fx: &mut Effects, from: SocketAddr, discover: &Discover) {
+        if self.leaving.is_some() {
+            return;
+        }
+        let alive = self.peers.iter().filter(|peer| peer.standing == Standing::Alive);
+        let known = alive.map(Peer::public_addr).chain(self.sample.list.iter());
+        let others = known.filter(|peer| peer.node != discover.sender.node);
+        let identity = Identity {
+            sender: fx.me(),
+            nonce: discover.nonce,
+            instance: seeds::instance(fx),
+            component: self.component(fx.now),
+            wants_links: self.wants_links(),
+            contacts: others.sample(&mut fx.rng, CONTACTS_MAX),
+        };
+        fx.send_discovery(from, &Discovery::Identity(identity));
+    }
+
+    /// Handles a seed's answer. Returns false if it was not expected.
+    pub(crate) fn on_identity(&mut self, fx: &mut Effects, identity: &Identity) -> bool {
+        let is_self = identity.instance == seeds::instance(fx);
+        let cluster = self.cluster.as_mut();
+        let Some(addr) = cluster.and_then(|it| it.seeds.on_answer(identity.nonce, is_self)) else {
+            return false;
+        };
+        if is_self || self.leaving.is_some() {
+            return true;
+        }
+        let seed = PeerAddr { node: identity.sender.node, addr };
+        if seed.node == fx.config.node {
+            fx.contest_own_number(addr);
+            return true;
+        }
+        let contacts = identity.contacts.iter().map(|contact| contact.reported_by(Some(addr)));
+        let contacts: Vec<PeerAddr> = contacts.chain([seed]).collect();
+        let is_linked = self.peers.get(seed.node).is_some_and(Peer::is_linked);
+        if self.wants_links() {
+            self.add_to_sample(fx, &contacts);
+        }
+        if self.is_isolated() {
+            self.start_walk(fx);
+        } else if !is_linked && self.is_other_component(&identity.component) {
+            self.bridge(fx, &contacts);
+        } else if !is_linked && identity.wants_links {
+            self.shuffle_with(fx, seed);
+        }
+        true
+    }
+
+    /// Links to another component. Such a link is never shed, since it may be the only one.
+    fn bridge(&mut self, fx: &mut Effects, contacts: &[PeerAddr]) {
+        let candidates: Vec<&PeerAddr> =
+            contacts.iter().filter(|contact| self.is_candidate(fx, contact.node)).collect();
+        // Two, in case one is dead or saturated.
+        for &&contact in candidates.sample(&mut fx.rng, 2).collect::<Vec<_>>() {
+            self.stand_in(fx, contact, fx.config.node);
+            self.shuffle_with(fx, contact);
+        }
+    }
+
+    fn start_walk(&mut self, fx: &Effects) {
+        if let Some(cluster) = self.cluster.as_mut().filter(|cluster| cluster.walk == 0) {
+            cluster.walk = WALK_STEPS;
+            self.due.at(fx.now);
+        }
+    }
+
+    fn continue_walk(&mut self, fx: &mut Effects) {
+        let Some(cluster) = self.cluster.as_mut().filter(|cluster| cluster.walk > 0) else {
+            return;
+        };
+        if cluster.next_step > fx.now {
+            return self.due.at(cluster.next_step);
+        }
+        cluster.walk -= 1;
+        cluster.next_step = fx.now + WALK_INTERVAL;
+        self.due.at(cluster.next_step);
+        // The link first: a shuffle takes its partner out of the sample until it answers.
+        if cluster.walk < WALK_STEPS - WALK_WARM_UP {
+            self.request_link(fx);
+        }
+        self.shuffle_with_one(fx);
+    }
+
+    /// Asks for all missing links, unless a walk is doing that.
+    pub(super) fn request_links(&mut self, fx: &mut Effects) {
+        if self.cluster.as_ref().is_some_and(|cluster| cluster.walk == 0) {
+            while self.request_link(fx) {}
+        }
+    }
+
+    /// Sheds a surplus link and forgets long-gone neighbours. Called with each round of heartbeats.
+    pub(super) fn prune_overlay(&mut self, fx: &mut Effects) {
+        if self.random_links().is_none() {
+            return;
+        }
+        self.shed_link(fx);
+        let is_expired = |peer: &&Peer| {
+            (peer.is_lost() || peer.standing == Standing::Removed)
+                && !peer.original
+                && fx.now.since(peer.heard) >= FORGET_AFTER
+        };
+        let expired = self.peers.iter().filter(is_expired).map(|peer| peer.addr.node);
+        expired.collect::<Vec<NodeId>>().into_iter().for_each(|node| self.forget(node));
+    }
+
+    /// Asks a random node for a link if one is missing, and returns whether it did.
+    fn request_link(&mut self, fx: &mut Effects) -> bool {
+        if !self.wants_links() {
+            return false;
+        }
+        let candidates = self.sample.list.iter().filter(|peer| self.is_candidate(fx, peer.node));
+        let Some(&chosen) = candidates.collect::<Vec<PeerAddr>>().choose(&mut fx.rng) else {
+            return false;
+        };
+        self.make_room_for_contact(fx);
+        let peer = self.peers.ensure(chosen, fx.now);
+        peer.changes = Changes { is_random: true, ..Changes::default() };
+        peer.original = false;
+        self.join(fx, chosen.node, fx.now + fx.config.timing.stand_in_timeout);
+        self.hurry(fx);
+        true
+    }
+
+    fn is_candidate(&self, fx: &Effects, node: NodeId) -> bool {
+        let is_free = |peer: &Peer| {
+            !peer.is_linked()
+                && peer.changes.unlinked.is_none_or(|at| fx.now.since(at) >= RETRY_AFTER)
+        };
+        self.may_answer(fx, node)
+            && !self.is_fixed(node)
+            && self.peers.get(node).is_none_or(is_free)
+    }
+
+    /// Drops a link that this node picked at random, if both ends have more than they aim for.
+    fn shed_link(&mut self, fx: &mut Effects) {
+        let works = |peer: &Peer| peer.link_state() == Some(LinkState::Alive);
+        if self.peers.linked().filter(|peer| works(peer)).count() <= self.target_degree() {
+            return;
+        }
+        let spare = self
+            .peers
+            .linked()
+            .filter(|peer| works(peer) && peer.spare && peer.changes.is_random && !peer.original);
+        let busiest = spare.max_by_key(|peer| peer.neighbours.len()).map(|peer| peer.addr.node);
+        // At random, or all neighbours of a node could shed their links to it at once.
+        if let Some(node) = busiest.filter(|_| fx.rng.random_bool(0.5)) {
+            self.unlink(fx, node);
+            self.hurry(fx);
+        }
+    }
+
+    /// Probes the fixed peers that are not linked, so that they are found after a restart.
+    fn probe_fixed_peers(&mut self, fx: &mut Effects) {
+        let Some(cluster) = self.cluster.as_mut() else { return };
+        let is_linked = |peer: &PeerAddr| self.peers.get(peer.node).is_some_and(Peer::is_linked);
+        let missing: Vec<PeerAddr> =
+            cluster.fixed.iter().copied().filter(|it| !is_linked(it)).collect();
+        if missing.is_empty() {
+            return;
+        }
+        if cluster.next_fixed_probe <= fx.now {
+            cluster.next_fixed_probe = fx.now + FIXED_PROBE_INTERVAL;
+            for peer in missing {
+                fx.send_to(peer, &Frame::Probe { on_behalf_of: None });
+                fx.counters.probes_sent += 1;
+            }
+        }
+        self.due.at(cluster.next_fixed_probe);
+    }
+
+    /// Restores the link to a fixed peer that has just been heard from.
+    pub(super) fn restore_fixed_link(&mut self, fx: &mut Effects, node: NodeId) {
+        if self.leaving.is_some() || !self.is_fixed(node) {
+            return;
+        }
+        if let Some(peer) = self.peers.get_mut(node).filter(|it| it.standing == Standing::Contact) {
+            (peer.original, peer.changes) = (true, Changes::default());
+            self.join(fx, node, fx.now + fx.config.timing.first_contact_timeout);
+            self.hurry(fx);
+        }
+    }
+}

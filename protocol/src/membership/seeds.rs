@@ -1,0 +1,133 @@
+//! Polls the seed addresses, for as long as the node runs.
+//!
+//! A node without neighbours polls often, to join. Any other polls slowly, to notice that a seed
+//! is in another component of the overlay. That is what merges islands after a restart or a
+//! partition.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use rand::seq::SliceRandom;
+
+use crate::datagram::discovery::{Discover, Discovery};
+use crate::effects::Effects;
+use crate::time::{Monotonic, timers};
+
+/// The maximum number of seed addresses. A random subset of a longer list is used.
+const SEEDS_MAX: usize = 256;
+/// The mean time between polls, and the addresses per poll, for a node with neighbours.
+const INTERVAL: Duration = Duration::from_secs(4);
+const PER_POLL: usize = 2;
+/// The same for an isolated node, whose interval doubles from the minimum to the maximum.
+const ISOLATED_INTERVAL_MIN: Duration = Duration::from_millis(200);
+const ISOLATED_INTERVAL_MAX: Duration = Duration::from_secs(1);
+const ISOLATED_PER_POLL: usize = 4;
+/// An isolated node reports a seed that has not answered for this long.
+const REPORT_AFTER: Duration = Duration::from_secs(5);
+
+#[derive(Debug, Default)]
+pub(super) struct Seeds {
+    /// The next to be polled comes first.
+    list: Vec<Seed>,
+    /// Whether some seed name has no address yet.
+    unresolved: bool,
+    next_poll: Monotonic,
+    /// The polls since the node became isolated.
+    isolated_polls: u8,
+    nonces: u64,
+}
+
+#[derive(Debug)]
+struct Seed {
+    addr: SocketAddr,
+    /// Whether this node itself answered last.
+    is_self: bool,
+    /// The nonce of unanswered polls, and when the first was sent.
+    pending: Option<([u8; 16], Monotonic)>,
+}
+
+impl Seeds {
+    /// Replaces the addresses. New ones are polled first, in random order.
+    pub(super) fn set(&mut self, fx: &mut Effects, addrs: &[SocketAddr], unresolved: bool) {
+        self.unresolved = unresolved;
+        let mut added = addrs.to_vec();
+        added.sort_unstable();
+        added.dedup();
+        self.list.retain(|seed| added.binary_search(&seed.addr).is_ok());
+        added.retain(|addr| self.list.iter().all(|seed| seed.addr != *addr));
+        added.shuffle(&mut fx.rng);
+        added.truncate(SEEDS_MAX - self.list.len());
+        if !added.is_empty() {
+            self.next_poll = fx.now;
+        }
+        let added = added.into_iter().map(|addr| Seed { addr, is_self: false, pending: None });
+        self.list.splice(..0, added);
+    }
+
+    /// Whether a seed may be another node.
+    pub(super) fn has_others(&self) -> bool {
+        self.unresolved || self.list.iter().any(|seed| !seed.is_self)
+    }
+
+    /// Polls if it is time to, and returns when to call again.
+    pub(super) fn poll(&mut self, fx: &mut Effects, is_isolated: bool) -> Option<Monotonic> {
+        if self.list.is_empty() {
+            return None;
+        }
+        let is_isolated = is_isolated && self.has_others();
+        if !is_isolated {
+            self.isolated_polls = 0;
+        }
+        if fx.now < self.next_poll && !(is_isolated && self.isolated_polls == 0) {
+            return Some(self.next_poll);
+        }
+        let (interval, count) = if is_isolated {
+            let interval = ISOLATED_INTERVAL_MIN * (1 << self.isolated_polls.min(8));
+            self.isolated_polls = self.isolated_polls.saturating_add(1);
+            (interval.min(ISOLATED_INTERVAL_MAX), ISOLATED_PER_POLL)
+        } else {
+            (INTERVAL, PER_POLL)
+        };
+        let count = count.min(self.list.len());
+        for seed in &mut self.list[..count] {
+            // A nonce is reused until it is answered, so that a slow answer still counts.
+            let (nonce, _) = *seed.pending.get_or_insert_with(|| {
+                self.nonces += 1;
+                (derive(fx, "gossip-network 2026 discover nonce v1", self.nonces), fx.now)
+            });
+            fx.send_discovery(seed.addr, &Discovery::Discover(Discover { sender: fx.me(), nonce }));
+        }
+        self.list.rotate_left(count);
+        self.next_poll = fx.now + timers::between(&mut fx.rng, interval * 3 / 4, interval * 5 / 4);
+        Some(self.next_poll)
+    }
+
+    /// Accepts the answer to a poll once, and returns the address that was polled.
+    pub(super) fn on_answer(&mut self, nonce: [u8; 16], is_self: bool) -> Option<SocketAddr> {
+        let is_awaited = |seed: &&mut Seed| seed.pending.is_some_and(|(sent, _)| sent == nonce);
+        let seed = self.list.iter_mut().find(is_awaited)?;
+        (seed.pending, seed.is_self) = (None, is_self);
+        Some(seed.addr)
+    }
+
+    /// The addresses that have not answered for a while.
+    pub(super) fn silent(&self, now: Monotonic) -> impl Iterator<Item = SocketAddr> {
+        let is_silent =
+            move |seed: &&Seed| seed.pending.is_some_and(|(_, at)| now.since(at) >= REPORT_AFTER);
+        self.list.iter().filter(is_silent).map(|seed| seed.addr)
+    }
+}
+
+/// Identifies this start of the node.
+pub(super) fn instance(fx: &Effects) -> [u8; 8] {
+    derive(fx, "gossip-network 2026 instance v1", 0)
+}
+
+/// Bytes that are unique to this start of the node, and unpredictable without the key.
+fn derive<const N: usize>(fx: &Effects, context: &str, counter: u64) -> [u8; N] {
+    let mut hasher = blake3::Hasher::new_derive_key(context);
+    hasher.update(&fx.config.key.0).update(&fx.config.start.nonce).update(&counter.to_le_bytes());
+    let mut bytes = [0; N];
+    hasher.finalize_xof().fill(&mut bytes);
+    bytes
+}

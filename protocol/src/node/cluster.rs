@@ -1,0 +1,162 @@
+//! The node's interface for clusters: seeds, readiness and surveys.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use super::Node;
+use crate::capabilities;
+use crate::config::{ClusterOptions, Config};
+use crate::datagram::discovery::Discovery;
+use crate::datagram::extension::Extension;
+use crate::datagram::header::Dropped;
+use crate::ids::{NodeId, PeerAddr};
+use crate::report::Holding;
+use crate::report::survey::{MemberInfo, Query, QueryResult, Survey, SurveyBusyError, SurveyId};
+use crate::survey::Body;
+use crate::time::Now;
+
+impl Node {
+    /// Like [`Node::new`], for a node in a cluster. Check the options with
+    /// [`ClusterOptions::validate`] first, and pass the seeds to [`Node::set_seeds`].
+    #[must_use]
+    pub fn with_cluster(config: &Config, options: &ClusterOptions, now: Now) -> Self {
+        let mut node = Self::new(config, now);
+        node.membership.enter_cluster(options, &config.neighbours);
+        node
+    }
+
+    /// Sets the addresses through which the node finds the cluster. They may include its own. Call
+    /// it again whenever seed names resolve differently; `unresolved` says that some name has no
+    /// address yet. At most 256 addresses are used.
+    ///
+    /// A node with seeds picks random neighbours, so [`ClusterOptions::links`] takes its usual
+    /// value if it was `None`.
+    pub fn set_seeds(&mut self, now: Now, addrs: &[SocketAddr], unresolved: bool) {
+        self.fx.set_time(now);
+        self.membership.set_seeds(&mut self.fx, addrs, unresolved);
+    }
+
+    /// Whether messages can leave this node: it has a live neighbour, or it is meant to be alone
+    /// because it was given no neighbour and has no seed other than itself.
+    #[must_use]
+    pub fn is_ready(&self) -> bool {
+        self.membership.is_ready()
+    }
+
+    /// Describes this node as it appears in a survey.
+    #[must_use]
+    pub fn member_info(&self) -> MemberInfo {
+        let options = self.membership.cluster.as_ref().map(|cluster| &cluster.options);
+        MemberInfo {
+            node: self.fx.config.node,
+            incarnation: self.fx.config.start.incarnation,
+            name: options.and_then(|options| options.name.clone()),
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            advertised: options.and_then(|options| options.advertise),
+            ready: self.is_ready(),
+            peers: self.peers(),
+        }
+    }
+
+    /// Starts asking every member of the cluster a read-only query. The result comes from
+    /// [`Node::next_survey`].
+    ///
+    /// A member is reported as not answering after `timeout` without progress, and the whole survey
+    /// ends after ten times that. It covers at most 20,000 members and 64 MiB of answers.
+    ///
+    /// # Errors
+    ///
+    /// If eight surveys are running or waiting to be taken.
+    pub fn survey(
+        &mut self,
+        now: Now,
+        query: Query,
+        timeout: Duration,
+    ) -> Result<SurveyId, SurveyBusyError> {
+        self.fx.set_time(now);
+        let own = self.answer(query);
+        self.surveys.get_or_insert_default().start(&mut self.fx, query, timeout, own)
+    }
+
+    /// Takes a finished survey, if there is one. Call it after each flush.
+    pub fn next_survey(&mut self) -> Option<(SurveyId, Survey)> {
+        self.surveys.as_mut()?.take_finished()
+    }
+
+    fn answer(&self, query: Query) -> Body {
+        let result = match query {
+            Query::Members => QueryResult::Members,
+            Query::Status => QueryResult::Status(Box::new(self.status())),
+            Query::Numbered { node, sequence } => {
+                QueryResult::Numbered(self.numbered(node, sequence))
+            }
+            Query::Message { id, payload_from } => {
+                let mut holding = self.holding(id);
+                if let Holding::Held(message, _) = &mut holding
+                    && payload_from != Some(self.fx.config.node)
+                {
+                    message.payload = Vec::new();
+                }
+                QueryResult::Message(holding)
+            }
+        };
+        (self.member_info(), result)
+    }
+
+    pub(super) fn on_discovery(&mut self, from: SocketAddr, bytes: &[u8]) {
+        match Discovery::open(bytes, &self.fx.config.key) {
+            Ok(Discovery::Discover(discover)) => {
+                self.membership.on_discover(&mut self.fx, from, &discover);
+            }
+            Ok(Discovery::Identity(identity)) => {
+                if !self.membership.on_identity(&mut self.fx, &identity) {
+                    self.on_dropped(Dropped::Replayed, from, bytes);
+                }
+                self.sync_layers();
+                self.send_summaries(false);
+            }
+            Err(reason) => self.on_dropped(reason, from, bytes),
+        }
+    }
+
+    fn peer_addr(&self, node: NodeId) -> Option<PeerAddr> {
+        self.fx.sessions.addr_of(node).map(|addr| PeerAddr { node, addr })
+    }
+
+    pub(super) fn on_capability_probe(&mut self, from: NodeId) {
+        if let Some(from) = self.peer_addr(from) {
+            self.fx.send_extension(from, &Extension::Capabilities(capabilities::SUPPORTED));
+        }
+    }
+
+    /// The peer treated a capability probe as an ordinary one, so it supports no extension.
+    pub(super) fn on_old_peer(&mut self, from: NodeId) {
+        if let (Some(from), Some(surveys)) = (self.peer_addr(from), &mut self.surveys) {
+            surveys.capabilities.on_reply(&mut self.fx, from, 0);
+            self.report_once.on_old_peer(from.addr);
+        }
+    }
+
+    pub(super) fn on_extension(&mut self, from: NodeId, kind: u32, body: &[u8]) {
+        let (Some(from), Some(extension)) = (self.peer_addr(from), Extension::decode(kind, body))
+        else {
+            return;
+        };
+        let (fx, surveys) = (&mut self.fx, self.surveys.get_or_insert_default());
+        match extension {
+            Extension::Capabilities(features) => surveys.capabilities.on_reply(fx, from, features),
+            Extension::Response(response) => surveys.on_response(fx, from.node, response),
+            Extension::Request(request) => {
+                if let Some(query) = surveys.on_request(fx, from, &request) {
+                    let body = self.answer(query);
+                    self.surveys.get_or_insert_default().respond(
+                        &mut self.fx,
+                        from,
+                        &request,
+                        &body,
+                    );
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,143 @@
+//! Surveys: read-only queries to every member of a cluster, and their results.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::{Holding, PeerInfo, Status};
+use crate::ids::{Incarnation, MessageId, NodeId};
+
+// `Query`, `QueryResult` and `MemberInfo` travel between releases. Append variants to the enums;
+// append new member data after the `QueryResult` of an answer.
+
+/// What a survey asks each member for, in addition to its [`MemberInfo`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Query {
+    /// Nothing more.
+    Members,
+    /// [`Node::status`](crate::Node::status).
+    Status,
+    /// [`Node::holding`](crate::Node::holding).
+    Message {
+        /// The message.
+        id: MessageId,
+        /// The only member that includes the payload. The others leave it empty.
+        payload_from: Option<NodeId>,
+    },
+    /// [`Node::numbered`](crate::Node::numbered).
+    Numbered {
+        /// The node that sent the messages.
+        node: NodeId,
+        /// Their sequence number.
+        sequence: u64,
+    },
+}
+
+/// One member's result for a [`Query`].
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum QueryResult {
+    /// For [`Query::Members`].
+    Members,
+    /// For [`Query::Status`].
+    Status(Box<Status>),
+    /// For [`Query::Message`].
+    Message(Holding),
+    /// For [`Query::Numbered`].
+    Numbered(Vec<MessageId>),
+}
+
+/// A node's description of itself.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct MemberInfo {
+    /// Its number.
+    pub node: NodeId,
+    /// Its incarnation.
+    pub incarnation: Incarnation,
+    /// Its name, if it has one.
+    pub name: Option<String>,
+    /// The version of its protocol crate, such as `0.1.1`.
+    pub version: String,
+    /// Its advertised address, if it has one.
+    pub advertised: Option<SocketAddr>,
+    /// See [`Node::is_ready`](crate::Node::is_ready).
+    pub ready: bool,
+    /// Its neighbours, including former ones.
+    pub peers: Vec<PeerInfo>,
+}
+
+/// Identifies a survey at the node that started it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct SurveyId(pub(crate) u64);
+
+/// The node is already running the maximum number of surveys. Try again when one has finished.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("too many surveys are in progress")]
+#[non_exhaustive]
+pub struct SurveyBusyError;
+
+/// The result of [`Node::survey`](crate::Node::survey).
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Survey {
+    /// Every member found, in ascending order of number. Nodes that left cleanly are omitted.
+    pub members: Vec<Member>,
+    /// Whether the survey reached its limit on members, memory or time.
+    pub truncated: bool,
+}
+
+impl Survey {
+    /// Whether every member answered, and none of them is cut off from its seeds or peers.
+    #[must_use]
+    pub fn is_complete(&self) -> bool {
+        let is_ready = |member: &Member| member.answer.as_ref().is_some_and(|it| it.info.ready);
+        !self.truncated && self.members.iter().all(is_ready)
+    }
+}
+
+/// One member in a [`Survey`].
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Member {
+    /// Its number.
+    pub node: NodeId,
+    /// Its advertised address, or else the one at which a neighbour knows it. `None` for a
+    /// surveying node that has neither.
+    pub addr: Option<SocketAddr>,
+    /// Whether it answered, or why not.
+    pub state: MemberState,
+    /// Its answer, if the state is [`MemberState::Alive`].
+    pub answer: Option<Answer>,
+}
+
+/// How a member responded to a survey.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum MemberState {
+    /// It answered.
+    Alive,
+    /// It is running, but its release does not support the query.
+    Unsupported,
+    /// It did not answer before the timeout.
+    NoAnswer,
+    /// Its neighbours declared it dead. It may have crashed, or be behind a partition.
+    Dead,
+}
+
+/// One member's answer.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Answer {
+    /// Its description of itself.
+    pub info: MemberInfo,
+    /// Its result for the query.
+    pub result: QueryResult,
+    /// The round-trip time of the query. Zero for the surveying node.
+    pub rtt: Duration,
+    /// How far its wall clock is ahead of the surveying node's, in nanoseconds. As in NTP, the
+    /// estimate assumes a symmetric path and is wrong by at most half of `rtt`.
+    pub clock_offset_ns: i64,
+}

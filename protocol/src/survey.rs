@@ -1,0 +1,154 @@
+//! Surveys: collecting an answer from every member, although no node has a member list.
+//!
+//! The surveying node crawls the overlay breadth-first (`crawl`). Each answer names the member's
+//! neighbours, which are asked next. A request carries its route and travels over existing links,
+//! and the response retraces it. So a survey opens no new sessions, reaches nodes behind NAT, and
+//! leaves no state on the way. A member is contacted directly only if its route fails.
+//!
+//! Answers are split into pages that fit any path (`responder`). Only the surveying node
+//! retransmits.
+
+use std::time::Duration;
+
+use crawl::Crawl;
+use responder::Responder;
+
+use crate::capabilities::{Capabilities, QUERIES};
+use crate::datagram::codec;
+use crate::datagram::extension::{Envelope, Extension, Outcome, Request, Response};
+use crate::effects::Effects;
+use crate::ids::{NodeId, PeerAddr};
+use crate::report::survey::{MemberInfo, Query, QueryResult, Survey, SurveyBusyError, SurveyId};
+use crate::time::Monotonic;
+
+mod crawl;
+mod responder;
+
+/// The maximum number of surveys at a node, counting finished ones that have not been taken.
+const SURVEYS_MAX: usize = 8;
+/// The maximum size of one member's encoded answer.
+const ANSWER_BYTES_MAX: usize = 768 << 10;
+/// The number of pages sent for one request.
+const BURST_PAGES: usize = 8;
+
+/// What a member answers.
+pub(crate) type Body = (MemberInfo, QueryResult);
+
+/// A node's part in surveys: its own, and those that it forwards or answers.
+#[derive(Debug, Default)]
+pub(crate) struct Surveys {
+    /// Surveys are the only user of extension frames.
+    pub(crate) capabilities: Capabilities,
+    responder: Responder,
+    crawls: Vec<Crawl>,
+    last_id: u64,
+}
+
+impl Surveys {
+    /// Starts a survey from this node's own answer.
+    pub(crate) fn start(
+        &mut self,
+        fx: &mut Effects,
+        query: Query,
+        timeout: Duration,
+        own: Body,
+    ) -> Result<SurveyId, SurveyBusyError> {
+        if self.crawls.len() >= SURVEYS_MAX {
+            return Err(SurveyBusyError);
+        }
+        // From the clock, so that a restarted node does not reuse the id of a cached answer.
+        self.last_id = self.last_id.wrapping_add(1).max(fx.wall.0);
+        let mut crawl = Crawl::new(fx.now, self.last_id, query, timeout, own);
+        crawl.advance(fx, &mut self.capabilities);
+        self.crawls.push(crawl);
+        Ok(SurveyId(self.last_id))
+    }
+
+    /// Takes a finished survey.
+    pub(crate) fn take_finished(&mut self) -> Option<(SurveyId, Survey)> {
+        let index = self.crawls.iter().position(|crawl| crawl.deadline().is_none())?;
+        let crawl = self.crawls.remove(index);
+        Some((SurveyId(crawl.id), crawl.finish()))
+    }
+
+    pub(crate) fn deadline(&self) -> Option<Monotonic> {
+        self.crawls.iter().filter_map(Crawl::deadline).chain(self.responder.deadline()).min()
+    }
+
+    pub(crate) fn tick(&mut self, fx: &mut Effects) {
+        self.responder.expire(fx.now);
+        for crawl in &mut self.crawls {
+            if crawl.deadline().is_some_and(|deadline| deadline <= fx.now) {
+                crawl.advance(fx, &mut self.capabilities);
+            }
+        }
+    }
+
+    /// Handles a request. Returns the query if it needs a new answer from this node, which the
+    /// caller passes to [`Surveys::respond`].
+    pub(crate) fn on_request(
+        &mut self,
+        fx: &mut Effects,
+        from: PeerAddr,
+        request: &Request,
+    ) -> Option<Query> {
+        let route = &request.envelope.route;
+        let index = route.windows(2).position(|hop| hop == [from.node, fx.config.node])? + 1;
+        let failure = match route.get(index + 1) {
+            Some(&next) => self.forward(fx, next, request).err()?,
+            None if self.responder.respond_from_cache(fx, from, request) => return None,
+            None => match codec::decode(&request.query) {
+                Ok(query) => return Some(query),
+                Err(_) => Outcome::Unsupported(fx.config.node),
+            },
+        };
+        send_response(fx, from, &request.envelope, failure);
+        None
+    }
+
+    fn forward(
+        &mut self,
+        fx: &mut Effects,
+        node: NodeId,
+        request: &Request,
+    ) -> Result<(), Outcome> {
+        let addr = fx.sessions.addr_of(node).ok_or(Outcome::Unreachable)?;
+        let request = Extension::Request(request.clone());
+        let sent = self.capabilities.send(fx, PeerAddr { node, addr }, QUERIES, request);
+        sent.map_err(|_| Outcome::Unsupported(node))
+    }
+
+    /// Answers a request that came from the peer `to`.
+    pub(crate) fn respond(
+        &mut self,
+        fx: &mut Effects,
+        to: PeerAddr,
+        request: &Request,
+        body: &Body,
+    ) {
+        self.responder.respond(fx, to, request, codec::encode(body));
+    }
+
+    pub(crate) fn on_response(&mut self, fx: &mut Effects, from: NodeId, response: Response) {
+        let route = &response.envelope.route;
+        let Some(index) = route.windows(2).position(|hop| hop == [fx.config.node, from]) else {
+            return;
+        };
+        if index > 0 {
+            let node = route[index - 1];
+            // The request came from there, so that peer supports extensions.
+            if let Some(addr) = fx.sessions.addr_of(node) {
+                fx.send_extension(PeerAddr { node, addr }, &Extension::Response(response));
+            }
+        } else if let Some(crawl) =
+            self.crawls.iter_mut().find(|it| it.id == response.envelope.survey)
+        {
+            crawl.on_response(fx, response);
+            crawl.advance(fx, &mut self.capabilities);
+        }
+    }
+}
+
+fn send_response(fx: &mut Effects, to: PeerAddr, envelope: &Envelope, outcome: Outcome) {
+    fx.send_extension(to, &Extension::Response(Response { envelope: envelope.clone(), outcome }));
+}

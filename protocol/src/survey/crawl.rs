@@ -1,0 +1,300 @@
+//! One survey in progress: a breadth-first crawl of the overlay.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
+
+use super::{ANSWER_BYTES_MAX, BURST_PAGES, Body};
+use crate::capabilities::{Capabilities, QUERIES};
+use crate::datagram::codec;
+use crate::datagram::extension::{
+    Envelope, Extension, Outcome, PAGE_BYTES, Page, ROUTE_NODES_MAX, Request, Response,
+};
+use crate::effects::Effects;
+use crate::ids::{NodeId, PeerAddr};
+use crate::report::PeerState;
+use crate::report::survey::{Answer, Member, MemberState, Query, Survey};
+use crate::time::Monotonic;
+
+/// The maximum number of members in a survey.
+const MEMBERS_MAX: usize = 20_000;
+/// The maximum size of all encoded answers together.
+const BYTES_MAX: usize = 64 << 20;
+/// The maximum number of members that are being asked at once.
+const IN_FLIGHT_MAX: usize = 64;
+/// The maximum number of members contacted directly. Each takes an entry in the session table.
+const DIRECT_MAX: usize = 128;
+/// The retransmission interval is the timeout divided by this.
+const ATTEMPTS: u32 = 16;
+/// The whole survey ends after this many times the timeout for one member.
+const TIMEOUTS_MAX: u32 = 10;
+const TIMEOUT_MIN: Duration = Duration::from_millis(100);
+
+#[derive(Debug)]
+pub(super) struct Crawl {
+    pub(super) id: u64,
+    me: NodeId,
+    query: Vec<u8>,
+    timeout: Duration,
+    ends: Monotonic,
+    members: BTreeMap<NodeId, Member>,
+    /// Nodes that some member saw leave.
+    left: BTreeSet<NodeId>,
+    queued: VecDeque<Transfer>,
+    in_flight: Vec<Transfer>,
+    direct: usize,
+    bytes: usize,
+    truncated: bool,
+}
+
+/// Fetches one member's answer.
+#[derive(Debug)]
+struct Transfer {
+    target: PeerAddr,
+    route: Vec<NodeId>,
+    /// The target's neighbours according to a third node, in case the target does not answer.
+    neighbours: Vec<PeerAddr>,
+    /// When the transfer began or last made progress.
+    progressed: Monotonic,
+    send_at: Monotonic,
+    snapshot: u64,
+    received: Vec<u8>,
+    /// Where the requested burst of pages ends.
+    requested: usize,
+    /// The lowest RTT so far, and the clock offset measured with it.
+    timing: Option<(Duration, i64)>,
+}
+
+impl Crawl {
+    pub(super) fn new(now: Monotonic, id: u64, query: Query, timeout: Duration, own: Body) -> Self {
+        let (me, timeout) = (own.0.node, timeout.max(TIMEOUT_MIN));
+        let member = Member { node: me, addr: None, state: MemberState::Alive, answer: None };
+        let mut crawl = Self {
+            id,
+            me,
+            query: codec::encode(&query),
+            timeout,
+            ends: now + timeout.saturating_mul(TIMEOUTS_MAX),
+            members: BTreeMap::from([(me, member)]),
+            left: BTreeSet::new(),
+            queued: VecDeque::new(),
+            in_flight: Vec::new(),
+            direct: 0,
+            bytes: 0,
+            truncated: false,
+        };
+        crawl.on_answer(&[me], own, (Duration::ZERO, 0));
+        crawl
+    }
+
+    /// When to call [`Crawl::advance`] next. `None` if the survey is finished.
+    pub(super) fn deadline(&self) -> Option<Monotonic> {
+        self.in_flight.iter().map(|transfer| transfer.send_at).min()
+    }
+
+    pub(super) fn finish(mut self) -> Survey {
+        // A neighbour may have missed the goodbye that another one received.
+        self.members.retain(|node, member| member.answer.is_some() || !self.left.contains(node));
+        Survey { members: self.members.into_values().collect(), truncated: self.truncated }
+    }
+
+    /// Starts queued transfers, sends the requests that are due, and handles timeouts.
+    pub(super) fn advance(&mut self, fx: &mut Effects, capabilities: &mut Capabilities) {
+        if fx.now >= self.ends || self.bytes > BYTES_MAX {
+            self.truncated |= !self.in_flight.is_empty() || !self.queued.is_empty();
+            self.in_flight.clear();
+            self.queued.clear();
+        }
+        loop {
+            while self.in_flight.len() < IN_FLIGHT_MAX
+                && let Some(transfer) = self.queued.pop_front()
+            {
+                self.in_flight.push(Transfer { progressed: fx.now, send_at: fx.now, ..transfer });
+            }
+            let Some(index) = self.in_flight.iter().position(|it| it.send_at <= fx.now) else {
+                return;
+            };
+            if let Err(state) = self.send(fx, capabilities, index) {
+                self.give_up(index, state);
+            }
+        }
+    }
+
+    fn send(
+        &mut self,
+        fx: &mut Effects,
+        capabilities: &mut Capabilities,
+        index: usize,
+    ) -> Result<(), MemberState> {
+        let waited = fx.now.since(self.in_flight[index].progressed);
+        if waited >= self.timeout {
+            return Err(MemberState::NoAnswer);
+        }
+        if waited >= self.timeout / 2 {
+            self.go_direct(index);
+        }
+        let transfer = &mut self.in_flight[index];
+        transfer.send_at = fx.now + self.timeout / ATTEMPTS;
+        transfer.requested = transfer.received.len() + BURST_PAGES * PAGE_BYTES;
+        let first_hop = match transfer.route[1] {
+            node if node == transfer.target.node => transfer.target,
+            node => match fx.sessions.addr_of(node) {
+                Some(addr) => PeerAddr { node, addr },
+                None => return Ok(()),
+            },
+        };
+        let request = Request {
+            envelope: Envelope { route: transfer.route.clone(), survey: self.id, sent_at: fx.now },
+            offset: transfer.received.len() as u32,
+            query: self.query.clone(),
+        };
+        match capabilities.send(fx, first_hop, QUERIES, Extension::Request(request)) {
+            Err(_) if first_hop == transfer.target => Err(MemberState::Unsupported),
+            _ => Ok(()),
+        }
+    }
+
+    /// Replaces a transfer's route with a direct one, if the limit allows.
+    fn go_direct(&mut self, index: usize) {
+        let transfer = &mut self.in_flight[index];
+        if transfer.route.len() > 2 && self.direct < DIRECT_MAX {
+            self.direct += 1;
+            transfer.route = vec![self.me, transfer.target.node];
+        }
+    }
+
+    /// Ends a transfer without an answer. The members behind the target are contacted directly.
+    fn give_up(&mut self, index: usize, state: MemberState) {
+        let transfer = self.in_flight.swap_remove(index);
+        self.bytes -= transfer.received.len();
+        self.members.entry(transfer.target.node).and_modify(|member| member.state = state);
+        for neighbour in transfer.neighbours {
+            if !self.members.contains_key(&neighbour.node) {
+                self.enqueue(neighbour, None, Vec::new());
+            }
+        }
+    }
+
+    pub(super) fn on_response(&mut self, fx: &Effects, response: Response) {
+        let Response { envelope, outcome } = response;
+        let target = envelope.route.last().copied();
+        let Some(index) = self.in_flight.iter().position(|it| Some(it.target.node) == target)
+        else {
+            return;
+        };
+        match outcome {
+            Outcome::Page(page) => self.on_page(fx, index, &envelope, &page),
+            Outcome::Unsupported(node) if Some(node) == target => {
+                self.give_up(index, MemberState::Unsupported);
+            }
+            Outcome::Unsupported(_) | Outcome::Unreachable => self.go_direct(index),
+        }
+    }
+
+    fn on_page(&mut self, fx: &Effects, index: usize, envelope: &Envelope, page: &Page) {
+        let transfer = &mut self.in_flight[index];
+        if page.offset == 0 && page.snapshot > transfer.snapshot {
+            transfer.snapshot = page.snapshot;
+            self.bytes -= std::mem::take(&mut transfer.received).len();
+            transfer.requested = BURST_PAGES * PAGE_BYTES;
+        }
+        let length = page.length as usize;
+        if page.snapshot != transfer.snapshot
+            || page.offset as usize != transfer.received.len()
+            || length > ANSWER_BYTES_MAX
+        {
+            return;
+        }
+        transfer.received.extend_from_slice(&page.bytes);
+        transfer.progressed = fx.now;
+        self.bytes += page.bytes.len();
+        let rtt = fx.now.since(envelope.sent_at);
+        let midpoint = i128::from(fx.wall.0) - rtt.as_nanos() as i128 / 2;
+        let offset = i64::try_from(i128::from(page.clock.0) - midpoint).unwrap_or(i64::MAX);
+        let timing = transfer.timing.map_or((rtt, offset), |best| best.min((rtt, offset)));
+        transfer.timing = Some(timing);
+        if transfer.received.len() < length {
+            if transfer.received.len() >= transfer.requested {
+                transfer.send_at = fx.now;
+            }
+            return;
+        }
+        match codec::decode_prefix::<Body>(&transfer.received) {
+            Ok((body, _)) if body.0.node == transfer.target.node => {
+                self.in_flight.swap_remove(index);
+                self.on_answer(&envelope.route, body, timing);
+            }
+            _ => self.give_up(index, MemberState::Unsupported),
+        }
+    }
+
+    /// Records the answer of the last node of `route`, and queues its neighbours.
+    fn on_answer(&mut self, route: &[NodeId], (info, result): Body, timing: (Duration, i64)) {
+        let via = self.members.get(&info.node).and_then(|member| member.addr);
+        for peer in &info.peers {
+            let target = PeerAddr { node: peer.node, addr: peer.addr }.reported_by(via);
+            if peer.node == self.me && peer.state == PeerState::Alive {
+                let own = self.members.get_mut(&self.me).expect("the surveying node is a member");
+                // Prefer an address that other hosts can use.
+                own.addr = own.addr.filter(|addr| !addr.ip().is_loopback()).or(Some(peer.addr));
+            }
+            let known = self.members.get(&peer.node).map(|member| member.state);
+            let neighbours = || peer.neighbours.iter().map(|it| it.reported_by(Some(target.addr)));
+            match (peer.state, known) {
+                (PeerState::Alive | PeerState::Suspected, None | Some(MemberState::Dead)) => {
+                    self.enqueue(target, Some(route), neighbours().collect());
+                }
+                (PeerState::Cut, None | Some(MemberState::Dead)) => {
+                    self.enqueue(target, None, neighbours().collect());
+                }
+                (PeerState::Dead, None) => {
+                    self.insert(target, MemberState::Dead);
+                }
+                (PeerState::Removed, _) if self.left.len() < MEMBERS_MAX => {
+                    self.left.insert(peer.node);
+                }
+                _ => {}
+            }
+        }
+        if let Some(member) = self.members.get_mut(&info.node) {
+            member.addr = info.advertised.or(member.addr);
+            member.state = MemberState::Alive;
+            member.answer = Some(Answer { info, result, rtt: timing.0, clock_offset_ns: timing.1 });
+        }
+    }
+
+    /// Queues a member, to be reached through `route` if there is one.
+    fn enqueue(&mut self, target: PeerAddr, route: Option<&[NodeId]>, neighbours: Vec<PeerAddr>) {
+        if !self.insert(target, MemberState::NoAnswer) {
+            return;
+        }
+        let route = match route.filter(|route| route.len() < ROUTE_NODES_MAX) {
+            Some(route) => [route, &[target.node]].concat(),
+            None if self.direct < DIRECT_MAX => {
+                self.direct += 1;
+                vec![self.me, target.node]
+            }
+            None => return self.truncated = true,
+        };
+        self.queued.push_back(Transfer {
+            target,
+            route,
+            neighbours,
+            progressed: Monotonic::default(),
+            send_at: Monotonic::default(),
+            snapshot: 0,
+            received: Vec::new(),
+            requested: 0,
+            timing: None,
+        });
+    }
+
+    /// Adds a member, and returns whether there was room.
+    fn insert(&mut self, PeerAddr { node, addr }: PeerAddr, state: MemberState) -> bool {
+        let has_room = self.members.len() < MEMBERS_MAX;
+        if has_room {
+            self.members.insert(node, Member { node, addr: Some(addr), state, answer: None });
+        }
+        self.truncated |= !has_room;
+        has_room
+    }
+}

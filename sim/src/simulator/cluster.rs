@@ -1,0 +1,80 @@
+//! Simulated nodes that find each other through seeds, as `gossip run-node --join` does.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use gossip_protocol::{ClusterOptions, Config, Node, Now, Query, Survey};
+
+use super::{Life, Simulation, Violation, virtual_network};
+
+/// How often [`Simulation::survey`] checks for the result.
+const SURVEY_STEP: Duration = Duration::from_millis(1);
+
+/// What all nodes of a simulated cluster are started with.
+#[derive(Debug)]
+pub(super) struct Cluster {
+    options: ClusterOptions,
+    seeds: Option<Vec<SocketAddr>>,
+}
+
+impl Cluster {
+    /// Starts a node that, unlike a launched one, has no sessions and no sample.
+    pub(super) fn start(&self, config: Config, now: Now) -> Node {
+        let config = Config { launch: None, sample: Vec::new(), ..config };
+        let mut node = Node::with_cluster(&config, &self.options, now);
+        if let Some(seeds) = &self.seeds {
+            node.set_seeds(now, seeds, seeds.is_empty());
+        }
+        node
+    }
+}
+
+impl Simulation {
+    /// Starts all nodes from now on independently and with these options. Use it with
+    /// [`Simulation::waiting`].
+    pub fn use_cluster_options(&mut self, options: ClusterOptions) {
+        let seeds = self.cluster.take().and_then(|cluster| cluster.seeds);
+        self.cluster = Some(Cluster { options, seeds });
+    }
+
+    /// Sets the seeds of all running and future nodes, like a change to a DNS name. An empty list
+    /// is a name that does not resolve. Paused nodes keep their seeds.
+    pub fn set_seeds(&mut self, nodes: &[u32]) {
+        let seeds: Vec<_> = nodes.iter().map(|node| virtual_network::peer(*node).addr).collect();
+        for node in self.living() {
+            self.ask(node, |node, now| node.set_seeds(now, &seeds, seeds.is_empty()));
+        }
+        let options = self.cluster.take().map(|cluster| cluster.options).unwrap_or_default();
+        self.cluster = Some(Cluster { options, seeds: Some(seeds) });
+    }
+
+    /// Runs a [survey](Node::survey) from a node until it finishes. Returns `None` if the node is
+    /// not up, is busy, or stops before that.
+    ///
+    /// # Errors
+    ///
+    /// The first [`Violation`]. That includes a survey that claims to be complete although a
+    /// member that answered has a live neighbour that is not listed.
+    pub fn survey(
+        &mut self,
+        node: u32,
+        query: Query,
+        timeout: Duration,
+    ) -> Result<Option<Survey>, Violation> {
+        let Some(Ok(id)) = self.ask(node, |node, now| node.survey(now, query, timeout)) else {
+            return Ok(None);
+        };
+        let at = node as usize - 1;
+        let starts = self.members[at].starts;
+        while self.life(node) == Life::Up && self.members[at].starts == starts {
+            match self.members[at].node.as_mut().and_then(|node| node.next_survey()) {
+                Some((finished, survey)) if finished == id => {
+                    self.checker.check_survey(self.at, &self.members[at], &survey);
+                    return self.checker.violation.clone().map_or(Ok(Some(survey)), Err);
+                }
+                _ => self.run_for(SURVEY_STEP)?,
+            }
+        }
+        Ok(None)
+    }
+}

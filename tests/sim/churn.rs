@@ -1,0 +1,143 @@
+//! Random joins, stops, crashes, seed restarts and partitions in a cluster, drawn from a seed.
+//!
+//! Afterwards the nodes must form one network, hold every message that any of them holds, list
+//! each other in a survey, and be quiet.
+
+use std::error::Error;
+use std::time::Duration;
+
+use gossip_protocol::{ClusterOptions, MemberState, Query};
+use gossip_sim::simulator::{Action, EARS, Life, Simulation};
+use rand::rngs::Xoshiro256PlusPlus;
+use rand::{RngExt, SeedableRng};
+
+use super::cluster::waiting;
+use super::harness::{loss, millis, secs};
+
+/// After a partition, a component notices within 10 s that its root is gone, and polls a seed
+/// within 5 s. It may take several polls to find one of the seeds that is in another component.
+const ONE_NETWORK_WITHIN: Duration = secs(30);
+/// Links to dead nodes that are still in samples are tried, and given up, for a while.
+const REST_WITHIN: Duration = secs(90);
+
+/// Runs the scenario of a seed. The error ends with the command that replays it.
+pub(crate) fn run(seed: u64) -> Result<(), String> {
+    play(seed).map_err(|error| {
+        format!("seed {seed}: {error}\nreplay: GOSSIP_SEED={seed} scripts/test churn::")
+    })
+}
+
+fn play(seed: u64) -> Result<(), Box<dyn Error>> {
+    let mut rng = Xoshiro256PlusPlus::seed_from_u64(seed);
+    let nodes = rng.random_range(2..=30);
+    let seeds: Vec<u32> = (1..=rng.random_range(1..=nodes.min(5))).collect();
+    let latency = Duration::from_micros([100, 2_000, 40_000][rng.random_range(0..3)]);
+    let mut simulation = waiting(nodes, seed, |options| options.latency = latency);
+    let mut options = ClusterOptions::default();
+    let links = [2, 3, 4, 4, 4, 6][rng.random_range(0..6)];
+    options.links = Some(links);
+    simulation.use_cluster_options(options);
+    simulation.set_seeds(&seeds);
+    simulation.listen();
+    for node in 1..=nodes {
+        if rng.random_bool(0.7) {
+            simulation.schedule(millis(rng.random_range(0..2_000)), Action::Start(node));
+        }
+    }
+    for _ in 0..rng.random_range(5..60) {
+        simulation.run_for(millis(rng.random_range(0..1_500)))?;
+        disturb(&mut simulation, &mut rng, &seeds)?;
+    }
+    simulation.act(&Action::Heal);
+    (1..=nodes).for_each(|node| simulation.resume(node));
+    // Nodes that are leaving finish first. Then at least one seed runs.
+    simulation.run_for(secs(2))?;
+    simulation.start(seeds[rng.random_range(0..seeds.len())]);
+    check(&mut simulation, links)
+}
+
+fn disturb(
+    simulation: &mut Simulation,
+    rng: &mut Xoshiro256PlusPlus,
+    seeds: &[u32],
+) -> Result<(), Box<dyn Error>> {
+    let nodes = simulation.nodes();
+    let node = rng.random_range(1..=nodes);
+    match rng.random_range(0..20) {
+        0..=3 => simulation.start(node),
+        4 | 5 => simulation.leave(node),
+        6 => simulation.crash(node),
+        7 => seeds.iter().for_each(|seed| simulation.leave(*seed)),
+        8 => seeds.iter().for_each(|seed| simulation.crash(*seed)),
+        9 | 10 => seeds.iter().for_each(|seed| simulation.start(*seed)),
+        11 => (node..=nodes).for_each(|node| simulation.leave(node)),
+        12 => (node..=nodes).for_each(|node| simulation.start(node)),
+        13 => simulation.act(&Action::Partition(vec![(1, node)])),
+        14 => simulation.act(&Action::Heal),
+        15 => simulation.set_faults(loss(rng.random_range(0.0..0.3))),
+        16 if simulation.life(node) == Life::Paused => simulation.resume(node),
+        16 => simulation.pause(node),
+        17 => {
+            for back in 0..50 {
+                let from = rng.random_bool(0.5).then(|| rng.random_range(1..=nodes + EARS));
+                simulation.act(&Action::Replay { back, from, to: None });
+            }
+        }
+        18 => drop(simulation.survey(node, Query::Status, millis(200))?),
+        _ => {}
+    }
+    simulation.act(&Action::Send { node, text: "churn".into(), relays: 1 });
+    Ok(())
+}
+
+fn check(simulation: &mut Simulation, links: usize) -> Result<(), Box<dyn Error>> {
+    let problem = |s: &Simulation| s.apart().or_else(|| s.lacking());
+    if simulation.run_until(ONE_NETWORK_WITHIN, millis(100), |s| problem(s).is_none())?.is_none() {
+        return Err(problem(simulation).unwrap_or_default().into());
+    }
+    let began = simulation.elapsed();
+    while let Err(error) = check_at_rest(simulation, links) {
+        if error.is::<gossip_sim::simulator::Violation>()
+            || simulation.elapsed() - began > REST_WITHIN
+        {
+            return Err(error);
+        }
+    }
+    Ok(simulation.check_paths()?)
+}
+
+/// Watches the cluster for ten seconds.
+fn check_at_rest(simulation: &mut Simulation, links: usize) -> Result<(), Box<dyn Error>> {
+    let before = simulation.traffic().datagrams;
+    simulation.run_for(secs(10))?;
+    let rate = (simulation.traffic().datagrams - before) as f64 / 10.0;
+    if let Some(problem) = simulation.unrest() {
+        return Err(problem.into());
+    }
+    let living = simulation.living();
+    let bound: f64 = living.iter().map(|node| simulation.links(*node) as f64 + 1.5).sum();
+    // A node without neighbours polls its seeds every second.
+    if rate > bound && living.len() > 1 {
+        return Err(format!("{rate:.1} datagrams per second at rest, of at most {bound:.1}").into());
+    }
+    for node in &living {
+        let degree = simulation.neighbours(*node).len();
+        if degree < (living.len() - 1).min(2) || degree > 2 * links {
+            return Err(format!("node {node} has {degree} neighbours, aiming for {links}").into());
+        }
+    }
+    let survey = simulation.survey(living[0], Query::Members, secs(2))?.ok_or("no survey")?;
+    let alive = survey.members.iter().filter(|member| member.state == MemberState::Alive);
+    let alive: Vec<u32> = alive.map(|member| member.node.0).collect();
+    if alive != living {
+        return Err(format!("a survey lists {alive:?} instead of {living:?}").into());
+    }
+    Ok(())
+}
+
+#[test]
+fn one_network_results() {
+    let seeds = super::seed_asked_for().map_or(super::SEEDS, |seed| seed..seed + 1);
+    let failures: Vec<String> = seeds.filter_map(|seed| run(seed).err()).collect();
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
+}

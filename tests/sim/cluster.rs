@@ -1,0 +1,264 @@
+//! Nodes that join through seeds form one random overlay, and form it again after restarts.
+
+use std::time::Duration;
+
+use gossip_protocol::{ClusterOptions, Notice, PeerState};
+use gossip_sim::simulator::{Action, Checks, Life, Options, Simulation};
+use gossip_sim::topology::Kind;
+
+use super::harness::{arrive, graph, loss, mean_degree, millis, secs};
+
+/// `nodes` nodes without links, none of which has started.
+pub(crate) fn waiting(nodes: u32, seed: u64, change: impl FnOnce(&mut Options)) -> Simulation {
+    let mut options = Options::new(&graph(Kind::Line, nodes, seed), seed);
+    options.neighbours.iter_mut().for_each(Vec::clear);
+    change(&mut options);
+    Simulation::waiting(options)
+}
+
+/// A cluster whose nodes started at the same moment, after it has settled.
+pub(crate) fn formed(nodes: u32, seeds: &[u32], seed: u64) -> Simulation {
+    let mut simulation = waiting(nodes, seed, |_| ());
+    simulation.set_seeds(seeds);
+    (1..=nodes).for_each(|node| simulation.start(node));
+    simulation.run_for(secs(15)).unwrap();
+    assert_eq!(simulation.unrest(), None, "seed {seed}");
+    simulation
+}
+
+fn degrees(simulation: &Simulation) -> (usize, usize) {
+    let living = simulation.living();
+    let degrees = living.iter().map(|node| simulation.neighbours(*node).len());
+    (degrees.clone().min().unwrap(), degrees.max().unwrap())
+}
+
+/// The exact diameter of a connected overlay. Searches from 64 nodes at a time, one bit each.
+fn diameter(simulation: &Simulation) -> u32 {
+    let living = simulation.living();
+    let neighbours: Vec<Vec<u32>> = (0..=simulation.nodes())
+        .map(|node| if node == 0 { Vec::new() } else { simulation.neighbours(node) })
+        .collect();
+    let eccentricity = |sources: &[u32]| {
+        let mut reached = vec![0_u64; neighbours.len()];
+        (0..).zip(sources).for_each(|(bit, node)| reached[*node as usize] = 1 << bit);
+        for hops in 0.. {
+            let mut next = reached.clone();
+            for (bits, peers) in next.iter_mut().zip(&neighbours) {
+                for peer in peers {
+                    *bits |= reached[*peer as usize];
+                }
+            }
+            if next == reached {
+                return hops;
+            }
+            reached = next;
+        }
+        unreachable!()
+    };
+    living.chunks(64).map(eccentricity).max().unwrap()
+}
+
+#[track_caller]
+fn assert_one_network(simulation: &mut Simulation, within: Duration, seed: u64) {
+    let took = simulation.run_until(within, millis(100), |s| s.apart().is_none()).unwrap();
+    assert!(took.is_some(), "seed {seed}: {:?} after {within:?}", simulation.apart());
+    let id = simulation.send(simulation.living()[0], "to all", 1).unwrap();
+    arrive(simulation, &[id], secs(5));
+}
+
+#[track_caller]
+fn assert_well_shaped(simulation: &Simulation, diameter_max: u32, seed: u64) {
+    assert_eq!(simulation.apart(), None, "seed {seed}");
+    let ((min, max), diameter) = (degrees(simulation), diameter(simulation));
+    let mean = mean_degree(simulation);
+    println!("seed {seed}: degrees {min} to {max}, mean {mean:.2}, diameter {diameter}");
+    assert!(min >= 2 && max <= 8, "seed {seed}: degrees from {min} to {max}");
+    assert!(diameter <= diameter_max, "seed {seed}: diameter {diameter}");
+}
+
+fn stop_cleanly(simulation: &mut Simulation, nodes: impl IntoIterator<Item = u32> + Clone) {
+    nodes.clone().into_iter().for_each(|node| simulation.leave(node));
+    simulation.run_for(secs(2)).unwrap();
+    assert!(nodes.into_iter().all(|node| simulation.life(node) == Life::Left));
+}
+
+#[test]
+fn fifty_nodes_form_a_random_overlay_within_five_seconds() {
+    let all: Vec<u32> = (1..=50).collect();
+    for (seed, seeds) in (0..12).zip([&all[..1], &all[..3], &all].into_iter().cycle()) {
+        let mut simulation = waiting(50, seed, |_| ());
+        simulation.set_seeds(seeds);
+        all.iter().for_each(|node| simulation.start(*node));
+        simulation.run_for(secs(5)).unwrap();
+        for _ in 0..10 {
+            assert_well_shaped(&simulation, 6, seed);
+            simulation.run_for(millis(1_500)).unwrap();
+        }
+        assert!(mean_degree(&simulation) < 5.5, "seed {seed}");
+    }
+}
+
+#[test]
+fn nodes_that_join_one_by_one_form_a_random_overlay_too() {
+    let mut simulation = waiting(200, 1, |options| options.checks = Checks::Deliveries);
+    simulation.set_seeds(&[1]);
+    for node in 1..=200 {
+        simulation.start(node);
+        simulation.run_for(secs(1)).unwrap();
+    }
+    simulation.run_for(secs(5)).unwrap();
+    assert_well_shaped(&simulation, 8, 1);
+}
+
+#[test]
+fn ten_thousand_nodes_join_through_one_seed() {
+    let mut simulation = waiting(10_000, 1, |options| options.checks = Checks::Deliveries);
+    simulation.set_seeds(&[1]);
+    // 2,000 per second.
+    for node in 1..=10_000 {
+        simulation.schedule(Duration::from_micros(500) * (node - 1), Action::Start(node));
+    }
+    simulation.run_for(secs(6)).unwrap();
+    let is_formed = |s: &Simulation| degrees(s).0 >= 2 && s.apart().is_none();
+    let took = simulation.run_until(secs(30), secs(1), is_formed).unwrap();
+    println!("formed after {:?}", took.map(|took| took + secs(6)));
+    assert_well_shaped(&simulation, 12, 1);
+}
+
+#[test]
+fn the_overlay_does_not_depend_on_the_seed() {
+    let mut simulation = formed(30, &[1], 1);
+    simulation.crash(1);
+    simulation.run_for(secs(10)).unwrap();
+    assert_well_shaped(&simulation, 6, 1);
+}
+
+#[test]
+fn restarted_seeds_rejoin() {
+    for seed in 0..24 {
+        let (nodes, seeds) = [(5, 1), (8, 3), (30, 6)][seed as usize % 3];
+        let seeds: Vec<u32> = (1..=seeds).collect();
+        let mut simulation = formed(nodes, &seeds, seed);
+        if seed % 2 == 0 {
+            stop_cleanly(&mut simulation, seeds.iter().copied());
+        } else {
+            seeds.iter().for_each(|node| simulation.crash(*node));
+        }
+        simulation.run_for(secs(seed * 3)).unwrap();
+        seeds.iter().for_each(|node| simulation.start(*node));
+        assert_one_network(&mut simulation, secs(15), seed);
+    }
+}
+
+#[test]
+fn a_cluster_moves_to_new_addresses() {
+    let mut simulation = formed(10, &[1, 2], 1);
+    for node in 1..=10 {
+        simulation.crash(node);
+        simulation.act(&Action::Add(Vec::new()));
+    }
+    simulation.run_for(secs(20)).unwrap();
+    simulation.set_seeds(&[11, 12]);
+    assert_one_network(&mut simulation, secs(5), 1);
+}
+
+#[test]
+fn a_node_is_ready_with_a_neighbour_or_as_the_only_seed() {
+    let is_ready = |simulation: &Simulation, node| simulation.node(node).unwrap().is_ready();
+    let mut simulation = waiting(3, 1, |_| ());
+    simulation.set_seeds(&[]);
+    (1..=2).for_each(|node| simulation.start(node));
+    simulation.run_for(secs(30)).unwrap();
+    assert!(!is_ready(&simulation, 1), "the name does not resolve");
+
+    simulation.set_seeds(&[3]);
+    simulation.run_for(secs(30)).unwrap();
+    assert!(!is_ready(&simulation, 1), "the seed is down");
+    let notices = simulation.ask(1, |node, _| [node.next_notice(), node.next_notice()]).unwrap();
+    assert!(matches!(notices, [Some(Notice::SilentSeed { .. }), None]), "{notices:?}");
+
+    simulation.set_seeds(&[1, 2]);
+    assert_one_network(&mut simulation, secs(2), 1);
+    assert!(is_ready(&simulation, 1) && is_ready(&simulation, 2));
+
+    stop_cleanly(&mut simulation, [2]);
+    assert!(!is_ready(&simulation, 1), "the name still lists the other node");
+    simulation.set_seeds(&[1]);
+    assert!(is_ready(&simulation, 1), "a cluster of one");
+}
+
+#[test]
+fn islands_merge_after_their_nodes_have_forgotten_each_other() {
+    for seed in 0..4 {
+        let mut simulation = formed(20, &[1], seed);
+        simulation.act(&Action::Partition(vec![(1, 10)]));
+        simulation.run_for(secs(400)).unwrap();
+        let peers = simulation.node(15).unwrap().peers();
+        assert!(peers.iter().all(|peer| peer.state != PeerState::Dead), "{peers:?}");
+        simulation.act(&Action::Heal);
+        assert_one_network(&mut simulation, secs(15), seed);
+        simulation.run_for(secs(60)).unwrap();
+        assert_eq!(simulation.apart(), None, "the bridge is kept");
+    }
+}
+
+#[test]
+fn nodes_join_despite_loss_and_long_round_trips() {
+    for (latency, lost) in [(millis(1), 0.3), (millis(150), 0.05)] {
+        let mut simulation = waiting(20, 1, |options| options.latency = latency);
+        simulation.set_faults(loss(lost));
+        simulation.set_seeds(&[1]);
+        (1..=20).for_each(|node| simulation.start(node));
+        assert_one_network(&mut simulation, secs(20), 1);
+    }
+}
+
+#[test]
+fn the_younger_of_two_nodes_with_one_number_is_told() {
+    let mut simulation = waiting(2, 1, |_| ());
+    simulation.set_seeds(&[1]);
+    simulation.start(1);
+    simulation.run_for(secs(1)).unwrap();
+    simulation.act(&Action::Run { node: 2, number: 1 });
+    simulation.run_for(secs(1)).unwrap();
+    assert_eq!([simulation.life(1), simulation.life(2)], [Life::Up, Life::Crashed]);
+}
+
+#[test]
+fn fixed_links_return_after_a_clean_restart() {
+    for (nodes, hubs, down_for) in [(5, 1, 1), (5, 1, 600), (8, 3, 1), (8, 3, 60)] {
+        let mut simulation = waiting(nodes, 1, |options| {
+            options.neighbours[hubs as usize..].fill((1..=hubs).collect());
+        });
+        let mut options = ClusterOptions::default();
+        options.fixed_neighbours = true;
+        simulation.use_cluster_options(options);
+        (1..=nodes).for_each(|node| simulation.start(node));
+        simulation.run_for(secs(15)).unwrap();
+        stop_cleanly(&mut simulation, 1..=hubs);
+        simulation.run_for(secs(down_for)).unwrap();
+        (1..=hubs).for_each(|node| simulation.start(node));
+        assert_one_network(&mut simulation, secs(5), down_for);
+        simulation.run_for(secs(30)).unwrap();
+        let made = simulation.counters().links_made;
+        simulation.run_for(secs(30)).unwrap();
+        assert_eq!(simulation.counters().links_made, made, "no link flaps");
+        for hub in 1..=hubs {
+            assert!((hubs + 1..=nodes).all(|node| simulation.linked(node, hub)), "hub {hub}");
+        }
+    }
+}
+
+#[test]
+fn an_idle_cluster_sends_at_most_two_datagrams_per_link_and_second_plus_shuffles() {
+    for nodes in [2, 3, 5, 50] {
+        let mut simulation = formed(nodes, &Vec::from_iter(1..=nodes), 1);
+        let before = simulation.traffic().datagrams;
+        simulation.run_for(secs(60)).unwrap();
+        let rate = (simulation.traffic().datagrams - before) as f64 / 60.0;
+        // The bound of `Plan::check_quiet`.
+        let bound = f64::from(nodes) * (mean_degree(&simulation) + 1.5);
+        println!("{nodes} nodes: {rate:.1} datagrams per second, of at most {bound:.1}");
+        assert!(rate <= bound);
+    }
+}

@@ -1,0 +1,96 @@
+//! A survey reaches every member, and says so if it did not.
+
+use gossip_protocol::{Holding, MemberState, NodeId, Query, QueryResult, Survey};
+use gossip_sim::simulator::{Action, Simulation};
+
+use super::cluster::formed;
+use super::harness::{RANDOM_3, RING, arrive, loss, millis, secs, started, started_with};
+
+fn survey(simulation: &mut Simulation, node: u32, query: Query) -> Survey {
+    simulation.survey(node, query, secs(2)).unwrap().unwrap()
+}
+
+fn in_state(survey: &Survey, state: MemberState) -> Vec<u32> {
+    let members = survey.members.iter().filter(|member| member.state == state);
+    members.map(|member| member.node.0).collect()
+}
+
+#[test]
+fn all_members_answer_over_existing_links() {
+    let mut simulation = started(RANDOM_3, 500, 1);
+    let began = simulation.elapsed();
+    let survey = survey(&mut simulation, 7, Query::Status);
+    assert!(survey.is_complete());
+    assert_eq!(in_state(&survey, MemberState::Alive), simulation.living());
+    assert!(simulation.elapsed() - began < millis(100), "nothing waited for a retransmission");
+    for member in &survey.members {
+        let QueryResult::Status(status) = &member.answer.as_ref().unwrap().result else { panic!() };
+        assert_eq!(status.node, member.node);
+        assert!(member.addr.is_some());
+    }
+}
+
+#[test]
+fn a_ring_longer_than_any_route_is_covered() {
+    let mut simulation = started(RING, 150, 1);
+    let survey = survey(&mut simulation, 1, Query::Members);
+    assert!(survey.is_complete());
+    assert_eq!(survey.members.len(), 150);
+}
+
+#[test]
+fn a_long_answer_arrives_whole_despite_loss() {
+    let mut simulation = formed(20, &[1], 1);
+    let text = "0123456789".repeat(6_000);
+    let id = simulation.send(9, &text, 1).unwrap();
+    arrive(&mut simulation, &[id], secs(1));
+    simulation.set_faults(loss(0.1));
+    let survey = survey(&mut simulation, 2, Query::Message { id, payload_from: Some(NodeId(9)) });
+    assert!(survey.is_complete(), "{:?}", in_state(&survey, MemberState::NoAnswer));
+    for member in survey.members {
+        let QueryResult::Message(Holding::Held(message, _)) = member.answer.unwrap().result else {
+            panic!("node {} lacks the message", member.node);
+        };
+        assert_eq!(message.text(), if member.node.0 == 9 { &text } else { "" });
+    }
+}
+
+#[test]
+fn silent_and_dead_members_are_named_and_those_that_left_are_not() {
+    let mut simulation = formed(12, &[1], 1);
+    simulation.crash(3);
+    simulation.leave(4);
+    simulation.run_for(secs(10)).unwrap();
+    simulation.pause(5);
+    let survey = survey(&mut simulation, 1, Query::Members);
+    assert!(!survey.is_complete());
+    assert_eq!(in_state(&survey, MemberState::Dead), [3]);
+    assert_eq!(in_state(&survey, MemberState::NoAnswer), [5]);
+    assert_eq!(in_state(&survey, MemberState::Alive), [1, 2, 6, 7, 8, 9, 10, 11, 12]);
+}
+
+#[test]
+fn the_view_of_a_node_that_is_cut_off_is_never_complete() {
+    let mut simulation = formed(3, &[1], 1);
+    simulation.act(&Action::Partition(vec![(3, 3)]));
+    for wait in [0, 10, 1_000] {
+        simulation.run_for(secs(wait)).unwrap();
+        assert!(!survey(&mut simulation, 3, Query::Members).is_complete(), "after {wait} s");
+    }
+}
+
+#[test]
+fn clock_offsets_are_estimated_within_half_the_rtt() {
+    let mut simulation = started_with(RING, 8, 1, |options| options.latency = millis(20));
+    let steps_ms = [(3, 3_600_000), (5, -250)];
+    for (node, by_ms) in steps_ms {
+        simulation.act(&Action::StepWall { node, by_ms });
+    }
+    for member in survey(&mut simulation, 1, Query::Members).members {
+        let step = steps_ms.iter().find(|(node, _)| *node == member.node.0);
+        let answer = member.answer.unwrap();
+        let error = answer.clock_offset_ns - step.map_or(0, |(_, ms)| ms * 1_000_000);
+        assert!(u128::from(error.unsigned_abs()) <= answer.rtt.as_nanos() / 2, "{answer:?}");
+        assert!(answer.rtt < millis(400));
+    }
+}
