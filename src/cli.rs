@@ -298,10 +298,8 @@ pub fn run(cli: &Cli) -> Result<(), Error> {
             format!("network {} has its state in {}", global.network, directory.display())
         });
     }
-    if cli.command.uses_nodes(&global)
-        && let Some(old) = OldNetwork::named(&global.network)
-    {
-        return Err(old.unusable());
+    if cli.command.uses_nodes(&global) && OldNetwork::named(&global.network).is_some() {
+        return Err(Error::old_network(&global.network));
     }
     let done = dispatch(&cli.command, &global);
     output::detail(|| {

@@ -9,7 +9,6 @@ use std::fs;
 use gossip_sim::topology::Kind;
 use serde_json::{Value, json};
 
-use crate::cli;
 use crate::network::{
     Error, NetworkDir, Progress, RECORD_VERSION, Record, Settings, StateDir, StopReport,
 };
@@ -39,16 +38,6 @@ impl OldNetwork {
         let directory = NetworkDir { name: name.to_owned(), path };
         let record = read(&directory)?;
         record.any_up().then_some(Self { directory, record })
-    }
-
-    /// The error for any command other than listing and stopping.
-    pub(crate) fn unusable(&self) -> cli::Error {
-        let name = &self.directory.name;
-        cli::Error::failed(
-            format!("network {name} was started by an older release"),
-            "its nodes use wire version 1, so this release can only list and stop it",
-            format!("run `gossip stop-network --network {name}`, then start it again"),
-        )
     }
 
     /// Ends the nodes and, if all of them ended, removes the state.

@@ -18,7 +18,7 @@ pub(crate) fn run(global: &Global) -> Result<(), Error> {
     let state = StateDir::from_env()?;
     let mut networks = state.list()?;
     for old in OldNetwork::all(&state) {
-        output::warn(&old.unusable().on_one_line());
+        output::warn(&Error::old_network(&old.record.name).on_one_line());
         networks.push((old.record.name.clone(), Ok(old.record)));
     }
     for network::Elsewhere { name, host, directory } in state.elsewhere() {

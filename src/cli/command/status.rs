@@ -28,8 +28,8 @@ pub(crate) fn run(global: &Global) -> Result<(), Error> {
         false => {
             let current =
                 state.list()?.into_iter().map(|(name, record)| (name, record.map_err(Error::from)));
-            let old = OldNetwork::all(&state).into_iter();
-            current.chain(old.map(|old| (old.record.name.clone(), Err(old.unusable())))).collect()
+            let old = OldNetwork::all(&state).into_iter().map(|old| old.record.name);
+            current.chain(old.map(|name| (name.clone(), Err(Error::old_network(&name))))).collect()
         }
     };
     if networks.is_empty() && !global.json {
