@@ -170,6 +170,7 @@ impl Node {
         self.sync_layers();
         if datagram.frames.is_empty() {
             self.membership.on_session(&mut self.fx, sender.node);
+            self.sync_layers();
         }
         let owed = std::mem::take(&mut self.fx.sessions.owed);
         if !owed.is_empty() {

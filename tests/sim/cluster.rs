@@ -70,8 +70,6 @@ fn assert_one_network(simulation: &mut Simulation, within: Duration, seed: u64) 
 fn assert_well_shaped(simulation: &Simulation, diameter_max: u32, seed: u64) {
     assert_eq!(simulation.apart(), None, "seed {seed}");
     let ((min, max), diameter) = (degrees(simulation), diameter(simulation));
-    let mean = mean_degree(simulation);
-    println!("seed {seed}: degrees {min} to {max}, mean {mean:.2}, diameter {diameter}");
     assert!(min >= 2 && max <= 8, "seed {seed}: degrees from {min} to {max}");
     assert!(diameter <= diameter_max, "seed {seed}: diameter {diameter}");
 }
@@ -121,7 +119,8 @@ fn ten_thousand_nodes_join_through_one_seed() {
     simulation.run_for(secs(6)).unwrap();
     let is_formed = |s: &Simulation| degrees(s).0 >= 2 && s.apart().is_none();
     let took = simulation.run_until(secs(30), secs(1), is_formed).unwrap();
-    println!("formed after {:?}", took.map(|took| took + secs(6)));
+    let (took, diameter) = (took.unwrap() + secs(6), diameter(&simulation));
+    println!("formed after {took:?}, with diameter {diameter}");
     assert_well_shaped(&simulation, 12, 1);
 }
 
@@ -250,7 +249,7 @@ fn fixed_links_return_after_a_clean_restart() {
 }
 
 #[test]
-fn an_idle_cluster_sends_at_most_two_datagrams_per_link_and_second_plus_shuffles() {
+fn an_idle_cluster_is_quiet() {
     for nodes in [2, 3, 5, 50] {
         let mut simulation = formed(nodes, &Vec::from_iter(1..=nodes), 1);
         let before = simulation.traffic().datagrams;

@@ -171,6 +171,12 @@ impl Membership {
         let contacts = identity.contacts.iter().map(|contact| contact.reported_by(Some(addr)));
         let contacts: Vec<PeerAddr> = contacts.chain([seed]).collect();
         let is_linked = self.peers.get(seed.node).is_some_and(Peer::is_linked);
+        let known = self.peers.get(seed.node).map(|peer| peer.incarnation);
+        if known.is_some_and(|known| known < identity.sender.incarnation) {
+            // What is known about it is outdated, perhaps even its address. A handshake updates it.
+            fx.send_to(seed, &Frame::Probe { on_behalf_of: None });
+            fx.counters.probes_sent += 1;
+        }
         if self.wants_links() {
             self.add_to_sample(fx, &contacts);
         }
