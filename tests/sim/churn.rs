@@ -20,6 +20,9 @@ const ONE_NETWORK_WITHIN: Duration = secs(30);
 /// Links to dead nodes that are still in samples are tried, and given up, for a while.
 const REST_WITHIN: Duration = secs(90);
 
+/// Seeds that found bugs: survivors that kept asking the dead for links (1113, 1119).
+const FOUND: [u64; 2] = [1113, 1119];
+
 /// Runs the scenario of a seed. The error ends with the command that replays it.
 pub(crate) fn run(seed: u64) -> Result<(), String> {
     play(seed).map_err(|error| {
@@ -137,7 +140,8 @@ fn check_at_rest(simulation: &mut Simulation, links: usize) -> Result<(), Box<dy
 
 #[test]
 fn one_network_results() {
-    let seeds = super::seed_asked_for().map_or(super::SEEDS, |seed| seed..seed + 1);
-    let failures: Vec<String> = seeds.filter_map(|seed| run(seed).err()).collect();
+    let all = || super::SEEDS.chain(FOUND).collect();
+    let seeds: Vec<u64> = super::seed_asked_for().map_or_else(all, |seed| vec![seed]);
+    let failures: Vec<String> = seeds.into_iter().filter_map(|seed| run(seed).err()).collect();
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }

@@ -178,7 +178,7 @@ impl Membership {
             fx.counters.probes_sent += 1;
         }
         if self.wants_links() {
-            self.add_to_sample(fx, &contacts);
+            self.add_to_sample(fx, &contacts, seed.node);
         }
         if self.is_isolated() {
             self.start_walk(fx);
@@ -238,6 +238,11 @@ impl Membership {
             return;
         }
         self.shed_link(fx);
+        for node in self.peers.nodes() {
+            if self.is_known_gone(node) && self.sample.list.contains(node) {
+                self.sample.remove(node);
+            }
+        }
         let is_expired = |peer: &&Peer| {
             (peer.is_lost() || peer.standing == Standing::Removed)
                 && !peer.original
@@ -263,6 +268,19 @@ impl Membership {
         self.join(fx, chosen.node, fx.now + fx.config.timing.stand_in_timeout);
         self.hurry(fx);
         true
+    }
+
+    /// Whether a node of a random overlay left, died or did not answer. Such a node is kept out of
+    /// the sample: in a small cluster, where links are always missing, members would otherwise pass
+    /// it back and forth and keep asking it.
+    pub(super) fn is_known_gone(&self, node: NodeId) -> bool {
+        let is_gone = |peer: &Peer| match peer.standing {
+            Standing::Lost { .. } | Standing::Removed => true,
+            Standing::Contact => peer.changes.unanswered && peer.spoke < peer.changes.unlinked,
+            _ => false,
+        };
+        self.random_links().is_some()
+            && self.peers.get(node).map_or_else(|| self.sample.lost.contains(node), is_gone)
     }
 
     fn is_candidate(&self, fx: &Effects, node: NodeId) -> bool {

@@ -140,11 +140,13 @@ impl Membership {
         self.meet(fx, partner, nodes);
     }
 
-    /// Adds entries to the sample, replacing others if it is full.
-    pub(super) fn add_to_sample(&mut self, fx: &mut Effects, entries: &[PeerAddr]) {
+    /// Adds entries that `from` sent to the sample, replacing others if it is full.
+    pub(super) fn add_to_sample(&mut self, fx: &mut Effects, entries: &[PeerAddr], from: NodeId) {
         let mut sample = self.sample.list.to_vec();
         for entry in entries {
-            self.keep(fx, *entry, &mut sample);
+            if entry.node == from || !self.is_known_gone(entry.node) {
+                self.keep(fx, *entry, &mut sample);
+            }
         }
         self.sample.list = sample.into_iter().collect();
     }
@@ -219,7 +221,7 @@ impl Membership {
         }
         // No more than honest nodes send, so that one datagram cannot replace the whole sample.
         let entries = nodes.iter().take(SHUFFLED).map(|entry| entry.reported_by(reporter));
-        self.add_to_sample(fx, &entries.chain([asker]).collect::<Vec<PeerAddr>>());
+        self.add_to_sample(fx, &entries.chain([asker]).collect::<Vec<PeerAddr>>(), from);
         self.sample.shuffled.clear();
     }
 
