@@ -324,12 +324,11 @@ mod tests {
     fn an_error_says_three_things() {
         let addr = "127.0.0.1:7007".parse().unwrap();
         let error = Error::no_answer(NodeId(7), &client::Error::Refused(addr));
-        assert_eq!(
-            error.to_string(),
-            "error: node 7 did not answer\n  \
-             why:  nothing listens on its control port 127.0.0.1:7007\n  \
-             next: `gossip show-network` shows which nodes are up"
-        );
+        let Error { what, why, next, .. } = &error;
+        assert_eq!(error.to_string(), format!("error: {what}\n  why:  {why}\n  next: {next}"));
+        assert!(what.contains("node 7"), "{error}");
+        assert!(why.contains("listening") && why.contains("127.0.0.1:7007"), "{error}");
+        assert!(next.contains("`gossip show-network`"), "{error}");
         assert_eq!(error.exit_code(), ExitCode::FAILURE);
     }
 

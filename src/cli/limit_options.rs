@@ -291,7 +291,10 @@ mod tests {
         assert_eq!(limits(&["retained-bytes-max=975999"]).unwrap().retained_bytes_max, 976_000);
         assert!(limits(&["retained-bytes-max=32000", "text-bytes-max=1000"]).is_ok());
         let error = limits(&["wanted-per-peer-max=18446744073709551615"]).unwrap_err().to_string();
-        assert!(error.contains("wanted-per-peer-max is at most 4294967295"), "{error}");
+        assert!(
+            error.contains("wanted-per-peer-max") && error.contains("at most 4294967295"),
+            "{error}"
+        );
         assert!(limits(&["retained-bytes-max=1_000_000_000_000"]).is_ok());
     }
 

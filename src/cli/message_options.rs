@@ -43,7 +43,7 @@ mod tests {
     fn a_message_is_meant_by_its_id_or_as_the_last_one() {
         assert_eq!(selector("last"), Ok(Selector::Last));
         assert_eq!(selector("8.1@2"), Ok(Selector::Id(MessageId::new(8, 2, 1))));
-        assert!(selector("8").unwrap_err().contains("looks like 8.1"));
+        assert!(selector("8").unwrap_err().contains("8.1"));
         assert!(selector("newest").unwrap_err().contains("`last`"));
     }
 }

@@ -22,8 +22,11 @@ fn a_node_that_cannot_listen_says_at_which_address_and_why() {
     // An address for documentation: no machine has it.
     assert_says(&run("192.0.2.1"), &["does not have the address 192.0.2.1", "`ip address`"]);
     let _tcp = TcpListener::bind(("127.0.0.1", port)).unwrap();
-    let why = format!("its control port, TCP port {port} of 127.0.0.1, is taken");
-    assert_says(&run("0.0.0.0"), &[&why, "--listen", "`ss -ltnp`"]);
+    let tcp_port = format!("TCP port {port}");
+    assert_says(
+        &run("0.0.0.0"),
+        &["control port", &tcp_port, "127.0.0.1", "in use", "--listen", "`ss -ltnp`"],
+    );
 }
 
 #[test]
@@ -74,7 +77,7 @@ fn a_network_whose_last_node_died_is_not_taken_for_one_that_never_was() {
     lab.ok("kill-node 1");
     lab.ok("kill-node 2");
     let error = lab.fails("start-node 1");
-    assert_says(&error, &["no node of network default is up", "ended", "`gossip start-network`"]);
+    assert_says(&error, &["no node of network default is up", "exited", "`gossip start-network`"]);
 }
 
 #[test]

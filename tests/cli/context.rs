@@ -14,7 +14,7 @@ fn a_network_takes_other_ports_where_the_usual_ones_are_taken() {
         let _taken = UdpSocket::bind(("127.0.0.1", 7002)).unwrap();
         let run = lab.run("start-network circular -n 3 --json");
         assert!(
-            run.stderr.contains("cannot use port 7002: UDP port 127.0.0.1:7002 is taken"),
+            run.stderr.contains("UDP port 127.0.0.1:7002") && run.stderr.contains("in use"),
             "{run:?}"
         );
         assert!(run.stderr.ends_with("; the network has ports 7101 to 7103 instead\n"), "{run:?}");
@@ -58,7 +58,7 @@ fn one_command_is_for_several_nodes() {
     // A node that cannot be killed does not stop the others; an unknown node does.
     let run = lab.run("kill-node 7-8,6");
     assert_eq!((run.code, run.stdout.as_str()), (Some(1), "node 6 killed\nnode 7 killed\n"));
-    assert!(run.stderr.contains("node 8 is not part of the network any more"), "{run:?}");
+    assert!(run.stderr.contains("node 8") && run.stderr.contains("removed"), "{run:?}");
     assert!(lab.fails("kill-node 5-9").contains("there is no node 9"));
     let started = lab.json("start-node 6-8");
     assert_eq!(started["nodes"].as_array().unwrap().len(), 3);
@@ -71,9 +71,8 @@ fn verbose_says_on_stderr_who_was_asked() {
     lab.start("circular -n 3");
     lab.ok("pause-node 3");
     let run = lab.run("show-network -v");
-    for part in
-        ["network default is remembered in /", "2 nodes answered in ", " is paused", "took "]
-    {
+    let state = lab.remembered("default").display().to_string();
+    for part in [state.as_str(), "2 nodes answered in ", " is paused", "took "] {
         assert!(run.stderr.contains(part) && !run.stdout.contains(part), "{part}: {run:?}");
     }
     assert!(lab.run("-v list-peers 1").stderr.contains("node 1 answered in "));

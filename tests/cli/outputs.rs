@@ -129,9 +129,11 @@ fn a_network_is_stopped_also_if_its_state_cannot_be_written() {
         $GOSSIP list-networks";
     let run = in_mount_namespace(&lab, script);
     assert_eq!((run.code, run.stdout.as_str()), (Some(0), ""), "{run:?}");
-    let stopped = "error: network default is stopped, but what is remembered of it stays\n  \
-                   why:  3 nodes ended; ";
-    assert!(run.stderr.contains(stopped), "{}", run.stderr);
+    let stopped = run.stderr.split("error: ").find(|error| error.contains("3 nodes stopped"));
+    let stopped = stopped.expect(&run.stderr);
+    for part in ["network default", "not be removed", "read-only file system"] {
+        assert!(stopped.contains(part), "{part}: {stopped}");
+    }
     assert!(run.stderr.contains("error: no network default is running\n"), "{}", run.stderr);
     assert!(lab.processes().is_empty());
 }
@@ -155,8 +157,8 @@ fn a_lock_that_is_no_file_is_an_error_at_once() {
     for line in ["stop-network", "remove-node 1", "add-node", "heal-network", "start-network -n 1"]
     {
         let error = lab.fails(line);
-        assert!(error.contains("it is no ordinary file"), "{line}: {error}");
-        assert!(error.contains("next: `rm -r ") && error.contains("/lock`"), "{line}: {error}");
+        assert!(error.contains("not a regular file"), "{line}: {error}");
+        assert!(error.contains(&format!("`rm -r {}`", path.display())), "{line}: {error}");
     }
     assert_eq!(lab.json("show-network")["totals"]["up"], 2);
     fs::remove_file(&path).unwrap();
@@ -165,7 +167,10 @@ fn a_lock_that_is_no_file_is_an_error_at_once() {
     let new = path.with_file_name("network.json.new");
     rustix::fs::mknodat(rustix::fs::CWD, &new, fifo, mode, 0).unwrap();
     let error = lab.fails("remove-node 1");
-    assert!(error.contains("network.json.new\n  why:  it is no ordinary file\n"), "{error}");
+    assert!(
+        error.contains("network.json.new\n") && error.contains("not a regular file"),
+        "{error}"
+    );
     lab.ok("stop-network");
 }
 

@@ -115,9 +115,9 @@ fn impossible_numbers_are_refused_with_three_lines_before_anything_starts() {
         ("circular 3", "topology `circular 3`", "takes no parameter"),
         ("grid -n 31", "grid:2 with 31 nodes", "30 (5 × 6) or 32 (4 × 8)"),
         ("-n 0", "0 nodes", "at least one"),
-        ("random 0", "topology `random 0`", "0 is no D"),
+        ("random 0", "topology `random 0`", "'0' for D"),
         ("random 1", "degree 1 with 16", "pairs"),
-        ("random 9 -n 8", "degree 9 with 8", "at most 7 others"),
+        ("random 9 -n 8", "degree 9 with 8", "at most 7"),
         ("random 3 -n 9", "degree 3 with 9", "odd"),
         ("powerlaw -n 3", "powerlaw", "4 nodes"),
         ("--ports-origin 65530", "16 nodes", "65535"),
@@ -167,10 +167,7 @@ fn a_message_is_checked_before_a_network_is_looked_for() {
     // network.
     for text in ["--relying=3", "--hello", "-hello", "-world", "-5 degrees", "- milk", "-- dash"] {
         let error = lab.run_words(["send-message", "1", text]).misuses(text);
-        assert!(
-            error.contains(&format!("no option {text}\n")) && error.contains("`--`"),
-            "{error}"
-        );
+        assert!(error.contains(&format!("'{text}'\n")) && error.contains("`--`"), "{error}");
         let error = lab.run_words(["send-message", "1", "--", text]).fails(text);
         assert!(error.contains("no network"), "{text}: {error}");
     }
@@ -219,7 +216,7 @@ fn a_file_without_a_key_is_told_apart_from_no_file() {
     }
     let twice = "--peer 2@127.0.0.1:1 --peer 2@127.0.0.1:2";
     let error = lab.run(&format!("{run_node} empty {twice}")).misuses("the same peer twice");
-    assert!(error.contains("number 2 is given to two nodes"), "{error}");
+    assert!(error.contains("node number 2") && error.contains("twice"), "{error}");
 }
 
 #[test]
@@ -286,9 +283,9 @@ fn a_state_file_that_is_cut_short_or_of_another_version_is_left_alone() {
     let whole = serde_json::to_string(&record).unwrap();
     let start = format!("start-network -n 2 --ports-origin {}", lab.ports_origin());
     for (text, why) in [
-        (whole[..whole.len() / 2].to_owned(), "cut short or changed"),
-        (String::new(), "cut short or changed"),
-        ("\0\0\0".into(), "cut short or changed"),
+        (whole[..whole.len() / 2].to_owned(), "truncated or corrupt"),
+        (String::new(), "truncated or corrupt"),
+        ("\0\0\0".into(), "truncated or corrupt"),
         (whole.replacen("\"version\":1", "\"version\":99", 1), "version 99"),
     ] {
         write_state(&lab, &text);
@@ -321,10 +318,10 @@ fn a_state_file_that_is_no_file_is_an_error_at_once() {
     fs::remove_file(&path).unwrap();
     let (fifo, mode) = (rustix::fs::FileType::Fifo, rustix::fs::Mode::RUSR);
     rustix::fs::mknodat(rustix::fs::CWD, &path, fifo, mode, 0).unwrap();
-    refused("no ordinary file");
+    refused("not a regular file");
     fs::create_dir(&path).unwrap();
-    assert!(lab.fails("show-network").contains("no ordinary file"));
-    assert!(lab.fails("stop-network").contains("no ordinary file"));
+    assert!(lab.fails("show-network").contains("not a regular file"));
+    assert!(lab.fails("stop-network").contains("not a regular file"));
     fs::remove_dir(&path).unwrap();
     std::os::unix::fs::symlink("/dev/zero", &path).unwrap();
     refused("a symbolic link");
@@ -348,7 +345,7 @@ fn another_process_with_the_pid_of_a_node_is_never_touched() {
     write_state(&lab, &serde_json::to_string(&record).unwrap());
     let error = lab.fails("stop-network");
     assert!(bystander.echoes(), "{error}");
-    assert!(error.contains("it is a copy of what host farm remembered"), "{error}");
+    assert!(error.contains("copy") && error.contains("host farm"), "{error}");
 }
 
 #[test]
@@ -440,7 +437,7 @@ fn an_unknown_node_is_told_apart_from_one_that_does_not_answer() {
         for line in ["send-message 2 apple", "get-messages 99", "list-peers 2", "remove-node 2"] {
             let error = lab.fails(line);
             assert!(error.contains("there is no node"), "{line}: {error}");
-            assert!(error.contains("node 1 only"), "{line}: {error}");
+            assert!(error.contains("only node 1"), "{line}: {error}");
         }
     });
 }
@@ -458,5 +455,8 @@ fn a_launched_node_without_instructions_says_so_and_ends() {
     let lab = Lab::new();
     let run = lab.run("run-node --launched");
     assert_eq!(run.code, Some(1), "{run:?}");
-    assert!(run.stdout.contains("cannot understand what to be"), "{run:?}");
+    assert!(
+        run.stdout.contains("cannot decode") && run.stdout.contains("configuration"),
+        "{run:?}"
+    );
 }

@@ -141,7 +141,7 @@ fn a_node_is_linked_to_the_peers_it_was_given() {
     lab.ok("remove-node 2");
     assert!(lab.fails("add-node --peers 2,3").contains("gossip start-node 2"));
     assert!(lab.fails("add-node --peers 7").contains("there is no node 7"));
-    assert!(refused(&lab, "add-node --peers 3,x").contains("from 1"));
+    assert!(refused(&lab, "add-node --peers 3,x").contains("starting at 1"));
 }
 
 #[test]
@@ -212,7 +212,7 @@ fn missing_nodes_are_named() {
             "{command}"
         );
         assert!(lab.fails(&format!("{command} 5")).contains("range from 1 to 4"), "{command}");
-        assert!(refused(&lab, &format!("{command} 0")).contains("from 1"), "{command}");
+        assert!(refused(&lab, &format!("{command} 0")).contains("starting at 1"), "{command}");
     }
     assert!(lab.fails("start-node 1").contains("it is already running"));
     assert!(lab.fails("start-node 5").contains("there is no node 5"));
@@ -289,15 +289,16 @@ fn impossible_links_are_refused() {
     lab.start("circular -n 3");
     for (line, why) in [
         ("--min-peers 3", "at most 2 others"),
-        ("--max-peers 1", "in pairs"),
-        ("--min-peers 1 --max-peers 1", "in pairs"),
+        ("--max-peers 1", "disconnected pairs"),
+        ("--min-peers 1 --max-peers 1", "disconnected pairs"),
     ] {
         let error = lab.fails(&format!("rewire-network {line}"));
         assert!(error.contains(why), "{line}: {error}");
     }
-    for (line, why) in
-        [("--min-peers 0", "hear of nothing"), ("--min-peers 2 --max-peers 1", "both")]
-    {
+    for (line, why) in [
+        ("--min-peers 0", "raise --min-peers"),
+        ("--min-peers 2 --max-peers 1", "(2) exceeds the maximum (1)"),
+    ] {
         let error = lab.run(&format!("rewire-network {line}")).misuses(line);
         assert!(error.contains(why), "{line}: {error}");
     }
@@ -385,7 +386,7 @@ fn faults_add_up_and_are_shown() {
     assert_eq!(run.stderr, "network default has no faults\n");
     assert_eq!(
         lab.ok("inject-faults --from 1-2 --to 3,4 --loss 20% --delay 50ms --jitter 200us"),
-        "from 1-2 to 3-4: 20% lost, 50ms later, up to 200us jitter\n"
+        "from 1-2 to 3-4: 20% lost, 50ms delay, up to 200us jitter\n"
     );
     let effect = json!({
         "kind": "effect", "senders": [[1, 2]], "receivers": [[3, 4]], "loss": 0.2, "delay_us": 50_000,
@@ -398,7 +399,7 @@ fn faults_add_up_and_are_shown() {
     assert_eq!(said["unreached"], json!([]));
     assert_eq!(lab.json("list-faults")["faults"], said["faults"]);
     assert_eq!(lab.json("show-network")["faults"], said["faults"]);
-    let listed = "from 1-2 to 3-4: 20% lost, 50ms later, up to 200us jitter";
+    let listed = "from 1-2 to 3-4: 20% lost, 50ms delay, up to 200us jitter";
     assert_eq!(lab.ok("list-faults"), format!("1  {listed}\n2  partition: 1 | 2,4\n"));
     let shown = lab.ok("show-network");
     assert!(shown.contains(&format!("faults    {listed}\n          partition: 1 | 2,4\n")));
@@ -433,13 +434,13 @@ fn faults_that_make_no_sense_are_refused() {
     lab.start("circular -n 4");
     for (line, why) in [
         ("inject-faults --loss 101%", "at most 100%"),
-        ("inject-faults --loss 20", "20% or 0.2"),
-        ("inject-faults --loss=-1%", "20% or 0.2"),
+        ("inject-faults --loss 20", "20% or a fraction such as 0.2"),
+        ("inject-faults --loss=-1%", "20% or a fraction such as 0.2"),
         ("inject-faults --delay 50", "50ms"),
-        ("inject-faults --delay 2min", "60s at most"),
+        ("inject-faults --delay 2min", "at most 60s"),
         ("inject-faults --from 3-1 --loss 1%", "did you mean 1-3?"),
         ("inject-faults --to 0-3 --loss 1%", "1-8,12"),
-        ("partition-network 1-2", "needs to know more"),
+        ("partition-network 1-2", "at least 2, got 1"),
         ("partition-network 1-2 x", "1-8,12"),
     ] {
         let said = refused(&lab, line);

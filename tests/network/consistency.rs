@@ -168,10 +168,10 @@ fn assert_text_agrees(trace: &Value, text: &str) {
     };
     assert_eq!(row("coverage"), counted + &rest);
     for (has, is_gone, heading) in [
-        ("no", false, "\nwithout it: "),
-        ("no", true, "gone without it, and not counted: "),
-        ("unknown", false, "unknown whether they have it: "),
-        ("yes", false, "passed it on, and do not tell: "),
+        ("no", false, "\nnot received: "),
+        ("no", true, "(not counted): "),
+        ("unknown", false, "delivery unknown: "),
+        ("yes", false, "but did not report: "),
     ] {
         let nodes = list(&trace["nodes"]).iter().filter(|node| !node["why"].is_null());
         let gone =

@@ -61,7 +61,7 @@ fn a_start_says_its_seed_and_how_it_adapted_the_degree() {
     assert!(said["seed"].is_u64() && said["plot"].is_null(), "{said}");
     lab.ok("stop-network");
     let run = lab.run(&line.replace("-n 5", "-n 2"));
-    assert!(run.stderr.contains("the degree is 1"), "{run:?}");
+    assert!(run.stderr.contains("using degree 1"), "{run:?}");
     lab.ok("stop-network");
     lab.ok(&line.replace("-n 5", "-n 1"));
     lab.ok("send-message 1 alone");
@@ -260,14 +260,17 @@ fn nodes_run_by_hand_are_a_network_too() {
     let said = lab.until_messages(2, 1);
     assert_eq!(said["messages"][0]["id"], id.trim());
     assert_eq!(said["messages"][0]["paths"][0], json!([1, 2]));
-    assert!(lab.ok("show-network").contains("made by hand"));
+    assert!(lab.ok("show-network").contains("started manually"));
 
     let error =
         lab.fails(&format!("run-node 2 --listen 127.0.0.1:{} --key-file my.key", origin + 20));
     assert!(error.contains("cannot start node 2"), "{error}");
     let error =
         lab.fails(&format!("run-node 3 --listen 127.0.0.1:{} --key-file my.key", origin + 1));
-    assert!(error.contains(&format!("port {} of 127.0.0.1 is taken", origin + 1)), "{error}");
+    assert!(
+        error.contains(&format!("port {} on 127.0.0.1", origin + 1)) && error.contains("in use"),
+        "{error}"
+    );
     lab.ok("new-key other.key");
     let error =
         lab.fails(&format!("run-node 3 --listen 127.0.0.1:{} --key-file other.key", origin + 3));
@@ -365,7 +368,8 @@ fn a_node_whose_clock_was_set_back_is_let_in_and_says_so() {
         sent.push(lab.ok("send-message 2 apple").trim().to_owned());
         if warned {
             let warning = notes.next("the warning");
-            assert!(warning.starts_with("warning: node 2 is incarnation 90000000000"), "{warning}");
+            assert!(warning.starts_with("warning: node 2 "), "{warning}");
+            assert!(warning.contains("incarnation from 500 to 90000000000"), "{warning}");
             sent.push(lab.ok("send-message 2 apple").trim().to_owned());
         }
         let said = lab.until_messages(1, sent.len());
@@ -427,9 +431,11 @@ fn a_node_with_another_key_is_named_where_it_is_ignored() {
         .spawn()
         .unwrap();
     let warning = notes.next("the warning");
-    let expected =
-        format!("warning: node 1 ignores a node at 127.0.0.1:{two}, which has another key");
-    assert_eq!(warning, expected);
+    assert!(warning.starts_with("warning: node 1 ignores"), "{warning}");
+    assert!(
+        warning.contains(&format!("127.0.0.1:{two}")) && warning.contains("different key"),
+        "{warning}"
+    );
     for node in [first, second] {
         signal_child(&node, Signal::INT);
         assert_eq!(finish(node).code, Some(0));

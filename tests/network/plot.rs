@@ -35,7 +35,7 @@ fn the_overlay_is_drawn_as_it_is_now() {
     assert_eq!(said["nodes"][6]["state"], "paused");
     assert!(!links(&said, "in_use").contains(&(2, 3)));
     let svg = fs::read_to_string(lab.directory().join("now.svg")).unwrap();
-    for words in ["<svg", "made by the nodes themselves", "paused", "down"] {
+    for words in ["<svg", "created by the nodes", "paused", "down"] {
         assert!(svg.contains(words), "{words}: {svg}");
     }
 

@@ -96,9 +96,7 @@ fn a_node_outlives_the_reader_of_its_events() {
         for _ in 0..3 {
             wait_for("a message to be taken", || lab.run("send-message 1 apple").code == Some(0));
         }
-        notes.until("the reason", |line| {
-            line.contains(why) && line.ends_with("lines are lost until that ends")
-        });
+        notes.until("the reason", |line| line.contains(why) && line.contains("dropping lines"));
         signal(i32::try_from(node.id()).unwrap(), Signal::TERM);
         let said = notes.rest();
         assert!(said.iter().any(|line| line.ends_with(" lines lost")), "{said:?}");

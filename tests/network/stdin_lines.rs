@@ -69,8 +69,9 @@ fn sending_ends_at_a_line_that_is_no_message_and_names_it() {
     let input = format!("pear\n{}\nplum\n", "x".repeat(60_001));
     let run = feed(&lab, "send-message 1 -", input.as_bytes());
     assert_eq!((run.code, run.stdout.as_str()), (Some(1), "1.2\n"));
-    let expected = "error: node 1 did not accept line 2\n  why:  the message has 60001 bytes";
-    assert!(run.stderr.contains(expected), "{}", run.stderr);
+    for part in ["error: node 1", "line 2\n", "60001 bytes", "60000"] {
+        assert!(run.stderr.contains(part), "{part}: {}", run.stderr);
+    }
 
     let run = feed(&lab, "send-message 1 -", "x".repeat(100_000).as_bytes());
     assert_eq!((run.code, run.stdout.as_str()), (Some(1), ""));

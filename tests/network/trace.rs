@@ -261,7 +261,7 @@ fn what_happens_later_is_not_drawn_over_a_message() {
     }
     for (drawing, some_do_not_tell) in [(before, false), (drawn(&id), true)] {
         assert!(!drawing.contains("cut by a fault") && !drawing.contains("paused"), "{drawing}");
-        assert_eq!(drawing.contains("passed it on, does not tell"), some_do_not_tell);
+        assert_eq!(drawing.contains("relayed, no report"), some_do_not_tell);
         assert_eq!(drawing.matches("dir=forward").count(), 7, "{drawing}");
         assert!(drawing.contains("at 8 of 8 nodes after"), "{drawing}");
     }

@@ -75,7 +75,7 @@ fn status_shows_each_network_in_three_lines() {
         lab.ok("status"),
         format!(
             "default  circular, 2 of 3 up, 1 down, {ports}\n  \
-             faults        from all to all: 10% lost; from all to 2: 5ms later\n  \
+             faults        from all to all: 10% lost; from all to 2: 5ms delay\n  \
              last message  1.1 apple: 3 of 3, 100 %\n"
         )
     );

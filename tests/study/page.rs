@@ -181,7 +181,7 @@ fn after_a_heal_every_quarter_of_the_replay_shows_something() {
     let browser = Browser::start(&directory);
     browser.open(&file);
     let caption = browser.text("curve-caption");
-    assert!(caption.contains("on a logarithmic scale of time"), "{caption}");
+    assert!(caption.contains("logarithmic"), "{caption}");
     assert_eq!(browser.eval(COLLISIONS), 0, "labels of the time axis");
     let counts = ["2", "5", "7", END].map(|key| {
         browser.press(key);
@@ -232,17 +232,15 @@ fn the_page_shows_the_network_as_it_was_at_any_time() {
     assert_eq!(browser.eval("return document.getElementById('untold').hidden"), false);
     assert_eq!(browser.text("have"), "7 of 7");
     let legend = browser.text("legend");
-    for words in
-        ["passed it on, does not tell", "unknown: 1", "paused at this time", "cut at this time"]
-    {
+    for words in ["relayed, no report", "unknown: 1", "paused at this time", "cut at this time"] {
         assert!(legend.contains(words), "{words}: {legend}");
     }
-    assert!(!legend.contains("without it"), "{legend}");
+    assert!(!legend.contains("not received"), "{legend}");
     let label = |node: u32| {
         let of = format!("return document.querySelector('[data-node=\"{node}\"]').ariaLabel");
         browser.eval(&of).as_str().unwrap().to_owned()
     };
-    assert!(label(5).contains("Unknown whether it has it: did not answer"), "{}", label(5));
+    assert!(label(5).contains("Delivery unknown: did not answer"), "{}", label(5));
     assert!(label(2).contains("At the latest"), "{}", label(2));
     assert!(label(7).contains("paused from 150 µs after sending to 280 µs"), "{}", label(7));
     assert_quiet(&browser, &file);
@@ -266,7 +264,7 @@ fn a_node_is_shown_though_nobody_knows_when_it_got_the_message() {
     assert_eq!(shown(&browser).len(), 8);
     let label = "return document.querySelector('[data-node=\"3\"]').ariaLabel";
     let label = browser.eval(label).as_str().unwrap().to_owned();
-    assert!(label.contains("Nobody knows when, 2 hops from node 2"), "{label}");
+    assert!(label.contains("Time unknown, 2 hops from node 2"), "{label}");
     assert_quiet(&browser, &file);
 }
 
@@ -317,9 +315,9 @@ fn the_legend_switches_on_and_off_what_else_was_sent() {
     // Every node but the origin sends one copy back without the text; all other copies have it.
     assert_eq!(browser.eval(visible), 15, "only the kinds that the address names");
     let copies = traces[0].sent.iter().filter(|sent| sent.what == What::Text).count();
-    let later = format!("later copy with the text: {}", copies - 15);
+    let later = format!("later copy with payload: {}", copies - 15);
     let legend = browser.text("legend");
-    assert!(legend.contains(&later) && legend.contains("copy without the text: 15"), "{legend}");
+    assert!(legend.contains(&later) && legend.contains("copy without payload: 15"), "{legend}");
     assert!(!legend.contains("prune"), "{legend}");
     browser.press(HOME);
     assert_eq!(browser.eval(visible), 0, "nobody but the origin has sent anything");

@@ -308,11 +308,11 @@ mod tests {
     #[test]
     fn unknown_topologies_are_refused_with_the_reason() {
         for (line, why) in [
-            ("mesh", "there is no topology called mesh"),
-            ("5", "there is no topology called 5"),
+            ("mesh", "unknown topology 'mesh'"),
+            ("5", "unknown topology '5'"),
             ("circular 5", "circular takes no parameter"),
-            ("random five", "five is no D"),
-            ("random 99999999999", "99999999999 is no D"),
+            ("random five", "'five' for D"),
+            ("random 99999999999", "'99999999999' for D"),
             ("random:3 4", "random takes one parameter"),
         ] {
             let error = parse(line).unwrap_err().to_string();

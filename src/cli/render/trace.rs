@@ -352,8 +352,8 @@ pub(crate) mod tests {
         }
         said[7] = Said { state: NodeState::Down, holding: None, ..up(8, &[]) };
         let shown = text(&[trace(said)], &view(80));
-        assert!(shown.contains("delivery unknown: 1 node\n  evicted: "), "{shown}");
-        assert!(shown.contains("relayed it, but did not report: 3 nodes\n  evicted: "), "{shown}");
+        assert!(shown.contains("delivery unknown: 1 node\n  evicted"), "{shown}");
+        assert!(shown.contains("relayed it, but did not report: 3 nodes\n  evicted"), "{shown}");
         assert!(shown.contains(": 3-4\n  down: 8\n"), "{shown}");
         assert!(shown.contains("copies and bytes are incomplete"), "{shown}");
     }

@@ -144,9 +144,9 @@ fn what_can_be_no_network_is_refused_with_a_way_out() {
     for (line, why, next) in [
         (&*directed, "directed (11 links)", "--undirected"),
         ("file:pieces", "disconnected: 2 components of 3 and 2 nodes", "--largest-piece"),
-        ("file:cut", "invalid GML at line 4: unterminated list", "correct that line"),
-        ("file:empty", "the file contains no nodes", "name a file that has links"),
-        ("file:pieces --largest-piece -n 7", "it has 3 nodes", "leave out --num-nodes"),
+        ("file:cut", "invalid GML at line 4: unterminated list", "fix that line"),
+        ("file:empty", "the file contains no nodes", "at least one link"),
+        ("file:pieces --largest-piece -n 7", "it has 3 nodes", "omit --num-nodes"),
     ] {
         for command in ["simulate", "start-network"] {
             let error = lab.run(&format!("{command} {line}")).misuses(line);
