@@ -67,7 +67,7 @@ impl Effects {
         Now { monotonic: self.now, wall: self.wall }
     }
 
-    /// Returns this node's id and incarnation.
+    /// Returns this node's number and incarnation.
     pub(crate) fn me(&self) -> Origin {
         Origin { node: self.config.node, incarnation: self.config.start.incarnation }
     }

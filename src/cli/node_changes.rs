@@ -10,7 +10,7 @@ use crate::network::{NodeRecord, StateDir};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct NodesArgs {
-    /// Node ids, such as 4, 4-6 or 1,3
+    /// Node numbers, such as 4, 4-6 or 1,3
     #[arg(value_name = "NODES", value_parser = args::nodes)]
     nodes: Nodes,
 }

@@ -32,7 +32,7 @@ pub enum Error {
     /// A network with this name is already running, with this many nodes up.
     #[error("network {0} is already running")]
     AlreadyRunning(String, u32),
-    /// The node does not exist. Also holds the lowest and highest existing id, if any.
+    /// The node does not exist. Also holds the lowest and highest node number, if any.
     #[error("there is no node {0}")]
     UnknownNode(NodeId, Option<(NodeId, NodeId)>),
     /// The fault does not exist. Also holds the number of active faults.
@@ -90,7 +90,7 @@ pub enum Error {
     /// The topology could not be built.
     #[error(transparent)]
     Topology(#[from] topology::Error),
-    /// This port origin plus this node id exceeds 65535.
+    /// This port origin plus this node number exceeds 65535.
     #[error("not enough ports for {}", nodes_text(*.1))]
     Ports(u16, u32),
     /// A port is already in use.

@@ -21,7 +21,7 @@ impl StateDir {
     ///
     /// # Errors
     ///
-    /// Fails if the network uses a different key or a node with this id is up.
+    /// Fails if the network uses a different key or a node with this number is up.
     pub fn register(&self, name: &str, key: &Key, node: NodeRecord) -> Result<(), Error> {
         let dir = self.network(name)?;
         let _lock = dir.create_and_lock(&|| false)?;
@@ -95,9 +95,9 @@ impl StateDir {
         start_one(&dir, record.clone(), life, peers, gap, program)
     }
 
-    /// Adds a node with the next id on the next free port. Without `peers`, it gets the network's
-    /// average number of neighbours, chosen at random from the running nodes; on a ring, it is
-    /// inserted between the last node and the first.
+    /// Adds a node with the next number on the next free port. Without `peers`, it gets the
+    /// network's average number of neighbours, chosen at random from the running nodes; on a ring,
+    /// it is inserted between the last node and the first.
     ///
     /// # Errors
     ///
@@ -179,7 +179,7 @@ fn start_one(
 }
 
 impl Record {
-    /// Inserts a node that started at this time, replacing any node with the same id.
+    /// Inserts a node that started at this time, replacing any node with the same number.
     fn put(&mut self, node: NodeRecord, began: Wall) {
         let nodes = self.nodes.len();
         self.nodes.retain(|other| other.node != node.node);
@@ -193,8 +193,8 @@ impl Record {
         self.nodes.insert(at, node);
     }
 
-    /// The next node id and its address: the port derived from the id, or the next port that
-    /// neither another program nor any node of this network, even a dead one, uses.
+    /// The next node number and its address: the port derived from the number, or the next port
+    /// that neither another program nor any node of this network, even a dead one, uses.
     fn next_node(
         &self,
         is_taken: impl Fn(SocketAddr) -> bool,

@@ -84,7 +84,7 @@ pub(crate) fn one<T>(
 
 /// Runs `exchange` with every running node, on one connection each.
 ///
-/// Returns all nodes of the network in order of id, including those that did not respond.
+/// Returns all nodes of the network in order of number, including those that did not respond.
 pub(crate) fn all<T: Send + 'static>(
     record: &Record,
     exchange: impl Fn(&mut Client) -> Reply<T> + Clone + Send + 'static,
@@ -111,7 +111,7 @@ pub(crate) fn all<T: Send + 'static>(
     nodes.collect()
 }
 
-/// Requests a node's neighbours, sorted by id.
+/// Requests a node's neighbours, sorted by number.
 pub(crate) fn peers(client: &mut Client) -> Reply<Vec<PeerInfo>> {
     let Response::Peers(mut peers) = client.ask(&Request::Peers)? else { return Ok(None) };
     peers.sort_by_key(|peer| peer.node);

@@ -1,7 +1,7 @@
 //! Changes the links or the broadcast strategy of a running network.
 //!
-//! A ring is ordered by node id, and overlay repair preserves that order. So the position of a new
-//! or restarted node is known, and the two nodes on either side drop their direct link.
+//! A ring is ordered by node number, and overlay repair preserves that order. So the position of a
+//! new or restarted node is known, and the two nodes on either side drop their direct link.
 
 use gossip_node::control::{Request, Response};
 use gossip_node::runtime::clock;
@@ -112,7 +112,7 @@ pub(super) struct Gap {
 }
 
 impl Record {
-    /// The position of this node id on the ring; `None` if there is no ring or too little of it.
+    /// The position of this node number on the ring; `None` if there is no ring or too little of it.
     pub(super) fn gap(&self, node: NodeId) -> Option<Gap> {
         if self.kind != Some(Kind::Circular) || self.rewired.is_some() {
             return None;

@@ -1,4 +1,4 @@
-//! Tests of node identity: incarnations out of order, duplicate node ids, and mismatched keys.
+//! Tests of node identity: incarnations out of order, duplicate node numbers, and mismatched keys.
 
 use std::time::Duration;
 

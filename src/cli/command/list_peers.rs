@@ -105,7 +105,7 @@ impl Search {
         self.lost.retain(|node, _| !self.found.contains_key(node));
     }
 
-    /// Records a node; returns its id if it should be queried next.
+    /// Records a node; returns its number if it should be queried next.
     fn note(&mut self, reached: Reached) -> Option<NodeId> {
         let node = reached.peer.node;
         if node == self.from || self.found.contains_key(&node) {

@@ -38,7 +38,7 @@ const NOTICES_MAX: usize = 64;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// Node id
+    /// Node number
     #[arg(value_name = "N", value_parser = args::node)]
     node: NodeId,
     /// UDP address to listen on; the control port uses the same port number on loopback
@@ -123,8 +123,8 @@ fn config(args: &Args) -> Result<Config, Error> {
     if let Some(twice) = args.peers.iter().find(|peer| !numbers.insert(peer.node)) {
         return Err(Error::usage(
             "cannot run this node",
-            format!("node id {} is used twice", twice.node),
-            "give each node a unique id",
+            format!("node number {} is used twice", twice.node),
+            "give each node a unique number",
         ));
     }
     let nodes = u32::try_from(numbers.len()).unwrap_or(u32::MAX);

@@ -17,7 +17,7 @@ when it starts or restarts.";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// Node id
+    /// Node number
     #[arg(value_name = "N", value_parser = args::node)]
     node: NodeId,
     /// The value, a number

@@ -8,7 +8,7 @@ Examples:
   gossip start-node 9
   gossip start-node 4-6
 
-Restarts nodes that were removed, were killed or crashed. A node keeps its id and address. It
+Restarts nodes that were removed, were killed or crashed. A node keeps its number and address. It
 starts as a new incarnation with an empty store and fetches the messages it missed. Its message
 numbers start over: 9.1@2 is the first message of node 9's second incarnation.";
 

@@ -207,7 +207,7 @@ fn next(error: &E) -> String {
         E::NodePaused(node) => format!("`gossip resume-node {node}` resumes it; {nodes}"),
         E::NodeUp(node, _) => {
             format!(
-                "choose another node id, or remove the node first (`gossip remove-node {node}`)"
+                "choose another node number, or remove the node first (`gossip remove-node {node}`)"
             )
         }
         E::NotSignalled(_, pid) | E::NotEnded(_, pid) => {
@@ -262,7 +262,7 @@ fn after(words: &str, known: &Option<impl ToString>) -> String {
 fn numbers(known: Option<(NodeId, NodeId)>) -> String {
     match known {
         Some((first, last)) if first == last => format!("the network has only node {first}"),
-        Some((first, last)) => format!("the network's node ids range from {first} to {last}"),
+        Some((first, last)) => format!("the network's node numbers range from {first} to {last}"),
         None => "the network has no nodes".into(),
     }
 }

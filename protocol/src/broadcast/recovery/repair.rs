@@ -28,7 +28,7 @@ const WANT_ATTEMPTS_MAX: u8 = 20;
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(1);
 /// The most outstanding requests examined for one [`Frame::Lacks`].
 const LOOKS_PER_LACKS_MAX: usize = 65_536;
-/// Marks a request that is assigned to no source. No node has this id.
+/// Marks a request that is assigned to no source. No node has this number.
 const NOBODY: NodeId = NodeId(0);
 /// The resolution of request timers, which keeps a busy node from ticking too often.
 const GRANULARITY: Duration = Duration::from_millis(1);
