@@ -46,7 +46,14 @@ impl Shard {
     fn from_variables(variable: impl Fn(&str) -> Option<u64>) -> Result<Self, Error> {
         let slurm = variable("SLURM_ARRAY_TASK_ID").map(|id| {
             let first = variable("SLURM_ARRAY_TASK_MIN").unwrap_or(0);
-            (id.saturating_sub(first), variable("SLURM_ARRAY_TASK_COUNT"))
+            let last = variable("SLURM_ARRAY_TASK_MAX");
+            // The variables describe this submission. One with gaps (`--array=3,6`) or with a
+            // single later task (`--array=3`) repeats some shards of an unknown number.
+            let is_whole = |count: &u64| {
+                last.is_none_or(|last| last.checked_sub(first) == count.checked_sub(1))
+                    && (*count > 1 || first <= 1)
+            };
+            (id.saturating_sub(first), variable("SLURM_ARRAY_TASK_COUNT").filter(is_whole))
         });
         let kubernetes = || Some((variable("JOB_COMPLETION_INDEX")?, variable("JOB_COMPLETIONS")));
         match slurm.or_else(kubernetes) {
@@ -87,6 +94,22 @@ mod tests {
             assert_eq!(shard(&not_a_number), None, "{not_a_number:?}");
         }
         assert_eq!(shard(&kubernetes[..1]), None, "or every pod would execute all runs");
+    }
+
+    #[test]
+    fn a_partial_slurm_array_selects_no_shard() {
+        let shard = |id, tasks: &[u64]| {
+            Shard::from_variables(|name| match name.strip_prefix("SLURM_ARRAY_TASK_")? {
+                "ID" => Some(id),
+                "MIN" => tasks.first().copied(),
+                "MAX" => tasks.last().copied(),
+                _ => Some(tasks.len() as u64),
+            })
+            .ok()
+        };
+        assert_eq!(shard(1, &[1]), Some(Shard::ALL));
+        assert_eq!(shard(1, &[0, 1, 2]), Some(Shard { index: 1, count: 3 }));
+        assert_eq!([shard(3, &[3]), shard(3, &[3, 6]), shard(6, &[3, 6])], [None; 3]);
     }
 
     #[test]

@@ -12,6 +12,14 @@ fn files(directory: &Path) -> Vec<PathBuf> {
     paths.flat_map(|path| if path.is_dir() { files(&path) } else { vec![path] }).collect()
 }
 
+/// Checks that both systemd units below `directory` start `program`.
+fn assert_units_start(directory: &Path, program: &str) {
+    for unit in ["share/systemd/user/gossip-node@.service", "lib/systemd/system/gossip.service"] {
+        let text = fs::read_to_string(directory.join(unit)).unwrap();
+        assert!(text.contains(&format!("\nExecStart={program} run-node")), "{unit}: {text}");
+    }
+}
+
 #[test]
 fn what_is_installed_works_and_can_be_removed() {
     let lab = Lab::new();
@@ -43,10 +51,11 @@ fn what_is_installed_works_and_can_be_removed() {
         "completions/gossip",
         "_gossip",
         "gossip.lua",
-        "systemd/user/gossip-node@.service",
+        "sysusers.d/gossip.conf",
     ] {
         assert!(installed.iter().any(|path| path.ends_with(file)), "{file}: {installed:?}");
     }
+    assert_units_start(&root.join("usr"), "/usr/bin/gossip");
     let program = format!("{}/usr/bin/gossip", root.display());
     run(&format!("{program} start-network -n 3 --ports-origin {}", lab.ports_origin()));
     run(&format!("{program} stop-network"));
@@ -56,6 +65,7 @@ fn what_is_installed_works_and_can_be_removed() {
     let unpacked = lab.directory().join("unpacked");
     fs::create_dir(&unpacked).unwrap();
     run(&format!("tar -C {} -xzf {}", unpacked.display(), ending(".tar.gz").display()));
+    assert_units_start(&unpacked, "/usr/local/bin/gossip");
     let program = unpacked.join("bin/gossip");
     assert!(run(&format!("{} simulate -n 100", program.display())).contains("coverage"));
     for file in run(&format!("tar -tzf {}", ending(".tar.gz").display())).lines() {

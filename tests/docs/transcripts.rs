@@ -217,8 +217,8 @@ fn the_tour_runs_as_written() {
 }
 
 #[test]
-fn the_page_on_hosts_runs_as_written() {
-    runs_as_written("docs/hosts.md", 1);
+fn the_page_on_deployment_runs_as_written() {
+    runs_as_written("docs/deployment.md", 1);
 }
 
 #[test]

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-use crate::harness::{Lab, finish, signal, wait_for};
+use crate::harness::{Lab, Run, finish, path_to_program, signal, wait_for};
 use rustix::process::Signal;
 
 /// Two lists: four cases.
@@ -79,6 +79,68 @@ fn merged_shards_equal_the_whole_experiment() {
     write(&lab, "photos/cat.png", "");
     let error = lab.fails("run-experiment links.toml --out photos");
     assert!(error.contains("not empty"), "{error}");
+}
+
+/// Runs `command` once per task, with the variables of `sbatch --array=TASKS`.
+fn sbatch(lab: &Lab, tasks: &[usize], command: &[&str]) -> Vec<Run> {
+    let spawn = |task: &usize| {
+        let mut job = lab.tool(command[0]);
+        job.args(&command[1..]).env("PATH", path_to_program());
+        let (min, max) = (tasks[0], tasks[tasks.len() - 1]);
+        for (name, value) in [("ID", *task), ("MIN", min), ("MAX", max), ("COUNT", tasks.len())] {
+            job.env(format!("SLURM_ARRAY_TASK_{name}"), value.to_string());
+        }
+        job.spawn().unwrap()
+    };
+    let jobs: Vec<_> = tasks.iter().map(spawn).collect();
+    jobs.into_iter().map(finish).collect()
+}
+
+const ARRAY: [&str; 2] =
+    [concat!(env!("CARGO_MANIFEST_DIR"), "/deploy/slurm/array.sh"), "links.toml"];
+
+#[test]
+fn resubmitted_slurm_tasks_run_their_original_shards() {
+    for first in [0, 1] {
+        let lab = Lab::new();
+        write(&lab, "links.toml", LINKS);
+        let submit = |tasks: &[usize]| {
+            for run in sbatch(&lab, tasks, &ARRAY) {
+                run.ok("a task");
+            }
+        };
+        let folder = |task: &usize| lab.directory().join(format!("links-part-{task}"));
+        let runs = |task: &usize| fs::read_to_string(folder(task).join("runs.csv")).unwrap();
+        let all: Vec<usize> = (first..first + 8).collect();
+        submit(&all);
+        let original: Vec<String> = all.iter().map(runs).collect();
+        for tasks in [&[3][..], &[3, 6], &[1, 2]] {
+            tasks.iter().for_each(|task| fs::remove_dir_all(folder(task)).unwrap());
+            submit(tasks);
+            assert_eq!(all.iter().map(runs).collect::<Vec<_>>(), original, "{tasks:?}");
+        }
+        let folders: String = all.iter().map(|task| format!("links-part-{task} ")).collect();
+        lab.ok(&format!("merge-results {folders}--out merged"));
+        lab.ok("run-experiment links.toml --out whole");
+        assert_eq!(results(&lab, "merged"), results(&lab, "whole"));
+        for run in sbatch(&lab, &[7, 9], &ARRAY) {
+            assert_eq!(run.code, Some(2), "a task outside the pinned range: {run:?}");
+        }
+    }
+}
+
+#[test]
+fn a_partial_slurm_array_without_a_pinned_count_runs_nothing() {
+    let lab = Lab::new();
+    write(&lab, "links.toml", LINKS);
+    for command in [&ARRAY[..], &["gossip", "run-experiment", "links.toml"]] {
+        for run in [&[3][..], &[3, 6]].into_iter().flat_map(|tasks| sbatch(&lab, tasks, command)) {
+            assert_eq!(run.code, Some(2), "{command:?}: {run:?}");
+        }
+    }
+    for name in ["links.shards", "links-part-3", "links-results"] {
+        assert!(!lab.directory().join(name).exists(), "{name}");
+    }
 }
 
 #[test]

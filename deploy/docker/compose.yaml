@@ -1,0 +1,35 @@
+# A cluster of any size. Build the image with `scripts/image`, then, in this directory:
+#
+#   docker compose run --rm new-key
+#   docker compose up --detach --scale node=30
+
+x-container: &container
+  image: ${IMAGE:-gossip:local}
+  read_only: true
+  cap_drop: [ALL]
+  security_opt: ["no-new-privileges:true"]
+
+services:
+  node:
+    <<: *container
+    environment:
+      # The service's name resolves to all of its containers.
+      GOSSIP_JOIN: node
+      GOSSIP_KEY_FILE: /keys/cluster.key
+    volumes: ["keys:/keys:ro"]
+    restart: unless-stopped
+    logging:
+      # The node prints a line for each message.
+      driver: json-file
+      options: { max-size: 10m, max-file: "2" }
+
+  # Writes the key into the volume, where only the image's user can read it.
+  new-key:
+    <<: *container
+    profiles: [setup]
+    command: [new-key, /keys/cluster.key]
+    volumes: ["keys:/keys"]
+    network_mode: none
+
+volumes:
+  keys:

@@ -1,0 +1,87 @@
+# A cluster as a StatefulSet. It needs a Secret with the key; see docs/deployment.md.
+#
+#   gossip new-key cluster.key
+#   kubectl create secret generic gossip --from-file=cluster.key
+#   kubectl apply -f deploy/kubernetes/cluster.yaml
+apiVersion: v1
+kind: Service
+metadata:
+  name: gossip
+  labels: { app.kubernetes.io/name: gossip }
+spec:
+  # Headless: the name resolves to the addresses of the pods.
+  clusterIP: None
+  # A node becomes ready by finding another one, so it must be listed before it is ready.
+  publishNotReadyAddresses: true
+  selector: { app.kubernetes.io/name: gossip }
+  ports:
+    - { name: gossip, port: 7000, protocol: UDP }
+    - { name: metrics, port: 9100 }
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: gossip
+spec:
+  serviceName: gossip
+  replicas: 5
+  podManagementPolicy: Parallel
+  # Messages are kept in memory, so a replaced pod gets time to fetch them before the next stops.
+  minReadySeconds: 10
+  selector:
+    matchLabels: { app.kubernetes.io/name: gossip }
+  template:
+    metadata:
+      labels: { app.kubernetes.io/name: gossip }
+    spec:
+      automountServiceAccountToken: false
+      # Services named gossip-* would otherwise add GOSSIP_* variables.
+      enableServiceLinks: false
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65532
+        runAsGroup: 65532
+        fsGroup: 65532
+        seccompProfile: { type: RuntimeDefault }
+      containers:
+        - name: gossip
+          image: gossip:local
+          imagePullPolicy: IfNotPresent
+          command: [gossip, run-node]
+          env:
+            - { name: GOSSIP_JOIN, value: gossip }
+            - { name: GOSSIP_KEY_FILE, value: /keys/cluster.key }
+            - { name: GOSSIP_METRICS, value: "0.0.0.0:9100" }
+          ports:
+            - { name: gossip, containerPort: 7000, protocol: UDP }
+            - { name: metrics, containerPort: 9100 }
+          readinessProbe:
+            httpGet: { path: /ready, port: metrics }
+            periodSeconds: 2
+            timeoutSeconds: 2
+          livenessProbe:
+            httpGet: { path: /health, port: metrics }
+            periodSeconds: 10
+            timeoutSeconds: 5
+          resources:
+            requests: { cpu: 50m, memory: 128Mi }
+            limits: { memory: 512Mi }
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: { drop: [ALL] }
+          volumeMounts:
+            - { name: key, mountPath: /keys, readOnly: true }
+      volumes:
+        - name: key
+          # The file belongs to root and to the fsGroup.
+          secret: { secretName: gossip, defaultMode: 0440 }
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: gossip
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: { app.kubernetes.io/name: gossip }

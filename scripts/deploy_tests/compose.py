@@ -1,0 +1,210 @@
+"""Scales, kills, disconnects and restarts the nodes of deploy/docker/compose.yaml under a stream."""
+
+import json
+import subprocess
+import threading
+from collections import Counter
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
+from typing import Any
+
+from .harness import (
+    DEPLOY,
+    PATIENCE_S,
+    CheckError,
+    Lab,
+    attempt,
+    check,
+    check_members,
+    eventually,
+    for_each,
+    gossip,
+    run,
+    show_logs,
+    step,
+)
+
+INTERVAL_S = 0.1
+MESSAGES_MAX = 10_000
+# Keeps all traffic, including DNS, inside the project's network.
+OVERRIDE = {
+    "services": {"node": {"dns": ["127.0.0.1"], "dns_search": ["."]}},
+    "networks": {"default": {"internal": True}},
+}
+
+
+class Project:
+    """A Compose project with a name of its own."""
+
+    def __init__(self, lab: Lab) -> None:
+        override = lab.directory / "compose.override.json"
+        override.write_text(json.dumps(OVERRIDE))
+        has_plugin = attempt("docker", "compose", "version").returncode == 0
+        self.command = ["docker", "compose"] if has_plugin else ["docker-compose"]
+        self.command += ["-p", lab.name, f"--file={DEPLOY}/docker/compose.yaml"]
+        self.command += [f"--file={override}"]
+        self.lab = lab
+        self.network = f"{lab.name}_default"
+
+    def compose(self, *words: str) -> str:
+        return run(*self.command, *words, env={"IMAGE": self.lab.image}, timeout_s=3 * PATIENCE_S)
+
+    def nodes(self) -> list[str]:
+        """The running containers, in Compose's order."""
+        label = f"--filter=label=com.docker.compose.project={self.lab.name}"
+        names = run("docker", "ps", label, "--format={{.Names}}").split()
+        return sorted(names, key=lambda name: (len(name), name))
+
+    def scale(self, count: int) -> list[str]:
+        self.compose("up", "--detach", "--scale", f"node={count}")
+        nodes = self.nodes()
+        check(len(nodes) == count, f"expected {count} containers: {nodes}")
+        return nodes
+
+
+class Stream:
+    """Sends numbered messages at a steady rate, and checks that nodes have them."""
+
+    def __init__(self) -> None:
+        self.sent = 0
+
+    @contextmanager
+    def through(self, node: str) -> Iterator[None]:
+        command = ["docker", "exec", "-i", node, "gossip", "send-message", "local", "-"]
+        sender = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL)
+        stop = threading.Event()
+
+        def feed() -> None:
+            assert sender.stdin
+            while self.sent < MESSAGES_MAX and sender.poll() is None and not stop.wait(INTERVAL_S):
+                sender.stdin.write(f"{self.sent}\n".encode())
+                sender.stdin.flush()
+                self.sent += 1
+
+        feeder = threading.Thread(target=feed)
+        feeder.start()
+        try:
+            yield
+            check(feeder.is_alive(), "the stream ended early")
+        finally:
+            stop.set()
+            feeder.join()
+            try:
+                sender.communicate(timeout=PATIENCE_S)
+            except subprocess.TimeoutExpired:
+                sender.kill()
+        check(sender.returncode == 0, f"send-message ended with {sender.returncode}")
+
+    def check_delivered(self, nodes: Iterable[str], count: int) -> None:
+        """Waits until each node has each of the first `count` messages exactly once."""
+
+        def probe(node: str) -> None:
+            messages = gossip(node, "get-messages", "local", "all")["messages"]
+            copies = Counter(int(message["text"]) for message in messages)
+            wrong = {number: copies[number] for number in range(count) if copies[number] != 1}
+            check(not wrong, f"{node} has these messages other than once: {wrong}")
+
+        for_each(nodes, lambda node: eventually(lambda: probe(node)))
+
+    def check_flowing(self, nodes: Iterable[str]) -> None:
+        """Waits until each node has every message so far, and some that are sent from now on."""
+        self.check_delivered(nodes, self.sent + 3)
+
+
+def inspect(*nodes: str) -> Any:
+    return json.loads(run("docker", "inspect", *nodes))
+
+
+def await_cluster(nodes: list[str]) -> None:
+    names = [container["Config"]["Hostname"] for container in inspect(*nodes)]
+    eventually(lambda: check_members(gossip(nodes[-1], "list-members"), names))
+
+
+def check_hardened(node: str) -> None:
+    [container] = inspect(node)
+    check(container["HostConfig"]["ReadonlyRootfs"], "the root is writable")
+    check(container["Config"]["User"] == "65532:65532", "the node does not run as its own user")
+    [volume] = container["Mounts"]
+    key = run("stat", "--format=%a %u", f"{volume['Source']}/cluster.key")
+    check(key == "600 65532", f"the key has mode and owner {key}")
+
+
+def check_healthy(nodes: list[str]) -> None:
+    health = [container["State"]["Health"] for container in inspect(*nodes)]
+    check(all(entry["Status"] == "healthy" for entry in health), f"not healthy: {health}")
+
+
+def check_not_ready(node: str) -> None:
+    run("docker", "exec", node, "gossip", "check-node", "--live")
+    ready = attempt("docker", "exec", node, "gossip", "check-node")
+    check(ready.returncode == 1, f"check-node exits with {ready.returncode} on an isolated node")
+
+
+def restart(node: str, stream: Stream) -> None:
+    run("docker", "stop", node)
+    code = inspect(node)[0]["State"]["ExitCode"]
+    check(code == 0, f"{node} exited with {code} when asked to stop")
+    run("docker", "start", node)
+    stream.check_flowing([node])
+
+
+def exercise(project: Project) -> None:
+    step("five nodes find each other by the service's name")
+    project.compose("run", "--rm", "-T", "new-key")
+    nodes = project.scale(5)
+    await_cluster(nodes)
+    check_hardened(nodes[0])
+
+    stream = Stream()
+    with stream.through(nodes[0]):
+        stream.check_flowing(nodes)
+
+        step("scale to 30")
+        many = project.scale(30)
+        await_cluster(many)
+        stream.check_flowing(many)
+
+        step("scale to 5")
+        check(project.scale(5) == nodes, "other containers survived than the first five")
+        stream.check_flowing(nodes)
+        await_cluster(nodes)
+        eventually(lambda: check_healthy(nodes))
+
+        step("kill a node")
+        run("docker", "kill", nodes[1])
+        stream.check_flowing(node for node in nodes if node != nodes[1])
+        run("docker", "start", nodes[1])
+        stream.check_flowing(nodes)
+
+        step("disconnect and reconnect a node")
+        run("docker", "network", "disconnect", project.network, nodes[2])
+        eventually(lambda: check_not_ready(nodes[2]))
+        stream.check_flowing(node for node in nodes if node != nodes[2])
+        run("docker", "network", "connect", "--alias=node", project.network, nodes[2])
+        stream.check_flowing(nodes)
+
+        step("restart every node in turn")
+        for node in nodes[1:]:
+            restart(node, stream)
+    with stream.through(nodes[1]):
+        restart(nodes[0], stream)
+    stream.check_delivered(nodes, stream.sent)
+    await_cluster(nodes)
+    restarts = [container["RestartCount"] for container in inspect(*nodes)]
+    check(not any(restarts), f"nodes exited by themselves: {restarts}")
+    step(f"all {stream.sent} messages are on all five nodes")
+
+    step("a cluster scaled down to one is ready")
+    project.scale(1)
+    eventually(lambda: run("docker", "exec", nodes[0], "gossip", "check-node"))
+
+
+def test(lab: Lab) -> None:
+    project = Project(lab)
+    try:
+        exercise(project)
+    except CheckError:
+        show_logs(project.nodes()[:5])
+        raise
+    finally:
+        project.compose("down", "--volumes", "--timeout", "1")

@@ -1,0 +1,178 @@
+"""What the tests of all engines share: commands, polling, the binary and the image."""
+
+import json
+import os
+import secrets
+import shlex
+import shutil
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any, TypeVar
+
+T = TypeVar("T")
+R = TypeVar("R")
+Word = str | Path
+
+CHECKOUT = Path(__file__).resolve().parents[2]
+DEPLOY = CHECKOUT / "deploy"
+PATIENCE_S = 120
+BUILD_PATIENCE_S = 1800
+# Unknown names are looked up on the container's own loopback, so that no query leaves it.
+NO_UPSTREAM_DNS = ("--dns", "127.0.0.1", "--dns-search", ".")
+
+
+class CheckError(Exception):
+    """A command failed, or something that must hold does not."""
+
+
+def check(condition: object, message: str) -> None:
+    if not condition:
+        raise CheckError(message)
+
+
+def step(title: str) -> None:
+    print(f"   {title}", flush=True)
+
+
+def attempt(
+    *words: Word,
+    stdin: str = "",
+    env: Mapping[str, str] | None = None,
+    timeout_s: float = PATIENCE_S,
+) -> subprocess.CompletedProcess[str]:
+    """Runs a command in the checkout, whatever its exit code."""
+    try:
+        return subprocess.run(
+            words,
+            input=stdin,
+            capture_output=True,
+            text=True,
+            cwd=CHECKOUT,
+            env={**os.environ, **(env or {})},
+            timeout=timeout_s,
+        )
+    except (OSError, subprocess.TimeoutExpired) as error:
+        raise CheckError(str(error)) from error
+
+
+def run(
+    *words: Word,
+    stdin: str = "",
+    env: Mapping[str, str] | None = None,
+    timeout_s: float = PATIENCE_S,
+) -> str:
+    """Runs a command that must succeed, and returns its stdout."""
+    done = attempt(*words, stdin=stdin, env=env, timeout_s=timeout_s)
+    output = done.stdout[-2000:] + done.stderr[-4000:]
+    line = shlex.join(map(str, words))
+    check(done.returncode == 0, f"`{line}` exited with {done.returncode}:\n{output}")
+    return done.stdout.strip()
+
+
+def eventually(probe: Callable[[], T]) -> T:
+    """Repeats a probe until it raises no CheckError, or time is up."""
+    deadline = time.monotonic() + PATIENCE_S
+    while True:
+        try:
+            return probe()
+        except CheckError as error:
+            if time.monotonic() > deadline:
+                raise CheckError(f"still after {PATIENCE_S} s: {error}") from error
+        time.sleep(0.3)
+
+
+def for_each(items: Iterable[T], action: Callable[[T], R]) -> list[R]:
+    with ThreadPoolExecutor(4) as pool:
+        return list(pool.map(action, items))
+
+
+def apt_install(packages: Mapping[str, str]) -> None:
+    """Installs the package of each program that is missing."""
+    missing = [package for program, package in packages.items() if not shutil.which(program)]
+    if missing:
+        install = ["apt-get", "install", "-qy", "--no-install-recommends", *missing]
+        run("apt-get", "update", "-q", timeout_s=BUILD_PATIENCE_S)
+        run(*install, env={"DEBIAN_FRONTEND": "noninteractive"}, timeout_s=BUILD_PATIENCE_S)
+
+
+def gossip(container: str, *words: str) -> Any:
+    """Runs a gossip command in a container, and returns its JSON document."""
+    return json.loads(run("docker", "exec", container, "gossip", "--json", *words))
+
+
+def check_members(document: Any, names: Iterable[str]) -> None:
+    """Checks that a member list is complete, and that exactly these nodes are alive."""
+    alive = sorted(member["name"] for member in document["members"] if member["state"] == "alive")
+    check(document["complete"] and alive == sorted(names), f"unexpected members: {document}")
+
+
+def show_logs(containers: Iterable[str]) -> None:
+    for container in containers:
+        log = attempt("docker", "logs", container).stderr.splitlines()
+        print(f"-- {container}", *log[-12:], sep="\n", file=sys.stderr)
+
+
+def link_static(program: Path) -> None:
+    """Links src/main.rs statically against the libraries that `cargo test --workspace` built."""
+    # A test target selects the same features as the tests. `cargo rustc` accepts only one target,
+    # so it would rebuild the dependencies, and it would replace target/debug/gossip.
+    build = "cargo build --locked --workspace --bin gossip --test compat --message-format json"
+    options = ["--edition=2024", "--crate-name=gossip", "-Ctarget-feature=+crt-static"]
+    for line in run(*build.split(), timeout_s=BUILD_PATIENCE_S).splitlines():
+        message = json.loads(line)
+        for file in map(Path, message.get("filenames", [])):
+            if file.suffix == ".rlib" and message["target"]["name"] in ("gossip", "clap"):
+                options += [f"--extern={message['target']['name']}={file}", f"-L{file.parent}"]
+    run("rustc", *options, "-Cstrip=symbols", "src/main.rs", "-o", program, timeout_s=600)
+
+
+@dataclass(frozen=True)
+class Lab:
+    """One run's directory, binary and image. All its Docker objects have `name` as a prefix."""
+
+    name: str
+    directory: Path
+    program: Path
+    image: str
+
+    @staticmethod
+    @contextmanager
+    def open() -> Iterator["Lab"]:
+        prebuilt = os.environ.get("GOSSIP_STATIC_BIN")
+        for variable in list(os.environ):
+            if variable.startswith(("GOSSIP_", "COMPOSE_")):
+                del os.environ[variable]
+        run("docker", "info")
+        name = f"gossip-test-{secrets.token_hex(4)}"
+        with ExitStack() as stack:
+            directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix=name)))
+            lab = Lab(name, directory, directory / "gossip", f"{name}:local")
+            print("== the static binary and the image", flush=True)
+            if prebuilt:
+                run("install", Path(prebuilt).resolve(), lab.program)
+            else:
+                link_static(lab.program)
+            stack.callback(attempt, "docker", "rmi", lab.image)
+            run(CHECKOUT / "scripts/image", lab.image, lab.program)
+            yield lab
+
+    def network(self, stack: ExitStack, suffix: str) -> str:
+        """Creates a network without a route to the outside."""
+        name = f"{self.name}-{suffix}"
+        stack.callback(attempt, "docker", "network", "rm", name)
+        run("docker", "network", "create", "--internal", name)
+        return name
+
+    def container(self, stack: ExitStack, suffix: str, *words: Word) -> str:
+        """Starts a container with the arguments of `docker run`."""
+        name = f"{self.name}-{suffix}"
+        stack.callback(attempt, "docker", "rm", "--force", "--volumes", name)
+        run("docker", "run", "--detach", "--name", name, *NO_UPSTREAM_DNS, *words)
+        return name

@@ -1,0 +1,298 @@
+"""Applies deploy/kubernetes to a real control plane that enforces PodSecurity `restricted`.
+
+There is no kubelet. The controllers create the Pods, and their containers then run under Docker
+with the command, variables, user and volumes of the admitted Pod.
+"""
+
+import base64
+import copy
+import json
+import os
+import secrets
+import shutil
+import socket
+import subprocess
+import sys
+import urllib.request
+from contextlib import ExitStack
+from pathlib import Path
+from typing import Any
+
+from .harness import (
+    BUILD_PATIENCE_S,
+    DEPLOY,
+    CheckError,
+    Lab,
+    Word,
+    attempt,
+    check,
+    check_members,
+    eventually,
+    gossip,
+    run,
+    step,
+)
+
+VERSION = "1.34"
+EXPERIMENT = 'topology = "random 3"\nnum-nodes = 20\nseeds = 16\n'
+
+
+def install() -> Path:
+    """Returns a directory with etcd, the control plane and kubectl."""
+    cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache")
+    prefix = cache / "gossip-dev" / f"kubernetes-{VERSION}"
+    if not (prefix / "installed").exists():
+        check(shutil.which("micromamba"), "micromamba is needed to install Kubernetes")
+        create = ["micromamba", "create", "-qy", "--override-channels", "-c", "conda-forge"]
+        packages = [f"kubernetes-server={VERSION}", f"kubernetes-client={VERSION}", "etcd"]
+        run(*create, "-p", prefix, *packages, timeout_s=BUILD_PATIENCE_S)
+        (prefix / "installed").touch()
+    return prefix / "bin"
+
+
+def free_ports(count: int) -> list[int]:
+    with ExitStack() as stack:
+        servers = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(count)]
+        return [server.getsockname()[1] for server in servers]
+
+
+class ControlPlane:
+    """etcd, kube-apiserver and the workload controllers, on loopback."""
+
+    def __init__(self, stack: ExitStack, directory: Path) -> None:
+        self.stack, self.directory, self.tools = stack, directory, install()
+        config = directory / "kubeconfig"
+        self.command: list[Word] = [self.tools / "kubectl", f"--kubeconfig={config}"]
+        self.command += [f"--cache-dir={directory}/cache", "--namespace=test"]
+        client_port, peer_port, port = free_ports(3)
+        etcd, peer = f"http://127.0.0.1:{client_port}", f"http://127.0.0.1:{peer_port}"
+        token, key = secrets.token_hex(16), directory / "accounts.key"
+        (directory / "tokens.csv").write_text(f"{token},test,test,system:masters\n")
+        run("openssl", "genrsa", "-out", key, "2048")
+        server = {
+            "server": f"https://127.0.0.1:{port}",
+            "certificate-authority": f"{directory}/apiserver.crt",
+        }
+        kubeconfig = {
+            "clusters": [{"name": "test", "cluster": server}],
+            "users": [{"name": "test", "user": {"token": token}}],
+            "contexts": [{"name": "test", "context": {"cluster": "test", "user": "test"}}],
+            "current-context": "test",
+        }
+        config.write_text(json.dumps({"apiVersion": "v1", "kind": "Config", **kubeconfig}))
+        self.start(
+            "etcd",
+            f"--data-dir={directory}/etcd",
+            f"--listen-client-urls={etcd}",
+            f"--advertise-client-urls={etcd}",
+            f"--listen-peer-urls={peer}",
+            f"--initial-advertise-peer-urls={peer}",
+            f"--initial-cluster=default={peer}",
+            "--unsafe-no-fsync",
+        )
+        self.start(
+            "kube-apiserver",
+            f"--etcd-servers={etcd}",
+            "--bind-address=127.0.0.1",
+            "--advertise-address=127.0.0.1",
+            "--endpoint-reconciler-type=none",
+            f"--secure-port={port}",
+            f"--cert-dir={directory}",
+            f"--token-auth-file={directory}/tokens.csv",
+            "--authorization-mode=RBAC",
+            "--service-account-issuer=https://127.0.0.1",
+            f"--service-account-key-file={key}",
+            f"--service-account-signing-key-file={key}",
+            "--service-cluster-ip-range=192.0.2.0/24",
+        )
+        eventually(lambda: self.kubectl("get", "--raw=/readyz"))
+        self.start(
+            "kube-controller-manager",
+            f"--kubeconfig={config}",
+            "--secure-port=0",
+            "--leader-elect=false",
+            "--controllers=serviceaccount,statefulset,job,endpointslice",
+        )
+
+    def start(self, program: str, *options: str) -> None:
+        with (self.directory / f"{program}.log").open("w") as log:
+            command = [self.tools / program, *options]
+            server = subprocess.Popen(command, stdout=log, stderr=log, env={})
+        self.stack.callback(server.wait)
+        self.stack.callback(server.kill)
+
+    def kubectl(self, *words: Word) -> str:
+        return run(*self.command, *words)
+
+    def get(self, *words: str) -> Any:
+        return json.loads(self.kubectl("get", *words, "--output=json"))
+
+    def apply(self, file: str) -> None:
+        path = DEPLOY / "kubernetes" / file
+        self.kubectl("apply", "--validate=strict", "--warnings-as-errors", "-f", path)
+
+    def await_pods(self, selector: str, count: int) -> Any:
+        def probe() -> Any:
+            pods = self.get("pods", f"--selector={selector}")["items"]
+            check(len(pods) == count, f"{len(pods)} of {count} Pods with {selector}")
+            return pods
+
+        return eventually(probe)
+
+    def set_status(self, pod: Any, status: Any) -> None:
+        """Reports a Pod's status as a kubelet would."""
+        name, patch = pod["metadata"]["name"], json.dumps({"status": status})
+        self.kubectl("patch", "pod", name, "--subresource=status", "--type=merge", "-p", patch)
+
+    def volume(self, volume: Any, group: int) -> Path:
+        """Fills a directory with a Pod's volume, with the owners and modes that a kubelet sets."""
+        directory: Path = self.directory / f"volume-{volume['name']}"
+        if directory.exists():
+            return directory
+        files, mode = {}, 0
+        if source := volume.get("secret"):
+            data = self.get("secret", source["secretName"])["data"]
+            files = {name: base64.b64decode(text) for name, text in data.items()}
+            mode = source["defaultMode"]
+        elif source := volume.get("configMap"):
+            data = self.get("configmap", source["name"])["data"]
+            files = {name: text.encode() for name, text in data.items()}
+            mode = source["defaultMode"]
+        else:
+            self.get("persistentvolumeclaim", volume["persistentVolumeClaim"]["claimName"])
+        directory.mkdir()
+        os.chown(directory, 0, group)
+        directory.chmod(0o2775)
+        for name, content in files.items():
+            (directory / name).write_bytes(content)
+            (directory / name).chmod(mode)
+        return directory
+
+    def docker_arguments(self, pod: Any, image: str) -> list[str]:
+        """Translates a Pod to the arguments of `docker run`."""
+        spec = pod["spec"]
+        [container], context = spec["containers"], spec["securityContext"]
+        check(container["imagePullPolicy"] == "IfNotPresent", "a local image would not be used")
+        check(container["securityContext"]["readOnlyRootFilesystem"], "the root is writable")
+        words = ["--read-only", "--cap-drop=ALL", "--security-opt=no-new-privileges"]
+        words += [f"--user={context['runAsUser']}:{context['runAsGroup']}", "--no-healthcheck"]
+        words += [f"--group-add={context['fsGroup']}", f"--hostname={spec['hostname']}"]
+        volumes = {volume["name"]: volume for volume in spec["volumes"]}
+        for mount in container["volumeMounts"]:
+            source = self.volume(volumes[mount["name"]], context["fsGroup"])
+            access = "ro" if mount.get("readOnly") else "rw"
+            words.append(f"--volume={source}:{mount['mountPath']}:{access}")
+        command = container["command"]
+        for variable in container["env"]:
+            name, value = variable["name"], variable.get("value")
+            if value is None:
+                # Such as metadata.labels['batch.kubernetes.io/job-completion-index'].
+                field, key, _ = variable["valueFrom"]["fieldRef"]["fieldPath"].split("'")
+                value = pod["metadata"][field.removeprefix("metadata.").rstrip("[")][key]
+            words.append(f"--env={name}={value}")
+            command = [word.replace(f"$({name})", value) for word in command]
+        return [*words, f"--entrypoint={command[0]}", image, *command[1:]]
+
+
+def check_admission(plane: ControlPlane, pod: Any) -> None:
+    """The control: a copy of the Pod is admitted, but not if it may run as root."""
+    spec = copy.deepcopy(pod["spec"])
+    manifest = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "control"}, "spec": spec}
+    create = [*plane.command, "create", "--dry-run=server", "-f", "-"]
+    run(*create, stdin=json.dumps(manifest))
+    del spec["securityContext"]["runAsNonRoot"]
+    refusal = attempt(*create, stdin=json.dumps(manifest))
+    is_refused = refusal.returncode != 0 and "violates PodSecurity" in refusal.stderr
+    check(is_refused, f"a violating Pod was not refused: {refusal}")
+
+
+def check_probes(pod: Any, address: str) -> None:
+    [container] = pod["spec"]["containers"]
+    ports = {port["name"]: port["containerPort"] for port in container["ports"]}
+    direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    for probe in ("livenessProbe", "readinessProbe"):
+        request = container[probe]["httpGet"]
+        url = f"http://{address}:{ports[request['port']]}{request['path']}"
+        try:
+            direct.open(url, timeout=5).close()
+        except OSError as error:
+            raise CheckError(f"{url}: {error}") from error
+
+
+def check_published(plane: ControlPlane, service: str, addresses: list[str]) -> None:
+    slices = plane.get("endpointslices", f"--selector=kubernetes.io/service-name={service}")
+    endpoints = [entry for item in slices["items"] for entry in item["endpoints"] or []]
+    published = [entry["addresses"][0] for entry in endpoints if entry["conditions"]["ready"]]
+    check(sorted(published) == sorted(addresses), f"the Service publishes {published}")
+
+
+def test_cluster(lab: Lab, plane: ControlPlane, stack: ExitStack) -> None:
+    step("the StatefulSet's Pods are admitted, and a violating Pod is not")
+    key = plane.directory / "cluster.key"
+    run(lab.program, "new-key", key)
+    plane.kubectl("create", "secret", "generic", "gossip", f"--from-file={key}")
+    plane.apply("cluster.yaml")
+    pods = plane.await_pods("app.kubernetes.io/name=gossip", 5)
+    check_admission(plane, pods[0])
+
+    step("their containers form a cluster and answer the probes")
+    service = pods[0]["spec"]["subdomain"]
+    check(plane.get("service", service)["spec"]["clusterIP"] == "None", "no headless Service")
+    network = [f"--network={lab.network(stack, 'pods')}", f"--network-alias={service}"]
+    names = [pod["metadata"]["name"] for pod in pods]
+    containers = [
+        lab.container(stack, name, *network, *plane.docker_arguments(pod, lab.image))
+        for name, pod in zip(names, pods, strict=True)
+    ]
+    eventually(lambda: check_members(gossip(containers[0], "list-members"), names))
+    template = "--format={{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}"
+    addresses = run("docker", "inspect", template, *containers).split()
+    eventually(lambda: check_probes(pods[0], addresses[0]))
+
+    step("the Service publishes Pods that are not ready")
+    # The controller lists only Pods that are bound to a machine, unless it publishes all of them.
+    for pod, address in zip(pods, addresses, strict=True):
+        plane.set_status(pod, {"podIP": address, "podIPs": [{"ip": address}]})
+    eventually(lambda: check_published(plane, service, addresses))
+
+
+def test_job(lab: Lab, plane: ControlPlane) -> None:
+    step("the Job's Pods are admitted, and their shards merge to the whole experiment")
+    file = plane.directory / "links.toml"
+    file.write_text(EXPERIMENT)
+    plane.kubectl("create", "configmap", "experiment", f"--from-file=experiment.toml={file}")
+    plane.apply("experiment-job.yaml")
+    pods = plane.await_pods("job-name=experiment", 8)
+    check_admission(plane, pods[0])
+    for pod in pods:
+        run("docker", "run", "--rm", "--network=none", *plane.docker_arguments(pod, lab.image))
+    parts = (plane.directory / "volume-results").iterdir()
+    merged, whole = plane.directory / "merged", plane.directory / "whole"
+    run(lab.program, "merge-results", *parts, "--out", merged)
+    run(lab.program, "run-experiment", file, "--out", whole)
+    run("cmp", merged / "runs.csv", whole / "runs.csv")
+
+    # Eight failures exceed the default limit of six, which all shards would share.
+    step("each shard is retried after all of them failed once")
+    for pod in pods:
+        plane.set_status(pod, {"phase": "Failed"})
+    plane.await_pods("job-name=experiment", 16)
+
+
+def test(lab: Lab) -> None:
+    directory = lab.directory / "kubernetes"
+    directory.mkdir()
+    with ExitStack() as stack:
+        try:
+            plane = ControlPlane(stack, directory)
+            plane.kubectl("create", "namespace", "test")
+            modes = (f"pod-security.kubernetes.io/{mode}=restricted" for mode in ("enforce", "warn"))
+            plane.kubectl("label", "namespace", "test", *modes)
+            eventually(lambda: plane.get("serviceaccount", "default"))
+            test_cluster(lab, plane, stack)
+            test_job(lab, plane)
+        except CheckError:
+            for log in directory.glob("*.log"):
+                lines = log.read_text().splitlines()[-8:]
+                print(f"-- {log.name}", *lines, sep="\n", file=sys.stderr)
+            raise
