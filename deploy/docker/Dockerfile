@@ -1,13 +1,8 @@
-# An image that contains only a statically linked `gossip`, taken from the build context.
-# `scripts/image` builds both. See docs/deployment.md.
-
-# A scratch image has no mkdir, so this stage supplies an empty directory.
-FROM scratch AS empty
-WORKDIR /empty
-
+# An image that contains only the program. `scripts/image` builds it from a context with a
+# statically linked `gossip` and an empty directory `keys`. See docs/deployment.md.
 FROM scratch
 # A new volume that is mounted here inherits this owner.
-COPY --from=empty --chown=65532:65532 /empty /keys
+COPY --chown=65532:65532 keys /keys
 COPY gossip /gossip
 ENV PATH=/
 USER 65532:65532

@@ -24,7 +24,7 @@ pin=$name.shards
 task=$SLURM_ARRAY_TASK_ID
 
 if [[ ! -e $pin ]]; then
-  first=$SLURM_ARRAY_TASK_MIN count=$SLURM_ARRAY_TASK_COUNT
+  first=${SLURM_ARRAY_TASK_MIN:?} count=${SLURM_ARRAY_TASK_COUNT:?}
   last=${SLURM_ARRAY_TASK_MAX:-$((first + count - 1))}
   ((last - first + 1 == count && (count > 1 || first <= 1))) ||
     fail "$pin does not exist yet; submit the whole range first, such as --array=1-8"

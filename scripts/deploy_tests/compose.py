@@ -1,4 +1,4 @@
-"""Scales, kills, disconnects and restarts the nodes of deploy/docker/compose.yaml under a stream."""
+"""Scales, kills, disconnects and restarts the nodes of compose.yaml under a stream."""
 
 import json
 import subprocess

@@ -52,7 +52,9 @@ def install() -> Path:
 
 def free_ports(count: int) -> list[int]:
     with ExitStack() as stack:
-        servers = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(count)]
+        servers = [
+            stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(count)
+        ]
         return [server.getsockname()[1] for server in servers]
 
 
@@ -116,7 +118,7 @@ class ControlPlane:
 
     def start(self, program: str, *options: str) -> None:
         with (self.directory / f"{program}.log").open("w") as log:
-            command = [self.tools / program, *options]
+            command: list[Word] = [self.tools / program, *options]
             server = subprocess.Popen(command, stdout=log, stderr=log, env={})
         self.stack.callback(server.wait)
         self.stack.callback(server.kill)
@@ -250,7 +252,6 @@ def test_cluster(lab: Lab, plane: ControlPlane, stack: ExitStack) -> None:
     eventually(lambda: check_probes(pods[0], addresses[0]))
 
     step("the Service publishes Pods that are not ready")
-    # The controller lists only Pods that are bound to a machine, unless it publishes all of them.
     for pod, address in zip(pods, addresses, strict=True):
         plane.set_status(pod, {"podIP": address, "podIPs": [{"ip": address}]})
     eventually(lambda: check_published(plane, service, addresses))
@@ -286,7 +287,9 @@ def test(lab: Lab) -> None:
         try:
             plane = ControlPlane(stack, directory)
             plane.kubectl("create", "namespace", "test")
-            modes = (f"pod-security.kubernetes.io/{mode}=restricted" for mode in ("enforce", "warn"))
+            modes = (
+                f"pod-security.kubernetes.io/{mode}=restricted" for mode in ("enforce", "warn")
+            )
             plane.kubectl("label", "namespace", "test", *modes)
             eventually(lambda: plane.get("serviceaccount", "default"))
             test_cluster(lab, plane, stack)

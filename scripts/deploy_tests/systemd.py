@@ -1,4 +1,4 @@
-"""Runs the packaged units under systemd, on one host with the Debian package and one with the tarball.
+"""Runs the units under systemd, on one host with the Debian package and one with the tarball.
 
 A host is a container that boots this machine's systemd from a minimal root file system.
 """
@@ -8,6 +8,7 @@ import re
 import shutil
 import sys
 from contextlib import ExitStack
+from functools import partial
 from pathlib import Path
 
 from .harness import (
@@ -24,6 +25,7 @@ from .harness import (
     step,
 )
 
+ABSENT = "192.0.2.1:7003"
 # Patterns below /usr. The libraries that these files need are added.
 FILES = (
     "bin/install",
@@ -168,32 +170,35 @@ def exercise(deb: Host, tarball: Host, key: str) -> None:
         host.write("alice", "/home/alice/cluster.key", key)
         options = f"--join seeds --listen 0.0.0.0:7001 --name user-{node}"
         start_user_service(host, node, f"{options} --key-file /home/alice/cluster.key")
-        eventually(lambda host=host: host.run("alice", "gossip check-node"))  # type: ignore[misc]
     await_members(deb, ["deb", "tarball", "user-1", "user-2"])
+    for host in hosts:
+        eventually(partial(host.run, "alice", "gossip check-node"))
 
     step("a killed node is restarted, and a bad configuration ends in `failed`")
     deb.run("root", "systemctl kill --signal=KILL gossip")
     tarball.run("root", "systemctl stop gossip")
     tarball.await_state("root", "gossip", ActiveState="inactive", ExecMainStatus=0)
-    tarball.write("root", "/etc/gossip/node.env", "GOSSIP_JOIN=seeds\nGOSSIP_KEY_FILE=/missing\n")
+    # An address that the host lacks may appear later, so these two are retried a few times.
+    tarball.write("root", "/etc/gossip/node.env", f"GOSSIP_LISTEN={ABSENT}\n")
     tarball.run("root", "systemctl start gossip")
-    start_user_service(deb, 3, "--join seeds --listen 0.0.0.0:7003 --key-file /missing")
+    start_user_service(deb, 3, f"--listen {ABSENT} --key-file /home/alice/cluster.key")
     start_user_service(deb, 4, "--links many")
     deb.await_state("alice", "gossip-node@4", ActiveState="failed", NRestarts=0)
     deb.await_state("root", "gossip", ActiveState="active", NRestarts=1)
     await_members(deb, ["deb", "user-1", "user-2"])
-    deb.write("root", "/etc/gossip/node.env", "GOSSIP_JOIN=seeds\nGOSSIP_LINKS=many\n")
+    deb.write("root", "/etc/gossip/node.env", "GOSSIP_JOIN=seeds\nGOSSIP_KEY_FILE=/missing\n")
     deb.run("root", "systemctl restart gossip")
-    deb.await_state("root", "gossip", ActiveState="failed", ExecMainStatus=2, Result="exit-code")
-    tarball.await_state("root", "gossip", ActiveState="failed")
-    deb.await_state("alice", "gossip-node@3", ActiveState="failed")
-    check("/missing" in tarball.run("root", "journalctl -u gossip"), "the journal lacks the cause")
+    deb.await_state("root", "gossip", ActiveState="failed", ExecMainStatus=2, NRestarts=0)
+    tarball.await_state("root", "gossip", ActiveState="failed", ExecMainStatus=1)
+    deb.await_state("alice", "gossip-node@3", ActiveState="failed", ExecMainStatus=1)
+    check("/missing" in deb.run("root", "journalctl -u gossip"), "the journal lacks the cause")
 
 
 def test(lab: Lab) -> None:
     apt_install({"systemctl": "systemd", "sudo": "sudo", "objdump": "binutils"})
     directory = lab.directory / "systemd"
-    run(CHECKOUT / "scripts/package", directory, lab.program)
+    uncompressed = {"DPKG_DEB_COMPRESSOR_TYPE": "none"}
+    run(CHECKOUT / "scripts/package", directory, lab.program, env=uncompressed)
     [package], [archive] = directory.glob("*.deb"), directory.glob("*.tar.gz")
     roots = [directory / "deb", directory / "tarball"]
     for_each(roots, build_root)
