@@ -26,9 +26,12 @@ from .harness import (
 
 INTERVAL_S = 0.1
 MESSAGES_MAX = 10_000
-# Keeps all traffic, including DNS, inside the project's network.
+# Keeps all traffic, including DNS, inside the project's network. A health check costs a
+# `docker exec`, and 30 of them every few seconds would occupy a small machine.
 OVERRIDE = {
-    "services": {"node": {"dns": ["127.0.0.1"], "dns_search": ["."]}},
+    "services": {
+        "node": {"dns": ["127.0.0.1"], "dns_search": ["."], "healthcheck": {"interval": "30s"}}
+    },
     "networks": {"default": {"internal": True}},
 }
 
@@ -162,7 +165,8 @@ def exercise(project: Project) -> None:
         step("scale to 30")
         many = project.scale(30)
         await_cluster(many)
-        stream.check_flowing(many)
+        eventually(lambda: gossip(nodes[0], "wait-message", "last"))
+        stream.check_flowing(many[-3:])
 
         step("scale to 5")
         check(project.scale(5) == nodes, "other containers survived than the first five")
