@@ -8,7 +8,8 @@
 //! Requests and responses then alternate. After [`Request::Subscribe`], the node streams events
 //! until either side disconnects.
 //!
-//! Use [`client::Client`] to connect. The node's side is in [`server`].
+//! Use [`client::Client`] to connect, or [`cluster::ClusterClient`] for queries about the whole
+//! cluster. The node's side is in [`server`].
 
 use std::fmt;
 
@@ -19,6 +20,7 @@ use gossip_protocol::{
 use serde::{Deserialize, Serialize};
 
 pub mod client;
+pub mod cluster;
 pub mod frame;
 #[doc(hidden)]
 pub mod fuzzing_frames;

@@ -54,6 +54,13 @@
 //! }
 //! ```
 //!
+//! # Joining a cluster
+//!
+//! [`Runtime::bind_in_cluster`](runtime::Runtime::bind_in_cluster) takes
+//! [seeds](discovery::Seed) instead of fixed neighbours, and the node picks random neighbours by
+//! itself. [`draw_number`](runtime::draw_number) spares you from assigning numbers.
+//! [`ClusterClient`](control::cluster::ClusterClient) queries all members through any one of them.
+//!
 //! # Back-pressure
 //!
 //! [`Request::Send`](control::Request::Send) blocks while the send window is closed, for up to two
@@ -70,10 +77,14 @@
 //! probes. [`Runtime::run_with_notices`](runtime::Runtime::run_with_notices) reports conditions
 //! that are worth logging.
 //!
+//! The node also emits [`tracing`] events for peer changes, notices, DNS failures and send errors,
+//! never with payloads. Most come from the socket loop, so a subscriber must not block.
+//!
 //! # Shutting down
 //!
 //! [`Stopper::stop`](runtime::Stopper::stop) makes the node leave gracefully. `run` returns once
 //! its messages are acknowledged or the leave timeout expires. Messages are held only in memory.
 
 pub mod control;
+pub mod discovery;
 pub mod runtime;

@@ -9,6 +9,7 @@
 //!        └── commands, one crossbeam channel
 //!             ▲
 //!   control: accept ─► one thread per connection          (threads of `control::server`)
+//!   seeds: one resolver thread per host name
 //! ```
 //!
 //! The loop blocks in `recv`, with the node's next deadline as the read timeout. A thread that
@@ -16,19 +17,20 @@
 //! node without a lock and contains no protocol logic.
 
 use std::io::{self, ErrorKind};
-use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender, bounded};
 use gossip_protocol::{
-    Config, Event, FaultCounts, FaultRule, Faults, Monotonic, Node, Notice, Now, Outputs, Wall,
+    Config, Event, FaultCounts, FaultRule, Faults, Monotonic, Node, Notice, Now, Outputs, Survey,
+    SurveyId, Wall,
 };
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
+use rustix::net::RecvFlags;
 use rustix::net::sockopt::{Timeout, set_socket_timeout};
-use rustix::net::{RecvFlags, SendFlags};
 use serde::{Deserialize, Serialize};
 
 use crate::control::{Request, Response, Token, server};
@@ -36,16 +38,25 @@ use crate::control::{Request, Response, Token, server};
 mod addresses;
 mod admission;
 pub mod clock;
+mod cluster;
 mod command_queue;
+mod event_log;
 mod exporter;
+mod send_errors;
 mod series;
+mod socket;
+mod sources;
 mod subscribers;
 
 pub use addresses::canonical;
-use addresses::{mapped, reachable};
+use addresses::reachable;
 use admission::{Admission, Texts};
+use cluster::Cluster;
+pub use cluster::{ClusterConfig, DRAWN_NUMBERS, draw_number};
 pub use command_queue::Stopper;
 use command_queue::{Command, CommandQueue};
+use event_log::EventLog;
+use socket::{Arrival, Socket};
 pub use subscribers::{Events, Told};
 use subscribers::{Subscriber, Subscribers};
 
@@ -109,9 +120,7 @@ pub enum Error {
 /// A node with its sockets bound, ready to run.
 #[derive(Debug)]
 pub struct Runtime {
-    socket: UdpSocket,
-    local: SocketAddr,
-    receive_buffer_bytes: u64,
+    socket: Socket,
     node: Node,
     /// The fault injector between the node and the socket.
     faults: Faults,
@@ -123,6 +132,10 @@ pub struct Runtime {
     admission: Admission,
     /// Responses to send after the next flush.
     replies: Vec<(Sender<Response>, Response)>,
+    /// The running surveys, and where their results go.
+    surveys: Vec<(SurveyId, Sender<Option<Survey>>)>,
+    cluster: Option<Box<Cluster>>,
+    log: EventLog,
     confirm_by: Option<Monotonic>,
     /// The socket's current read timeout, and whether the last wait hit it.
     read_timeout: Duration,
@@ -154,11 +167,15 @@ impl Runtime {
     /// Fails if a port is in use, the address is not local, or a socket or thread cannot be
     /// created. Nothing stays bound on failure.
     pub fn bind(options: Options) -> Result<Self, Error> {
+        Self::bind_with(&options, |now| Node::new(&options.config, now))
+    }
+
+    fn bind_with(options: &Options, node: impl FnOnce(Now) -> Node) -> Result<Self, Error> {
         let token = Token::of(&options.config.key);
-        let socket =
-            UdpSocket::bind(options.listen).map_err(|error| bind_error(error, options.listen))?;
+        let socket = Socket::bind(options.listen, options.config.timing.suspect_after)
+            .map_err(|error| bind_error(error, options.listen))?;
         let io = |what| move |error| Error::Io(what, error);
-        let local = socket.local_addr().map_err(io("get the socket's address"))?;
+        let local = socket.local_addr();
         let control_addr = SocketAddr::from((Ipv4Addr::LOCALHOST, local.port()));
         let listener = TcpListener::bind(control_addr).map_err(|error| {
             match bind_error(error, control_addr) {
@@ -166,7 +183,6 @@ impl Runtime {
                 error => error,
             }
         })?;
-        let receive_buffer_bytes = set_receive_buffer(&socket);
         let (sender, commands) = bounded(COMMANDS_MAX);
         let wake = socket.try_clone().map_err(io("clone the socket"))?;
         let queue = Arc::new(CommandQueue::new(
@@ -175,23 +191,28 @@ impl Runtime {
             reachable(local),
             options.config.limits.control_connections_max,
         ));
-        let control = server::spawn(listener, token, Arc::clone(&queue) as _)
+        let services = server::Services {
+            node: Arc::clone(&queue) as _,
+            cluster: Some(Arc::clone(&queue) as _),
+        };
+        let control = server::spawn_services(listener, token, services)
             .map_err(io("start the control thread"))?;
         let now = clock::now();
         let mut faults = Faults::new(&options.config);
         faults.set(&options.faults);
         Ok(Self {
             socket,
-            local,
-            receive_buffer_bytes,
             number: options.config.node,
-            node: Node::new(&options.config, now),
+            node: node(now),
             faults,
             queue,
             commands,
             subscribers: Subscribers::default(),
             admission: Admission::default(),
             replies: Vec::new(),
+            surveys: Vec::new(),
+            cluster: None,
+            log: EventLog::default(),
             confirm_by: options.confirm_within.map(|within| now.monotonic + within),
             read_timeout: Duration::MAX,
             timed_out: false,
@@ -206,13 +227,13 @@ impl Runtime {
     /// Returns the size of the receive buffer that the system granted, in bytes.
     #[must_use]
     pub fn receive_buffer_bytes(&self) -> u64 {
-        self.receive_buffer_bytes
+        self.socket.receive_buffer_bytes()
     }
 
     /// Returns the bound UDP address, including the assigned port if 0 was requested.
     #[must_use]
     pub fn local_addr(&self) -> SocketAddr {
-        self.local
+        self.socket.local_addr()
     }
 
     /// Returns a handle for stopping [`Runtime::run`] from another thread.
@@ -238,8 +259,8 @@ impl Runtime {
     ///
     /// # Errors
     ///
-    /// Returns [`Error::NotConfirmed`] or [`Error::NumberTaken`]. Socket errors count as datagram
-    /// loss and do not stop the node.
+    /// Returns [`Error::NotConfirmed`] or [`Error::NumberTaken`], or [`Error::Io`] if a resolver
+    /// thread cannot be spawned. Socket errors count as datagram loss and do not stop the node.
     pub fn run(self, on_event: &mut dyn FnMut(Wall, &Event)) -> Result<(), Error> {
         self.run_with_notices(on_event, &mut |_, _| {})
     }
@@ -254,6 +275,7 @@ impl Runtime {
         on_event: &mut dyn FnMut(Wall, &Event),
         on_notice: &mut dyn FnMut(Wall, Notice),
     ) -> Result<(), Error> {
+        self.start_discovery()?;
         let mut buffer = vec![0; 1 << 16];
         let mut out = Outputs::default();
         let (mut now, mut ended) = (clock::now(), Ok(()));
@@ -273,14 +295,24 @@ impl Runtime {
                 // The client may have hung up.
                 let _ = reply.try_send(response);
             }
+            self.finish_surveys();
+            let mut rival = None;
             for event in &out.events {
                 on_event(now.wall, event);
                 if let Event::NumberTaken { addr } = event {
-                    (self.state, ended) = (State::Ended, Err(Error::NumberTaken(*addr)));
+                    rival = Some(*addr);
                 }
             }
+            self.log.on_events(&self.node, &out.events);
+            self.note_links(&out.events);
             while let Some(notice) = self.node.next_notice() {
+                tracing::warn!("the node {notice}");
                 on_notice(now.wall, notice);
+            }
+            if let Some(addr) = rival
+                && !self.redraw_number(now)
+            {
+                (self.state, ended) = (State::Ended, Err(Error::NumberTaken(addr)));
             }
             self.subscribers.notify(now.wall, &mut out.events);
             out.clear();
@@ -331,15 +363,18 @@ impl Runtime {
         buffer: &mut [u8],
         alone: Option<&mut Outputs>,
     ) -> Option<Now> {
-        match rustix::net::recvfrom(&self.socket, &mut *buffer, flags) {
-            Ok((bytes, _, from)) => {
+        match self.socket.receive(buffer, flags) {
+            Ok(Arrival { bytes, from, at }) => {
                 let now = clock::now();
-                let from = from.and_then(|from| SocketAddr::try_from(from).ok()).map(canonical);
                 if let Some(from) = from.filter(|from| bytes > 0 || !self.queue.is_self(*from)) {
                     let bytes = &buffer[..bytes];
                     match alone {
                         Some(out) => self.on_lone_datagram(now, from, bytes, out),
                         None => self.node.receive(now, from, bytes),
+                    }
+                    if let (Some(at), Some(sources)) = (at, self.socket.sources()) {
+                        let in_session = self.node.last_datagram_was_in_session();
+                        sources.on_datagram(now.monotonic, from, at, in_session);
                     }
                 }
                 Some(now)
@@ -356,11 +391,11 @@ impl Runtime {
     /// Handles a lone datagram, relaying a new message before storing it.
     fn on_lone_datagram(&mut self, now: Now, from: SocketAddr, bytes: &[u8], out: &mut Outputs) {
         let (mut fault_counts, mut refused) = (FaultCounts::default(), 0);
-        let Self { node, socket, local, faults, fanned_out, .. } = self;
+        let Self { node, socket, faults, fanned_out, .. } = self;
         node.receive_alone(now, from, bytes, out, &mut |out| {
             fault_counts = faults.treat(now.monotonic, out);
             *fanned_out = out.datagrams().count() > 1;
-            refused = send(socket, local, out);
+            refused = socket.send(now.monotonic, out);
         });
         node.count_faults(fault_counts);
         node.count_socket_errors(refused, 0);
@@ -371,8 +406,11 @@ impl Runtime {
         self.node.flush(out);
         let counts = self.faults.treat(now.monotonic, out);
         self.node.count_faults(counts);
-        let refused = send(&self.socket, &self.local, out);
+        let refused = self.socket.send(now.monotonic, out);
         self.node.count_socket_errors(refused, 0);
+        if let Some(sources) = self.socket.sources() {
+            sources.on_flushed();
+        }
     }
 
     /// Prepares to wait until the next deadline. Returns the receive flags, or `None` if work is
@@ -427,6 +465,10 @@ impl Runtime {
                     // Enable this now, because a send may be accepted in the same iteration.
                     self.node.tell_messages(true);
                 }
+                // The client may have hung up.
+                Ok(Command::Member(reply)) => drop(reply.try_send(self.node.member_info())),
+                Ok(Command::Survey(query, timeout, reply)) => self.on_survey(query, timeout, reply),
+                Ok(Command::Resolved(resolved)) => self.on_resolved(resolved),
                 Err(_) => return true,
             }
         }
@@ -463,29 +505,25 @@ impl Runtime {
             Request::SetValue(value) => self.node.set_value(value),
             Request::MarkShown(ids) => self.node.mark_shown(&ids),
             Request::Leave => {
+                tracing::info!("leaving the network");
                 self.node.leave(now);
                 self.state = State::Leaving;
             }
             Request::Stop => self.state = State::Ended,
             Request::Link(peers) => self.node.link(now, &peers),
             Request::Rewire(peers) => self.node.rewire(now, &peers),
-            Request::SetStrategy(strategy) => self.node.set_strategy(now, strategy),
+            Request::SetStrategy(strategy) => {
+                self.node.set_strategy(now, strategy);
+                if let Some(cluster) = &mut self.cluster {
+                    Arc::make_mut(&mut cluster.config.spreading).strategy = strategy;
+                }
+            }
             Request::SetFaults(rules) => self.faults.set(&rules),
             // Handled by the connection's thread, and by the admission.
             Request::Subscribe | Request::Send { .. } => {}
         }
         Response::Done
     }
-}
-
-/// Sends and clears the datagrams in `out`. Returns how many failed, which count as lost.
-fn send(socket: &UdpSocket, local: &SocketAddr, out: &mut Outputs) -> u64 {
-    let send = |to, bytes| {
-        rustix::net::sendto(socket, bytes, SendFlags::empty(), &mapped(to, local)).is_err()
-    };
-    let refused = out.datagrams().filter(|(to, bytes)| send(*to, bytes)).count();
-    out.clear_datagrams();
-    refused as u64
 }
 
 /// Yields the CPU after relaying a lone message to several peers.
@@ -506,13 +544,4 @@ fn bind_error(error: io::Error, addr: SocketAddr) -> Error {
         ErrorKind::AddrNotAvailable => Error::NoAddress(addr.ip()),
         _ => Error::Io("bind a socket", error),
     }
-}
-
-/// Requests a larger receive buffer and returns the granted size. Linux reports twice that size, to
-/// account for its own bookkeeping.
-fn set_receive_buffer(socket: &UdpSocket) -> u64 {
-    let socket = socket2::SockRef::from(socket);
-    let _ = socket.set_recv_buffer_size(RECEIVE_BUFFER_BYTES);
-    let granted = socket.recv_buffer_size().unwrap_or(0) as u64;
-    if cfg!(target_os = "linux") { granted / 2 } else { granted }
 }

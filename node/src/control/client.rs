@@ -20,8 +20,8 @@ const CLOSED_MAX: u32 = 20;
 #[derive(Debug)]
 pub struct Client {
     stream: TcpStream,
-    addr: SocketAddr,
-    timeout: Duration,
+    pub(super) addr: SocketAddr,
+    pub(super) timeout: Duration,
 }
 
 /// A stream of events from a node.
@@ -91,9 +91,20 @@ impl Client {
     ///
     /// Fails if the node is unreachable or stays busy, or rejects the token or protocol version.
     pub fn connect(addr: SocketAddr, token: &Token, timeout: Duration) -> Result<Self, Error> {
+        Self::connect_as(VERSION, addr, token, timeout)
+    }
+
+    /// Connects with this version in the [`Hello`].
+    pub(super) fn connect_as(
+        version: u32,
+        addr: SocketAddr,
+        token: &Token,
+        timeout: Duration,
+    ) -> Result<Self, Error> {
+        let hello = Hello { version, token: *token };
         let (over, mut closed) = (after(timeout), 0);
         loop {
-            let answered = Self::handshake(addr, token, timeout);
+            let answered = Self::handshake(addr, &hello, timeout);
             closed += u32::from(matches!(answered, Err(Error::Closed(_))));
             match answered {
                 Err(Error::Closed(_)) if closed >= CLOSED_MAX => return Err(Error::NotLetIn(addr)),
@@ -106,7 +117,7 @@ impl Client {
         }
     }
 
-    fn handshake(addr: SocketAddr, token: &Token, timeout: Duration) -> Result<Self, Error> {
+    fn handshake(addr: SocketAddr, hello: &Hello, timeout: Duration) -> Result<Self, Error> {
         let connect = || {
             let stream = TcpStream::connect_timeout(&addr, timeout)?;
             stream.set_nodelay(true)?;
@@ -116,7 +127,7 @@ impl Client {
         };
         let stream = connect().map_err(failed(addr, timeout))?;
         let mut client = Self { stream, addr, timeout };
-        client.write(&Hello { version: VERSION, token: *token })?;
+        client.write(hello)?;
         match client.read()? {
             Response::Done => Ok(client),
             _ => Err(Error::Rubbish(addr)),
@@ -148,13 +159,23 @@ impl Client {
         Ok(Subscription { stream: BufReader::new(self.stream), addr: self.addr })
     }
 
-    fn write<T: serde::Serialize>(&mut self, value: &T) -> Result<(), Error> {
+    /// Raises the timeout of later reads to at least `min`.
+    pub(super) fn raise_timeout(&mut self, min: Duration) -> Result<(), Error> {
+        self.timeout = self.timeout.max(min);
+        self.stream.set_read_timeout(Some(self.timeout)).map_err(failed(self.addr, self.timeout))
+    }
+
+    pub(super) fn write<T: serde::Serialize>(&mut self, value: &T) -> Result<(), Error> {
         frame::write(&mut self.stream, value).map_err(failed(self.addr, self.timeout))
     }
 
+    pub(super) fn read_frame<T: serde::de::DeserializeOwned>(&mut self) -> Result<T, Error> {
+        let value = frame::read(&mut frame::timed(&mut self.stream, self.timeout));
+        value.map_err(failed(self.addr, self.timeout))
+    }
+
     fn read(&mut self) -> Result<Response, Error> {
-        let response = frame::read(&mut frame::timed(&mut self.stream, self.timeout));
-        match response.map_err(failed(self.addr, self.timeout))? {
+        match self.read_frame()? {
             Response::NotAllowed => Err(Error::NotAllowed(self.addr)),
             Response::OtherVersion(version) => Err(Error::OtherVersion(self.addr, version)),
             Response::Busy => Err(Error::Busy(self.addr)),

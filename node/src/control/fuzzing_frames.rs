@@ -5,6 +5,7 @@ use std::fmt::Debug;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::cluster::{ClusterRequest, ClusterResponse};
 use super::{Hello, Request, Response, frame};
 
 /// Checks that every frame that decodes from `data` survives a round trip.
@@ -12,6 +13,8 @@ pub fn control(data: &[u8]) {
     frames_of::<Hello>(data);
     frames_of::<Request>(data);
     frames_of::<Response>(data);
+    frames_of::<ClusterRequest>(data);
+    frames_of::<ClusterResponse>(data);
 }
 
 fn frames_of<T: DeserializeOwned + Serialize + Debug>(data: &[u8]) {

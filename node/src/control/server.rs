@@ -10,6 +10,7 @@ use std::sync::{Arc, Weak};
 use std::thread;
 use std::time::Duration;
 
+use super::cluster::{self, ClusterService};
 use super::{Hello, Request, Response, Token, VERSION, frame};
 
 /// The maximum number of unauthenticated connections. At the limit the oldest is closed, so that a
@@ -53,11 +54,27 @@ pub fn spawn(
     token: Token,
     service: Arc<dyn Service>,
 ) -> io::Result<Accepting> {
+    spawn_services(listener, token, Services { node: service, cluster: None })
+}
+
+/// What a control port serves. The version in the [`Hello`] selects one.
+#[derive(Clone)]
+pub(crate) struct Services {
+    pub(crate) node: Arc<dyn Service>,
+    pub(crate) cluster: Option<Arc<dyn ClusterService>>,
+}
+
+/// Like [`spawn`], for both kinds of connection.
+pub(crate) fn spawn_services(
+    listener: TcpListener,
+    token: Token,
+    services: Services,
+) -> io::Result<Accepting> {
     let ended = Arc::new(AtomicBool::new(false));
     let addr = listener.local_addr()?;
     let thread = thread::Builder::new().name("control".into()).stack_size(STACK_BYTES).spawn({
         let ended = Arc::clone(&ended);
-        move || accept(&listener, token, &service, &ended)
+        move || accept(&listener, token, &services, &ended)
     })?;
     Ok(Accepting { ended, addr, thread: Some(thread) })
 }
@@ -83,10 +100,10 @@ impl Drop for Accepting {
 }
 
 /// Accepts until `ended` is set. Errors, such as too many open files, are treated as transient.
-fn accept(listener: &TcpListener, token: Token, service: &Arc<dyn Service>, ended: &AtomicBool) {
+fn accept(listener: &TcpListener, token: Token, services: &Services, ended: &AtomicBool) {
     let (mut pending, open, members) = (VecDeque::new(), Arc::new(()), Arc::new(()));
     // Allows for threads that are about to exit.
-    let threads_max = service.connections_max() + 2 * STRANGERS_MAX;
+    let threads_max = services.node.connections_max() + 2 * STRANGERS_MAX;
     loop {
         let accepted = listener.accept();
         if ended.load(Ordering::Acquire) {
@@ -98,7 +115,7 @@ fn accept(listener: &TcpListener, token: Token, service: &Arc<dyn Service>, ende
             Ok((stream, _)) => {
                 make_room(&mut pending);
                 let members = Arc::downgrade(&members);
-                pending.extend(connection(stream, token, service, &open, &members));
+                pending.extend(connection(stream, token, services, &open, &members));
             }
             Err(error) if error.kind() == ErrorKind::Interrupted => {}
             // Let other connections finish. Pending ones stay in the backlog.
@@ -131,7 +148,7 @@ fn make_room(pending: &mut VecDeque<Unauthenticated>) {
 fn connection(
     mut stream: TcpStream,
     token: Token,
-    service: &Arc<dyn Service>,
+    services: &Services,
     open: &Arc<()>,
     members: &Weak<()>,
 ) -> io::Result<Unauthenticated> {
@@ -141,16 +158,16 @@ fn connection(
     let unauthenticated =
         Unauthenticated { is_decided: Arc::default(), stream: stream.try_clone()? };
     let is_decided = Arc::clone(&unauthenticated.is_decided);
-    let (service, open, members) = (Arc::clone(service), Arc::clone(open), Weak::clone(members));
+    let (services, open, members) = (services.clone(), Arc::clone(open), Weak::clone(members));
     let named = thread::Builder::new().name("connection".into()).stack_size(STACK_BYTES);
     named.spawn(move || {
-        let refusal = refusal(&mut stream, token);
+        let version = authenticate(&mut stream, token);
         let was_closed = is_decided.swap(true, Ordering::AcqRel);
         // On any error the connection closes, which the client reports.
-        let _ = refusal.and_then(|refusal| match refusal {
+        let _ = version.and_then(|version| match version {
             _ if was_closed => Ok(()),
-            Some(refusal) => frame::write(&mut stream, &refusal),
-            None => serve_member(&mut stream, service.as_ref(), &members),
+            Some(version) => serve_member(&mut stream, version, &services, &members),
+            None => frame::write(&mut stream, &Response::NotAllowed),
         });
         // The accepting thread may still hold a clone of the stream.
         let _ = stream.shutdown(Shutdown::Both);
@@ -159,38 +176,43 @@ fn connection(
     Ok(unauthenticated)
 }
 
-/// Serves an authenticated connection, unless there are too many.
+/// Serves an authenticated connection, unless its version is unknown or there are too many.
 fn serve_member(
     stream: &mut TcpStream,
-    service: &dyn Service,
+    version: u32,
+    services: &Services,
     members: &Weak<()>,
 ) -> io::Result<()> {
+    let cluster = services.cluster.as_ref().filter(|_| version == cluster::VERSION);
+    if version != VERSION && cluster.is_none() {
+        return frame::write(stream, &Response::OtherVersion(VERSION));
+    }
     // Counted for as long as it is served; the accepting thread has one copy more.
     let _member = members.upgrade();
-    if members.strong_count() > service.connections_max() + 1 {
-        service.refused();
+    if members.strong_count() > services.node.connections_max() + 1 {
+        services.node.refused();
         return frame::write(stream, &Response::Busy);
     }
-    serve(stream, service)
+    stream.set_read_timeout(Some(IDLE_TIMEOUT))?;
+    // Accept the `Hello`.
+    frame::write(stream, &Response::Done)?;
+    match cluster {
+        Some(service) => cluster::serve(stream, service.as_ref()),
+        None => serve(stream, services.node.as_ref()),
+    }
 }
 
-/// Reads the [`Hello`] and returns the rejection to send, if any.
-fn refusal(stream: &mut TcpStream, token: Token) -> io::Result<Option<Response>> {
+/// Reads the [`Hello`], and returns its version if its token is right.
+fn authenticate(stream: &mut TcpStream, token: Token) -> io::Result<Option<u32>> {
     stream.set_read_timeout(Some(HELLO_TIMEOUT))?;
     let mut timed = frame::timed(stream, HELLO_TIMEOUT);
     let hello: Hello = frame::read_up_to(&mut timed, HELLO_BYTES_MAX)?;
     // `Hash` compares in constant time.
-    if blake3::Hash::from(hello.token.0) != blake3::Hash::from(token.0) {
-        return Ok(Some(Response::NotAllowed));
-    }
-    Ok((hello.version != VERSION).then_some(Response::OtherVersion(VERSION)))
+    Ok((blake3::Hash::from(hello.token.0) == blake3::Hash::from(token.0)).then_some(hello.version))
 }
 
 /// Serves requests until the connection closes or sends an invalid frame.
 fn serve(stream: &mut TcpStream, service: &dyn Service) -> io::Result<()> {
-    stream.set_read_timeout(Some(IDLE_TIMEOUT))?;
-    // Accept the `Hello`.
-    frame::write(stream, &Response::Done)?;
     loop {
         let request = frame::read(stream)?;
         if request == Request::Subscribe {
@@ -257,6 +279,12 @@ mod tests {
             assert_eq!(client.ask(&Request::Peers).unwrap(), Response::Done);
         }
         assert!(matches!(client.ask(&Request::Stop), Err(Error::Closed(_))));
+    }
+
+    #[test]
+    fn a_server_without_cluster_queries_is_recognised() {
+        let (_guard, addr, token) = start();
+        assert!(cluster::ClusterClient::connect(addr, &token, TIMEOUT).unwrap().is_none());
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Conversions between IPv4 and IPv4-mapped IPv6 addresses.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 /// Converts an IPv4-mapped IPv6 address to IPv4. Other addresses are returned unchanged.
 #[must_use]
@@ -20,11 +20,11 @@ pub(super) fn mapped(addr: SocketAddr, local: &SocketAddr) -> SocketAddr {
     }
 }
 
-/// Returns the address at which a socket reaches itself: loopback, if it is bound to a wildcard.
+/// Returns the address at which a socket reaches itself. For a wildcard that is IPv4 loopback,
+/// because containers often have IPv6 sockets but no `::1`.
 pub(super) fn reachable(local: SocketAddr) -> SocketAddr {
-    match local {
-        SocketAddr::V4(v4) if v4.ip().is_unspecified() => (Ipv4Addr::LOCALHOST, v4.port()).into(),
-        SocketAddr::V6(v6) if v6.ip().is_unspecified() => (Ipv6Addr::LOCALHOST, v6.port()).into(),
-        addr => addr,
+    if local.ip().is_unspecified() {
+        return mapped((Ipv4Addr::LOCALHOST, local.port()).into(), &local);
     }
+    local
 }

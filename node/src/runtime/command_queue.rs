@@ -6,18 +6,20 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use crossbeam_channel::{RecvTimeoutError, Sender, bounded};
+use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, after, bounded};
+use gossip_protocol::{MemberInfo, Query, Survey};
 
 use super::addresses::canonical;
 use super::admission::TEXTS_MAX;
 use super::subscribers::{Subscriber, Told};
+use crate::control::cluster::{ClusterService, PENDING_INTERVAL, SURVEY_TIMEOUTS, Unanswered};
 use crate::control::{Request, Response, server};
+use crate::discovery::resolver::Resolved;
 
 /// How long a connection waits for the socket loop.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long to wait for an answer before the loop is woken once more, and how often that is done.
+/// How long to wait for an answer before the loop is woken once more.
 const WAKE_RETRY_INTERVAL: Duration = Duration::from_millis(20);
-const WAKE_RETRIES_MAX: u128 = ANSWER_TIMEOUT.as_millis() / WAKE_RETRY_INTERVAL.as_millis();
 /// The interval between keep-alives on an idle subscription.
 const KEEP_ALIVE: Duration = Duration::from_secs(5);
 /// The approximate size of a batch of events, and of one event without its payload.
@@ -36,6 +38,12 @@ pub(super) enum Command {
     Ask(Request, Sender<Response>),
     /// Add a subscriber, which gets all events after the reply.
     Subscribe(Subscriber, Sender<Response>),
+    /// Describe the node.
+    Member(Sender<MemberInfo>),
+    /// Run a survey with this timeout. The reply is `None` if the node is busy.
+    Survey(Query, Duration, Sender<Option<Survey>>),
+    /// Use new addresses for a seed.
+    Resolved(Resolved),
 }
 
 /// The sending side of the queue.
@@ -89,7 +97,7 @@ impl CommandQueue {
     }
 
     /// Queues a command and wakes the loop. Returns `false` if it could not be queued in time.
-    fn submit(&self, command: Command) -> bool {
+    pub(super) fn submit(&self, command: Command) -> bool {
         let taken = self.commands.send_timeout(command, ANSWER_TIMEOUT).is_ok();
         if !self.waiting.swap(true, Ordering::AcqRel) {
             self.wake_loop();
@@ -99,18 +107,33 @@ impl CommandQueue {
 
     /// Queues a command and waits for the response. Returns `None` if the loop has stopped.
     fn ask(&self, command: impl FnOnce(Sender<Response>) -> Command) -> Option<Response> {
+        match self.request(command).and_then(|answer| self.wait(&answer, ANSWER_TIMEOUT)) {
+            Ok(response) => Some(response),
+            Err(Unanswered::Busy) => Some(Response::Busy),
+            Err(Unanswered::Closed) => None,
+        }
+    }
+
+    /// Queues a command and returns the channel of its reply.
+    fn request<T>(
+        &self,
+        command: impl FnOnce(Sender<T>) -> Command,
+    ) -> Result<Receiver<T>, Unanswered> {
         let (reply, answer) = bounded(1);
-        if self.submit(command(reply)) {
-            for _ in 0..WAKE_RETRIES_MAX {
-                match answer.recv_timeout(WAKE_RETRY_INTERVAL) {
-                    // The wake-up datagram may have been lost.
-                    Err(RecvTimeoutError::Timeout) if self.has_waiting() => self.wake_loop(),
-                    Err(RecvTimeoutError::Timeout) => {}
-                    result => return result.ok(),
-                }
+        if self.submit(command(reply)) { Ok(answer) } else { Err(Unanswered::Busy) }
+    }
+
+    /// Waits for a reply for about `timeout`, not counting time in which the process is suspended.
+    fn wait<T>(&self, answer: &Receiver<T>, timeout: Duration) -> Result<T, Unanswered> {
+        for _ in 0..timeout.as_millis() / WAKE_RETRY_INTERVAL.as_millis() {
+            match answer.recv_timeout(WAKE_RETRY_INTERVAL) {
+                // The wake-up datagram may have been lost.
+                Err(RecvTimeoutError::Timeout) if self.has_waiting() => self.wake_loop(),
+                Err(RecvTimeoutError::Timeout) => {}
+                result => return result.map_err(|_| Unanswered::Closed),
             }
         }
-        Some(Response::Busy)
+        Err(Unanswered::Busy)
     }
 
     /// Wakes the loop. If the socket refuses even this, the loop wakes at its next deadline.
@@ -165,6 +188,30 @@ impl server::Service for CommandQueue {
             // Pausing makes batches larger and saves the socket loop a wake-up per event.
             if bytes < BATCH_BYTES_MAX {
                 events.pause(PAUSE);
+            }
+        }
+    }
+}
+
+impl ClusterService for CommandQueue {
+    fn member(&self) -> Result<MemberInfo, Unanswered> {
+        self.wait(&self.request(Command::Member)?, ANSWER_TIMEOUT)
+    }
+
+    fn survey(
+        &self,
+        query: Query,
+        timeout: Duration,
+        keep_alive: &mut dyn FnMut() -> io::Result<()>,
+    ) -> Result<Survey, Unanswered> {
+        let answer = self.request(|reply| Command::Survey(query, timeout, reply))?;
+        let over = after(timeout * SURVEY_TIMEOUTS + ANSWER_TIMEOUT);
+        loop {
+            match self.wait(&answer, PENDING_INTERVAL) {
+                Err(Unanswered::Busy) if over.try_recv().is_err() => {
+                    keep_alive().map_err(|_| Unanswered::Closed)?;
+                }
+                result => return result?.ok_or(Unanswered::Busy),
             }
         }
     }

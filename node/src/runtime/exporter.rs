@@ -9,10 +9,9 @@ use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
-use gossip_protocol::{PeerState, Status};
-
 use super::command_queue::CommandQueue;
 use super::{Runtime, series};
+use crate::control::cluster::ClusterService;
 use crate::control::server::Service;
 use crate::control::{Request, Response, frame};
 
@@ -32,22 +31,19 @@ const UNAVAILABLE: &str = "503 Service Unavailable";
 
 struct Exporter {
     queue: Arc<CommandQueue>,
-    /// A node that began without neighbours is ready alone: others may wait for that before they
-    /// start.
-    needs_neighbour: bool,
 }
 
 impl Runtime {
     /// Serves Prometheus metrics (`/metrics`) and probes (`/health`, `/ready`) over HTTP at `addr`
-    /// until the process exits. There is no authentication.
+    /// until the process exits. There is no authentication. `/ready` follows
+    /// [`Node::is_ready`](gossip_protocol::Node::is_ready).
     ///
     /// # Errors
     ///
     /// Fails if the address cannot be bound or the thread cannot be spawned.
     pub fn serve_metrics(&self, addr: SocketAddr) -> io::Result<()> {
         let listener = TcpListener::bind(addr)?;
-        let needs_neighbour = !self.node.peers().is_empty();
-        let exporter = Arc::new(Exporter { queue: Arc::clone(&self.queue), needs_neighbour });
+        let exporter = Arc::new(Exporter { queue: Arc::clone(&self.queue) });
         spawn("metrics", move || accept(&listener, &exporter))
     }
 }
@@ -92,18 +88,17 @@ impl Exporter {
     }
 
     fn answer(&self, path: &str) -> (&'static str, String) {
-        let Some(Response::Status(status)) = self.queue.answer(Request::Status) else {
-            return (UNAVAILABLE, "the node is shutting down or overloaded\n".into());
+        let answer = match path {
+            "/metrics" => match self.queue.answer(Request::Status) {
+                Some(Response::Status(status)) => Some((OK, series::text(&status))),
+                _ => None,
+            },
+            _ => self.queue.member().ok().map(|member| match path {
+                "/ready" if !member.ready => (UNAVAILABLE, "no neighbour is alive\n".into()),
+                _ => (OK, "ok\n".into()),
+            }),
         };
-        match path {
-            "/metrics" => (OK, series::text(&status)),
-            "/ready" if !self.is_ready(&status) => (UNAVAILABLE, "no neighbour is alive\n".into()),
-            _ => (OK, "ok\n".into()),
-        }
-    }
-
-    fn is_ready(&self, status: &Status) -> bool {
-        !self.needs_neighbour || status.peers.iter().any(|peer| peer.state == PeerState::Alive)
+        answer.unwrap_or_else(|| (UNAVAILABLE, "the node is shutting down or overloaded\n".into()))
     }
 }
 

@@ -1,0 +1,203 @@
+//! Queries about a node's cluster, over the node's control port.
+//!
+//! [`Request`](super::Request) and [`Response`](super::Response) cannot grow, so these queries have
+//! their own frames. A client selects them with its own version in the [`Hello`](super::Hello),
+//! which a node of release 577b404 rejects.
+
+use std::io::{self, BufWriter, ErrorKind, Write};
+use std::net::{SocketAddr, TcpStream};
+use std::thread;
+use std::time::Duration;
+
+use crossbeam_channel::after;
+use gossip_protocol::{Member, MemberInfo, MemberState, Query, Survey};
+use serde::{Deserialize, Serialize};
+
+use super::client::{Client, Error};
+use super::{Token, frame};
+
+/// The version in the `Hello` of a connection for cluster queries.
+pub(super) const VERSION: u32 = 12;
+
+/// The longest timeout of a survey. A longer one is reduced to this.
+pub const SURVEY_TIMEOUT_MAX: Duration = Duration::from_secs(600);
+/// A survey ends after this many timeouts; see [`gossip_protocol::Node::survey`].
+pub(crate) const SURVEY_TIMEOUTS: u32 = 10;
+/// The interval between keep-alives while a survey runs.
+pub(crate) const PENDING_INTERVAL: Duration = Duration::from_millis(200);
+/// The delay before asking a busy node again.
+const TRY_AGAIN_AFTER: Duration = Duration::from_millis(20);
+/// The most members that a client accepts, well above what a survey covers.
+const MEMBERS_MAX: usize = 100_000;
+
+// These travel between releases: append variants, and change none.
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(super) enum ClusterRequest {
+    /// Answered with `Info`.
+    Member,
+    /// Answered with any number of `Pending`, one `Member` for each, and `End`.
+    Survey { query: Query, timeout: Duration },
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(super) enum ClusterResponse {
+    Info(Box<MemberInfo>),
+    Pending,
+    Member(Box<Member>),
+    End {
+        truncated: bool,
+    },
+    /// The request failed and may be repeated on this connection.
+    Busy,
+}
+
+/// A connection to one node, for queries about its cluster. Every request has a timeout.
+///
+/// The node closes a connection that is idle for [`IDLE_TIMEOUT`](super::server::IDLE_TIMEOUT).
+#[derive(Debug)]
+pub struct ClusterClient(Client);
+
+impl ClusterClient {
+    /// Connects like [`Client::connect`]. Returns `None` if the node runs release 577b404, which
+    /// has no cluster queries.
+    ///
+    /// # Errors
+    ///
+    /// The same as [`Client::connect`].
+    pub fn connect(
+        addr: SocketAddr,
+        token: &Token,
+        timeout: Duration,
+    ) -> Result<Option<Self>, Error> {
+        match Client::connect_as(VERSION, addr, token, timeout) {
+            Ok(client) => Ok(Some(Self(client))),
+            Err(Error::OtherVersion(_, super::VERSION)) => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Returns the node's description of itself.
+    ///
+    /// # Errors
+    ///
+    /// The same as [`Client::ask`].
+    pub fn member(&mut self) -> Result<MemberInfo, Error> {
+        self.0.write(&ClusterRequest::Member)?;
+        match self.0.read_frame()? {
+            ClusterResponse::Info(info) => Ok(*info),
+            ClusterResponse::Busy => Err(Error::Busy(self.0.addr)),
+            _ => Err(Error::Rubbish(self.0.addr)),
+        }
+    }
+
+    /// Has the node ask every member of its cluster; see [`gossip_protocol::Node::survey`].
+    ///
+    /// A member counts as not answering after `timeout`, and the survey takes at most ten times
+    /// that. While the node is busy with other surveys, this retries for `timeout` plus the
+    /// connection's timeout.
+    ///
+    /// # Errors
+    ///
+    /// The same as [`Client::ask`]. Members that do not answer are part of the result.
+    pub fn survey(&mut self, query: Query, timeout: Duration) -> Result<Survey, Error> {
+        let timeout = timeout.min(SURVEY_TIMEOUT_MAX);
+        // The keep-alives must arrive in time.
+        self.0.raise_timeout(2 * PENDING_INTERVAL)?;
+        let over = after(timeout.saturating_add(self.0.timeout));
+        loop {
+            self.0.write(&ClusterRequest::Survey { query, timeout })?;
+            match self.read_survey((timeout * SURVEY_TIMEOUTS).saturating_add(self.0.timeout)) {
+                Err(Error::Busy(_)) if over.try_recv().is_err() => {
+                    thread::park_timeout(TRY_AGAIN_AFTER);
+                }
+                result => return result,
+            }
+        }
+    }
+
+    fn read_survey(&mut self, within: Duration) -> Result<Survey, Error> {
+        let (mut survey, over, addr) = (Survey::default(), after(within), self.0.addr);
+        loop {
+            match self.0.read_frame()? {
+                ClusterResponse::Pending if over.try_recv().is_ok() => {
+                    return Err(Error::TimedOut(addr, within));
+                }
+                ClusterResponse::Pending => {}
+                ClusterResponse::Member(member) if survey.members.len() < MEMBERS_MAX => {
+                    survey.members.push(*member);
+                }
+                ClusterResponse::End { truncated } => {
+                    survey.truncated = truncated;
+                    return Ok(survey);
+                }
+                ClusterResponse::Busy => return Err(Error::Busy(addr)),
+                _ => return Err(Error::Rubbish(addr)),
+            }
+        }
+    }
+}
+
+/// Why the node gave no answer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Unanswered {
+    /// It may answer later.
+    Busy,
+    /// It has stopped, or the client has hung up.
+    Closed,
+}
+
+/// Answers cluster queries. Shared by all connection threads.
+pub(crate) trait ClusterService: Send + Sync + 'static {
+    fn member(&self) -> Result<MemberInfo, Unanswered>;
+
+    /// Runs a survey. Calls `keep_alive` every [`PENDING_INTERVAL`], and gives up if it fails.
+    fn survey(
+        &self,
+        query: Query,
+        timeout: Duration,
+        keep_alive: &mut dyn FnMut() -> io::Result<()>,
+    ) -> Result<Survey, Unanswered>;
+}
+
+/// Serves requests until the connection closes or sends an invalid frame.
+pub(super) fn serve(stream: &mut TcpStream, service: &dyn ClusterService) -> io::Result<()> {
+    loop {
+        let answered = match frame::read(stream)? {
+            ClusterRequest::Member => service
+                .member()
+                .map(|info| frame::write(stream, &ClusterResponse::Info(Box::new(info)))),
+            ClusterRequest::Survey { query, timeout } => {
+                let mut keep_alive = || frame::write(stream, &ClusterResponse::Pending);
+                let survey =
+                    service.survey(query, timeout.min(SURVEY_TIMEOUT_MAX), &mut keep_alive);
+                survey.map(|survey| write_survey(stream, survey))
+            }
+        };
+        match answered {
+            Ok(written) => written?,
+            Err(Unanswered::Busy) => frame::write(stream, &ClusterResponse::Busy)?,
+            Err(Unanswered::Closed) => return Ok(()),
+        }
+    }
+}
+
+/// Writes one frame per member, because a whole survey may exceed the limit of a frame.
+fn write_survey(stream: &mut impl Write, survey: Survey) -> io::Result<()> {
+    let (mut stream, mut truncated) = (BufWriter::new(stream), survey.truncated);
+    for member in survey.members {
+        let mut response = ClusterResponse::Member(Box::new(member));
+        match (frame::write(&mut stream, &response), &mut response) {
+            // Too long even by itself. Nothing was written.
+            (Err(error), ClusterResponse::Member(member))
+                if error.kind() == ErrorKind::InvalidInput =>
+            {
+                (member.state, member.answer, truncated) = (MemberState::NoAnswer, None, true);
+                frame::write(&mut stream, &response)?;
+            }
+            (written, _) => written?,
+        }
+    }
+    frame::write(&mut stream, &ClusterResponse::End { truncated })?;
+    stream.flush()
+}

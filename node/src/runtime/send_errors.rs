@@ -1,0 +1,84 @@
+//! Logs failed sends, at a limited rate.
+
+use std::io;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use gossip_protocol::Monotonic;
+use rustix::io::Errno;
+use tracing::warn;
+
+use super::addresses::canonical;
+
+/// Each pair of destination and cause is logged at most once in this time.
+const INTERVAL: Duration = Duration::from_secs(30);
+/// The most pairs logged in that time.
+const PAIRS_MAX: usize = 16;
+
+#[derive(Debug, Default)]
+pub(super) struct SendErrors {
+    /// The pairs logged recently, and when.
+    recent: Vec<(SocketAddr, Errno, Monotonic)>,
+    /// The failures since the last line.
+    suppressed: u64,
+}
+
+impl SendErrors {
+    #[cold]
+    pub(super) fn log(&mut self, now: Monotonic, local: SocketAddr, to: SocketAddr, errno: Errno) {
+        if let Some(suppressed) = self.admit(now, to, errno) {
+            let (error, hint) = (io::Error::from(errno), hint(local, to, errno));
+            warn!(%to, %error, hint, suppressed, "cannot send a datagram");
+        }
+    }
+
+    /// If this failure is to be logged, returns how many were suppressed before it.
+    fn admit(&mut self, now: Monotonic, to: SocketAddr, errno: Errno) -> Option<u64> {
+        self.recent.retain(|(.., at)| now.since(*at) < INTERVAL);
+        if self.recent.len() == PAIRS_MAX
+            || self.recent.iter().any(|it| (it.0, it.1) == (to, errno))
+        {
+            self.suppressed += 1;
+            return None;
+        }
+        self.recent.push((to, errno, now));
+        Some(std::mem::take(&mut self.suppressed))
+    }
+}
+
+/// The likely reason, since the system's own message is often just "Invalid argument".
+fn hint(local: SocketAddr, to: SocketAddr, errno: Errno) -> Option<&'static str> {
+    let is_dual_stack = local.is_ipv6() && local.ip().is_unspecified();
+    let local = canonical(local);
+    Some(match errno {
+        Errno::PERM => "a firewall on this host drops it",
+        _ if !is_dual_stack && local.is_ipv4() != to.is_ipv4() => {
+            "the node listens on an address of the other IP version"
+        }
+        _ if local.ip().is_loopback() && !to.ip().is_loopback() => {
+            "the node listens on loopback, which cannot reach other hosts"
+        }
+        Errno::NETUNREACH | Errno::HOSTUNREACH | Errno::NETDOWN | Errno::ADDRNOTAVAIL => {
+            "an interface is down, or a route or address is missing"
+        }
+        _ => return None,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn repeated_and_excess_failures_are_counted_and_not_logged() {
+        let (mut errors, start) = (SendErrors::default(), Monotonic(0));
+        let to = |port| SocketAddr::from(([192, 0, 2, 1], port));
+        assert_eq!(errors.admit(start, to(0), Errno::PERM), Some(0));
+        assert_eq!(errors.admit(start, to(0), Errno::PERM), None);
+        assert_eq!(errors.admit(start, to(0), Errno::NETUNREACH), Some(1));
+        let logged = (1..=100).filter_map(|port| errors.admit(start, to(port), Errno::PERM));
+        assert_eq!(logged.count(), PAIRS_MAX - 2);
+        let later = errors.admit(start + INTERVAL, to(0), Errno::PERM);
+        assert_eq!(later, Some(102 - PAIRS_MAX as u64));
+    }
+}

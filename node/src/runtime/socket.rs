@@ -1,0 +1,196 @@
+//! The node's UDP socket.
+//!
+//! On a specific address it uses plain `recvfrom` and `sendto`. On a wildcard address it also learns
+//! at which local address each datagram arrived, and replies from there; see [`Sources`].
+
+use std::io::{self, IoSlice, IoSliceMut};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd};
+use std::time::Duration;
+
+use gossip_protocol::{Monotonic, Outputs};
+use nix::libc::{in_addr, in_pktinfo, in6_addr, in6_pktinfo};
+use nix::sys::socket::{
+    ControlMessage, ControlMessageOwned, MsgFlags, SockaddrStorage, recvmsg, sendmsg, setsockopt,
+    sockopt,
+};
+use rustix::io::Errno;
+use rustix::net::{RecvFlags, SendFlags};
+use socket2::{Domain, SockRef, Type};
+
+use super::RECEIVE_BUFFER_BYTES;
+use super::addresses::{canonical, mapped};
+use super::send_errors::SendErrors;
+use super::sources::{Source, Sources};
+
+/// The requested send buffer. Datagrams for a host that has vanished occupy it until address
+/// resolution fails, and one such host can fill the usual default.
+const SEND_BUFFER_BYTES: usize = 4 << 20;
+
+#[derive(Debug)]
+pub(super) struct Socket {
+    udp: UdpSocket,
+    local: SocketAddr,
+    /// Only on a wildcard address.
+    wildcard: Option<Box<Wildcard>>,
+    errors: SendErrors,
+}
+
+#[derive(Debug)]
+struct Wildcard {
+    sources: Sources,
+    /// The buffer for a datagram's ancillary data.
+    control: Vec<u8>,
+}
+
+/// A datagram in the caller's buffer.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Arrival {
+    pub(super) bytes: usize,
+    pub(super) from: Option<SocketAddr>,
+    /// Where it arrived, on a wildcard socket.
+    pub(super) at: Option<Source>,
+}
+
+impl Socket {
+    /// Binds `addr`. `[::]` includes IPv4, whatever the system's default. See [`Sources::new`] for
+    /// `fresh_for`.
+    pub(super) fn bind(addr: SocketAddr, fresh_for: Duration) -> io::Result<Self> {
+        let socket = socket2::Socket::new(Domain::for_address(addr), Type::DGRAM, None)?;
+        let is_wildcard = addr.ip().is_unspecified();
+        if is_wildcard && addr.is_ipv6() {
+            socket.set_only_v6(false)?;
+            // This covers IPv4 too, with mapped addresses.
+            setsockopt(&socket, sockopt::Ipv6RecvPacketInfo, &true)?;
+        } else if is_wildcard {
+            setsockopt(&socket, sockopt::Ipv4PacketInfo, &true)?;
+        }
+        socket.bind(&addr.into())?;
+        // The system grants what its limits allow.
+        let _ = socket.set_recv_buffer_size(RECEIVE_BUFFER_BYTES);
+        let _ = socket.set_send_buffer_size(SEND_BUFFER_BYTES);
+        let udp = UdpSocket::from(socket);
+        let local = udp.local_addr()?;
+        let wildcard = is_wildcard.then(|| {
+            let control = nix::cmsg_space!(in6_pktinfo);
+            Box::new(Wildcard { sources: Sources::new(fresh_for), control })
+        });
+        Ok(Self { udp, local, wildcard, errors: SendErrors::default() })
+    }
+
+    pub(super) fn local_addr(&self) -> SocketAddr {
+        self.local
+    }
+
+    pub(super) fn try_clone(&self) -> io::Result<UdpSocket> {
+        self.udp.try_clone()
+    }
+
+    /// The granted size. Linux reports twice that, to account for its own bookkeeping.
+    pub(super) fn receive_buffer_bytes(&self) -> u64 {
+        let granted = SockRef::from(&self.udp).recv_buffer_size().unwrap_or(0) as u64;
+        if cfg!(target_os = "linux") { granted / 2 } else { granted }
+    }
+
+    /// The local addresses that peers use, on a wildcard socket.
+    pub(super) fn sources(&mut self) -> Option<&mut Sources> {
+        self.wildcard.as_mut().map(|wildcard| &mut wildcard.sources)
+    }
+
+    /// Receives one datagram. `flags` is empty or `DONTWAIT`.
+    pub(super) fn receive(
+        &mut self,
+        buffer: &mut [u8],
+        flags: RecvFlags,
+    ) -> Result<Arrival, Errno> {
+        let Some(wildcard) = &mut self.wildcard else {
+            let (bytes, _, from) = rustix::net::recvfrom(&self.udp, buffer, flags)?;
+            let from = from.and_then(|from| SocketAddr::try_from(from).ok()).map(canonical);
+            return Ok(Arrival { bytes, from, at: None });
+        };
+        let flags = if flags.is_empty() { MsgFlags::empty() } else { MsgFlags::MSG_DONTWAIT };
+        let (mut buffers, control) = ([IoSliceMut::new(buffer)], Some(&mut *wildcard.control));
+        let message =
+            recvmsg::<SockaddrStorage>(self.udp.as_raw_fd(), &mut buffers, control, flags)
+                .map_err(errno)?;
+        let from = message.address.and_then(|from| match from.as_sockaddr_in() {
+            Some(v4) => Some(SocketAddr::from(*v4)),
+            None => from.as_sockaddr_in6().map(|v6| canonical((*v6).into())),
+        });
+        let at = message.cmsgs().ok().and_then(|mut all| all.find_map(source_of));
+        Ok(Arrival { bytes: message.bytes, from, at })
+    }
+
+    /// Sends and clears the datagrams in `out`. Returns how many failed, which count as lost.
+    pub(super) fn send(&mut self, now: Monotonic, out: &mut Outputs) -> u64 {
+        let mut failed = 0;
+        for (to, bytes) in out.datagrams() {
+            if let Err(error) = self.send_one(now, to, bytes) {
+                self.errors.log(now, self.local, to, error);
+                failed += 1;
+            }
+        }
+        out.clear_datagrams();
+        failed
+    }
+
+    fn send_one(&mut self, now: Monotonic, to: SocketAddr, bytes: &[u8]) -> Result<(), Errno> {
+        let target = mapped(to, &self.local);
+        if let Some(wildcard) = &mut self.wildcard
+            && let Some(source) = wildcard.sources.get(now, to)
+        {
+            match send_from(&self.udp, source, target, bytes) {
+                // The host may have lost that address, so let the system choose.
+                Err(Errno::INVAL | Errno::NETUNREACH | Errno::ADDRNOTAVAIL | Errno::NODEV) => {
+                    wildcard.sources.forget(to);
+                }
+                sent => return sent,
+            }
+        }
+        rustix::net::sendto(&self.udp, bytes, SendFlags::empty(), &target).map(drop)
+    }
+}
+
+impl AsFd for Socket {
+    fn as_fd(&self) -> BorrowedFd<'_> {
+        self.udp.as_fd()
+    }
+}
+
+fn source_of(message: ControlMessageOwned) -> Option<Source> {
+    match message {
+        ControlMessageOwned::Ipv4PacketInfo(info) => {
+            let ip = Ipv4Addr::from(info.ipi_spec_dst.s_addr.to_ne_bytes());
+            Some(Source { ip: ip.into(), interface: 0 })
+        }
+        ControlMessageOwned::Ipv6PacketInfo(info) => {
+            let ip = Ipv6Addr::from(info.ipi6_addr.s6_addr);
+            let interface = if ip.is_unicast_link_local() { info.ipi6_ifindex } else { 0 };
+            Some(Source { ip: ip.into(), interface })
+        }
+        _ => None,
+    }
+}
+
+fn send_from(udp: &UdpSocket, source: Source, to: SocketAddr, bytes: &[u8]) -> Result<(), Errno> {
+    let (buffers, to) = ([IoSlice::new(bytes)], SockaddrStorage::from(to));
+    let send = |control: ControlMessage<'_>| {
+        sendmsg(udp.as_raw_fd(), &buffers, &[control], MsgFlags::empty(), Some(&to))
+    };
+    let sent = match source.ip {
+        IpAddr::V4(ip) => send(ControlMessage::Ipv4PacketInfo(&in_pktinfo {
+            ipi_ifindex: 0,
+            ipi_spec_dst: in_addr { s_addr: u32::from_ne_bytes(ip.octets()) },
+            ipi_addr: in_addr { s_addr: 0 },
+        })),
+        IpAddr::V6(ip) => send(ControlMessage::Ipv6PacketInfo(&in6_pktinfo {
+            ipi6_addr: in6_addr { s6_addr: ip.octets() },
+            ipi6_ifindex: source.interface,
+        })),
+    };
+    sent.map(drop).map_err(errno)
+}
+
+fn errno(error: nix::Error) -> Errno {
+    Errno::from_raw_os_error(error as i32)
+}

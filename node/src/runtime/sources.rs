@@ -1,0 +1,126 @@
+//! The local address from which to send to each peer, on a host that has several.
+//!
+//! A peer accepts replies only from the address that it sent to, but the system picks the source by
+//! the route. Only a datagram in a session may choose the source for later ones. Any other could be
+//! forged, so it chooses the source of the immediate reply at most.
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
+
+use gossip_protocol::Monotonic;
+
+/// The most peers remembered. At the limit, the one heard from longest ago is forgotten.
+const PEERS_MAX: usize = 4_096;
+/// After this silence the system chooses again, in case the routes have changed.
+const EXPIRE_AFTER: Duration = Duration::from_secs(30);
+
+/// A local address, in the socket's own family.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Source {
+    pub(super) ip: IpAddr,
+    /// The interface of a link-local address, otherwise 0.
+    pub(super) interface: u32,
+}
+
+#[derive(Debug)]
+pub(super) struct Sources {
+    /// Where each peer's latest datagram in a session arrived, and when.
+    proven: BTreeMap<SocketAddr, (Source, Monotonic)>,
+    /// The same for other datagrams since the last flush, so at most one batch.
+    unproven: Vec<(SocketAddr, Source)>,
+    fresh_for: Duration,
+}
+
+impl Sources {
+    /// For `fresh_for` after a datagram in a session, no other datagram affects that peer's source.
+    pub(super) fn new(fresh_for: Duration) -> Self {
+        Self { proven: BTreeMap::new(), unproven: Vec::new(), fresh_for }
+    }
+
+    /// Notes where a datagram arrived, once the node has judged it.
+    pub(super) fn on_datagram(
+        &mut self,
+        now: Monotonic,
+        from: SocketAddr,
+        at: Source,
+        in_session: bool,
+    ) {
+        if !in_session {
+            return self.unproven.push((from, at));
+        }
+        if self.proven.insert(from, (at, now)).is_none() && self.proven.len() > PEERS_MAX {
+            self.proven.retain(|_, (_, heard)| now.since(*heard) < EXPIRE_AFTER);
+            let oldest = self.proven.iter().min_by_key(|(_, (_, heard))| *heard);
+            if let Some((&oldest, _)) = oldest.filter(|_| self.proven.len() > PEERS_MAX) {
+                self.proven.remove(&oldest);
+            }
+        }
+    }
+
+    /// The immediate replies have been sent.
+    pub(super) fn on_flushed(&mut self) {
+        self.unproven.clear();
+    }
+
+    /// The source for a datagram to `to`, or `None` to let the system choose.
+    pub(super) fn get(&self, now: Monotonic, to: SocketAddr) -> Option<Source> {
+        let proven = self.proven.get(&to);
+        let within = |time| proven.filter(|(_, heard)| now.since(*heard) < time).map(|it| it.0);
+        let unproven = || self.unproven.iter().rfind(|(from, _)| *from == to).map(|it| it.1);
+        within(self.fresh_for).or_else(unproven).or_else(|| within(EXPIRE_AFTER))
+    }
+
+    /// The source for this peer does not work.
+    pub(super) fn forget(&mut self, peer: SocketAddr) {
+        self.proven.remove(&peer);
+        self.unproven.retain(|(from, _)| *from != peer);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const FRESH: Duration = Duration::from_secs(2);
+    const START: Monotonic = Monotonic(0);
+
+    fn peer(port: u16) -> SocketAddr {
+        ([192, 0, 2, 9], port).into()
+    }
+
+    fn local(last: u8) -> Source {
+        Source { ip: [192, 0, 2, last].into(), interface: 0 }
+    }
+
+    #[test]
+    fn a_datagram_outside_a_session_chooses_only_the_immediate_reply() {
+        let mut sources = Sources::new(FRESH);
+        sources.on_datagram(START, peer(1), local(1), false);
+        assert_eq!([1, 2].map(|port| sources.get(START, peer(port))), [Some(local(1)), None]);
+        sources.on_flushed();
+        assert_eq!(sources.get(START, peer(1)), None);
+    }
+
+    #[test]
+    fn a_session_is_not_diverted_while_it_is_fresh_and_expires_in_the_end() {
+        let mut sources = Sources::new(FRESH);
+        sources.on_datagram(START, peer(1), local(1), true);
+        sources.on_datagram(START, peer(1), local(2), false);
+        assert_eq!(sources.get(START, peer(1)), Some(local(1)));
+        assert_eq!(sources.get(START + FRESH, peer(1)), Some(local(2)));
+        sources.on_flushed();
+        assert_eq!(sources.get(START + FRESH, peer(1)), Some(local(1)));
+        assert_eq!(sources.get(START + EXPIRE_AFTER, peer(1)), None);
+    }
+
+    #[test]
+    fn at_the_limit_the_oldest_peer_is_forgotten() {
+        let mut sources = Sources::new(FRESH);
+        for port in 0..=u16::try_from(PEERS_MAX).unwrap() {
+            sources.on_datagram(Monotonic(port.into()), peer(port), local(1), true);
+        }
+        assert_eq!(sources.proven.len(), PEERS_MAX);
+        assert_eq!([0, 1].map(|port| sources.get(START, peer(port))), [None, Some(local(1))]);
+    }
+}
