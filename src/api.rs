@@ -84,6 +84,7 @@ documents! {
     Part: "run-experiment --shard",
     Plan: "run-experiment --check",
     Aggregation: "aggregate-network",
+    NodeChecked: "check-node",
     KeyMade: "new-key",
     PagesWritten: "man",
     Failure: "any command that fails",

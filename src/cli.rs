@@ -20,6 +20,7 @@ mod interrupt;
 mod key_file;
 pub mod launched;
 mod limit_options;
+mod logging;
 mod message_options;
 mod network_text;
 mod node_changes;
@@ -199,6 +200,9 @@ enum Command {
     /// Run a single node in the foreground
     #[command(after_help = run_node::EXAMPLES)]
     RunNode(run_node::Args),
+    /// Check that a node on this host is ready
+    #[command(after_help = command::check_node::EXAMPLES)]
+    CheckNode(command::check_node::Args),
     /// Generate a key file for a network
     #[command(after_help = new_key::EXAMPLES)]
     NewKey(new_key::Args),
@@ -378,6 +382,7 @@ fn dispatch(command: &Command, global: &Global) -> Result<(), Error> {
         Command::RunExperiment(args) => run_experiment::run(global, args),
         Command::MergeResults(args) => merge_results::run(global, args),
         Command::RunNode(args) => run_node::run(global, args),
+        Command::CheckNode(args) => command::check_node::run(global, args),
         Command::NewKey(args) => new_key::run(global, args),
         Command::Completions(args) => completions::run(args),
         Command::Man(args) => man_pages::run(global, args),

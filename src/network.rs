@@ -47,6 +47,7 @@ pub use reconfigure::Rewired;
 pub(crate) use state::NetworkDir;
 use state::place;
 pub use state::place::Elsewhere;
+pub(crate) use state::place::host as host_name;
 pub use state::{NAME_CHARS_MAX, RECORD_VERSION};
 
 /// The timeout for a request to a node's control port.
@@ -214,11 +215,14 @@ pub struct StopReport {
 }
 
 impl StateDir {
-    /// Locates the state directory from the environment, without creating it.
+    /// Locates the state directory from the environment, without creating it. Without a usable
+    /// home, it is in the private directory `gossip-UID` under `/dev/shm` or `/tmp`, which is
+    /// created.
     ///
     /// # Errors
     ///
-    /// Fails if neither `XDG_STATE_HOME` nor `HOME` is an absolute path.
+    /// Fails if neither `XDG_STATE_HOME` nor `HOME` is an absolute path, and that private directory
+    /// cannot be created or trusted.
     pub fn from_env() -> Result<Self, Error> {
         let variable = |name| std::env::var_os(name).map(PathBuf::from);
         Self::from_variables(variable("XDG_STATE_HOME"), variable("HOME"))

@@ -72,6 +72,21 @@ pub(crate) struct NodesChanged {
     pub(crate) nodes: Vec<NodeChanged>,
 }
 
+/// A node that passed `check-node`.
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct NodeChecked {
+    /// The network's name.
+    pub(crate) network: String,
+    /// The node's number.
+    pub(crate) node: NodeId,
+    /// The node's name; null if it has none.
+    pub(crate) name: Option<String>,
+    /// Whether the node is ready. False only with `--live`.
+    pub(crate) ready: bool,
+    /// The number of neighbours heard from recently.
+    pub(crate) alive_neighbours: u64,
+}
+
 /// A node's neighbours and, with `--depth`, more distant nodes.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct PeerList {

@@ -40,7 +40,7 @@ const GROUPS: [(&str, &[&str]); 8] = [
             "aggregate-network",
         ],
     ),
-    ("Deploy", &["run-node", "new-key"]),
+    ("Deploy", &["run-node", "check-node", "new-key"]),
     ("Shell", &["completions", "man"]),
 ];
 

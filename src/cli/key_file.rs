@@ -10,7 +10,9 @@ use std::path::Path;
 
 use blake3::Hash; // 32 bytes, and their digits
 use gossip_protocol::Key;
+use rustix::fs::{StatVfsMountFlags, fstatvfs};
 
+use super::error::reason;
 use super::{Error, output};
 
 /// The most bytes read from a key file.
@@ -26,22 +28,40 @@ pub(crate) fn write(path: &Path, key: &Key) -> io::Result<()> {
     written
 }
 
-/// Reads a key file, with a warning if other users can read it.
+/// Reads a key file, with a warning if other users can read it. Any error has exit code 1.
 pub(crate) fn read(path: &Path) -> Result<Key, Error> {
+    read_or(path, Error::failed)
+}
+
+/// Like [`read`], but with exit code 2, which tells a service manager not to try again.
+pub(crate) fn read_for_service(path: &Path) -> Result<Key, Error> {
+    read_or(path, Error::usage)
+}
+
+fn read_or(path: &Path, error: fn(String, String, &'static str) -> Error) -> Result<Key, Error> {
+    let no_key = || {
+        error(
+            format!("there is no key in {}", path.display()),
+            "a key file must contain one line of 64 hexadecimal digits".into(),
+            "create one with `gossip new-key FILE`, and use the same file for every node",
+        )
+    };
     let mut text = String::new();
     let mut read = || -> io::Result<bool> {
         let file = File::open(path)?;
-        let found = file.metadata()?;
-        file.take(KEY_FILE_BYTES_MAX).read_to_string(&mut text)?;
-        // A pipe or a device keeps nothing that others could read later.
-        Ok(found.is_file() && found.permissions().mode() & 0o077 != 0)
+        (&file).take(KEY_FILE_BYTES_MAX).read_to_string(&mut text)?;
+        should_be_closed(&file)
     };
-    let is_open = read().map_err(|error| match error.kind() {
-        io::ErrorKind::InvalidData => no_key(path),
-        _ => Error::file("read the key in", path, &error),
+    let is_open = read().map_err(|cause| match cause.kind() {
+        io::ErrorKind::InvalidData => no_key(),
+        _ => error(
+            format!("cannot read the key in {}", path.display()),
+            reason(&cause),
+            "check the path and its permissions, or use another one",
+        ),
     })?;
     // Some editors put a byte order mark before it.
-    let key = from_hex(text.trim_start_matches('\u{feff}').trim()).ok_or_else(|| no_key(path))?;
+    let key = from_hex(text.trim_start_matches('\u{feff}').trim()).ok_or_else(no_key)?;
     if is_open {
         let path = path.display();
         output::note(&format!("warning: others can read the key in {path}; `chmod 600 {path}`"));
@@ -49,16 +69,17 @@ pub(crate) fn read(path: &Path) -> Result<Key, Error> {
     Ok(key)
 }
 
-pub(crate) fn to_hex(key: &Key) -> String {
-    Hash::from_bytes(key.0).to_hex().to_string()
+/// Whether others can read the file and `chmod` would help. A pipe or a device keeps nothing that
+/// others could read later, and the mode of a secret on a read-only mount cannot be changed.
+fn should_be_closed(file: &File) -> io::Result<bool> {
+    let found = file.metadata()?;
+    let is_read_only =
+        || fstatvfs(file).is_ok_and(|it| it.f_flag.contains(StatVfsMountFlags::RDONLY));
+    Ok(found.is_file() && found.permissions().mode() & 0o077 != 0 && !is_read_only())
 }
 
-fn no_key(path: &Path) -> Error {
-    Error::failed(
-        format!("there is no key in {}", path.display()),
-        "a key file must contain one line of 64 hexadecimal digits",
-        "create one with `gossip new-key FILE`, and use the same file for every node",
-    )
+pub(crate) fn to_hex(key: &Key) -> String {
+    Hash::from_bytes(key.0).to_hex().to_string()
 }
 
 fn from_hex(text: &str) -> Option<Key> {

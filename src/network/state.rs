@@ -18,6 +18,8 @@ use serde::Deserialize;
 use super::host::POLL_INTERVAL;
 use super::{Error, Holder, Record, StateDir};
 
+mod drawn;
+mod location;
 pub(super) mod place;
 mod trusted_files;
 
@@ -54,18 +56,6 @@ pub(crate) struct Lock {
 }
 
 impl StateDir {
-    /// `$XDG_STATE_HOME/gossip`, or `$HOME/.local/state/gossip`. As the XDG specification
-    /// demands, a directory that is not absolute is passed over.
-    pub(super) fn from_variables(
-        xdg: Option<PathBuf>,
-        home: Option<PathBuf>,
-    ) -> Result<Self, Error> {
-        let absolute = |path: &PathBuf| path.is_absolute();
-        let state = xdg.filter(absolute);
-        let state = state.or_else(|| Some(home.filter(absolute)?.join(".local/state")));
-        Ok(Self(state.ok_or(Error::NoHome)?.join("gossip")))
-    }
-
     /// Returns the state directory of a network, which need not exist.
     ///
     /// # Errors
@@ -339,20 +329,6 @@ mod tests {
         for name in ["", ".", "..", ".x", "a/b", "/", "a b", "ä", "a\n", "a\0", &"x".repeat(65)] {
             assert!(matches!(check_name(name), Err(Error::Name(_))), "{name:?}");
         }
-    }
-
-    #[test]
-    fn the_directory_is_where_the_xdg_specification_says() {
-        let of = |xdg: Option<&str>, home: Option<&str>| {
-            StateDir::from_variables(xdg.map(PathBuf::from), home.map(PathBuf::from))
-        };
-        assert_eq!(of(Some("/s"), Some("/h")).unwrap().0, Path::new("/s/gossip"));
-        for xdg in [None, Some(""), Some("relative")] {
-            let state = of(xdg, Some("/h")).unwrap();
-            assert_eq!(state.0, Path::new("/h/.local/state/gossip"));
-        }
-        assert!(matches!(of(None, None), Err(Error::NoHome)));
-        assert!(matches!(of(Some("x"), Some("")), Err(Error::NoHome)));
     }
 
     #[test]

@@ -24,6 +24,7 @@ const SESSION: &str = "\
     MessageList get-messages 3
     PeerList list-peers 1
     PeerList list-peers 1 --depth 2
+    NodeChecked check-node 1
     NodeChanged set-value 1 2.5
     Aggregation aggregate-network max
     NodeChanged add-node

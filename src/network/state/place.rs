@@ -41,7 +41,7 @@ pub(in crate::network) fn here() -> &'static str {
 }
 
 /// The name of this machine or container.
-pub(in crate::network) fn host() -> String {
+pub(crate) fn host() -> String {
     fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default().trim().to_owned()
 }
 

@@ -1,0 +1,98 @@
+//! `gossip check-node`: the readiness and liveness probe of a node on this host.
+
+use std::net::{Ipv4Addr, SocketAddr};
+
+use gossip_node::control::Token;
+use gossip_node::control::cluster::ClusterClient;
+use gossip_protocol::{NodeId, PeerState};
+
+use crate::api;
+use crate::cli::render::{count, nodes_text};
+use crate::cli::{Error, Global, args, output};
+use crate::network::{self, CONTROL_TIMEOUT, NodeRecord, Record, StateDir, query};
+
+pub(crate) const EXAMPLES: &str = "\
+Examples:
+  gossip check-node
+  gossip check-node 3 --live
+
+Exits with 0 if the node is ready, and otherwise with 1. A node is ready if a neighbour is alive, or
+if it has no peer and no seed other than itself. These are the probes /ready and /health of
+--metrics, for container images without a shell or an HTTP client.";
+
+/// Stands for the only node on this host.
+const LOCAL: &str = "local";
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Args {
+    /// Number or name of a node on this host, or `local` for the only one
+    #[arg(value_name = "NODE", default_value = LOCAL)]
+    node: String,
+    /// Only check that the node responds
+    #[arg(long)]
+    live: bool,
+}
+
+pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
+    let record = StateDir::from_env()?.load(&global.network)?;
+    let checked = select(&record, &args.node)?;
+    let node = checked.node;
+    if !checked.ready && !args.live {
+        return Err(Error::failed(
+            format!("node {node} is not ready"),
+            "it has seeds or peers, but no neighbour is alive",
+            "its log names seeds that do not resolve or answer, and datagrams that cannot be sent",
+        ));
+    }
+    let state = if checked.ready { "is ready" } else { "responds, but is not ready" };
+    let neighbours = count(checked.alive_neighbours, "live neighbour");
+    output::answer(global, &checked, &format!("node {node} {state}, with {neighbours}\n"))
+}
+
+/// Checks the node that `text` stands for.
+fn select(record: &Record, text: &str) -> Result<api::NodeChecked, Error> {
+    if let Ok(node) = args::node(text) {
+        return check(record, record.find_up(node)?);
+    }
+    let up = record.nodes.iter().filter(|node| record.is_up(node) && !node.removed);
+    let mut matching: Vec<&NodeRecord> = up.collect();
+    if text != LOCAL {
+        let has_name = |it: api::NodeChecked| it.name.as_deref() == Some(text);
+        matching.retain(|node| check(record, node).is_ok_and(has_name));
+    }
+    match matching[..] {
+        [node] => check(record, node),
+        [] => Err(Error::failed(
+            format!("there is no node '{text}' on this host"),
+            "no node that responds has this name",
+            "`gossip show-network` lists the nodes",
+        )),
+        [first, ..] => {
+            let numbers: Vec<NodeId> = matching.iter().map(|node| node.node).collect();
+            Err(Error::usage(
+                format!("'{text}' is ambiguous"),
+                format!("it matches {} on this host", nodes_text(&numbers)),
+                format!("give a number: `gossip check-node {}`", first.node),
+            ))
+        }
+    }
+}
+
+fn check(record: &Record, found: &NodeRecord) -> Result<api::NodeChecked, Error> {
+    let node = found.node;
+    if record.is_paused(found) {
+        return Err(network::Error::NodePaused(node).into());
+    }
+    let addr = SocketAddr::from((Ipv4Addr::LOCALHOST, found.addr.port()));
+    let info = ClusterClient::connect(addr, &Token::of(&record.key), CONTROL_TIMEOUT)
+        .and_then(|client| client.map(|mut client| client.member()).transpose())
+        .map_err(|error| Error::no_answer(node, &error))?;
+    let (name, ready, peers) = match info {
+        Some(info) => (info.name, Some(info.ready), info.peers),
+        None => (None, None, query::one(record, node, query::peers)?),
+    };
+    let alive_neighbours = peers.iter().filter(|it| it.state == PeerState::Alive).count() as u64;
+    // Otherwise the rule of release 577b404's own `/ready`.
+    let ready = ready.unwrap_or(alive_neighbours > 0 || found.peers.is_empty());
+    Ok(api::NodeChecked { network: record.name.clone(), node, name, ready, alive_neighbours })
+}
