@@ -1,0 +1,260 @@
+//! Hosts for tests: network namespaces on a bridge, with their own host names and state.
+//!
+//! Everything lives in the test's own namespaces (see [`namespace`]), which have no route to the
+//! outside and a private `/etc/hosts` instead of DNS. Host N has the addresses `192.0.2.N` and
+//! `2001:db8::N` on `eth0`, and the name `hostN`.
+
+use std::fs;
+use std::path::PathBuf;
+use std::process::{Child, Command, Stdio};
+
+use rustix::process::Signal;
+use serde_json::Value;
+
+use super::{Lab, Lines, PATIENCE, Run, finish, namespace, signal, wait_until};
+
+/// Runs `body`, the body of the test that calls this, with a network of its own.
+#[track_caller]
+pub(crate) fn with_hosts(body: impl FnOnce(&Hosts)) {
+    namespace::inside(|| body(&Hosts::new()));
+}
+
+/// The network that joins the hosts.
+pub(crate) struct Hosts {
+    lab: Lab,
+}
+
+/// One host. Its commands run in the lab's directory, where `my.key` is the key.
+pub(crate) struct Host<'a> {
+    hosts: &'a Hosts,
+    pub(crate) number: u8,
+    /// Keeps the namespaces alive.
+    holder: Child,
+}
+
+/// A `run-node` process, which is killed on drop.
+pub(crate) struct HostNode<'a> {
+    pub(crate) host: &'a Host<'a>,
+    /// The node number that it started with.
+    pub(crate) number: u32,
+    /// Its stdout, as JSON, and its stderr.
+    pub(crate) events: Lines,
+    pub(crate) log: Lines,
+    child: Child,
+}
+
+impl Hosts {
+    fn new() -> Self {
+        let hosts = Self { lab: Lab::new() };
+        hosts.lab.ok("new-key my.key");
+        for (name, text) in [("hosts", ""), ("nsswitch.conf", "hosts: files\n")] {
+            fs::write(hosts.lab.directory().join(name), text).unwrap();
+            hosts.shell(&format!("mount --bind {name} /etc/{name}"));
+        }
+        hosts.shell(
+            "mount -t tmpfs tmpfs /dev/shm
+             ip link add bridge0 type bridge mcast_snooping 0
+             ip link set bridge0 up",
+        );
+        hosts
+    }
+
+    pub(crate) fn lab(&self) -> &Lab {
+        &self.lab
+    }
+
+    /// Adds host `number`, from 1 to 254.
+    pub(crate) fn add(&self, number: u8) -> Host<'_> {
+        let mut unshare = self.tool("unshare");
+        let script = format!("hostname host{number} && echo ready && exec cat");
+        unshare.args(["--net", "--uts", "sh", "-c", &script]).stdin(Stdio::piped());
+        let mut holder = unshare.stderr(Stdio::inherit()).spawn().unwrap();
+        Lines::of(holder.stdout.take().unwrap()).next("the host's namespaces");
+        self.shell(&format!(
+            "ip link add port{number} master bridge0 up type veth peer name eth0 netns {}",
+            holder.id()
+        ));
+        let host = Host { hosts: self, number, holder };
+        host.shell(&format!(
+            "ip link set lo up
+             ip address add {}/24 dev eth0
+             ip address add {}/64 dev eth0 nodad
+             ip link set eth0 up",
+            host.ipv4(),
+            host.ipv6()
+        ));
+        host
+    }
+
+    /// Adds hosts 1 to `count`.
+    pub(crate) fn add_many(&self, count: u8) -> Vec<Host<'_>> {
+        (1..=count).map(|number| self.add(number)).collect()
+    }
+
+    /// Makes `name` the only host name that resolves, to these addresses.
+    pub(crate) fn resolve(&self, name: &str, addrs: impl IntoIterator<Item = String>) {
+        let lines: String = addrs.into_iter().map(|addr| format!("{addr} {name}\n")).collect();
+        // In place, because the file itself is mounted.
+        fs::write(self.lab.directory().join("hosts"), lines).unwrap();
+    }
+
+    /// Runs a script that must succeed, outside any host.
+    #[track_caller]
+    pub(crate) fn shell(&self, script: &str) {
+        finish(self.tool("sh").args(["-ec", script]).spawn().unwrap()).ok(script);
+    }
+
+    fn tool(&self, program: &str) -> Command {
+        let mut command = self.lab.tool(program);
+        let path = std::env::var("PATH").unwrap_or_default();
+        // Without RESOLV_MULTI, glibc may return only the first address of a name.
+        command.env("PATH", format!("{path}:/usr/sbin:/sbin")).env("RESOLV_MULTI", "on");
+        command
+    }
+}
+
+impl Host<'_> {
+    pub(crate) fn ipv4(&self) -> String {
+        format!("192.0.2.{}", self.number)
+    }
+
+    pub(crate) fn ipv6(&self) -> String {
+        format!("2001:db8::{}", self.number)
+    }
+
+    /// Its `XDG_STATE_HOME`.
+    pub(crate) fn state_home(&self) -> PathBuf {
+        self.hosts.lab.directory().join(format!("host{}", self.number))
+    }
+
+    /// A command line of any program on this host.
+    pub(crate) fn tool(&self, program: &str) -> Command {
+        let mut command = self.hosts.tool("nsenter");
+        command.args(["--net", "--uts", "--target", &self.holder.id().to_string(), program]);
+        command.env("XDG_STATE_HOME", self.state_home());
+        command
+    }
+
+    /// Runs a script that must succeed.
+    #[track_caller]
+    pub(crate) fn shell(&self, script: &str) {
+        finish(self.tool("sh").args(["-ec", script]).spawn().unwrap()).ok(script);
+    }
+
+    /// A `gossip` command line, with words split at spaces.
+    pub(crate) fn command(&self, line: &str) -> Command {
+        let mut command = self.tool(env!("CARGO_BIN_EXE_gossip"));
+        command.args(line.split_whitespace());
+        command
+    }
+
+    pub(crate) fn run(&self, line: &str) -> Run {
+        finish(self.command(line).spawn().unwrap())
+    }
+
+    /// Runs a command with `--json` that must succeed, and reads its answer.
+    #[track_caller]
+    pub(crate) fn json(&self, line: &str) -> Value {
+        serde_json::from_str(&self.run(&format!("{line} --json")).ok(line)).unwrap()
+    }
+
+    /// Runs a command again and again until it succeeds and its answer is as it should be.
+    #[track_caller]
+    pub(crate) fn until(&self, line: &str, holds: impl Fn(&Value) -> bool) -> Value {
+        let mut said = Value::Null;
+        wait_until(&format!("`{line}` on host {}", self.number), PATIENCE, || {
+            let run = self.run(&format!("{line} --json"));
+            said = serde_json::from_str(&run.stdout).unwrap_or_default();
+            if run.code == Some(0) && holds(&said) { Ok(()) } else { Err(format!("{run:?}")) }
+        });
+        said
+    }
+
+    /// Starts `run-node` with these arguments and the key, and waits until it listens.
+    #[track_caller]
+    pub(crate) fn start(&self, arguments: &str) -> HostNode<'_> {
+        self.spawn(&mut self.command(&format!("run-node {arguments} --key-file my.key --json")))
+    }
+
+    /// The same for a complete command line.
+    #[track_caller]
+    pub(crate) fn spawn(&self, command: &mut Command) -> HostNode<'_> {
+        let mut child = command.spawn().unwrap();
+        let events = Lines::of(child.stdout.take().unwrap());
+        let mut log = Lines::of(child.stderr.take().unwrap());
+        let first = log.until("the node to listen", |line| line.starts_with("node "));
+        let number = first.split(' ').nth(1).unwrap().parse().unwrap();
+        HostNode { host: self, number, events, log, child }
+    }
+}
+
+impl Drop for Host<'_> {
+    fn drop(&mut self) {
+        let _ = self.holder.kill();
+        let _ = self.holder.wait();
+    }
+}
+
+impl HostNode<'_> {
+    /// Stops the node cleanly.
+    #[track_caller]
+    pub(crate) fn stop(mut self) {
+        signal(self.child.id().try_into().unwrap(), Signal::TERM);
+        let log = self.log.rest();
+        assert_eq!(self.child.wait().unwrap().code(), Some(0), "{log:?}");
+    }
+
+    #[track_caller]
+    pub(crate) fn until_ready(&self) {
+        self.host.until(&format!("check-node {}", self.number), |_| true);
+    }
+
+    /// Waits for a line of the log that has all these parts, and returns it.
+    #[track_caller]
+    pub(crate) fn until_logged(&mut self, parts: &[&str]) -> String {
+        let what = format!("{parts:?} in the log of host {}", self.host.number);
+        self.log.until(&what, |line| parts.iter().all(|part| line.contains(part)))
+    }
+
+    /// Broadcasts a text without spaces.
+    #[track_caller]
+    pub(crate) fn send(&self, text: &str) {
+        self.host.json(&format!("send-message {} {text}", self.number));
+    }
+
+    /// Waits until the node has accepted or delivered this text, and returns the event.
+    #[track_caller]
+    pub(crate) fn until_message(&mut self, text: &str) -> Value {
+        let read = |line: &str| serde_json::from_str::<Value>(line).unwrap();
+        let what = format!("{text} on host {}", self.host.number);
+        read(&self.events.until(&what, |line| read(line)["text"] == text))
+    }
+
+    /// The number and address of each neighbour that is alive.
+    #[track_caller]
+    pub(crate) fn neighbours(&self) -> Vec<(u32, String)> {
+        let said = self.host.json(&format!("list-peers {}", self.number));
+        let alive = said["peers"].as_array().unwrap().iter().filter(|it| it["state"] == "alive");
+        let pair = |peer: &Value| {
+            let number = peer["node"].as_u64().unwrap().try_into().unwrap();
+            (number, peer["addr"].as_str().unwrap().to_owned())
+        };
+        alive.map(pair).collect()
+    }
+}
+
+impl Drop for HostNode<'_> {
+    fn drop(&mut self) {
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}
+
+/// Sends `text` from the first node, and waits until all have it.
+#[track_caller]
+pub(crate) fn broadcast(nodes: &mut [HostNode<'_>], text: &str) {
+    nodes[0].send(text);
+    for node in nodes {
+        node.until_message(text);
+    }
+}
