@@ -11,11 +11,13 @@ use serde_json::{Value, json};
 
 use crate::compat;
 
+mod clusters;
 mod messages;
 mod networks;
 mod nodes;
 mod studies;
 
+pub(crate) use clusters::*;
 pub(crate) use messages::*;
 pub(crate) use networks::*;
 pub(crate) use nodes::*;
@@ -69,6 +71,7 @@ documents! {
     MessageAwaited: "wait-message",
     Traces: "trace-message",
     NetworkShown: "show-network",
+    MemberList: "list-members",
     PeerList: "list-peers",
     Event: "watch-network, run-node, start-network --foreground",
     NetworkDrawn: "plot-network",

@@ -11,6 +11,7 @@ use std::process::ExitCode;
 use clap::{CommandFactory, Parser, Subcommand};
 
 mod args;
+mod cluster_view;
 mod command;
 mod error;
 mod event_stream;
@@ -37,7 +38,7 @@ mod verbose;
 use args::network_choice;
 use command::{
     add_node, aggregate_network, compare_strategies, get_messages, heal_network, inject_faults,
-    kill_node, list_faults, list_networks, list_peers, merge_results, new_key, partition_network,
+    kill_node, list_faults, list_members, list_networks, list_peers, merge_results, new_key, partition_network,
     pause_node, plot_network, remove_node, resume_node, rewire_network, run_experiment, run_node,
     send_message, set_strategy, set_value, show_network, simulate, start_network, start_node,
     status, stop_network, trace_message, wait_message, wait_network, watch_network,
@@ -105,7 +106,7 @@ enum Command {
     StartNetwork(start_network::Args),
     /// Summarise the health of each network
     #[command(after_help = status::EXAMPLES)]
-    Status,
+    Status(cluster_view::SurveyOptions),
     /// List your networks on this machine
     #[command(after_help = list_networks::EXAMPLES)]
     ListNetworks,
@@ -136,6 +137,9 @@ enum Command {
     /// Show a network's settings and nodes
     #[command(after_help = show_network::EXAMPLES)]
     ShowNetwork(show_network::Args),
+    /// List the members of a network on all hosts
+    #[command(after_help = list_members::EXAMPLES)]
+    ListMembers(cluster_view::SurveyOptions),
     /// List a node's neighbours
     #[command(after_help = list_peers::EXAMPLES)]
     ListPeers(list_peers::Args),
@@ -301,6 +305,9 @@ pub fn run(cli: &Cli) -> Result<(), Error> {
     if cli.command.uses_nodes(&global) && OldNetwork::named(&global.network).is_some() {
         return Err(Error::old_network(&global.network));
     }
+    if let Some(remark) = cli.command.local_only_remark() {
+        cluster_view::note_local_only(&global.network, remark);
+    }
     let done = dispatch(&cli.command, &global);
     output::detail(|| {
         format!("the command took {}", render::time::span(clock::monotonic().since(began)))
@@ -318,8 +325,25 @@ impl Command {
         match self {
             Self::StartNetwork(_) | Self::RunNode(_) => true,
             Self::StopNetwork => false,
-            Self::Status => global.is_named,
+            Self::Status(_) => global.is_named,
             _ => self.needs_a_network(),
+        }
+    }
+
+    /// `Some` if it addresses a whole network but reaches only the local nodes, with any
+    /// consequence that the user should know.
+    fn local_only_remark(&self) -> Option<&'static str> {
+        match self {
+            Self::StopNetwork
+            | Self::SetStrategy(_)
+            | Self::RewireNetwork(_)
+            | Self::InjectFaults(_)
+            | Self::PartitionNetwork(_)
+            | Self::ListFaults
+            | Self::HealNetwork(_) => Some(""),
+            Self::AggregateNetwork(args) if !args.is_simulated() => Some(""),
+            Self::WatchNetwork(_) => Some(", and latencies are not corrected for clock offsets"),
+            _ => None,
         }
     }
 
@@ -329,7 +353,7 @@ impl Command {
             Self::AggregateNetwork(args) => !args.is_simulated(),
             Self::StartNetwork(_)
             | Self::ListNetworks
-            | Self::Status
+            | Self::Status(_)
             | Self::Simulate(_)
             | Self::CompareStrategies(_)
             | Self::RunExperiment(_)
@@ -366,7 +390,8 @@ fn dispatch(command: &Command, global: &Global) -> Result<(), Error> {
         Command::ListFaults => list_faults::run(global),
         Command::ListPeers(args) => list_peers::run(global, args),
         Command::ShowNetwork(args) => show_network::run(global, args),
-        Command::Status => status::run(global),
+        Command::Status(options) => status::run(global, options),
+        Command::ListMembers(options) => list_members::run(global, options),
         Command::WaitNetwork(args) => wait_network::run(global, args),
         Command::WaitMessage(args) => wait_message::run(global, args),
         Command::PlotNetwork(args) => plot_network::run(global, args),

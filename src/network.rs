@@ -21,6 +21,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 mod changes;
+pub(crate) mod cluster;
 mod error;
 mod fan_out;
 mod faults;
@@ -315,6 +316,11 @@ impl StateDir {
             }
         }
         Err(dir.not_running())
+    }
+
+    /// Like [`StateDir::load`], but leaves stale state for a later command to report.
+    pub(crate) fn peek(&self, name: &str) -> Result<Option<Record>, Error> {
+        Ok(self.network(name)?.read()?.filter(Record::any_up))
     }
 
     /// Returns the names of networks that are running or have unreadable state. Keeps stale state,

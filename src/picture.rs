@@ -7,6 +7,7 @@
 
 use std::collections::BTreeMap;
 
+use gossip_protocol::NodeId;
 use gossip_sim::topology::file::Labels;
 use gossip_sim::topology::{Graph, Kind};
 
@@ -22,6 +23,7 @@ mod tree;
 use layout::Position;
 use look::{LinkLook, NodeLook, Sample};
 pub use overlay::overlay;
+pub(crate) use page::annotated_page;
 pub use page::page;
 pub use tree::tree;
 
@@ -64,6 +66,22 @@ pub struct Scene {
     pub planned: Vec<(u32, u32)>,
     /// The nodes' names.
     pub labels: Labels,
+}
+
+/// What a picture of a cluster shows in addition to its [`Scene`].
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Annotations {
+    /// Node names. Unlike [`Labels`], these allow for sparse node numbers.
+    pub(crate) names: BTreeMap<NodeId, String>,
+    /// Lines of text below the title.
+    pub(crate) remarks: Vec<String>,
+}
+
+impl Annotations {
+    /// A node's label, or else its name.
+    pub(crate) fn label<'a>(&'a self, labels: &'a Labels, node: u32) -> Option<&'a str> {
+        labels.of(node).or(self.names.get(&NodeId(node)).map(String::as_str))
+    }
 }
 
 impl From<Kind> for Scene {

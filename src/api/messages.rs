@@ -5,6 +5,7 @@ use gossip_sim::analysis::trace::{Coverage, Trace};
 use schemars::JsonSchema;
 use serde::Serialize;
 
+use super::clusters::{ClusterView, TraceClocks};
 use crate::compat;
 
 /// A message that a node accepted.
@@ -55,6 +56,10 @@ pub(crate) struct Message {
     pub(crate) received_at: String,
     /// The time from sending to the first copy's arrival, by the two nodes' clocks.
     pub(crate) latency_us: u64,
+    /// True if the origin is not a local node, so that `latency_us` includes the offset between two
+    /// hosts' clocks; otherwise absent.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) latency_uncorrected: Option<bool>,
     /// Whether this is the first time that the message is shown.
     pub(crate) unread: bool,
     /// The number of links that the first copy crossed.
@@ -72,6 +77,9 @@ pub(crate) struct MessageAwaited {
     pub(crate) network: String,
     #[serde(flatten)]
     pub(crate) reach: Reach,
+    /// The members that the command could see; absent unless the network is a cluster.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) cluster: Option<ClusterView>,
 }
 
 /// The coverage of a message.
@@ -87,7 +95,7 @@ pub(crate) struct Reach {
     pub(crate) node_count: u64,
     /// The number of nodes that could not be queried.
     pub(crate) unknown: u64,
-    /// False if some nodes have neighbours on other machines.
+    /// False if the network may have further nodes, which could not be queried.
     pub(crate) all_known: bool,
 }
 
@@ -98,6 +106,9 @@ pub(crate) struct Traces {
     pub(crate) network: String,
     /// One trace per message.
     pub(crate) traces: Vec<Traced>,
+    /// The members that the command could see; absent unless the network is a cluster.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) cluster: Option<ClusterView>,
 }
 
 /// How one message spread.
@@ -107,6 +118,9 @@ pub(crate) struct Traced {
     pub(crate) trace: Trace,
     /// When the origin accepted the message, by the origin's clock.
     pub(crate) sent_at: String,
+    /// How times from other hosts were treated; absent if all are from one clock.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) clocks: Option<TraceClocks>,
     #[serde(flatten)]
     #[schemars(skip)]
     pub(crate) deprecated: compat::json::TraceFields,

@@ -8,6 +8,7 @@ use gossip_sim::topology::Kind;
 use schemars::JsonSchema;
 use serde::Serialize;
 
+use super::clusters::{ClusterView, RemoteNode};
 use super::messages::Reach;
 use crate::network::Rewiring;
 
@@ -113,10 +114,16 @@ pub(crate) struct NetworkShown {
     pub(crate) ports_origin: u16,
     /// When the network was started.
     pub(crate) started_at: String,
-    /// Sums over the nodes.
+    /// Sums over the local and remote nodes.
     pub(crate) totals: Totals,
-    /// One entry per node.
+    /// One entry per node on this host.
     pub(crate) nodes: Vec<NodeShown>,
+    /// One entry per node on another host; absent unless the network is a cluster.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) remote_nodes: Option<Vec<RemoteNode>>,
+    /// The members that the command could see; absent unless the network is a cluster.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) cluster: Option<ClusterView>,
 }
 
 /// Sums over the nodes that respond.
@@ -139,7 +146,7 @@ pub(crate) struct Totals {
 pub(crate) struct NodeShown {
     /// The node's number.
     pub(crate) node: NodeId,
-    /// The node's label in the topology file, if any.
+    /// The node's label in the topology file or its name in the cluster, if any.
     pub(crate) name: Option<String>,
     /// The node's UDP address.
     pub(crate) addr: SocketAddr,
@@ -223,6 +230,9 @@ pub(crate) enum Health {
         faults: Vec<Fault>,
         /// The coverage of the latest message; null if there is none or it is unknown.
         last_message: Option<Reach>,
+        /// The members that the command could see; absent unless the network is a cluster.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        cluster: Option<ClusterView>,
     },
     /// A network whose record cannot be read.
     Broken {
@@ -242,6 +252,9 @@ pub(crate) struct NetworkAwaited {
     pub(crate) up: usize,
     /// True if the command waited for the network to become idle; otherwise null.
     pub(crate) quiet: Option<bool>,
+    /// The members that the command could see; absent unless the network is a cluster.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) cluster: Option<ClusterView>,
 }
 
 /// The result of rewiring a network.
@@ -289,6 +302,9 @@ pub(crate) struct NetworkDrawn {
     pub(crate) nodes: Vec<NodeDrawn>,
     /// The links in the plot.
     pub(crate) links: Vec<LinkDrawn>,
+    /// The members that the command could see; absent unless the network is a cluster.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) cluster: Option<ClusterView>,
 }
 
 /// A node in a plot.
@@ -307,7 +323,8 @@ pub(crate) struct LinkDrawn {
     pub(crate) nodes: [NodeId; 2],
     /// Whether the link carries messages.
     pub(crate) in_use: bool,
-    /// Whether the link is in use and the nodes created it themselves.
+    /// Whether the link is in use and the nodes created it themselves. The initial links of remote
+    /// nodes are unknown, and count as created.
     pub(crate) made_by_nodes: bool,
     /// Whether either endpoint suspects the other.
     pub(crate) suspected: bool,

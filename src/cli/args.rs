@@ -6,15 +6,15 @@ use std::ops::{Bound, RangeBounds};
 use std::str::FromStr;
 
 use gossip_node::runtime::canonical;
-use gossip_protocol::{NodeRanges, PeerAddr, RELAYS_MAX};
+use gossip_protocol::{PeerAddr, RELAYS_MAX};
 use rand::TryRng;
 use rand::rngs::SysRng;
 
 use crate::cli::Error;
-use crate::experiment::value::{self, ValueError};
 pub(crate) use crate::experiment::value::{delay, fraction, merge_ranges, node};
 
 pub(crate) mod network_choice;
+pub(crate) mod node_choice;
 pub(crate) mod strategy_options;
 pub(crate) mod timeout;
 pub(crate) mod topology_choice;
@@ -49,15 +49,6 @@ pub(crate) fn metrics(text: &str) -> Result<SocketAddr, String> {
     let on_loopback = text.parse().map(|port: u16| SocketAddr::from((Ipv4Addr::LOCALHOST, port)));
     let addr = on_loopback.or_else(|_| text.parse()).ok().filter(|addr| addr.port() > 0);
     addr.ok_or("expected a loopback port (9100) or an IP address and port (0.0.0.0:9100)".into())
-}
-
-/// A set of nodes such as `1-8,12`, stored as sorted ranges that neither touch nor overlap.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Nodes(pub(crate) NodeRanges);
-
-/// Parses comma-separated node numbers and ranges.
-pub(crate) fn nodes(text: &str) -> Result<Nodes, ValueError> {
-    value::nodes(text).map(Nodes)
 }
 
 /// Returns a parser for integers in `range`. Unlike clap's, its error states the range in words.

@@ -8,6 +8,7 @@ pub(crate) mod heal_network;
 pub(crate) mod inject_faults;
 pub(crate) mod kill_node;
 pub(crate) mod list_faults;
+pub(crate) mod list_members;
 pub(crate) mod list_networks;
 pub(crate) mod list_peers;
 pub(crate) mod merge_results;

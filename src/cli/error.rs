@@ -59,6 +59,11 @@ impl Error {
         Self { kind: Kind::Usage, ..Self::failed(what, why, next) }
     }
 
+    /// Replaces the advice of a usage error.
+    pub(super) fn with_usage_advice(self, next: String) -> Self {
+        if self.kind == Kind::Usage { Self { next, ..self } } else { self }
+    }
+
     /// Adds `--network` to the suggested commands, so that they work as printed.
     pub(super) fn advising_on(mut self, network: &str) -> Self {
         self.next = advice_on(&self.next, network);

@@ -8,10 +8,11 @@ use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender, after, bounded, never, select};
 use gossip_node::runtime::clock;
-use gossip_protocol::{Event, MessageId, NodeId, Wall};
+use gossip_protocol::{Event, MessageId, NodeId, NodeRanges, Wall};
 
 use crate::api::Happened;
-use crate::cli::args::{self, Nodes};
+use crate::cli::args;
+use crate::cli::args::node_choice::{self, NodeSet};
 use crate::cli::interrupt::{self, Interrupt};
 use crate::cli::render::event_line::{Form, Kind, Line};
 use crate::cli::render::time::TimeZone;
@@ -35,16 +36,20 @@ const LINE_BYTES: usize = 60;
 /// How long lines accumulate between writes.
 const PAUSE: Duration = Duration::from_millis(100);
 
-#[derive(Debug, Default, clap::Args)]
+#[derive(Clone, Debug, Default, clap::Args)]
 pub(crate) struct Filter {
     /// Exit after COUNT events
     #[arg(short = 'n', long, value_name = "COUNT")]
     #[arg(value_parser = args::integer::<u64>(1..))]
     count: Option<u64>,
 
-    /// Show only events at these nodes, such as 4, 4-6 or 1,3
-    #[arg(long, value_name = "NODES", value_parser = args::nodes)]
-    node: Option<Nodes>,
+    /// Show only events at these nodes, such as 4, 4-6, 1,3 or a name
+    #[arg(long, value_name = "NODES", value_parser = node_choice::set)]
+    node: Option<NodeSet>,
+
+    /// The numbers of those nodes, once [`Filter::resolved`] has looked them up.
+    #[arg(skip)]
+    numbers: Option<NodeRanges>,
 
     /// Show only events about this message
     #[arg(long, value_name = "ID")]
@@ -56,10 +61,16 @@ pub(crate) struct Filter {
 }
 
 impl Filter {
+    /// Looks up the nodes of `--node`. Without this step, the filter shows all nodes.
+    pub(crate) fn resolved(&self, global: &Global) -> Result<Self, Error> {
+        let numbers = self.node.as_ref().map(|nodes| nodes.local(global)).transpose()?;
+        Ok(Self { numbers, ..self.clone() })
+    }
+
     /// Whether a line passes all filters. Faults concern every node, and lost events may have been
     /// of any kind.
     fn shows(&self, line: &Line) -> bool {
-        let is_there = self.node.as_ref().zip(line.node).is_none_or(|(Nodes(ranges), node)| {
+        let is_there = self.numbers.as_ref().zip(line.node).is_none_or(|(ranges, node)| {
             ranges.iter().any(|(first, last)| (*first..=*last).contains(&node.0))
         });
         let id = match &line.what {

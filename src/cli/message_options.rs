@@ -1,11 +1,9 @@
 //! The message selector and the coverage check of `trace-message` and `wait-message`.
 
-use gossip_sim::analysis::trace::Trace;
-
-use super::Error;
+use super::{Error, cluster_view};
 use super::render::percent;
 use super::render::trace::{covered, lacking_line};
-use crate::network::trace::Selector;
+use crate::network::trace::{Gathered, Selector};
 
 pub(crate) fn selector(text: &str) -> Result<Selector, String> {
     if text == "last" {
@@ -14,15 +12,22 @@ pub(crate) fn selector(text: &str) -> Result<Selector, String> {
     text.parse().map(Selector::Id).map_err(|error| format!("{error}; `last` is the newest message"))
 }
 
-/// Fails if coverage is below `expected`, and names the nodes that lack the message.
-pub(crate) fn check_coverage(trace: &Trace, expected: f64) -> Result<(), Error> {
-    let coverage = trace.figures.coverage;
+/// Fails if coverage is below `expected`, and names the nodes that lack the message. Also
+/// fails if the view is partial, because any number of nodes may be out of sight.
+pub(crate) fn check_coverage(gathered: &Gathered, expected: f64) -> Result<(), Error> {
+    let Gathered { trace, cluster, .. } = gathered;
+    let (id, coverage) = (trace.id, trace.figures.coverage);
+    let what = format!("the coverage of message {id} is unknown ({})", covered(coverage));
+    cluster_view::require_complete(cluster, &what)?;
+    if !coverage.all_known {
+        let why = "some nodes have neighbours that are not recorded on this host";
+        return Err(Error::failed(what, why, "`gossip list-members` lists them"));
+    }
     // Nodes in an unknown state count as lacking the message.
     let least = coverage.have as f64 / (coverage.nodes + coverage.unknown) as f64;
     if least >= expected {
         return Ok(());
     }
-    let id = trace.id;
     Err(Error::failed(
         format!("message {id} has not reached {} of the nodes", percent(expected)),
         format!("{} have it; {}", covered(coverage), lacking_line(trace)),

@@ -6,12 +6,12 @@ use gossip_protocol::NodeId;
 use gossip_sim::analysis::trace::NodeState;
 
 use super::render::{count, word};
-use crate::network::query::NodeAnswer;
 use crate::network::{self, Record, Rewiring};
 
 /// `14 of 16 up, 1 down, 1 removed`.
-pub(crate) fn states_text<T>(nodes: &[NodeAnswer<T>]) -> String {
-    let with = |state| nodes.iter().filter(|node| node.state == state).count();
+pub(crate) fn states_text(states: impl Iterator<Item = NodeState>) -> String {
+    let nodes: Vec<NodeState> = states.collect();
+    let with = |state| nodes.iter().filter(|other| **other == state).count();
     let mut text = format!("{} of {} up", with(NodeState::Up), nodes.len());
     for state in [NodeState::Silent, NodeState::Paused, NodeState::Down, NodeState::Removed] {
         match with(state) {

@@ -2,7 +2,7 @@
 
 use gossip_protocol::NodeId;
 
-use super::args::{self, Nodes};
+use super::args::node_choice::{self, NodeSet};
 use super::render::nodes_text;
 use super::{Error, Global, output};
 use crate::api::{self, Change, NodeChanged};
@@ -10,21 +10,21 @@ use crate::network::{NodeRecord, StateDir};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct NodesArgs {
-    /// Node ids, such as 4, 4-6 or 1,3
-    #[arg(value_name = "NODES", value_parser = args::nodes)]
-    nodes: Nodes,
+    /// Nodes on this host, such as 4, 4-6, 1,3, a name, or `local`
+    #[arg(value_name = "NODES", value_parser = node_choice::set)]
+    nodes: NodeSet,
 }
 
 impl NodesArgs {
     /// The selected nodes. Both ends of every range must exist.
-    fn selected(&self, state: &StateDir, network: &str) -> Result<Vec<NodeId>, Error> {
-        let Nodes(ranges) = &self.nodes;
+    fn selected(&self, state: &StateDir, global: &Global) -> Result<Vec<NodeId>, Error> {
+        let ranges = &self.nodes.local(global)?;
         if let [(only, last)] = ranges.as_slice()
             && only == last
         {
             return Ok(vec![NodeId(*only)]);
         }
-        let record = state.load(network)?;
+        let record = state.load(&global.network)?;
         for (first, last) in ranges {
             record.find(NodeId(*first))?;
             record.find(NodeId(*last))?;
@@ -43,7 +43,7 @@ pub(crate) fn each(
     act: impl Fn(&StateDir, NodeId) -> Result<(Change, String), Error>,
 ) -> Result<(), Error> {
     let state = StateDir::from_env()?;
-    let nodes = args.selected(&state, &global.network)?;
+    let nodes = args.selected(&state, global)?;
     let (mut documents, mut failure) = (Vec::new(), None);
     for node in &nodes {
         match act(&state, *node) {

@@ -12,6 +12,12 @@ pub(super) fn log_query(diagnostic: Diagnostic<'_>) {
         Diagnostic::NodesResponded(nodes, time) => {
             format!("{} answered in {}", count(nodes as u64, "node"), time::span(time))
         }
+        Diagnostic::Surveyed(node, time) => {
+            format!("node {node} surveyed the cluster in {}", time::span(time))
+        }
+        Diagnostic::SurveyFailed(node, error) => {
+            format!("node {node} could not survey the cluster: {error}")
+        }
         Diagnostic::NodeMissing(node, state) => {
             format!("node {} at {} is {}", node.node, node.addr, word(&state))
         }

@@ -31,15 +31,25 @@ pub(super) fn each<Q: Send + 'static, T: Send + 'static>(
     timeout: Duration,
     say: impl Fn(&mut Client, Q) -> Result<T, client::Error> + Clone + Send + 'static,
 ) -> Receiver<Answer<T>> {
-    let (token, (to_ask, asked), (to_answer, answers)) = (Token::of(key), unbounded(), unbounded());
-    nodes.into_iter().for_each(|node| to_ask.send(node).expect("both ends are here"));
+    let token = Token::of(key);
+    map(nodes, move |(node, addr, about)| {
+        let client = Client::connect(ports::control_addr(addr), &token, timeout);
+        (node, client.and_then(|mut client| say(&mut client, about)))
+    })
+}
+
+/// Runs `ask` on each item, in the pool of workers that [`each`] describes.
+pub(super) fn map<Q: Send + 'static, T: Send + 'static>(
+    items: impl IntoIterator<Item = Q>,
+    ask: impl Fn(Q) -> T + Clone + Send + 'static,
+) -> Receiver<T> {
+    let ((to_ask, asked), (to_answer, answers)) = (unbounded(), unbounded());
+    items.into_iter().for_each(|item| to_ask.send(item).expect("both ends are here"));
     let workers = WORKERS.min(to_ask.len());
     drop(to_ask);
     let work = move || {
-        for (node, addr, about) in asked {
-            let client = Client::connect(ports::control_addr(addr), &token, timeout);
-            let answer = client.and_then(|mut client| say(&mut client, about));
-            if to_answer.send((node, answer)).is_err() {
+        for item in asked {
+            if to_answer.send(ask(item)).is_err() {
                 return;
             }
         }

@@ -54,6 +54,10 @@ pub(crate) enum Diagnostic<'a> {
     NodesResponded(usize, Duration),
     /// This node did not respond to [`all`].
     NodeMissing(&'a NodeRecord, NodeState),
+    /// This node's survey of the cluster took this time.
+    Surveyed(NodeId, Duration),
+    /// This node could not survey the cluster.
+    SurveyFailed(NodeId, &'a client::Error),
 }
 
 static LOGGER: OnceLock<fn(Diagnostic<'_>)> = OnceLock::new();
@@ -63,7 +67,7 @@ pub(crate) fn set_logger(logger: fn(Diagnostic<'_>)) {
     LOGGER.get_or_init(|| logger);
 }
 
-fn log(diagnostic: Diagnostic<'_>) {
+pub(super) fn log(diagnostic: Diagnostic<'_>) {
     if let Some(logger) = LOGGER.get() {
         logger(diagnostic);
     }

@@ -1,16 +1,23 @@
 //! Reconstructs how messages spread by querying every node of a network.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use gossip_node::control::client::Client;
 use gossip_node::control::{Request, Response};
 use gossip_protocol::{
-    Holding, MessageId, MessageInfo, MessageQuery, Origin, PeerInfo, Wall, Which,
+    Holding, MessageId, MessageInfo, MessageQuery, NodeId, Origin, PeerInfo, Query, QueryResult, Wall, Which,
 };
 use gossip_sim::analysis::trace::{Faults, NodeState, Overlay, Period, Said, Trace};
 
+use super::cluster::{Cluster, Member, Observed, SURVEY_TIMEOUT};
 use super::query::{self, NodeAnswer, QueryError, Reply};
-use super::{Fault, Matter, Record, Trouble};
+use super::{CONTROL_TIMEOUT, Fault, Matter, Record, Trouble};
+
+mod clocks;
+
+pub(crate) use clocks::Clocks;
+use clocks::Offset;
 
 /// How many recent messages to request from each node when looking for the newest one. Messages
 /// can arrive out of order, so one is not enough; this many still fit in one page.
@@ -19,7 +26,7 @@ const RECENT_MESSAGES: u64 = 4;
 /// Selects a message to trace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Selector {
-    /// The most recently sent message, by its origin's clock.
+    /// The most recently sent message that a local node stores, by its origin's clock.
     Last,
     /// The message with this id. The incarnation may be omitted if that is unambiguous.
     Id(MessageId),
@@ -54,59 +61,179 @@ struct Report {
     candidates: Vec<MessageId>,
 }
 
-/// Traces the messages with these ids. See [`select`].
+/// A trace, and the view of the cluster that it rests on.
+#[derive(Clone, Debug)]
+pub(crate) struct Gathered {
+    pub(crate) trace: Trace,
+    pub(crate) clocks: Clocks,
+    pub(crate) cluster: Cluster,
+}
+
+/// Traces the messages with these ids in a network that is not a cluster. See [`select`].
 pub(crate) fn gather(record: &Record, ids: &[MessageId]) -> Result<Vec<Trace>, TraceError> {
-    select(record, &ids.iter().copied().map(Selector::Id).collect::<Vec<_>>())
+    let tracer = Tracer { record, local: Cluster::default(), timeout: SURVEY_TIMEOUT };
+    Ok(tracer.trace(ids)?.into_iter().map(|gathered| gathered.trace).collect())
 }
 
-/// Traces the newest message; `None` if no node stores any.
-pub(crate) fn last(record: &Record) -> Result<Option<Trace>, TraceError> {
+/// Traces the newest message; `None` if no local node stores any.
+pub(crate) fn last(record: &Record, timeout: Duration) -> Result<Option<Trace>, TraceError> {
     let Some(id) = newest(record)? else { return Ok(None) };
-    Ok(gather(record, &[id])?.pop())
+    Ok(select(record, &[Selector::Id(id)], timeout)?.pop().map(|gathered| gathered.trace))
 }
 
-/// Traces the selected messages in the given order, skipping duplicates.
+/// Traces the selected messages in the given order, skipping duplicates. `timeout` is how long a
+/// remote member may stay silent.
 ///
-/// Fails if no node responds, or if any of the messages is stored on no node.
-pub(crate) fn select(record: &Record, selectors: &[Selector]) -> Result<Vec<Trace>, TraceError> {
-    let mut ids: Vec<MessageId> = Vec::new();
-    for selector in selectors {
-        let id = match selector {
-            Selector::Id(id) => *id,
-            Selector::Last => newest(record)?
-                .ok_or_else(|| TraceError::NoMessages { network: record.name.clone() })?,
-        };
-        if !ids.contains(&id) {
-            ids.push(id);
+/// Fails if no local node responds, or if any of the messages is stored on no node.
+pub(crate) fn select(
+    record: &Record,
+    selectors: &[Selector],
+    timeout: Duration,
+) -> Result<Vec<Gathered>, TraceError> {
+    let id = |selector: &Selector| match selector {
+        Selector::Id(id) => Ok(*id),
+        Selector::Last => {
+            newest(record)?.ok_or_else(|| TraceError::NoMessages { network: record.name.clone() })
         }
-    }
-    let requested = ids.clone();
-    let nodes = query::all(record, move |client| report(client, &requested));
-    let reports: Vec<&Report> = nodes.iter().filter_map(|node| node.answer.as_ref()).collect();
-    if reports.is_empty() {
-        return Err(QueryError::no_response(record).into());
-    }
-    let resolved = ids.iter().enumerate().map(|(index, id)| resolve(*id, index, &reports));
-    let resolved = resolved.collect::<Result<Vec<MessageId>, _>>()?;
-    if resolved != ids {
-        return gather(record, &resolved);
-    }
-    let faults = faults(record);
-    let trace = |(index, &id): (usize, &MessageId)| {
-        let observations = nodes.iter().map(|node| {
-            let report = node.answer.as_ref();
-            Said {
-                node: node.record.node,
-                state: node.state,
-                holding: report.map(|report| report.holdings[index].clone()),
-                peers: report.map(|report| report.peers.clone()).unwrap_or_default(),
-            }
-        });
-        let trace = Trace::of(&record.name, id, observations.collect(), &faults);
-        let trace = trace.ok_or_else(|| not_stored(record, id, index, &reports))?;
-        Ok(with_strategy(record, trace))
     };
-    ids.iter().enumerate().map(trace).collect()
+    let ids = selectors.iter().map(id).collect::<Result<Vec<MessageId>, TraceError>>()?;
+    Tracer { record, local: Cluster::local(record, CONTROL_TIMEOUT), timeout }.trace(&ids)
+}
+
+struct Tracer<'a> {
+    record: &'a Record,
+    /// The local members, from which each survey starts.
+    local: Cluster,
+    timeout: Duration,
+}
+
+impl Tracer<'_> {
+    fn trace(&self, ids: &[MessageId]) -> Result<Vec<Gathered>, TraceError> {
+        let mut seen = BTreeSet::new();
+        let ids: Vec<MessageId> = ids.iter().copied().filter(|id| seen.insert(*id)).collect();
+        let requested = ids.clone();
+        let nodes = query::all(self.record, move |client| report(client, &requested));
+        let reports: Vec<&Report> = nodes.iter().filter_map(|node| node.answer.as_ref()).collect();
+        if reports.is_empty() {
+            return Err(QueryError::no_response(self.record).into());
+        }
+        let (mut resolved, mut clusters) = (Vec::new(), Vec::new());
+        for (index, &id) in ids.iter().enumerate() {
+            let (id, cluster) = self.locate(id, index, &reports)?;
+            resolved.push(id);
+            clusters.extend(cluster);
+        }
+        if resolved != ids {
+            return self.trace(&resolved);
+        }
+        Cluster::align(&mut clusters);
+        let faults = faults(self.record);
+        let traces = ids.into_iter().zip(clusters).enumerate().map(|(index, (id, cluster))| {
+            self.assemble(id, observations(&nodes, index, &cluster), cluster, &faults)
+        });
+        traces.collect()
+    }
+
+    fn survey(&self, query: Query) -> Cluster {
+        self.local.clone().with_remote(self.record, query, self.timeout)
+    }
+
+    /// Asks the remote members about a message. Returns no view if `id` turns out to abbreviate
+    /// the returned one.
+    fn locate(
+        &self,
+        id: MessageId,
+        index: usize,
+        reports: &[&Report],
+    ) -> Result<(MessageId, Option<Cluster>), TraceError> {
+        let local = || reports.iter().map(|report| &report.holdings[index]);
+        let is_unknown_here = local().all(|holding| *holding == Holding::Unknown);
+        let candidates = reports.iter().flat_map(|report| &report.candidates);
+        if is_unknown_here && let Some(full) = expand(id, candidates)? {
+            return Ok((full, None));
+        }
+        let mut cluster = self.survey(Query::Message { id, payload_from: None });
+        let is_held = |holding: &Holding| matches!(holding, Holding::Held(..));
+        let holder = cluster.remote().find(|member| holding(member).is_some_and(is_held));
+        if let Some(holder) = holder.filter(|_| !local().any(is_held)) {
+            cluster = self.survey(Query::Message { id, payload_from: Some(holder.node) });
+        }
+        let is_unknown = cluster.remote().filter_map(holding).all(|it| *it == Holding::Unknown);
+        let has_remote_answers = cluster.remote().any(|member| member.result().is_some());
+        if is_unknown_here && is_unknown && has_remote_answers && id.origin.incarnation == 1 {
+            let numbered =
+                self.survey(Query::Numbered { node: id.origin.node, sequence: id.sequence });
+            let candidates = numbered.remote().filter_map(|member| match member.result()? {
+                QueryResult::Numbered(ids) => Some(ids),
+                _ => None,
+            });
+            if let Some(full) = expand(id, candidates.flatten())? {
+                return Ok((full, None));
+            }
+        }
+        Ok((id, Some(cluster)))
+    }
+
+    fn assemble(
+        &self,
+        id: MessageId,
+        mut nodes: Vec<Said>,
+        cluster: Cluster,
+        faults: &Faults,
+    ) -> Result<Gathered, TraceError> {
+        let record = self.record;
+        let offset_of = |node: NodeId| match cluster.get_remote(node) {
+            Some(member) => member.remote.as_ref().map(Offset::of),
+            None => record.find(node).ok().map(|_| Offset::default()),
+        };
+        let clocks = clocks::correct(&mut nodes, id.origin.node, offset_of);
+        let missing = not_stored(record, id, &nodes);
+        let trace = Trace::of(&record.name, id, nodes, faults).ok_or(missing)?;
+        let trace = if cluster.is_complete() { trace } else { trace.of_partial_view() };
+        // Remote nodes each have their own configuration.
+        let trace = match cluster.remote().next() {
+            Some(_) => trace.spread_by(None),
+            None => with_strategy(record, trace),
+        };
+        Ok(Gathered { trace, clocks, cluster })
+    }
+}
+
+/// What a remote member holds of the message that it was asked about.
+fn holding(member: &Member) -> Option<&Holding> {
+    match member.result()? {
+        QueryResult::Message(holding) => Some(holding),
+        _ => None,
+    }
+}
+
+/// What all nodes report about the requested message with this index, in order of number.
+fn observations(local: &[NodeAnswer<'_, Report>], index: usize, cluster: &Cluster) -> Vec<Said> {
+    let local = local.iter().map(|node| NodeAnswer {
+        record: node.record,
+        state: node.state,
+        answer: node.answer.as_ref().map(|it| (it.holdings[index].clone(), it.peers.clone())),
+    });
+    let remote = |member: &Member| Some((holding(member)?.clone(), member.peers.clone()?));
+    let said = |Observed { node, state, answer }: Observed<(Holding, Vec<PeerInfo>)>| {
+        let (holding, peers) = answer.unzip();
+        let mut peers = peers.unwrap_or_default();
+        cluster.retain_members(&mut peers);
+        Said { node, state, holding, peers }
+    };
+    let mut nodes: Vec<Said> =
+        cluster.merge(local.collect(), remote).into_iter().map(said).collect();
+    // The trace takes the payload from the first holder, but most remote members send none.
+    let mut payloads = nodes.iter_mut().filter_map(|said| match &mut said.holding {
+        Some(Holding::Held(info, _)) => Some(&mut info.payload),
+        _ => None,
+    });
+    if let Some(first) = payloads.next().filter(|payload| payload.is_empty())
+        && let Some(full) = payloads.find(|payload| !payload.is_empty())
+    {
+        std::mem::swap(first, full);
+    }
+    nodes
 }
 
 /// The most recent few messages of every node.
@@ -146,27 +273,28 @@ fn report(client: &mut Client, ids: &[MessageId]) -> Reply<Report> {
     Ok(Some(Report { peers, holdings, candidates }))
 }
 
-/// Expands an abbreviated id. `1.1` is the first message of node 1's first incarnation. If no node
-/// knows that message, it stands for `1.1@1795902959123456`, provided only one such id exists.
-fn resolve(id: MessageId, index: usize, reports: &[&Report]) -> Result<MessageId, TraceError> {
-    if reports.iter().any(|report| report.holdings[index] != Holding::Unknown) {
-        return Ok(id);
-    }
+/// Expands an id that no node knows. `1.1` is the first message of node 1's first incarnation, but
+/// also stands for `1.1@1795902959123456`, provided only one such id exists.
+fn expand<'a>(
+    id: MessageId,
+    candidates: impl Iterator<Item = &'a MessageId>,
+) -> Result<Option<MessageId>, TraceError> {
     let short = |id: &MessageId| (id.origin.node, id.sequence);
-    let candidates = reports.iter().flat_map(|report| report.candidates.iter().copied());
-    let candidates: BTreeSet<_> = candidates.filter(|other| short(other) == short(&id)).collect();
+    let matches = |other: &MessageId| id.origin.incarnation == 1 && short(other) == short(&id);
+    let candidates: BTreeSet<MessageId> = candidates.copied().filter(matches).collect();
     match Vec::from_iter(candidates).as_slice() {
-        [] => Ok(id),
-        [only] => Ok(*only),
+        [] => Ok(None),
+        [only] => Ok(Some(*only).filter(|only| *only != id)),
         several => Err(TraceError::Ambiguous { id, candidates: several.to_vec() }),
     }
 }
 
-fn not_stored(record: &Record, id: MessageId, index: usize, reports: &[&Report]) -> TraceError {
-    match reports.iter().filter(|report| report.holdings[index] == Holding::Gone).count() {
+fn not_stored(record: &Record, id: MessageId, nodes: &[Said]) -> TraceError {
+    let holdings = || nodes.iter().filter_map(|said| said.holding.as_ref());
+    match holdings().filter(|holding| **holding == Holding::Gone).count() {
         0 => TraceError::Unknown {
             id,
-            responded: reports.len(),
+            responded: holdings().count(),
             origin_is_up: record.find_up(id.origin.node).is_ok(),
         },
         nodes => TraceError::Evicted { id, nodes },
@@ -185,19 +313,21 @@ fn with_strategy(record: &Record, trace: Trace) -> Trace {
     if until.is_some_and(|until| until <= last) { trace.spread_in_several_ways() } else { trace }
 }
 
-/// The overlay that the nodes' neighbour lists describe. `planned` are the links they started with.
+/// The overlay that the neighbour lists of the local nodes and of the cluster's remote members
+/// describe. `planned` are the links they started with.
 pub(crate) fn overlay(
-    nodes: &[NodeAnswer<'_, Vec<PeerInfo>>],
+    record: &Record,
+    cluster: &Cluster,
     planned: &[(u32, u32)],
     faults: &Faults,
 ) -> Overlay {
-    let observations = nodes.iter().map(|node| Said {
-        node: node.record.node,
-        state: node.state,
-        holding: None,
-        peers: node.answer.clone().unwrap_or_default(),
-    });
-    Overlay::of(&observations.collect::<Vec<_>>(), planned, faults)
+    let nodes = cluster.merge(query::all(record, query::peers), |member| member.peers.clone());
+    let said = |Observed { node, state, answer }: Observed<Vec<PeerInfo>>| {
+        let mut peers = answer.unwrap_or_default();
+        cluster.retain_members(&mut peers);
+        Said { node, state, holding: None, peers }
+    };
+    Overlay::of(&nodes.into_iter().map(said).collect::<Vec<_>>(), planned, faults)
 }
 
 /// The network's active faults and its fault history, in the form that the analysis takes.

@@ -13,12 +13,17 @@
 use dot_writer::{Attributes, DotWriter, Scope, Shape, Style};
 
 use super::look::{Colour, Ends, Line, LinkLook, NodeLook, Sample};
-use super::{Arrangement, Link, Node, Picture, layout};
+use super::{Annotations, Arrangement, Link, Node, Picture, layout};
 
 /// Returns the picture as DOT source.
 #[must_use]
 pub fn to_dot(picture: &Picture) -> String {
-    let drawing = Drawing::of(picture);
+    to_annotated_dot(picture, &Annotations::default())
+}
+
+/// Like [`to_dot`], with a cluster's names and remarks.
+pub(crate) fn to_annotated_dot(picture: &Picture, annotations: &Annotations) -> String {
+    let drawing = Drawing::of(picture, annotations);
     write_graph(|graph| {
         drawing.write_graph_attributes(graph);
         drawing.write_defaults(graph);
@@ -67,6 +72,7 @@ const LEGEND_CELLS: usize = 9;
 
 struct Drawing<'a> {
     picture: &'a Picture,
+    annotations: &'a Annotations,
     arrangement: Arrangement,
     /// The diameter of an ordinary node.
     inches: f64,
@@ -75,7 +81,7 @@ struct Drawing<'a> {
 }
 
 impl<'a> Drawing<'a> {
-    fn of(picture: &'a Picture) -> Self {
+    fn of(picture: &'a Picture, annotations: &'a Annotations) -> Self {
         let arrangement = picture.arrangement();
         // Wide enough for the highest number in 11 point.
         let highest = picture.nodes.iter().map(|node| node.number).max().unwrap_or(1);
@@ -83,7 +89,7 @@ impl<'a> Drawing<'a> {
         let ((left, top), (right, bottom)) = layout::extent(&arrangement.positions);
         let longest = (right - left).max(bottom - top) * inches;
         let points = TITLE_POINTS * (longest / TITLE_INCHES).max(1.0);
-        Self { picture, arrangement, inches, points }
+        Self { picture, annotations, arrangement, inches, points }
     }
 
     fn write_graph_attributes(&self, graph: &mut Scope<'_, '_>) {
@@ -92,7 +98,7 @@ impl<'a> Drawing<'a> {
         let few = self.picture.links.len() <= ROUTED_LINKS_MAX;
         let routed = few && (!self.picture.ring || under());
         graph.set("layout", "neato", BARE);
-        if self.picture.remarks.is_empty() && self.picture.legend.is_empty() {
+        if self.remarks().next().is_none() && self.picture.legend.is_empty() {
             graph.set_label(&quoted(&self.picture.title));
         } else {
             graph.set_html(&self.html_label());
@@ -135,7 +141,7 @@ impl<'a> Drawing<'a> {
         let position = format!("{},{}!", decimal(x * self.inches), decimal(-y * self.inches));
         let mut attributes = graph.node_named(node.number.to_string());
         attributes.set("pos", &position, QUOTED);
-        if let Some(label) = self.picture.labels.of(node.number) {
+        if let Some(label) = self.annotations.label(&self.picture.labels, node.number) {
             attributes.set("xlabel", &quoted(label), QUOTED);
         }
         let diameter = self.arrangement.diameters[index];
@@ -161,10 +167,14 @@ impl<'a> Drawing<'a> {
         }
     }
 
+    fn remarks(&self) -> impl Iterator<Item = &String> {
+        self.picture.remarks.iter().chain(&self.annotations.remarks)
+    }
+
     /// The title, the remarks and the legend, one below the other.
     fn html_label(&self) -> String {
         let mut rows = vec![html_escaped(&self.picture.title)];
-        rows.extend(self.picture.remarks.iter().map(|remark| self.small(&html_escaped(remark))));
+        rows.extend(self.remarks().map(|remark| self.small(&html_escaped(remark))));
         for row in &self.picture.legend {
             let row: Vec<String> = row.iter().map(|sample| self.sample(sample)).collect();
             rows.push(row.join("&#160;&#160;&#160; "));

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::dot::html_escaped;
 use super::look::Colour;
-use super::{Arrangement, Link, Scene, tree};
+use super::{Annotations, Arrangement, Link, Scene, tree};
 
 const DOCUMENT: &str = include_str!("page/page.html");
 const STYLE: &str = include_str!("page/page.css");
@@ -30,10 +30,19 @@ const SHADES: u32 = 64;
 /// are none. The page loads no external resources.
 #[must_use]
 pub fn page(traces: &[Trace], scene: &Scene) -> Option<String> {
+    annotated_page(traces, scene, &Annotations::default())
+}
+
+/// Like [`page`], with a cluster's names and remarks.
+pub(crate) fn annotated_page(
+    traces: &[Trace],
+    scene: &Scene,
+    annotations: &Annotations,
+) -> Option<String> {
     let first = traces.first()?;
     let ids: Vec<String> = traces.iter().map(|trace| trace.id.to_string()).collect();
     let title = format!("gossip {}: {}", first.network, ids.join(", "));
-    let data = data(first, traces, scene);
+    let data = data(first, traces, scene, annotations);
     Some(filled(
         DOCUMENT,
         &[
@@ -67,7 +76,7 @@ fn script_escaped(data: &Value) -> String {
         .replace('\u{2029}', "\\u2029")
 }
 
-fn data(first: &Trace, traces: &[Trace], scene: &Scene) -> Value {
+fn data(first: &Trace, traces: &[Trace], scene: &Scene, annotations: &Annotations) -> Value {
     let numbers: Vec<u32> = first.nodes.iter().map(|node| node.node.0).collect();
     let index: BTreeMap<u32, usize> = numbers.iter().copied().zip(0..).collect();
     let drawn: Vec<Link> = traces.iter().flat_map(tree::links).collect();
@@ -75,7 +84,8 @@ fn data(first: &Trace, traces: &[Trace], scene: &Scene) -> Value {
     let node = |at: usize| {
         let (x, y) = arrangement.positions[at];
         let [x, y, d] = [x, y, arrangement.diameters[at]].map(|value| (value * 1e3).round() / 1e3);
-        let (label, colour) = (scene.labels.of(numbers[at]), Colour::of_node(numbers[at]).hex());
+        let label = annotations.label(&scene.labels, numbers[at]);
+        let colour = Colour::of_node(numbers[at]).hex();
         json!({ "n": numbers[at], "x": x, "y": y, "d": d, "label": label, "colour": colour })
     };
     let bend = |(a, b, bend): (usize, usize, f64)| (a, b, (bend * 1e3).round() / 1e3);
@@ -86,6 +96,7 @@ fn data(first: &Trace, traces: &[Trace], scene: &Scene) -> Value {
     json!({
         "network": first.network,
         "topology": scene.kind,
+        "remarks": annotations.remarks,
         "shades": (0..SHADES).map(shade).collect::<Vec<_>>(),
         "nodes": (0..numbers.len()).map(node).collect::<Vec<_>>(),
         "bends": arrangement.bent(&numbers, &drawn).into_iter().map(bend).collect::<Vec<_>>(),

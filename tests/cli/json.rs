@@ -22,6 +22,7 @@ const SESSION: &str = "\
     LinesSent send-message 2 -
     NetworkAwaited wait-network --quiet
     MessageList get-messages 3
+    MemberList list-members
     PeerList list-peers 1
     PeerList list-peers 1 --depth 2
     NodeChanged set-value 1 2.5
@@ -84,6 +85,7 @@ fn session(lab: &Lab) -> Vec<Printed> {
     Lines::of(node.stderr.take().unwrap()).next("the node to listen");
     lab.ok("send-message 1 pear");
     all.push(("NetworkShown", "show-network", lab.json("show-network")));
+    all.push(("MemberList", "list-members", lab.json("list-members")));
     signal(node.id().try_into().unwrap(), Signal::INT);
     all.extend(finish(node).stdout.lines().map(|line| ("Event", "run-node", read(line))));
     all

@@ -440,7 +440,7 @@ fn faults_that_make_no_sense_are_refused() {
         ("inject-faults --from 3-1 --loss 1%", "did you mean 1-3?"),
         ("inject-faults --to 0-3 --loss 1%", "1-8,12"),
         ("partition-network 1-2", "needs to know more"),
-        ("partition-network 1-2 x", "1-8,12"),
+        ("partition-network 1-2 x", "'x'"),
     ] {
         let said = refused(&lab, line);
         assert!(said.contains(why), "{line}: {said}");

@@ -151,7 +151,7 @@ impl Trace {
         let paths: Vec<&Path> = paths().map(|kept| &kept.path).collect();
         let copies = (relays, any.copy_bytes_min());
         let figures = metrics::compute(id, copies, &nodes, &paths, &overlay);
-        // Nodes on other hosts are not in the local record and are omitted.
+        // Links to nodes that were not observed are omitted.
         let known = |node| nodes.binary_search_by_key(&node, |node: &TraceNode| node.node).is_ok();
         let links = overlay.links.iter().filter(|link| known(link.u) && known(link.v));
         let link = |&Link { u, v, state, .. }: &Link| TraceLink {
@@ -184,6 +184,19 @@ impl Trace {
     #[must_use]
     pub fn spread_in_several_ways(mut self) -> Self {
         self.figures.forget_theory();
+        self
+    }
+
+    /// Records that the network may have further nodes, so that the coverage, the times to reach it
+    /// and the total cost are unknown.
+    #[must_use]
+    pub fn of_partial_view(mut self) -> Self {
+        let figures = &mut self.figures;
+        (figures.coverage.all_known, figures.coverage.value) = (false, None);
+        figures.time_to_us = Times { p50: None, p90: None, p99: None, p100: None };
+        (figures.all_told, figures.relative_message_redundancy) = (false, None);
+        figures.forget_theory();
+        self.sent_known = false;
         self
     }
 

@@ -2,9 +2,10 @@
 
 use gossip_protocol::{NodeId, PartnerChoice};
 
+use crate::cli::args::node_choice::{self, NodeChoice};
 use crate::cli::node_changes::{changed, started_json, started_text};
 use crate::cli::render::faults;
-use crate::cli::{Error, Global, args, launched, output};
+use crate::cli::{Error, Global, launched, output};
 use crate::network::{Fault, StateDir};
 
 pub(crate) const EXAMPLES: &str = "\
@@ -19,13 +20,14 @@ inserted between the last node and the first, and their direct link is removed."
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     /// Comma-separated neighbours [default: chosen automatically]
-    #[arg(long, value_name = "N,N…", value_delimiter = ',', value_parser = args::node)]
-    peers: Vec<NodeId>,
+    #[arg(long, value_name = "N,N…", value_delimiter = ',', value_parser = node_choice::one)]
+    peers: Vec<NodeChoice>,
 }
 
 /// Starts a new node and waits until it responds.
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
-    let peers = (!args.peers.is_empty()).then_some(args.peers.as_slice());
+    let peers = args.peers.iter().map(|peer| peer.local(global)).collect::<Result<Vec<_>, _>>()?;
+    let peers = (!peers.is_empty()).then_some(peers.as_slice());
     let program = launched::this_program()?;
     let state = StateDir::from_env()?;
     let added = state.add_node(&global.network, peers, &program)?;

@@ -6,11 +6,12 @@ use gossip_node::control::{Request, Response};
 use gossip_protocol::{MessageId, MessageInfo, MessageQuery, NodeId, PathInfo, Which};
 
 use crate::api;
+use crate::cli::args::node_choice::{self, NodeChoice};
 use crate::cli::render::time::{self, Detail, TimeZone};
 use crate::cli::render::{Style, count, escape};
 use crate::cli::{Error, Global, args, output};
-use crate::network::StateDir;
 use crate::network::query::{self, Reply};
+use crate::network::{Record, StateDir};
 
 /// Keeps a request well below the control protocol's frame limit.
 const IDS_PER_REQUEST: usize = 10_000;
@@ -24,9 +25,9 @@ Examples:
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// Node to query
-    #[arg(value_name = "N", value_parser = args::node)]
-    node: NodeId,
+    /// Node to query: its number, its name, or `local`
+    #[arg(value_name = "N", value_parser = node_choice::one)]
+    node: NodeChoice,
     /// Which messages to list; `unread` and `all` mark them as read
     #[arg(value_parser = which(), default_value = "all", hide_possible_values = true)]
     #[arg(value_name = "unread | read | all")]
@@ -105,18 +106,19 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
             "remove `>&-`; to mark messages as read without printing them, use `> /dev/null`",
         ));
     }
+    let node = args.node.local(global)?;
     let record = StateDir::from_env()?.load(&global.network)?;
     let query = MessageQuery { which: args.which, last: args.last, after: None };
-    let mut messages = query::one(&record, args.node, |client| fetch(client, query))?;
+    let mut messages = query::one(&record, node, |client| fetch(client, query))?;
     messages.sort_by_key(|message| (message.sent_at, message.id));
-    show(global, args, &messages)?;
+    show(global, args, &record, node, &messages)?;
     // Mark messages as read only after they were written successfully.
     let unread = messages.iter().filter(|message| message.unread).map(|message| message.id);
     let unread: Vec<MessageId> = unread.collect();
     if args.keep_unread || args.which == Which::Read || unread.is_empty() {
         return Ok(());
     }
-    query::one(&record, args.node, |client| {
+    query::one(&record, node, |client| {
         for ids in unread.chunks(IDS_PER_REQUEST) {
             client.ask(&Request::MarkShown(ids.to_vec()))?;
         }
@@ -126,17 +128,22 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
 }
 
 /// Prints messages, as text or JSON.
-fn show(global: &Global, args: &Args, messages: &[MessageInfo]) -> Result<(), Error> {
+fn show(global: &Global, args: &Args, record: &Record, node: NodeId, messages: &[MessageInfo]) -> Result<(), Error> {
     let paths = Paths::of(args);
+    let is_remote = |info: &MessageInfo| record.find(info.id.origin.node).is_err();
     if global.json {
-        return output::json(&json(args.node, messages, paths));
+        let mut document = json(node, messages, paths);
+        for (message, info) in document.messages.iter_mut().zip(messages) {
+            message.latency_uncorrected = is_remote(info).then_some(true);
+        }
+        return output::json(&document);
     }
     if messages.is_empty() {
-        output::note(&none(args.which, args.node));
+        output::note(&none(args.which, node));
     }
     let (detail, zone) = (Detail::from_count(args.time), TimeZone::system());
     let style = output::style();
-    let shown = messages.iter().map(|message| text(message, paths, detail, &zone, style));
+    let shown = messages.iter().map(|info| text((info, is_remote(info)), paths, detail, &zone, style));
     output::result(&shown.collect::<String>())
 }
 
@@ -146,13 +153,16 @@ fn show(global: &Global, args: &Args, messages: &[MessageInfo]) -> Result<(), Er
 /// 8.1  14:03:22 2026-07-31  +412 µs  banana
 ///     8 ➜ 9 ➜ 10  (2 hops)
 /// ```
-fn text(info: &MessageInfo, paths: Paths, detail: Detail, zone: &TimeZone, style: Style) -> String {
+///
+/// The latency of a message from another host is marked, because it spans two clocks.
+fn text((info, is_remote): (&MessageInfo, bool), paths: Paths, detail: Detail, zone: &TimeZone, style: Style) -> String {
     let mut parts = vec![style.bold(&info.id.to_string())];
     if detail != Detail::None {
         parts.push(time::local(info.sent_at, zone, detail));
     }
     if detail >= Detail::TimeAndDate {
-        parts.push(format!("+{}", time::span(info.received_at.since(info.sent_at))));
+        let mark = if is_remote { " (uncorrected)" } else { "" };
+        parts.push(format!("+{}{mark}", time::span(info.received_at.since(info.sent_at))));
     }
     parts.push(escape::text(&info.text()));
     let mut text = parts.join("  ") + "\n";
@@ -189,6 +199,7 @@ fn json(node: NodeId, messages: &[MessageInfo], paths: Paths) -> api::MessageLis
         sent_at: time::rfc3339(info.sent_at),
         received_at: time::rfc3339(info.received_at),
         latency_us: time::micros(info.received_at.since(info.sent_at)),
+        latency_uncorrected: None,
         unread: info.unread,
         hops: info.hops,
         paths_dropped: paths_dropped(info),
@@ -257,7 +268,7 @@ mod tests {
     #[test]
     fn the_lines_of_the_contract_parse() {
         let args = parse("3 read -p --time");
-        assert_eq!((args.node, args.which, args.time), (NodeId(3), Which::Read, 1));
+        assert_eq!((args.node, args.which, args.time), (NodeChoice::Number(NodeId(3)), Which::Read, 1));
         assert_eq!(parse("8").which, Which::All);
         assert_eq!(parse("8 -ttt --last 2 unread").time, 3);
         assert_eq!(parse("8 unread --last=2").last, Some(2));
@@ -294,7 +305,7 @@ mod tests {
     }
 
     fn shown(paths: Paths, detail: Detail) -> String {
-        text(&banana(), paths, detail, &TimeZone::UTC, Style::default())
+        text((&banana(), false), paths, detail, &TimeZone::UTC, Style::default())
     }
 
     #[test]
@@ -310,7 +321,7 @@ mod tests {
     fn copies_without_a_path_are_counted() {
         let last = |copies_received, hops| {
             let info = MessageInfo { copies_received, hops, ..banana() };
-            let text = text(&info, Paths::All, Detail::None, &TimeZone::UTC, Style::default());
+            let text = text((&info, false), Paths::All, Detail::None, &TimeZone::UTC, Style::default());
             text.lines().last().unwrap().trim().to_owned()
         };
         assert_eq!(last(4, 2), "8 ➜ 9 ➜ 8 ➜ 9 ➜ 10  (4 hops)");

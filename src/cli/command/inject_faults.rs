@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use gossip_protocol::{Effect, FaultRule};
 
-use crate::cli::args::{self, Nodes};
-use crate::cli::{Error, Global, faults, output};
+use crate::cli::args::node_choice::{self, NodeSet};
+use crate::cli::{Error, Global, args, faults, output};
 use crate::network::Fault;
 
 pub(crate) const EXAMPLES: &str = "\
@@ -21,11 +21,11 @@ nodes started later. `gossip heal-network` removes all faults.";
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     /// Senders affected [default: all]
-    #[arg(long, value_name = "NODES", value_parser = args::nodes)]
-    from: Option<Nodes>,
+    #[arg(long, value_name = "NODES", value_parser = node_choice::set)]
+    from: Option<NodeSet>,
     /// Receivers affected [default: all]
-    #[arg(long, value_name = "NODES", value_parser = args::nodes)]
-    to: Option<Nodes>,
+    #[arg(long, value_name = "NODES", value_parser = node_choice::set)]
+    to: Option<NodeSet>,
     /// Fraction of datagrams to drop
     #[arg(long, value_name = "SHARE", value_parser = args::fraction)]
     loss: Option<f64>,
@@ -48,7 +48,7 @@ pub(crate) struct Args {
 
 /// Adds a fault.
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
-    let ranges = |nodes: &Option<Nodes>| nodes.as_ref().map_or(Vec::new(), |nodes| nodes.0.clone());
+    let ranges = |set: &Option<NodeSet>| set.as_ref().map_or(Ok(vec![]), |set| set.local(global));
     let effect = Effect {
         loss: args.loss.unwrap_or_default(),
         delay: args.delay.unwrap_or_default(),
@@ -65,7 +65,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
             "give at least one of --loss, --delay, --jitter, --duplicate, --reorder and --corrupt",
         ));
     }
-    let (from, to) = (ranges(&args.from), ranges(&args.to));
+    let (from, to) = (ranges(&args.from)?, ranges(&args.to)?);
     if matches!(*from, [(first, last)] if first == last && from == to) {
         output::warn("this fault has no effect: a node sends nothing to itself");
     }

@@ -2,12 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use gossip_protocol::{NodeId, PeerInfo, PeerState};
+use gossip_protocol::{NodeId, PeerInfo, PeerState, Query};
 
 use crate::api;
+use crate::cli::args::node_choice::{self, NodeChoice};
+use crate::cli::cluster_view::SurveyOptions;
+use crate::cli::render::cluster::{gaps_text, member_text, name_text};
 use crate::cli::render::columns::table;
 use crate::cli::render::{nodes_text, word};
 use crate::cli::{Error, Global, args, output};
+use crate::network::cluster::{Cluster, Names};
 use crate::network::query;
 use crate::network::{Record, StateDir};
 
@@ -24,36 +28,66 @@ count and the node that reported it.";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// Node to query
-    #[arg(value_name = "N", value_parser = args::node)]
-    node: NodeId,
+    /// Node to query, on any host: its number, its name, or `local`
+    #[arg(value_name = "N", value_parser = node_choice::one)]
+    node: NodeChoice,
     /// Maximum number of hops to explore
     #[arg(long, value_name = "D", default_value_t = 1)]
     #[arg(value_parser = args::integer::<u32>(1..))]
     depth: u32,
+    #[command(flatten)]
+    survey: SurveyOptions,
 }
 
 /// Lists the node's current and former neighbours, recursively up to the depth.
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
-    let record = StateDir::from_env()?.load(&global.network)?;
-    let peers = query::one(&record, args.node, query::peers)?;
+    let record = args.node.load(global)?;
+    let cluster = Cluster::query(&record, Query::Members, args.survey.timeout);
+    let (node, names) = (args.node.member(&record, &cluster)?, cluster.names());
+    let peers = peers_of(&record, &cluster, node)?;
     if !global.json && peers.is_empty() {
-        output::note(&format!("node {} has no neighbours", args.node));
+        output::note(&format!("node {node} has no neighbours"));
         return Ok(());
     }
     if args.depth == 1 {
         let peer = |peer: &PeerInfo| {
-            [output::style().node(peer.node), peer.addr.to_string(), word(&peer.state)]
+            let number = output::style().node(peer.node);
+            [number, peer.addr.to_string(), word(&peer.state), name_text(&names, peer.node)]
         };
-        let text = table([">node", "address", "state"], peers.iter().map(peer).collect());
+        let name = if names.is_empty() { "" } else { "name" };
+        let text = table([">node", "address", "state", name], peers.iter().map(peer).collect());
         let peers =
             peers.into_iter().map(|info| api::Peer { info, hops: None, via: None }).collect();
-        let document = api::PeerList { node: args.node, depth: None, peers, unreached: None };
+        let document = api::PeerList { node, depth: None, peers, unreached: None };
         return output::answer(global, &document, &text);
     }
-    let mut search = Search::new(args.node);
-    search.follow(&record, peers, args.depth);
-    search.show(global, args.depth)
+    let mut search = Search::new(node);
+    search.follow(&record, &cluster, peers, args.depth);
+    search.show(global, args.depth, &names)
+}
+
+/// The neighbours of a local or remote node.
+fn peers_of(record: &Record, cluster: &Cluster, node: NodeId) -> Result<Vec<PeerInfo>, Error> {
+    let member = cluster.get_remote(node);
+    if member.is_none() && (!cluster.is_cluster() || record.find(node).is_ok()) {
+        return Ok(query::one(record, node, query::peers)?);
+    }
+    remote_peers(cluster, node).ok_or_else(|| {
+        let gaps = gaps_text(cluster);
+        let what = match (member, &gaps) {
+            (Some(member), _) => format!("node {} did not answer", member_text(member)),
+            (None, Some(_)) => format!("node {node} was not found"),
+            (None, None) => format!("there is no node {node}"),
+        };
+        let why = gaps.unwrap_or("no member has this number".into());
+        Error::failed(what, why, "`gossip list-members` shows the state of each member")
+    })
+}
+
+fn remote_peers(cluster: &Cluster, node: NodeId) -> Option<Vec<PeerInfo>> {
+    let mut peers = cluster.get_remote(node)?.peers.clone()?;
+    peers.sort_by_key(|peer| peer.node);
+    Some(peers)
 }
 
 /// A node found by following links, and how.
@@ -88,7 +122,7 @@ impl Search {
         Self { from, found: BTreeMap::new(), lost: BTreeMap::new(), unreached: Vec::new() }
     }
 
-    fn follow(&mut self, record: &Record, peers: Vec<PeerInfo>, depth: u32) {
+    fn follow(&mut self, record: &Record, cluster: &Cluster, peers: Vec<PeerInfo>, depth: u32) {
         let mut reported = vec![(self.from, peers)];
         for hops in 1..=depth {
             let mut next = Vec::new();
@@ -100,7 +134,7 @@ impl Search {
             if hops == depth || next.is_empty() {
                 break;
             }
-            reported = self.ask(record, &next);
+            reported = self.ask(record, cluster, &next);
         }
         self.lost.retain(|node, _| !self.found.contains_key(node));
     }
@@ -120,15 +154,16 @@ impl Search {
         None
     }
 
-    fn ask(&mut self, record: &Record, nodes: &[NodeId]) -> Vec<(NodeId, Vec<PeerInfo>)> {
+    fn ask(&mut self, record: &Record, cluster: &Cluster, nodes: &[NodeId]) -> Vec<(NodeId, Vec<PeerInfo>)> {
         let running =
             |node: &NodeId| record.find(*node).ok().filter(|node| record.is_running(node));
         let mut reported = record.ask_each(nodes.iter().filter_map(running), query::peers);
+        reported.extend(nodes.iter().filter_map(|&it| Some((it, remote_peers(cluster, it)?))));
         self.unreached.extend(nodes.iter().filter(|node| !reported.contains_key(node)));
         nodes.iter().filter_map(|node| reported.remove_entry(node)).collect()
     }
 
-    fn show(self, global: &Global, depth: u32) -> Result<(), Error> {
+    fn show(self, global: &Global, depth: u32, names: &Names) -> Result<(), Error> {
         let Self { from, found, lost, unreached } = self;
         let mut reached: Vec<Reached> = found.into_values().chain(lost.into_values()).collect();
         reached.sort_by_key(|one| (one.hops, one.peer.node));
@@ -139,25 +174,34 @@ impl Search {
         let peers = reached.iter().map(Reached::json).collect();
         let document =
             api::PeerList { node: from, depth: Some(depth), peers, unreached: Some(unreached) };
-        output::answer(global, &document, &tree_text(from, &reached))
+        output::answer(global, &document, &tree_text(from, &reached, names))
     }
 }
 
 /// Renders each node under the node that reported it.
-fn tree_text(from: NodeId, reached: &[Reached]) -> String {
+fn tree_text(from: NodeId, reached: &[Reached], names: &Names) -> String {
     let mut reported: BTreeMap<NodeId, Vec<&Reached>> = BTreeMap::new();
     for one in reached {
         reported.entry(one.via).or_default().push(one);
     }
-    let mut text = format!("{from}\n");
-    branch(from, "", &reported, &mut text);
+    let mut text = line(from.to_string(), from, names);
+    branch(from, "", &reported, names, &mut text);
     text
+}
+
+/// Ends a line with the node's name, if it is known.
+fn line(start: String, node: NodeId, names: &Names) -> String {
+    match name_text(names, node).as_str() {
+        "" => start + "\n",
+        name => format!("{start}  {name}\n"),
+    }
 }
 
 fn branch(
     from: NodeId,
     indent: &str,
     reported: &BTreeMap<NodeId, Vec<&Reached>>,
+    names: &Names,
     text: &mut String,
 ) {
     let below = reported.get(&from).map_or(&[][..], Vec::as_slice);
@@ -165,8 +209,8 @@ fn branch(
         let last = index + 1 == below.len();
         let (tie, bar) = if last { ("└─ ", "   ") } else { ("├─ ", "│  ") };
         let PeerInfo { node, addr, state, .. } = peer;
-        text.push_str(&format!("{indent}{tie}{node}  {addr}  {}\n", word(state)));
-        branch(*node, &format!("{indent}{bar}"), reported, text);
+        text.push_str(&line(format!("{indent}{tie}{node}  {addr}  {}", word(state)), *node, names));
+        branch(*node, &format!("{indent}{bar}"), reported, names, text);
     }
 }
 
@@ -217,7 +261,7 @@ mod tests {
             reached(6, 3, NodeId(4), PeerState::Alive),
         ];
         assert_eq!(
-            tree_text(NodeId(1), &reached),
+            tree_text(NodeId(1), &reached, &Names::new()),
             "1\n\
              ├─ 2  127.0.0.1:7000  alive\n\
              │  ├─ 4  127.0.0.1:7000  alive\n\

@@ -2,7 +2,7 @@
 
 use gossip_protocol::NodeRanges;
 
-use crate::cli::args::{self, Nodes};
+use crate::cli::args::node_choice::{self, NodeSet};
 use crate::cli::{Error, Global, faults};
 use crate::network::Fault;
 
@@ -18,13 +18,14 @@ partition.";
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     /// Two or more groups of nodes, such as 1-8 9-16
-    #[arg(value_name = "NODES", required = true, num_args = 2.., value_parser = args::nodes)]
-    groups: Vec<Nodes>,
+    #[arg(value_name = "NODES", required = true, num_args = 2.., value_parser = node_choice::set)]
+    groups: Vec<NodeSet>,
 }
 
 /// Adds a partition.
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
-    let groups: Vec<NodeRanges> = args.groups.iter().map(|group| group.0.clone()).collect();
+    let groups = args.groups.iter().map(|group| group.local(global));
+    let groups = groups.collect::<Result<Vec<NodeRanges>, Error>>()?;
     if let Some(node) = in_two_groups(&groups) {
         return Err(Error::usage(
             "invalid partition",
@@ -45,11 +46,12 @@ fn in_two_groups(groups: &[NodeRanges]) -> Option<u32> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::experiment::value;
 
     #[test]
     fn a_node_is_in_one_group_only() {
         let cut = |groups: &[&str]| {
-            let groups: Vec<_> = groups.iter().map(|text| args::nodes(text).unwrap().0).collect();
+            let groups: Vec<_> = groups.iter().map(|text| value::nodes(text).unwrap()).collect();
             in_two_groups(&groups)
         };
         assert_eq!(cut(&["1-8", "9-16"]), None);

@@ -2,14 +2,16 @@
 
 use std::path::PathBuf;
 
-use gossip_protocol::NodeId;
+use gossip_protocol::{NodeId, Query};
 use gossip_sim::analysis::trace::{Link, LinkState, NodeState, Overlay};
 
 use crate::api;
-use crate::cli::plot::{Format, PlotFile, default_file, scene};
-use crate::cli::render::{escape, faults, kind_json, word};
+use crate::cli::cluster_view::{self, SurveyOptions};
+use crate::cli::plot::{self, Format, PlotFile, default_file};
+use crate::cli::render::{cluster, escape, faults, kind_json, word};
 use crate::cli::{Error, Global, output};
-use crate::network::{Record, StateDir, query, trace};
+use crate::network::cluster::Cluster;
+use crate::network::{Record, StateDir, trace};
 use crate::picture;
 
 pub(crate) const EXAMPLES: &str = "\
@@ -21,7 +23,9 @@ Examples:
 
 Draws the links currently in use, as reported by the nodes that respond. Highlights links that
 the nodes created themselves, nodes that are down or paused, partitions and other faults. Every
-format except dot requires Graphviz (`dot`).";
+format except dot requires Graphviz (`dot`).
+
+In a cluster, it draws the nodes on all hosts with their names, and all links alike.";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
@@ -30,6 +34,8 @@ pub(crate) struct Args {
     /// Output format [default: the extension of FILE, or dot]
     #[arg(long, value_enum)]
     format: Option<Format>,
+    #[command(flatten)]
+    survey: SurveyOptions,
 }
 
 /// Draws the overlay as it is now.
@@ -42,17 +48,27 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     format.check()?;
     let record = StateDir::from_env()?.load(&global.network)?;
     let file = PlotFile::open(&path, "the overlay")?;
-    let (scene, faults) = (scene(&record), trace::faults(&record));
-    let overlay = trace::overlay(&query::all(&record, query::peers), &scene.planned, &faults);
+    let cluster = Cluster::query(&record, Query::Members, args.survey.timeout);
+    let (scene, faults) = (plot::cluster_scene(&record, &cluster), trace::faults(&record));
+    let mut planned = plot::scene(&record).planned;
+    let is_known = |node| record.find(node).is_ok() || cluster.get(node).is_some();
+    planned.retain(|&(_, peer)| is_known(NodeId(peer)));
+    let overlay = trace::overlay(&record, &cluster, &planned, &faults);
+    let mut drawn = overlay.clone();
+    if cluster.remote().next().is_some() {
+        // The initial links of remote nodes are unknown, so no link is singled out as new.
+        drawn.links.iter_mut().for_each(|link| link.planned |= link.used);
+    }
     let remarks = record.faults.iter().map(|fault| format!("in force: {}", faults::one(fault)));
-    let picture = picture::overlay(&record.name, &scene, &overlay, &faults, remarks.collect());
-    file.write(&format.draw(&picture)?)?;
+    let picture = picture::overlay(&record.name, &scene, &drawn, &faults, remarks.collect());
+    file.write(&format.draw_annotated(&picture, &plot::annotations(&cluster))?)?;
+    cluster_view::warn_if_partial(&cluster);
     if output::is_stdout(&path) {
         return Ok(());
     }
     let path = path.to_string_lossy();
-    let document = document(&record, &overlay, &path, format);
-    output::answer(global, &document, &text(&record, &overlay, &path))
+    let document = document(&record, &cluster, &overlay, &path, format);
+    output::answer(global, &document, &text(&record, &drawn, &path))
 }
 
 /// One line with the file name and the node and link counts.
@@ -74,7 +90,7 @@ fn text(record: &Record, overlay: &Overlay, file: &str) -> String {
 }
 
 /// The JSON document.
-fn document(record: &Record, overlay: &Overlay, file: &str, format: Format) -> api::NetworkDrawn {
+fn document(record: &Record, cluster: &Cluster, overlay: &Overlay, file: &str, format: Format) -> api::NetworkDrawn {
     let node_json = |&(node, state): &(NodeId, NodeState)| api::NodeDrawn { node, state };
     let link_json = |link: &Link| api::LinkDrawn {
         nodes: [link.u, link.v],
@@ -93,5 +109,6 @@ fn document(record: &Record, overlay: &Overlay, file: &str, format: Format) -> a
         faults: faults::json(&record.faults),
         nodes: overlay.nodes.iter().map(node_json).collect(),
         links: overlay.shown().map(link_json).collect(),
+        cluster: cluster::json(cluster),
     }
 }

@@ -8,6 +8,7 @@ use gossip_node::control::{Request, Response};
 use gossip_protocol::{NodeId, Refused};
 
 use crate::api;
+use crate::cli::args::node_choice::{self, NodeChoice};
 use crate::cli::{Error, Global, args, output};
 use crate::network::StateDir;
 use crate::network::query;
@@ -31,9 +32,9 @@ all earlier lines have been sent.";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// Node that sends the message
-    #[arg(value_name = "N", value_parser = args::node)]
-    node: NodeId,
+    /// Node that sends the message: its number, its name, or `local`
+    #[arg(value_name = "N", value_parser = node_choice::one)]
+    node: NodeChoice,
     /// Message text (UTF-8, up to 60,000 bytes), or - to send each line of stdin
     #[arg(value_name = "TEXT")]
     text: OsString,
@@ -51,18 +52,29 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
             "convert it (`iconv -t utf-8`), or encode it, for example with `base64`",
         )
     })?;
+    let node = sender(global, &args.node, text)?;
     if text == "-" {
-        return stdin_lines::run(global, args.node, args.relays);
+        return stdin_lines::run(global, node, args.relays);
     }
     if text.is_empty() {
-        return Err(Error::refused(args.node, &Refused::Empty));
+        return Err(Error::refused(node, &Refused::Empty));
     }
     let record = StateDir::from_env()?.load(&global.network)?;
     let request = Request::Send { texts: vec![text.into()], relays: args.relays };
-    let sent = query::one(&record, args.node, |client| match client.ask(&request)? {
+    let sent = query::one(&record, node, |client| match client.ask(&request)? {
         Response::Sent { ids, refused } => Ok(ids.first().map(|id| Ok(*id)).or(refused.map(Err))),
         _ => Ok(None),
     })?;
-    let id = sent.map_err(|refused| Error::refused(args.node, &refused))?;
+    let id = sent.map_err(|refused| Error::refused(node, &refused))?;
     output::answer(global, &api::MessageSent { id: id.to_string() }, &format!("{id}\n"))
+}
+
+/// Resolves the sending node. An unknown name followed by a number is probably a swapped pair.
+fn sender(global: &Global, node: &NodeChoice, text: &str) -> Result<NodeId, Error> {
+    node.local(global).map_err(|error| match node {
+        NodeChoice::Name(name) if text.parse::<u32>().is_ok() => error.with_usage_advice(format!(
+            "the node comes first: `gossip send-message {text} {name}`"
+        )),
+        _ => error,
+    })
 }

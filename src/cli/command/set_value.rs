@@ -1,10 +1,9 @@
 //! `gossip set-value`.
 
-use gossip_protocol::NodeId;
-
 use crate::api::Change;
+use crate::cli::args::node_choice::{self, NodeChoice};
 use crate::cli::node_changes::changed;
-use crate::cli::{Error, Global, args, node_value, output};
+use crate::cli::{Error, Global, node_value, output};
 use crate::network::StateDir;
 
 pub(crate) const EXAMPLES: &str = "\
@@ -17,9 +16,9 @@ when it starts or restarts.";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// Node id
-    #[arg(value_name = "N", value_parser = args::node)]
-    node: NodeId,
+    /// Node number, name, or `local`
+    #[arg(value_name = "N", value_parser = node_choice::one)]
+    node: NodeChoice,
     /// The value, a number
     #[arg(value_name = "X", value_parser = node_value::parse, allow_negative_numbers = true)]
     value: f64,
@@ -27,9 +26,9 @@ pub(crate) struct Args {
 
 /// Sets a node's input value for aggregation.
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
-    let Args { node, value } = args;
+    let (node, value) = (args.node.local(global)?, args.value);
     let record = StateDir::from_env()?.load(&global.network)?;
-    node_value::set(&record, *node, *value)?;
-    let document = changed(global, *node, Change::Valued { value: *value });
+    node_value::set(&record, node, value)?;
+    let document = changed(global, node, Change::Valued { value });
     output::answer(global, &document, &format!("node {node} has the value {value}\n"))
 }

@@ -2,41 +2,47 @@
 
 use std::collections::BTreeSet;
 
-use gossip_protocol::{Counters, NodeId, PeerInfo, PeerState, Status, Wall};
+use gossip_protocol::{Counters, NodeId, PeerInfo, PeerState, Query, Status, Wall};
 use gossip_sim::analysis::trace::NodeState;
 
 use crate::api;
 use crate::cli::args::{self, strategy_options};
+use crate::cli::cluster_view::SurveyOptions;
 use crate::cli::network_text::{metrics_addr, metrics_text, rewiring_text, states_text};
 use crate::cli::render::columns::table;
 use crate::cli::render::time::{self, Detail, TimeZone};
-use crate::cli::render::{Style, count, escape, faults, kind_json, kind_text, word};
+use crate::cli::render::{Style, cluster, count, escape, faults, kind_json, kind_text, word};
 use crate::cli::{Error, Global, output};
+use crate::network::cluster::{Cluster, Member, Observed};
 use crate::network::query::{self, NodeAnswer};
-use crate::network::{Record, StateDir};
+use crate::network::{NodeRecord, Record, StateDir};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
   gossip show-network
   gossip show-network --links
-  gossip show-network --json | jq .totals.counters";
+  gossip show-network --json | jq .totals.counters
+
+In a cluster, the table and the totals cover the nodes on all hosts. With --json, those on other
+hosts are in `remote_nodes`.";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     /// Show each node's neighbours instead of its address and message counts
     #[arg(long)]
     links: bool,
+    #[command(flatten)]
+    survey: SurveyOptions,
 }
 
 /// Queries every running node and prints the network's state.
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let record = StateDir::from_env()?.load(&global.network)?;
-    let nodes = query::all(&record, query::status);
+    let cluster = Cluster::query(&record, Query::Status, args.survey.timeout);
+    let shown = Shown::new(&record, cluster, query::all(&record, query::status));
     let style = output::style();
-    let nodes_table =
-        if args.links { links_table(&nodes, style) } else { nodes_table(&record, &nodes, style) };
-    let text = facts(&record, &nodes, &TimeZone::system()) + &nodes_table;
-    output::answer(global, &show_json(&record, &nodes), &text)
+    let table = if args.links { shown.links_table(style) } else { shown.nodes_table(style) };
+    output::answer(global, &shown.json(), &(shown.facts(&TimeZone::system()) + &table))
 }
 
 /// One line each for the strategy, link properties, metrics, rewiring and faults.
@@ -84,113 +90,168 @@ fn seed(record: &Record) -> Option<u64> {
     record.kind.map(|_| record.seed)
 }
 
-/// The node's pid, if its process exists.
-fn pid(node: &NodeAnswer<Status>) -> Option<u32> {
-    node.state.lives().then_some(node.record.process.pid)
+/// A network, and the status of its local and remote nodes.
+struct Shown<'a> {
+    record: &'a Record,
+    cluster: Cluster,
+    nodes: Vec<Observed<Status>>,
 }
 
-/// The header lines above the table.
-fn facts(record: &Record, nodes: &[NodeAnswer<Status>], zone: &TimeZone) -> String {
-    let started = time::local(Wall(record.started_at), zone, Detail::DateFirst);
-    let seed = seed(record).map_or_else(String::new, |seed| format!(", seed {seed}"));
-    format!(
-        "network   {}\ntopology  {}{seed}\nstarted   {started}\nnodes     {}\n{}\n",
-        record.name,
-        kind_text(record),
-        states_text(nodes),
-        remarks(record),
-    )
-}
+impl<'a> Shown<'a> {
+    fn new(record: &'a Record, cluster: Cluster, local: Vec<NodeAnswer<Status>>) -> Self {
+        let nodes = cluster.merge(local, |member| member.status().cloned());
+        Self { record, cluster, nodes }
+    }
 
-/// A table of each node's neighbours.
-fn links_table(nodes: &[NodeAnswer<Status>], style: Style) -> String {
-    let row = |node: &NodeAnswer<Status>| {
-        let linked = node.answer.as_ref().map(|status| {
-            let numbers: BTreeSet<u32> = linked(status).map(|node| node.0).collect();
-            faults::ranges_or(
-                &args::merge_ranges(numbers.into_iter().map(|one| (one, one))),
-                "none",
-            )
-        });
-        [
-            style.node(node.record.node),
-            style.state(node.state, &word(&node.state)),
-            linked.unwrap_or("-".into()),
-        ]
-    };
-    table([">node", "state", "linked to"], nodes.iter().map(row).collect())
-}
+    /// The record of a local node.
+    fn local(&self, node: NodeId) -> Option<&NodeRecord> {
+        self.record.find(node).ok().filter(|_| self.cluster.get_remote(node).is_none())
+    }
 
-/// A table of the nodes, then the sums.
-fn nodes_table(record: &Record, nodes: &[NodeAnswer<Status>], style: Style) -> String {
-    let labels = &record.particulars.labels;
-    let name = if labels.0.is_empty() { "" } else { "name" };
-    let headings = [">node", "address", ">pid", "state", ">peers", ">messages", ">unread", name];
-    let shown = |value: Option<u64>| value.map_or("-".into(), |value| value.to_string());
-    let row = |node: &NodeAnswer<Status>| {
-        let status = node.answer.as_ref();
-        [
-            style.node(node.record.node),
-            node.record.addr.to_string(),
-            shown(pid(node).map(u64::from)),
-            style.state(node.state, &word(&node.state)),
-            shown(status.map(links)),
-            shown(status.map(|status| status.messages)),
-            shown(status.map(|status| status.unread)),
-            labels.of(node.record.node.0).map(escape::text).unwrap_or_default(),
-        ]
-    };
-    let mut rows: Vec<[String; 8]> = nodes.iter().map(row).collect();
-    let counted: [fn(&Status) -> u64; 3] = [links, |it| it.messages, |it| it.unread];
-    let [peers, messages, unread] = counted.map(|of| sum(nodes, of).to_string());
-    let blank = String::new;
-    rows.push(["all".into(), blank(), blank(), blank(), peers, messages, unread, blank()]);
-    table(headings, rows)
-}
+    /// A local node's pid, if its process exists.
+    fn pid(&self, node: &Observed<Status>) -> Option<u32> {
+        self.local(node.node).filter(|_| node.state.lives()).map(|local| local.process.pid)
+    }
 
-/// The sum over the nodes that answered.
-fn sum(nodes: &[NodeAnswer<Status>], of: fn(&Status) -> u64) -> u64 {
-    nodes.iter().filter_map(|node| node.answer.as_ref()).map(of).sum()
-}
+    fn name(&self, node: NodeId) -> Option<&str> {
+        let label = self.local(node).and_then(|_| self.record.particulars.labels.of(node.0));
+        label.or_else(|| self.cluster.get(node)?.name())
+    }
 
-/// The JSON document, including all counters.
-fn show_json(record: &Record, nodes: &[NodeAnswer<Status>]) -> api::NetworkShown {
-    let mut counters = Counters::default();
-    nodes.iter().flat_map(|node| &node.answer).for_each(|status| counters.add(&status.counters));
-    let node_json = |node: &NodeAnswer<Status>| {
-        let status = node.answer.as_ref();
-        api::NodeShown {
-            node: node.record.node,
-            name: record.particulars.labels.of(node.record.node.0).map(Into::into),
-            addr: node.record.addr,
-            metrics_addr: metrics_addr(record, node.record.node),
-            pid: pid(node),
-            incarnation: status.map_or(node.record.incarnation, |status| status.incarnation),
+    fn name_text(&self, node: NodeId) -> String {
+        self.name(node).map(escape::text).unwrap_or_default()
+    }
+
+    /// The header lines above the table.
+    fn facts(&self, zone: &TimeZone) -> String {
+        let record = self.record;
+        let started = time::local(Wall(record.started_at), zone, Detail::DateFirst);
+        let seed = seed(record).map_or_else(String::new, |seed| format!(", seed {seed}"));
+        let remote = match self.cluster.remote().count() {
+            0 => String::new(),
+            remote => format!("; {remote} on other hosts"),
+        };
+        let gaps = cluster::gaps_text(&self.cluster).map(|gaps| format!("partial   {gaps}\n"));
+        format!(
+            "network   {}\ntopology  {}{seed}\nstarted   {started}\nnodes     {}{remote}\n{}{}\n",
+            record.name,
+            kind_text(record),
+            states_text(self.nodes.iter().map(|node| node.state)),
+            gaps.unwrap_or_default(),
+            remarks(record),
+        )
+    }
+
+    /// A table of each node's neighbours.
+    fn links_table(&self, style: Style) -> String {
+        let has_names = !self.cluster.names().is_empty();
+        let row = |node: &Observed<Status>| {
+            let linked = node.answer.as_ref().map(|status| {
+                let numbers: BTreeSet<u32> = linked(status).map(|node| node.0).collect();
+                faults::ranges_or(
+                    &args::merge_ranges(numbers.into_iter().map(|one| (one, one))),
+                    "none",
+                )
+            });
+            [
+                style.node(node.node),
+                style.state(node.state, &word(&node.state)),
+                linked.unwrap_or("-".into()),
+                if has_names { self.name_text(node.node) } else { String::new() },
+            ]
+        };
+        let name = if has_names { "name" } else { "" };
+        table([">node", "state", "linked to", name], self.nodes.iter().map(row).collect())
+    }
+
+    /// A table of the nodes, then the sums.
+    fn nodes_table(&self, style: Style) -> String {
+        let has_names = self.nodes.iter().any(|node| self.name(node.node).is_some());
+        let name = if has_names { "name" } else { "" };
+        let headings =
+            [">node", "address", ">pid", "state", ">peers", ">messages", ">unread", name];
+        let shown = |value: Option<u64>| value.map_or("-".into(), |value| value.to_string());
+        let row = |node: &Observed<Status>| {
+            let (status, local) = (node.answer.as_ref(), self.local(node.node));
+            let addr = self.cluster.get(node.node).and_then(|member| member.addr);
+            [
+                style.node(node.node),
+                addr.or(local.map(|local| local.addr)).map_or("-".into(), |addr| addr.to_string()),
+                local.map_or("remote".into(), |_| shown(self.pid(node).map(u64::from))),
+                style.state(node.state, &word(&node.state)),
+                shown(status.map(links)),
+                shown(status.map(|status| status.messages)),
+                shown(status.map(|status| status.unread)),
+                self.name_text(node.node),
+            ]
+        };
+        let mut rows: Vec<[String; 8]> = self.nodes.iter().map(row).collect();
+        let counted: [fn(&Status) -> u64; 3] = [links, |it| it.messages, |it| it.unread];
+        let [peers, messages, unread] = counted.map(|of| self.sum(of).to_string());
+        let blank = String::new;
+        rows.push(["all".into(), blank(), blank(), blank(), peers, messages, unread, blank()]);
+        table(headings, rows)
+    }
+
+    /// The sum over the nodes that answered.
+    fn sum(&self, of: fn(&Status) -> u64) -> u64 {
+        self.nodes.iter().filter_map(|node| node.answer.as_ref()).map(of).fold(0, u64::saturating_add)
+    }
+
+    /// The JSON document, including all counters.
+    fn json(&self) -> api::NetworkShown {
+        let Self { record, cluster, nodes } = self;
+        let mut counters = Counters::default();
+        nodes.iter().flat_map(|node| &node.answer).for_each(|it| counters.add(&it.counters));
+        api::NetworkShown {
+            network: record.name.clone(),
+            topology: kind_json(record),
+            spreading: strategy_options::of_record(record),
+            seed: seed(record),
+            rewired: record.rewired,
+            faults: faults::json(&record.faults),
+            ports_origin: record.ports_origin,
+            started_at: time::rfc3339(Wall(record.started_at)),
+            totals: api::Totals {
+                node_count: nodes.len(),
+                up: nodes.iter().filter(|node| node.state == NodeState::Up).count(),
+                message_count: self.sum(|status| status.messages),
+                unread_count: self.sum(|status| status.unread),
+                counters,
+            },
+            nodes: nodes.iter().filter_map(|node| self.local_json(node)).collect(),
+            remote_nodes: cluster.is_cluster().then(|| cluster.remote().map(remote_json).collect()),
+            cluster: cluster::json(cluster),
+        }
+    }
+
+    fn local_json(&self, node: &Observed<Status>) -> Option<api::NodeShown> {
+        let (local, status) = (self.local(node.node)?, node.answer.as_ref());
+        Some(api::NodeShown {
+            node: node.node,
+            name: self.name(node.node).map(Into::into),
+            addr: local.addr,
+            metrics_addr: metrics_addr(self.record, node.node),
+            pid: self.pid(node),
+            incarnation: status.map_or(local.incarnation, |status| status.incarnation),
             state: node.state,
-            started_with: node.record.peers.clone(),
+            started_with: local.peers.clone(),
             peer_count: status.map(links),
             message_count: status.map(|status| status.messages),
             unread_count: status.map(|status| status.unread),
             status: status.cloned(),
-        }
-    };
-    api::NetworkShown {
-        network: record.name.clone(),
-        topology: kind_json(record),
-        spreading: strategy_options::of_record(record),
-        seed: seed(record),
-        rewired: record.rewired,
-        faults: faults::json(&record.faults),
-        ports_origin: record.ports_origin,
-        started_at: time::rfc3339(Wall(record.started_at)),
-        totals: api::Totals {
-            node_count: nodes.len(),
-            up: nodes.iter().filter(|node| node.state == NodeState::Up).count(),
-            message_count: sum(nodes, |status| status.messages),
-            unread_count: sum(nodes, |status| status.unread),
-            counters,
-        },
-        nodes: nodes.iter().map(node_json).collect(),
+        })
+    }
+}
+
+fn remote_json(member: &Member) -> api::RemoteNode {
+    api::RemoteNode {
+        node: member.node,
+        name: member.name().map(Into::into),
+        addr: member.addr,
+        state: member.node_state(),
+        peer_count: member.status().map(links),
+        status: member.status().cloned(),
     }
 }
 
@@ -204,7 +265,12 @@ mod tests {
     use crate::network::{Fault, Rewiring};
 
     fn show_text(record: &Record, nodes: &[NodeAnswer<Status>]) -> String {
-        facts(record, nodes, &TimeZone::UTC) + &nodes_table(record, nodes, Style::default())
+        let shown = Shown::new(record, Cluster::default(), nodes.to_vec());
+        shown.facts(&TimeZone::UTC) + &shown.nodes_table(Style::default())
+    }
+
+    fn show_json(record: &Record, nodes: &[NodeAnswer<Status>]) -> api::NetworkShown {
+        Shown::new(record, Cluster::default(), nodes.to_vec()).json()
     }
 
     #[test]

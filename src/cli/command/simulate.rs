@@ -183,7 +183,7 @@ fn run_once(
     drop(progress);
     if args.pictures.are_wanted() {
         let traces = trace::traces(running.simulation(), experiment.spreading, &outcome);
-        args.pictures.write(&topology.scene(), &traces)?;
+        args.pictures.write(&topology.scene(), &Default::default(), &traces)?;
     }
     // The process exits soon, which is faster than freeing each node.
     std::mem::forget(running);

@@ -1,14 +1,16 @@
 //! `gossip status`.
 
+use gossip_protocol::Query;
 use gossip_sim::analysis::trace::{NodeState, Trace};
 
 use crate::api;
+use crate::cli::cluster_view::SurveyOptions;
 use crate::cli::network_text::{ports_text, states_text};
 use crate::cli::render::trace::covered;
-use crate::cli::render::{escape, faults, links_text};
+use crate::cli::render::{cluster, count, escape, faults, links_text};
 use crate::cli::{Error, Global, output};
 use crate::compat::networks::OldNetwork;
-use crate::network::query;
+use crate::network::cluster::Cluster;
 use crate::network::trace;
 use crate::network::{Record, StateDir};
 
@@ -18,10 +20,11 @@ Examples:
   gossip status --network ring
 
 Summarises each of your networks, or the one given with --network: how many nodes are up, whether
-the overlay has split into components, the active faults, and the coverage of the newest message.";
+the overlay has split into components, the active faults, and the coverage of the newest message.
+In a cluster, it covers the nodes on all hosts and names those that did not answer.";
 
 /// Summarises every network, or only the named one.
-pub(crate) fn run(global: &Global) -> Result<(), Error> {
+pub(crate) fn run(global: &Global, options: &SurveyOptions) -> Result<(), Error> {
     let state = StateDir::from_env()?;
     let networks: Vec<_> = match global.is_named {
         true => vec![(global.network.clone(), state.load(&global.network).map_err(Error::from))],
@@ -39,7 +42,7 @@ pub(crate) fn run(global: &Global) -> Result<(), Error> {
     let (mut texts, mut documents) = (Vec::new(), Vec::new());
     for (name, record) in networks {
         let (text, document) = match record {
-            Ok(record) => one(&record),
+            Ok(record) => one(&record, options),
             Err(error) if global.is_named => return Err(error),
             Err(error) => {
                 let reason = error.on_one_line();
@@ -56,31 +59,44 @@ pub(crate) fn run(global: &Global) -> Result<(), Error> {
 }
 
 /// A network's summary as text and as JSON.
-fn one(record: &Record) -> (String, api::Health) {
-    let nodes = query::all(record, query::peers);
-    let components = trace::overlay(&nodes, &[], &trace::faults(record)).components();
+fn one(record: &Record, options: &SurveyOptions) -> (String, api::Health) {
+    let cluster = Cluster::query(record, Query::Members, options.timeout);
+    let overlay = trace::overlay(record, &cluster, &[], &trace::faults(record));
+    let (states, components) = (overlay.nodes.iter().map(|(_, state)| *state), overlay.components());
     let pieces =
         if components > 1 { format!(", in {components} components") } else { String::new() };
     // The first line already shows if no node responds.
-    let last = trace::last(record).ok().flatten();
+    let last = trace::last(record, options.timeout).ok().flatten();
     let text = format!(
-        "{}  {}, {}, ports {}\n  faults        {}\n  last message  {}\n",
+        "{}  {}, {}, ports {}\n{}  faults        {}\n  last message  {}\n",
         record.name,
         links_text(record),
-        states_text(&nodes) + &pieces,
+        states_text(states.clone()) + &pieces,
         ports_text(record),
+        cluster_text(&cluster),
         faults_text(record),
         last.as_ref().map_or("none".into(), last_text),
     );
     let document = api::Health::Running {
         network: record.name.clone(),
-        node_count: nodes.len(),
-        up: nodes.iter().filter(|node| node.state == NodeState::Up).count(),
+        node_count: overlay.nodes.len(),
+        up: states.filter(|state| *state == NodeState::Up).count(),
         components,
         faults: faults::json(&record.faults),
         last_message: last.as_ref().map(api::Reach::of),
+        cluster: cluster::json(&cluster),
     };
     (text, document)
+}
+
+/// A line about the nodes on other hosts, and one if the view is partial.
+fn cluster_text(cluster: &Cluster) -> String {
+    let remote = match cluster.remote().count() as u64 {
+        0 => String::new(),
+        remote => format!("  other hosts   {}\n", count(remote, "node")),
+    };
+    let gaps = cluster::gaps_text(cluster).map(|gaps| format!("  partial view  {gaps}\n"));
+    remote + &gaps.unwrap_or_default()
 }
 
 fn faults_text(record: &Record) -> String {

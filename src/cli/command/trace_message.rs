@@ -4,14 +4,15 @@ use std::io;
 
 use gossip_sim::analysis::trace::Trace;
 
+use crate::cli::cluster_view::{self, SurveyOptions};
 use crate::cli::message_options::{check_coverage, selector};
 use crate::cli::plot::{self, Pictures};
-use crate::cli::render::Style;
+use crate::cli::render::{Style, cluster};
 use crate::cli::render::time::TimeZone;
 use crate::cli::render::trace as render;
 use crate::cli::render::tree::View;
 use crate::cli::{Error, Global, args, output};
-use crate::network::trace::{self, Selector};
+use crate::network::trace::{self, Gathered, Selector};
 use crate::network::{Record, StateDir};
 
 pub(crate) const EXAMPLES: &str = "\
@@ -33,9 +34,13 @@ screen.
 Nodes that were added or restarted later received the message when they joined. They count like
 any other node, so the time to reach the last few nodes can be minutes.
 
-Coverage counts each node recorded on this machine once, even if it was restarted. A node that
-cannot be queried counts as reached if it appears on the path of a copy. Otherwise its state is
-unknown, and so is the percentage. `known here` means that the network has further nodes.
+Coverage counts each node once, even if it was restarted. A node that cannot be queried counts as
+reached if it appears on the path of a copy. Otherwise its state is unknown, and so is the
+percentage. `known here` means that the network may have further nodes; --expect-coverage then
+fails.
+
+In a cluster, the nodes on all hosts are queried, and `last` is the newest message on this host.
+Times are converted to the origin's clock, by offsets estimated from the queries' round trips.
 
 The lower bound of a metric holds for any protocol: the distance in hops from the origin to the
 farthest node, each hop as fast as the fastest one observed; one copy per node other than the
@@ -61,6 +66,8 @@ pub(crate) struct Args {
     expect_coverage: Option<f64>,
     #[command(flatten)]
     pictures: Pictures,
+    #[command(flatten)]
+    survey: SurveyOptions,
 }
 
 impl Args {
@@ -74,25 +81,55 @@ impl Args {
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     args.pictures.check(args.ids.len(), global.json)?;
     let record = StateDir::from_env()?.load(&global.network)?;
-    let traces = trace::select(&record, &args.ids)?;
-    args.pictures.write(&plot::scene(&record), &traces)?;
-    if !args.pictures.to_stdout() {
-        show(global, args, &record, &traces)?;
+    let gathered = trace::select(&record, &args.ids, args.survey.timeout)?;
+    let traces: Vec<Trace> = gathered.iter().map(|one| one.trace.clone()).collect();
+    // Each message has its own survey. A partial one speaks for all.
+    let partial = gathered.iter().find(|one| !one.cluster.is_complete());
+    let cluster = &partial.unwrap_or(&gathered[0]).cluster;
+    let mut annotations = plot::annotations(cluster);
+    annotations.remarks.extend(clock_remarks(&gathered));
+    args.pictures.write(&plot::cluster_scene(&record, cluster), &annotations, &traces)?;
+    if global.json {
+        let mut document = render::document(&record.name, &traces, &trace::faults(&record));
+        document.cluster = cluster::json(cluster);
+        for (traced, one) in document.traces.iter_mut().zip(&gathered) {
+            traced.clocks = cluster::clocks_json(one.clocks);
+        }
+        output::json(&document)?;
+    } else if !args.pictures.to_stdout() {
+        output::result(&output::wrapped(&text(args, &record, &gathered)))?;
     }
-    let Some(expected) = args.expect_coverage else { return Ok(()) };
-    traces.iter().try_for_each(|trace| check_coverage(trace, expected))
+    let Some(expected) = args.expect_coverage else {
+        if global.json || args.pictures.to_stdout() {
+            cluster_view::warn_if_partial(cluster);
+        }
+        return Ok(());
+    };
+    gathered.iter().try_for_each(|one| check_coverage(one, expected))
 }
 
-fn show(global: &Global, args: &Args, record: &Record, traces: &[Trace]) -> Result<(), Error> {
-    if global.json {
-        return output::json(&render::document(&record.name, traces, &trace::faults(record)));
-    }
-    let view = View {
-        zone: TimeZone::system(),
-        style: Style { colour: output::wants_colour(&io::stdout()) },
-        width: output::width(),
-        full: args.full,
-        labels: record.particulars.labels.clone(),
+/// How the times were corrected, with the message's id if there are several.
+fn clock_remarks(gathered: &[Gathered]) -> impl Iterator<Item = String> {
+    gathered.iter().filter_map(move |one| {
+        let text = cluster::clocks_text(one.clocks)?;
+        Some(if gathered.len() > 1 { format!("{}: {text}", one.trace.id) } else { text })
+    })
+}
+
+fn text(args: &Args, record: &Record, gathered: &[Gathered]) -> String {
+    let one = |Gathered { trace, clocks, cluster }: &Gathered| {
+        let view = View {
+            zone: TimeZone::system(),
+            style: Style { colour: output::wants_colour(&io::stdout()) },
+            width: output::width(),
+            full: args.full,
+            labels: record.particulars.labels.clone(),
+            names: cluster.names(),
+        };
+        let remarks = cluster::clocks_text(*clocks).into_iter().chain(cluster::partial_text(cluster));
+        let remarks: String = remarks.map(|remark| remark + "\n").collect();
+        let gap = if remarks.is_empty() { "" } else { "\n" };
+        render::text(std::slice::from_ref(trace), &view) + gap + &remarks
     };
-    output::result(&output::wrapped(&render::text(traces, &view)))
+    gathered.iter().map(one).collect::<Vec<_>>().join("\n")
 }

@@ -5,10 +5,11 @@ use std::time::Duration;
 use crate::api;
 use crate::cli::args::{self, timeout};
 use crate::cli::message_options::{check_coverage, selector};
+use crate::cli::render::cluster;
 use crate::cli::render::trace::covered;
-use crate::cli::{Error, Global, output};
+use crate::cli::{Error, Global, cluster_view, output};
 use crate::network::StateDir;
-use crate::network::trace::{self, Selector};
+use crate::network::trace::{self, Gathered, Selector};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -17,7 +18,10 @@ Examples:
   gossip wait-message $(gossip send-message 8 banana)
 
 Exits with 0 as soon as the message reaches the coverage. On timeout, exits with 1 and reports
-which nodes lack the message and why. A node that cannot be queried counts as lacking it.";
+which nodes lack the message and why. A node that cannot be queried counts as lacking it.
+
+In a cluster, the nodes on all hosts count. No coverage is reached while a member does not answer
+or has lost all its neighbours, because there may be further members behind it.";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
@@ -36,15 +40,16 @@ pub(crate) struct Args {
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let state = StateDir::from_env()?;
     let mut id = args.id;
-    let trace = timeout::retry(args.timeout, || {
+    let survey_timeout = cluster_view::timeout_within(args.timeout);
+    let Gathered { trace, cluster, .. } = timeout::retry(args.timeout, || {
         let record = state.load(&global.network)?;
         // Resolve `last` once, so that later messages do not change the target.
-        let trace = trace::select(&record, &[id])?.remove(0);
-        id = Selector::Id(trace.id);
-        check_coverage(&trace, args.coverage).map(|()| trace)
+        let gathered = trace::select(&record, &[id], survey_timeout)?.remove(0);
+        id = Selector::Id(gathered.trace.id);
+        check_coverage(&gathered, args.coverage).map(|()| gathered)
     })?;
     let coverage = trace.figures.coverage;
     let document =
-        api::MessageAwaited { network: global.network.clone(), reach: api::Reach::of(&trace) };
+        api::MessageAwaited { network: global.network.clone(), reach: api::Reach::of(&trace), cluster: cluster::json(&cluster) };
     output::answer(global, &document, &format!("{}  {}\n", trace.id, covered(coverage)))
 }

@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use clap::ArgGroup;
-use gossip_protocol::{NodeId, PeerState, Status};
+use gossip_protocol::{NodeId, PeerState, Query, Status};
 
 use crate::api;
 use crate::cli::args::timeout;
-use crate::cli::render::{count, nodes_text};
-use crate::cli::{Error, Global, output};
-use crate::network::query::{self, NodeAnswer};
-use crate::network::{Record, StateDir};
+use crate::cli::render::{cluster, count, nodes_text};
+use crate::cli::{Error, Global, cluster_view, output};
+use crate::network::cluster::{Cluster, Observed};
+use crate::network::{Record, StateDir, query};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -18,7 +18,10 @@ Examples:
   gossip wait-network --nodes 16 --timeout 30s
 
 Exits with 0 as soon as the condition holds, and with 1 on timeout. A network is quiet when no
-node is missing a message or waiting for an acknowledgement from a live neighbour.";
+node is missing a message or waiting for an acknowledgement from a live neighbour.
+
+In a cluster, the nodes on all hosts count. It is not known to be quiet while a member does not
+answer or has lost all its neighbours.";
 
 #[derive(Debug, clap::Args)]
 #[group(skip)]
@@ -39,18 +42,23 @@ pub(crate) struct Args {
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let state = StateDir::from_env()?;
     let mut before = None;
-    let up = timeout::retry(args.timeout, || {
+    let survey_timeout = cluster_view::timeout_within(args.timeout);
+    let (up, cluster) = timeout::retry(args.timeout, || {
         let record = state.load(&global.network)?;
-        let nodes = query::all(&record, query::status);
+        let cluster = Cluster::query(&record, Query::Status, survey_timeout);
+        let nodes = cluster.merge(query::all(&record, query::status), |it| it.status().cloned());
         let up = nodes.iter().filter(|node| node.answer.is_some()).count();
         if let Some(wanted) = args.nodes.filter(|wanted| up < *wanted) {
-            return Err(too_few(&record, up, wanted));
+            return Err(too_few(&record, &cluster, (up, nodes.len()), wanted));
         }
         if args.idle {
+            let what = format!("network {} is not known to be quiet", record.name);
+            cluster_view::require_complete(&cluster, &what)?;
             check_quiet(&record, &nodes, &mut before)?;
         }
-        Ok(up)
+        Ok((up, cluster))
     })?;
+    cluster_view::warn_if_partial(&cluster);
     let text = format!(
         "network {}: {} up{}\n",
         global.network,
@@ -61,14 +69,16 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         network: global.network.clone(),
         up,
         quiet: args.idle.then_some(true),
+        cluster: cluster::json(&cluster),
     };
     output::answer(global, &document, &text)
 }
 
-fn too_few(record: &Record, up: usize, wanted: usize) -> Error {
+fn too_few(record: &Record, cluster: &Cluster, (up, all): (usize, usize), wanted: usize) -> Error {
+    let gaps = cluster::gaps_text(cluster).map(|gaps| format!("; {gaps}")).unwrap_or_default();
     Error::failed(
         format!("network {} has fewer than {} up", record.name, count(wanted as u64, "node")),
-        format!("{up} of {} responded", record.nodes.len()),
+        format!("{up} of {all} responded{gaps}"),
         "`gossip show-network` shows the state of each node",
     )
 }
@@ -77,7 +87,7 @@ fn too_few(record: &Record, up: usize, wanted: usize) -> Error {
 /// slip between them; two consecutive polls must therefore agree.
 fn check_quiet(
     record: &Record,
-    nodes: &[NodeAnswer<Status>],
+    nodes: &[Observed<Status>],
     before: &mut Option<Vec<(NodeId, u64)>>,
 ) -> Result<(), Error> {
     let answers = || nodes.iter().filter_map(|node| node.answer.as_ref());

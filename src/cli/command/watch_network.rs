@@ -22,6 +22,7 @@ dropped and a line reports how many. Press Ctrl-C to stop.";
 
 /// Prints events until Ctrl-C or until `--count` is reached.
 pub(crate) fn run(global: &Global, args: &Filter) -> Result<(), Error> {
+    let args = &args.resolved(global)?;
     StateDir::from_env()?.load(&global.network)?;
     event_stream::yield_to_nodes();
     let ready = |followed| {

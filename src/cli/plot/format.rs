@@ -8,7 +8,7 @@ use serde::Serialize;
 use super::graphviz;
 use crate::cli::render::word;
 use crate::cli::{Error, output};
-use crate::picture::{Picture, dot};
+use crate::picture::{Annotations, Picture, dot};
 
 /// An output format for drawings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize)]
@@ -62,7 +62,16 @@ impl Format {
 
     /// The picture in this format.
     pub(crate) fn draw(self, picture: &Picture) -> Result<Vec<u8>, Error> {
-        let text = dot::to_dot(picture);
+        self.draw_annotated(picture, &Annotations::default())
+    }
+
+    /// Like [`Format::draw`], with a cluster's names and remarks.
+    pub(crate) fn draw_annotated(
+        self,
+        picture: &Picture,
+        annotations: &Annotations,
+    ) -> Result<Vec<u8>, Error> {
+        let text = dot::to_annotated_dot(picture, annotations);
         if self == Self::Dot { Ok(text.into_bytes()) } else { graphviz::draw(&text, &word(&self)) }
     }
 }

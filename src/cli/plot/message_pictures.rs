@@ -8,7 +8,7 @@ use gossip_sim::analysis::trace::Trace;
 use super::file::PlotFile;
 use super::format::{Format, warn_misnamed};
 use crate::cli::{Error, output};
-use crate::picture::{self, Scene};
+use crate::picture::{self, Annotations, Scene};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Pictures {
@@ -69,13 +69,14 @@ impl Pictures {
     }
 
     /// Writes the requested files and reports their names on stderr.
-    pub(crate) fn write(&self, scene: &Scene, traces: &[Trace]) -> Result<(), Error> {
+    pub(crate) fn write(&self, scene: &Scene, annotations: &Annotations, traces: &[Trace]) -> Result<(), Error> {
         if let (Some(path), [trace]) = (&self.dot, traces) {
             let file = PlotFile::open(path, "the infection tree")?;
-            file.write(&Format::of(path).draw(&picture::tree(trace, scene))?)?;
+            let tree = picture::tree(trace, scene);
+            file.write(&Format::of(path).draw_annotated(&tree, annotations)?)?;
             note(path, "the infection tree is drawn in", "");
         }
-        if let Some((path, page)) = self.html.as_ref().zip(picture::page(traces, scene)) {
+        if let Some((path, page)) = self.html.as_ref().zip(picture::annotated_page(traces, scene, annotations)) {
             PlotFile::open(path, "the page")?.write(page.as_bytes())?;
             note(path, "the page is in", "; open it in a browser");
         }

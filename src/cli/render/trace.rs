@@ -29,9 +29,10 @@ pub(crate) fn document(network: &str, traces: &[Trace], faults: &Faults) -> Trac
     let traced = |trace: &Trace| Traced {
         trace: trace.clone(),
         sent_at: time::rfc3339(trace.sent_at),
+        clocks: None,
         deprecated: compat::json::TraceFields::new(faults),
     };
-    Traces { network: network.into(), traces: traces.iter().map(traced).collect() }
+    Traces { network: network.into(), traces: traces.iter().map(traced).collect(), cluster: None }
 }
 
 fn one(trace: &Trace, view: &View) -> String {
@@ -164,7 +165,7 @@ fn metrics(trace: &Trace) -> String {
 }
 
 /// Formats coverage: `32 of 32, 100 %`. The percentage is omitted for a partial view: `7 of 7, 1
-/// unknown`, or `8 of 8 known here` if some nodes are on other hosts.
+/// unknown`, or `8 of 8 known here` if there may be further nodes.
 pub(crate) fn covered(coverage: Coverage) -> String {
     let Coverage { have, nodes, unknown, all_known, value } = coverage;
     let here = if all_known { "" } else { " known here" };
@@ -311,7 +312,7 @@ pub(crate) mod tests {
 
     pub(crate) fn view(width: usize) -> View {
         let (zone, style, labels) = (TimeZone::UTC, Style::default(), Labels::default());
-        View { zone, style, width, full: false, labels }
+        View { zone, style, width, full: false, labels, names: Default::default() }
     }
 
     #[test]

@@ -10,6 +10,7 @@ use gossip_sim::topology::file::Labels;
 use super::columns::display_width;
 use super::time::{TimeZone, span_of_us};
 use super::{Style, escape};
+use crate::network::cluster::Names;
 
 /// The maximum height of a tree, chosen so that 256 nodes fit on a page.
 const LINES_MAX: usize = 48;
@@ -25,8 +26,10 @@ pub(crate) struct View {
     pub(crate) width: usize,
     /// Show the whole tree.
     pub(crate) full: bool,
-    /// The nodes' names.
+    /// The nodes' labels in a topology file.
     pub(crate) labels: Labels,
+    /// The nodes' names in a cluster.
+    pub(crate) names: Names,
 }
 
 /// Formats the tree, with its root on the first line.
@@ -183,13 +186,14 @@ impl<'a> Drawn<'a> {
     }
 
     fn node(&self, branch: &Branch) -> String {
-        node(branch, &self.view.labels, self.view.style)
+        node(branch, self.view)
     }
 }
 
 /// `12 +412 µs`, `12 Vienna +412 µs`; the root has no time.
-fn node(branch: &Branch, labels: &Labels, style: Style) -> String {
-    let label = labels.of(branch.node.0).map(|label| format!(" {}", escape::text(label)));
+fn node(branch: &Branch, View { labels, names, style, .. }: &View) -> String {
+    let label = labels.of(branch.node.0).or(names.get(&branch.node).map(String::as_str));
+    let label = label.map(|label| format!(" {}", escape::text(label)));
     let number = style.node(branch.node) + &label.unwrap_or_default();
     match branch.after_us {
         Some(_) if branch.hops == 0 => number,

@@ -73,7 +73,9 @@ class Graph {
     make("circle", { class: "disc", r: node.d / 2 }, group);
     const number = make("text", {}, group);
     number.textContent = node.n;
-    if (node.d > 1) number.style.fontSize = `${0.42 * node.d}px`;
+    // Drawn node numbers have up to ten digits, which must fit the disc.
+    const size = node.d * (node.n > 9999 ? 1.45 / String(node.n).length : 0.42);
+    if (size !== 0.42) number.style.fontSize = `${size}px`;
     if (node.label) make("text", { class: "label", y: node.d / 2 + 0.3 }, group).textContent = node.label;
     group.addEventListener("pointerenter", () => this.pick(index));
     group.addEventListener("pointerleave", () => this.pick(null));

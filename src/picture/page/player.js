@@ -247,7 +247,7 @@ function shortened(text) {
 
 function about(message) {
   const when = new Date(message.sent_at_ms).toLocaleString("sv");
-  return `${data.network} · ${data.topology} · ${data.nodes.length} nodes · ${when}`;
+  return [data.network, data.topology, `${data.nodes.length} nodes`, when, ...data.remarks].join(" · ");
 }
 
 function begin() {

@@ -48,8 +48,7 @@ pub struct Coverage {
     pub nodes: u64,
     /// The number of nodes for which delivery is unknown because they cannot be queried.
     pub unknown: u64,
-    /// Whether the local record covers the whole network. False if some nodes have neighbours
-    /// outside it.
+    /// Whether the trace covers the whole network. False if there may be further nodes.
     pub all_known: bool,
     /// `have` divided by `node_count`; `None` unless delivery is known for every node.
     pub value: Option<f64>,

@@ -109,9 +109,9 @@ pub enum Lacks {
     Restarted,
     /// The process is suspended and cannot be queried.
     Paused,
-    /// The process exists but did not respond.
+    /// The process exists, or the node is remote, but it did not respond.
     Silent,
-    /// The process has exited.
+    /// The process has exited, or the node is remote and its neighbours declared it dead.
     Down,
     /// The node was removed from the network.
     Removed,

@@ -23,11 +23,11 @@ pub struct Said {
 pub enum NodeState {
     /// The node responds.
     Up,
-    /// The process exists but does not respond.
+    /// The process exists, or the node is remote, but it does not respond.
     Silent,
     /// The process is suspended.
     Paused,
-    /// The process has exited.
+    /// The process has exited, or the node is remote and its neighbours declared it dead.
     Down,
     /// The node was removed from the network.
     Removed,

@@ -1,0 +1,364 @@
+//! The members of a cluster, on this host and on others.
+//!
+//! Local nodes are asked on their control ports. If they have peers that are not local, one of them
+//! runs a survey, which collects an answer from every member that it can reach.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use gossip_protocol::{
+    Answer, MemberInfo, MemberState, NodeId, PeerInfo, PeerState, Query, QueryResult, Survey,
+};
+use gossip_sim::analysis::trace::NodeState;
+
+use super::query::NodeAnswer;
+use super::{CONTROL_TIMEOUT, NodeRecord, Record};
+
+mod control;
+
+use control::Description;
+
+/// How long a member may stay silent in a survey, unless the user chooses otherwise.
+pub(crate) const SURVEY_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The maximum number of surveys for one view. It takes several if the local nodes are in different
+/// components.
+const SURVEYS_MAX: usize = 4;
+
+/// Node names, by number.
+pub(crate) type Names = BTreeMap<NodeId, String>;
+
+/// What is known about the members of a cluster. The default has no members, and stands for a
+/// network that exists on this host only.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Cluster {
+    members: BTreeMap<NodeId, Member>,
+    /// Whether the network may have nodes on other hosts.
+    is_cluster: bool,
+    /// Whether a survey failed or reached a limit.
+    pub(crate) truncated: bool,
+}
+
+/// One member of a [`Cluster`].
+#[derive(Clone, Debug)]
+pub(crate) struct Member {
+    pub(crate) node: NodeId,
+    pub(crate) addr: Option<SocketAddr>,
+    /// Whether it is in this host's record.
+    pub(crate) is_local: bool,
+    pub(crate) state: MemberState,
+    /// Its description of itself; `None` unless it is alive.
+    pub(crate) info: Option<MemberInfo>,
+    /// Its neighbours; `None` if it did not answer.
+    pub(crate) peers: Option<Vec<PeerInfo>>,
+    /// The answer of a remote member.
+    pub(crate) remote: Option<RemoteAnswer>,
+}
+
+/// A remote member's answer to a survey.
+#[derive(Clone, Debug)]
+pub(crate) struct RemoteAnswer {
+    pub(crate) result: QueryResult,
+    pub(crate) rtt: Duration,
+    /// How far its clock is ahead of this host's, give or take half of `rtt`.
+    pub(crate) clock_offset_ns: i64,
+}
+
+/// A local or remote node, and its answer to a query.
+#[derive(Clone, Debug)]
+pub(crate) struct Observed<T> {
+    pub(crate) node: NodeId,
+    pub(crate) state: NodeState,
+    pub(crate) answer: Option<T>,
+}
+
+impl Cluster {
+    /// Asks every member of a cluster. Has no members if the network is not a cluster.
+    pub(crate) fn query(record: &Record, query: Query, timeout: Duration) -> Self {
+        Self::local(record, CONTROL_TIMEOUT).with_remote(record, query, timeout)
+    }
+
+    /// Lists the members of any network, cluster or not.
+    pub(crate) fn list(record: &Record, timeout: Duration) -> Self {
+        let described = control::describe_all(record, CONTROL_TIMEOUT.max(timeout));
+        Self::of_descriptions(record, described).with_remote(record, Query::Members, timeout)
+    }
+
+    /// Asks only the local nodes of a cluster. Has no members if the network is not a cluster.
+    pub(crate) fn local(record: &Record, timeout: Duration) -> Self {
+        if record.kind.is_some() && !control::has_names(record, timeout) {
+            return Self::default();
+        }
+        Self::of_descriptions(record, control::describe_all(record, timeout))
+    }
+
+    fn of_descriptions(record: &Record, mut described: BTreeMap<NodeId, Description>) -> Self {
+        let member = |node: &NodeRecord| {
+            let (state, peers, info) = match described.remove(&node.node) {
+                Some(Description::Member(info)) => {
+                    (MemberState::Alive, Some(info.peers.clone()), Some(info))
+                }
+                Some(Description::Peers(peers)) => (MemberState::Unsupported, Some(peers), None),
+                None if record.is_up(node) => (MemberState::NoAnswer, None, None),
+                None => (MemberState::Dead, None, None),
+            };
+            let addr = info.as_ref().and_then(|info| info.advertised).or(Some(node.addr));
+            let member = Member::unanswered(node.node, addr, state);
+            (node.node, Member { is_local: true, info, peers, ..member })
+        };
+        let members = record.nodes.iter().filter(|node| !node.removed).map(member).collect();
+        let mut cluster = Self { members, is_cluster: false, truncated: false };
+        cluster.is_cluster = record.kind.is_none() || !cluster.names().is_empty();
+        cluster
+    }
+
+    /// Adds the remote members to a view of the local ones.
+    pub(crate) fn with_remote(mut self, record: &Record, query: Query, timeout: Duration) -> Self {
+        let (mut surveyed, mut surveys) = (BTreeSet::new(), 0);
+        let gateways: Vec<NodeId> = self.gateways(record).map(|member| member.node).collect();
+        for &node in &gateways {
+            if surveyed.contains(&node) || self.members[&node].info.is_none() {
+                continue;
+            }
+            surveys += 1;
+            let survey = || control::survey(record, node, query, timeout);
+            match (surveys <= SURVEYS_MAX).then(survey).flatten() {
+                Some(survey) => self.add_survey(survey, &mut surveyed),
+                None => self.truncated = true,
+            }
+        }
+        self.add_unasked_peers(record, |member| {
+            gateways.contains(&member.node) && !surveyed.contains(&member.node)
+        });
+        self
+    }
+
+    /// The local nodes that have remote peers.
+    fn gateways(&self, record: &Record) -> impl Iterator<Item = &Member> {
+        let is_remote = |peer: &PeerInfo| match record.find(peer.node) {
+            // The number of a node that exited here may be in use elsewhere.
+            Ok(local) => self.is_cluster && peer.state == PeerState::Alive && !record.is_up(local),
+            Err(_) => peer.state != PeerState::Removed,
+        };
+        let local = self.members().filter(|member| member.is_local);
+        local.filter(move |member| member.peers.iter().flatten().any(is_remote))
+    }
+
+    /// Whether any local node has a remote peer.
+    pub(crate) fn extends_beyond(&self, record: &Record) -> bool {
+        self.gateways(record).next().is_some()
+    }
+
+    /// Merges a survey, and adds the local nodes that answered it to `surveyed`.
+    fn add_survey(&mut self, survey: Survey, surveyed: &mut BTreeSet<NodeId>) {
+        self.truncated |= survey.truncated;
+        for found in survey.members {
+            let has_answered = found.answer.is_some();
+            match self.members.get_mut(&found.node) {
+                Some(known) if known.is_local && known.state != MemberState::Dead => {
+                    surveyed.extend(has_answered.then_some(found.node));
+                    if known.addr.is_some_and(|addr| addr.ip().is_unspecified()) {
+                        known.addr = found.addr.or(known.addr);
+                    }
+                }
+                Some(known) if known.info.is_some() || !has_answered => {}
+                _ => {
+                    let member = Member::unanswered(found.node, found.addr, found.state);
+                    self.members.insert(found.node, member.with_answer(found.answer));
+                }
+            }
+        }
+    }
+
+    /// Adds the peers that no survey has asked: those of the members for which `is_unsurveyed`
+    /// holds, and those that a node is meant to have but has never reached.
+    fn add_unasked_peers(&mut self, record: &Record, is_unsurveyed: impl Fn(&Member) -> bool) {
+        let mut unasked = Vec::new();
+        for member in self.members() {
+            let fixed = record.find(member.node).map_or(&[][..], |local| &local.peers);
+            for peer in member.peers.iter().flatten() {
+                let state = match peer.state {
+                    _ if record.find(peer.node).is_ok() => continue,
+                    PeerState::Removed => continue,
+                    PeerState::Dead if is_unsurveyed(member) => MemberState::Dead,
+                    _ if is_unsurveyed(member) => MemberState::NoAnswer,
+                    PeerState::Joining if member.is_cut_off() || fixed.contains(&peer.node) => {
+                        MemberState::NoAnswer
+                    }
+                    _ => continue,
+                };
+                unasked.push(Member::unanswered(peer.node, Some(peer.addr), state));
+            }
+        }
+        for member in unasked {
+            self.members.entry(member.node).or_insert(member);
+        }
+    }
+
+    /// Gives all views the same members. One that a view lacks did not answer its survey.
+    pub(crate) fn align(views: &mut [Self]) {
+        let remote = views.iter().flat_map(Self::remote);
+        let all: BTreeMap<_, _> = remote.map(|member| (member.node, member.addr)).collect();
+        for view in views {
+            for (&node, &addr) in &all {
+                let missing = || Member::unanswered(node, addr, MemberState::NoAnswer);
+                view.members.entry(node).or_insert_with(missing);
+            }
+        }
+    }
+
+    /// Whether the network may have nodes on other hosts.
+    pub(crate) fn is_cluster(&self) -> bool {
+        self.is_cluster
+    }
+
+    /// All members, in order of number.
+    pub(crate) fn members(&self) -> impl Iterator<Item = &Member> {
+        self.members.values()
+    }
+
+    /// The members that are not in this host's record.
+    pub(crate) fn remote(&self) -> impl Iterator<Item = &Member> {
+        self.members().filter(|member| !member.is_local)
+    }
+
+    pub(crate) fn get(&self, node: NodeId) -> Option<&Member> {
+        self.members.get(&node)
+    }
+
+    pub(crate) fn get_remote(&self, node: NodeId) -> Option<&Member> {
+        self.get(node).filter(|member| !member.is_local)
+    }
+
+    /// The names of the members that answered.
+    pub(crate) fn names(&self) -> Names {
+        self.members().filter_map(|member| Some((member.node, member.name()?.to_owned()))).collect()
+    }
+
+    /// The members that may be running but did not answer. A remote member that was declared dead
+    /// is one of them, because it may be behind a partition with any number of others.
+    pub(crate) fn unanswered(&self) -> impl Iterator<Item = &Member> {
+        let has_exited = |member: &Member| member.is_local && member.state == MemberState::Dead;
+        self.members().filter(move |member| member.peers.is_none() && !has_exited(member))
+    }
+
+    /// The members that have seeds or peers, but no live neighbour.
+    pub(crate) fn cut_off(&self) -> impl Iterator<Item = &Member> {
+        self.members().filter(|member| self.is_cluster && member.is_cut_off())
+    }
+
+    /// Whether every member is accounted for.
+    pub(crate) fn is_complete(&self) -> bool {
+        !self.truncated && self.unanswered().chain(self.cut_off()).next().is_none()
+    }
+
+    /// Removes the peers that are not members: those that left, and those still being contacted.
+    pub(crate) fn retain_members(&self, peers: &mut Vec<PeerInfo>) {
+        if self.is_cluster {
+            peers.retain(|peer| self.members.contains_key(&peer.node));
+        }
+    }
+
+    /// Combines the local nodes' answers with those of the remote members, in order of number.
+    pub(crate) fn merge<T>(
+        &self,
+        local: Vec<NodeAnswer<'_, T>>,
+        answer_of: impl Fn(&Member) -> Option<T>,
+    ) -> Vec<Observed<T>> {
+        let local = local.into_iter().filter(|node| self.get_remote(node.record.node).is_none());
+        let local = local.map(|NodeAnswer { record, state, answer }| Observed {
+            node: record.node,
+            state,
+            answer,
+        });
+        let remote = self.remote().map(|member| Observed {
+            node: member.node,
+            state: member.node_state(),
+            answer: answer_of(member),
+        });
+        let mut nodes: Vec<Observed<T>> = local.chain(remote).collect();
+        nodes.sort_by_key(|node| node.node);
+        nodes
+    }
+}
+
+impl Member {
+    fn unanswered(node: NodeId, addr: Option<SocketAddr>, state: MemberState) -> Self {
+        Self { node, addr, is_local: false, state, info: None, peers: None, remote: None }
+    }
+
+    fn with_answer(self, answer: Option<Answer>) -> Self {
+        let Some(Answer { info, result, rtt, clock_offset_ns, .. }) = answer else { return self };
+        let remote = Some(RemoteAnswer { result, rtt, clock_offset_ns });
+        Self { peers: Some(info.peers.clone()), info: Some(info), remote, ..self }
+    }
+
+    pub(crate) fn name(&self) -> Option<&str> {
+        self.info.as_ref()?.name.as_deref()
+    }
+
+    fn is_cut_off(&self) -> bool {
+        self.info.as_ref().is_some_and(|info| !info.ready)
+    }
+
+    /// The state of a remote member, in the terms used for local nodes.
+    pub(crate) fn node_state(&self) -> NodeState {
+        match self.state {
+            MemberState::Alive => NodeState::Up,
+            MemberState::Dead => NodeState::Down,
+            _ => NodeState::Silent,
+        }
+    }
+
+    /// A remote member's result for the survey's query.
+    pub(crate) fn result(&self) -> Option<&QueryResult> {
+        self.remote.as_ref().map(|answer| &answer.result)
+    }
+
+    /// A remote member's result for [`Query::Status`].
+    pub(crate) fn status(&self) -> Option<&gossip_protocol::Status> {
+        match self.result()? {
+            QueryResult::Status(status) => Some(status),
+            _ => None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use gossip_protocol::Key;
+    use gossip_sim::analysis::trace::testing::said;
+
+    use super::*;
+    use crate::network::ProcessId;
+
+    /// A view through node 1, which runs a release without surveys and has these peers.
+    fn through_an_old_node(peers: &[(u32, PeerState)]) -> Cluster {
+        let node = NodeRecord {
+            node: NodeId(1),
+            addr: ([127, 0, 0, 1], 7001).into(),
+            incarnation: 1,
+            process: ProcessId { pid: 0, started: 0 },
+            removed: false,
+            peers: Vec::new(),
+        };
+        let record = Record { nodes: vec![node], ..Record::new("default", Key([7; 32])) };
+        let peer = |&(node, state): &(u32, PeerState)| PeerInfo {
+            state,
+            ..said(1, None, &[node]).peers.remove(0)
+        };
+        let described = [(NodeId(1), Description::Peers(peers.iter().map(peer).collect()))];
+        let local = Cluster::of_descriptions(&record, described.into());
+        local.with_remote(&record, Query::Members, SURVEY_TIMEOUT)
+    }
+
+    #[test]
+    fn an_old_node_gives_a_partial_view_only_if_it_has_remote_peers() {
+        assert!(through_an_old_node(&[(2, PeerState::Removed)]).is_complete());
+        let cluster = through_an_old_node(&[(2, PeerState::Alive), (3, PeerState::Dead)]);
+        let unanswered: Vec<_> = cluster.unanswered().map(|it| (it.node.0, it.state)).collect();
+        assert_eq!(unanswered, [(2, MemberState::NoAnswer), (3, MemberState::Dead)]);
+        assert!(!cluster.is_complete());
+    }
+}

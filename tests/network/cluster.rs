@@ -1,0 +1,285 @@
+//! Commands that see a whole cluster from one member, and nodes selected by name.
+//!
+//! Each node has its own state directory, so that the nodes are remote to each other.
+
+use std::fs;
+use std::process::{Child, Stdio};
+
+use rustix::process::Signal;
+use serde_json::{Value, json};
+
+use crate::harness::{Lab, PATIENCE, Run, signal, wait_until};
+
+/// Sparse numbers, up to the highest that a node draws.
+const NUMBERS: [u32; 5] = [7, 1_000_003, 52_000_000, 900_000_001, 2_147_483_647];
+const NAMES: [&str; 5] = ["alpha", "beta", "gamma", "delta", "epsilon"];
+
+/// Long enough for a member on a busy machine to answer.
+const SLOW: &str = "--timeout 30s";
+/// For surveys that are expected to time out.
+const SHORT: &str = "--timeout 300ms";
+
+struct Host {
+    lab: Lab,
+    node: Child,
+}
+
+impl Host {
+    /// Starts a node that joins through the first node of `seed`, and uses its key.
+    fn start(lab: Lab, seed: Option<&Lab>, number: u32, name: &str) -> Self {
+        let seed = seed.unwrap_or(&lab);
+        let (port, seed_port) = (lab.ports_origin() + 1, seed.ports_origin() + 1);
+        let line =
+            format!("run-node {number} --listen 127.0.0.1:{port} --join 127.0.0.1:{seed_port}");
+        let mut command = lab.command(&line);
+        command.args(["--name", name, "--key-file"]).arg(seed.directory().join("my.key"));
+        let node = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+        Self { lab, node }
+    }
+
+    fn signal(&self, what: Signal) {
+        signal(self.node.id().try_into().unwrap(), what);
+    }
+
+    /// Lists the members until the list is as wanted, complete or not.
+    #[track_caller]
+    fn until_members(&self, holds: impl Fn(&Value) -> bool) -> Value {
+        let mut list = Value::Null;
+        wait_until("the member list", PATIENCE, || {
+            let run = self.lab.run(&format!("list-members --json {SHORT}"));
+            list = serde_json::from_str(&run.stdout).map_err(|_| format!("{run:?}"))?;
+            assert_eq!(run.code, Some(i32::from(list["complete"] != true)), "{run:?}");
+            if holds(&list) { Ok(()) } else { Err(list.to_string()) }
+        });
+        list
+    }
+}
+
+impl Drop for Host {
+    fn drop(&mut self) {
+        let _ = self.node.kill();
+        let _ = self.node.wait();
+    }
+}
+
+/// Starts one node per name, and waits until each sees all.
+fn cluster(names: &[&str]) -> Vec<Host> {
+    let mut hosts: Vec<Host> = Vec::new();
+    for (number, name) in NUMBERS.into_iter().zip(names) {
+        let lab = Lab::new();
+        if hosts.is_empty() {
+            lab.ok("new-key my.key");
+        }
+        hosts.push(Host::start(lab, hosts.first().map(|host| &host.lab), number, name));
+    }
+    for host in &hosts {
+        host.until_members(|list| {
+            list["complete"] == true && list["members"].as_array().unwrap().len() == names.len()
+        });
+    }
+    hosts
+}
+
+/// One field of each object in a list.
+fn each(list: &Value, field: &str) -> Value {
+    list.as_array().unwrap().iter().map(|item| item[field].clone()).collect()
+}
+
+fn send(host: &Host, text: &str) -> String {
+    host.lab.ok(&format!("send-message local {text}")).trim().to_owned()
+}
+
+#[track_caller]
+fn assert_exits_with_1_and_names(run: &Run, node: u32) {
+    assert_eq!(run.code, Some(1), "{run:?}");
+    assert!(run.stderr.contains(&node.to_string()), "{run:?}");
+}
+
+#[test]
+fn every_command_sees_all_five_members() {
+    let hosts = cluster(&NAMES);
+    let lab = &hosts[2].lab;
+    let members = &lab.json(&format!("list-members {SLOW}"))["members"];
+    assert_eq!((each(members, "node"), each(members, "name")), (json!(NUMBERS), json!(NAMES)));
+    assert_eq!(each(members, "local"), json!([false, false, true, false, false]));
+    for (member, host) in members.as_array().unwrap().iter().zip(&hosts) {
+        assert_eq!(member["addr"], format!("127.0.0.1:{}", host.lab.ports_origin() + 1));
+        assert_eq!(member["state"], "alive");
+        assert_eq!(member["version"], env!("CARGO_PKG_VERSION"));
+    }
+
+    let id = send(&hosts[4], "banana");
+    let awaited = lab.json(&format!("wait-message {id} {SLOW}"));
+    assert_eq!((&awaited["have"], &awaited["coverage"]), (&json!(5), &json!(1.0)));
+    assert_eq!(lab.json(&format!("wait-network --nodes 5 --quiet {SLOW}"))["up"], 5);
+
+    let shown = lab.json(&format!("show-network {SLOW}"));
+    assert_eq!((&shown["totals"]["up"], &shown["totals"]["message_count"]), (&json!(5), &json!(5)));
+    assert_eq!(each(&shown["nodes"], "pid"), json!([hosts[2].node.id()]));
+    assert_eq!(each(&shown["remote_nodes"], "name"), json!(["alpha", "beta", "delta", "epsilon"]));
+    assert!(lab.ok(&format!("show-network {SLOW}")).contains("5 of 5 up"));
+
+    let health = &lab.json(&format!("status {SLOW}"))["networks"][0];
+    assert_eq!((&health["up"], &health["components"]), (&json!(5), &json!(1)));
+    assert_eq!(health["last_message"]["have"], 5);
+
+    let peers = lab.json(&format!("list-peers epsilon --depth 4 {SLOW}"));
+    assert_eq!((&peers["node"], &peers["unreached"]), (&json!(NUMBERS[4]), &json!([])));
+    assert_eq!(peers["peers"].as_array().unwrap().len(), 4);
+
+    let drawn = lab.json(&format!("plot-network overlay.dot {SLOW}"));
+    assert_eq!(each(&drawn["nodes"], "node"), json!(NUMBERS));
+    let options = format!("--expect-coverage 100% --dot tree.dot --html page.html {SLOW}");
+    let traces = lab.json(&format!("trace-message {}.1 {options}", NUMBERS[4]));
+    let trace = &traces["traces"][0];
+    assert_eq!((&trace["id"], &trace["text"]), (&json!(id), &json!("banana")));
+    assert_eq!(each(&trace["nodes"], "has"), json!(vec!["yes"; 5]));
+    assert_eq!(trace["clocks"]["corrected"], true);
+    assert!(trace["clocks"]["uncertainty_us"].is_u64(), "{trace}");
+    let read = |file| fs::read_to_string(lab.directory().join(file)).unwrap();
+    let texts = [format!("trace-message last {SLOW}"), format!("list-members {SLOW}")];
+    let texts = texts.map(|line| lab.ok(&line));
+    for text in ["overlay.dot", "tree.dot", "page.html"].map(read).iter().chain(&texts) {
+        assert!(NAMES.iter().all(|name| text.contains(name)), "{text}");
+    }
+
+    assert_eq!(lab.json("get-messages local")["messages"][0]["latency_uncorrected"], true);
+    let own = hosts[4].lab.json("get-messages local");
+    assert_eq!(own["messages"][0].get("latency_uncorrected"), None);
+}
+
+#[test]
+fn a_cut_off_node_of_three_reports_no_success() {
+    let hosts = cluster(&NAMES[..3]);
+    hosts[1..].iter().for_each(|host| host.signal(Signal::STOP));
+    let (lab, id) = (&hosts[0].lab, send(&hosts[0], "apple"));
+    let check = || {
+        for line in [
+            format!("wait-message {id}"),
+            format!("wait-message {id} --coverage 10%"),
+            format!("trace-message {id} --expect-coverage 10%"),
+            "wait-network --quiet".into(),
+            "wait-network --nodes 2".into(),
+            "list-members".into(),
+        ] {
+            assert_exits_with_1_and_names(&lab.run(&format!("{line} {SHORT}")), NUMBERS[1]);
+        }
+    };
+    // Both before and after the node has given up on its neighbours.
+    check();
+    hosts[0].until_members(|list| {
+        each(&list["members"], "state") == json!(["alive", "dead", "dead"])
+            && list["cut_off"] == json!([NUMBERS[0]])
+    });
+    check();
+
+    hosts[1..].iter().for_each(|host| host.signal(Signal::CONT));
+    assert_eq!(lab.json(&format!("wait-message {id} {SLOW}"))["have"], 3);
+}
+
+#[test]
+fn a_node_that_never_found_its_seed_has_a_partial_view() {
+    let (lab, absent) = (Lab::new(), Lab::new());
+    absent.ok("new-key my.key");
+    let host = Host::start(lab, Some(&absent), NUMBERS[1], "alpha");
+    host.until_members(|list| list["cut_off"] == json!([NUMBERS[1]]));
+    let id = send(&host, "apple");
+    let run = host.lab.run(&format!("wait-message {id} {SHORT}"));
+    assert_exits_with_1_and_names(&run, NUMBERS[1]);
+    let trace = &host.lab.json("trace-message last")["traces"][0];
+    assert_eq!(trace["figures"]["coverage"]["value"], Value::Null);
+}
+
+#[test]
+fn paused_and_killed_members_are_named_and_one_that_left_is_not() {
+    let hosts = cluster(&NAMES);
+    let lab = &hosts[0].lab;
+    let id = send(&hosts[2], "apple");
+    lab.ok(&format!("wait-message {id} {SLOW}"));
+    hosts[4].signal(Signal::TERM);
+    hosts[0].until_members(|list| {
+        list["complete"] == true && each(&list["members"], "node") == json!(NUMBERS[..4])
+    });
+
+    hosts[1].signal(Signal::STOP);
+    hosts[2].signal(Signal::KILL);
+    let missing = json!(NUMBERS[1..3]);
+    hosts[0].until_members(|list| list["unanswered"] == missing);
+    for command in ["status", "show-network", "plot-network", "trace-message last"] {
+        let run = lab.run(&format!("{command} {SHORT}"));
+        let text = run.stdout.clone() + &run.stderr;
+        assert!(text.contains("partial") && text.contains(&NUMBERS[1].to_string()), "{run:?}");
+        let document = lab.json(&format!("{command} {SHORT}"));
+        let view = document.get("cluster").unwrap_or(&document["networks"][0]["cluster"]);
+        assert_eq!(view["complete"], false, "{command}: {document}");
+    }
+    let trace = &lab.json(&format!("trace-message {id} {SHORT}"))["traces"][0];
+    assert_eq!(trace["clocks"]["corrected"], false, "its origin was killed");
+    assert_exits_with_1_and_names(&lab.run(&format!("wait-message {id} {SHORT}")), NUMBERS[2]);
+    let run = lab.run(&format!("list-peers {} {SHORT}", NUMBERS[1]));
+    assert_exits_with_1_and_names(&run, NUMBERS[1]);
+    lab.ok(&format!("wait-network --nodes 2 {SLOW}"));
+
+    hosts[1].signal(Signal::CONT);
+    let states = json!(["alive", "alive", "dead", "alive"]);
+    let list = hosts[0].until_members(|list| each(&list["members"], "state") == states);
+    assert_eq!(list["unanswered"], json!([NUMBERS[2]]));
+}
+
+#[test]
+fn names_select_nodes_and_changes_stay_local() {
+    // The second node is named like the first one's number.
+    let hosts = cluster(&["alpha", "7", "twin", "twin", "a\u{202e}b"]);
+    let lab = &hosts[0].lab;
+    for node in ["alpha", "local", "7"] {
+        assert_eq!(lab.json(&format!("set-value {node} 1"))["node"], 7);
+        assert_eq!(lab.json(&format!("list-peers {node}"))["node"], 7);
+        assert_eq!(lab.json(&format!("get-messages {node}"))["node"], 7);
+    }
+    let error = lab.run(&format!("list-peers twin {SLOW}")).misuses("an ambiguous name");
+    assert!(NUMBERS[2..4].iter().all(|node| error.contains(&node.to_string())), "{error}");
+    lab.run(&format!("list-peers nobody {SLOW}")).misuses("an unknown name");
+    for command in ["list-members", "show-network", "list-peers local --depth 4"] {
+        assert!(!lab.ok(&format!("{command} {SLOW}")).contains('\u{202e}'), "{command}");
+    }
+
+    let other = &hosts[1].lab;
+    for line in [
+        "send-message alpha apple",
+        "send-message 7 apple",
+        "get-messages alpha",
+        "set-value alpha 1",
+        "kill-node alpha",
+        "pause-node local,7",
+        "remove-node 7",
+        "inject-faults --to alpha --loss 1%",
+        "partition-network local alpha",
+        "watch-network --node alpha",
+    ] {
+        assert!(other.fails(line).contains("not on this host"), "{line}");
+    }
+    assert_eq!(lab.json("pause-node alpha")["node"], 7);
+    assert_eq!(lab.json("resume-node local")["resumed"], true);
+    for line in ["set-strategy flood", "heal-network", "stop-network"] {
+        let run = other.run(line);
+        assert!(run.code == Some(0) && run.stderr.contains("other hosts"), "{line}: {run:?}");
+    }
+    hosts[0].until_members(|list| {
+        list["complete"] == true && list["members"].as_array().unwrap().len() == 4
+    });
+}
+
+#[test]
+fn a_network_on_one_host_has_a_member_list_too() {
+    let lab = Lab::new();
+    lab.start("circular -n 4");
+    lab.ok("remove-node 4");
+    lab.ok("kill-node 3");
+    let list = lab.json("list-members");
+    assert_eq!(each(&list["members"], "state"), json!(["alive", "alive", "dead"]));
+    assert_eq!(lab.json("show-network").get("cluster"), None);
+    lab.run("get-messages local").misuses("`local` with two nodes");
+    lab.ok("pause-node 2");
+    assert_exits_with_1_and_names(&lab.run("list-members"), 2);
+    assert_eq!(lab.run("stop-network").stderr, "");
+}
