@@ -38,10 +38,11 @@ mod verbose;
 use args::network_choice;
 use command::{
     add_node, aggregate_network, compare_strategies, get_messages, heal_network, inject_faults,
-    kill_node, list_faults, list_members, list_networks, list_peers, merge_results, new_key, partition_network,
-    pause_node, plot_network, remove_node, resume_node, rewire_network, run_experiment, run_node,
-    send_message, set_strategy, set_value, show_network, simulate, start_network, start_node,
-    status, stop_network, trace_message, wait_message, wait_network, watch_network,
+    kill_node, list_faults, list_members, list_networks, list_peers, merge_results, new_key,
+    partition_network, pause_node, plot_network, remove_node, resume_node, rewire_network,
+    run_experiment, run_node, send_message, set_strategy, set_value, show_network, simulate,
+    start_network, start_node, status, stop_network, trace_message, wait_message, wait_network,
+    watch_network,
 };
 pub use error::Error;
 use gossip_node::runtime::clock;

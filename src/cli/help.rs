@@ -26,7 +26,17 @@ const GROUPS: [(&str, &[&str]); 8] = [
         ],
     ),
     ("Messages", &["send-message", "get-messages", "wait-message"]),
-    ("Inspect", &["trace-message", "show-network", "list-members", "list-peers", "watch-network", "plot-network"]),
+    (
+        "Inspect",
+        &[
+            "trace-message",
+            "show-network",
+            "list-members",
+            "list-peers",
+            "watch-network",
+            "plot-network",
+        ],
+    ),
     ("Nodes", &["add-node", "remove-node", "start-node", "kill-node", "pause-node", "resume-node"]),
     ("Faults", &["inject-faults", "partition-network", "list-faults", "heal-network"]),
     (

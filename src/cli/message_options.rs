@@ -1,8 +1,8 @@
 //! The message selector and the coverage check of `trace-message` and `wait-message`.
 
-use super::{Error, cluster_view};
 use super::render::percent;
 use super::render::trace::{covered, lacking_line};
+use super::{Error, cluster_view};
 use crate::network::trace::{Gathered, Selector};
 
 pub(crate) fn selector(text: &str) -> Result<Selector, String> {

@@ -6,7 +6,8 @@ use std::time::Duration;
 use gossip_node::control::client::Client;
 use gossip_node::control::{Request, Response};
 use gossip_protocol::{
-    Holding, MessageId, MessageInfo, MessageQuery, NodeId, Origin, PeerInfo, Query, QueryResult, Wall, Which,
+    Holding, MessageId, MessageInfo, MessageQuery, NodeId, Origin, PeerInfo, Query, QueryResult,
+    Wall, Which,
 };
 use gossip_sim::analysis::trace::{Faults, NodeState, Overlay, Period, Said, Trace};
 

@@ -128,7 +128,13 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
 }
 
 /// Prints messages, as text or JSON.
-fn show(global: &Global, args: &Args, record: &Record, node: NodeId, messages: &[MessageInfo]) -> Result<(), Error> {
+fn show(
+    global: &Global,
+    args: &Args,
+    record: &Record,
+    node: NodeId,
+    messages: &[MessageInfo],
+) -> Result<(), Error> {
     let paths = Paths::of(args);
     let is_remote = |info: &MessageInfo| record.find(info.id.origin.node).is_err();
     if global.json {
@@ -143,7 +149,8 @@ fn show(global: &Global, args: &Args, record: &Record, node: NodeId, messages: &
     }
     let (detail, zone) = (Detail::from_count(args.time), TimeZone::system());
     let style = output::style();
-    let shown = messages.iter().map(|info| text((info, is_remote(info)), paths, detail, &zone, style));
+    let shown =
+        messages.iter().map(|info| text((info, is_remote(info)), paths, detail, &zone, style));
     output::result(&shown.collect::<String>())
 }
 
@@ -155,7 +162,13 @@ fn show(global: &Global, args: &Args, record: &Record, node: NodeId, messages: &
 /// ```
 ///
 /// The latency of a message from another host is marked, because it spans two clocks.
-fn text((info, is_remote): (&MessageInfo, bool), paths: Paths, detail: Detail, zone: &TimeZone, style: Style) -> String {
+fn text(
+    (info, is_remote): (&MessageInfo, bool),
+    paths: Paths,
+    detail: Detail,
+    zone: &TimeZone,
+    style: Style,
+) -> String {
     let mut parts = vec![style.bold(&info.id.to_string())];
     if detail != Detail::None {
         parts.push(time::local(info.sent_at, zone, detail));
@@ -268,7 +281,10 @@ mod tests {
     #[test]
     fn the_lines_of_the_contract_parse() {
         let args = parse("3 read -p --time");
-        assert_eq!((args.node, args.which, args.time), (NodeChoice::Number(NodeId(3)), Which::Read, 1));
+        assert_eq!(
+            (args.node, args.which, args.time),
+            (NodeChoice::Number(NodeId(3)), Which::Read, 1)
+        );
         assert_eq!(parse("8").which, Which::All);
         assert_eq!(parse("8 -ttt --last 2 unread").time, 3);
         assert_eq!(parse("8 unread --last=2").last, Some(2));
@@ -321,7 +337,8 @@ mod tests {
     fn copies_without_a_path_are_counted() {
         let last = |copies_received, hops| {
             let info = MessageInfo { copies_received, hops, ..banana() };
-            let text = text((&info, false), Paths::All, Detail::None, &TimeZone::UTC, Style::default());
+            let text =
+                text((&info, false), Paths::All, Detail::None, &TimeZone::UTC, Style::default());
             text.lines().last().unwrap().trim().to_owned()
         };
         assert_eq!(last(4, 2), "8 ➜ 9 ➜ 8 ➜ 9 ➜ 10  (4 hops)");

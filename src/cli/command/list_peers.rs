@@ -11,9 +11,9 @@ use crate::cli::render::cluster::{gaps_text, member_text, name_text};
 use crate::cli::render::columns::table;
 use crate::cli::render::{nodes_text, word};
 use crate::cli::{Error, Global, args, output};
+use crate::network::Record;
 use crate::network::cluster::{Cluster, Names};
 use crate::network::query;
-use crate::network::{Record, StateDir};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -154,7 +154,12 @@ impl Search {
         None
     }
 
-    fn ask(&mut self, record: &Record, cluster: &Cluster, nodes: &[NodeId]) -> Vec<(NodeId, Vec<PeerInfo>)> {
+    fn ask(
+        &mut self,
+        record: &Record,
+        cluster: &Cluster,
+        nodes: &[NodeId],
+    ) -> Vec<(NodeId, Vec<PeerInfo>)> {
         let running =
             |node: &NodeId| record.find(*node).ok().filter(|node| record.is_running(node));
         let mut reported = record.ask_each(nodes.iter().filter_map(running), query::peers);

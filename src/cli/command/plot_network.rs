@@ -90,7 +90,13 @@ fn text(record: &Record, overlay: &Overlay, file: &str) -> String {
 }
 
 /// The JSON document.
-fn document(record: &Record, cluster: &Cluster, overlay: &Overlay, file: &str, format: Format) -> api::NetworkDrawn {
+fn document(
+    record: &Record,
+    cluster: &Cluster,
+    overlay: &Overlay,
+    file: &str,
+    format: Format,
+) -> api::NetworkDrawn {
     let node_json = |&(node, state): &(NodeId, NodeState)| api::NodeDrawn { node, state };
     let link_json = |link: &Link| api::LinkDrawn {
         nodes: [link.u, link.v],

@@ -195,7 +195,11 @@ impl<'a> Shown<'a> {
 
     /// The sum over the nodes that answered.
     fn sum(&self, of: fn(&Status) -> u64) -> u64 {
-        self.nodes.iter().filter_map(|node| node.answer.as_ref()).map(of).fold(0, u64::saturating_add)
+        self.nodes
+            .iter()
+            .filter_map(|node| node.answer.as_ref())
+            .map(of)
+            .fold(0, u64::saturating_add)
     }
 
     /// The JSON document, including all counters.

@@ -62,7 +62,8 @@ pub(crate) fn run(global: &Global, options: &SurveyOptions) -> Result<(), Error>
 fn one(record: &Record, options: &SurveyOptions) -> (String, api::Health) {
     let cluster = Cluster::query(record, Query::Members, options.timeout);
     let overlay = trace::overlay(record, &cluster, &[], &trace::faults(record));
-    let (states, components) = (overlay.nodes.iter().map(|(_, state)| *state), overlay.components());
+    let (states, components) =
+        (overlay.nodes.iter().map(|(_, state)| *state), overlay.components());
     let pieces =
         if components > 1 { format!(", in {components} components") } else { String::new() };
     // The first line already shows if no node responds.

@@ -7,10 +7,10 @@ use gossip_sim::analysis::trace::Trace;
 use crate::cli::cluster_view::{self, SurveyOptions};
 use crate::cli::message_options::{check_coverage, selector};
 use crate::cli::plot::{self, Pictures};
-use crate::cli::render::{Style, cluster};
 use crate::cli::render::time::TimeZone;
 use crate::cli::render::trace as render;
 use crate::cli::render::tree::View;
+use crate::cli::render::{Style, cluster};
 use crate::cli::{Error, Global, args, output};
 use crate::network::trace::{self, Gathered, Selector};
 use crate::network::{Record, StateDir};
@@ -126,7 +126,8 @@ fn text(args: &Args, record: &Record, gathered: &[Gathered]) -> String {
             labels: record.particulars.labels.clone(),
             names: cluster.names(),
         };
-        let remarks = cluster::clocks_text(*clocks).into_iter().chain(cluster::partial_text(cluster));
+        let remarks =
+            cluster::clocks_text(*clocks).into_iter().chain(cluster::partial_text(cluster));
         let remarks: String = remarks.map(|remark| remark + "\n").collect();
         let gap = if remarks.is_empty() { "" } else { "\n" };
         render::text(std::slice::from_ref(trace), &view) + gap + &remarks

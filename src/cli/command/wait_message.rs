@@ -49,7 +49,10 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         check_coverage(&gathered, args.coverage).map(|()| gathered)
     })?;
     let coverage = trace.figures.coverage;
-    let document =
-        api::MessageAwaited { network: global.network.clone(), reach: api::Reach::of(&trace), cluster: cluster::json(&cluster) };
+    let document = api::MessageAwaited {
+        network: global.network.clone(),
+        reach: api::Reach::of(&trace),
+        cluster: cluster::json(&cluster),
+    };
     output::answer(global, &document, &format!("{}  {}\n", trace.id, covered(coverage)))
 }

@@ -69,14 +69,21 @@ impl Pictures {
     }
 
     /// Writes the requested files and reports their names on stderr.
-    pub(crate) fn write(&self, scene: &Scene, annotations: &Annotations, traces: &[Trace]) -> Result<(), Error> {
+    pub(crate) fn write(
+        &self,
+        scene: &Scene,
+        annotations: &Annotations,
+        traces: &[Trace],
+    ) -> Result<(), Error> {
         if let (Some(path), [trace]) = (&self.dot, traces) {
             let file = PlotFile::open(path, "the infection tree")?;
             let tree = picture::tree(trace, scene);
             file.write(&Format::of(path).draw_annotated(&tree, annotations)?)?;
             note(path, "the infection tree is drawn in", "");
         }
-        if let Some((path, page)) = self.html.as_ref().zip(picture::annotated_page(traces, scene, annotations)) {
+        if let Some((path, page)) =
+            self.html.as_ref().zip(picture::annotated_page(traces, scene, annotations))
+        {
             PlotFile::open(path, "the page")?.write(page.as_bytes())?;
             note(path, "the page is in", "; open it in a browser");
         }

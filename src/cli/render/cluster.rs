@@ -91,8 +91,9 @@ pub(crate) fn gaps_text(cluster: &Cluster) -> Option<String> {
             ", and cannot query other hosts",
         ),
     ];
-    let reasons =
-        reasons.into_iter().filter_map(|(before, it, after)| Some(format!("{before} {}{after}", it?)));
+    let reasons = reasons
+        .into_iter()
+        .filter_map(|(before, it, after)| Some(format!("{before} {}{after}", it?)));
     let truncated = cluster.truncated.then(|| "the survey failed or reached a limit".to_owned());
     Some(reasons.chain(truncated).collect::<Vec<_>>().join("; "))
 }

@@ -83,7 +83,8 @@ mod tests {
 
     #[test]
     fn skewed_clocks_give_the_same_trace_as_one_clock() {
-        let ahead_ns = |node: NodeId| [3 * SECOND_NS, 0, -7 * SECOND_NS, SECOND_NS][node.0 as usize - 1];
+        let ahead_ns =
+            |node: NodeId| [3 * SECOND_NS, 0, -7 * SECOND_NS, SECOND_NS][node.0 as usize - 1];
         let mut nodes = ring(4, 1);
         for said in &mut nodes {
             let Some(Holding::Held(info, _)) = &mut said.holding else { panic!("{said:?}") };
