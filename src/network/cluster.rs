@@ -16,6 +16,7 @@ use super::query::NodeAnswer;
 use super::{CONTROL_TIMEOUT, NodeRecord, Record};
 
 mod control;
+mod name_cache;
 
 use control::Description;
 

@@ -258,8 +258,10 @@ fn names_select_nodes_and_changes_stay_local() {
     ] {
         assert!(other.fails(line).contains("not on this host"), "{line}");
     }
-    assert_eq!(lab.json("pause-node alpha")["node"], 7);
-    assert_eq!(lab.json("resume-node local")["resumed"], true);
+    for node in ["alpha", "local"] {
+        assert_eq!(lab.json(&format!("pause-node {node}"))["node"], 7);
+        assert_eq!(lab.json(&format!("resume-node {node}"))["resumed"], true);
+    }
     for line in ["set-strategy flood", "heal-network", "stop-network"] {
         let run = other.run(line);
         assert!(run.code == Some(0) && run.stderr.contains("other hosts"), "{line}: {run:?}");

@@ -78,10 +78,23 @@ impl NodeChoice {
             Self::Local => return only_local(&self.load(global)?),
             Self::Name(_) => self.load(global)?,
         };
-        let mut cluster = Cluster::local(&record, CONTROL_TIMEOUT);
-        if !matches!(self, Self::Name(name) if !called(name, &record, &cluster).is_empty()) {
-            cluster = cluster.with_remote(&record, Query::Members, SURVEY_TIMEOUT);
+        let cluster = Cluster::local(&record, CONTROL_TIMEOUT);
+        if let Self::Name(name) = self {
+            let state = StateDir::from_env()?;
+            // The command may be about to pause or kill the node.
+            state.cache_names(&record, &cluster);
+            let mut nodes = called(name, &record, &cluster);
+            if nodes.is_empty() {
+                let cached = state.cached_names(&record).into_iter();
+                nodes.extend(cached.filter(|(_, other)| other == name).map(|(node, _)| node));
+            }
+            match nodes.as_slice() {
+                [] => {}
+                [only] => return Ok(*only),
+                several => return Err(ambiguous(name, several, "have this name")),
+            }
         }
+        let cluster = cluster.with_remote(&record, Query::Members, SURVEY_TIMEOUT);
         let node = self.member(&record, &cluster)?;
         let Some(remote) = cluster.get_remote(node) else { return Ok(node) };
         Err(Error::failed(
