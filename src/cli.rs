@@ -346,7 +346,6 @@ impl Command {
             | Self::PartitionNetwork(_)
             | Self::ListFaults
             | Self::HealNetwork(_) => Some(""),
-            Self::AggregateNetwork(args) if !args.is_simulated() => Some(""),
             Self::WatchNetwork(_) => Some(", and latencies are not corrected for clock offsets"),
             _ => None,
         }

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use gossip_protocol::MemberState;
+
 use super::args::timeout;
 use super::render::cluster::{gaps_text, partial_text};
 use super::{Error, output};
@@ -41,7 +43,10 @@ pub(crate) fn warn_if_partial(cluster: &Cluster) {
 /// Fails with the headline `what` if the view is partial.
 pub(crate) fn require_complete(cluster: &Cluster, what: &str) -> Result<(), Error> {
     let Some(gaps) = gaps_text(cluster) else { return Ok(()) };
-    let next = "check those nodes and the paths to them, or allow more time with --timeout";
+    let next = match cluster.members().any(|member| member.state == MemberState::Unsupported) {
+        true => "upgrade the nodes that run an earlier release, and check any others",
+        false => "check those nodes and the paths to them, or allow more time with --timeout",
+    };
     Err(Error::failed(what, gaps, next))
 }
 

@@ -74,7 +74,7 @@ class Graph {
     const number = make("text", {}, group);
     number.textContent = node.n;
     // Drawn node numbers have up to ten digits, which must fit the disc.
-    const size = node.d * (node.n > 9999 ? 1.45 / String(node.n).length : 0.42);
+    const size = node.d * (node.n > 9999 ? 1.35 / String(node.n).length : 0.42);
     if (size !== 0.42) number.style.fontSize = `${size}px`;
     if (node.label) make("text", { class: "label", y: node.d / 2 + 0.3 }, group).textContent = node.label;
     group.addEventListener("pointerenter", () => this.pick(index));

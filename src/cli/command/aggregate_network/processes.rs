@@ -12,8 +12,9 @@ use crate::api;
 use crate::cli::Error;
 use crate::cli::interrupt::Interrupt;
 use crate::cli::node_value;
+use crate::network::cluster::Cluster;
 use crate::network::query::{self, QueryError};
-use crate::network::{Record, StateDir};
+use crate::network::{CONTROL_TIMEOUT, Record, StateDir};
 
 /// The nodes of a running network.
 pub(super) struct Processes<'a> {
@@ -30,6 +31,14 @@ impl<'a> Processes<'a> {
         interrupt: &'a Interrupt,
     ) -> Result<Self, Error> {
         let record = StateDir::from_env()?.load(network)?;
+        if Cluster::local(&record, CONTROL_TIMEOUT).extends_beyond(&record) {
+            return Err(Error::failed(
+                format!("cannot aggregate over network {network}"),
+                "it has nodes on other hosts, which would take part but cannot be observed",
+                "`gossip list-members` counts the members; `gossip show-network --json` has their \
+                 values",
+            ));
+        }
         if let Some(value_from) = value_from {
             // Get all values first, so that a failure changes no node.
             let running = record.nodes.iter().filter(|node| record.is_running(node));
