@@ -11,11 +11,13 @@ use serde_json::{Value, json};
 
 use crate::compat;
 
+mod clusters;
 mod messages;
 mod networks;
 mod nodes;
 mod studies;
 
+pub(crate) use clusters::*;
 pub(crate) use messages::*;
 pub(crate) use networks::*;
 pub(crate) use nodes::*;
@@ -69,6 +71,7 @@ documents! {
     MessageAwaited: "wait-message",
     Traces: "trace-message",
     NetworkShown: "show-network",
+    MemberList: "list-members",
     PeerList: "list-peers",
     Event: "watch-network, run-node, start-network --foreground",
     NetworkDrawn: "plot-network",
@@ -84,6 +87,7 @@ documents! {
     Part: "run-experiment --shard",
     Plan: "run-experiment --check",
     Aggregation: "aggregate-network",
+    NodeChecked: "check-node",
     KeyMade: "new-key",
     PagesWritten: "man",
     Failure: "any command that fails",

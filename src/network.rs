@@ -21,6 +21,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 mod changes;
+pub(crate) mod cluster;
 mod error;
 mod fan_out;
 mod faults;
@@ -47,6 +48,7 @@ pub use reconfigure::Rewired;
 pub(crate) use state::NetworkDir;
 use state::place;
 pub use state::place::Elsewhere;
+pub(crate) use state::place::host as host_name;
 pub use state::{NAME_CHARS_MAX, RECORD_VERSION};
 
 /// The timeout for a request to a node's control port.
@@ -214,11 +216,14 @@ pub struct StopReport {
 }
 
 impl StateDir {
-    /// Locates the state directory from the environment, without creating it.
+    /// Locates the state directory from the environment, without creating it. Without a usable
+    /// home, it is in the private directory `gossip-UID` under `/dev/shm` or `/tmp`, which is
+    /// created.
     ///
     /// # Errors
     ///
-    /// Fails if neither `XDG_STATE_HOME` nor `HOME` is an absolute path.
+    /// Fails if neither `XDG_STATE_HOME` nor `HOME` is an absolute path, and that private directory
+    /// cannot be created or trusted.
     pub fn from_env() -> Result<Self, Error> {
         let variable = |name| std::env::var_os(name).map(PathBuf::from);
         Self::from_variables(variable("XDG_STATE_HOME"), variable("HOME"))
@@ -315,6 +320,11 @@ impl StateDir {
             }
         }
         Err(dir.not_running())
+    }
+
+    /// Like [`StateDir::load`], but leaves stale state for a later command to report.
+    pub(crate) fn peek(&self, name: &str) -> Result<Option<Record>, Error> {
+        Ok(self.network(name)?.read()?.filter(Record::any_up))
     }
 
     /// Returns the names of networks that are running or have unreadable state. Keeps stale state,

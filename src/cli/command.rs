@@ -2,12 +2,14 @@
 
 pub(crate) mod add_node;
 pub(crate) mod aggregate_network;
+pub(crate) mod check_node;
 pub(crate) mod compare_strategies;
 pub(crate) mod get_messages;
 pub(crate) mod heal_network;
 pub(crate) mod inject_faults;
 pub(crate) mod kill_node;
 pub(crate) mod list_faults;
+pub(crate) mod list_members;
 pub(crate) mod list_networks;
 pub(crate) mod list_peers;
 pub(crate) mod merge_results;
