@@ -4,7 +4,8 @@
 -- hand it to tshark: `tshark -X lua_script:scripts/gossip.lua -r FILE`. It was tried with Wireshark
 -- 3.4, 4.0 and 4.4, whose Lua is 5.2 or 5.4. For root, 4.4 and later run only scripts in the global folder.
 --
--- Read it beside docs/wire-format.md and protocol/src/datagram (header.rs, wire.rs). It has their order: how numbers are
+-- Read it beside docs/wire-format.md and protocol/src/datagram (header.rs, discovery.rs, wire.rs,
+-- extension.rs). It has their order: how numbers are
 -- written, the parts of frames, the frames, the datagram; then all that Wireshark is told. Each
 -- frame is described once, in the table `frames`; its fields, its bytes and its place in the tree
 -- all follow from that, so `gossip.rumor.hops` is the part `hops` of the frame `rumor`.
@@ -18,6 +19,8 @@ local ABOUT_MAX = 36
 local ROUND_MS_MIN, ROUND_MS_MAX, ROUNDS_MAX = 10, 1000, 1000
 -- The default of `suspect-after`: a longer silence is shown.
 local HEARD_LATELY_MS = 2000
+local DISCOVER_BYTES, CONTACTS_MAX = 192, 3
+local ROUTE_NODES_MAX, QUERY_BYTES_MAX, PAGE_BYTES = 32, 256, 896
 
 local proto = Proto("gossip", "Gossip")
 local fields = {} -- Every ProtoField by its name.
@@ -497,6 +500,167 @@ local function check_share(share)
   if math.max(share.round.value, share.given_in.value) > rounds then refuse("a round after the last") end
 end
 
+-- A probe on behalf of its own sender asks for capabilities.
+local function note_capability_probe(probe, reader)
+  local given = probe.on_behalf_of.given
+  probe.for_capabilities = reader.wire.has_extensions and given and given.value == reader.sender
+end
+
+-- If the first entry of a shuffle is its sender, that is the sender's advertised address.
+local function note_advertised(shuffle, reader)
+  local first = shuffle.peer[1]
+  shuffle.advertises = reader.wire.has_extensions and first and first.value == reader.sender
+end
+
+local function say_shuffle(shuffle)
+  local others = {}
+  for at = shuffle.advertises and 2 or 1, #shuffle.peer do others[#others + 1] = shuffle.peer[at] end
+  local tells = shuffle.answer.value and "tells in turn of" or "tells of"
+  tells = ("%s %s"):format(tells, nodes(others, "nobody"))
+  if not shuffle.advertises then return tells end
+  return "advertises its address" .. (#others > 0 and " and " .. tells or "")
+end
+
+-- A list of bytes. `data` is where they begin.
+local byte_list = {
+  declare = function(abbr, name) fields[abbr] = ProtoField.bytes(abbr, label(name)) end,
+  read = function(part, reader)
+    part.count = reader:length()
+    part.data = reader:take(part.count)
+    part.first = part.count > 0 and reader.bytes:byte(part.data + 1) or nil
+  end,
+  show = function(part, tree, tvb, abbr)
+    if part.count > 0 then tree:add(fields[abbr], tvb(part.data, part.count)) end
+  end,
+}
+
+local function check_route(route)
+  if #route < 2 or #route > ROUTE_NODES_MAX then refuse("a route of %d nodes", #route) end
+  local seen = {}
+  for _, hop in ipairs(route) do
+    if seen[hop.value] then refuse("a route that repeats node %d", hop.value) end
+    seen[hop.value] = true
+  end
+end
+
+local function route_text(route)
+  local names = {}
+  for at, hop in ipairs(route) do names[at] = ("%d"):format(hop.value) end
+  if #names > 6 then names = { names[1], "…", names[#names - 1], names[#names] } end
+  return table.concat(names, " ➜ ")
+end
+
+local queries = { [0] = "members", [1] = "status", [2] = "a message", [3] = "message ids" }
+
+-- The outcomes of a query, by number.
+local outcomes = {
+  [0] = {
+    name = "page",
+    body = struct({
+      { "clock", time },
+      { "snapshot", u64 },
+      { "length", u32 },
+      { "offset", u32 },
+      { "bytes", byte_list },
+    }, nil, nil, function(part)
+      local count = part.bytes.count
+      if count < 1 or count > PAGE_BYTES then refuse("a page of %d bytes", count) end
+    end),
+    says = function(part)
+      return ("%d of %d bytes from offset %d"):format(part.bytes.count, part.length.value, part.offset.value)
+    end,
+  },
+  [1] = {
+    name = "unsupported",
+    body = u32,
+    says = function(part) return ("unsupported by node %d"):format(part.value) end,
+  },
+  [2] = { name = "unreachable", says = function() return "unreachable" end },
+}
+
+local outcome = {
+  declare = function(abbr, name)
+    local names = {}
+    for number, described in pairs(outcomes) do
+      names[number] = label(described.name)
+      if described.body then described.body.declare(abbr .. "." .. described.name, described.name) end
+    end
+    fields[abbr] = ProtoField.uint32(abbr, label(name), base.DEC, names)
+  end,
+  read = function(part, reader)
+    part.number = read(u32, reader)
+    part.described = outcomes[part.number.value]
+    if not part.described then refuse("an unknown outcome %d", part.number.value) end
+    part.body = part.described.body and read(part.described.body, reader)
+  end,
+  show = function(part, tree, tvb, abbr)
+    u32.show(part.number, tree, tvb, abbr)
+    if part.body then part.body.kind.show(part.body, tree, tvb, abbr .. "." .. part.described.name) end
+  end,
+}
+
+-- The kinds of extension. Each is described like a frame, and its fields are `gossip.NAME.PART` too.
+local extension_kind = frame
+local extensions = {
+  [0] = extension_kind("capabilities", { { "features", hash } }, function(e)
+    return e.features.value:lower() % 2 == 1 and "supports queries" or "supports no queries"
+  end),
+  [1] = extension_kind("request", {
+    { "route", list(u32) },
+    { "survey", u64 },
+    { "sent_at", u64 },
+    { "offset", u32 },
+    { "query", byte_list },
+  }, function(e)
+    return ("queries %s (%s)"):format(queries[e.query.first] or "something unknown", route_text(e.route))
+  end, function(e)
+    check_route(e.route)
+    if e.query.count > QUERY_BYTES_MAX then refuse("a query of %d bytes", e.query.count) end
+  end),
+  [2] = extension_kind("response", {
+    { "route", list(u32) },
+    { "survey", u64 },
+    { "sent_at", u64 },
+    { "outcome", outcome },
+  }, function(e)
+    return ("responds (%s): %s"):format(route_text(e.route), e.outcome.described.says(e.outcome.body))
+  end, function(e) check_route(e.route) end),
+}
+
+-- The body of an extension. Nodes skip an unknown kind, an invalid body and bytes after the known
+-- fields, so none of these makes the datagram malformed.
+local extension_body = {
+  declare = function(abbr, name)
+    byte_list.declare(abbr, name)
+    fields["gossip.extension.skipped"] = ProtoField.string("gossip.extension.skipped", "Skipped")
+    for _, described in pairs(extensions) do
+      described.body.declare("gossip." .. described.name, described.name)
+    end
+  end,
+  read = byte_list.read,
+  show = function(part, tree, tvb, abbr)
+    byte_list.show(part, tree, tvb, abbr)
+    if part.skipped then
+      tree:add(fields["gossip.extension.skipped"], bytes_of(part, tvb), part.skipped)
+    else
+      part.known.kind.show(part.known, tree, tvb, "gossip." .. part.described.name)
+    end
+  end,
+}
+
+local function decode_extension(extension, reader)
+  local body = extension.body
+  body.described = extensions[extension.type.value]
+  if not body.described then
+    body.skipped = "unknown kind"
+    return
+  end
+  local within = setmetatable({ bytes = reader.bytes, at = body.data, upto = body.upto }, Reader)
+  local valid, result = pcall(read, body.described.body, within)
+  if not valid and type(result) ~= "table" then error(result, 0) end
+  if valid then body.known = result else body.skipped = result.reason end
+end
+
 local frames = {
   [0] = frame("rumor", {
     { "id", id },
@@ -552,8 +716,9 @@ local frames = {
   [9] = frame("unlink", {}, function() return "drops the link" end),
   [10] = frame("leave", {}, function() return "leaves the network" end),
   [11] = frame("probe", { { "on_behalf_of", option(peer) } }, function(f)
+    if f.for_capabilities then return "asks for capabilities" end
     return "asks for a sign of life" .. on_behalf_of(f)
-  end),
+  end, note_capability_probe),
   [12] = frame("answer", { { "on_behalf_of", option(peer) } }, function(f)
     return "gives a sign of life" .. on_behalf_of(f)
   end),
@@ -563,9 +728,7 @@ local frames = {
   [14] = frame("vouch", { { "node", node } }, function(f)
     return ("heard from node %d just now"):format(f.node.value)
   end),
-  [15] = frame("shuffle", { { "peer", list(peer) }, { "answer", flag } }, function(f)
-    return ("%s %s"):format(f.answer.value and "tells in turn of" or "tells of", nodes(f.peer, "nobody"))
-  end),
+  [15] = frame("shuffle", { { "peer", list(peer) }, { "answer", flag } }, say_shuffle, note_advertised),
   [16] = frame("component", {
     { "node", node },
     { "incarnation", incarnation_number },
@@ -606,6 +769,10 @@ local frames = {
   [22] = frame("echo", { { "clock_us", u32 } }, function()
     return "echoes a timestamp"
   end),
+  [23] = frame("extension", { { "type", u32 }, { "body", extension_body } }, function(f)
+    if f.body.known then return f.body.described.says(f.body.known) end
+    return ("sends extension %d, which is skipped: %s"):format(f.type.value, f.body.skipped)
+  end, decode_extension),
 }
 
 --------------------------------------------------------------------------------------------------
@@ -683,8 +850,16 @@ end
 --------------------------------------------------------------------------------------------------
 
 -- The fields between the version and the frames, by the form of a datagram. `says` is for those
--- without frames.
+-- without frames. Of these, a form with `bytes_min` may have further bytes, which are ignored.
 local nonce = raw(16)
+local identity = struct({
+  { "instance", raw(8) },
+  { "component", struct({ { "node", u32 }, { "incarnation", u64 }, { "beat", u32 }, { "stable", flag } }) },
+  { "wants_links", flag },
+  { "contact", list(peer) },
+}, nil, nil, function(part)
+  if #part.contact > CONTACTS_MAX then refuse("an identity with %d contacts", #part.contact) end
+end)
 local headers = {
   [0] = {
     parts = {
@@ -717,6 +892,16 @@ local headers = {
     },
   },
   [3] = { parts = { { "sender", node }, { "session", raw(4) }, { "counter", u64 } } },
+  [4] = {
+    parts = { { "sender", node }, { "incarnation", life }, { "nonce", nonce } },
+    says = "polls a seed",
+    bytes_min = DISCOVER_BYTES,
+  },
+  [5] = {
+    parts = { { "sender", node }, { "incarnation", life }, { "nonce", nonce }, { "identity", identity } },
+    says = "identifies itself",
+    bytes_min = 0,
+  },
 }
 
 local function read_header(datagram, reader)
@@ -724,12 +909,12 @@ local function read_header(datagram, reader)
   local described = headers[datagram.form.value]
   if not described then refuse("a datagram of unknown form %d", datagram.form.value) end
   for _, part in ipairs(described.parts) do datagram[part[1]] = read(part[2], reader) end
-  datagram.says = described.says
+  datagram.says, datagram.bytes_min = described.says, described.bytes_min
 end
 
 local wire_versions = {
   [1] = wire1,
-  [VERSION] = { incarnation_bits = 64, frames = frames, read_header = read_header },
+  [VERSION] = { incarnation_bits = 64, frames = frames, read_header = read_header, has_extensions = true },
 }
 
 -- Reads the whole into `datagram`. If that ends early, `datagram` has the parts read so far. The order
@@ -746,6 +931,11 @@ local function read_datagram(datagram, reader)
   reader.upto = reader.upto - TAG_BYTES
   reader.wire.read_header(datagram, reader)
   reader.sender = datagram.sender.value
+  if datagram.bytes_min then
+    local length = reader.upto + TAG_BYTES
+    if length < datagram.bytes_min then refuse("a discover of only %d bytes", length) end
+    return
+  end
   if datagram.says then
     if reader.at < reader.upto then refuse("a handshake with frames") end
     return
@@ -782,6 +972,10 @@ local function sentence(datagram)
   local phrases, bytes = {}, 0
   if datagram.says and datagram.receiver then
     phrases[1] = datagram.says:format(datagram.receiver.value)
+  elseif datagram.identity then
+    phrases[1] = ("%s, and names %s"):format(datagram.says, nodes(datagram.identity.contact, "no contact"))
+  elseif datagram.says then
+    phrases[1] = datagram.says
   end
   for at, one in ipairs(datagram.frames) do
     local phrase = one.described.says(one.body)
@@ -876,8 +1070,8 @@ for kind, described in pairs(frames) do
 end
 fields["gossip.magic"] = ProtoField.uint16("gossip.magic", "Magic", base.HEX)
 fields["gossip.version"] = ProtoField.uint8("gossip.version", "Version")
-fields["gossip.form"] =
-  ProtoField.uint8("gossip.form", "Form", base.DEC, { [0] = "Hello", "Welcome", "Opening", "Session" })
+local forms = { [0] = "Hello", "Welcome", "Opening", "Session", "Discover", "Identity" }
+fields["gossip.form"] = ProtoField.uint8("gossip.form", "Form", base.DEC, forms)
 for _, described in pairs(headers) do
   for _, part in ipairs(described.parts) do part[2].declare("gossip." .. part[1], part[1]) end
 end
@@ -949,6 +1143,8 @@ local SHOWN_IN_ORDER = {
   "responder",
   "session",
   "counter",
+  "nonce",
+  "identity",
 }
 
 -- Every datagram that begins with the magic is ours.
@@ -997,12 +1193,12 @@ proto:register_heuristic("udp", function(tvb, pinfo, tree)
   return true
 end)
 
--- Some ports belong to other protocols, which Wireshark asks first: RX has 7001 to 7009. On the usual
+-- Some ports belong to other protocols, which Wireshark asks first: RX has 7000 to 7009. On the usual
 -- ports of our networks we are asked first, and hand on what is not ours. For other ports there are
 -- Decode As and the preference udp.try_heuristic_first.
 local ports = DissectorTable.get("udp.port")
 ports:add_for_decode_as(proto)
-for port = 7001, 8000 do
+for port = 7000, 8000 do
   displaced[port] = ports:get_dissector(port)
   if displaced[port] then ports:add(port, proto) end
 end

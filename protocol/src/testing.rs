@@ -4,6 +4,7 @@
 mod bad_paths;
 #[cfg(test)]
 mod broken_links;
+mod cluster_dice;
 mod dice;
 pub mod fuzzing;
 #[cfg(test)]

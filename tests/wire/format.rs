@@ -8,8 +8,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use gossip_protocol::{
-    Config, Counters, Event, MAGIC, Monotonic, Node, NodeId, Now, Outputs, PeerAddr, Status,
-    TAG_BYTES, UDP_PAYLOAD_BYTES_MAX, VERSION, Wall,
+    ClusterOptions, Config, Counters, Event, MAGIC, Monotonic, Node, NodeId, Now, Outputs,
+    PeerAddr, Status, TAG_BYTES, UDP_PAYLOAD_BYTES_MAX, VERSION, Wall,
 };
 use proptest::prelude::*;
 
@@ -50,6 +50,18 @@ impl Bench {
 
     /// One frame in each datagram, so that frames can be compared one by one.
     fn with(change: impl FnOnce(&mut Config)) -> Self {
+        Self::of(change, |config| Node::new(config, at(0)))
+    }
+
+    /// Node 9 with a name and an advertised address.
+    fn named() -> Self {
+        let mut options = ClusterOptions::default();
+        options.name = Some("nine".into());
+        options.advertise = Some(([203, 0, 113, 9], 7000).into());
+        Self::of(|_| {}, |config| Node::with_cluster(config, &options, at(0)))
+    }
+
+    fn of(change: impl FnOnce(&mut Config), make: impl FnOnce(&Config) -> Node) -> Self {
         let mut config = Config::new(NodeId(9), gossip_protocol::testing::start(1), key(), 1);
         config.launch = Some(LAUNCH);
         config.neighbours =
@@ -58,7 +70,7 @@ impl Bench {
         change(&mut config);
         let number = config.node.0;
         let sessions = [8, 10].map(|node| (node, (Session::launched(number, node), 0, 0)));
-        let (node, out) = (Node::new(&config, at(0)), Outputs::default());
+        let (node, out) = (make(&config), Outputs::default());
         Self { node, number, out, now: 0, sessions: sessions.into() }
     }
 
@@ -92,7 +104,7 @@ impl Bench {
         let mut sent = Vec::new();
         for (to, bytes) in self.out.datagrams() {
             let node = u32::from(to.port()).wrapping_sub(7000);
-            let session = self.sessions.get_mut(&node).filter(|_| bytes[3] > 1);
+            let session = self.sessions.get_mut(&node).filter(|_| matches!(bytes[3], 2 | 3));
             let opened = session.map(|(session, _, sent)| {
                 *sent += 1;
                 session.opened(self.number, *sent - 1, bytes)
@@ -177,8 +189,17 @@ const HALF: &str = "14 08 01 01 02 00 64 1e 03 01 03 000000000000e03f 0000000000
 const ANSWERED: &str = "14 08 01 01 02 00 64 1e 03 02 03 000000000000e03f 0000000000000000";
 const TIMESTAMP: &str = "15 00";
 const ECHO: &str = "16 00";
+const ADVERTISED: &str = "0f 01 09 00 cb007109 fb581b 01";
+const CAPABILITY_PROBE: &str = "0b 01 09 00 00000000 00";
+const OLD_ANSWER: &str = "0c 01 09 00 00000000 00";
+const CAPABILITIES: &str = "17 00 01 01";
+const UNKNOWN_EXTENSION: &str = "17 63 02 abcd";
+const REQUEST: &str = "17 01 08 02 08 09 07 05 00 01 00";
+const REQUEST_FOR_10: &str = "17 01 09 03 08 09 0a 07 05 00 01 00";
+const UNSUPPORTED: &str = "17 02 08 03 08 09 0a 07 05 01 0a";
+const UNREACHABLE: &str = "17 02 07 03 08 09 0c 07 05 02";
 
-const ALL: [&str; 34] = [
+const ALL: [&str; 43] = [
     RUMOR,
     RELAYED,
     REPAIRED,
@@ -213,9 +234,18 @@ const ALL: [&str; 34] = [
     ANSWERED,
     TIMESTAMP,
     ECHO,
+    ADVERTISED,
+    CAPABILITY_PROBE,
+    OLD_ANSWER,
+    CAPABILITIES,
+    UNKNOWN_EXTENSION,
+    REQUEST,
+    REQUEST_FOR_10,
+    UNSUPPORTED,
+    UNREACHABLE,
 ];
 
-mod examples_shown;
+pub(crate) mod examples_shown;
 
 /// Bytes in and bytes out, one kind of frame after the other.
 mod golden {
@@ -470,8 +500,14 @@ mod golden {
 
 mod asked_in_vain;
 
+mod discovery;
+
 mod handshake;
 
+mod old_peer;
+
 mod refused;
+
+mod surveys;
 
 mod tampered;

@@ -501,6 +501,8 @@ mod tests {
                 }
             ),
             Just(Frame::Rumor(rumor(&[8, 9], "banana"))),
+            (any::<u32>(), 0..=300usize)
+                .prop_map(|(kind, length)| Frame::Extension { kind, body: &[255; 300][..length] }),
         ]
     }
 

@@ -19,6 +19,9 @@ use crate::time::Wall;
 /// Others that are spoken of, so that what is made up now and then fits together.
 pub(super) const NODES: u8 = 12;
 
+/// The node under test.
+pub(super) const ME: u32 = 1;
+
 /// Reads choices from bytes; zeros when they are used up.
 pub(super) struct Dice<'a>(pub(super) &'a [u8]);
 
@@ -188,7 +191,7 @@ fn ranges(dice: &mut Dice<'_>) -> Vec<IdRange> {
 
 /// Appends one frame, as the dice say.
 fn put_frame(dice: &mut Dice<'_>, sender: u32, to: &mut Vec<u8>) {
-    let frame = match dice.below(24) {
+    let frame = match dice.below(28) {
         1 => Frame::Have(ranges(dice)),
         2 => Frame::Got(ranges(dice)),
         3 => Frame::Want(ranges(dice)),
@@ -243,6 +246,8 @@ fn put_frame(dice: &mut Dice<'_>, sender: u32, to: &mut Vec<u8>) {
         21 => Frame::Timestamp(dice.odd_u32()),
         22 => Frame::Echo(dice.odd_u32()),
         15 => Frame::Shuffle { nodes: dice.several(6, Dice::peer), answer: dice.flag() },
+        23..=25 => return dice.put_extension(NodeId(sender), &[], to),
+        26 => dice.capability_frame(NodeId(sender)),
         _ => return put_rumor(dice, sender, to),
     };
     codec::encode_into(&frame, to);

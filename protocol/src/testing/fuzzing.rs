@@ -9,34 +9,53 @@ use std::time::Duration;
 
 use crate::config::{Config, Key, UDP_PAYLOAD_BYTES_MAX};
 use crate::datagram::codec;
+use crate::datagram::discovery::Discovery;
+use crate::datagram::extension::Extension;
 use crate::datagram::faults::Faults;
 use crate::datagram::header::{self, Header, Nonces, SessionId};
 use crate::datagram::outbox::Outputs;
+use crate::datagram::wire::Frame;
 use crate::ids::{Incarnation, MessageId, NodeId, Origin, PeerAddr, Start};
 use crate::inspect;
 use crate::node::Node;
+use crate::report::survey::MemberState;
 use crate::report::{Event, MessageQuery, Which};
-use crate::testing::dice::{Dice, NODES, addr, put_frames};
+use crate::testing::dice::{Dice, ME, NODES, addr, put_frames};
 use crate::testing::other_end::OtherEnd;
 use crate::time::{Monotonic, Now, Wall};
 
 const KEY: Key = Key([7; 32]);
-/// The node under test.
-const ME: u32 = 1;
 
 /// A datagram is refused or read; what is read is written and read again the same.
 pub fn datagram(data: &[u8]) {
     let _ = inspect::parse(data);
     let (sealed, mut again) = (sealed(data), Vec::new());
+    if let Some(discovery) = Discovery::parse(&sealed) {
+        assert_eq!(Discovery::open(&discovery.seal(&KEY), &KEY), Ok(discovery));
+    }
+    if let [kind, body @ ..] = data {
+        extension(u32::from(kind % 4), body);
+    }
     let Some((read, frames)) = inspect::parse(&sealed) else { return };
     header::write(&read, &mut again);
     for frame in &frames {
+        if let Frame::Extension { kind, body } = frame {
+            extension(*kind, body);
+        }
         codec::encode_into(frame, &mut again);
     }
     header::seal(&mut again, 0, &KEY.0);
     assert!(again.len() <= sealed.len(), "ours is the shortest encoding");
     let reread = inspect::parse(&again).expect("what we write can be read");
     assert_eq!(reread, (read, frames));
+}
+
+/// An extension is skipped or read; what is read is written and read again the same.
+fn extension(kind: u32, body: &[u8]) {
+    if let Some(read) = Extension::decode(kind, body) {
+        let (kind, again) = read.encode();
+        assert_eq!(Extension::decode(kind, &again), Some(read));
+    }
 }
 
 /// These bytes behind our magic and version, with a valid tag.
@@ -53,14 +72,28 @@ fn sealed(body: &[u8]) -> Vec<u8> {
 /// agree with this.
 #[must_use]
 pub fn is_sound(bytes: &[u8]) -> bool {
-    inspect::parse(bytes).is_some()
+    inspect::parse(bytes).is_some() || Discovery::parse(bytes).is_some()
 }
 
-/// A datagram of a few frames of any kind, or a handshake, as `data` decides; sound more often than
-/// not.
+/// For each extension frame of a sound datagram, whether a node decodes it rather than skips it.
+#[must_use]
+pub fn extensions_decoded(bytes: &[u8]) -> Vec<bool> {
+    let frames = inspect::parse(bytes).map(|(_, frames)| frames).unwrap_or_default();
+    let is_decoded = |frame: &Frame<'_>| match frame {
+        Frame::Extension { kind, body } => Some(Extension::decode(*kind, body).is_some()),
+        _ => None,
+    };
+    frames.iter().filter_map(is_decoded).collect()
+}
+
+/// A datagram of a few frames of any kind, a handshake or a discovery datagram, as `data` decides;
+/// sound more often than not.
 #[must_use]
 pub fn some_datagram(data: &[u8]) -> Vec<u8> {
     let dice = &mut Dice(data);
+    if dice.below(10) == 9 {
+        return dice.discovery(&[]).seal(&KEY);
+    }
     let (node, incarnation) = dice.sender();
     let (sender, receiver) = (Origin { node: NodeId(node), incarnation }, dice.peer().node);
     let counter = dice.odd_number();
@@ -112,6 +145,10 @@ struct Lab {
     others: BTreeMap<(u32, Incarnation), OtherEnd>,
     /// The datagrams they sent last, to be sent again.
     recorded: Vec<Vec<u8>>,
+    /// The nonces of the node's latest seed polls.
+    polls: Vec<[u8; 16]>,
+    /// Its unfinished surveys by id, each with the time by which it must end.
+    surveys: BTreeMap<u64, Monotonic>,
     /// Bytes that went in since the last look.
     fed: usize,
 }
@@ -122,7 +159,7 @@ impl Lab {
         let known = |nodes: std::ops::Range<u8>| {
             nodes.map(|n| PeerAddr { node: NodeId(n.into()), addr: addr(n) }).collect()
         };
-        config.neighbours = known(2..5);
+        config.neighbours = known(if dice.below(4) == 3 { 0..0 } else { 2..5 });
         config.sample = known(5..9);
         let limits = config.limits_mut();
         limits.text_bytes_max = 2_000;
@@ -140,18 +177,33 @@ impl Lab {
         limits.delayed_datagrams_max = 50;
         limits.aggregations_max = 3;
         let now = Now { monotonic: Monotonic(dice.odd_number()), wall: Wall(dice.odd_number()) };
-        let node = Node::new(&config, now);
+        let node = if dice.flag() {
+            Node::with_cluster(&config, &dice.cluster_options(), now)
+        } else {
+            Node::new(&config, now)
+        };
         let (out, delivered) = <(Outputs, BTreeSet<MessageId>)>::default();
         let faults = Faults::new(&config);
         let (others, recorded) = <(BTreeMap<_, _>, Vec<_>)>::default();
-        Self { node, faults, now, out, delivered, others, recorded, fed: 0 }
+        let (polls, surveys) = <(Vec<_>, BTreeMap<_, _>)>::default();
+        Self { node, faults, now, out, delivered, others, recorded, polls, surveys, fed: 0 }
     }
 
     /// One thing happens.
     fn step(&mut self, dice: &mut Dice<'_>) {
         match dice.byte() {
             0..40 => self.wait(dice),
-            40..190 => self.frames(dice),
+            40..160 => self.frames(dice, put_frames),
+            160..180 => {
+                let surveys: Vec<u64> = self.surveys.keys().copied().collect();
+                self.frames(dice, |dice, sender, to| {
+                    dice.put_extension(NodeId(sender), &surveys, to)
+                });
+            }
+            180..190 => {
+                let bytes = dice.discovery(&self.polls).seal(&KEY);
+                self.receive(addr(dice.below(NODES)), &bytes);
+            }
             190..200 => self.send_again(dice),
             200..220 => {
                 let length = usize::from(dice.byte());
@@ -206,20 +258,52 @@ impl Lab {
         if end < Monotonic(u64::MAX) {
             let deadline = self.node.deadline();
             assert!(deadline.is_none_or(|at| at > self.now.monotonic), "it wakes without end");
+            self.take_surveys();
+            assert!(
+                self.surveys.values().all(|end| *end > self.now.monotonic),
+                "a survey overruns"
+            );
+        }
+    }
+
+    /// Keeps the node's polls and identities, to answer them or to send them back to it.
+    fn note_discovery(&mut self) {
+        let sent = self.out.datagrams().filter_map(|(_, bytes)| Discovery::parse(bytes));
+        for discovery in sent.collect::<Vec<_>>() {
+            if let Discovery::Discover(discover) = &discovery {
+                self.polls.insert(0, discover.nonce);
+                self.polls.truncate(4);
+            }
+            self.record(discovery.seal(&KEY));
+        }
+    }
+
+    fn take_surveys(&mut self) {
+        while let Some((id, survey)) = self.node.next_survey() {
+            assert!(self.surveys.remove(&id.0).is_some(), "a survey ended twice");
+            assert!(survey.members.is_sorted_by(|a, b| a.node < b.node));
+            assert!(survey.members.iter().any(|member| member.node == NodeId(ME)));
+            for member in &survey.members {
+                assert_eq!(member.answer.is_some(), member.state == MemberState::Alive);
+            }
         }
     }
 
     /// A datagram of frames that make some sense, in a session of its sender.
-    fn frames(&mut self, dice: &mut Dice<'_>) {
+    fn frames(&mut self, dice: &mut Dice<'_>, put: impl FnOnce(&mut Dice<'_>, u32, &mut Vec<u8>)) {
         let sender = dice.sender();
         let mut frames = Vec::new();
-        put_frames(dice, sender.0, &mut frames);
+        put(dice, sender.0, &mut frames);
         if dice.byte() < 8 || self.in_session(sender, &[9]).is_none() {
             self.shake_hands(sender);
         }
         let Some(bytes) = self.in_session(sender, &frames) else { return };
         let from = if dice.byte() < 250 { u8::try_from(sender.0).unwrap_or(0) } else { 13 };
         self.receive(addr(from), &bytes);
+        self.record(bytes);
+    }
+
+    fn record(&mut self, bytes: Vec<u8>) {
         self.recorded.push(bytes);
         if self.recorded.len() > 16 {
             self.recorded.remove(0);
@@ -299,6 +383,18 @@ impl Lab {
                 self.node.set_value(dice.chance() * 1e200);
                 let _ = self.node.aggregate(self.now, dice.task());
             }
+            225..235 => {
+                let seeds = dice.several(5, |dice| dice.peer().addr);
+                self.node.set_seeds(self.now, &seeds, dice.flag());
+            }
+            235..250 => {
+                let timeout = dice.duration();
+                if let Ok(id) = self.node.survey(self.now, dice.query(), timeout) {
+                    // Ten timeouts, and at most one more until the node next looks.
+                    let longest = timeout.max(Duration::from_millis(100)).saturating_mul(11);
+                    self.surveys.insert(id.0, self.now.monotonic + longest);
+                }
+            }
             255 => self.node.leave(self.now),
             _ => {
                 let _ = self.node.has_left(self.now);
@@ -310,6 +406,8 @@ impl Lab {
     fn check(&mut self) {
         self.flush();
         self.node.flush(&mut self.out);
+        self.take_surveys();
+        self.note_discovery();
         let counts = self.faults.treat(self.now.monotonic, &mut self.out);
         self.node.count_faults(counts);
         let (mut datagrams, mut bytes) = (0, 0);

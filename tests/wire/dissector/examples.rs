@@ -1,6 +1,7 @@
 //! The dissector's words for the examples in `docs/wire-format.md`.
 
 use super::tshark::{PORT, Pcap, ip, udp};
+use crate::format::examples_shown;
 use crate::harness::Lab;
 
 /// A datagram of node 9 in a session, with a tag of zeros.
@@ -28,7 +29,7 @@ const RELAYED: &str = "00 08 01 01 fd15cd853dfe9c9717 03 00 02 02 08 09 06 62616
 const HAVE: &str = "01 01 08 01 01 00";
 
 /// Frames of node 9, and the words of the Info column for them after "node 9".
-const SENTENCES: [(&str, &str); 32] = [
+const SENTENCES: [(&str, &str); 44] = [
     (RELAYED, "passes on 8.1 “banana”, hop 2 (8 ➜ 9)"),
     (
         "00 08 02 01 fd15cd853dfe9c9717 03 01 fb2c01 03 08 00 09 06 62616e616e61",
@@ -71,6 +72,24 @@ const SENTENCES: [(&str, &str); 32] = [
     ("12 01 08 01 02 03", "lacks 8.2–8.5"),
     ("13 04 01 08 01 01 02", "announces 8.1"),
     ("13 00 00", "calls, and has nothing"),
+    ("0f 01 09 00 cb007109 fb581b 01", "advertises its address"),
+    (
+        "0f 02 09 00 cb007109 fb581b 0c 00 7f000001 fb641b 00",
+        "advertises its address and tells of node 12",
+    ),
+    ("0b 01 09 00 00000000 00", "asks for capabilities"),
+    ("17 00 01 01", "supports queries"),
+    ("17 00 03 02 abcd", "supports no queries"),
+    ("17 01 09 03 08 09 0a 07 05 00 01 00", "queries members (8 ➜ 9 ➜ 10)"),
+    ("17 01 07 02 09 0a 07 05 00 00", "queries something unknown (9 ➜ 10)"),
+    ("17 02 08 03 08 09 0a 07 05 01 0a", "responds (8 ➜ 9 ➜ 10): unsupported by node 10"),
+    ("17 02 07 03 08 09 0c 07 05 02", "responds (8 ➜ 9 ➜ 12): unreachable"),
+    ("17 63 02 abcd 09", "sends extension 99, which is skipped: unknown kind; drops the link"),
+    ("17 00 00", "sends extension 0, which is skipped: it breaks off at byte 13"),
+    (
+        "17 01 09 03 08 09 08 07 05 00 01 00",
+        "sends extension 1, which is skipped: a route that repeats node 8",
+    ),
     (
         "14 09 01 01 02 00 64 1e 04 01 03 000000000000e03f 000000000000d03f",
         "gives half to count 9.1, round 4",
@@ -113,13 +132,62 @@ fn the_info_column_reads_like_a_sentence() {
     assert_eq!(Pcap::of(&datagrams).into_tshark(lab.directory()).info(), expected);
 }
 
+/// On port 7000, the default of a cluster, which Wireshark gives to RX.
+#[test]
+fn the_cluster_examples_of_the_document_are_dissected() {
+    let lab = Lab::new();
+    let (header, response) =
+        (bytes("67c5 02 03 09 01020304 00"), examples_shown::datagram("response"));
+    let mut pcap = Pcap::new();
+    pcap.datagram(7000, &examples_shown::datagram("discover"));
+    pcap.datagram(7000, &examples_shown::datagram("identity"));
+    pcap.datagram(7000, &[header, response, bytes(TAG)].concat());
+    pcap.datagram(7000, &datagram("17 02 08 03 08 09 0a 07 05 01 0a  17 63 02 abcd"));
+    let tshark = pcap.into_tshark(lab.directory());
+    for (filter, fields, expected) in [
+        (
+            "gossip.form == 4",
+            &["gossip.sender", "gossip.nonce"][..],
+            "12 a0a1a2a3a4a5a6a7a8a9aaabacadaeaf",
+        ),
+        (
+            "gossip.form == 5",
+            &["gossip.identity.component.node", "gossip.identity.contact.port"],
+            "9 7008",
+        ),
+        (
+            "gossip.response.outcome.page",
+            &[
+                "gossip.response.route",
+                "gossip.response.survey",
+                "gossip.response.outcome.page.offset",
+            ],
+            "8,9 7 0",
+        ),
+        (
+            "gossip.response.outcome.unsupported == 10",
+            &["gossip.extension.type", "gossip.extension.skipped"],
+            "2,99 unknown kind",
+        ),
+    ] {
+        assert_eq!(tshark.fields(filter, fields).concat().join(" "), expected);
+    }
+    assert!(tshark.fields("gossip.malformed || rx", &["frame.number"]).is_empty());
+    assert_eq!(
+        tshark.info()[..2],
+        ["node 12 polls a seed", "node 9 identifies itself, and names node 8"]
+    );
+}
+
 #[test]
 fn a_malformed_datagram_is_flagged_with_the_reason() {
     let lab = Lab::new();
     let mut other = datagram("09");
     other[2] = 3;
     let wrong = [
-        (datagram("17"), "a frame of unknown kind 23, at byte 10"),
+        (datagram("18"), "a frame of unknown kind 24, at byte 10"),
+        (datagram("17 00 02 01"), "a length of 2 at byte 12, and 1 bytes are left"),
+        (bytes(&format!("67c5 02 04 09 01 {NONCE} {TAG}")), "a discover of only 38 bytes"),
         (datagram(""), "it has no frame"),
         (other, "wire version 3; this dissector knows versions 1 to 2"),
         (datagram("09")[..18].to_vec(), "it is too short for a tag"),
@@ -139,7 +207,7 @@ fn a_malformed_datagram_is_flagged_with_the_reason() {
         (datagram(BANANA), "the path 8, sent by node 9"),
         (datagram(&RELAYED.replace("02 02", "03 02")), "3 hops on the path 8 ➜ 9"),
         (datagram(&RELAYED.replace(" 03 00", " 11 00")), "a relays limit of 17"),
-        (bytes(&format!("67c5 02 04 09 {TAG}")), "a datagram of unknown form 4"),
+        (bytes(&format!("67c5 02 06 09 {TAG}")), "a datagram of unknown form 6"),
         (bytes(&format!("67c5 02 00 09 01 08 00 00 {NONCE} 09 {TAG}")), "a handshake with frames"),
         (bytes(&format!("67c5 02 00 09 00 08 00 00 {NONCE} {TAG}")), "an incarnation 0, at byte 5"),
         (datagram("07 00"), "it breaks off at byte 12"),
@@ -224,7 +292,7 @@ fn a_datagram_that_the_capture_cut_short_is_not_malformed() {
     assert!(tshark.fields("gossip.malformed", &["frame.number"]).is_empty());
 }
 
-/// Wireshark gives ports 7001 to 7009 to RX. The dissector is asked first there, and hands RX its own.
+/// Wireshark gives ports 7000 to 7009 to RX. The dissector is asked first there, and hands RX its own.
 #[test]
 fn ports_of_other_protocols_are_shared() {
     let lab = Lab::new();

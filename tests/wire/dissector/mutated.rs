@@ -159,3 +159,21 @@ fn malformed_datagrams_are_flagged_and_no_others() {
     let flagged = tree.matches("[Expert Info (Error/Malformed): Malformed: ").count();
     assert_eq!(flagged, DATAGRAMS - sound);
 }
+
+#[test]
+fn extensions_are_marked_as_skipped_if_a_node_skips_them() {
+    let lab = Lab::new();
+    let has_extensions = |bytes: &Vec<u8>| !fuzzing::extensions_decoded(bytes).is_empty();
+    let corpus: Vec<Vec<u8>> = corpus().into_iter().filter(has_extensions).collect();
+    let fields = ["gossip.capabilities", "gossip.request", "gossip.response"];
+    let rows = Pcap::of(&corpus).into_tshark(lab.directory()).fields("gossip", &fields);
+    assert_eq!(rows.len(), corpus.len());
+    let mut seen = std::collections::BTreeSet::new();
+    for (row, bytes) in rows.iter().zip(&corpus) {
+        let expected = fuzzing::extensions_decoded(bytes);
+        let shown = row.iter().flat_map(|field| field.split_terminator(',')).count();
+        assert_eq!(shown, expected.iter().filter(|it| **it).count(), "{bytes:02x?}");
+        seen.extend(expected);
+    }
+    assert_eq!(seen.len(), 2, "the corpus has both valid and skipped extensions");
+}

@@ -51,7 +51,7 @@ fn in_lua() -> Vec<(usize, String)> {
 #[test]
 fn every_frame_of_the_wire_format_is_in_the_dissector() {
     let frames = in_wire();
-    assert_eq!(frames.len(), 23);
+    assert_eq!(frames.len(), 24);
     assert!(frames.iter().enumerate().all(|(at, (number, _))| at == *number), "{frames:?}");
     assert_eq!(in_lua(), frames, "scripts/gossip.lua and protocol/src/datagram/wire.rs differ");
 }
@@ -89,6 +89,13 @@ fn mark(number: u64, width: usize) -> String {
     format!("[0x{:02x}] = {width}", bytes[0])
 }
 
+/// A private constant in a file of `protocol/src/datagram`, with its value.
+fn private(file: &str, name: &'static str) -> (&'static str, String) {
+    let source = read(&format!("protocol/src/datagram/{file}"));
+    let (_, rest) = source.split_once(&format!("const {name}: usize = ")).unwrap();
+    (name, rest.split(';').next().unwrap().to_owned())
+}
+
 #[test]
 fn its_constants_are_those_of_the_code() {
     use gossip_protocol::{
@@ -107,6 +114,11 @@ fn its_constants_are_those_of_the_code() {
         ("ROUND_MS_MAX", ROUND_MS_MAX.to_string()),
         ("ROUNDS_MAX", ROUNDS_MAX.to_string()),
         ("HEARD_LATELY_MS", Timing::default().suspect_after.as_millis().to_string()),
+        private("discovery.rs", "DISCOVER_BYTES"),
+        private("discovery.rs", "CONTACTS_MAX"),
+        private("extension.rs", "ROUTE_NODES_MAX"),
+        private("extension.rs", "QUERY_BYTES_MAX"),
+        private("extension.rs", "PAGE_BYTES"),
         ("WIDTHS", format!("{{ {widths} }}")),
     ];
     // How much is shown in one line, and in which order, is the dissector's own affair.

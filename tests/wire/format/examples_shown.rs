@@ -3,7 +3,7 @@
 use super::*;
 
 /// Whether the document shows these bytes, blanks aside.
-fn has(what: &str) -> bool {
+pub(super) fn has(what: &str) -> bool {
     let digits = |text: &str| text.replace(' ', "");
     DOCUMENT.split('`').any(|part| digits(part) == digits(what))
 }
@@ -22,9 +22,14 @@ fn block(fence: &str) -> Vec<&str> {
     rest.split_once("```").unwrap().0.lines().collect()
 }
 
-/// The bytes of the datagram that is fenced as this.
-fn datagram(fence: &str) -> Vec<u8> {
-    block(fence).iter().flat_map(|line| hex(line.split_once('|').unwrap().0)).collect()
+/// The bytes in the block that is fenced as this. `00 × 3` stands for three zeros.
+pub(crate) fn datagram(fence: &str) -> Vec<u8> {
+    let bytes = |line: &str| {
+        let digits = line.split_once('|').unwrap().0;
+        let (digits, count) = digits.split_once('×').unwrap_or((digits, "1"));
+        hex(digits).repeat(count.trim().parse().unwrap())
+    };
+    block(fence).into_iter().flat_map(bytes).collect()
 }
 
 #[test]

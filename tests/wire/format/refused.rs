@@ -89,8 +89,10 @@ fn datagrams_that_claim_to_come_from_the_node_itself_are_refused() {
 #[test]
 fn headers_that_break_the_format_are_refused() {
     let session = Session::launched(9, 8);
+    let (nonce, padding) = ("77".repeat(16), "00".repeat(154));
+    let identity = format!("67c5 02 05 08 01 {nonce} 0102030405060708 08 01 00 00 00");
     for (why, header) in [
-        ("a form that does not exist", "67c5 02 04 08 00000000 01 09"),
+        ("a form that does not exist", "67c5 02 06 08 00000000 01 09"),
         ("a session of node 0", "67c5 02 03 00 00000000 01 09"),
         ("a session without frames", "67c5 02 03 08 00000000 01"),
         ("a session that breaks off", "67c5 02 03 08 000000"),
@@ -105,6 +107,13 @@ fn headers_that_break_the_format_are_refused() {
         ),
         ("a hello that breaks off", "67c5 02 00 08 01 09 00 00 777777777777777777777777777777"),
         ("a welcome that breaks off", "67c5 02 01 08 01 09 77777777777777777777777777777777 77"),
+        ("a discover without padding", &format!("67c5 02 04 08 01 {nonce}")),
+        ("a discover one byte short", &format!("67c5 02 04 08 01 {nonce} {}", &padding[2..])),
+        ("a discover of node 0", &format!("67c5 02 04 00 01 {nonce} {padding}")),
+        ("a discover of incarnation 0", &format!("67c5 02 04 08 00 {nonce} {padding}")),
+        ("an identity that breaks off", &identity),
+        ("node 0 as a contact", &format!("{identity} 01 00 00 7f000001 fb601b")),
+        ("four contacts", &format!("{identity} 04 {}", "0a 00 7f000001 fb621b".repeat(4))),
         ("an opening that breaks off", "67c5 02 02 08 01 77777777777777777777777777777777 77"),
     ] {
         for key in [key().0, session.key] {
@@ -114,11 +123,25 @@ fn headers_that_break_the_format_are_refused() {
     }
 }
 
+#[test]
+fn discovery_needs_the_network_key_and_an_identity_needs_a_poll() {
+    assert_refused(&examples_shown::datagram("identity"), "dropped_replayed");
+    for fence in ["discover", "identity"] {
+        let mut bytes = examples_shown::datagram(fence);
+        bytes.truncate(bytes.len() - TAG_BYTES);
+        let mut bench = Bench::new().joined();
+        assert_eq!(bench.feed_bytes(8, &hand::tagged(&[7; 32], bytes)), []);
+        assert_eq!(bench.node.status().counters.dropped_tag, 1, "{fence}");
+    }
+}
+
 /// Each datagram has a valid tag, and one mistake.
 #[test]
 fn frames_that_break_the_format_are_refused() {
     for (why, frames) in [
-        ("a kind that does not exist", "17"),
+        ("a kind that does not exist", "18"),
+        ("an extension without a body", "17 00"),
+        ("an extension that claims more than there is", "17 00 02 01"),
         ("a byte too many", "09 ff"),
         ("a frame that breaks off", "0d 08 00 7f0000"),
         ("a flag that is neither", "07 02 00 00 00"),

@@ -1,0 +1,176 @@
+//! Fuzzer input for clusters: options, discovery datagrams, extension frames and survey answers.
+
+use std::net::{Ipv4Addr, SocketAddr};
+
+use crate::config::ClusterOptions;
+use crate::datagram::codec;
+use crate::datagram::discovery::{CONTACTS_MAX, Discover, Discovery, Identity};
+use crate::datagram::extension::{
+    Envelope, Extension, Outcome, PAGE_BYTES, Page, QUERY_BYTES_MAX, ROUTE_NODES_MAX, Request,
+    Response,
+};
+use crate::datagram::wire::{Component, Frame};
+use crate::ids::{NodeId, Origin, PeerAddr};
+use crate::report::survey::{MemberInfo, Query, QueryResult};
+use crate::report::{PeerInfo, PeerState};
+use crate::testing::dice::{Dice, ME, NODES, addr};
+use crate::time::{Monotonic, Wall};
+
+impl Dice<'_> {
+    /// Valid options.
+    pub(super) fn cluster_options(&mut self) -> ClusterOptions {
+        let name_bytes = usize::from(self.byte()).clamp(1, ClusterOptions::NAME_BYTES_MAX);
+        ClusterOptions {
+            name: self.flag().then(|| "n".repeat(name_bytes)),
+            links: self.flag().then(|| 2 + usize::from(self.below(8))),
+            advertise: self.flag().then(|| addr(self.below(NODES + 1))),
+            fixed_neighbours: self.flag(),
+        }
+    }
+
+    /// A discover, or an identity that may answer one of the polls with these nonces.
+    pub(super) fn discovery(&mut self, nonces: &[[u8; 16]]) -> Discovery {
+        let sender = Origin { node: self.peer().node, incarnation: self.odd_number() };
+        let nonce = self.one_of(nonces).unwrap_or_else(|| self.nonce().0);
+        if self.below(3) == 0 {
+            return Discovery::Discover(Discover { sender, nonce });
+        }
+        let (root, beat, stable) = (self.message().origin, self.odd_u32(), self.flag());
+        Discovery::Identity(Identity {
+            sender,
+            nonce,
+            instance: self.number().to_le_bytes(),
+            component: Component { root, beat, stable },
+            wants_links: self.flag(),
+            contacts: self.several(CONTACTS_MAX as u8 + 1, Self::peer),
+        })
+    }
+
+    pub(super) fn query(&mut self) -> Query {
+        match self.below(4) {
+            0 => Query::Members,
+            1 => Query::Status,
+            2 => Query::Numbered { node: self.peer().node, sequence: self.odd_number() },
+            _ => {
+                let payload_from = self.flag().then(|| self.peer().node);
+                Query::Message { id: self.message(), payload_from }
+            }
+        }
+    }
+
+    /// A capability probe, an old node's answer to one, or an advertised address.
+    pub(super) fn capability_frame(&mut self, sender: NodeId) -> Frame<'static> {
+        let nowhere = SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0));
+        match self.below(3) {
+            0 => Frame::Probe { on_behalf_of: Some(PeerAddr { node: sender, addr: nowhere }) },
+            1 => Frame::Answer { on_behalf_of: Some(PeerAddr { node: NodeId(ME), addr: nowhere }) },
+            _ => {
+                let mut nodes = vec![PeerAddr { node: sender, ..self.peer() }];
+                nodes.extend(self.several(3, Self::peer));
+                Frame::Shuffle { nodes, answer: self.flag() }
+            }
+        }
+    }
+
+    /// Appends an extension frame for the node under test, which runs the surveys with these ids.
+    pub(super) fn put_extension(&mut self, sender: NodeId, surveys: &[u64], to: &mut Vec<u8>) {
+        let extension = match self.below(6) {
+            0 => Extension::Capabilities(self.odd_number()),
+            1 | 2 => Extension::Request(self.request(sender)),
+            _ => Extension::Response(self.response(sender, surveys)),
+        };
+        let (mut kind, mut body) = extension.encode();
+        match self.byte() {
+            0..8 => kind = self.odd_u32(),
+            8..16 => body.truncate(self.byte().into()),
+            16..24 => body.extend_from_slice(self.bytes(3)),
+            _ => {}
+        }
+        codec::encode_into(&Frame::Extension { kind, body: &body }, to);
+    }
+
+    fn one_of<T: Copy>(&mut self, items: &[T]) -> Option<T> {
+        items.get(usize::from(self.byte()) % items.len().max(1)).copied()
+    }
+
+    /// An envelope whose route contains `hop`.
+    fn envelope(&mut self, hop: [NodeId; 2], surveys: &[u64]) -> Envelope {
+        let mut route = Vec::from(hop);
+        match self.below(8) {
+            0 => route.insert(0, self.peer().node),
+            1..=3 => route.extend(self.several(2, |dice| dice.peer().node)),
+            // Around the limit.
+            4 => {
+                route.extend((100..).map(NodeId).take(ROUTE_NODES_MAX - usize::from(self.below(4))))
+            }
+            _ => {}
+        }
+        let survey = self.one_of(surveys).unwrap_or_else(|| self.odd_number());
+        Envelope { route, survey, sent_at: Monotonic(self.odd_number()) }
+    }
+
+    fn request(&mut self, sender: NodeId) -> Request {
+        let query = match self.below(8) {
+            0 => self.bytes(3).to_vec(),
+            1 => vec![0; QUERY_BYTES_MAX + usize::from(self.below(2))],
+            _ => codec::encode(&self.query()),
+        };
+        Request {
+            envelope: self.envelope([sender, NodeId(ME)], &[]),
+            offset: self.odd_u32(),
+            query,
+        }
+    }
+
+    fn response(&mut self, sender: NodeId, surveys: &[u64]) -> Response {
+        let envelope = self.envelope([NodeId(ME), sender], surveys);
+        let target = envelope.route.last().copied().unwrap_or(sender);
+        let outcome = match self.below(8) {
+            0 => Outcome::Unreachable,
+            1 => Outcome::Unsupported(if self.flag() { target } else { self.peer().node }),
+            _ => Outcome::Page(self.answer_page(target)),
+        };
+        Response { envelope, outcome }
+    }
+
+    /// Usually a whole answer of `node`, and otherwise a page that may not fit its neighbours.
+    fn answer_page(&mut self, node: NodeId) -> Page {
+        let info = MemberInfo {
+            node,
+            incarnation: self.odd_number(),
+            name: None,
+            version: String::new(),
+            advertised: self.flag().then(|| self.peer().addr),
+            ready: self.flag(),
+            peers: self.several(3, Self::peer_info),
+        };
+        let bytes = codec::encode(&(info, QueryResult::Members));
+        let (clock, snapshot) = (Wall(self.odd_number()), self.odd_number());
+        let mut page = Page { clock, snapshot, length: bytes.len() as u32, offset: 0, bytes };
+        match self.below(12) {
+            0 => page.length = self.odd_u32(),
+            1 => page.offset = self.odd_u32(),
+            2 => page.bytes.truncate(self.below(40).into()),
+            3 => page.bytes.resize(PAGE_BYTES + usize::from(self.below(2)), 0),
+            _ => {}
+        }
+        page
+    }
+
+    fn peer_info(&mut self) -> PeerInfo {
+        use PeerState::{Alive, Cut, Dead, Joining, Removed, Suspected};
+        let PeerAddr { node, addr } = self.peer();
+        PeerInfo {
+            node,
+            addr,
+            state: [Alive, Alive, Joining, Suspected, Dead, Cut, Removed]
+                [usize::from(self.below(7))],
+            neighbours: self.several(2, Self::peer),
+            in_flight: 0,
+            ack_time_us: None,
+            ack_variation_us: None,
+            ack_timeout_us: 0,
+            asked_in_vain: 0,
+        }
+    }
+}

@@ -1,0 +1,62 @@
+//! Seed polls and advertised addresses.
+
+use super::examples_shown::datagram;
+use super::*;
+
+#[test]
+fn a_discover_is_answered_as_in_the_document() {
+    let mut bench = Bench::new();
+    bench.feed(8, BEAT);
+    let before = bench.state();
+    let discover = datagram("discover");
+    assert_eq!(bench.feed_bytes(12, &discover), [(addr(12), datagram("identity"))]);
+    assert_eq!(bench.state(), before, "a poll leaves no state");
+    // A later release may append fields.
+    let longer = [&discover[..discover.len() - TAG_BYTES], &[9; 40]].concat();
+    let sent = bench.feed_bytes(12, &hand::tagged(&key().0, longer));
+    assert_eq!(sent, [(addr(12), datagram("identity"))]);
+}
+
+#[test]
+fn a_node_polls_its_seed_and_greets_the_node_that_answers() {
+    let mut bench = Bench::with(|config| config.neighbours.clear());
+    bench.node.set_seeds(at(0), &[addr(12)], false);
+    let sent = bench.pass(100);
+    let [(to, discover)] = &sent[..] else { panic!("{sent:?}") };
+    let nonce = &discover[6..22];
+    let expected = [&hex("67c5 02 04 09 01"), nonce, &[0; 154]].concat();
+    assert_eq!((*to, discover), (addr(12), &hand::tagged(&key().0, expected)));
+
+    // From another address of the seed, and with a field of a later release.
+    let rest = hex("0102030405060708 0c 01 00 00 00 00 abcd");
+    let identity = hand::tagged(&key().0, [&hex("67c5 02 05 0c 01"), nonce, &rest].concat());
+    let mut sent = bench.feed_bytes(13, &identity);
+    sent.extend(bench.pass(100));
+    let is_hello =
+        |(to, bytes): &Sent| *to == addr(12) && bytes.starts_with(&hex("67c5 02 00 09 01 0c"));
+    assert!(sent.iter().any(is_hello), "{sent:?}");
+
+    assert_eq!(bench.feed_bytes(13, &identity), []);
+    assert_eq!(bench.node.status().counters.dropped_replayed, 1);
+}
+
+#[test]
+fn a_node_sends_its_advertised_address_to_new_neighbours_and_first_in_shuffles() {
+    let mut bench = Bench::named();
+    assert!(bench.feed(8, ASKING).contains(&(addr(8), hex(ADVERTISED))));
+    bench.meet(11);
+    assert_eq!(bench.feed(11, SHUFFLE), [(addr(11), hex(ADVERTISED))]);
+}
+
+#[test]
+fn an_advertised_address_is_passed_on_but_not_used_for_the_link() {
+    let mut bench = Bench::new();
+    bench.feed(8, BEAT);
+    bench.feed(8, "0f 01 08 00 cb007108 fb581b 01");
+    let listed = hex("08 00 cb007108 fb581b");
+    let lists_it = |(to, frame): &Sent| {
+        *to == addr(10) && frame[0] == 8 && frame.windows(listed.len()).any(|peer| peer == listed)
+    };
+    assert!(bench.feed(10, ASKING).iter().any(lists_it));
+    assert_eq!(bench.feed(8, PROBE), [(addr(8), hex(ANSWER))]);
+}

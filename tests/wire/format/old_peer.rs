@@ -1,0 +1,82 @@
+//! A neighbour that behaves like release 577b404, which drops datagrams with extension frames.
+
+use std::time::Duration;
+
+use gossip_protocol::{MemberState, Notice, Query};
+
+use super::*;
+
+/// Runs the node for some seconds between two such neighbours. Fails if either is sent an extension
+/// frame, and returns the number of capability probes that they answered.
+fn run_between_old_peers(bench: &mut Bench, seconds: u64) -> usize {
+    let mut probes = 0;
+    for step in 0..seconds * 100 {
+        let mut sent = bench.sent();
+        sent.extend(bench.pass(10));
+        if step % 20 == 0 {
+            sent.extend([8, 10].into_iter().flat_map(|node| bench.feed(node, BEAT)));
+        }
+        while let Some((to, frame)) = sent.pop() {
+            assert_ne!(frame[0], 23, "an extension frame for {to}");
+            if frame == hex(CAPABILITY_PROBE) {
+                probes += 1;
+                sent.extend(bench.feed(u32::from(to.port()) - 7000, OLD_ANSWER));
+            }
+        }
+    }
+    probes
+}
+
+fn reported(bench: &mut Bench) -> Vec<SocketAddr> {
+    let addr = |notice| match notice {
+        Notice::QueriesUnsupported { addr, .. } => addr,
+        other => panic!("{other:?}"),
+    };
+    let mut addrs: Vec<_> = std::iter::from_fn(|| bench.node.next_notice()).map(addr).collect();
+    addrs.sort_unstable();
+    addrs
+}
+
+#[test]
+fn an_old_peer_is_probed_once_reported_once_and_sent_no_extension() {
+    let mut bench = Bench::named().joined();
+    assert_eq!(run_between_old_peers(&mut bench, 5), 0, "nothing needs an extension yet");
+    let mut probes = 0;
+    for _ in 0..3 {
+        bench.node.survey(at(bench.now), Query::Members, Duration::from_secs(2)).unwrap();
+        probes += run_between_old_peers(&mut bench, 1);
+        let (_, survey) = bench.node.next_survey().expect("it ends before its timeout");
+        let states: Vec<_> = survey.members.iter().map(|it| (it.node.0, it.state)).collect();
+        let (old, alive) = (MemberState::Unsupported, MemberState::Alive);
+        assert_eq!(states, [(8, old), (9, alive), (10, old)]);
+        assert!(!survey.is_complete());
+        probes += run_between_old_peers(&mut bench, 30);
+    }
+    assert_eq!(probes, 2, "one for each peer");
+    assert_eq!(reported(&mut bench), [addr(8), addr(10)]);
+}
+
+#[test]
+fn a_request_is_not_forwarded_to_an_old_peer() {
+    let mut bench = Bench::new().joined();
+    assert_eq!(bench.feed(8, REQUEST_FOR_10), [(addr(10), hex(CAPABILITY_PROBE))]);
+    assert!(bench.feed(10, OLD_ANSWER).iter().all(|(to, _)| *to != addr(10)));
+    for _ in 0..3 {
+        assert_eq!(bench.feed(8, REQUEST_FOR_10), [(addr(8), hex(UNSUPPORTED))]);
+    }
+    assert_eq!(reported(&mut bench), [addr(10)]);
+}
+
+#[test]
+fn a_peer_that_never_replies_is_probed_only_until_the_survey_ends() {
+    let mut bench = Bench::new().joined();
+    bench.node.survey(at(0), Query::Members, Duration::from_secs(1)).unwrap();
+    let mut sent = bench.sent();
+    sent.extend(bench.pass(1_100));
+    let (_, survey) = bench.node.next_survey().unwrap();
+    assert_eq!(survey.members[0].state, MemberState::NoAnswer);
+    assert!(sent.iter().all(|(_, frame)| frame[0] != 23));
+    let probes = sent.iter().filter(|sent| **sent == (addr(8), hex(CAPABILITY_PROBE))).count();
+    assert!((2..=10).contains(&probes), "{probes} probes");
+    assert!(bench.pass(30_000).iter().all(|(_, frame)| *frame != hex(CAPABILITY_PROBE)));
+}

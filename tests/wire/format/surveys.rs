@@ -1,0 +1,179 @@
+//! Extension frames and surveys. Answers travel between releases, so each is pinned by its bytes.
+
+use std::time::Duration;
+
+use gossip_protocol::{Answer, Holding, MessageId, PeerState, Query, QueryResult, What};
+
+use super::examples_shown::{datagram, has};
+use super::*;
+
+/// Where the answer starts in the document's response.
+const ANSWER_FROM: usize = 22;
+/// The query for message 8.1 with the payload from node 9, and its result there.
+const MESSAGE: &str = "02 08 01 01 01 09";
+const HELD: &str = "02 00 08 01 01 06 62616e616e61 fd15cd853dfe9c9717 fd15cd853dfe9c9717 01 03 01 00 \
+                    01 01 02 01 08 01 09 01 01 00 1a 01 01 0a 00 01 01";
+const NUMBERED: &str = "03 08 01";
+
+/// The fields of `Limits` and of `Counters`, in their order on the wire.
+const STATUS_FIELDS: &str = include_str!("status_fields.txt");
+
+fn list(bytes: &[u8]) -> Vec<u8> {
+    [&varint(bytes.len() as u64), bytes].concat()
+}
+
+/// A response with a page of `answer`, in the first snapshot.
+fn page(envelope: &[u8], answer: &[u8], range: std::ops::Range<usize>) -> Vec<u8> {
+    let place = [1, answer.len() as u64, range.start as u64].map(varint).concat();
+    let body = [envelope, &[0], &varint(SENT_AT), &place, &list(&answer[range])].concat();
+    [hex("17 02"), list(&body)].concat()
+}
+
+/// Node 8's request with this query.
+fn request(query: &str) -> Vec<u8> {
+    let body = [hex("02 08 09 07 05 00"), list(&hex(query))].concat();
+    [hex("17 01"), list(&body)].concat()
+}
+
+fn feed(bench: &mut Bench, from: u32, frame: &[u8]) -> Vec<Sent> {
+    bench.feed(from, &frame.iter().map(|byte| format!("{byte:02x}")).collect::<String>())
+}
+
+/// The document's answer of node 9 without its result.
+fn member_info() -> Vec<u8> {
+    let response = datagram("response");
+    response[ANSWER_FROM..response.len() - 1].to_vec()
+}
+
+/// The node of the document's response.
+fn responder() -> Bench {
+    let mut bench = Bench::named().joined();
+    bench.feed(8, "08 01 00 01 09 00 7f000001 fb611b");
+    bench
+}
+
+/// Has node 8 run a survey in which node 9 gives this answer, in pages of 50 bytes.
+fn decoded(query: Query, encoded_query: &str, answer: &[u8]) -> Answer {
+    let mut bench = Bench::with(|config| {
+        config.node = NodeId(8);
+        config.neighbours = vec![PeerAddr { node: NodeId(9), addr: addr(9) }];
+    });
+    bench.sessions = [(9, (Session::launched(8, 9), 0, 0))].into();
+    bench.feed(9, BEAT);
+    bench.node.survey(at(0), query, Duration::from_secs(1)).unwrap();
+    assert_eq!(bench.sent(), [(addr(9), hex("0b 01 08 00 00000000 00"))]);
+    let envelope = [hex("02 08 09"), varint(SENT_AT), varint(0)].concat();
+    let body = [&envelope[..], &[0], &list(&hex(encoded_query))].concat();
+    assert_eq!(bench.feed(9, CAPABILITIES), [(addr(9), [hex("17 01"), list(&body)].concat())]);
+    for start in (0..answer.len()).step_by(50) {
+        feed(&mut bench, 9, &page(&envelope, answer, start..answer.len().min(start + 50)));
+    }
+    // Node 10, which the answer names, never responds.
+    bench.pass(1_100);
+    let (_, mut survey) = bench.node.next_survey().unwrap();
+    survey.members.swap_remove(1).answer.expect("the answer is valid")
+}
+
+#[test]
+fn a_capability_probe_is_answered_with_capabilities() {
+    let sent = Bench::new().joined().feed(8, "0b 01 08 00 00000000 00");
+    assert_eq!(sent, [(addr(8), hex(CAPABILITIES))]);
+}
+
+#[test]
+fn unknown_and_invalid_extensions_are_skipped() {
+    for (why, frame) in [
+        ("an unknown kind", UNKNOWN_EXTENSION),
+        ("an empty body", "17 01 00"),
+        ("a route of one node", "17 01 07 01 09 07 05 00 01 00"),
+        ("a route with a loop", "17 01 09 03 08 09 08 07 05 00 01 00"),
+        ("a route that does not lead here", "17 01 08 02 0a 09 07 05 00 01 00"),
+        ("an unknown outcome", "17 02 07 03 0a 09 08 07 05 03"),
+    ] {
+        let mut bench = Bench::new().joined();
+        assert_eq!(bench.feed(8, &format!("{frame} {PROBE}")), [(addr(8), hex(ANSWER))], "{why}");
+        assert_eq!(bench.node.status().counters.dropped_malformed, 0, "{why}");
+    }
+}
+
+#[test]
+fn requests_and_responses_follow_their_route() {
+    let mut bench = Bench::new().joined();
+    assert_eq!(bench.feed(8, REQUEST_FOR_10), [(addr(10), hex(CAPABILITY_PROBE))]);
+    assert_eq!(bench.feed(10, CAPABILITIES), [(addr(10), hex(REQUEST_FOR_10))]);
+    assert_eq!(bench.feed(10, UNSUPPORTED), [(addr(8), hex(UNSUPPORTED))]);
+    let for_12 = REQUEST_FOR_10.replace("0a", "0c");
+    assert_eq!(bench.feed(8, &for_12), [(addr(8), hex(UNREACHABLE))]);
+}
+
+#[test]
+fn an_unknown_query_is_unsupported() {
+    let sent = feed(&mut responder(), 8, &request("63"));
+    assert_eq!(sent, [(addr(8), hex("17 02 07 02 08 09 07 05 01 09"))]);
+}
+
+#[test]
+fn a_node_gives_the_answer_of_the_document() {
+    let (envelope, response) = (hex("02 08 09 07 05"), datagram("response"));
+    let shown = &response[ANSWER_FROM..];
+    assert_eq!(page(&envelope, shown, 0..shown.len()), response);
+    // Only the version differs between releases.
+    let mut bench = responder();
+    let version = list(bench.node.member_info().version.as_bytes());
+    let answer = [&shown[..8], &version, &shown[14..]].concat();
+    assert_eq!(bench.feed(8, REQUEST), [(addr(8), page(&envelope, &answer, 0..answer.len()))]);
+}
+
+#[test]
+fn the_answer_of_the_document_is_understood_even_with_later_additions() {
+    let answer = [member_info(), hex("00 abcd")].concat();
+    let Answer { info, result, .. } = decoded(Query::Members, "00", &answer);
+    assert_eq!((info.node, info.incarnation, info.ready), (NodeId(9), 1, true));
+    assert_eq!((info.name.as_deref(), &*info.version), (Some("nine"), "0.1.1"));
+    assert_eq!(info.advertised, Some(([203, 0, 113, 9], 7000).into()));
+    let peers: Vec<_> =
+        info.peers.iter().map(|it| (it.addr, it.state, it.neighbours.len())).collect();
+    assert_eq!(peers, [(addr(8), PeerState::Alive, 1), (addr(10), PeerState::Alive, 0)]);
+    assert_eq!(result, QueryResult::Members);
+}
+
+#[test]
+fn results_about_messages_keep_their_encoding() {
+    assert!(has(MESSAGE) && has(NUMBERED));
+    for (query, result) in [
+        (MESSAGE, HELD),
+        ("02 08 01 01 00", &HELD.replace("06 62616e616e61", "00")),
+        ("02 08 01 02 00", "02 02"),
+        (NUMBERED, "03 01 08 01 01"),
+    ] {
+        let mut bench = responder();
+        bench.feed(8, RUMOR);
+        let sent = feed(&mut bench, 8, &request(query));
+        assert!(sent[0].1.ends_with(&hex(result)), "{query}: {:02x?}", sent[0].1);
+    }
+    let id = MessageId::new(8, 1, 1);
+    let query = Query::Message { id, payload_from: Some(NodeId(9)) };
+    let result = decoded(query, MESSAGE, &[member_info(), hex(HELD)].concat()).result;
+    let QueryResult::Message(Holding::Held(message, sent)) = result else { panic!("{result:?}") };
+    assert_eq!((message.id, &*message.payload, message.hops), (id, &b"banana"[..], 1));
+    assert_eq!(sent.list, [(NodeId(10), What::Text, 1)]);
+}
+
+/// Reordering the fields of a struct breaks no program, but it would swap values between releases.
+#[test]
+fn a_status_keeps_the_order_of_its_fields() {
+    let fields: Vec<&str> = STATUS_FIELDS.lines().collect();
+    let start = hex("01 09 01 00 01 0c 00 7f000001 fb641b 02 000000000000e03f 03 04 05 06 07 01");
+    let numbers = (1..=fields.len() as u64).flat_map(varint).collect();
+    let result = decoded(Query::Status, "01", &[member_info(), start, numbers].concat()).result;
+    let QueryResult::Status(status) = result else { panic!("{result:?}") };
+    assert_eq!((status.node, status.incarnation, status.sample.len()), (NodeId(9), 1, 1));
+    let Status { known_nodes, messages, unread, retained_bytes, known_messages, missing, .. } =
+        *status;
+    let counts = [known_nodes, messages, unread, retained_bytes, known_messages, missing];
+    assert_eq!((counts, status.value, status.owes_copies), ([2, 3, 4, 5, 6, 7], 0.5, true));
+    let json = serde_json::to_value(&status).unwrap();
+    for (index, field) in fields.iter().enumerate() {
+        assert_eq!(json.pointer(field).unwrap(), index + 1, "{field}");
+    }
+}
