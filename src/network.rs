@@ -46,6 +46,7 @@ pub use host::process_id::Holder;
 use host::{limits, node_log, ports};
 pub use reconfigure::Rewired;
 pub(crate) use state::NetworkDir;
+pub(crate) use state::join::Join;
 use state::place;
 pub use state::place::Elsewhere;
 pub(crate) use state::place::host as host_name;
@@ -252,6 +253,20 @@ impl StateDir {
         progress: &mut dyn FnMut(Progress),
         interrupted: &AtomicBool,
     ) -> Result<Record, Error> {
+        self.start_joining(spec, None, progress, interrupted)
+    }
+
+    /// Like [`StateDir::start`]. With `cluster`, the nodes use its key and join it.
+    pub(crate) fn start_joining(
+        &self,
+        spec: &StartSpec,
+        cluster: Option<&(Join, Key)>,
+        progress: &mut dyn FnMut(Progress),
+        interrupted: &AtomicBool,
+    ) -> Result<Record, Error> {
+        let join = cluster.map(|(join, _)| join);
+        let renumbered = join.map(|join| join.renumber(spec));
+        let spec = renumbered.as_ref().unwrap_or(spec);
         let dir = self.network(&spec.name)?;
         let count = u32::try_from(spec.graph.node_count()).unwrap_or(u32::MAX);
         let addrs = limits::addresses(spec.ports_origin, count)?;
@@ -261,7 +276,8 @@ impl StateDir {
         let lock = dir.create_and_lock(&|| interrupted.load(Ordering::Relaxed))?;
         refuse_running(&dir)?;
         dir.clear()?;
-        let (key, launch) = (Key(random_bytes()?), random_bytes()?);
+        let key = cluster.map_or(Key(random_bytes()?), |(_, key)| *key);
+        let launch = random_bytes()?;
         let nodes =
             node_config::configs(&spec.graph, &addrs, (key, launch), spec.seed, &spec.settings);
         let (program, faults) = (&spec.program, faults::link_rules(&spec.particulars));
@@ -270,11 +286,13 @@ impl StateDir {
             program,
             faults: &faults,
             metrics: spec.settings.metrics,
+            join,
             interrupted,
             progress,
         };
         let free = addrs.iter().try_for_each(|addr| ports::check_free(*addr));
         let started = free.and_then(|()| {
+            join.map_or(Ok(()), |join| dir.write_join(join))?;
             let (nodes, children) = launcher.launch(&nodes)?;
             let record = Record {
                 kind: Some(spec.kind),

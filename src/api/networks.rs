@@ -72,6 +72,9 @@ pub(crate) struct NetworkStarted {
     pub(crate) graph: Graph,
     /// The lowest and highest UDP port of the nodes; null if there are no nodes.
     pub(crate) ports: Option<(u16, u16)>,
+    /// The lowest and highest node number; null if there are no nodes. With `--join`, numbers
+    /// start from a random base.
+    pub(crate) node_numbers: Option<(NodeId, NodeId)>,
     /// The broadcast settings; null if the nodes were started individually.
     pub(crate) spreading: Option<Spreading>,
     /// The network's random seed.

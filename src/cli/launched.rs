@@ -12,7 +12,8 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use gossip_node::runtime::{self, Options, Runtime};
+use gossip_node::discovery;
+use gossip_node::runtime::{self, ClusterConfig, Options, Runtime};
 use gossip_protocol::codec;
 use gossip_protocol::{Event, NodeId};
 use nix::sys::signal::{SigSet, Signal};
@@ -83,12 +84,20 @@ fn prepare() -> Result<(NodeId, Runtime), Started> {
     read.map_err(|error| {
         Started::Failed(format!("cannot read the node's configuration: {error}"))
     })?;
-    let (options, metrics): (Options, Option<SocketAddr>) =
-        codec::decode(&bytes).map_err(|error| {
-            Started::Failed(format!("cannot decode the node's configuration: {error}"))
-        })?;
+    let undecodable =
+        |error| Started::Failed(format!("cannot decode the node's configuration: {error}"));
+    let ((mut options, metrics), used): ((Options, Option<SocketAddr>), _) =
+        codec::decode_prefix(&bytes).map_err(undecodable)?;
     let node = options.config.node;
-    match Runtime::bind(options) {
+    // A node that joins a cluster gets a further value, and must be reachable from other hosts.
+    let bound = if used < bytes.len() {
+        let cluster: ClusterConfig = codec::decode(&bytes[used..]).map_err(undecodable)?;
+        options.listen.set_ip(discovery::default_listen().ip());
+        Runtime::bind_in_cluster(options, cluster)
+    } else {
+        Runtime::bind(options)
+    };
+    match bound {
         Ok(runtime) => {
             if let Some(addr) = metrics {
                 runtime

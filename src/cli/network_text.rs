@@ -23,13 +23,17 @@ pub(crate) fn states_text(states: impl Iterator<Item = NodeState>) -> String {
 }
 
 pub(crate) fn metrics_addr(record: &Record, node: NodeId) -> Option<SocketAddr> {
-    network::metrics_addr(record.settings.metrics?, node)
+    network::metrics_addr(
+        record.settings.metrics?,
+        NodeId(node.0.checked_sub(record.number_base())?),
+    )
 }
 
 /// The nodes' metrics URLs, if enabled.
 pub(crate) fn metrics_text(record: &Record) -> Option<String> {
-    let first = metrics_addr(record, NodeId(1))?;
-    Some(format!("http://{first}/metrics for node 1, and consecutive ports for the others"))
+    let node = NodeId(record.number_base() + 1);
+    let first = metrics_addr(record, node)?;
+    Some(format!("http://{first}/metrics for node {node}, and consecutive ports for the others"))
 }
 
 /// The lowest and highest port of the network's nodes.

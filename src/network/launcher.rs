@@ -26,7 +26,7 @@ use rustix::process::Signal;
 
 use super::state::NetworkDir;
 use super::{
-    Error, NodeRecord, ProcessId, Progress, Started, fan_out, faults, limits, metrics_addr,
+    Error, Join, NodeRecord, ProcessId, Progress, Started, fan_out, faults, limits, metrics_addr,
     node_log, ports,
 };
 
@@ -62,6 +62,8 @@ pub(super) struct Launcher<'a> {
     pub(super) faults: &'a [FaultRule],
     /// See [`super::Settings::metrics`].
     pub(super) metrics: Option<SocketAddr>,
+    /// The cluster that its nodes join, if any.
+    pub(super) join: Option<&'a Join>,
     pub(super) interrupted: &'a AtomicBool,
     pub(super) progress: &'a mut dyn FnMut(Progress),
 }
@@ -168,9 +170,12 @@ impl Launcher<'_> {
             confirm_within: Some(confirm_within(total)),
         };
         let no_port = || Error::NoMetrics(config.node, "its port would be above 65535".into());
-        let metrics =
-            self.metrics.map(|origin| metrics_addr(origin, config.node).ok_or_else(no_port));
-        let spec = codec::encode(&(options, metrics.transpose()?));
+        let ordinal = self.join.map_or(config.node, |join| join.ordinal(config.node));
+        let metrics = self.metrics.map(|origin| metrics_addr(origin, ordinal).ok_or_else(no_port));
+        let mut spec = codec::encode(&(options, metrics.transpose()?));
+        if let Some(join) = self.join {
+            codec::encode_into(&join.cluster_config(config.node), &mut spec);
+        }
         let spec = in_memory(&spec).map_err(|error| self.not_spawned(error, total))?;
         // No `pre_exec`: without it std starts processes without copying this one's memory. A group
         // of its own keeps Ctrl-C and the terminal's hangup from the node; the session is shared,
@@ -344,6 +349,7 @@ mod tests {
             program: &program,
             faults: &[],
             metrics: None,
+            join: None,
             interrupted: &interrupted,
             progress: &mut progress,
         };
@@ -449,6 +455,7 @@ mod tests {
             program: &program,
             faults: &[],
             metrics: None,
+            join: None,
             interrupted: &interrupted,
             progress: &mut |_| {},
         };

@@ -142,6 +142,7 @@ fn start_one(
     // Detect a full disk before the node starts; otherwise its neighbours would wait for it
     // forever.
     dir.write(&record)?;
+    let join = dir.read_join(&record)?;
     let began = clock::now().wall;
     let settings = &record.settings;
     peers.sort_unstable();
@@ -157,6 +158,7 @@ fn start_one(
         program,
         faults,
         metrics: settings.metrics,
+        join: join.as_ref(),
         interrupted: &interrupted,
         progress,
     };
@@ -205,7 +207,9 @@ impl Record {
         let last = self.nodes.iter().map(|node| node.node.0).max().unwrap_or(0);
         let number = last.saturating_add(1);
         let origin = self.ports_origin;
-        let first = u16::try_from(number).ok().and_then(|number| origin.checked_add(number));
+        let first = u16::try_from(number - self.number_base())
+            .ok()
+            .and_then(|number| origin.checked_add(number));
         let mut addrs = first
             .into_iter()
             .flat_map(|first| first..=u16::MAX)

@@ -183,7 +183,9 @@ impl NetworkDir {
         // Nodes that were removed earlier are not reported again.
         let concerned = |node: &&NodeRecord| !node.removed || record.is_up(node);
         let nodes = record.nodes.iter().filter(concerned).cloned().collect();
-        let report = end(record, nodes, &Request::Stop, progress);
+        // The rest of a cluster would take a silent exit for a crash.
+        let request = if record.number_base() == 0 { Request::Stop } else { Request::Leave };
+        let report = end(record, nodes, &request, progress);
         if report.left.is_empty() {
             let ended = (report.asked.len() + report.signalled.len()) as u64;
             self.remove(lock).map_err(|error| stays(&self.name, ended, error))?;

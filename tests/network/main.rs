@@ -10,6 +10,7 @@ mod commands;
 mod consistency;
 mod faults;
 mod launch;
+mod launch_join;
 mod messages;
 mod plot;
 mod service;

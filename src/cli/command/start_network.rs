@@ -3,7 +3,8 @@
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-use gossip_protocol::PartnerChoice;
+use gossip_node::discovery::{SEEDS_MAX, Seed};
+use gossip_protocol::{Key, NodeId, PartnerChoice};
 use gossip_sim::topology::Kind;
 use gossip_sim::topology::measure::Figures;
 
@@ -15,10 +16,11 @@ use crate::cli::plot::{self, Format, PlotFile};
 use crate::cli::progress::Progress;
 use crate::cli::render::{count, escape, graph, kind_json, kind_text};
 use crate::cli::{
-    Error, Global, args, event_stream, launched, limit_options, network_text, output, stop,
+    Error, Global, args, event_stream, key_file, launched, limit_options, network_text, output,
+    stop,
 };
 use crate::experiment::spreading::FULL_WATCHED_MAX;
-use crate::network::{self, Record, StartSpec, StateDir};
+use crate::network::{self, Join, Record, StartSpec, StateDir};
 use crate::picture::Picture;
 
 pub(crate) const USAGE: &str = "gossip start-network [TOPOLOGY] [OPTIONS]";
@@ -29,6 +31,7 @@ Examples:
   gossip start-network random 5
   gossip start-network small-world:4,0.1 -n 30
   gossip start-network circular --num-nodes=32 --network ring
+  gossip start-network -n 8 --join seed.example.org --key-file my.key
 
 The file name after --plot is optional: `--plot circular` starts a ring and plots it to the
 default file. To plot to a file named like a topology, write ./circular.";
@@ -55,6 +58,13 @@ pub(crate) struct Args {
     /// IP:P
     #[arg(long, value_name = "ADDR", value_parser = args::metrics)]
     metrics: Option<SocketAddr>,
+    /// Join the nodes to the cluster at this seed [default PORT: 7000]; can be repeated. They listen
+    /// on all addresses, are named HOSTNAME-1, HOSTNAME-2, ... and are numbered from a random base
+    #[arg(long, value_name = "HOST[:PORT]", requires = "key_file")]
+    join: Vec<Seed>,
+    /// File that contains the key of the cluster to join
+    #[arg(long, value_name = "FILE", requires = "join")]
+    key_file: Option<PathBuf>,
 
     /// Stay in the foreground, stream events, and stop the network on Ctrl-C
     #[arg(long)]
@@ -85,6 +95,8 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let chosen = topology.chosen("start", (args.num_nodes, NODES_DEFAULT), switches, seed)?;
     let settings = args.changes.settings(chosen.nodes(), chosen.partners)?;
     strategy_options::warn(&settings.spreading);
+    let cluster = cluster(args, settings.spreading.partners)?;
+    let join = cluster.as_ref().map(|(join, _)| join);
     let figures = Figures::of(&chosen.graph);
     let picture = chosen.picture(&global.network);
     let plot = plot_path.map(|path| open_plot(path, &picture)).transpose()?;
@@ -99,7 +111,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         settings: network::Settings { metrics: args.metrics, ..settings },
     };
     let interrupt = interrupt::watch()?;
-    let record = started(&mut spec, args.ports_origin.is_none(), &interrupt)?;
+    let record = started(&mut spec, cluster.as_ref(), args.ports_origin.is_none(), &interrupt)?;
     if let Some((plot, picture)) = plot {
         match plot.write(&picture) {
             Err(error) if !error.is_reader_left() => {
@@ -109,12 +121,12 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         }
     }
     let said = if plot_path.is_some_and(output::is_stdout) {
-        output::note(started_text(&record, &figures, None).trim_end());
+        output::note(started_text(&record, join, &figures, None).trim_end());
         Ok(())
     } else {
         let plot = plot_path.map(Path::to_string_lossy);
         let document = started_json(&record, &figures, plot.as_deref());
-        output::answer(global, &document, &started_text(&record, &figures, plot.as_deref()))
+        output::answer(global, &document, &started_text(&record, join, &figures, plot.as_deref()))
     };
     if !args.foreground {
         return said;
@@ -128,6 +140,26 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     shown.and(stopped)
 }
 
+/// The settings and the key of the cluster to join, if there is one.
+fn cluster(args: &Args, partners: PartnerChoice) -> Result<Option<(Join, Key)>, Error> {
+    let Some(path) = &args.key_file else { return Ok(None) };
+    if args.join.len() > SEEDS_MAX {
+        return Err(Error::usage(
+            "cannot join the cluster",
+            format!("{} seeds were given, but the limit is {SEEDS_MAX}", args.join.len()),
+            "use a host name that has several addresses",
+        ));
+    }
+    if partners == PartnerChoice::Everybody {
+        return Err(Error::usage(
+            "cannot join a cluster with partners selected from the whole network",
+            "the nodes would know only each other, and send nothing to the rest of the cluster",
+            "add --partners neighbours",
+        ));
+    }
+    Ok(Some((Join::draw(args.join.clone())?, key_file::read(path)?)))
+}
+
 /// The default port origin, the step to the next origin to try, and the last origin to try.
 const PORTS_ORIGIN: u16 = 7000;
 const PORTS_STEP: u16 = 100;
@@ -135,13 +167,18 @@ const PORTS_ORIGIN_MAX: u16 = 9900;
 
 /// Starts the network with a progress bar. If a port is in use and `may_move` is set, retries with
 /// higher ports and reports the change.
-fn started(spec: &mut StartSpec, may_move: bool, interrupt: &Interrupt) -> Result<Record, Error> {
+fn started(
+    spec: &mut StartSpec,
+    cluster: Option<&(Join, Key)>,
+    may_move: bool,
+    interrupt: &Interrupt,
+) -> Result<Record, Error> {
     let state = StateDir::from_env()?;
     let mut taken = None;
     loop {
         let mut progress = Progress::of_nodes("starting");
         let mut show = |now: network::Progress| progress.show(now.done, now.total);
-        match state.start(spec, &mut show, &interrupt.seen) {
+        match state.start_joining(spec, cluster, &mut show, &interrupt.seen) {
             Err(error @ network::Error::PortTaken { .. })
                 if may_move && spec.ports_origin < PORTS_ORIGIN_MAX =>
             {
@@ -189,7 +226,12 @@ fn open_plot(path: &Path, picture: &Picture) -> Result<(PlotFile, Vec<u8>), Erro
 }
 
 /// The summary printed after a start.
-fn started_text(record: &Record, figures: &Figures, plot: Option<&str>) -> String {
+fn started_text(
+    record: &Record,
+    join: Option<&Join>,
+    figures: &Figures,
+    plot: Option<&str>,
+) -> String {
     let mut text = format!(
         "network {} runs: {}, {}, {}, ports {}, seed {}\n{}\n",
         record.name,
@@ -200,6 +242,13 @@ fn started_text(record: &Record, figures: &Figures, plot: Option<&str>) -> Strin
         record.seed,
         graph::line(figures),
     );
+    if let (Some(join), Some((first, last))) = (join, numbers(record)) {
+        let names =
+            escape::lines(&format!("{} to {}", join.name(first), join.name(last))).to_string();
+        text.push_str(&format!(
+            "nodes {first} to {last} ({names}) are joining the cluster; `gossip list-members` shows it\n"
+        ));
+    }
     if let Some(urls) = network_text::metrics_text(record) {
         text.push_str(&format!("metrics are at {urls}\n"));
     }
@@ -207,6 +256,11 @@ fn started_text(record: &Record, figures: &Figures, plot: Option<&str>) -> Strin
         text.push_str(&format!("its topology is drawn in {}\n", escape::lines(plot)));
     }
     text
+}
+
+/// The lowest and highest node number.
+fn numbers(record: &Record) -> Option<(NodeId, NodeId)> {
+    Some((record.nodes.first()?.node, record.nodes.last()?.node))
 }
 
 /// The JSON document.
@@ -218,6 +272,7 @@ fn started_json(record: &Record, figures: &Figures, plot: Option<&str>) -> api::
         link_count: figures.links,
         graph: graph::document(figures),
         ports: network_text::ports(record),
+        node_numbers: numbers(record),
         spreading: strategy_options::of_record(record),
         seed: record.seed,
         plot: plot.map(Into::into),
@@ -333,7 +388,7 @@ mod tests {
     #[test]
     fn a_start_says_what_the_graph_is_like() {
         assert_eq!(
-            started_text(&record(), &pair(), None),
+            started_text(&record(), None, &pair(), None),
             "network default runs: circular, 2 nodes, 1 link, ports 7001 to 7002, seed 42\n\
              degree 1, diameter 1, mean path 1.00\n"
         );

@@ -1,0 +1,152 @@
+//! `start-network --join`. Each lab stands for a host. The nodes listen on all addresses, so the
+//! tests that start them run in a network namespace.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::net::TcpStream;
+
+use gossip_node::control::Token;
+use gossip_node::control::cluster::ClusterClient;
+use gossip_protocol::{MemberInfo, PeerState, Query};
+
+use crate::harness::{Lab, PATIENCE, namespace, wait_until};
+
+/// Starts a ring of four that joins the first node of `seed`, and returns its first node number.
+fn join(lab: &Lab, seed: &Lab, options: &str) -> u32 {
+    let key = seed.directory().join("my.key");
+    if !key.exists() {
+        seed.ok("new-key my.key");
+    }
+    // An address that only a listener on all addresses has.
+    let cluster =
+        format!("--join 127.0.0.2:{} --key-file {}", seed.ports_origin() + 1, key.display());
+    let ports = lab.ports_origin();
+    let started = lab.json(&format!(
+        "start-network circular -n 4 --seed 1 --ports-origin {ports} {cluster} {options}"
+    ));
+    let (first, last): (u32, u32) =
+        serde_json::from_value(started["node_numbers"].clone()).unwrap();
+    assert!(first > 1_000_000 && last == first + 3, "{started}");
+    first
+}
+
+/// Waits until the lab's first node finds exactly this many members, all of which answer.
+#[track_caller]
+fn until_members(lab: &Lab, count: usize) -> Vec<MemberInfo> {
+    let record = lab.record();
+    let mut members = Vec::new();
+    wait_until(&format!("{count} members"), PATIENCE, || {
+        let client =
+            ClusterClient::connect(record.nodes[0].addr, &Token::of(&record.key), PATIENCE);
+        let timeout = std::time::Duration::from_secs(1);
+        let survey = client.unwrap().unwrap().survey(Query::Members, timeout).unwrap();
+        members =
+            survey.members.iter().flat_map(|it| it.answer.clone()).map(|it| it.info).collect();
+        let states: Vec<_> = survey.members.iter().map(|it| (it.node, it.state)).collect();
+        if survey.is_complete() && members.len() == count {
+            Ok(())
+        } else {
+            Err(format!("{states:?}"))
+        }
+    });
+    members
+}
+
+fn assert_named(members: &[MemberInfo], first: u32, ordinal: u32) {
+    let host = fs::read_to_string("/proc/sys/kernel/hostname").unwrap();
+    let member = members.iter().find(|it| it.node.0 == first + ordinal - 1).unwrap();
+    assert_eq!(member.name, Some(format!("{}-{ordinal}", host.trim())));
+}
+
+#[test]
+fn two_hosts_with_the_same_command_line_form_one_cluster_and_keep_their_rings() {
+    namespace::inside(|| {
+        let (one, other) = (Lab::new(), Lab::new());
+        let firsts = [join(&one, &one, ""), join(&other, &one, "")];
+        let members = until_members(&other, 8);
+        for (first, index) in firsts.into_iter().flat_map(|first| (0..4).map(move |it| (first, it)))
+        {
+            assert_named(&members, first, index + 1);
+            let peers = &members.iter().find(|it| it.node.0 == first + index).unwrap().peers;
+            let alive = peers.iter().filter(|peer| peer.state == PeerState::Alive);
+            let alive: BTreeSet<u32> = alive.map(|peer| peer.node.0).collect();
+            assert!(alive.contains(&(first + (index + 1) % 4)), "{index}: {alive:?}");
+        }
+        one.ok(&format!("send-message {} banana", firsts[0] + 2));
+        other.until_messages(firsts[1] + 2, 1);
+
+        // The nodes leave, so the rest of the cluster does not list them as dead.
+        let directory = other.remembered("default");
+        other.ok("stop-network");
+        assert!(!directory.exists());
+        until_members(&one, 4);
+    });
+}
+
+#[test]
+fn nodes_that_are_restarted_or_added_join_too() {
+    namespace::inside(|| {
+        let (one, other) = (Lab::new(), Lab::new());
+        let metrics = other.ports_origin() + 40;
+        let first = join(&other, &one, &format!("--metrics {metrics}"));
+        // Replace every process before the seed exists, so that only new ones can find it.
+        other.ok("add-node");
+        for node in first..first + 4 {
+            other.ok(&format!("kill-node {node}"));
+            other.ok(&format!("start-node {node}"));
+        }
+        let added = other.record().nodes[4].clone();
+        assert_eq!((added.node.0, added.addr.port()), (first + 4, other.ports_origin() + 5));
+        let shown = other.json("show-network")["nodes"][4]["metrics_addr"].clone();
+        assert_eq!(shown, format!("127.0.0.1:{}", metrics + 5));
+        TcpStream::connect(("127.0.0.1", metrics + 5)).unwrap();
+
+        join(&one, &one, "");
+        let members = until_members(&one, 9);
+        (1..=5).for_each(|ordinal| assert_named(&members, first, ordinal));
+    });
+}
+
+#[test]
+fn no_node_is_started_without_the_join_settings_and_leftover_ones_are_ignored() {
+    namespace::inside(|| {
+        let lab = Lab::new();
+        let first = join(&lab, &lab, "");
+        let path = lab.remembered("default").join("join.json");
+        let settings = fs::read_to_string(&path).unwrap();
+        let later = settings.replace("\"version\":1", "\"version\":2");
+        let foreign = settings.replace(&(first - 1).to_string(), "100");
+        for text in [&settings[..settings.len() / 2], &later, &foreign] {
+            fs::write(&path, text).unwrap();
+            assert!(lab.fails("add-node").contains("join.json"));
+        }
+        fs::remove_file(&path).unwrap();
+        assert!(lab.fails("add-node").contains("join.json"));
+        assert_eq!(lab.record().nodes.len(), 4);
+
+        lab.ok("stop-network");
+        lab.start("circular -n 3");
+        fs::write(&path, settings).unwrap();
+        lab.ok("add-node");
+        assert!(until_members(&lab, 4).iter().all(|member| member.name.is_none()));
+    });
+}
+
+#[test]
+fn incomplete_or_contradictory_options_start_nothing() {
+    let lab = Lab::new();
+    lab.ok("new-key my.key");
+    let seed = format!("--join 127.0.0.1:{}", lab.ports_origin() + 1);
+    for options in [
+        &seed,
+        "--key-file my.key",
+        "--key-file my.key --join 127.0.0.1:port",
+        &format!("{} --key-file my.key", format!("{seed} ").repeat(65)),
+        &format!("{seed} --key-file my.key --partners everybody"),
+    ] {
+        let run =
+            lab.run(&format!("start-network {options} --ports-origin {}", lab.ports_origin()));
+        assert_eq!(run.code, Some(2), "{options}: {}", run.stderr);
+        assert_eq!(lab.processes(), [0; 0]);
+    }
+}
