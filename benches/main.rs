@@ -8,12 +8,14 @@
 //! interface in `load`, and add results to a `report`, which `table` prints and `compare` compares.
 
 mod compare;
+mod gossip_cluster;
 mod gossip_network;
 mod load;
 mod options;
 mod report;
 mod table;
 mod parts {
+    pub(super) mod cluster;
     pub(super) mod costs;
     pub(super) mod latency;
     pub(super) mod lossy;
@@ -28,7 +30,7 @@ use std::process::ExitCode;
 use clap::Parser;
 use environment::Site;
 use options::Options;
-use parts::{costs, latency, lossy, throughput};
+use parts::{cluster, costs, latency, lossy, throughput};
 use report::{Outcome, Report};
 
 fn main() -> ExitCode {
@@ -56,6 +58,7 @@ fn run(options: Options) -> Outcome<()> {
     }
     // Of a bench that was killed. There is none otherwise, and that is the error.
     let _ = gossip_network::run(&site, "stop-network");
+    gossip_cluster::stop_leftovers(&site)?;
     let done = measure(&site, &mut report);
     // Figures taken before an interruption are worth having.
     report.write(&site.options.json)?;
@@ -73,5 +76,8 @@ fn measure(site: &Site, report: &mut Report) -> Outcome<()> {
     costs::start_up(site, report)?;
     costs::command(site, report)?;
     costs::simulate(site, report)?;
+    cluster::join(site, report)?;
+    cluster::queries(site, report)?;
+    cluster::idle(site, report)?;
     lossy::measure(site, report)
 }

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use clap::Parser;
 
 /// The first component of each benchmark's name.
-const PARTS: [&str; 7] =
-    ["latency", "throughput", "memory", "start-up", "command", "simulate", "loss"];
+const PARTS: [&str; 8] =
+    ["latency", "throughput", "memory", "start-up", "command", "simulate", "cluster", "loss"];
 
 /// Benchmark gossip against a bare UDP forwarder, print a table and save the results as JSON.
 #[derive(Debug, Parser)]

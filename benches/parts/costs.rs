@@ -15,8 +15,8 @@ use crate::report::{Outcome, Report, Rounds};
 use crate::system;
 
 /// Heartbeats slow down to their pace at rest within this time; then a window is looked at.
-const QUIET: Duration = Duration::from_secs(8);
-const WINDOW: Duration = Duration::from_secs(20);
+pub(super) const QUIET: Duration = Duration::from_secs(8);
+pub(super) const WINDOW: Duration = Duration::from_secs(20);
 /// The commands of a round.
 const COMMANDS: usize = 10;
 
@@ -112,7 +112,7 @@ fn peak_of(site: &Site, mut command: Command) -> Outcome<f64> {
 }
 
 /// The time in seconds that something takes, and what it gives.
-fn timed<T>(act: impl FnOnce() -> Outcome<T>) -> Outcome<(f64, T)> {
+pub(super) fn timed<T>(act: impl FnOnce() -> Outcome<T>) -> Outcome<(f64, T)> {
     let start = clock::now().monotonic;
     let done = act()?;
     Ok((clock::now().monotonic.since(start).as_secs_f64(), done))

@@ -172,6 +172,7 @@ fn only_takes_parts_and_figures() {
     assert_eq!(sizes("--quick", "latency/ring"), [32]);
     assert_eq!(sizes("--only loss,latency", "latency/ring"), [32, 64]);
     assert!(sizes("--only latency/random", "latency/ring").is_empty());
+    assert_eq!(sizes("--only cluster", "cluster/join"), [32, 64]);
     // A size that is not measured otherwise.
     assert_eq!(sizes("--only latency/ring/1000,latency/ring/64", "latency/ring"), [64, 1000]);
     let only = options("--only loss/ring").unwrap();
