@@ -56,7 +56,8 @@ pub use state::{NAME_CHARS_MAX, RECORD_VERSION};
 pub const CONTROL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The startup result of a `gossip run-node --launched` process. The process reads
-/// `runtime::Options` and an optional metrics address from stdin, writes this value to stdout as
+/// `runtime::Options` and an optional metrics address from stdin (followed by a
+/// `runtime::ClusterConfig` if it joins a cluster), writes this value to stdout as
 /// bincode, and closes stdout.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Started {

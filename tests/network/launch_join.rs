@@ -143,6 +143,7 @@ fn incomplete_or_contradictory_options_start_nothing() {
         "--key-file my.key --join 127.0.0.1:port",
         &format!("{} --key-file my.key", format!("{seed} ").repeat(65)),
         &format!("{seed} --key-file my.key --partners everybody"),
+        &format!("{seed} --key-file my.key --overlay fixed"),
     ] {
         let run =
             lab.run(&format!("start-network {options} --ports-origin {}", lab.ports_origin()));

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use gossip_node::discovery::{SEEDS_MAX, Seed};
-use gossip_protocol::{Key, NodeId, PartnerChoice};
+use gossip_protocol::{Key, NodeId, PartnerChoice, Spreading};
 use gossip_sim::topology::Kind;
 use gossip_sim::topology::measure::Figures;
 
@@ -95,7 +95,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let chosen = topology.chosen("start", (args.num_nodes, NODES_DEFAULT), switches, seed)?;
     let settings = args.changes.settings(chosen.nodes(), chosen.partners)?;
     strategy_options::warn(&settings.spreading);
-    let cluster = cluster(args, settings.spreading.partners)?;
+    let cluster = cluster(args, &settings.spreading)?;
     let join = cluster.as_ref().map(|(join, _)| join);
     let figures = Figures::of(&chosen.graph);
     let picture = chosen.picture(&global.network);
@@ -141,7 +141,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
 }
 
 /// The settings and the key of the cluster to join, if there is one.
-fn cluster(args: &Args, partners: PartnerChoice) -> Result<Option<(Join, Key)>, Error> {
+fn cluster(args: &Args, spreading: &Spreading) -> Result<Option<(Join, Key)>, Error> {
     let Some(path) = &args.key_file else { return Ok(None) };
     if args.join.len() > SEEDS_MAX {
         return Err(Error::usage(
@@ -150,7 +150,14 @@ fn cluster(args: &Args, partners: PartnerChoice) -> Result<Option<(Join, Key)>, 
             "use a host name that has several addresses",
         ));
     }
-    if partners == PartnerChoice::Everybody {
+    if !spreading.healing {
+        return Err(Error::usage(
+            "cannot join a cluster with a fixed overlay",
+            "the nodes must add links to reach the cluster",
+            "omit --overlay fixed; the topology's links are kept anyway",
+        ));
+    }
+    if spreading.partners == PartnerChoice::Everybody {
         return Err(Error::usage(
             "cannot join a cluster with partners selected from the whole network",
             "the nodes would know only each other, and send nothing to the rest of the cluster",
