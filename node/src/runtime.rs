@@ -304,7 +304,6 @@ impl Runtime {
                 }
             }
             self.log.on_events(&self.node, &out.events);
-            self.note_links(&out.events);
             while let Some(notice) = self.node.next_notice() {
                 tracing::warn!("the node {notice}");
                 on_notice(now.wall, notice);

@@ -201,3 +201,40 @@ fn write_survey(stream: &mut impl Write, survey: Survey) -> io::Result<()> {
     frame::write(&mut stream, &ClusterResponse::End { truncated })?;
     stream.flush()
 }
+
+#[cfg(test)]
+mod tests {
+    use gossip_protocol::testing::start;
+    use gossip_protocol::{Config, Key, Node, NodeId, Outputs};
+
+    use super::*;
+    use crate::control::FRAME_BYTES_MAX;
+    use crate::runtime::clock;
+
+    #[test]
+    fn a_survey_may_exceed_a_frame_and_only_an_oversized_answer_is_left_out() {
+        let now = clock::now();
+        let mut node = Node::new(&Config::new(NodeId(1), start(1), Key([1; 32]), 1), now);
+        node.survey(now, Query::Members, Duration::from_secs(1)).unwrap();
+        node.tick(now);
+        node.flush(&mut Outputs::default());
+        let (_, mut survey) = node.next_survey().unwrap();
+        let sized = |bytes: u32| {
+            let mut member = survey.members[0].clone();
+            member.answer.as_mut().unwrap().info.version = "x".repeat(bytes as usize);
+            member
+        };
+        let most = FRAME_BYTES_MAX;
+        survey.members = [most * 2 / 3, most, most * 2 / 3].map(sized).into();
+
+        let mut bytes = Vec::new();
+        write_survey(&mut bytes, survey).unwrap();
+        let mut stream = &bytes[..];
+        for state in [MemberState::Alive, MemberState::NoAnswer, MemberState::Alive] {
+            let response = frame::read(&mut stream).unwrap();
+            assert!(matches!(response, ClusterResponse::Member(member) if member.state == state));
+        }
+        let end: ClusterResponse = frame::read(&mut stream).unwrap();
+        assert_eq!(end, ClusterResponse::End { truncated: true });
+    }
+}

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender, bounded};
 use gossip_protocol::{
-    ClusterOptions, Config, Event, Faults, MessageInfo, MessageQuery, Node, NodeId, Now, Query,
-    Start, Survey, Which, incarnation_at,
+    ClusterOptions, Config, Faults, MessageInfo, MessageQuery, Node, NodeId, Now, Query, Start,
+    Survey, Which, incarnation_at,
 };
 use serde::{Deserialize, Serialize};
 use tracing::{error, warn};
@@ -59,8 +59,6 @@ pub(super) struct Cluster {
     pub(super) config: Config,
     /// Present while a node with seeds runs.
     resolver: Option<Resolver>,
-    /// Whether any message may have left the node under its current number.
-    was_linked: bool,
     redraws: usize,
     watchers: Vec<Sender<NodeId>>,
 }
@@ -86,7 +84,6 @@ impl Runtime {
             settings: cluster,
             config: options.config,
             resolver: None,
-            was_linked: false,
             redraws: 0,
             watchers: Vec::new(),
         }));
@@ -94,7 +91,8 @@ impl Runtime {
     }
 
     /// Returns a channel that gets each new number of the node, before subscribers get the
-    /// [`Event::NumberTaken`] that caused it. It disconnects when the node stops.
+    /// [`Event::NumberTaken`](gossip_protocol::Event::NumberTaken) that caused it. It disconnects
+    /// when the node stops.
     pub fn redrawn_numbers(&mut self) -> Receiver<NodeId> {
         let (watcher, numbers) = bounded(REDRAWS_MAX);
         if let Some(cluster) = &mut self.cluster {
@@ -160,15 +158,6 @@ impl Runtime {
         }
     }
 
-    /// Notes whether the events show a neighbour.
-    pub(super) fn note_links(&mut self, events: &[Event]) {
-        if let Some(cluster) = self.cluster.as_mut().filter(|cluster| !cluster.was_linked) {
-            let is_link =
-                |event: &Event| matches!(event, Event::PeerAlive { .. } | Event::LinkMade { .. });
-            cluster.was_linked = events.iter().any(is_link);
-        }
-    }
-
     /// Replaces the node with one that has a new number. Returns false if that is not allowed.
     pub(super) fn redraw_number(&mut self, now: Now) -> bool {
         let may_redraw = |it: &&mut Box<Cluster>| {
@@ -189,7 +178,7 @@ impl Runtime {
         let node = Node::with_cluster(config, &cluster.settings.options, now);
         let old = std::mem::replace(&mut self.node, node);
         self.node.tell_messages(!self.subscribers.is_empty());
-        take_over(now, &old, &mut self.node, std::mem::take(&mut cluster.was_linked));
+        take_over(now, &old, &mut self.node);
         let rules = self.faults.rules().to_vec();
         self.faults = Faults::new(config);
         self.faults.set(&rules);
@@ -209,20 +198,22 @@ impl Runtime {
 
 /// Sends again the messages that `old` accepted and never passed on. Any other may have been
 /// delivered under its id, so sending it again could deliver it twice.
-fn take_over(now: Now, old: &Node, new: &mut Node, was_linked: bool) {
+fn take_over(now: Now, old: &Node, new: &mut Node) {
     let status = old.status();
+    // Copies for a peer without a session are counted, but only wait.
+    let had_session = status.counters.sessions_made > 0;
     new.set_value(status.value);
     let own = own_messages(old, status.node);
     let evicted = status.counters.accepted.saturating_sub(own.len() as u64);
     let (unsent, sent): (Vec<_>, Vec<_>) =
-        own.into_iter().partition(|it| !was_linked || it.copies_sent + it.repairs_sent == 0);
+        own.into_iter().partition(|it| !had_session || it.copies_sent + it.repairs_sent == 0);
     for message in unsent {
         match new.send_anyway(now, &message.payload, message.relays) {
             Ok(id) => warn!(before = %message.id, %id, "sent a message again with a new id"),
             Err(why) => error!(id = %message.id, %why, "lost a message with the old number"),
         }
     }
-    let is_settled = was_linked && old.is_ready() && old.in_flight() == 0 && !old.owes_copies();
+    let is_settled = had_session && old.is_ready() && old.in_flight() == 0 && !old.owes_copies();
     if !is_settled && (evicted > 0 || !sent.is_empty()) {
         let last = sent.last().map(|message| tracing::field::display(message.id));
         let count = sent.len() as u64 + evicted;
@@ -241,6 +232,112 @@ fn own_messages(node: &Node, number: NodeId) -> Vec<MessageInfo> {
         after = page.next;
         if after.is_none() {
             return own;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::SocketAddr;
+    use std::thread;
+
+    use gossip_protocol::testing::start;
+    use gossip_protocol::{Key, MemberState, PeerAddr};
+
+    use super::*;
+    use crate::control::Token;
+    use crate::control::client::Client;
+    use crate::control::cluster::ClusterClient;
+    use crate::control::{Request, Response};
+    use crate::runtime::Stopper;
+
+    const KEY: Key = Key([3; 32]);
+    const PATIENCE: Duration = Duration::from_secs(60);
+
+    /// A node on loopback that runs until it is dropped.
+    struct Running(SocketAddr, Stopper);
+
+    impl Drop for Running {
+        fn drop(&mut self) {
+            self.1.stop();
+        }
+    }
+
+    fn bind(config: &Config, cluster: &ClusterConfig) -> Result<Runtime, Error> {
+        let listen = ([127, 0, 0, 1], 0).into();
+        let options =
+            Options { config: config.clone(), faults: Vec::new(), listen, confirm_within: None };
+        match Runtime::bind_in_cluster(options, cluster.clone()) {
+            // The system picked a port that is free only for UDP.
+            Err(Error::ControlPortTaken(_)) => bind(config, cluster),
+            bound => bound,
+        }
+    }
+
+    fn config(number: u32) -> Config {
+        Config::new(NodeId(number), start(number.into()), KEY, number.into())
+    }
+
+    fn run(config: &Config, seed: Option<SocketAddr>) -> Running {
+        let mut cluster = ClusterConfig::default();
+        cluster.options.name = Some(format!("name{}", config.node));
+        cluster.seeds.extend(seed.map(|seed| seed.to_string().parse().unwrap()));
+        let runtime = bind(config, &cluster).unwrap();
+        let running = Running(runtime.local_addr(), runtime.stopper());
+        thread::Builder::new().spawn(move || runtime.run(&mut |_, _| {})).unwrap();
+        running
+    }
+
+    fn connect(node: &Running) -> ClusterClient {
+        ClusterClient::connect(node.0, &Token::of(&KEY), PATIENCE).unwrap().unwrap()
+    }
+
+    #[test]
+    fn any_member_surveys_the_cluster_and_still_serves_older_clients() {
+        let seed = run(&config(1), None);
+        let others = [2, 3].map(|number| run(&config(number), Some(seed.0)));
+        let mut client = connect(&others[1]);
+        assert_eq!(client.member().unwrap().name.as_deref(), Some("name3"));
+        let over = crossbeam_channel::after(PATIENCE);
+        loop {
+            let survey = client.survey(Query::Status, Duration::from_secs(5)).unwrap();
+            if survey.is_complete() && survey.members.iter().map(|it| it.node.0).eq(1..=3) {
+                break;
+            }
+            assert!(over.try_recv().is_err(), "{survey:?}");
+        }
+        let mut older = Client::connect(seed.0, &Token::of(&KEY), PATIENCE).unwrap();
+        assert!(matches!(older.ask(&Request::Peers), Ok(Response::Peers(_))));
+    }
+
+    #[test]
+    fn more_slow_surveys_than_a_node_runs_at_once_all_finish() {
+        let silent = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
+        let mut config = config(1);
+        config.neighbours.push(PeerAddr { node: NodeId(2), addr: silent.local_addr().unwrap() });
+        let node = run(&config, None);
+        thread::scope(|scope| {
+            for _ in 0..12 {
+                scope.spawn(|| {
+                    let survey = connect(&node).survey(Query::Members, Duration::from_millis(500));
+                    let survey = survey.unwrap();
+                    assert_eq!(survey.members[0].state, MemberState::Alive);
+                    assert!(!survey.is_complete());
+                });
+            }
+        });
+    }
+
+    #[test]
+    fn an_invalid_configuration_is_refused() {
+        let seeds = vec!["127.0.0.1:1".parse().unwrap(); SEEDS_MAX + 1];
+        let mut one_link = ClusterConfig::default();
+        one_link.options.links = Some(1);
+        for cluster in [ClusterConfig { seeds, ..ClusterConfig::default() }, one_link] {
+            let Err(Error::Io(_, error)) = bind(&config(1), &cluster) else {
+                panic!("{cluster:?}")
+            };
+            assert_eq!(error.kind(), ErrorKind::InvalidInput);
         }
     }
 }

@@ -53,7 +53,7 @@ fn log(event: &Event, addr_of: &dyn Fn(NodeId) -> Option<SocketAddr>) {
         Event::PeerSuspected { node } => of_peer!(info, node, "a neighbour is silent"),
         Event::PeerDead { node } => of_peer!(warn, node, "declared a neighbour dead"),
         Event::PeerLeft { node } => of_peer!(info, node, "a neighbour left"),
-        Event::LinkMade { node } => of_peer!(info, node, "made a link"),
+        Event::LinkMade { node } => of_peer!(info, node, "adding a link"),
         Event::LinkDropped { node } => of_peer!(info, node, "dropped a link"),
         Event::LinkBroken { node } => {
             of_peer!(warn, node, "dropped the link to a peer that is alive but unreachable");
