@@ -79,6 +79,26 @@ fn a_node_by_hand_is_healthy_at_once_and_ready_with_a_neighbour() {
 }
 
 #[test]
+fn a_node_with_seeds_is_ready_alone_only_if_it_is_the_only_seed() {
+    let lab = Lab::new();
+    lab.ok("new-key my.key");
+    let [one, two, port] = [1, 2, 3].map(|offset| lab.ports_origin() + offset);
+    let run = |line: String| {
+        let line = format!("run-node {line} --join 127.0.0.1:{one} --key-file my.key");
+        lab.command(&line).spawn().unwrap()
+    };
+    let joiner = run(format!("2 --listen 127.0.0.1:{two} --metrics {port}"));
+    wait_for("the joiner to be healthy", || get(port, "/health").0 == 200);
+    assert_eq!(get(port, "/ready").0, 503);
+    signal(joiner.id().try_into().unwrap(), Signal::INT);
+    finish(joiner).ok("run-node");
+    let seed = run(format!("1 --listen 127.0.0.1:{one} --metrics {port}"));
+    wait_for("the seed to be ready", || get(port, "/ready").0 == 200);
+    signal(seed.id().try_into().unwrap(), Signal::INT);
+    finish(seed).ok("run-node");
+}
+
+#[test]
 fn odd_and_idle_clients_harm_nobody() {
     let lab = Lab::new();
     let port = start(&lab, 1);

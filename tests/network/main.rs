@@ -8,6 +8,7 @@ mod harness;
 mod commands;
 mod consistency;
 mod faults;
+mod hosts;
 mod launch;
 mod messages;
 mod plot;

@@ -5,6 +5,7 @@ use std::io::Write;
 use std::process::{Child, Stdio};
 
 use crate::harness::{Lab, Lines, finish, signal, wait_for};
+use rustix::fs::{OFlags, fcntl_setfl};
 use rustix::process::{Signal, geteuid};
 
 /// Runs the program from a shell that does something before.
@@ -103,6 +104,61 @@ fn a_node_outlives_the_reader_of_its_events() {
         let said = notes.rest();
         assert!(said.iter().any(|line| line.ends_with(" lines lost")), "{said:?}");
         assert_eq!(node.wait().unwrap().code(), Some(0));
+    }
+}
+
+#[test]
+fn a_blocked_stderr_stops_neither_the_node_nor_its_shutdown() {
+    let lab = Lab::new();
+    lab.ok("new-key my.key");
+    let (_unread, mut full) = std::io::pipe().unwrap();
+    fcntl_setfl(&full, OFlags::NONBLOCK).unwrap();
+    while full.write(&[b'x'; 4096]).is_ok() {}
+    fcntl_setfl(&full, OFlags::empty()).unwrap();
+    let origin = lab.ports_origin();
+    let nodes = [1, 2].map(|node| {
+        let (port, seed) = (origin + node, origin + 1);
+        let line = format!(
+            "run-node {node} --listen 127.0.0.1:{port} --join 127.0.0.1:{seed} --key-file my.key"
+        );
+        lab.command(&line).stderr(full.try_clone().unwrap()).spawn().unwrap()
+    });
+    wait_for("node 2 to join", || lab.run("check-node 2").code == Some(0));
+    lab.ok("send-message 1 apple");
+    lab.until_messages(2, 1);
+    for node in nodes {
+        signal(node.id().try_into().unwrap(), Signal::TERM);
+        assert_eq!(finish(node).code, Some(0));
+    }
+}
+
+#[test]
+fn a_bad_configuration_exits_with_2() {
+    let lab = Lab::new();
+    lab.ok("new-key my.key");
+    let origin = lab.ports_origin();
+    let line = format!("run-node --listen 127.0.0.1:{}", origin + 1);
+    let many = vec![format!("127.0.0.1:{origin}"); 65].join(",");
+    for (variable, value) in [
+        ("KEY_FILE", ""),
+        ("KEY_FILE", "missing"),
+        ("KEY_FILE", "/dev/null"),
+        ("NODE", "0"),
+        ("JOIN", "127.0.0.1:0"),
+        ("JOIN", &many),
+        ("ADVERTISE", "0.0.0.0:7000"),
+        ("NAME", "local"),
+        ("NAME", "7"),
+        ("NAME", "two\nlines"),
+        ("LINKS", "1"),
+        ("LOG_LEVEL", "loud"),
+        ("OVERLAY", "fixed"),
+        ("TIMING", "probes=0"),
+        ("JSON", "perhaps"),
+    ] {
+        let mut command = lab.command(&line);
+        command.env("GOSSIP_KEY_FILE", "my.key").env(format!("GOSSIP_{variable}"), value);
+        finish(command.spawn().unwrap()).misuses(&format!("{variable}={value}"));
     }
 }
 

@@ -1,0 +1,6 @@
+//! Clusters on several hosts, each a network namespace.
+
+mod addresses;
+mod joining;
+mod restarts;
+mod service;

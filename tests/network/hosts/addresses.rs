@@ -1,0 +1,106 @@
+//! Hosts with several addresses, only one IP version, or a port mapping.
+
+use crate::harness::hosts::{broadcast, with_hosts};
+use crate::harness::wait_for;
+
+#[test]
+fn a_host_replies_from_the_address_that_a_peer_names() {
+    with_hosts(|net| {
+        let hosts = net.add_many(2);
+        // The system never picks these as sources by itself.
+        hosts[0].shell(
+            "ip address add 192.0.2.101/24 dev eth0
+             ip address add 2001:db8::101/64 dev eth0 nodad preferred_lft 0",
+        );
+        for (listen, second) in [
+            ("0.0.0.0:7000", "192.0.2.101:7000"),
+            ("[::]:7000", "192.0.2.101:7000"),
+            ("[::]:7000", "[2001:db8::101]:7000"),
+        ] {
+            for link in ["--peer 1@", "--join "] {
+                let mut nodes = [
+                    hosts[0].start(&format!("1 --listen {listen}")),
+                    hosts[1].start(&format!("2 {link}{second}")),
+                ];
+                broadcast(&mut nodes, "banana");
+                assert_eq!(nodes[1].neighbours(), [(1, second.to_owned())], "{listen} {link}");
+            }
+        }
+    });
+}
+
+#[test]
+fn a_host_that_loses_the_named_address_continues_from_another() {
+    with_hosts(|net| {
+        let hosts = net.add_many(2);
+        hosts[0].shell("ip address add 192.0.2.101/24 dev eth0");
+        let mut nodes = [hosts[0].start("1"), hosts[1].start("2 --peer 1@192.0.2.101:7000")];
+        broadcast(&mut nodes, "before");
+        hosts[0].shell("ip address del 192.0.2.101/24 dev eth0");
+        broadcast(&mut nodes, "after");
+        assert!(!nodes[0].log.so_far().concat().contains("error="));
+    });
+}
+
+#[test]
+fn ipv6_alone_is_enough() {
+    with_hosts(|net| {
+        let hosts = net.add_many(3);
+        for host in &hosts {
+            host.shell("ip -4 address flush dev eth0");
+        }
+        net.resolve("seeds", [hosts[0].ipv6()]);
+        let mut nodes: Vec<_> = hosts.iter().map(|host| host.start("--join seeds")).collect();
+        broadcast(&mut nodes, "banana");
+    });
+}
+
+/// As in a default Docker network: IPv6 sockets exist, but not even `::1`.
+#[test]
+fn ipv4_alone_is_enough() {
+    with_hosts(|net| {
+        let hosts = net.add_many(2);
+        for host in &hosts {
+            host.shell("echo 1 > /proc/sys/net/ipv6/conf/all/disable_ipv6");
+        }
+        net.resolve("seeds", [hosts[0].ipv6(), hosts[0].ipv4()]);
+        let mut nodes =
+            [hosts[0].start("--join seeds"), hosts[1].start("--join seeds --listen 0.0.0.0:7000")];
+        broadcast(&mut nodes, "banana");
+        assert!(!nodes[1].log.so_far().concat().contains(&hosts[0].ipv6()));
+    });
+}
+
+#[test]
+fn others_reach_a_node_behind_a_port_mapping_at_its_advertised_address() {
+    with_hosts(|net| {
+        let hosts = net.add_many(3);
+        // Port 7100 is published. Host 2 can send first only to host 1, and from another port.
+        hosts[1].shell(
+            "nft 'table ip mapping {
+                chain published {
+                    type nat hook prerouting priority -100; udp dport 7100 dnat to 192.0.2.2:7000
+                }
+                chain translated {
+                    type nat hook postrouting priority 100; udp sport 7000 snat to 192.0.2.2:40000
+                }
+                chain closed {
+                    type filter hook prerouting priority -150; ct state new udp dport 7000 drop
+                }
+                chain first {
+                    type filter hook output priority 0; ip daddr 192.0.2.3 ct state new drop
+                }
+            }'",
+        );
+        let mut nodes = vec![
+            hosts[0].start("1 --join 192.0.2.1"),
+            hosts[1].start("2 --join 192.0.2.1 --advertise 192.0.2.2:7100"),
+        ];
+        broadcast(&mut nodes, "before");
+        nodes.push(hosts[2].start("3 --join 192.0.2.1"));
+        let mapped = (2, "192.0.2.2:7100".to_owned());
+        wait_for("a link through the mapping", || nodes[2].neighbours().contains(&mapped));
+        nodes.remove(0).stop();
+        broadcast(&mut nodes, "after");
+    });
+}

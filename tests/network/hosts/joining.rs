@@ -1,0 +1,125 @@
+//! Finding a cluster by name, the overlay that results, and drawn numbers.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use gossip_node::runtime::DRAWN_NUMBERS;
+
+use crate::harness::hosts::{HostNode, broadcast, with_hosts};
+use crate::harness::{PATIENCE, wait_until};
+
+#[test]
+fn the_same_command_line_on_every_host_makes_a_cluster() {
+    with_hosts(|net| {
+        let hosts = net.add_many(4);
+        net.resolve("seeds", hosts[..2].iter().flat_map(|host| [host.ipv4(), host.ipv6()]));
+        let mut nodes: Vec<_> = hosts.iter().map(|host| host.start("--join seeds")).collect();
+        broadcast(&mut nodes, "banana");
+        for node in &mut nodes {
+            let name = format!("host{}", node.host.number);
+            assert_eq!(node.host.until(&format!("check-node {name}"), |_| true)["name"], name);
+            assert!(DRAWN_NUMBERS.contains(&node.number));
+            node.until_logged(&["INFO", " peer=", " addr="]);
+            assert!(!node.log.so_far().concat().contains("banana"), "a payload was logged");
+        }
+    });
+}
+
+#[test]
+fn a_name_that_resolves_late_is_found_and_only_a_lone_seed_is_ready_alone() {
+    with_hosts(|net| {
+        let hosts = net.add_many(2);
+        let mut nodes: Vec<_> = hosts.iter().map(|host| host.start("--join seeds")).collect();
+        for node in &mut nodes {
+            node.until_logged(&["WARN", "seed=seeds"]);
+            node.host.run("check-node").fails("a node that has not joined");
+            assert_eq!(node.host.json("check-node --live")["ready"], false);
+        }
+        nodes[0].send("early");
+        net.resolve("seeds", [hosts[0].ipv4()]);
+        nodes[1].until_message("early");
+        nodes[1].until_ready();
+
+        drop(nodes.remove(0));
+        nodes[0].until_logged(&["WARN", "addr=192.0.2.1:7000"]);
+        hosts[1].until("check-node --live", |said| said["ready"] == false);
+        net.resolve("seeds", [hosts[1].ipv4()]);
+        assert_eq!(hosts[1].until("check-node", |_| true)["alive_neighbours"], 0);
+    });
+}
+
+/// Waits until the nodes have 2 to 8 links each, among themselves, and a diameter of at most 6.
+#[track_caller]
+fn until_well_connected(nodes: &[HostNode<'_>]) {
+    wait_until("a random overlay", PATIENCE, || {
+        let links = |node: &HostNode<'_>| node.neighbours().iter().map(|peer| peer.0).collect();
+        let graph: BTreeMap<u32, Vec<u32>> =
+            nodes.iter().map(|it| (it.number, links(it))).collect();
+        let is_good = |(node, links): (&u32, &Vec<u32>)| {
+            let mut reached = BTreeSet::from([*node]);
+            for _ in 0..6 {
+                let next = reached.iter().filter_map(|node| graph.get(node)).flatten();
+                reached.extend(next.copied().collect::<Vec<_>>());
+            }
+            (2..=8).contains(&links.len()) && reached.iter().eq(graph.keys())
+        };
+        if graph.iter().all(is_good) { Ok(()) } else { Err(format!("{graph:?}")) }
+    });
+}
+
+#[test]
+fn thirty_nodes_with_one_seed_are_no_star_and_outlive_it() {
+    with_hosts(|net| {
+        let hosts = net.add_many(30);
+        let mut nodes: Vec<_> = hosts.iter().map(|host| host.start("--join 192.0.2.1")).collect();
+        broadcast(&mut nodes, "before");
+        until_well_connected(&nodes);
+        drop(nodes.remove(0));
+        broadcast(&mut nodes, "after");
+        until_well_connected(&nodes);
+    });
+}
+
+#[test]
+fn a_drawn_number_that_is_taken_is_drawn_again_and_no_message_is_lost() {
+    with_hosts(|net| {
+        let hosts = net.add_many(2);
+        // The same seed draws the same number.
+        let mut older = hosts[0].start("--join 192.0.2.1 --seed 5");
+        older.until_ready();
+        let mut younger = hosts[1].start("--join seeds --seed 5");
+        assert_eq!(older.number, younger.number);
+        younger.send("early");
+        net.resolve("seeds", [hosts[0].ipv4()]);
+
+        let delivered = older.until_message("early");
+        let number =
+            hosts[1].until("check-node", |said| said["node"] != older.number)["node"].clone();
+        assert_eq!(delivered["from"], number);
+        assert_eq!(hosts[0].json("check-node")["node"], older.number);
+        older.send("late");
+        assert_eq!(younger.until_message("late")["node"], number);
+        younger.stop();
+        assert_eq!(hosts[1].json("list-networks")["networks"], serde_json::json!([]));
+    });
+}
+
+#[test]
+fn crashed_nodes_with_drawn_numbers_leave_no_records() {
+    with_hosts(|net| {
+        let host = net.add(1);
+        let first = host.start("--join 192.0.2.1");
+        let another = || host.start("--join 192.0.2.1 --listen 0.0.0.0:7001");
+        for _ in 0..3 {
+            let crashing = another();
+            host.run("check-node --live").misuses("two local nodes");
+            drop(crashing);
+            assert_eq!(host.json("check-node --live")["node"], first.number);
+        }
+        let last = another();
+        let state = gossip::network::StateDir::at(&host.state_home().join("gossip"));
+        let record = state.load("default").unwrap();
+        let numbers: BTreeSet<u32> = record.nodes.iter().map(|node| node.node.0).collect();
+        assert_eq!(numbers, BTreeSet::from([first.number, last.number]));
+        assert!(record.history.troubles.len() <= 2, "{:?}", record.history);
+    });
+}

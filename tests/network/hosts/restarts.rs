@@ -1,0 +1,76 @@
+//! One network results after seeds, or all nodes, are stopped cleanly and restarted.
+
+use crate::harness::hosts::{Host, HostNode, broadcast, with_hosts};
+use crate::harness::wait_for;
+
+/// The arguments of a host's node, given the seed hosts.
+type Arguments = fn(&Host<'_>, &[Host<'_>]) -> String;
+
+fn by_join(_: &Host<'_>, _: &[Host<'_>]) -> String {
+    "--join seeds".into()
+}
+
+fn by_peer(host: &Host<'_>, seeds: &[Host<'_>]) -> String {
+    let others = seeds.iter().filter(|seed| seed.number != host.number);
+    let peers = others.map(|seed| format!(" --peer {}@{}:7000", seed.number, seed.ipv4()));
+    format!("{} --listen 0.0.0.0:7000{}", host.number, peers.collect::<String>())
+}
+
+fn restart_seeds(count: u8, seeds: usize, arguments: Arguments) {
+    with_hosts(|net| {
+        let hosts = net.add_many(count);
+        let seeds = &hosts[..seeds];
+        net.resolve("seeds", seeds.iter().map(Host::ipv4));
+        let mut nodes: Vec<_> = hosts.iter().map(|it| it.start(&arguments(it, seeds))).collect();
+        broadcast(&mut nodes, "before");
+
+        let gone: Vec<u32> = nodes[..seeds.len()].iter().map(|node| node.number).collect();
+        nodes.drain(..seeds.len()).for_each(HostNode::stop);
+        for node in &nodes {
+            wait_for("the seeds to be missed", || {
+                node.neighbours().iter().all(|peer| !gone.contains(&peer.0))
+            });
+        }
+        nodes.splice(..0, seeds.iter().map(|it| it.start(&arguments(it, seeds))));
+        broadcast(&mut nodes, "from-a-seed");
+        nodes.reverse();
+        broadcast(&mut nodes, "to-the-seeds");
+    });
+}
+
+#[test]
+fn the_only_seed_is_found_again() {
+    restart_seeds(5, 1, by_join);
+}
+
+#[test]
+fn the_only_fixed_peer_is_found_again() {
+    restart_seeds(5, 1, by_peer);
+}
+
+#[test]
+fn three_seeds_do_not_stay_among_themselves() {
+    restart_seeds(8, 3, by_join);
+}
+
+#[test]
+fn three_fixed_peers_do_not_stay_among_themselves() {
+    restart_seeds(8, 3, by_peer);
+}
+
+#[test]
+fn all_nodes_restart_one_by_one_on_new_addresses() {
+    with_hosts(|net| {
+        let hosts = net.add_many(6);
+        let start = |at: usize| hosts[at].start(&format!("{} --join seeds", at % 3 + 1));
+        net.resolve("seeds", hosts[..3].iter().map(Host::ipv4));
+        let mut nodes: Vec<_> = (0..3).map(start).collect();
+        broadcast(&mut nodes, "before");
+        for at in 3..6 {
+            nodes.remove(0).stop();
+            net.resolve("seeds", hosts[at - 2..=at].iter().map(Host::ipv4));
+            nodes.push(start(at));
+        }
+        broadcast(&mut nodes, "after");
+    });
+}
