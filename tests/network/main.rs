@@ -9,6 +9,7 @@ mod cluster;
 mod commands;
 mod consistency;
 mod faults;
+mod hosts;
 mod launch;
 mod launch_join;
 mod messages;
