@@ -10,6 +10,7 @@ use gossip_protocol::NodeId;
 use rustix::io::Errno;
 use rustix::process::Signal;
 
+use super::cluster::Cluster;
 use super::state::{Lock, NetworkDir};
 use super::{
     Error, History, Matter, NodeRecord, Progress, Record, StateDir, StopReport, fan_out, faults,
@@ -59,7 +60,10 @@ impl StateDir {
         // If this fails, manually started nodes wait for the lock and get signalled instead.
         let _ = dir.mark_removed(&record, |_| true);
 
-        let report = dir.stop(&record, &lock, progress)?;
+        // Members on other hosts live on, and would take a silent exit for a crash.
+        let has_remote_peers = Cluster::local(&record, ASK_TIMEOUT).extends_beyond(&record);
+        let request = if has_remote_peers { Request::Leave } else { Request::Stop };
+        let report = dir.stop_by(&request, &record, &lock, progress)?;
         if !report.left.is_empty() {
             let mut record = record;
             record.nodes.retain(|node| report.left.contains(&node.node));
@@ -180,10 +184,20 @@ impl NetworkDir {
         lock: &Lock,
         progress: &mut dyn FnMut(Progress),
     ) -> Result<StopReport, Error> {
+        self.stop_by(&Request::Stop, record, lock, progress)
+    }
+
+    fn stop_by(
+        &self,
+        request: &Request,
+        record: &Record,
+        lock: &Lock,
+        progress: &mut dyn FnMut(Progress),
+    ) -> Result<StopReport, Error> {
         // Nodes that were removed earlier are not reported again.
         let concerned = |node: &&NodeRecord| !node.removed || record.is_up(node);
         let nodes = record.nodes.iter().filter(concerned).cloned().collect();
-        let report = end(record, nodes, &Request::Stop, progress);
+        let report = end(record, nodes, request, progress);
         if report.left.is_empty() {
             let ended = (report.asked.len() + report.signalled.len()) as u64;
             self.remove(lock).map_err(|error| stays(&self.name, ended, error))?;
