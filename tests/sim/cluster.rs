@@ -6,7 +6,7 @@ use gossip_protocol::{ClusterOptions, Notice, PeerState};
 use gossip_sim::simulator::{Action, Checks, Life, Options, Simulation};
 use gossip_sim::topology::Kind;
 
-use super::harness::{arrive, graph, loss, mean_degree, millis, secs};
+use super::harness::{arrive, graph, links, loss, mean_degree, millis, secs};
 
 /// `nodes` nodes without links, none of which has started.
 pub(crate) fn waiting(nodes: u32, seed: u64, change: impl FnOnce(&mut Options)) -> Simulation {
@@ -187,6 +187,20 @@ fn a_node_is_ready_with_a_neighbour_or_as_the_only_seed() {
 }
 
 #[test]
+fn nodes_that_were_launched_together_are_ready_once_they_reach_a_seed() {
+    let mut simulation = Simulation::waiting(Options::new(&graph(Kind::Line, 4, 1), 1));
+    (1..=3).for_each(|node| simulation.start(node));
+    simulation.set_seeds(&[4]);
+    simulation.run_for(secs(10)).unwrap();
+    assert!(!simulation.node(1).unwrap().is_ready());
+    let notice = simulation.ask(1, |node, _| node.next_notice()).unwrap();
+    assert!(matches!(notice, Some(Notice::SilentSeed { .. })), "{notice:?}");
+    simulation.start(4);
+    simulation.run_for(secs(10)).unwrap();
+    assert!(simulation.node(1).unwrap().is_ready());
+}
+
+#[test]
 fn islands_merge_after_their_nodes_have_forgotten_each_other() {
     for seed in 0..4 {
         let mut simulation = formed(20, &[1], seed);
@@ -259,5 +273,8 @@ fn an_idle_cluster_is_quiet() {
         let bound = f64::from(nodes) * (mean_degree(&simulation) + 1.5);
         println!("{nodes} nodes: {rate:.1} datagrams per second, of at most {bound:.1}");
         assert!(rate <= bound);
+        // In a tiny cluster, the shuffles of each node are spread over very few links.
+        let per_link = rate / links(&simulation).len() as f64;
+        assert!(nodes < 5 || per_link <= 2.0, "{nodes} nodes: {per_link} per link and second");
     }
 }

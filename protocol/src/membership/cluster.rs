@@ -63,7 +63,13 @@ impl Membership {
     }
 
     /// Whether the node has a live neighbour, or has no reason to expect one.
-    pub(crate) fn is_ready(&self) -> bool {
+    pub(crate) fn is_ready(&self, fx: &Effects) -> bool {
+        // Neighbours from the same launch say nothing about the cluster.
+        if fx.config.launch.is_some()
+            && self.cluster.as_ref().is_some_and(|it| it.seeds.are_unreached())
+        {
+            return false;
+        }
         let has_seeds = self.cluster.as_ref().is_some_and(|cluster| cluster.seeds.has_others());
         let expects_neighbours = has_seeds || self.overlay.began_with > 0;
         !expects_neighbours || self.peers.iter().any(|peer| peer.standing == Standing::Alive)
@@ -71,7 +77,8 @@ impl Membership {
 
     /// The seeds that do not answer, if that keeps the node from joining.
     pub(crate) fn silent_seeds(&self, now: Monotonic) -> Vec<SocketAddr> {
-        let cluster = self.cluster.as_ref().filter(|_| self.is_isolated());
+        let cluster =
+            self.cluster.as_ref().filter(|it| self.is_isolated() || it.seeds.are_unreached());
         cluster.map(|cluster| cluster.seeds.silent(now).collect()).unwrap_or_default()
     }
 
@@ -127,7 +134,10 @@ impl Membership {
             return;
         }
         let is_isolated = self.is_isolated();
-        if let Some(next) = self.cluster.as_mut().and_then(|it| it.seeds.poll(fx, is_isolated)) {
+        let is_neighbour =
+            |node| self.peers.get(node).is_some_and(|it| it.standing == Standing::Alive);
+        let cluster = self.cluster.as_mut();
+        if let Some(next) = cluster.and_then(|it| it.seeds.poll(fx, is_isolated, is_neighbour)) {
             self.due.at(next);
         }
         self.probe_fixed_peers(fx);
@@ -157,7 +167,9 @@ impl Membership {
     pub(crate) fn on_identity(&mut self, fx: &mut Effects, identity: &Identity) -> bool {
         let is_self = identity.instance == seeds::instance(fx);
         let cluster = self.cluster.as_mut();
-        let Some(addr) = cluster.and_then(|it| it.seeds.on_answer(identity.nonce, is_self)) else {
+        let Some(addr) = cluster
+            .and_then(|it| it.seeds.on_answer(identity.nonce, identity.sender.node, is_self))
+        else {
             return false;
         };
         if is_self || self.leaving.is_some() {

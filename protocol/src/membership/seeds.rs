@@ -11,18 +11,19 @@ use rand::seq::SliceRandom;
 
 use crate::datagram::discovery::{Discover, Discovery};
 use crate::effects::Effects;
+use crate::ids::NodeId;
 use crate::time::{Monotonic, timers};
 
 /// The maximum number of seed addresses. A random subset of a longer list is used.
 const SEEDS_MAX: usize = 256;
-/// The mean time between polls, and the addresses per poll, for a node with neighbours.
-const INTERVAL: Duration = Duration::from_secs(4);
-const PER_POLL: usize = 2;
-/// The same for an isolated node, whose interval doubles from the minimum to the maximum.
+/// The mean time between polls for a node with neighbours, which polls one address at a time. That
+/// keeps an idle cluster below two datagrams per link and second.
+const INTERVAL: Duration = Duration::from_secs(5);
+/// An isolated node polls several addresses, at an interval that doubles up to the maximum.
 const ISOLATED_INTERVAL_MIN: Duration = Duration::from_millis(200);
 const ISOLATED_INTERVAL_MAX: Duration = Duration::from_secs(1);
 const ISOLATED_PER_POLL: usize = 4;
-/// An isolated node reports a seed that has not answered for this long.
+/// A node that has not joined reports a seed that has not answered for this long.
 const REPORT_AFTER: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Default)]
@@ -35,6 +36,8 @@ pub(super) struct Seeds {
     /// The polls since the node became isolated.
     isolated_polls: u8,
     nonces: u64,
+    /// Whether any seed has ever answered.
+    has_answered: bool,
 }
 
 #[derive(Debug)]
@@ -42,6 +45,8 @@ struct Seed {
     addr: SocketAddr,
     /// Whether this node itself answered last.
     is_self: bool,
+    /// The node that answered last.
+    node: Option<NodeId>,
     /// The nonce of unanswered polls, and when the first was sent.
     pending: Option<([u8; 16], Monotonic)>,
 }
@@ -60,7 +65,8 @@ impl Seeds {
         if !added.is_empty() {
             self.next_poll = fx.now;
         }
-        let added = added.into_iter().map(|addr| Seed { addr, is_self: false, pending: None });
+        let added =
+            added.into_iter().map(|addr| Seed { addr, is_self: false, node: None, pending: None });
         self.list.splice(..0, added);
     }
 
@@ -69,8 +75,19 @@ impl Seeds {
         self.unresolved || self.list.iter().any(|seed| !seed.is_self)
     }
 
-    /// Polls if it is time to, and returns when to call again.
-    pub(super) fn poll(&mut self, fx: &mut Effects, is_isolated: bool) -> Option<Monotonic> {
+    /// Whether there are seeds, and none has ever answered.
+    pub(super) fn are_unreached(&self) -> bool {
+        !self.has_answered && self.has_others()
+    }
+
+    /// Polls if it is time to, and returns when to call again. A seed that `is_neighbour` is known
+    /// to be in the same component, and is skipped.
+    pub(super) fn poll(
+        &mut self,
+        fx: &mut Effects,
+        is_isolated: bool,
+        is_neighbour: impl Fn(NodeId) -> bool,
+    ) -> Option<Monotonic> {
         if self.list.is_empty() {
             return None;
         }
@@ -86,10 +103,20 @@ impl Seeds {
             self.isolated_polls = self.isolated_polls.saturating_add(1);
             (interval.min(ISOLATED_INTERVAL_MAX), ISOLATED_PER_POLL)
         } else {
-            (INTERVAL, PER_POLL)
+            (INTERVAL, 1)
         };
-        let count = count.min(self.list.len());
-        for seed in &mut self.list[..count] {
+        let (mut polled, mut passed, mut spare) = (0, 0, true);
+        for seed in &mut self.list {
+            if polled == count {
+                break;
+            }
+            passed += 1;
+            if seed.node.is_some_and(&is_neighbour) {
+                continue;
+            }
+            // One address that is unlikely to lead anywhere does not use up the turn.
+            let is_unpromising = seed.is_self || seed.pending.is_some();
+            polled += usize::from(!(is_unpromising && std::mem::take(&mut spare)));
             // A nonce is reused until it is answered, so that a slow answer still counts.
             let (nonce, _) = *seed.pending.get_or_insert_with(|| {
                 self.nonces += 1;
@@ -97,16 +124,22 @@ impl Seeds {
             });
             fx.send_discovery(seed.addr, &Discovery::Discover(Discover { sender: fx.me(), nonce }));
         }
-        self.list.rotate_left(count);
+        self.list.rotate_left(passed);
         self.next_poll = fx.now + timers::between(&mut fx.rng, interval * 3 / 4, interval * 5 / 4);
         Some(self.next_poll)
     }
 
     /// Accepts the answer to a poll once, and returns the address that was polled.
-    pub(super) fn on_answer(&mut self, nonce: [u8; 16], is_self: bool) -> Option<SocketAddr> {
+    pub(super) fn on_answer(
+        &mut self,
+        nonce: [u8; 16],
+        node: NodeId,
+        is_self: bool,
+    ) -> Option<SocketAddr> {
         let is_awaited = |seed: &&mut Seed| seed.pending.is_some_and(|(sent, _)| sent == nonce);
         let seed = self.list.iter_mut().find(is_awaited)?;
-        (seed.pending, seed.is_self) = (None, is_self);
+        (seed.pending, seed.node, seed.is_self) = (None, Some(node), is_self);
+        self.has_answered = true;
         Some(seed.addr)
     }
 

@@ -37,10 +37,11 @@ impl Node {
     }
 
     /// Whether messages can leave this node: it has a live neighbour, or it is meant to be alone
-    /// because it was given no neighbour and has no seed other than itself.
+    /// because it was given no neighbour and has no seed other than itself. A node that was
+    /// [launched](Config::launch) together with its neighbours must also have reached a seed.
     #[must_use]
     pub fn is_ready(&self) -> bool {
-        self.membership.is_ready()
+        self.membership.is_ready(&self.fx)
     }
 
     /// Describes this node as it appears in a survey.

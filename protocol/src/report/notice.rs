@@ -16,8 +16,8 @@ pub enum Notice {
         /// The peer's wire version.
         version: u8,
     },
-    /// The node has no neighbour, and a seed has not answered for five seconds. Reported once per
-    /// address, for at most 16 addresses. The node keeps trying.
+    /// A seed has not answered for five seconds, and the node has no neighbour or has never reached
+    /// any seed. Reported once per address, for at most 16 addresses. The node keeps trying.
     #[non_exhaustive]
     SilentSeed {
         /// The seed's address.
