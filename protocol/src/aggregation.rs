@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use part::Part;
 use rand::rngs::Xoshiro256PlusPlus;
 
-use crate::datagram::wire::{Frame, Share, Step};
+use crate::datagram::frame::{Frame, Share, Step};
 use crate::effects::Effects;
 use crate::ids::{NodeId, Origin};
 use crate::report::{AggregationId, AggregationInfo, AggregationTask};

@@ -26,7 +26,7 @@ use store::Store;
 use strategy::Strategy;
 
 use crate::config::Config;
-use crate::datagram::wire::{BackPressure, Offer, Ranges, Summary};
+use crate::datagram::frame::{BackPressure, Offer, Ranges, Summary};
 use crate::effects::Effects;
 use crate::ids::link::{LinkChange, LinkId, LinkState, Sender};
 use crate::ids::set::IdRange;

@@ -1,6 +1,6 @@
 //! Identifiers of nodes, incarnations and messages, and the paths that copies take.
 //!
-//! Their encoding is defined in [`crate::datagram::wire`].
+//! Their encoding is defined in [`crate::datagram::frame`].
 
 use std::fmt;
 use std::net::SocketAddr;

@@ -10,8 +10,8 @@ use std::ops::Range;
 use crate::broadcast::links::copies::LinkCopies;
 use crate::broadcast::store::Slot;
 use crate::datagram::discovery::Discovery;
+use crate::datagram::frame::{self, Frame, Frames};
 use crate::datagram::header::{self, Header};
-use crate::datagram::wire::{self, Frame, Frames};
 use crate::ids::link::Link;
 use crate::ids::{Incarnation, MessageId, NodeId, PeerAddr};
 use crate::membership::peers::Peer;
@@ -33,7 +33,7 @@ pub(crate) fn parse(bytes: &[u8]) -> Option<(Header, Frames<'_>)> {
     let datagram = header::read(bytes).ok()?;
     let frames = match datagram.frames {
         [] => Frames::new(),
-        frames => wire::parse(datagram.header.sender(), frames)?,
+        frames => frame::parse(datagram.header.sender(), frames)?,
     };
     Some((datagram.header, frames))
 }

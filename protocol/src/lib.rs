@@ -159,9 +159,9 @@ pub use datagram::codec;
 pub use datagram::faults::{
     Decision, Effect, FaultCounts, FaultRule, Faults, LinkQueue, NodeRanges, REORDER_HOLD, decide,
 };
+pub use datagram::frame::ABOUT_MAX;
 pub use datagram::header::{MAGIC, TAG_BYTES, VERSION};
 pub use datagram::outbox::Outputs;
-pub use datagram::wire::ABOUT_MAX;
 pub use effects::Buffers;
 pub use ids::{
     Incarnation, MessageId, NodeId, Origin, ParseIdError, Path, PeerAddr, Start, incarnation_at,

@@ -10,7 +10,7 @@ use std::thread;
 use std::time::Duration;
 
 use super::command_queue::CommandQueue;
-use super::{Runtime, series};
+use super::{Runtime, metrics};
 use crate::control::cluster::ClusterService;
 use crate::control::server::Service;
 use crate::control::{Request, Response, frame};
@@ -90,7 +90,7 @@ impl Exporter {
     fn answer(&self, path: &str) -> (&'static str, String) {
         let answer = match path {
             "/metrics" => match self.queue.answer(Request::Status) {
-                Some(Response::Status(status)) => Some((OK, series::text(&status))),
+                Some(Response::Status(status)) => Some((OK, metrics::text(&status))),
                 _ => None,
             },
             _ => self.queue.member().ok().map(|member| match path {

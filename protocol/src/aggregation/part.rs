@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::Others;
-use crate::datagram::wire::{Frame, Share, Step};
+use crate::datagram::frame::{Frame, Share, Step};
 use crate::effects::Effects;
 use crate::ids::{NodeId, Origin};
 use crate::report::{Aggregate, AggregationId, AggregationInfo, AggregationTask, Mass, Mixing};

@@ -9,7 +9,7 @@ use send_window::{LAG_DIVISOR, SendWindow, window_max};
 
 use super::links::Links;
 use super::store::{Mark, Store};
-use crate::datagram::wire::BackPressure;
+use crate::datagram::frame::BackPressure;
 use crate::effects::Effects;
 use crate::ids::link::LinkState;
 use crate::ids::{MessageId, NodeId};
@@ -129,7 +129,7 @@ mod tests {
     use super::send_window::{IDLE_TIMEOUT, INITIAL_WINDOW};
     use super::*;
     use crate::Config;
-    use crate::datagram::wire::Frame;
+    use crate::datagram::frame::Frame;
     use crate::ids::link::{Link, LinkChange};
     use crate::testing::table::Table;
 

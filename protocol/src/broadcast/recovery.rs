@@ -18,7 +18,7 @@ use super::flow_control::FlowControl;
 use super::links::Links;
 use super::links::copies::LinkCopies;
 use super::store::{Slot, Store};
-use crate::datagram::wire::Frame;
+use crate::datagram::frame::Frame;
 use crate::effects::Effects;
 use crate::ids::link::Sender;
 use crate::ids::set::IdRange;

@@ -12,7 +12,7 @@ use super::Broadcast;
 use super::links::copies::{Copies, LinkCopies};
 use super::store::{self, Arrival, Found, Passed, Slot};
 use super::strategy::{Acts, Came, Turn};
-use crate::datagram::wire::Rumor;
+use crate::datagram::frame::Rumor;
 use crate::effects::Effects;
 use crate::ids::link::{LinkId, Sender};
 use crate::ids::set::IdRange;
@@ -321,7 +321,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::datagram::wire::Frame;
+    use crate::datagram::frame::Frame;
     use crate::ids::link::LOOKED_AT;
     use crate::inspect;
     use crate::testing::table::{Table, addr, number_of};

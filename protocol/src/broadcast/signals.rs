@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use crate::datagram::wire::{ABOUT_MAX, About, Frame, Signal};
+use crate::datagram::frame::{ABOUT_MAX, About, Frame, Signal};
 use crate::effects::Effects;
 use crate::ids::{MessageId, NodeId};
 use crate::report::What;

@@ -17,7 +17,7 @@ use smallvec::SmallVec;
 
 use super::links::copies::Copies;
 use crate::config::{RoundPhase, StrategyChoice};
-use crate::datagram::wire::{About, Signal};
+use crate::datagram::frame::{About, Signal};
 use crate::ids::MessageId;
 use crate::ids::link::LinkId;
 use crate::time::timers::below;

@@ -7,7 +7,7 @@ use super::Broadcast;
 use super::relay::copier::Copier;
 use super::store::{Found, Store};
 use super::strategy::{Act, Messages, Moment, Partners, Strategy};
-use crate::datagram::wire::{About, Signal};
+use crate::datagram::frame::{About, Signal};
 use crate::effects::Effects;
 use crate::ids::link::Sender;
 use crate::ids::{MessageId, NodeId};

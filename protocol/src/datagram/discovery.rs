@@ -12,8 +12,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::config::Key;
 use crate::datagram::codec;
+use crate::datagram::frame::Component;
 use crate::datagram::header::{self, Dropped, MAGIC, TAG_BYTES, VERSION};
-use crate::datagram::wire::Component;
 use crate::ids::{NodeId, Origin, PeerAddr};
 
 /// The header forms, which follow the four of [`header::Header`].

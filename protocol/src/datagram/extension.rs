@@ -120,8 +120,8 @@ impl Extension {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::datagram::frame::Frame;
     use crate::datagram::outbox::FRAME_BYTES_MAX;
-    use crate::datagram::wire::Frame;
 
     fn response(route: Vec<NodeId>) -> Extension {
         let (length, offset, bytes) = (u32::MAX, u32::MAX, vec![255; PAGE_BYTES]);

@@ -22,7 +22,7 @@
 //! | tag | BLAKE3, keyed, over all before it, first 16 bytes | 16 | keeps strangers out, and other sessions |
 //!
 //! This module holds no keys; [`Sealed::is_tagged`] takes one as an argument. Any change to this
-//! layout or to that of the frames ([`super::wire`]) needs a new version.
+//! layout or to that of the frames ([`super::frame`]) needs a new version.
 
 use std::net::SocketAddr;
 

@@ -9,9 +9,9 @@ use std::ops::Range;
 
 use crate::config::{Config, UDP_PAYLOAD_BYTES_MAX};
 use crate::datagram::codec;
+use crate::datagram::frame::{self, Frame, Rumor};
 use crate::datagram::header::{HEADER_BYTES_MAX, TAG_BYTES};
 use crate::datagram::path;
-use crate::datagram::wire::{self, Frame, Rumor};
 use crate::ids::{NodeId, PeerAddr};
 use crate::report::{Counters, Event};
 
@@ -135,7 +135,7 @@ impl Outbox {
         path.extend_from_slice(rumor.path);
         path::push(&mut path, config.node);
         // The path gets what the payload leaves free in the largest datagram.
-        let taken = wire::RUMOR_OVERHEAD_BYTES_MAX + rumor.payload.len();
+        let taken = frame::RUMOR_OVERHEAD_BYTES_MAX + rumor.payload.len();
         let left = UDP_PAYLOAD_BYTES_MAX.saturating_sub(taken);
         let was_cut = path::cut(&mut path, config.limits.path_nodes_max, left);
         let hops = rumor.hops.saturating_add(1);

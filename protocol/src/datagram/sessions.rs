@@ -30,9 +30,9 @@ use session::Session;
 use waiting::Waiting;
 
 use crate::config::{Config, Limits};
+use crate::datagram::frame::Frames;
 use crate::datagram::header::{self, Dropped, Header, SessionId};
 use crate::datagram::outbox::{self, Outbox, Outputs};
-use crate::datagram::wire::Frames;
 use crate::ids::{Incarnation, NodeId, Origin, PeerAddr};
 use crate::report::Counters;
 use crate::time::Monotonic;

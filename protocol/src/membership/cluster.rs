@@ -18,7 +18,7 @@ use super::peers::{Changes, Peer, Standing};
 use super::seeds::{self, Seeds};
 use crate::config::ClusterOptions;
 use crate::datagram::discovery::{CONTACTS_MAX, Discover, Discovery, Identity};
-use crate::datagram::wire::Frame;
+use crate::datagram::frame::Frame;
 use crate::effects::Effects;
 use crate::ids::link::LinkState;
 use crate::ids::{NodeId, PeerAddr};

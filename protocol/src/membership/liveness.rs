@@ -16,7 +16,7 @@
 
 use super::Membership;
 use super::peers::{Peer, Standing};
-use crate::datagram::wire::Frame;
+use crate::datagram::frame::Frame;
 use crate::effects::Effects;
 use crate::ids::link::{LinkChange, LinkState};
 use crate::ids::{Incarnation, NodeId, PeerAddr};

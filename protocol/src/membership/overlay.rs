@@ -9,7 +9,7 @@
 use super::Membership;
 use super::peer_list::PeerList;
 use super::peers::{Changes, Peer, Standing};
-use crate::datagram::wire::Frame;
+use crate::datagram::frame::Frame;
 use crate::effects::Effects;
 use crate::ids::link::LinkState;
 use crate::ids::set::mix;
@@ -355,7 +355,7 @@ fn rank(a: NodeId, b: NodeId) -> (u64, NodeId, NodeId) {
 mod tests {
     use std::time::Duration;
 
-    use crate::datagram::wire::Frame;
+    use crate::datagram::frame::Frame;
     use crate::testing::table::{Table, addr};
 
     const SECOND: Duration = Duration::from_secs(1);

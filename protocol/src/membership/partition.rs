@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use super::Membership;
 use super::peers::Peer;
-use crate::datagram::wire::{Component, Frame};
+use crate::datagram::frame::{Component, Frame};
 use crate::effects::Effects;
 use crate::ids::set::mix;
 use crate::ids::{NodeId, Origin, PeerAddr};

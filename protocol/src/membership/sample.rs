@@ -11,7 +11,7 @@
 use super::Membership;
 use super::peer_list::PeerList;
 use super::peers::{Peer, Standing};
-use crate::datagram::wire::Frame;
+use crate::datagram::frame::Frame;
 use crate::effects::Effects;
 use crate::ids::{NodeId, PeerAddr};
 use crate::time::Monotonic;

@@ -5,7 +5,7 @@ use rand::rngs::Xoshiro256PlusPlus;
 use crate::aggregation::Others;
 use crate::broadcast::links::Links;
 use crate::broadcast::strategy::Partners;
-use crate::datagram::wire::Share;
+use crate::datagram::frame::Share;
 use crate::ids::{NodeId, Origin};
 use crate::node::Node;
 use crate::report::{AggregationId, AggregationInfo, AggregationTask};

@@ -9,7 +9,7 @@ use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
 
 use crate::broadcast::store::Arrival;
-use crate::datagram::wire::Frame;
+use crate::datagram::frame::Frame;
 use crate::ids::MessageId;
 use crate::report::Event;
 use crate::testing::table::narrow_path::NarrowPath;

@@ -9,7 +9,7 @@ use crate::datagram::extension::{
     Envelope, Extension, Outcome, PAGE_BYTES, Page, QUERY_BYTES_MAX, ROUTE_NODES_MAX, Request,
     Response,
 };
-use crate::datagram::wire::{Component, Frame};
+use crate::datagram::frame::{Component, Frame};
 use crate::ids::{NodeId, Origin, PeerAddr};
 use crate::report::survey::{MemberInfo, Query, QueryResult};
 use crate::report::{PeerInfo, PeerState};

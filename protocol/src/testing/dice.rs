@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use crate::datagram::codec;
 use crate::datagram::faults::{Effect, FaultRule};
-use crate::datagram::header::Nonce;
-use crate::datagram::path;
-use crate::datagram::wire::{
+use crate::datagram::frame::{
     About, BackPressure, Beat, Component, Frame, Neighbours, Offer, Page, Ranges, Rumor, Share,
     Signal, Step, Summary,
 };
+use crate::datagram::header::Nonce;
+use crate::datagram::path;
 use crate::ids::set::{Account, IdRange};
 use crate::ids::{Incarnation, MessageId, NodeId, PeerAddr};
 use crate::report::{Aggregate, AggregationId, AggregationTask, Mass, Mixing};

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use crate::datagram::wire::Frame;
+use crate::datagram::frame::Frame;
 use crate::inspect::has_frames;
 use crate::testing::table::{Table, addr};
 use crate::*;

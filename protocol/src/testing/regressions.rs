@@ -6,8 +6,8 @@ use rand::SeedableRng;
 use rand::rngs::Xoshiro256PlusPlus;
 
 use crate::broadcast::store;
+use crate::datagram::frame::{Beat, Frame, Neighbours, Page, Ranges, Rumor, Summary};
 use crate::datagram::path;
-use crate::datagram::wire::{Beat, Frame, Neighbours, Page, Ranges, Rumor, Summary};
 use crate::ids::set::{Account, IdRange};
 use crate::testing::table::{Table, addr};
 use crate::*;

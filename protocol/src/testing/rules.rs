@@ -7,7 +7,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use super::table::{Table, addr};
-use crate::datagram::wire::{Beat, Frame, Neighbours, Offer, Page, Rumor, Summary};
+use crate::datagram::frame::{Beat, Frame, Neighbours, Offer, Page, Rumor, Summary};
 use crate::ids::set::{Account, IdRange};
 use crate::inspect;
 use crate::{Config, Counters, Event, MessageId, Node, NodeId, PeerState, Wall};

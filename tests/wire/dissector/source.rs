@@ -1,4 +1,4 @@
-//! The table of frames in the dissector and the enum in `wire.rs` are the same list.
+//! The table of frames in the dissector and the enum in `frame.rs` are the same list.
 
 use std::fs;
 use std::path::Path;
@@ -19,9 +19,9 @@ fn snake(name: &str) -> String {
     snake
 }
 
-/// The frames of `wire.rs`: number, as its comments have it, and name.
+/// The frames of `frame.rs`: number, as its comments have it, and name.
 fn in_wire() -> Vec<(usize, String)> {
-    let source = read("protocol/src/datagram/wire.rs");
+    let source = read("protocol/src/datagram/frame.rs");
     let (_, rest) = source.split_once("enum Frame<'a> {\n").unwrap();
     let (variants, _) = rest.split_once("\n}").unwrap();
     let mut frames = Vec::new();
@@ -53,7 +53,7 @@ fn every_frame_of_the_wire_format_is_in_the_dissector() {
     let frames = in_wire();
     assert_eq!(frames.len(), 24);
     assert!(frames.iter().enumerate().all(|(at, (number, _))| at == *number), "{frames:?}");
-    assert_eq!(in_lua(), frames, "scripts/gossip.lua and protocol/src/datagram/wire.rs differ");
+    assert_eq!(in_lua(), frames, "scripts/gossip.lua and protocol/src/datagram/frame.rs differ");
 }
 
 /// The constants of the dissector: names in capitals, each with what stands behind the equals sign.

@@ -8,7 +8,7 @@
 use std::time::Duration;
 
 use crate::broadcast::links::Links;
-use crate::datagram::wire::{BackPressure, Frame};
+use crate::datagram::frame::{BackPressure, Frame};
 use crate::effects::Effects;
 use crate::ids::NodeId;
 use crate::time::Monotonic;

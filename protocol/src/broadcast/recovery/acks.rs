@@ -10,7 +10,7 @@ use crate::broadcast::flow_control::FlowControl;
 use crate::broadcast::links::Links;
 use crate::broadcast::links::copies::Ack;
 use crate::broadcast::store::{Found, Record, Slot, Store};
-use crate::datagram::wire::Frame;
+use crate::datagram::frame::Frame;
 use crate::effects::Effects;
 use crate::ids::link::{LinkId, LinkState};
 use crate::ids::set::{self, IdRange};
@@ -164,7 +164,7 @@ mod tests {
 
     use super::*;
     use crate::broadcast::store::Arrival;
-    use crate::datagram::wire::Rumor;
+    use crate::datagram::frame::Rumor;
     use crate::node::Node;
     use crate::report::Event;
     use crate::testing::table::Table;

@@ -12,7 +12,7 @@ use crate::broadcast::links::copies::LinkCopies;
 use crate::broadcast::links::health::echo_age_max;
 use crate::broadcast::store::{Record, Slot, Store};
 use crate::config::Timing;
-use crate::datagram::wire::Frame;
+use crate::datagram::frame::Frame;
 use crate::effects::Effects;
 use crate::ids::MessageId;
 use crate::ids::link::{Link, LinkId, LinkState};

@@ -11,7 +11,7 @@ use source::{Source, WANT_WAIT_MAX};
 
 use crate::broadcast::links::Links;
 use crate::broadcast::store::Store;
-use crate::datagram::wire::{Frame, Rumor};
+use crate::datagram::frame::{Frame, Rumor};
 use crate::effects::Effects;
 use crate::ids::link::Sender;
 use crate::ids::set::IdRange;

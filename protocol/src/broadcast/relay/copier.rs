@@ -4,8 +4,8 @@ use crate::broadcast::links::Links;
 use crate::broadcast::links::copies::{Ack, Copies};
 use crate::broadcast::signals::Signals;
 use crate::broadcast::strategy::Act;
+use crate::datagram::frame::{About, Frame, Rumor, Signal};
 use crate::datagram::outbox::Encoded;
-use crate::datagram::wire::{About, Frame, Rumor, Signal};
 use crate::effects::Effects;
 use crate::ids::link::LinkId;
 

@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 
 use super::choice::Entry;
 use super::{Act, Came, Moment, Strategy, Turn};
-use crate::datagram::wire::{About, Signal};
+use crate::datagram::frame::{About, Signal};
 use crate::ids::MessageId;
 use crate::ids::link::LinkId;
 

@@ -12,7 +12,7 @@ use rand::{RngExt, SeedableRng};
 use super::{Act, Acts, Came, Messages, Moment, Partners, Strategy, Turn};
 use crate::broadcast::links::copies::Copies;
 use crate::config::{RoundPhase, StrategyChoice};
-use crate::datagram::wire::{About, Signal};
+use crate::datagram::frame::{About, Signal};
 use crate::ids::MessageId;
 use crate::ids::link::LinkId;
 use crate::time::{Monotonic, Now, Wall};

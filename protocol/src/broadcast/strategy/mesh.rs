@@ -19,7 +19,7 @@ use rand::seq::IteratorRandom;
 use super::choice::{Entry, Parameter, Values, millis};
 use super::rounds::Rounds;
 use super::{Act, Came, Moment, Strategy, Turn};
-use crate::datagram::wire::{ABOUT_MAX, About, Signal};
+use crate::datagram::frame::{ABOUT_MAX, About, Signal};
 use crate::ids::MessageId;
 use crate::ids::link::LinkId;
 use crate::time::Monotonic;

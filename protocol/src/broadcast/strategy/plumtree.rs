@@ -22,7 +22,7 @@ use smallvec::SmallVec;
 
 use super::choice::{Entry, Parameter, Values, millis};
 use super::{Act, Came, Moment, Strategy, Turn};
-use crate::datagram::wire::{About, Signal};
+use crate::datagram::frame::{About, Signal};
 use crate::ids::link::LinkId;
 use crate::ids::{MessageId, NodeId};
 use crate::time::timers::Due;

@@ -18,7 +18,7 @@ use super::choice::{Entry, Parameter, Values, millis};
 use super::rounds::Rounds;
 use super::{Act, Came, Messages, Moment, Strategy, Turn};
 use crate::config::RoundPhase;
-use crate::datagram::wire::{ABOUT_MAX, About, Signal};
+use crate::datagram::frame::{ABOUT_MAX, About, Signal};
 use crate::ids::MessageId;
 use crate::ids::link::LinkId;
 use crate::time::Monotonic;

@@ -7,8 +7,8 @@ use super::replay_window::Noted;
 use super::session::Session;
 use super::{Datagram, Entry, HELLO_INTERVAL, REPLIES_MAX, Sessions, handshake, me};
 use crate::config::Config;
+use crate::datagram::frame::{self, Frames};
 use crate::datagram::header::{Dropped, Header, Nonce, Nonces, Sealed, SessionId};
-use crate::datagram::wire::{self, Frames};
 use crate::ids::{Incarnation, NodeId, Origin, PeerAddr};
 use crate::report::Counters;
 use crate::time::Monotonic;
@@ -252,7 +252,7 @@ impl<'a> Incoming<'a, '_> {
         let Noted { is_newest, lost, was_lost } = noted;
         self.counters.datagrams_late += u64::from(was_lost);
         self.counters.datagrams_lost += lost;
-        let frames = wire::parse(sender.node, self.datagram.frames).ok_or(Dropped::Malformed)?;
+        let frames = frame::parse(sender.node, self.datagram.frames).ok_or(Dropped::Malformed)?;
         let Origin { node, incarnation } = sender;
         Ok(Datagram { sender: PeerAddr { node, addr: self.from }, incarnation, is_newest, frames })
     }

@@ -75,7 +75,7 @@ mod tests {
 
     use super::*;
     use crate::config::Key;
-    use crate::datagram::wire::Frame;
+    use crate::datagram::frame::Frame;
     use crate::ids::MessageId;
     use crate::ids::set::IdRange;
 

@@ -2,7 +2,7 @@
 
 use super::LINK_PROBES_FACTOR;
 use crate::config::Timing;
-use crate::datagram::wire::Frame;
+use crate::datagram::frame::Frame;
 use crate::effects::Effects;
 use crate::ids::{NodeId, PeerAddr};
 use crate::membership::Membership;

@@ -8,7 +8,7 @@
 use std::time::Duration;
 
 use super::Overlay;
-use crate::datagram::wire::{Beat, Frame, Neighbours};
+use crate::datagram::frame::{Beat, Frame, Neighbours};
 use crate::effects::Effects;
 use crate::ids::{NodeId, PeerAddr};
 use crate::membership::Membership;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::datagram::wire::Frame;
+use crate::datagram::frame::Frame;
 use crate::testing::table::{Table, addr};
 use crate::*;
 

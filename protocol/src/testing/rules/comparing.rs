@@ -1,7 +1,7 @@
 //! Summaries, listings and agreements to differ.
 
 use super::*;
-use crate::datagram::wire::Ranges;
+use crate::datagram::frame::Ranges;
 
 /// Whether a summary of node 2 has the node list its ids.
 fn lists(lone: &mut Lone, summary: Summary) -> bool {

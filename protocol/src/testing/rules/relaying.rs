@@ -1,7 +1,7 @@
 //! Copies that come in, and what they lead to.
 
 use super::*;
-use crate::datagram::wire::Signal;
+use crate::datagram::frame::Signal;
 
 #[test]
 fn copies_are_acknowledged_by_id_only_where_repair_is_on() {

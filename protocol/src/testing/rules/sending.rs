@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::Refused;
-use crate::datagram::wire::BackPressure;
+use crate::datagram::frame::BackPressure;
 
 /// A link takes 128 KiB, and the first of 256 messages' window 4 KiB.
 fn retaining_2_mib(in_flight_max: usize) -> Lone {
