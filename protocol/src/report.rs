@@ -297,7 +297,7 @@ counters! {
     control_bytes_sent,
     /// Anti-entropy summaries sent.
     summaries_sent,
-    /// Summaries received that differed from this node's own.
+    /// Received summaries that did not match the local one.
     summaries_differing,
     /// Listings of known id ranges sent.
     ranges_sent,

@@ -11,7 +11,7 @@ use smallvec::SmallVec;
 use super::Broadcast;
 use super::links::copies::{Copies, LinkCopies};
 use super::store::{self, Arrival, Found, Passed, Slot};
-use super::strategy::{Acts, Came, Turn};
+use super::strategy::{Acts, CopyKind, Turn};
 use crate::datagram::frame::Rumor;
 use crate::effects::Effects;
 use crate::ids::link::{LinkId, Sender};
@@ -230,8 +230,8 @@ impl Broadcast {
             acts: &mut acts,
         };
         match from {
-            None => strategy.started(turn),
-            Some(from) => strategy.copied(turn, from, Came::First),
+            None => strategy.on_publish(turn),
+            Some(from) => strategy.on_copy(turn, from, CopyKind::First),
         }
         let mut copier = Copier::new(rumor, links);
         copier.execute(fx, acts, &mut copies, signals, |_| ());
@@ -262,7 +262,7 @@ impl Broadcast {
                 rng: &mut fx.rng,
                 acts: &mut acts,
             };
-            strategy.copied(turn, from, if counts { Came::Again } else { Came::Beyond });
+            strategy.on_copy(turn, from, if counts { CopyKind::Again } else { CopyKind::Beyond });
             // The payload, too, is that of the first copy. This one may have come without.
             let (Rumor { payload, .. }, copies) = record.first_copy();
             let whole = Rumor { payload, ..*rumor };

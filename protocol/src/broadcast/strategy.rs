@@ -59,7 +59,7 @@ pub(crate) enum Act {
 
 /// A copy that came in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Came {
+pub(crate) enum CopyKind {
     /// The message was unknown here.
     First,
     /// It was known.
@@ -140,10 +140,10 @@ pub(crate) trait Messages {
 /// Decides how copies of messages find their way.
 pub(crate) trait Strategy: Debug + Send {
     /// A message starts here.
-    fn started(&mut self, turn: Turn<'_>);
+    fn on_publish(&mut self, turn: Turn<'_>);
 
     /// A copy came in over a link.
-    fn copied(&mut self, turn: Turn<'_>, from: LinkId, came: Came);
+    fn on_copy(&mut self, turn: Turn<'_>, from: LinkId, kind: CopyKind);
 
     /// What a neighbour is told that sent a copy of a message which is known here, and not held any
     /// more.
@@ -159,10 +159,11 @@ pub(crate) trait Strategy: Debug + Send {
 
     /// The strategy of the neighbour at the other end of a link told something about some messages,
     /// or about none.
-    fn told(&mut self, _moment: Moment<'_>, _from: LinkId, _signal: Signal, _about: &[About]) {}
+    fn on_signal(&mut self, _moment: Moment<'_>, _from: LinkId, _signal: Signal, _about: &[About]) {
+    }
 
     /// The time of [`Strategy::deadline`] has come.
-    fn act(&mut self, _moment: Moment<'_>) {}
+    fn on_timer(&mut self, _moment: Moment<'_>) {}
 
     /// When it next wants to act by itself.
     fn deadline(&self) -> Option<Monotonic> {

@@ -42,7 +42,7 @@ impl Broadcast {
             let more = if fx.config.spreading.repair { 1 } else { BUDGET_FACTOR_WITHOUT_REPAIR };
             let most = fx.config.limits.repair_reply_bytes_max.saturating_mul(more);
             self.run_strategy(fx, Some(most), |strategy, moment| {
-                strategy.told(moment, link, signal, about)
+                strategy.on_signal(moment, link, signal, about)
             });
         }
     }
@@ -50,7 +50,7 @@ impl Broadcast {
     /// Runs the strategy if its deadline has passed.
     pub(super) fn tick_strategy(&mut self, fx: &mut Effects) {
         if self.strategy.deadline().is_some_and(|deadline| deadline <= fx.now) {
-            self.run_strategy(fx, None, |strategy, moment| strategy.act(moment));
+            self.run_strategy(fx, None, |strategy, moment| strategy.on_timer(moment));
         }
     }
 

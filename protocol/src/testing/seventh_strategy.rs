@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use rand::seq::IteratorRandom;
 
-use crate::broadcast::strategy::{Act, Came, Strategy, Turn};
+use crate::broadcast::strategy::{Act, CopyKind, Strategy, Turn};
 use crate::ids::link::LinkId;
 use crate::testing::table::Table;
 
@@ -21,12 +21,12 @@ impl OneNeighbour {
 }
 
 impl Strategy for OneNeighbour {
-    fn started(&mut self, turn: Turn<'_>) {
+    fn on_publish(&mut self, turn: Turn<'_>) {
         Self::pass_on(turn, None);
     }
 
-    fn copied(&mut self, turn: Turn<'_>, from: LinkId, came: Came) {
-        if came == Came::First {
+    fn on_copy(&mut self, turn: Turn<'_>, from: LinkId, kind: CopyKind) {
+        if kind == CopyKind::First {
             Self::pass_on(turn, Some(from));
         }
     }

@@ -79,7 +79,7 @@ pub(crate) const ABOUT: [(&str, &str); 6] = [
     ("push", "forward each new message to a few random neighbours"),
     (
         "mongering",
-        "rumor mongering: contact a node each round, until a stop rule (Demers et al. 1987)",
+        "rumor mongering: contact a node each round until a stop rule applies (Demers et al. 1987)",
     ),
     (
         "push-pull",

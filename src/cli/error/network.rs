@@ -207,7 +207,7 @@ fn next(error: &E) -> String {
         E::NodePaused(node) => format!("`gossip resume-node {node}` resumes it; {nodes}"),
         E::NodeUp(node, _) => {
             format!(
-                "choose another node number, or remove the node first (`gossip remove-node {node}`)"
+                "to restart it, run `gossip remove-node {node}` first; a new node needs another number"
             )
         }
         E::NotSignalled(_, pid) | E::NotEnded(_, pid) => {

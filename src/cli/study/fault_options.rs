@@ -16,9 +16,7 @@ pub(crate) struct FaultOptions {
 fn help(key: &str) -> (Option<&'static str>, &'static str) {
     let (value, help) = match key {
         "loss" => ("SHARE", "Fraction of datagrams to drop [default: 0]"),
-        "delay" => {
-            ("TIME", "One-way delay of links that a topology file gives none [default: 1ms]")
-        }
+        "delay" => ("TIME", "One-way link delay, unless a topology file sets one [default: 1ms]"),
         "jitter" => ("TIME", "Maximum random delay added to each datagram"),
         "duplicate" => ("SHARE", "Fraction of datagrams to deliver twice"),
         "reorder" => {

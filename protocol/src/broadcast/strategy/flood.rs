@@ -11,7 +11,7 @@
 use std::collections::BTreeSet;
 
 use super::choice::Entry;
-use super::{Act, Came, Moment, Strategy, Turn};
+use super::{Act, CopyKind, Moment, Strategy, Turn};
 use crate::datagram::frame::{About, Signal};
 use crate::ids::MessageId;
 use crate::ids::link::LinkId;
@@ -30,7 +30,7 @@ struct Flood {
 }
 
 impl Flood {
-    fn pass_on(&mut self, turn: Turn<'_>, from: Option<LinkId>, came: Came) {
+    fn pass_on(&mut self, turn: Turn<'_>, from: Option<LinkId>, kind: CopyKind) {
         let Turn { id, is_long, relays, copies, links, acts, .. } = turn;
         let sent = |link| copies.get(link).map_or(0, |copies| copies.sent);
         for link in links {
@@ -38,7 +38,7 @@ impl Flood {
             if Some(link) == from || sent(link) >= relays {
                 continue;
             }
-            if is_long && came == Came::First && !is_unwanted {
+            if is_long && kind == CopyKind::First && !is_unwanted {
                 acts.push(Act::Tell(link, Signal::Unwanted, 0));
             }
             acts.push(if is_unwanted { Act::BareCopy(link) } else { Act::Copy(link) });
@@ -47,17 +47,17 @@ impl Flood {
 }
 
 impl Strategy for Flood {
-    fn started(&mut self, turn: Turn<'_>) {
-        self.pass_on(turn, None, Came::First);
+    fn on_publish(&mut self, turn: Turn<'_>) {
+        self.pass_on(turn, None, CopyKind::First);
     }
 
-    fn copied(&mut self, turn: Turn<'_>, from: LinkId, came: Came) {
-        if came != Came::Beyond {
-            self.pass_on(turn, Some(from), came);
+    fn on_copy(&mut self, turn: Turn<'_>, from: LinkId, kind: CopyKind) {
+        if kind != CopyKind::Beyond {
+            self.pass_on(turn, Some(from), kind);
         }
     }
 
-    fn told(&mut self, moment: Moment<'_>, from: LinkId, signal: Signal, about: &[About]) {
+    fn on_signal(&mut self, moment: Moment<'_>, from: LinkId, signal: Signal, about: &[About]) {
         if signal != Signal::Unwanted {
             return;
         }

@@ -9,7 +9,7 @@ use rand::rngs::Xoshiro256PlusPlus;
 use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};
 
-use super::{Act, Acts, Came, Messages, Moment, Partners, Strategy, Turn};
+use super::{Act, Acts, CopyKind, Messages, Moment, Partners, Strategy, Turn};
 use crate::broadcast::links::copies::Copies;
 use crate::config::{RoundPhase, StrategyChoice};
 use crate::datagram::frame::{About, Signal};
@@ -163,11 +163,11 @@ impl Ideal {
             while self.step(round) {}
             self.now = round;
         }
-        let came = self.nodes.iter().filter_map(|node| node.held.0.get(&id)).map(|(at, ..)| *at);
+        let kind = self.nodes.iter().filter_map(|node| node.held.0.get(&id)).map(|(at, ..)| *at);
         Course {
-            reached: came.clone().count(),
+            reached: kind.clone().count(),
             copies: (self.carried.values().sum::<u32>() - before) as usize,
-            last_round: came.max().unwrap_or(0) / ROUND - began / ROUND,
+            last_round: kind.max().unwrap_or(0) / ROUND - began / ROUND,
         }
     }
 
@@ -190,12 +190,12 @@ impl Ideal {
         match happens {
             Happens::Copy { from, id, hops } => self.copy(Some(LinkId(from)), node, id, hops),
             Happens::Told { from, signal, about } => self.consult(node, |strategy, moment| {
-                strategy.told(moment, LinkId(from), signal, &about);
+                strategy.on_signal(moment, LinkId(from), signal, &about);
             }),
             Happens::Deadline => {
                 let strategy = &self.nodes[node as usize].strategy;
                 if strategy.deadline().is_some_and(|deadline| deadline.0 <= at) {
-                    self.consult(node, |strategy, moment| strategy.act(moment));
+                    self.consult(node, |strategy, moment| strategy.on_timer(moment));
                 }
             }
         }
@@ -207,7 +207,7 @@ impl Ideal {
         let (now, relays) = (self.now(), self.relays);
         let Self { nodes, rng, .. } = self;
         let IdealNode { strategy, links, held, .. } = &mut nodes[at as usize];
-        let came = if !held.is_known(id) { Came::First } else { Came::Again };
+        let kind = if !held.is_known(id) { CopyKind::First } else { CopyKind::Again };
         let new = || (now.monotonic.0, hops, Copies::default());
         let (first, _, copies) = held.0.entry(id).or_insert_with(new);
         let counts = from.is_none_or(|from| copies.on(from).take_in(relays));
@@ -225,8 +225,10 @@ impl Ideal {
             acts: &mut acts,
         };
         match from {
-            None => strategy.started(turn),
-            Some(from) => strategy.copied(turn, from, if counts { came } else { Came::Beyond }),
+            None => strategy.on_publish(turn),
+            Some(from) => {
+                strategy.on_copy(turn, from, if counts { kind } else { CopyKind::Beyond })
+            }
         }
         for act in acts {
             self.carry_out(at, id, act);

@@ -18,7 +18,7 @@ use rand::seq::IteratorRandom;
 
 use super::choice::{Entry, Parameter, Values, millis};
 use super::rounds::Rounds;
-use super::{Act, Came, Moment, Strategy, Turn};
+use super::{Act, CopyKind, Moment, Strategy, Turn};
 use crate::datagram::frame::{ABOUT_MAX, About, Signal};
 use crate::ids::MessageId;
 use crate::ids::link::LinkId;
@@ -146,17 +146,17 @@ impl Mesh {
 }
 
 impl Strategy for Mesh {
-    fn started(&mut self, turn: Turn<'_>) {
+    fn on_publish(&mut self, turn: Turn<'_>) {
         self.pass_on(turn, None);
     }
 
-    fn copied(&mut self, turn: Turn<'_>, from: LinkId, came: Came) {
-        if came == Came::First {
+    fn on_copy(&mut self, turn: Turn<'_>, from: LinkId, kind: CopyKind) {
+        if kind == CopyKind::First {
             self.pass_on(turn, Some(from));
         }
     }
 
-    fn told(&mut self, moment: Moment<'_>, from: LinkId, signal: Signal, about: &[About]) {
+    fn on_signal(&mut self, moment: Moment<'_>, from: LinkId, signal: Signal, about: &[About]) {
         let now = moment.now.monotonic;
         match signal {
             Signal::Graft => {
@@ -188,7 +188,7 @@ impl Strategy for Mesh {
         }
     }
 
-    fn act(&mut self, mut moment: Moment<'_>) {
+    fn on_timer(&mut self, mut moment: Moment<'_>) {
         let now = moment.now.monotonic;
         if !self.heartbeats.begin(now) {
             return;

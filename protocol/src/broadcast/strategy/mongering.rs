@@ -22,7 +22,7 @@ use rand::rngs::Xoshiro256PlusPlus;
 
 use super::choice::{Entry, Parameter, Values, millis};
 use super::rounds::Rounds;
-use super::{Act, Came, Moment, Strategy, Turn};
+use super::{Act, CopyKind, Moment, Strategy, Turn};
 use crate::config::RoundPhase;
 use crate::datagram::frame::{ABOUT_MAX, About, Signal};
 use crate::ids::MessageId;
@@ -151,18 +151,18 @@ impl Mongering {
 }
 
 impl Strategy for Mongering {
-    fn started(&mut self, mut turn: Turn<'_>) {
+    fn on_publish(&mut self, mut turn: Turn<'_>) {
         self.begin(&mut turn);
     }
 
-    fn copied(&mut self, mut turn: Turn<'_>, from: LinkId, came: Came) {
+    fn on_copy(&mut self, mut turn: Turn<'_>, from: LinkId, kind: CopyKind) {
         let is_news =
-            came == Came::First || self.rounds.is_of_this_round(turn.now, turn.age, turn.rng);
+            kind == CopyKind::First || self.rounds.is_of_this_round(turn.now, turn.age, turn.rng);
         if self.feedback {
             let signal = if is_news { Signal::News } else { Signal::Known };
             turn.acts.push(Act::Tell(from, signal, 0));
         }
-        if came == Came::First {
+        if kind == CopyKind::First {
             self.begin(&mut turn);
         }
     }
@@ -171,7 +171,7 @@ impl Strategy for Mongering {
         self.feedback.then_some(Signal::Known)
     }
 
-    fn told(&mut self, moment: Moment<'_>, from: LinkId, signal: Signal, about: &[About]) {
+    fn on_signal(&mut self, moment: Moment<'_>, from: LinkId, signal: Signal, about: &[About]) {
         if signal == Signal::Call {
             return self.send(from, about, moment.acts);
         }
@@ -182,7 +182,7 @@ impl Strategy for Mongering {
         }
     }
 
-    fn act(&mut self, moment: Moment<'_>) {
+    fn on_timer(&mut self, moment: Moment<'_>) {
         if !self.rounds.begin(moment.now.monotonic) {
             return;
         }

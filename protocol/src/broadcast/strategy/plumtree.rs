@@ -21,7 +21,7 @@ use std::time::Duration;
 use smallvec::SmallVec;
 
 use super::choice::{Entry, Parameter, Values, millis};
-use super::{Act, Came, Moment, Strategy, Turn};
+use super::{Act, CopyKind, Moment, Strategy, Turn};
 use crate::datagram::frame::{About, Signal};
 use crate::ids::link::LinkId;
 use crate::ids::{MessageId, NodeId};
@@ -176,19 +176,19 @@ impl PlumTree {
 }
 
 impl Strategy for PlumTree {
-    fn started(&mut self, mut turn: Turn<'_>) {
+    fn on_publish(&mut self, mut turn: Turn<'_>) {
         self.pass_on(&mut turn, None);
     }
 
-    fn copied(&mut self, mut turn: Turn<'_>, from: LinkId, came: Came) {
-        if came == Came::First {
+    fn on_copy(&mut self, mut turn: Turn<'_>, from: LinkId, kind: CopyKind) {
+        if kind == CopyKind::First {
             let branches = self.branches(turn.id);
             branches.lazy.remove(&from);
             branches.needless.remove(&from);
             self.pass_on(&mut turn, Some(from));
             return self.optimise(&mut turn, from);
         }
-        if came == Came::Beyond {
+        if kind == CopyKind::Beyond {
             // The message came from there before, by repair: the copy is late, not needless.
             return;
         }
@@ -203,7 +203,7 @@ impl Strategy for PlumTree {
         }
     }
 
-    fn told(&mut self, moment: Moment<'_>, from: LinkId, signal: Signal, about: &[About]) {
+    fn on_signal(&mut self, moment: Moment<'_>, from: LinkId, signal: Signal, about: &[About]) {
         for about in about {
             match signal {
                 Signal::Prune => {
@@ -225,7 +225,7 @@ impl Strategy for PlumTree {
     }
 
     /// Grafts the links over which messages were announced that did not come.
-    fn act(&mut self, moment: Moment<'_>) {
+    fn on_timer(&mut self, moment: Moment<'_>) {
         let now = moment.now.monotonic;
         if !self.due.take_if_over(now) {
             return;

@@ -6,7 +6,7 @@
 //! Massoulié, Ganesh 2003).
 
 use super::choice::{Entry, Parameter, Values};
-use super::{Act, Came, Strategy, Turn};
+use super::{Act, CopyKind, Strategy, Turn};
 use crate::ids::link::LinkId;
 use crate::time::timers::below;
 
@@ -41,12 +41,12 @@ impl Push {
 }
 
 impl Strategy for Push {
-    fn started(&mut self, turn: Turn<'_>) {
+    fn on_publish(&mut self, turn: Turn<'_>) {
         self.infect(turn);
     }
 
-    fn copied(&mut self, turn: Turn<'_>, _from: LinkId, came: Came) {
-        if came == Came::First {
+    fn on_copy(&mut self, turn: Turn<'_>, _from: LinkId, kind: CopyKind) {
+        if kind == CopyKind::First {
             self.infect(turn);
         }
     }

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use super::choice::{Entry, Parameter, Values, millis};
 use super::rounds::Rounds;
-use super::{Act, Came, Messages, Moment, Strategy, Turn};
+use super::{Act, CopyKind, Messages, Moment, Strategy, Turn};
 use crate::config::RoundPhase;
 use crate::datagram::frame::{ABOUT_MAX, About, Signal};
 use crate::ids::MessageId;
@@ -119,17 +119,17 @@ impl PushPull {
 }
 
 impl Strategy for PushPull {
-    fn started(&mut self, mut turn: Turn<'_>) {
+    fn on_publish(&mut self, mut turn: Turn<'_>) {
         self.begin(&mut turn);
     }
 
-    fn copied(&mut self, mut turn: Turn<'_>, _from: LinkId, came: Came) {
-        if came == Came::First {
+    fn on_copy(&mut self, mut turn: Turn<'_>, _from: LinkId, kind: CopyKind) {
+        if kind == CopyKind::First {
             self.begin(&mut turn);
         }
     }
 
-    fn told(&mut self, moment: Moment<'_>, from: LinkId, signal: Signal, about: &[About]) {
+    fn on_signal(&mut self, moment: Moment<'_>, from: LinkId, signal: Signal, about: &[About]) {
         if signal == Signal::Call {
             let mut counts = self.is_over(moment.messages, about);
             counts.extend(self.send(from, moment.acts));
@@ -139,7 +139,7 @@ impl Strategy for PushPull {
         self.compare(about);
     }
 
-    fn act(&mut self, moment: Moment<'_>) {
+    fn on_timer(&mut self, moment: Moment<'_>) {
         if !self.rounds.begin(moment.now.monotonic) {
             return;
         }

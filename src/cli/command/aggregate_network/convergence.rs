@@ -218,7 +218,7 @@ impl Convergence {
         let rounds = self.rounds.iter().enumerate().take(last + 1);
         let rows = rounds.filter(|(round, _)| round % step == 0 || *round == last).map(row);
         let variance = self.variance(0).map_or("", |_| ">variance");
-        let law = self.law(0).map_or("", |_| ">by the law");
+        let law = self.law(0).map_or("", |_| ">theory");
         table([">round", ">lowest", ">highest", variance, law], rows.collect())
     }
 
