@@ -141,7 +141,7 @@ fn a_node_is_linked_to_the_peers_it_was_given() {
     lab.ok("remove-node 2");
     assert!(lab.fails("add-node --peers 2,3").contains("gossip start-node 2"));
     assert!(lab.fails("add-node --peers 7").contains("there is no node 7"));
-    assert!(refused(&lab, "add-node --peers 3,x").contains("from 1"));
+    assert!(refused(&lab, "add-node --peers 3,x").contains("starting at 1"));
 }
 
 #[test]

@@ -15,7 +15,7 @@ const NUMBER_CHARS_MAX: usize = 11;
 /// The maximum number of nodes listed for an ambiguous name.
 const CANDIDATES_MAX: usize = 8;
 
-const EXPECTED: &str = "expected a node number from 1, a node's name, or `local`";
+const EXPECTED: &str = "expected a node number starting at 1, a node's name, or `local`";
 
 /// One node.
 #[derive(Clone, Debug, PartialEq, Eq)]
