@@ -9,10 +9,10 @@ use rand::rngs::Xoshiro256PlusPlus;
 use crate::config::Config;
 use crate::datagram::discovery::Discovery;
 use crate::datagram::extension::Extension;
+use crate::datagram::frame::{Frame, Rumor};
 use crate::datagram::outbox::{Encoded, FRAME_BYTES_MAX, Outbox, Outputs, is_near};
 use crate::datagram::sessions::Sessions;
 use crate::datagram::sessions::packing::Packing;
-use crate::datagram::wire::{Frame, Rumor};
 use crate::ids::set::{self, IdRange};
 use crate::ids::{MessageId, NodeId, Origin, PeerAddr};
 use crate::report::{Counters, Event};
@@ -69,7 +69,7 @@ impl Effects {
         Now { monotonic: self.now, wall: self.wall }
     }
 
-    /// Returns this node's id and incarnation.
+    /// Returns this node's number and incarnation.
     pub(crate) fn me(&self) -> Origin {
         Origin { node: self.config.node, incarnation: self.config.start.incarnation }
     }

@@ -21,7 +21,7 @@ impl StateDir {
     ///
     /// # Errors
     ///
-    /// Fails if the network uses a different key or a node with this id is up.
+    /// Fails if the network uses a different key or a node with this number is up.
     pub fn register(&self, name: &str, key: &Key, node: NodeRecord) -> Result<(), Error> {
         let dir = self.network(name)?;
         let _lock = dir.create_and_lock(&|| false)?;
@@ -95,9 +95,9 @@ impl StateDir {
         start_one(&dir, record.clone(), life, peers, gap, program)
     }
 
-    /// Adds a node with the next id on the next free port. Without `peers`, it gets the network's
-    /// average number of neighbours, chosen at random from the running nodes; on a ring, it is
-    /// inserted between the last node and the first.
+    /// Adds a node with the next number on the next free port. Without `peers`, it gets the
+    /// network's average number of neighbours, chosen at random from the running nodes; on a ring,
+    /// it is inserted between the last node and the first.
     ///
     /// # Errors
     ///
@@ -142,6 +142,7 @@ fn start_one(
     // Detect a full disk before the node starts; otherwise its neighbours would wait for it
     // forever.
     dir.write(&record)?;
+    let join = dir.read_join(&record)?;
     let began = clock::now().wall;
     let settings = &record.settings;
     peers.sort_unstable();
@@ -157,6 +158,7 @@ fn start_one(
         program,
         faults,
         metrics: settings.metrics,
+        join: join.as_ref(),
         interrupted: &interrupted,
         progress,
     };
@@ -179,7 +181,7 @@ fn start_one(
 }
 
 impl Record {
-    /// Inserts a node that started at this time, replacing any node with the same id.
+    /// Inserts a node that started at this time, replacing any node with the same number.
     fn put(&mut self, node: NodeRecord, began: Wall) {
         let nodes = self.nodes.len();
         self.nodes.retain(|other| other.node != node.node);
@@ -193,8 +195,8 @@ impl Record {
         self.nodes.insert(at, node);
     }
 
-    /// The next node id and its address: the port derived from the id, or the next port that
-    /// neither another program nor any node of this network, even a dead one, uses.
+    /// The next node number and its address: the port derived from the number, or the next port
+    /// that neither another program nor any node of this network, even a dead one, uses.
     fn next_node(
         &self,
         is_taken: impl Fn(SocketAddr) -> bool,
@@ -205,7 +207,9 @@ impl Record {
         let last = self.nodes.iter().map(|node| node.node.0).max().unwrap_or(0);
         let number = last.saturating_add(1);
         let origin = self.ports_origin;
-        let first = u16::try_from(number).ok().and_then(|number| origin.checked_add(number));
+        let first = u16::try_from(number - self.number_base())
+            .ok()
+            .and_then(|number| origin.checked_add(number));
         let mut addrs = first
             .into_iter()
             .flat_map(|first| first..=u16::MAX)

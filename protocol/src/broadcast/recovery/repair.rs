@@ -11,7 +11,7 @@ use source::{Source, WANT_WAIT_MAX};
 
 use crate::broadcast::links::Links;
 use crate::broadcast::store::Store;
-use crate::datagram::wire::{Frame, Rumor};
+use crate::datagram::frame::{Frame, Rumor};
 use crate::effects::Effects;
 use crate::ids::link::Sender;
 use crate::ids::set::IdRange;
@@ -28,7 +28,7 @@ const WANT_ATTEMPTS_MAX: u8 = 20;
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(1);
 /// The most outstanding requests examined for one [`Frame::Lacks`].
 const LOOKS_PER_LACKS_MAX: usize = 65_536;
-/// Marks a request that is assigned to no source. No node has this id.
+/// Marks a request that is assigned to no source. No node has this number.
 const NOBODY: NodeId = NodeId(0);
 /// The resolution of request timers, which keeps a busy node from ticking too often.
 const GRANULARITY: Duration = Duration::from_millis(1);

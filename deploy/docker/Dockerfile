@@ -1,0 +1,12 @@
+# An image that contains only the program. `scripts/image` builds it from a context with a
+# statically linked `gossip` and an empty directory `keys`. See docs/deployment.md.
+FROM scratch
+# A new volume that is mounted here inherits this owner.
+COPY --chown=65532:65532 keys /keys
+COPY gossip /gossip
+ENV PATH=/
+USER 65532:65532
+EXPOSE 7000/udp
+HEALTHCHECK --interval=10s --timeout=5s --start-period=30s CMD ["/gossip", "check-node"]
+ENTRYPOINT ["/gossip"]
+CMD ["run-node"]
