@@ -72,7 +72,7 @@ impl FromStr for Seed {
         if let Some(addr) =
             [text, &with_port[0], &with_port[1]].iter().find_map(|it| it.parse().ok())
         {
-            return Self::of_addr(crate::runtime::canonical(addr));
+            return Self::of_addr(crate::addresses::canonical(addr));
         }
         let (name, port) = match text.rsplit_once(':') {
             Some((name, _)) if name.contains(['/', '@']) => return Err(ParseSeedError::Host),

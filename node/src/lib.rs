@@ -85,6 +85,7 @@
 //! [`Stopper::stop`](runtime::Stopper::stop) makes the node leave gracefully. `run` returns once
 //! its messages are acknowledged or the leave timeout expires. Messages are held only in memory.
 
+mod addresses;
 pub mod control;
 pub mod discovery;
 pub mod runtime;

@@ -35,7 +35,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::control::{Request, Response, Token, server};
 
-mod addresses;
 mod admission;
 pub mod clock;
 mod cluster;
@@ -48,8 +47,8 @@ mod socket;
 mod sources;
 mod subscribers;
 
-pub use addresses::canonical;
-use addresses::reachable;
+pub use crate::addresses::canonical;
+use crate::addresses::reachable;
 use admission::{Admission, Texts};
 use cluster::Cluster;
 pub use cluster::{ClusterConfig, DRAWN_NUMBERS, draw_number};

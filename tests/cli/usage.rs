@@ -231,15 +231,6 @@ fn an_impossible_state_directory_is_an_error_with_advice() {
     assert!(lab.processes().is_empty());
 }
 
-#[test]
-fn without_a_home_there_is_no_place_for_state() {
-    let lab = Lab::new();
-    let mut command = lab.command("list-networks");
-    command.env_remove("XDG_STATE_HOME").env_remove("HOME");
-    let error = finish(command.spawn().unwrap()).fails("no home");
-    assert!(error.contains("neither XDG_STATE_HOME nor HOME"), "{error}");
-}
-
 /// Puts a state file where that of the network `default` would be.
 fn write_state(lab: &Lab, text: &str) {
     let directory = lab.remembered("default");

@@ -153,7 +153,8 @@ fn assert_none(what: &str, found: &[String]) {
 fn pure_modules_touch_nothing_outside() {
     let mut found = Vec::new();
     for source in code_sources().iter().filter(|source| source.is_pure()) {
-        let code = source.code();
+        // The macro is a constant, unlike the module.
+        let code = source.code().replace("env!(", "(");
         let used: BTreeSet<&str> = words(&code).filter(|word| IMPURE.contains(word)).collect();
         found.extend(used.iter().map(|word| format!("{}: {word}", source.path.display())));
         for path in ["rand::rng(", "rand::random", "rand::make_rng", "std::io", "static mut"] {

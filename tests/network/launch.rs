@@ -367,9 +367,11 @@ fn a_node_whose_clock_was_set_back_is_let_in_and_says_so() {
         assert!(notes.next("the start").starts_with("node 2 listens on"));
         sent.push(lab.ok("send-message 2 apple").trim().to_owned());
         if warned {
-            let warning = notes.next("the warning");
-            assert!(warning.starts_with("warning: node 2 "), "{warning}");
-            assert!(warning.contains("incarnation from 500 to 90000000000"), "{warning}");
+            let warning = notes.until("the warning", |line| line.contains("WARN"));
+            assert!(
+                warning.contains("before=500") && warning.contains("now=90000000000"),
+                "{warning}"
+            );
             sent.push(lab.ok("send-message 2 apple").trim().to_owned());
         }
         let said = lab.until_messages(1, sent.len());
@@ -430,8 +432,7 @@ fn a_node_with_another_key_is_named_where_it_is_ignored() {
         ))
         .spawn()
         .unwrap();
-    let warning = notes.next("the warning");
-    assert!(warning.starts_with("warning: node 1 ignores"), "{warning}");
+    let warning = notes.until("the warning", |line| line.contains("WARN"));
     assert!(
         warning.contains(&format!("127.0.0.1:{two}")) && warning.contains("different key"),
         "{warning}"

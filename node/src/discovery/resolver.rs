@@ -13,7 +13,7 @@ use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
 use tracing::{debug, info, warn};
 
 use super::{Seed, Target, is_unicast};
-use crate::runtime::canonical;
+use crate::addresses::canonical;
 
 /// The time between lookups after a failure, and after a success.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);

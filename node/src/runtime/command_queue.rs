@@ -9,9 +9,9 @@ use std::time::Duration;
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, after, bounded};
 use gossip_protocol::{MemberInfo, Query, Survey};
 
-use super::addresses::canonical;
 use super::admission::TEXTS_MAX;
 use super::subscribers::{Subscriber, Told};
+use crate::addresses::canonical;
 use crate::control::cluster::{ClusterService, PENDING_INTERVAL, SURVEY_TIMEOUTS, Unanswered};
 use crate::control::{Request, Response, server};
 use crate::discovery::resolver::Resolved;

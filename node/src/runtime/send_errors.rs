@@ -8,7 +8,7 @@ use gossip_protocol::Monotonic;
 use rustix::io::Errno;
 use tracing::warn;
 
-use super::addresses::canonical;
+use crate::addresses::canonical;
 
 /// Each pair of destination and cause is logged at most once in this time.
 const INTERVAL: Duration = Duration::from_secs(30);

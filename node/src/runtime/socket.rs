@@ -19,9 +19,9 @@ use rustix::net::{RecvFlags, SendFlags};
 use socket2::{Domain, SockRef, Type};
 
 use super::RECEIVE_BUFFER_BYTES;
-use super::addresses::{canonical, mapped};
 use super::send_errors::SendErrors;
 use super::sources::{Source, Sources};
+use crate::addresses::{canonical, mapped};
 
 /// The requested send buffer. Datagrams for a host that has vanished occupy it until address
 /// resolution fails, and one such host can fill the usual default.

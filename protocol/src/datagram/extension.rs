@@ -68,7 +68,7 @@ pub(crate) enum Outcome {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Page {
     /// The answering node's wall clock when it sent the page.
-    pub(crate) clock: Wall,
+    pub(crate) wall: Wall,
     /// Increases with each answer that the node encodes. Pages of two snapshots must not be mixed.
     pub(crate) snapshot: u64,
     /// The length of the whole answer.
@@ -125,7 +125,7 @@ mod tests {
 
     fn response(route: Vec<NodeId>) -> Extension {
         let (length, offset, bytes) = (u32::MAX, u32::MAX, vec![255; PAGE_BYTES]);
-        let page = Page { clock: Wall(u64::MAX), snapshot: u64::MAX, length, offset, bytes };
+        let page = Page { wall: Wall(u64::MAX), snapshot: u64::MAX, length, offset, bytes };
         let envelope = Envelope { route, survey: u64::MAX, sent_at: Monotonic(u64::MAX) };
         Extension::Response(Response { envelope, outcome: Outcome::Page(page) })
     }

@@ -209,7 +209,7 @@ impl Crawl {
         self.bytes += page.bytes.len();
         let rtt = fx.now.since(envelope.sent_at);
         let midpoint = i128::from(fx.wall.0) - rtt.as_nanos() as i128 / 2;
-        let offset = i64::try_from(i128::from(page.clock.0) - midpoint).unwrap_or(i64::MAX);
+        let offset = i64::try_from(i128::from(page.wall.0) - midpoint).unwrap_or(i64::MAX);
         let timing = transfer.timing.map_or((rtt, offset), |best| best.min((rtt, offset)));
         transfer.timing = Some(timing);
         if transfer.received.len() < length {

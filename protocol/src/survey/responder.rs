@@ -72,7 +72,7 @@ impl Responder {
         let length = snapshot.bytes.len();
         for start in (offset..length).step_by(PAGE_BYTES).take(BURST_PAGES) {
             let page = Page {
-                clock: fx.wall,
+                wall: fx.wall,
                 snapshot: snapshot.number,
                 length: length as u32,
                 offset: start as u32,

@@ -145,8 +145,8 @@ impl Dice<'_> {
             peers: self.several(3, Self::peer_info),
         };
         let bytes = codec::encode(&(info, QueryResult::Members));
-        let (clock, snapshot) = (Wall(self.odd_number()), self.odd_number());
-        let mut page = Page { clock, snapshot, length: bytes.len() as u32, offset: 0, bytes };
+        let (wall, snapshot) = (Wall(self.odd_number()), self.odd_number());
+        let mut page = Page { wall, snapshot, length: bytes.len() as u32, offset: 0, bytes };
         match self.below(12) {
             0 => page.length = self.odd_u32(),
             1 => page.offset = self.odd_u32(),

@@ -1,7 +1,7 @@
 //! Random graphs with a minimum and maximum degree.
 //!
 //! Start with a connected graph of the minimum degree: a regular graph, or a tree if the minimum is
-//! 1. Each node then draws a target degree, and free stubs are paired at random. Self-loops and
+//! one. Each node then draws a target degree, and free stubs are paired at random. Self-loops and
 //! parallel links are dropped, so a node may miss its target but never the minimum.
 
 use std::collections::HashSet;

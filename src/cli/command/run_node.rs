@@ -76,8 +76,8 @@ pub(crate) struct Args {
     /// Serve /metrics, /health and /ready over HTTP: PORT on loopback, or IP:PORT
     #[arg(long, value_name = "ADDR", value_parser = args::metrics)]
     metrics: Option<SocketAddr>,
-    /// What to log on stderr [default: info, or error with -q]
-    #[arg(long, value_name = "off|error|warn|info|debug", ignore_case = true)]
+    /// What to log on stderr: off, error, warn, info or debug [default: info, or error with -q]
+    #[arg(long, value_name = "LEVEL", ignore_case = true)]
     log_level: Option<LogLevel>,
     /// Seed for the node's RNG [default: random]
     #[arg(long, value_name = "S")]

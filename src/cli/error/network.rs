@@ -91,7 +91,10 @@ fn why(error: &E) -> String {
             "a name is used as a directory, so it must be 1 to {NAME_CHARS_MAX} letters, digits, \
              '-', '_' or '.', and must not start with '.'"
         ),
-        E::NoHome => "neither XDG_STATE_HOME nor HOME is set to an absolute path".into(),
+        E::NoHome => {
+            "neither XDG_STATE_HOME nor HOME is usable, and neither /dev/shm nor /tmp is writable"
+                .into()
+        }
         E::NotRunning(_, hosts, running) => not_running(hosts, running),
         E::AlreadyRunning(_, 1) => "1 of its nodes is up".into(),
         E::AlreadyRunning(_, up) => format!("{up} of its nodes are up"),

@@ -12,9 +12,8 @@ use crate::api;
 use crate::cli::Error;
 use crate::cli::interrupt::Interrupt;
 use crate::cli::node_value;
-use crate::network::cluster::Cluster;
 use crate::network::query::{self, QueryError};
-use crate::network::{CONTROL_TIMEOUT, Record, StateDir};
+use crate::network::{Record, StateDir};
 
 /// The nodes of a running network.
 pub(super) struct Processes<'a> {
@@ -31,14 +30,6 @@ impl<'a> Processes<'a> {
         interrupt: &'a Interrupt,
     ) -> Result<Self, Error> {
         let record = StateDir::from_env()?.load(network)?;
-        if Cluster::local(&record, CONTROL_TIMEOUT).extends_beyond(&record) {
-            return Err(Error::failed(
-                format!("cannot aggregate over network {network}"),
-                "it has nodes on other hosts, which would take part but cannot be observed",
-                "`gossip list-members` counts the members; `gossip show-network --json` has their \
-                 values",
-            ));
-        }
         if let Some(value_from) = value_from {
             // Get all values first, so that a failure changes no node.
             let running = record.nodes.iter().filter(|node| record.is_running(node));
@@ -104,8 +95,8 @@ impl Nodes for Processes<'_> {
             json: api::World::Processes { network: name.clone() },
             is_uniform: (everybody || *kind == Some(Kind::Full) && rewired.is_none())
                 && faults.is_empty(),
-            // Manually started nodes may have peers on other hosts.
-            is_complete: kind.is_some(),
+            // Nodes that were started manually or with --join may have peers on other hosts.
+            is_complete: kind.is_some() && self.record.number_base() == 0,
         }
     }
 }

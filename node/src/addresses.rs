@@ -13,7 +13,7 @@ pub fn canonical(addr: SocketAddr) -> SocketAddr {
 }
 
 /// Converts `addr` to the form that a socket bound to `local` accepts.
-pub(super) fn mapped(addr: SocketAddr, local: &SocketAddr) -> SocketAddr {
+pub(crate) fn mapped(addr: SocketAddr, local: &SocketAddr) -> SocketAddr {
     match addr {
         SocketAddr::V4(v4) if local.is_ipv6() => (v4.ip().to_ipv6_mapped(), v4.port()).into(),
         addr => addr,
@@ -22,7 +22,7 @@ pub(super) fn mapped(addr: SocketAddr, local: &SocketAddr) -> SocketAddr {
 
 /// Returns the address at which a socket reaches itself. For a wildcard that is IPv4 loopback,
 /// because containers often have IPv6 sockets but no `::1`.
-pub(super) fn reachable(local: SocketAddr) -> SocketAddr {
+pub(crate) fn reachable(local: SocketAddr) -> SocketAddr {
     if local.ip().is_unspecified() {
         return mapped((Ipv4Addr::LOCALHOST, local.port()).into(), &local);
     }
