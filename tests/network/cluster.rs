@@ -259,7 +259,7 @@ fn names_select_nodes_and_changes_stay_local() {
     // Remote nodes take part, so the local ones do not determine the exact value.
     lab.ok("set-value local 42");
     let aggregated = other.json("aggregate-network max");
-    assert_eq!((aggregated["value"].as_f64(), aggregated["exact"].as_f64()), (Some(42.0), None));
+    assert_eq!((aggregated["answer"].as_f64(), aggregated["exact"].as_f64()), (Some(42.0), None));
     for node in ["alpha", "local"] {
         assert_eq!(lab.json(&format!("pause-node {node}"))["node"], 7);
         assert_eq!(lab.json(&format!("resume-node {node}"))["resumed"], true);

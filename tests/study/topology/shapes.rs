@@ -50,7 +50,7 @@ fn degrees(graph: &Graph) -> Vec<usize> {
     graph.node_weights().map(|&node| neighbours(graph, node).len()).collect()
 }
 
-mod shapes {
+mod structure {
     use super::*;
 
     #[test]
