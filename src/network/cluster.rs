@@ -300,7 +300,7 @@ impl Member {
     }
 
     fn is_cut_off(&self) -> bool {
-        self.info.as_ref().is_some_and(|info| !info.ready)
+        self.info.as_ref().is_some_and(|info| info.cut_off)
     }
 
     /// The state of a remote member, in the terms used for local nodes.

@@ -70,6 +70,39 @@ fn silent_and_dead_members_are_named_and_those_that_left_are_not() {
 }
 
 #[test]
+fn an_earlier_clean_stop_does_not_hide_a_crash() {
+    for seed in 0..5 {
+        let mut simulation = formed(20, &[1], seed);
+        simulation.leave(8);
+        simulation.run_for(secs(2)).unwrap();
+        simulation.start(8);
+        simulation.run_for(secs(3)).unwrap();
+        simulation.crash(8);
+        simulation.run_for(secs(6)).unwrap();
+        let survey = survey(&mut simulation, 1, Query::Members);
+        assert_eq!(in_state(&survey, MemberState::Dead), [8], "seed {seed}");
+    }
+}
+
+#[test]
+fn a_sole_seed_is_a_complete_cluster_only_once_others_could_have_found_it() {
+    let mut simulation = formed(1, &[1], 1);
+    assert!(survey(&mut simulation, 1, Query::Members).is_complete());
+    simulation.crash(1);
+    simulation.start(1);
+    simulation.run_for(secs(1)).unwrap();
+    assert!(!survey(&mut simulation, 1, Query::Members).is_complete());
+}
+
+#[test]
+fn the_last_node_is_a_complete_cluster_if_its_peers_left() {
+    let mut simulation = started(RING, 3, 1);
+    (2..=3).for_each(|node| simulation.leave(node));
+    simulation.run_for(secs(10)).unwrap();
+    assert!(survey(&mut simulation, 1, Query::Members).is_complete());
+}
+
+#[test]
 fn the_view_of_a_node_that_is_cut_off_is_never_complete() {
     let mut simulation = formed(3, &[1], 1);
     simulation.act(&Action::Partition(vec![(3, 3)]));

@@ -22,6 +22,7 @@ use crate::datagram::frame::Frame;
 use crate::effects::Effects;
 use crate::ids::link::LinkState;
 use crate::ids::{NodeId, PeerAddr};
+use crate::report::PeerState;
 use crate::time::Monotonic;
 
 /// The shuffles of a walk, how many of them precede the first link request, and their interval.
@@ -73,6 +74,18 @@ impl Membership {
         let has_seeds = self.cluster.as_ref().is_some_and(|cluster| cluster.seeds.has_others());
         let expects_neighbours = has_seeds || self.overlay.began_with > 0;
         !expects_neighbours || self.peers.iter().any(|peer| peer.standing == Standing::Alive)
+    }
+
+    /// See [`MemberInfo::cut_off`](crate::MemberInfo::cut_off).
+    pub(crate) fn is_cut_off(&self, fx: &Effects) -> bool {
+        let seeds = self.cluster.as_ref().map(|cluster| &cluster.seeds);
+        let states = || self.peers.iter().filter_map(Peer::state);
+        if self.is_ready(fx) {
+            let age = Duration::from_millis(fx.sessions.age_in_millis(fx.now));
+            states().next().is_none() && seeds.is_some_and(|seeds| seeds.may_be_unpolled(age))
+        } else {
+            seeds.is_some_and(Seeds::has_others) || states().any(|it| it != PeerState::Removed)
+        }
     }
 
     /// The seeds that do not answer, if that keeps the node from joining.

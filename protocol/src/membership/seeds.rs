@@ -75,6 +75,11 @@ impl Seeds {
         self.unresolved || self.list.iter().any(|seed| !seed.is_self)
     }
 
+    /// Whether this node is a seed, and too young for a running cluster to have polled it.
+    pub(super) fn may_be_unpolled(&self, age: Duration) -> bool {
+        self.list.iter().any(|seed| seed.is_self) && age < INTERVAL * 3 / 2
+    }
+
     /// Whether there are seeds, and none has ever answered.
     pub(super) fn are_unreached(&self) -> bool {
         !self.has_answered && self.has_others()

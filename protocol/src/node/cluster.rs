@@ -48,6 +48,7 @@ impl Node {
     #[must_use]
     pub fn member_info(&self) -> MemberInfo {
         let options = self.membership.cluster.as_ref().map(|cluster| &cluster.options);
+        let listed = self.membership.peers.iter().filter(|peer| peer.state().is_some());
         MemberInfo {
             node: self.fx.config.node,
             incarnation: self.fx.config.start.incarnation,
@@ -56,6 +57,8 @@ impl Node {
             advertised: options.and_then(|options| options.advertise),
             ready: self.is_ready(),
             peers: self.peers(),
+            peer_incarnations: listed.map(|peer| peer.incarnation).collect(),
+            cut_off: self.membership.is_cut_off(&self.fx),
         }
     }
 

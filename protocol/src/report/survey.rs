@@ -67,6 +67,11 @@ pub struct MemberInfo {
     pub ready: bool,
     /// Its neighbours, including former ones.
     pub peers: Vec<PeerInfo>,
+    /// The incarnation of each of `peers`, or 0 if it was never heard from.
+    pub peer_incarnations: Vec<Incarnation>,
+    /// Whether there may be members that it has no path to. Unlike `!ready`, this is true for a
+    /// sole seed that has only just started, and false if all its fixed peers left cleanly.
+    pub cut_off: bool,
 }
 
 /// Identifies a survey at the node that started it.
@@ -93,8 +98,9 @@ impl Survey {
     /// Whether every member answered, and none of them is cut off from its seeds or peers.
     #[must_use]
     pub fn is_complete(&self) -> bool {
-        let is_ready = |member: &Member| member.answer.as_ref().is_some_and(|it| it.info.ready);
-        !self.truncated && self.members.iter().all(is_ready)
+        let is_connected =
+            |member: &Member| member.answer.as_ref().is_some_and(|it| !it.info.cut_off);
+        !self.truncated && self.members.iter().all(is_connected)
     }
 }
 

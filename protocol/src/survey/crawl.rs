@@ -1,6 +1,6 @@
 //! One survey in progress: a breadth-first crawl of the overlay.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use super::{ANSWER_BYTES_MAX, BURST_PAGES, Body};
@@ -10,7 +10,7 @@ use crate::datagram::extension::{
     Envelope, Extension, Outcome, PAGE_BYTES, Page, ROUTE_NODES_MAX, Request, Response,
 };
 use crate::effects::Effects;
-use crate::ids::{NodeId, PeerAddr};
+use crate::ids::{Incarnation, NodeId, PeerAddr};
 use crate::report::PeerState;
 use crate::report::survey::{Answer, Member, MemberState, Query, Survey};
 use crate::time::Monotonic;
@@ -37,8 +37,8 @@ pub(super) struct Crawl {
     timeout: Duration,
     ends: Monotonic,
     members: BTreeMap<NodeId, Member>,
-    /// Nodes that some member saw leave.
-    left: BTreeSet<NodeId>,
+    /// The latest incarnation of each node that some member knows, and whether it was seen to leave.
+    latest: BTreeMap<NodeId, (Incarnation, bool)>,
     queued: VecDeque<Transfer>,
     in_flight: Vec<Transfer>,
     direct: usize,
@@ -75,7 +75,7 @@ impl Crawl {
             timeout,
             ends: now + timeout.saturating_mul(TIMEOUTS_MAX),
             members: BTreeMap::from([(me, member)]),
-            left: BTreeSet::new(),
+            latest: BTreeMap::new(),
             queued: VecDeque::new(),
             in_flight: Vec::new(),
             direct: 0,
@@ -93,7 +93,8 @@ impl Crawl {
 
     pub(super) fn finish(mut self) -> Survey {
         // A neighbour may have missed the goodbye that another one received.
-        self.members.retain(|node, member| member.answer.is_some() || !self.left.contains(node));
+        let has_left = |node: &NodeId| self.latest.get(node).is_some_and(|(_, left)| *left);
+        self.members.retain(|node, member| member.answer.is_some() || !has_left(node));
         Survey { members: self.members.into_values().collect(), truncated: self.truncated }
     }
 
@@ -230,7 +231,11 @@ impl Crawl {
     /// Records the answer of the last node of `route`, and queues its neighbours.
     fn on_answer(&mut self, route: &[NodeId], (info, result): Body, timing: (Duration, i64)) {
         let via = self.members.get(&info.node).and_then(|member| member.addr);
-        for peer in &info.peers {
+        for (peer, incarnation) in info.peers.iter().zip(&info.peer_incarnations) {
+            if self.latest.len() < 2 * MEMBERS_MAX || self.latest.contains_key(&peer.node) {
+                let latest = self.latest.entry(peer.node).or_default();
+                *latest = (*incarnation, peer.state == PeerState::Removed).max(*latest);
+            }
             let target = PeerAddr { node: peer.node, addr: peer.addr }.reported_by(via);
             if peer.node == self.me && peer.state == PeerState::Alive {
                 let own = self.members.get_mut(&self.me).expect("the surveying node is a member");
@@ -248,9 +253,6 @@ impl Crawl {
                 }
                 (PeerState::Dead, None) => {
                     self.insert(target, MemberState::Dead);
-                }
-                (PeerState::Removed, _) if self.left.len() < MEMBERS_MAX => {
-                    self.left.insert(peer.node);
                 }
                 _ => {}
             }

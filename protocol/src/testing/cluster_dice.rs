@@ -143,6 +143,8 @@ impl Dice<'_> {
             advertised: self.flag().then(|| self.peer().addr),
             ready: self.flag(),
             peers: self.several(3, Self::peer_info),
+            peer_incarnations: self.several(4, Self::odd_number),
+            cut_off: self.flag(),
         };
         let bytes = codec::encode(&(info, QueryResult::Members));
         let (wall, snapshot) = (Wall(self.odd_number()), self.odd_number());

@@ -17,6 +17,7 @@ use gossip_protocol::{
 };
 use gossip_sim::topology::Kind;
 
+use crate::cli::args::node_choice::{self, NodeChoice};
 use crate::cli::args::strategy_options;
 use crate::cli::error::not_listening;
 use crate::cli::logging::{Log, LogLevel};
@@ -59,7 +60,7 @@ pub(crate) struct Args {
     #[arg(long, value_name = "HOST[:PORT]", value_parser = seed)]
     join: Vec<Seed>,
     /// Fixed neighbour; can be repeated
-    #[arg(long = "peer", value_name = "N@ADDR", value_parser = args::peer)]
+    #[arg(long = "peer", value_name = "N@ADDR", value_parser = |text: &str| args::peer(text.trim()))]
     peers: Vec<PeerAddr>,
     /// UDP address; the control port has the same number [default: port 7000 on all addresses]
     #[arg(long, value_name = "ADDR")]
@@ -112,12 +113,13 @@ fn seed(text: &str) -> Result<Seed, ParseSeedError> {
 
 /// Commands take a name wherever they take a node, so it must not look like one.
 fn name(text: &str) -> Result<String, String> {
-    if text == "local" || text.parse::<u32>().is_ok() {
-        return Err("a node name must not be a number or 'local'".into());
-    }
     let mut options = ClusterOptions::default();
     options.name = Some(text.to_owned());
-    options.validate().map(|()| text.to_owned()).map_err(|error| error.to_string())
+    options.validate().map_err(|error| error.to_string())?;
+    match node_choice::one(text) {
+        Ok(NodeChoice::Name(name)) if !name.contains(',') => Ok(name),
+        _ => Err("a node name must not be a number, a range, a list or 'local'".into()),
+    }
 }
 
 impl Args {
