@@ -3,7 +3,7 @@
 //! A seed only provides first contacts. The joining node then runs a quick series of shuffles,
 //! which is a random walk through the peer samples like HyParView's forward join, and links to
 //! random nodes from its sample. As in Araneola (Melamed and Keidar 2004), a node below its target
-//! degree adds links, and a link is dropped if both ends are above theirs. The overlay stays close
+//! degree adds links, and a link is dropped if both ends have a surplus. The overlay stays close
 //! to a random regular graph, and the seeds do not become hubs. All of this uses frames that
 //! release 577b404 knows.
 
@@ -26,7 +26,7 @@ use crate::report::PeerState;
 use crate::time::Monotonic;
 
 /// The shuffles of a walk, how many of them precede the first link request, and their interval.
-const WALK_STEPS: u8 = 8;
+const WALK_STEPS: u8 = 16;
 const WALK_WARM_UP: u8 = 2;
 const WALK_INTERVAL: Duration = Duration::from_millis(100);
 /// How long to wait before asking a node that refused or dropped a link again.
@@ -244,7 +244,10 @@ impl Membership {
         cluster.next_step = fx.now + WALK_INTERVAL;
         self.due.at(cluster.next_step);
         // The link first: a shuffle takes its partner out of the sample until it answers.
-        if cluster.walk < WALK_STEPS - WALK_WARM_UP {
+        // Only one link comes early. The sample is still close to the seed then, and nodes that join
+        // together would form dense groups, which lengthens paths.
+        let (is_early, is_late) = (cluster.walk < WALK_STEPS - WALK_WARM_UP, cluster.walk < 4);
+        if is_late || (is_early && self.peers.linked().next().is_none()) {
             self.request_link(fx);
         }
         self.shuffle_with_one(fx);
@@ -318,10 +321,12 @@ impl Membership {
             && self.peers.get(node).is_none_or(is_free)
     }
 
-    /// Drops a link that this node picked at random, if both ends have more than they aim for.
+    /// Drops a link that this node picked at random, if it has two more than it aims for and the
+    /// other end has one to spare. The slack shortens paths: links made in a burst of joins are less
+    /// random than later ones.
     fn shed_link(&mut self, fx: &mut Effects) {
         let works = |peer: &Peer| peer.link_state() == Some(LinkState::Alive);
-        if self.peers.linked().filter(|peer| works(peer)).count() <= self.target_degree() {
+        if self.peers.linked().filter(|peer| works(peer)).count() <= self.target_degree() + 1 {
             return;
         }
         let spare = self

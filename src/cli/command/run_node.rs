@@ -118,6 +118,8 @@ fn name(text: &str) -> Result<String, String> {
     options.validate().map_err(|error| error.to_string())?;
     match node_choice::one(text) {
         Ok(NodeChoice::Name(name)) if !name.contains(',') => Ok(name),
+        // A host name such as `gossip-node-5` is accepted as the default, so it is here too.
+        Ok(NodeChoice::Number(_)) if text.starts_with(char::is_alphabetic) => Ok(text.to_owned()),
         _ => Err("a node name must not be a number, a range, a list or 'local'".into()),
     }
 }
