@@ -20,8 +20,9 @@ const ONE_NETWORK_WITHIN: Duration = secs(30);
 /// Links to dead nodes that are still in samples are tried, and given up, for a while.
 const REST_WITHIN: Duration = secs(90);
 
-/// Seeds that found bugs: survivors that kept asking the dead for links (1113, 1119).
-const FOUND: [u64; 2] = [1113, 1119];
+/// Seeds that found bugs: survivors that kept asking the dead for links (1113, 1119), and samples
+/// that named only each other (10797).
+const FOUND: [u64; 3] = [1113, 1119, 10_797];
 
 /// Runs the scenario of a seed. The error ends with the command that replays it.
 pub(crate) fn run(seed: u64) -> Result<(), String> {

@@ -285,10 +285,16 @@ impl Membership {
         if !self.wants_links() {
             return false;
         }
-        let candidates = self.sample.list.iter().filter(|peer| self.is_candidate(fx, peer.node));
-        let Some(&chosen) = candidates.collect::<Vec<PeerAddr>>().choose(&mut fx.rng) else {
-            return false;
-        };
+        let is_candidate = |peer: &PeerAddr| self.is_candidate(fx, peer.node);
+        let mut candidates: Vec<PeerAddr> = self.sample.list.iter().filter(is_candidate).collect();
+        // After most nodes have gone, a few samples can name only each other, and shuffles never
+        // bring anything new. The neighbours' links lead out of such a group.
+        if candidates.is_empty() && self.cluster.as_ref().is_some_and(|it| it.walk == 0) {
+            let alive = self.peers.iter().filter(|peer| peer.standing == Standing::Alive);
+            let theirs = alive.flat_map(|peer| peer.neighbours.iter()).filter(is_candidate);
+            candidates.extend(theirs.filter(|peer| !self.is_known_gone(peer.node)));
+        }
+        let Some(&chosen) = candidates.choose(&mut fx.rng) else { return false };
         self.make_room_for_contact(fx);
         let peer = self.peers.ensure(chosen, fx.now);
         peer.changes = Changes { is_random: true, ..Changes::default() };
