@@ -7,11 +7,13 @@ use std::time::Duration;
 
 pub use cluster::{ClusterOptions, ClusterOptionsError};
 use serde::{Deserialize, Serialize};
+pub use slow_peers::SlowPeers;
 pub use spreading::{PartnerChoice, RoundPhase, Spreading, StrategyChoice};
 
 use crate::ids::{NodeId, PeerAddr, Start};
 
 mod cluster;
+mod slow_peers;
 mod spreading;
 
 /// The network's shared secret. Datagrams that it does not authenticate are dropped.
@@ -236,20 +238,19 @@ table! {
     /// Maximum payload of a message, in bytes.
     ///
     /// A longer message is refused when submitted; from a peer it is dropped and counted in
-    /// `dropped_oversize`. At most 60,000, which leaves room in a UDP datagram for the header, tag
-    /// and path.
+    /// `dropped_oversize`. At most 16,777,216 (16 MiB). A message above 60,000 bytes must also fit
+    /// a quarter of `retained_bytes_max`.
     ///
-    /// Default: 60,000. Counter: `limit_text_refused`.
-    text_bytes_max = TEXT_BYTES_MAX, at most TEXT_BYTES_MAX;
-    /// Payload size in bytes above which a node tells its neighbours not to send it duplicates
-    /// (`flood` and `mesh` only).
+    /// Default: 4,194,304. Counter: `limit_text_refused`.
+    text_bytes_max = 4 << 20, at most MESSAGE_BYTES_MAX;
+    /// Payload size in bytes above which a message is announced, and each node fetches its chunks
+    /// once, instead of being sent whole over every link.
     ///
-    /// This costs one small datagram per link and saves bandwidth on slow links. It saves nothing
-    /// if the signal and the payload share a datagram (see `packed_datagram_bytes_max`). At most
-    /// 60,000.
+    /// Fetching costs one more RTT and saves the duplicates. A message for another host is also
+    /// fetched if it does not fit a 1,200-byte datagram. At most 60,000.
     ///
     /// Default: 1,200.
-    short_text_bytes_max = 1_200, at most TEXT_BYTES_MAX;
+    short_text_bytes_max = 1_200, at most WHOLE_BYTES_MAX;
     /// Maximum size in bytes of a datagram that packs several frames. A single frame may exceed it.
     ///
     /// Larger datagrams need fewer system calls. Packing for other hosts always stops at 1,200
@@ -291,9 +292,10 @@ table! {
     /// Maximum bytes retained for payloads, paths and counts. At the limit, the oldest messages are
     /// evicted.
     ///
-    /// The trade-off is that of `messages_max`. It must hold 16 messages of `text_bytes_max`, and
-    /// three per node in the network, capped at the default. There is no maximum; typically 1 MiB
-    /// to 1 GiB.
+    /// The trade-off is that of `messages_max`. It must hold 16 messages of `text_bytes_max` or
+    /// 60,000 bytes, whichever is less, and three per node in the network, capped at the default.
+    /// Incomplete messages take up to half as much again. There is no maximum; typically 1 MiB to
+    /// 1 GiB.
     ///
     /// Default: 67,108,864. Counter: `limit_bytes_evicted`.
     retained_bytes_max = 64 << 20, at most usize::MAX;
@@ -373,8 +375,11 @@ table! {
     control_connections_max = 256;
 }
 
-/// The longest payload that fits in a datagram with the header, tag and path.
-const TEXT_BYTES_MAX: usize = 60_000;
+/// The highest value of [`Limits::text_bytes_max`]: 16 MiB.
+pub const MESSAGE_BYTES_MAX: usize = 16 << 20;
+/// The longest payload that fits in a datagram with the header, tag and path. It is all that a peer
+/// without chunks can receive.
+pub(crate) const WHOLE_BYTES_MAX: usize = 60_000;
 
 /// Minimum retention per node in the network, in messages and in maximum-size payloads. With these,
 /// `tests/sim/send_window.rs` loses nothing when all nodes start sending at once under 40 % loss.
@@ -393,6 +398,13 @@ const REQUEST_MIN: usize = 16;
 const LIMIT_MAX: usize = u32::MAX as usize;
 
 impl Limits {
+    /// Returns the longest payload that a node accepts: `text_bytes_max`, unless too few bytes are
+    /// retained for that.
+    #[must_use]
+    pub fn message_bytes_max(&self) -> usize {
+        self.text_bytes_max.min((self.retained_bytes_max / 4).max(WHOLE_BYTES_MAX))
+    }
+
     /// The most messages to request at once: no more than a peer with the same limits would queue.
     pub(crate) fn request_max(&self) -> usize {
         self.wanted_per_peer_max.min(self.repair_replies_max)
@@ -425,7 +437,8 @@ impl Limits {
         }
         let (nodes, defaults) = (nodes as usize, Self::default());
         let texts = nodes.saturating_mul(TEXTS_PER_NODE_MIN).max(TEXTS_MIN);
-        let bytes = texts.saturating_mul(self.text_bytes_max + MESSAGE_OVERHEAD_BYTES);
+        let bytes =
+            texts.saturating_mul(self.text_bytes_max.min(WHOLE_BYTES_MAX) + MESSAGE_OVERHEAD_BYTES);
         let messages = nodes.saturating_mul(MESSAGES_PER_NODE_MIN);
         // The defaults are accepted at any size: in a very large network, all nodes rarely start
         // sending at once.

@@ -10,3 +10,4 @@ pub(crate) mod header;
 pub(crate) mod outbox;
 pub(crate) mod path;
 pub(crate) mod sessions;
+pub(crate) mod transfer;

@@ -150,8 +150,9 @@ mod time;
 
 pub use broadcast::strategy::StrategyError;
 pub use config::{
-    ClusterOptions, ClusterOptionsError, Config, ConfigError, Key, Limits, PartnerChoice,
-    RELAYS_MAX, RoundPhase, Spreading, StrategyChoice, Timing, UDP_PAYLOAD_BYTES_MAX,
+    ClusterOptions, ClusterOptionsError, Config, ConfigError, Key, Limits, MESSAGE_BYTES_MAX,
+    PartnerChoice, RELAYS_MAX, RoundPhase, SlowPeers, Spreading, StrategyChoice, Timing,
+    UDP_PAYLOAD_BYTES_MAX,
 };
 // One encoding for datagrams and for what programs keep beside them.
 #[doc(hidden)]
@@ -170,6 +171,7 @@ pub use node::Node;
 pub use report::survey::{
     Answer, Member, MemberInfo, MemberState, Query, QueryResult, Survey, SurveyBusyError, SurveyId,
 };
+pub use report::transport::{LinkStatus, TransportCounters, TransportStatus};
 pub use report::{
     Aggregate, AggregationId, AggregationInfo, AggregationTask, Counters, Event, Holding, Mass,
     MessageInfo, MessagePage, MessageQuery, Mixing, Notice, PathInfo, PeerInfo, PeerState,

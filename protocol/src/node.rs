@@ -30,6 +30,7 @@ mod aggregating;
 mod cluster;
 mod driver_counts;
 mod report_once;
+mod transport;
 
 /// One node of a gossip network, as a state machine that performs no I/O.
 ///
@@ -382,7 +383,7 @@ impl Node {
 
     /// Validates a message, regardless of the send window.
     fn check(&mut self, payload: &[u8], relays: u8) -> Result<(), Refused> {
-        let bytes_max = self.fx.config.limits.text_bytes_max;
+        let bytes_max = self.fx.config.limits.message_bytes_max();
         if self.is_leaving() {
             return Err(Refused::Leaving);
         }

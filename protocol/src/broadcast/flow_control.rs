@@ -9,6 +9,7 @@ use send_window::{LAG_DIVISOR, SendWindow, window_max};
 
 use super::links::Links;
 use super::store::{Mark, Store};
+use crate::config::SlowPeers;
 use crate::datagram::frame::BackPressure;
 use crate::effects::Effects;
 use crate::ids::link::LinkState;
@@ -21,6 +22,7 @@ pub(super) mod send_window;
 /// The flow control state of one node.
 #[derive(Debug, Default)]
 pub(crate) struct FlowControl {
+    pub(crate) slow_peers: SlowPeers,
     pub(crate) window: SendWindow,
     pub(super) back_pressure: BackPressureState,
 }

@@ -91,6 +91,7 @@ impl Node {
         let result = match query {
             Query::Members => QueryResult::Members,
             Query::Status => QueryResult::Status(Box::new(self.status())),
+            Query::Transport => QueryResult::Transport(Box::new(self.transport_status())),
             Query::Numbered { node, sequence } => {
                 QueryResult::Numbered(self.numbered(node, sequence))
             }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::transport::TransportStatus;
 use super::{Holding, PeerInfo, Status};
 use crate::ids::{Incarnation, MessageId, NodeId};
 
@@ -33,6 +34,8 @@ pub enum Query {
         /// Their sequence number.
         sequence: u64,
     },
+    /// [`Node::transport_status`](crate::Node::transport_status).
+    Transport,
 }
 
 /// One member's result for a [`Query`].
@@ -47,6 +50,8 @@ pub enum QueryResult {
     Message(Holding),
     /// For [`Query::Numbered`].
     Numbered(Vec<MessageId>),
+    /// For [`Query::Transport`].
+    Transport(Box<TransportStatus>),
 }
 
 /// A node's description of itself.
