@@ -43,6 +43,7 @@
 //! | List the available metrics | [`FIGURES`](analysis::summary::FIGURES) |
 //! | Compare a result with a published model | [`analysis::theory::laws`] |
 //! | Show progress, stop early or capture packets | [`Running`](simulator::experiment::Running) |
+//! | Model an MTU, narrow links and their queues | [`Hosts`](simulator::Hosts) |
 //! | Control nodes step by step | [`Simulation`](simulator::Simulation) |
 //!
 //! # Reproducibility
@@ -54,7 +55,8 @@
 //! # Limits
 //!
 //! The network model covers latency, jitter, loss, duplication, corruption, bandwidth and
-//! partitions. Nodes take no CPU time, so simulated latencies are those of the links alone.
+//! partitions, and on [`Hosts`](simulator::Hosts) also IP fragmentation and shared queues. Nodes
+//! take no CPU time, so simulated latencies are those of the links alone.
 //!
 //! The simulator checks the protocol's invariants as it runs. A
 //! [`Violation`](simulator::Violation) is a bug in the protocol, not in your experiment.

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use gossip_protocol::{
     self as protocol, Buffers, Config, Counters, FaultRule, Key, Limits, MessageId, Node, NodeId,
-    Now, Outputs, PartnerChoice, Refused, Spreading, Start, Wall,
+    Now, Outputs, PartnerChoice, Refused, SlowPeers, Spreading, Start, Wall,
 };
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{Rng, SeedableRng};
@@ -30,6 +30,7 @@ mod eavesdropper;
 mod event_queue;
 pub mod experiment;
 mod feed;
+mod hosts;
 mod invariants;
 mod member;
 mod pcapng;
@@ -41,13 +42,15 @@ use eavesdropper::Eavesdropper;
 pub use eavesdropper::{EARS, Recorded};
 use event_queue::EventQueue;
 use feed::Feed;
+pub use hosts::{Host, HostTraffic, Hosts, LinkTraffic, Shaper};
+use hosts::{Packet, Paths};
 use invariants::Checker;
 pub use invariants::{Checks, Violation};
 pub use member::Life;
 use member::Member;
 use pcapng::Capture;
-use virtual_network::Network;
 pub use virtual_network::Traffic;
+use virtual_network::{Addresses, Network};
 
 /// A placeholder, replaced for each node.
 const START: Start = Start { incarnation: 0, nonce: [0; 16] };
@@ -108,6 +111,8 @@ impl Options {
 enum Event {
     /// A datagram arrives from the member at this index.
     Datagram { from: u32, bytes: Vec<u8> },
+    /// An IP packet reaches the downlink of the node's host.
+    Packet(Packet),
     /// The node's timer expires, unless it has been rearmed.
     Deadline,
     /// The node empties its receive buffer.
@@ -129,6 +134,10 @@ pub struct Simulation {
     /// The initial number of members.
     first_nodes: u32,
     network: Network,
+    addresses: Addresses,
+    /// The paths between hosts; `None` on loopback.
+    paths: Option<Box<Paths>>,
+    slow_peers: SlowPeers,
     /// The part that the configurations of all nodes share.
     config: Config,
     checker: Checker,
@@ -168,6 +177,11 @@ impl Simulation {
     /// Creates a network whose nodes have not started yet.
     #[must_use]
     pub fn waiting(options: Options) -> Self {
+        Self::with_paths(options, None)
+    }
+
+    fn with_paths(options: Options, paths: Option<Box<Paths>>) -> Self {
+        let addresses = if paths.is_some() { Addresses::Hosts } else { Addresses::Loopback };
         let mut rng = Xoshiro256PlusPlus::seed_from_u64(options.seed);
         let network_rng = Xoshiro256PlusPlus::seed_from_u64(rng.next_u64());
         let mut network = Network::new(options.latency, &options.links, network_rng);
@@ -186,16 +200,21 @@ impl Simulation {
             members: members.collect(),
             first_nodes: nodes,
             network,
+            addresses,
+            paths,
+            slow_peers: SlowPeers::default(),
             config: Config {
                 directory: match options.spreading.partners {
                     PartnerChoice::Neighbours => Arc::default(),
-                    PartnerChoice::Everybody => (1..=nodes).map(virtual_network::peer).collect(),
+                    PartnerChoice::Everybody => {
+                        (1..=nodes).map(|node| addresses.peer(node)).collect()
+                    }
                 },
                 limits: options.limits,
                 spreading: options.spreading.into(),
                 ..Config::new(NodeId(0), START, KEY, 0)
             },
-            checker: Checker::new(options.checks, options.spreading.strategy),
+            checker: Checker::new(options.checks, options.spreading.strategy, addresses),
             capture: None,
             eavesdropper: None,
             feeds: BTreeMap::new(),
@@ -267,6 +286,7 @@ impl Simulation {
                     self.arrive(from, to, &bytes);
                     self.pool.give_back(bytes);
                 }
+                (Event::Packet(packet), Some(to)) => self.on_packet(to, &packet),
                 (Event::Deadline, Some(member)) => self.on_deadline(member as usize),
                 (Event::Drain, Some(member)) => self.drain(member as usize),
             }
@@ -398,16 +418,36 @@ impl Simulation {
     ///
     /// If the node is not up.
     pub fn send(&mut self, node: u32, text: &str, relays: u8) -> Result<MessageId, Refused> {
+        self.send_bytes(node, text.as_bytes(), relays)
+    }
+
+    /// Like [`Simulation::send`], for any payload.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`Refused`] if the node rejects the message.
+    ///
+    /// # Panics
+    ///
+    /// If the node is not up.
+    pub fn send_bytes(
+        &mut self,
+        node: u32,
+        payload: &[u8],
+        relays: u8,
+    ) -> Result<MessageId, Refused> {
         let at = node as usize - 1;
         let member = &mut self.members[at];
         assert!(member.life == Life::Up, "node {node} is not up");
         let now = member.now(self.at);
-        let id = member.node.as_mut().expect("a node that is up").send_anyway(
-            now,
-            text.as_bytes(),
-            relays,
-        )?;
-        self.checker.accepted(self.at, &self.members[at], (id, text, relays), self.members.len());
+        let id =
+            member.node.as_mut().expect("a node that is up").send_anyway(now, payload, relays)?;
+        self.checker.accepted(
+            self.at,
+            &self.members[at],
+            (id, payload, relays),
+            self.members.len(),
+        );
         self.network.draw_hop_times();
         self.drive(at, |_, _, _| ());
         Ok(id)
@@ -418,6 +458,14 @@ impl Simulation {
     pub fn reached(&self, id: MessageId) -> usize {
         let Some(sent) = self.checker.sent.get(&id) else { return 0 };
         self.alive().filter(|member| sent.is_at(member)).count()
+    }
+
+    /// The time from sending a message until a node first delivered it; `None` if it has not.
+    #[must_use]
+    pub fn latency(&self, id: MessageId, node: u32) -> Option<Duration> {
+        let sent = self.checker.sent.get(&id)?;
+        let receipt = sent.receipts[node as usize - 1];
+        receipt.came().then(|| Duration::from_nanos(receipt.at - sent.at))
     }
 
     fn alive(&self) -> impl Iterator<Item = &Member> {

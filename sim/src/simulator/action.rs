@@ -7,14 +7,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use gossip_protocol::{
-    Config, FaultRule, Incarnation, Node, NodeId, NodeRanges, Now, Start, StrategyChoice,
-    incarnation_at,
+    Config, FaultRule, Incarnation, Node, NodeId, NodeRanges, Now, SlowPeers, Start,
+    StrategyChoice, incarnation_at,
 };
 use rand::Rng;
 
 use super::eavesdropper::Recorded;
 use super::member::Member;
-use super::{Event, Life, Simulation, nanos, note, virtual_network};
+use super::{Event, Life, Simulation, nanos, note};
 use crate::topology::{self, Bounds};
 
 /// The size of the address sample that a node starts with, as in the launcher.
@@ -201,7 +201,7 @@ impl Simulation {
         member.life = Life::Up;
         let peers = |nodes: &[u32]| {
             let others = nodes.iter().filter(|node| **node != number.0);
-            others.map(|node| virtual_network::peer(*node)).collect()
+            others.map(|node| self.addresses.peer(*node)).collect()
         };
         // Each start draws another seed, so it has a nonce of its own.
         let seed = self.rng.next_u64();
@@ -224,6 +224,7 @@ impl Simulation {
             None => Node::new(&config, member.now(self.at)),
         };
         started.tell_messages(!member.is_silent);
+        started.set_slow_peers(self.slow_peers);
         member.node = Some(Box::new(started));
         self.living += 1;
         self.arm(at);
@@ -278,7 +279,7 @@ impl Simulation {
     /// Links two nodes if both are running.
     fn link(&mut self, node: u32, to: u32) {
         if node != to && [node, to].iter().all(|node| self.life(*node) == Life::Up) {
-            let peer = virtual_network::peer(to);
+            let peer = self.addresses.peer(to);
             self.drive(node as usize - 1, |node, now, _| node.link(now, &[peer]));
         }
     }
@@ -291,7 +292,7 @@ impl Simulation {
             let peers = topology::neighbours(&graph, place).into_iter();
             let peers: Vec<u32> = peers.map(|place| up[place as usize - 1]).collect();
             let at = *node as usize - 1;
-            let there: Vec<_> = peers.iter().map(|node| virtual_network::peer(*node)).collect();
+            let there: Vec<_> = peers.iter().map(|node| self.addresses.peer(*node)).collect();
             self.members[at].neighbours = peers.into();
             self.drive(at, |node, now, _| node.rewire(now, &there));
         }
@@ -302,6 +303,17 @@ impl Simulation {
         Arc::make_mut(&mut self.config.spreading).strategy = strategy;
         for at in 0..self.members.len() {
             self.drive(at, |node, now, _| node.set_strategy(now, strategy));
+        }
+    }
+
+    /// Sets what all nodes, including those that start later, do about a slow neighbour.
+    pub fn set_slow_peers(&mut self, slow_peers: SlowPeers) {
+        self.slow_peers = slow_peers;
+        for node in self.members.iter_mut().filter_map(|member| member.node.as_mut()) {
+            node.set_slow_peers(slow_peers);
+        }
+        for node in self.living() {
+            self.ask(node, |_, _| ());
         }
     }
 

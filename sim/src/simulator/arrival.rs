@@ -2,7 +2,6 @@
 
 use gossip_protocol::{Node, NodeId, inspect};
 
-use super::virtual_network::addr_of;
 use super::{Event, Life, Simulation, eavesdropper, note};
 
 /// The maximum number of datagrams read between flushes, as in the socket loop.
@@ -20,7 +19,7 @@ impl Simulation {
         match member.life {
             Life::Up if self.drain_after == 0 => {
                 let sender = NodeId(from + 1);
-                let from = addr_of(sender).into();
+                let from = self.addresses.of(sender).into();
                 let mut counted = false;
                 let is_watched = self.eavesdropper.is_some();
                 self.drive(to as usize, |node, now, out| {
@@ -54,11 +53,11 @@ impl Simulation {
         while self.members[at].life == Life::Up && !self.members[at].buffer.is_empty() {
             let member = &mut self.members[at];
             let batch: Vec<_> = std::iter::from_fn(|| member.unbuffer()).take(DRAIN_MAX).collect();
-            let mut counted = Vec::new();
+            let (mut counted, addresses) = (Vec::new(), self.addresses);
             let is_watched = self.eavesdropper.is_some();
             self.drive(at, |node, now, _| {
                 for (from, bytes) in &batch {
-                    let from = addr_of(NodeId(from + 1)).into();
+                    let from = addresses.of(NodeId(from + 1)).into();
                     let receive = |node: &mut Node| node.receive(now, from, bytes);
                     if !is_watched {
                         receive(node);

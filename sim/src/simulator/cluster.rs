@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use gossip_protocol::{ClusterOptions, Config, Node, Now, Query, Survey};
 
-use super::{Life, Simulation, Violation, virtual_network};
+use super::{Life, Simulation, Violation};
 
 /// How often [`Simulation::survey`] checks for the result.
 const SURVEY_STEP: Duration = Duration::from_millis(1);
@@ -40,7 +40,7 @@ impl Simulation {
     /// Sets the seeds of all running and future nodes, like a change to a DNS name. An empty list
     /// is a name that does not resolve. Paused nodes keep their seeds.
     pub fn set_seeds(&mut self, nodes: &[u32]) {
-        let seeds: Vec<_> = nodes.iter().map(|node| virtual_network::peer(*node).addr).collect();
+        let seeds: Vec<_> = nodes.iter().map(|node| self.addresses.peer(*node).addr).collect();
         for node in self.living() {
             self.ask(node, |node, now| node.set_seeds(now, &seeds, seeds.is_empty()));
         }

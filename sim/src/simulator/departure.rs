@@ -48,10 +48,15 @@ impl Simulation {
             }
             checker.on_send(*time, members, (at, to), bytes);
             let decided = network.carry(*time, from, to, bytes);
+            let passes = match &mut self.paths {
+                Some(paths) => paths.send(*time, (from, to), bytes, decided.as_ref(), queue),
+                None => decided.is_some(),
+            };
             if let Some(capture) = &mut self.capture {
-                capture.add(member::wall(*time), (from, to), bytes, decided.is_none());
+                let ends = (self.addresses.of(from), self.addresses.of(to));
+                capture.add(member::wall(*time), ends, bytes, !passes);
             }
-            let Some(decided) = decided else { continue };
+            let (Some(decided), None) = (decided, &self.paths) else { continue };
             let bytes = decided.changed.as_deref().unwrap_or(bytes);
             for _ in 0..decided.copies {
                 let bytes = self.pool.copy(bytes);

@@ -2,12 +2,16 @@
 
 use std::time::Duration;
 
+use rand::Rng;
+
 use super::{Life, Simulation};
 
 /// The messages that a node has yet to send.
 #[derive(Debug)]
 pub(super) struct Feed {
     texts: u32,
+    /// The length of each random payload; `None` for a fixed short text.
+    bytes: Option<usize>,
     /// Since when it has waited for its window.
     since: u64,
 }
@@ -16,10 +20,20 @@ impl Simulation {
     /// Queues `texts` messages at a node, replacing its previous queue. Each is sent as soon as the
     /// send window allows.
     pub fn feed(&mut self, node: u32, texts: u32) {
+        self.start_feed(node, texts, None);
+    }
+
+    /// Like [`Simulation::feed`], but each message has a random payload of `bytes`. If the node
+    /// refuses that length, the queue is dropped.
+    pub fn feed_bytes(&mut self, node: u32, messages: u32, bytes: usize) {
+        self.start_feed(node, messages, Some(bytes));
+    }
+
+    fn start_feed(&mut self, node: u32, texts: u32, bytes: Option<usize>) {
         let at = node as usize - 1;
         self.feeds.remove(&at);
         if texts > 0 && self.life(node) == Life::Up {
-            self.feeds.insert(at, Feed { texts, since: self.at });
+            self.feeds.insert(at, Feed { texts, bytes, since: self.at });
             self.offer(at);
         }
     }
@@ -45,7 +59,15 @@ impl Simulation {
         let node = self.members[at].id.0;
         self.held_up = self.held_up.max(Duration::from_nanos(self.at - feed.since));
         while feed.texts > 0 && self.send_window(node) > 0 {
-            if self.send(node, "one of many", 1).is_err() {
+            let sent = match feed.bytes {
+                None => self.send(node, "one of many", 1),
+                Some(bytes) => {
+                    let mut payload = vec![0; bytes];
+                    self.rng.fill_bytes(&mut payload);
+                    self.send_bytes(node, &payload, 1)
+                }
+            };
+            if sent.is_err() {
                 return;
             }
             (feed.texts, feed.since) = (feed.texts - 1, self.at);

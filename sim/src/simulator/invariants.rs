@@ -8,10 +8,14 @@ use gossip_protocol::{
 };
 
 use super::member::Member;
-use super::virtual_network::node_at;
+use super::virtual_network::{Addresses, node_at};
 
 /// A node whose timer fires more often than this is busy-looping.
 const TICKS_PER_SECOND_MAX: u32 = 1_000;
+/// The largest UDP payload that a node may send to another host.
+const HOST_DATAGRAM_BYTES_MAX: usize = 1_200;
+/// The longest payload that the checker keeps. Of a longer one it keeps the hash.
+const KEPT_BYTES_MAX: usize = 1_200;
 
 /// A violated protocol invariant.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -38,7 +42,7 @@ pub enum Checks {
 #[derive(Debug)]
 pub(super) struct Sent {
     pub(super) at: u64,
-    text: Box<str>,
+    payload: Payload,
     relays: u8,
     /// When it last got to anybody.
     pub(super) last_at: u64,
@@ -46,6 +50,30 @@ pub(super) struct Sent {
     pub(super) receipts: Vec<Receipt>,
     /// Flood copies by sender, which of its starts that was, and receiver.
     copies: HashMap<(NodeId, u32, u32), u8>,
+}
+
+/// What a delivered payload is compared with.
+#[derive(Debug)]
+enum Payload {
+    Bytes(Box<[u8]>),
+    Hash(blake3::Hash),
+}
+
+impl Payload {
+    fn of(bytes: &[u8]) -> Self {
+        if bytes.len() <= KEPT_BYTES_MAX {
+            Self::Bytes(bytes.into())
+        } else {
+            Self::Hash(blake3::hash(bytes))
+        }
+    }
+
+    fn matches(&self, bytes: &[u8]) -> bool {
+        match self {
+            Self::Bytes(kept) => **kept == *bytes,
+            Self::Hash(hash) => *hash == blake3::hash(bytes),
+        }
+    }
 }
 
 /// How a message first got to a member. One that was started again has it from another start on.
@@ -87,6 +115,7 @@ impl Sent {
 #[derive(Debug)]
 pub(super) struct Checker {
     checks: Checks,
+    addresses: Addresses,
     pub(super) sent: BTreeMap<MessageId, Sent>,
     /// Nodes double or change what they send, so copies cannot be counted.
     pub(super) nodes_tamper: bool,
@@ -101,9 +130,10 @@ pub(super) struct Checker {
 }
 
 impl Checker {
-    pub(super) fn new(checks: Checks, strategy: StrategyChoice) -> Self {
+    pub(super) fn new(checks: Checks, strategy: StrategyChoice, addresses: Addresses) -> Self {
         Self {
             checks,
+            addresses,
             sent: BTreeMap::new(),
             nodes_tamper: false,
             is_flood: strategy == StrategyChoice::default(),
@@ -125,12 +155,12 @@ impl Checker {
         &mut self,
         at: u64,
         member: &Member,
-        (id, text, relays): (MessageId, &str, u8),
+        (id, payload, relays): (MessageId, &[u8], u8),
         members: usize,
     ) {
         let receipts = vec![Receipt::default(); members];
-        let copies = HashMap::default();
-        let mut sent = Sent { at, text: text.into(), relays, last_at: at, receipts, copies };
+        let (payload, copies) = (Payload::of(payload), HashMap::default());
+        let mut sent = Sent { at, payload, relays, last_at: at, receipts, copies };
         sent.arrives(at, member, 0);
         self.held += 1;
         if self.sent.insert(id, sent).is_some() {
@@ -154,11 +184,12 @@ impl Checker {
         let Some(sent) = self.sent.get_mut(id) else {
             return self.violated(at, member.id, format!("delivered {id}, which nobody sent"));
         };
-        let (altered, again) = (sent.text.as_bytes() != *payload, sent.is_at(member));
+        let (altered, again) = (!sent.payload.matches(payload), sent.is_at(member));
         sent.arrives(at, member, *hops);
         self.held += u64::from(!again);
         if altered {
-            self.violated(at, member.id, format!("delivered {id} altered: {payload:?}"));
+            let shown = &payload[..payload.len().min(KEPT_BYTES_MAX)];
+            self.violated(at, member.id, format!("delivered {id} altered: {shown:?}"));
         }
         if again {
             self.violated(at, member.id, format!("delivered {id} twice"));
@@ -200,8 +231,8 @@ impl Checker {
         }
     }
 
-    /// Checks a datagram on its way out: at most R flood copies on each link and direction, for
-    /// each pair of incarnations.
+    /// Checks a datagram on its way out: its size, and at most R flood copies on each link and
+    /// direction, for each pair of incarnations.
     pub(super) fn on_send(
         &mut self,
         at: u64,
@@ -211,7 +242,17 @@ impl Checker {
     ) {
         // A node that holds datagrams back ticks for each of them.
         members[from].ticks.1 = members[from].ticks.1.saturating_sub(2);
-        if self.checks != Checks::All || self.nodes_tamper {
+        if self.checks != Checks::All {
+            return;
+        }
+        if self.addresses == Addresses::Hosts && bytes.len() > HOST_DATAGRAM_BYTES_MAX {
+            let what = format!(
+                "sent node {to} a datagram too large for the path: {}",
+                inspect::describe(bytes)
+            );
+            self.violated(at, members[from].id, what);
+        }
+        if self.nodes_tamper {
             return;
         }
         // A node that did not start yet counts as in its first life.

@@ -4,11 +4,7 @@
 //! The output is a section header, one interface, and one block per datagram, all little-endian.
 //! The caller drains the bytes and writes them.
 
-use std::net::Ipv4Addr;
-
-use gossip_protocol::NodeId;
-
-use super::virtual_network::addr_of;
+use std::net::{Ipv4Addr, SocketAddrV4};
 
 /// Packets begin with their IP header: `LINKTYPE_RAW`.
 const LINK_TYPE: u32 = 101;
@@ -47,11 +43,10 @@ impl Capture {
     pub(super) fn add(
         &mut self,
         at: u64,
-        (from, to): (NodeId, NodeId),
+        (from, to): (SocketAddrV4, SocketAddrV4),
         datagram: &[u8],
         is_lost: bool,
     ) {
-        let (from, to) = (addr_of(from), addr_of(to));
         let length = IP_HEADER_BYTES + UDP_HEADER_BYTES + datagram.len();
         let [high, low] = [(at >> 32) as u32, at as u32].map(u32::to_le_bytes);
         let length_told = (length as u32).to_le_bytes();

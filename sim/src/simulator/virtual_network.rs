@@ -18,23 +18,49 @@ use crate::topology::file::link_traits::LinkTraits;
 const FIRST_PORT: u32 = 7001;
 /// Nodes per IP address; the next ones get the next address.
 const NODES_PER_ADDRESS: u32 = 58_000;
+/// The host of node N has this address plus N.
+const HOSTS_NETWORK: Ipv4Addr = Ipv4Addr::new(100, 64, 0, 0);
+/// The size of that network, a /10.
+const HOSTS_MAX: u32 = 1 << 22;
 
-/// The address of a node.
-pub(super) fn addr_of(node: NodeId) -> SocketAddrV4 {
+/// Where nodes have their addresses. The protocol sends larger datagrams to loopback.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Addresses {
+    Loopback,
+    Hosts,
+}
+
+impl Addresses {
+    /// The address of a node.
+    pub(super) fn of(self, node: NodeId) -> SocketAddrV4 {
+        match self {
+            Self::Loopback => loopback_addr(node),
+            Self::Hosts => {
+                SocketAddrV4::new((u32::from(HOSTS_NETWORK) + node.0).into(), FIRST_PORT as u16)
+            }
+        }
+    }
+
+    /// A node and its address.
+    pub(super) fn peer(self, node: u32) -> PeerAddr {
+        PeerAddr { node: NodeId(node), addr: self.of(NodeId(node)).into() }
+    }
+}
+
+fn loopback_addr(node: NodeId) -> SocketAddrV4 {
     let index = node.0 - 1;
     let ip = u32::from(Ipv4Addr::LOCALHOST) + index / NODES_PER_ADDRESS;
     let port = u16::try_from(FIRST_PORT + index % NODES_PER_ADDRESS).expect("at most 65,001");
     SocketAddrV4::new(Ipv4Addr::from(ip), port)
 }
 
-/// A node and its address.
-pub(super) fn peer(node: u32) -> PeerAddr {
-    PeerAddr { node: NodeId(node), addr: addr_of(NodeId(node)).into() }
-}
-
 /// Whose address this is; `None` if it is nobody's.
 pub(super) fn node_at(addr: SocketAddr) -> Option<NodeId> {
     let SocketAddr::V4(addr) = addr else { return None };
+    let host = u32::from(*addr.ip()).wrapping_sub(HOSTS_NETWORK.into());
+    if (1..HOSTS_MAX).contains(&host) {
+        return (u32::from(addr.port()) == FIRST_PORT).then_some(NodeId(host));
+    }
     let ip = u32::from(*addr.ip()).checked_sub(u32::from(Ipv4Addr::LOCALHOST))?;
     let port = u32::from(addr.port()).checked_sub(FIRST_PORT)?;
     let before = ip.checked_mul(NODES_PER_ADDRESS)?;
@@ -185,10 +211,13 @@ mod tests {
     #[test]
     fn every_node_has_an_address_of_its_own() {
         for node in [1, 2, 58_000, 58_001, 116_001, 10_000_000].map(NodeId) {
-            assert_eq!(node_at(addr_of(node).into()), Some(node));
+            assert_eq!(node_at(loopback_addr(node).into()), Some(node));
         }
-        assert_eq!(addr_of(NodeId(1)).to_string(), "127.0.0.1:7001");
-        assert_eq!(addr_of(NodeId(58_001)).to_string(), "127.0.0.2:7001");
+        assert_eq!(loopback_addr(NodeId(1)).to_string(), "127.0.0.1:7001");
+        assert_eq!(loopback_addr(NodeId(58_001)).to_string(), "127.0.0.2:7001");
+        let host = Addresses::Hosts.of(NodeId(258));
+        assert_eq!(host.to_string(), "100.64.1.2:7001");
+        assert_eq!(node_at(host.into()), Some(NodeId(258)));
         for nobody in ["127.0.0.1:7000", "127.0.0.1:65500", "10.0.0.1:7001", "[::1]:7001"] {
             assert_eq!(node_at(nobody.parse().unwrap()), None, "{nobody}");
         }

@@ -1,0 +1,350 @@
+//! Nodes on separate hosts: an MTU, loss per packet, and rate-limited links with finite queues.
+//!
+//! A datagram is split into IPv4 packets. Each passes the sender's uplink, may be lost, takes the
+//! latency of the path, and passes the receiver's downlink. The datagram arrives with its last
+//! packet, unless one was dropped.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use gossip_protocol::{Decision, NodeId};
+use rand::rngs::Xoshiro256PlusPlus;
+use rand::{RngExt, SeedableRng};
+
+use super::event_queue::EventQueue;
+use super::{Event, Options, Simulation, nanos};
+
+mod shaper;
+
+use shaper::Queue;
+pub use shaper::Shaper;
+
+const IP_HEADER_BYTES: usize = 20;
+const UDP_HEADER_BYTES: usize = 8;
+/// The smallest MTU of IPv4 (RFC 791).
+const MTU_MIN: usize = 68;
+
+/// The hosts of a simulation, one per node, and the paths between them; see
+/// [`Simulation::on_hosts`].
+///
+/// The latency, link properties and faults of [`Options`] and [`Action`](super::Action) still
+/// apply, to whole datagrams.
+///
+/// ```
+/// use std::time::Duration;
+///
+/// use gossip_sim::simulator::{Host, Hosts, Options, Shaper, Simulation};
+/// use gossip_sim::topology::{self, Kind};
+///
+/// let mut hosts = Hosts::default();
+/// hosts.packet_loss = 0.05;
+/// hosts.exceptions.insert(2, Host::behind(Shaper::new(256_000, 15_000)));
+///
+/// let (graph, _) = topology::build(Kind::Line, 2, 1)?;
+/// let mut simulation = Simulation::on_hosts(Options::new(&graph, 1), hosts);
+/// (1..=2).for_each(|node| simulation.start(node));
+/// let id = simulation.send_bytes(1, &[0xff; 1_000], 1)?;
+/// simulation.run_for(Duration::from_secs(10))?;
+/// assert!(simulation.latency(id, 2) > Some(Duration::from_millis(30)));
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub struct Hosts {
+    /// The largest IP packet on any path, in bytes; at least 68. Default: 1,500.
+    pub mtu: usize,
+    /// Whether paths drop all IP fragments, as many firewalls do. Default: `false`.
+    pub drop_fragments: bool,
+    /// The probability of losing a packet, from 0 to 1. Default: 0.
+    pub packet_loss: f64,
+    /// The host of every node that is not in `exceptions`. Default: no limits.
+    pub host: Host,
+    /// The hosts that differ, by node number.
+    pub exceptions: BTreeMap<u32, Host>,
+}
+
+impl Default for Hosts {
+    fn default() -> Self {
+        Self {
+            mtu: 1_500,
+            drop_fragments: false,
+            packet_loss: 0.0,
+            host: Host::default(),
+            exceptions: BTreeMap::new(),
+        }
+    }
+}
+
+impl Hosts {
+    /// Returns the host of a node.
+    #[must_use]
+    pub fn host_of(&self, node: u32) -> Host {
+        *self.exceptions.get(&node).unwrap_or(&self.host)
+    }
+}
+
+/// How one host is connected. The traffic with all its peers shares these links.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Host {
+    /// Limits what the host sends.
+    pub uplink: Option<Shaper>,
+    /// Limits what the host receives.
+    pub downlink: Option<Shaper>,
+    /// Adds to the one-way latency of every path to or from the host.
+    pub delay: Duration,
+}
+
+impl Host {
+    /// Returns a host with the same limit in both directions.
+    #[must_use]
+    pub fn behind(shaper: Shaper) -> Self {
+        Self { uplink: Some(shaper), downlink: Some(shaper), delay: Duration::ZERO }
+    }
+}
+
+/// The traffic of one host since the simulation began.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct HostTraffic {
+    /// What the host sent, including packets that were lost on the path.
+    pub uplink: LinkTraffic,
+    /// What the host received, including fragments of datagrams that stayed incomplete.
+    pub downlink: LinkTraffic,
+}
+
+/// The traffic in one direction. Sizes include IP and UDP headers.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct LinkTraffic {
+    /// Packets that the queue accepted.
+    pub packets: u64,
+    /// Their total size.
+    pub bytes: u64,
+    /// Packets dropped because the queue was full.
+    pub dropped_packets: u64,
+    /// Their total size.
+    pub dropped_bytes: u64,
+    /// The most bytes that the queue has held.
+    pub queue_peak_bytes: u64,
+}
+
+/// An IP packet on its way to a downlink.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Packet {
+    datagram: u64,
+    bytes: u32,
+    is_last: bool,
+}
+
+/// The state of all uplinks, paths and downlinks.
+#[derive(Debug)]
+pub(super) struct Paths {
+    hosts: Hosts,
+    /// The uplink and downlink of each node that has used one.
+    queues: BTreeMap<NodeId, (Queue, Queue)>,
+    /// The datagrams in transit that have lost no packet, each with its sender.
+    intact: BTreeMap<u64, (NodeId, Vec<u8>)>,
+    datagrams: u64,
+    rng: Xoshiro256PlusPlus,
+}
+
+impl Simulation {
+    /// Like [`Simulation::waiting`], but puts each node on a host of its own.
+    ///
+    /// Nodes have addresses in 100.64.0.0/10 instead of on loopback, so they keep their datagrams
+    /// within 1,200 bytes. [`Checks::All`](super::Checks::All) checks that.
+    ///
+    /// # Panics
+    ///
+    /// As [`Simulation::set_hosts`].
+    #[must_use]
+    pub fn on_hosts(options: Options, hosts: Hosts) -> Self {
+        let paths = Paths::new(options.seed);
+        let mut simulation = Self::with_paths(options, Some(Box::new(paths)));
+        simulation.set_hosts(|all| *all = hosts);
+        simulation
+    }
+
+    /// Changes the hosts. Packets that are already queued keep their time of departure.
+    ///
+    /// # Panics
+    ///
+    /// If the simulation is not [on hosts](Simulation::on_hosts), the MTU is below 68, or the loss
+    /// is not between 0 and 1.
+    pub fn set_hosts(&mut self, change: impl FnOnce(&mut Hosts)) {
+        let hosts = &mut self.paths.as_mut().expect("the simulation is on hosts").hosts;
+        change(hosts);
+        assert!(hosts.mtu >= MTU_MIN, "the MTU must be at least {MTU_MIN}");
+        assert!((0.0..=1.0).contains(&hosts.packet_loss), "the loss must be from 0 to 1");
+    }
+
+    /// The traffic of a node's host; all zero unless the simulation is
+    /// [on hosts](Simulation::on_hosts).
+    #[must_use]
+    pub fn host_traffic(&self, node: u32) -> HostTraffic {
+        let queues = self.paths.as_ref().and_then(|paths| paths.queues.get(&NodeId(node)));
+        queues.map_or_else(HostTraffic::default, |(up, down)| HostTraffic {
+            uplink: up.traffic,
+            downlink: down.traffic,
+        })
+    }
+
+    /// A packet reaches the downlink of the member at index `to`.
+    pub(super) fn on_packet(&mut self, to: u32, packet: &Packet) {
+        let Some(paths) = &mut self.paths else { return };
+        if let Some((at, from, bytes)) = paths.receive(self.at, NodeId(to + 1), packet) {
+            self.queue.schedule(at, Some(to), Event::Datagram { from: from.0 - 1, bytes });
+        }
+    }
+}
+
+impl Paths {
+    fn new(seed: u64) -> Self {
+        Self {
+            hosts: Hosts::default(),
+            queues: BTreeMap::new(),
+            intact: BTreeMap::new(),
+            datagrams: 0,
+            // Inverted, so that this stream differs from the simulation's own.
+            rng: Xoshiro256PlusPlus::seed_from_u64(!seed),
+        }
+    }
+
+    /// Sends a datagram, and schedules its packets at the receiver's downlink. `decided` is what
+    /// the network does to it; one that the network loses still occupies the uplink. Returns
+    /// whether all packets reach the downlink.
+    pub(super) fn send(
+        &mut self,
+        now: u64,
+        (from, to): (NodeId, NodeId),
+        bytes: &[u8],
+        decided: Option<&Decision>,
+        events: &mut EventQueue,
+    ) -> bool {
+        let (sender, receiver) = (self.hosts.host_of(from.0), self.hosts.host_of(to.0));
+        let sizes = packet_sizes(bytes.len(), self.hosts.mtu);
+        let count = sizes.len();
+        let is_filtered = count > 1 && self.hosts.drop_fragments;
+        let uplink = &mut self.queues.entry(from).or_default().0;
+        let survives = |size| {
+            let departure = uplink.add(now, size, sender.uplink)?;
+            let is_lost = is_filtered || self.rng.random_bool(self.hosts.packet_loss);
+            (!is_lost).then_some((departure, size))
+        };
+        let survivors: Vec<_> = sizes.filter_map(survives).collect();
+        let Some(decided) = decided else { return false };
+        let delay = nanos(decided.delay + sender.delay + receiver.delay);
+        let is_intact = survivors.len() == count;
+        for _ in 0..decided.copies {
+            self.datagrams += 1;
+            if is_intact {
+                let bytes = decided.changed.as_deref().unwrap_or(bytes);
+                self.intact.insert(self.datagrams, (from, bytes.to_vec()));
+            }
+            for (number, (departure, size)) in (1..).zip(&survivors) {
+                let (datagram, is_last) = (self.datagrams, number == count);
+                let packet = Packet { datagram, bytes: *size as u32, is_last };
+                events.schedule(departure + delay, Some(to.0 - 1), Event::Packet(packet));
+            }
+        }
+        is_intact
+    }
+
+    /// Queues a packet at a downlink. If it completes a datagram, returns its time of arrival, its
+    /// sender and its bytes.
+    fn receive(&mut self, now: u64, to: NodeId, packet: &Packet) -> Option<(u64, NodeId, Vec<u8>)> {
+        let downlink = &mut self.queues.entry(to).or_default().1;
+        let arrival = downlink.add(now, packet.bytes as usize, self.hosts.host_of(to.0).downlink);
+        if arrival.is_some() && !packet.is_last {
+            return None;
+        }
+        let (from, bytes) = self.intact.remove(&packet.datagram)?;
+        Some((arrival?, from, bytes))
+    }
+}
+
+/// The sizes of the IPv4 packets that carry a UDP payload of `bytes` (RFC 791).
+fn packet_sizes(bytes: usize, mtu: usize) -> impl ExactSizeIterator<Item = usize> {
+    let (total, room) = (UDP_HEADER_BYTES + bytes, mtu - IP_HEADER_BYTES);
+    // Fragment offsets count in units of 8 bytes, so only the last fragment can use all the room.
+    let step = room / 8 * 8;
+    let full = total.saturating_sub(room).div_ceil(step);
+    (0..full + 1)
+        .map(move |index| IP_HEADER_BYTES + if index < full { step } else { total - full * step })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Sends datagrams of `bytes` to node 1 at time 0, one from each sender, over a path of 1 ms.
+    /// Returns the times of arrival in microseconds.
+    fn arrivals(hosts: Hosts, senders: &[u32], bytes: usize) -> (Vec<u64>, Paths) {
+        let (mut paths, mut events) = (Paths { hosts, ..Paths::new(1) }, EventQueue::default());
+        let delay = Duration::from_millis(1);
+        let decided = Decision { copies: 1, delay, changed: None, bandwidth: None };
+        for from in senders {
+            paths.send(0, (NodeId(*from), NodeId(1)), &vec![0; bytes], Some(&decided), &mut events);
+        }
+        let mut arrivals = Vec::new();
+        while let Some((at, _, Event::Packet(packet))) = events.next(u64::MAX) {
+            arrivals.extend(paths.receive(at, NodeId(1), &packet).map(|(at, ..)| at / 1_000));
+        }
+        assert!(paths.intact.is_empty());
+        (arrivals, paths)
+    }
+
+    #[test]
+    fn datagrams_above_the_mtu_are_fragmented() {
+        let sizes = |bytes, mtu| packet_sizes(bytes, mtu).collect::<Vec<_>>();
+        assert_eq!(sizes(0, 1_500), [28]);
+        assert_eq!(sizes(1_472, 1_500), [1_500]);
+        assert_eq!(sizes(1_473, 1_500), [1_500, 21]);
+        assert_eq!(sizes(1_252, 1_280), [1_280]);
+        assert_eq!(sizes(2_508, 1_280), [1_276, 1_280]);
+        assert_eq!(sizes(60_000, 1_500).len(), 41);
+    }
+
+    #[test]
+    fn one_lost_fragment_loses_the_datagram() {
+        let lossy = Hosts { packet_loss: 0.05, ..Hosts::default() };
+        // 0.95 and 0.95⁴¹ = 0.12 of them.
+        assert!((920..980).contains(&arrivals(lossy.clone(), &[2; 1_000], 1_200).0.len()));
+        assert!((80..160).contains(&arrivals(lossy, &[2; 1_000], 60_000).0.len()));
+    }
+
+    #[test]
+    fn a_path_may_drop_all_fragments() {
+        let hosts = Hosts { mtu: 1_280, drop_fragments: true, ..Hosts::default() };
+        assert_eq!(arrivals(hosts.clone(), &[2], 1_252).0, [1_000]);
+        assert!(arrivals(hosts, &[2], 1_253).0.is_empty());
+    }
+
+    #[test]
+    fn senders_share_a_downlink_but_not_their_uplinks() {
+        // A packet of 1,000 bytes takes 1 ms.
+        let host = Host::behind(Shaper::new(8_000_000, 2_000));
+        let (times, paths) = arrivals(Hosts { host, ..Hosts::default() }, &[2, 3, 4], 972);
+        assert_eq!(times, [3_000, 4_000]);
+        let received = paths.queues[&NodeId(1)].1.traffic;
+        assert_eq!((received.bytes, received.dropped_packets), (2_000, 1));
+        assert_eq!(paths.queues[&NodeId(4)].0.traffic.bytes, 1_000);
+    }
+
+    #[test]
+    fn a_datagram_that_overflows_a_queue_is_lost() {
+        for node in [1, 2] {
+            let exceptions = [(node, Host::behind(Shaper::new(1_000_000, 15_000)))].into();
+            let hosts = Hosts { exceptions, ..Hosts::default() };
+            assert_eq!(arrivals(hosts.clone(), &[2], 14_000).0.len(), 1);
+            assert!(arrivals(hosts, &[2], 16_000).0.is_empty());
+        }
+    }
+
+    #[test]
+    fn the_delays_of_both_hosts_add_to_the_latency() {
+        let host = Host { delay: Duration::from_millis(10), ..Host::default() };
+        assert_eq!(arrivals(Hosts { host, ..Hosts::default() }, &[2], 1).0, [21_000]);
+    }
+}

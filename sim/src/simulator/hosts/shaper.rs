@@ -1,0 +1,107 @@
+//! A token bucket behind a tail-drop queue, like Linux's `tbf` queueing discipline.
+
+use super::LinkTraffic;
+
+const NANOBITS_PER_BYTE: u128 = 8_000_000_000;
+
+/// A rate limit with a finite queue. Sizes include IP and UDP headers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Shaper {
+    /// The rate. At 0, every packet is dropped.
+    pub bits_per_second: u64,
+    /// The most bytes that wait. A packet that does not fit is dropped.
+    pub queue_bytes: u64,
+    /// The bytes that pass without delay after an idle period. At 0, every packet takes its
+    /// serialisation time, as on a wire.
+    pub burst_bytes: u64,
+}
+
+impl Shaper {
+    /// Returns a shaper without a burst.
+    #[must_use]
+    pub const fn new(bits_per_second: u64, queue_bytes: u64) -> Self {
+        Self { bits_per_second, queue_bytes, burst_bytes: 0 }
+    }
+
+    /// Returns the shaper with this burst.
+    #[must_use]
+    pub const fn with_burst(self, burst_bytes: u64) -> Self {
+        Self { burst_bytes, ..self }
+    }
+
+    fn nanos_for(&self, bytes: u64) -> u64 {
+        let nanos = u128::from(bytes) * NANOBITS_PER_BYTE / u128::from(self.bits_per_second);
+        u64::try_from(nanos).unwrap_or(u64::MAX)
+    }
+
+    fn bytes_in(&self, nanos: u64) -> u64 {
+        let bytes = u128::from(nanos) * u128::from(self.bits_per_second) / NANOBITS_PER_BYTE;
+        u64::try_from(bytes).unwrap_or(u64::MAX)
+    }
+}
+
+/// The state of one uplink or downlink.
+#[derive(Debug, Default)]
+pub(super) struct Queue {
+    /// When the bucket is full again, in nanoseconds.
+    refilled_at: u64,
+    /// When the last packet leaves. No later one overtakes it, even if the shaper changes.
+    empty_at: u64,
+    pub(super) traffic: LinkTraffic,
+}
+
+impl Queue {
+    /// Adds a packet. Returns when it leaves, or `None` if it is dropped.
+    pub(super) fn add(&mut self, now: u64, bytes: usize, shaper: Option<Shaper>) -> Option<u64> {
+        let bytes = bytes as u64;
+        self.empty_at = self.empty_at.max(now);
+        if let Some(shaper) = shaper {
+            let queued = shaper.bytes_in(self.empty_at - now).saturating_add(bytes);
+            if queued > shaper.queue_bytes || shaper.bits_per_second == 0 {
+                self.traffic.dropped_packets += 1;
+                self.traffic.dropped_bytes += bytes;
+                return None;
+            }
+            self.traffic.queue_peak_bytes = self.traffic.queue_peak_bytes.max(queued);
+            self.refilled_at = self.refilled_at.max(self.empty_at) + shaper.nanos_for(bytes);
+            let paid_at = self.refilled_at.saturating_sub(shaper.nanos_for(shaper.burst_bytes));
+            self.empty_at = self.empty_at.max(paid_at);
+        }
+        self.traffic.packets += 1;
+        self.traffic.bytes += bytes;
+        Some(self.empty_at)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// 1,000 bytes take 1 ms.
+    const WIRE: Shaper = Shaper::new(8_000_000, 3_000);
+
+    /// Adds a packet of 1,000 bytes at each time, and returns when they leave, in milliseconds.
+    fn departures(shaper: Shaper, times: &[u64]) -> Vec<Option<u64>> {
+        let mut queue = Queue::default();
+        let add = |at: &u64| Some(queue.add(at * 1_000_000, 1_000, Some(shaper))? / 1_000_000);
+        times.iter().map(add).collect()
+    }
+
+    #[test]
+    fn a_full_queue_drops_until_it_has_room() {
+        let left = departures(WIRE, &[0, 0, 0, 0, 1, 1, 10]);
+        assert_eq!(left, [Some(1), Some(2), Some(3), None, Some(4), None, Some(11)]);
+    }
+
+    #[test]
+    fn a_burst_passes_at_once_and_refills_at_the_rate() {
+        let left = departures(WIRE.with_burst(2_000), &[0, 0, 0, 0, 3, 3, 20, 20, 20]);
+        assert_eq!(left, [0, 0, 1, 2, 3, 4, 20, 20, 21].map(Some));
+    }
+
+    #[test]
+    fn a_rate_of_zero_drops_everything() {
+        assert_eq!(departures(Shaper::new(0, 3_000), &[0]), [None]);
+    }
+}
