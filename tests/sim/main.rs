@@ -16,6 +16,7 @@ mod harness;
 mod hazards;
 mod liveness;
 mod overlay;
+mod paths;
 mod plan;
 mod repair;
 mod replays;

@@ -1,0 +1,105 @@
+//! Lossy, narrow and long links.
+
+use std::sync::Arc;
+
+use gossip_sim::simulator::{Shaper, Simulation};
+use gossip_sim::topology::Kind;
+
+use super::{LAN, Setup, assert_within, bytes_sent, delivered, send, time_to_all, time_until};
+use crate::harness::{millis, secs};
+
+#[test]
+fn fifty_messages_of_60_kb_cross_5_percent_packet_loss() {
+    for seed in 1..=3 {
+        let mut simulation = Setup::seeded(Kind::Line, 2, LAN, seed).loss(0.05).start();
+        let before = bytes_sent(&simulation);
+        simulation.feed_bytes(1, 50, 60_000);
+        let took = time_until(&mut simulation, secs(380), |s| delivered(s, 2) == 50);
+        let cost = (bytes_sent(&simulation) - before) as f64 / (50.0 * 60_000.0);
+        println!("{} of 50 after {took:?}, for {cost:.2} × their bytes", delivered(&simulation, 2));
+        assert_within(took, secs(3));
+        assert!(cost <= 1.3);
+    }
+}
+
+#[test]
+fn a_message_longer_than_the_queue_crosses_a_token_bucket() {
+    let tbf = Shaper::new(1_000_000, 15_000).with_burst(3_000);
+    let mut simulation = Setup::line(2, LAN).uplinks(tbf).start();
+    let before = bytes_sent(&simulation);
+    let id = send(&mut simulation, 1, 60_000);
+    let took = time_to_all(&mut simulation, id, secs(20));
+    println!("60 kB over 1 Mbit/s: {took:?}, {} bytes sent", bytes_sent(&simulation) - before);
+    assert_within(took, secs(2));
+}
+
+#[test]
+fn nobody_is_declared_dead_behind_a_deep_queue_at_64_kbit() {
+    let mut simulation = Setup::line(2, LAN).uplinks(Shaper::new(64_000, 1_000_000)).start();
+    let id = send(&mut simulation, 1, 60_000);
+    simulation.run_for(secs(60)).unwrap();
+    let (took, counters) = (simulation.latency(id, 2), simulation.counters());
+    let (suspected, dead) = (counters.peers_suspected, counters.peers_dead);
+    println!("60 kB over 64 kbit/s: {took:?}, {suspected} suspected, {dead} declared dead");
+    assert_eq!(dead, 0);
+    // The payload alone takes 7.5 s.
+    assert_within(took, secs(12));
+}
+
+/// Simulated nodes cannot block. A socket does, or drops, once its packets in the interface's queue
+/// fill its send buffer.
+#[test]
+fn a_shaped_interface_never_fills_the_send_buffer() {
+    // Linux's default, of which the kernel's bookkeeping takes about half.
+    const SEND_BUFFER_BYTES: u64 = 212_992 / 2;
+    let mut simulation = Setup::line(2, LAN).uplinks(Shaper::new(256_000, 10_000_000)).start();
+    simulation.feed_bytes(1, 20, 50_000);
+    let took = time_until(&mut simulation, secs(120), |s| delivered(s, 2) == 20);
+    let peak = simulation.host_traffic(1).uplink.queue_peak_bytes;
+    let dead = simulation.counters().peers_dead;
+    println!("20 × 50 kB over 256 kbit/s: {took:?}, {peak} bytes queued, {dead} declared dead");
+    assert!(peak < SEND_BUFFER_BYTES);
+    assert_eq!(dead, 0);
+    // The payloads alone take 31 s.
+    assert_within(took, secs(45));
+}
+
+#[test]
+fn five_times_the_retention_crosses_an_rtt_of_2200_ms_with_loss() {
+    for (kind, nodes) in [(Kind::Line, 2), (Kind::Line, 3), (Kind::Circular, 4)] {
+        let mut setup = Setup::new(kind, nodes, millis(2_200)).loss(0.05);
+        Arc::make_mut(&mut setup.options.limits).messages_max = 1_000;
+        let mut simulation = setup.start();
+        simulation.feed_bytes(1, 5_000, 20);
+        let missing = |s: &Simulation| u64::from(nodes) * 5_000 - s.counters().delivered;
+        let took = simulation.run_until(secs(900), secs(1), |s| missing(s) == 0).unwrap();
+        let (missing, counters) = (missing(&simulation), simulation.counters());
+        let (evicted, dead) = (counters.limit_in_flight_evicted, counters.peers_dead);
+        println!(
+            "{kind} of {nodes}: {} accepted, {missing} missing after {took:?}, \
+             {evicted} evicted in flight, {dead} declared dead",
+            simulation.sent()
+        );
+        assert_eq!((missing, evicted, dead), (0, 0, 0));
+    }
+}
+
+#[test]
+fn a_cluster_forms_at_an_rtt_of_2200_ms() {
+    for lost in [0.0, 0.05] {
+        let Setup { mut options, hosts } = Setup::new(Kind::Line, 8, millis(2_200)).loss(lost);
+        options.neighbours.iter_mut().for_each(Vec::clear);
+        let mut simulation = Simulation::on_hosts(options, hosts);
+        simulation.set_seeds(&[1]);
+        (1..=8).for_each(|node| simulation.start(node));
+        let took = simulation.run_until(secs(120), millis(100), |s| s.apart().is_none()).unwrap();
+        simulation.run_for(secs(60)).unwrap();
+        let id = send(&mut simulation, 8, 100);
+        let spread = time_to_all(&mut simulation, id, secs(60));
+        let dead = simulation.counters().peers_dead;
+        println!("loss {lost}: formed in {took:?}, a message in {spread:?}, {dead} declared dead");
+        assert_within(took, secs(45));
+        assert_within(spread, secs(20));
+        assert_eq!((dead, simulation.apart()), (0, None));
+    }
+}

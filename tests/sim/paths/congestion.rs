@@ -1,0 +1,77 @@
+//! A transfer fills a 20 Mbit/s link without delaying short messages.
+
+use std::time::Duration;
+
+use gossip_sim::simulator::Shaper;
+
+use super::{MIB, Setup, assert_within, send, time_to_all, time_until};
+use crate::harness::{millis, secs};
+
+const BITS_PER_SECOND: u64 = 20_000_000;
+
+/// A link whose queue holds the traffic of `queue`.
+fn link(queue: Duration) -> Shaper {
+    Shaper::new(BITS_PER_SECOND, BITS_PER_SECOND / 8 * queue.as_millis() as u64 / 1_000)
+}
+
+#[test]
+fn a_transfer_fills_the_link() {
+    // TCP carries 1,448 bytes in a packet of 1,500.
+    const TCP_BITS_PER_SECOND: f64 = BITS_PER_SECOND as f64 * 1_448.0 / 1_500.0;
+    let goodput = |(rtt, queue)| {
+        let (rtt, queue) = (millis(rtt), millis(queue));
+        let mut simulation = Setup::line(2, rtt).uplinks(link(queue)).start();
+        let id = send(&mut simulation, 1, 4 * MIB);
+        let took = time_to_all(&mut simulation, id, secs(60)).unwrap();
+        // TCP also needs a handshake, and a slow start from 10 packets to the path's capacity.
+        let packets_in_flight = BITS_PER_SECOND as f64 / 8.0 * rtt.as_secs_f64() / 1_500.0;
+        let start = rtt.mul_f64(1.5 + (packets_in_flight / 10.0).log2().max(0.0));
+        let tcp = start + Duration::from_secs_f64((4 * MIB * 8) as f64 / TCP_BITS_PER_SECOND);
+        let ratio = tcp.div_duration_f64(took);
+        let uplink = simulation.host_traffic(1).uplink;
+        println!(
+            "RTT {rtt:?}, queue {queue:?}: {took:?}, {ratio:.2} × an ideal TCP's goodput, \
+             {} packets dropped, {} bytes queued",
+            uplink.dropped_packets, uplink.queue_peak_bytes
+        );
+        ratio
+    };
+    let cases = [(1, 5), (1, 50), (20, 10), (20, 50), (20, 1_000), (100, 50), (100, 200)];
+    assert!(cases.map(goodput).iter().all(|ratio| *ratio >= 0.8));
+}
+
+#[test]
+fn a_line_of_eight_links_takes_little_longer_than_one() {
+    let ratio = |rtt| {
+        let [one, eight] = [2, 9].map(|nodes| {
+            let mut simulation = Setup::line(nodes, millis(rtt)).uplinks(link(millis(50))).start();
+            let id = send(&mut simulation, 1, 4 * MIB);
+            time_to_all(&mut simulation, id, secs(60)).unwrap()
+        });
+        let ratio = eight.div_duration_f64(one);
+        println!("RTT {rtt} ms: one link {one:?}, eight {eight:?}: {ratio:.2} ×");
+        ratio
+    };
+    assert!([1, 20].map(ratio).iter().all(|ratio| *ratio <= 1.5));
+}
+
+#[test]
+fn short_messages_overtake_a_transfer() {
+    for (nodes, rtt, queue) in [(2, 1, 1_000), (2, 20, 50), (2, 100, 1_000), (9, 10, 1_000)] {
+        let (rtt, queue) = (millis(rtt), millis(queue));
+        let mut simulation = Setup::line(nodes, rtt).uplinks(link(queue)).start();
+        let large = send(&mut simulation, 1, 4 * MIB);
+        let mut short = Vec::new();
+        while time_until(&mut simulation, millis(50), |s| s.latency(large, nodes).is_some())
+            .is_none()
+        {
+            assert!(short.len() < 200, "the transfer takes more than 10 s");
+            short.push(send(&mut simulation, 1, 100));
+        }
+        simulation.run_for(secs(5)).unwrap();
+        let latencies = short.iter().map(|id| simulation.latency(*id, nodes).unwrap());
+        let (slowest, path) = (latencies.max(), rtt / 2 * (nodes - 1));
+        println!("{nodes} hosts, path {path:?}, queue {queue:?}: at most {slowest:?}");
+        assert_within(slowest, path + millis(100));
+    }
+}

@@ -1,0 +1,136 @@
+//! Large messages reach every host, and cross few links.
+
+use gossip_sim::simulator::{Shaper, Simulation};
+use gossip_sim::topology::Kind;
+
+use super::{
+    FAST, MIB, SLOW, Setup, assert_within, delivered, send, time_to_all, time_until, transport,
+};
+use crate::harness::{millis, secs};
+
+const RANDOM_4: Kind = Kind::Random { degree: Some(4) };
+
+/// Sends 4 MiB to 16 hosts on paths that drop fragments. Returns the most bytes that a host
+/// received, relative to the payload.
+fn spread_4_mib(lost: f64, within_secs: u64) -> f64 {
+    let mut setup = Setup::new(RANDOM_4, 16, millis(2)).uplinks(FAST).loss(lost);
+    (setup.hosts.mtu, setup.hosts.drop_fragments) = (1_280, true);
+    let mut simulation = setup.start();
+    let id = send(&mut simulation, 1, 4 * MIB);
+    let took = time_to_all(&mut simulation, id, secs(within_secs));
+    // Duplicates that are still on their way count too.
+    simulation.run_for(secs(2)).unwrap();
+    let received = (1..=16).map(|node| simulation.host_traffic(node).downlink.bytes);
+    let most = received.max().unwrap() as f64 / (4 * MIB) as f64;
+    println!("loss {lost}: {took:?}, and a host received at most {most:.2} × the payload");
+    assert_within(took, secs(within_secs));
+    simulation.check_paths().unwrap();
+    assert!((1..=16).all(|node| transport(&simulation, node).reassembly_bytes == 0));
+    most
+}
+
+#[test]
+fn each_of_16_hosts_receives_4_mib_about_once() {
+    assert!(spread_4_mib(0.0, 5) <= 1.3);
+}
+
+#[test]
+fn four_mib_reach_16_hosts_at_5_percent_loss() {
+    spread_4_mib(0.05, 30);
+}
+
+#[test]
+fn four_mib_reach_16_hosts_at_20_percent_loss() {
+    spread_4_mib(0.2, 120);
+}
+
+#[test]
+fn payloads_around_the_size_of_a_datagram_arrive() {
+    let mut setup = Setup::line(4, millis(2));
+    (setup.hosts.mtu, setup.hosts.drop_fragments) = (1_280, true);
+    let mut simulation = setup.start();
+    // The path grows with each hop, so a copy may stop fitting on its way.
+    for bytes in (1_000..=1_210).chain([2_047, 2_048, 2_049, 60_000, 60_001]) {
+        let id = send(&mut simulation, 1, bytes);
+        assert!(time_to_all(&mut simulation, id, secs(1)).is_some(), "{bytes} bytes");
+    }
+}
+
+#[test]
+fn every_strategy_delivers_large_messages() {
+    let strategies = ["flood", "push:fanout=2", "mongering", "push-pull", "tree", "mesh"];
+    let with_repair = strategies.map(|strategy| (strategy, true));
+    for (strategy, repair) in with_repair.into_iter().chain([("flood", false)]) {
+        for lost in if repair { &[0.0, 0.05][..] } else { &[0.0] } {
+            let mut setup = Setup::new(RANDOM_4, 10, millis(10)).uplinks(FAST).loss(*lost);
+            setup.options.spreading.strategy = strategy.parse().unwrap();
+            setup.options.spreading.repair = repair;
+            let mut simulation = setup.start();
+            for node in [1, 4, 7] {
+                simulation.feed_bytes(node, 2, 70_000);
+            }
+            let all = |s: &Simulation| (1..=10).all(|node| delivered(s, node) == 6);
+            let took = time_until(&mut simulation, secs(60), all);
+            let chunks = (1..=10).map(|node| transport(&simulation, node).counters);
+            let received: u64 = chunks.map(|counters| counters.chunk_bytes_received).sum();
+            let cost = received as f64 / (9.0 * 6.0 * 70_000.0);
+            println!("{strategy}, repair {repair}, loss {lost}: {took:?}, {cost:.2} × in chunks");
+            assert_within(took, secs(15));
+            assert!(cost <= 1.3);
+            simulation.check_paths().unwrap();
+        }
+    }
+}
+
+#[test]
+fn a_transfer_continues_from_another_neighbour_when_its_source_crashes() {
+    let narrow = Shaper::new(4_000_000, 25_000);
+    let mut simulation = Setup::new(Kind::Full, 3, millis(10)).behind(3, narrow).start();
+    let id = send(&mut simulation, 1, MIB);
+    let received = |s: &Simulation| transport(s, 3).counters.chunk_bytes_received as usize;
+    let halfway = |s: &Simulation| s.latency(id, 2).is_some() && received(s) > MIB / 2;
+    assert!(time_until(&mut simulation, secs(5), halfway).is_some());
+    assert_eq!(simulation.latency(id, 3), None);
+    let relayed = transport(&simulation, 2).counters.chunk_bytes_sent;
+    assert_eq!(relayed, 0, "node 3 fetches from the origin");
+    simulation.crash(1);
+    let took = time_to_all(&mut simulation, id, secs(60));
+    let cost = received(&simulation) as f64 / MIB as f64;
+    println!("complete {took:?} after the crash, for {cost:.2} × the payload");
+    assert_within(took, secs(6));
+    assert!(cost <= 1.1, "the chunks from the first source are kept");
+}
+
+#[test]
+fn a_message_that_nobody_can_complete_frees_its_memory() {
+    let link = Shaper::new(4_000_000, 25_000);
+    let mut simulation = Setup::new(Kind::Full, 4, millis(10)).uplinks(link).start();
+    let id = send(&mut simulation, 1, MIB);
+    simulation.run_for(millis(500)).unwrap();
+    assert_eq!(transport(&simulation, 2).incomplete_messages, 1);
+    simulation.crash(1);
+    let is_free = |s: &Simulation| (2..=4).all(|node| transport(s, node).reassembly_bytes == 0);
+    let took = simulation.run_until(secs(300), millis(100), is_free).unwrap();
+    println!("abandoned after {took:?}");
+    assert_within(took, secs(120));
+    assert_eq!(simulation.reached(id), 0);
+}
+
+#[test]
+fn a_healthy_host_does_not_keep_fetching_through_a_slow_one() {
+    // Node 4 hears of the message from the slow node 2 first, because node 3 is further away.
+    let mut setup = Setup::new(Kind::Circular, 4, millis(2)).uplinks(FAST).behind(2, SLOW);
+    setup.options.neighbours = vec![vec![2, 3], vec![1, 4], vec![1, 4], vec![2, 3]];
+    setup.options.spreading.healing = false;
+    let mut far = setup.hosts.host;
+    far.delay = millis(20);
+    setup.hosts.exceptions.insert(3, far);
+    let mut simulation = setup.start();
+    let id = send(&mut simulation, 1, MIB);
+    time_to_all(&mut simulation, id, secs(120));
+    let [slow, far, healthy] = [2, 3, 4].map(|node| simulation.latency(id, node));
+    println!("the slow host {slow:?}, the far one {far:?}, the one behind both {healthy:?}");
+    assert_within(healthy, secs(4));
+    // The payload alone takes 33 s.
+    assert_within(slow, secs(50));
+}

@@ -1,0 +1,108 @@
+//! A slow host catches up from the store, and holds senders only near the end of retention.
+
+use std::sync::Arc;
+
+use gossip_protocol::{NodeId, SlowPeers};
+use gossip_sim::simulator::Simulation;
+use gossip_sim::topology::Kind;
+
+use super::{FAST, LAN, SLOW, Setup, assert_within, delivered, time_until, transport};
+use crate::harness::{millis, secs};
+
+/// Whether the four healthy hosts have `messages`.
+fn healthy_have(simulation: &Simulation, messages: u64) -> bool {
+    (1..=4).all(|node| delivered(simulation, node) == messages)
+}
+
+/// Whether a healthy host holds senders, or is held.
+fn is_held(simulation: &Simulation) -> bool {
+    let mut all = (1..=4).map(|node| transport(simulation, node));
+    all.any(|status| status.senders_held || !status.waiting_for.is_empty())
+}
+
+/// Five linked hosts that retain 2,000 messages. The fifth is slow.
+fn retaining_2000(slow_peers: SlowPeers) -> Simulation {
+    let mut setup = Setup::new(Kind::Full, 5, LAN).uplinks(FAST).behind(5, SLOW);
+    Arc::make_mut(&mut setup.options.limits).messages_max = 2_000;
+    let mut simulation = setup.start();
+    simulation.set_slow_peers(slow_peers);
+    simulation
+}
+
+#[test]
+fn one_slow_host_does_not_delay_the_others() {
+    let healthy = Setup::new(Kind::Full, 5, LAN).uplinks(FAST);
+    let [(usual, _), (took, mut simulation)] =
+        [healthy.clone(), healthy.behind(5, SLOW)].map(|setup| {
+            let mut simulation = setup.start();
+            simulation.feed_bytes(1, 3_000, 200);
+            (time_until(&mut simulation, secs(200), |s| healthy_have(s, 3_000)), simulation)
+        });
+    let slow = simulation.run_until(secs(300), millis(100), |s| delivered(s, 5) == 3_000).unwrap();
+    let dead = simulation.counters().peers_dead;
+    println!(
+        "healthy hosts {took:?} instead of {usual:?}; the slow one {slow:?} later, \
+         {dead} declared dead"
+    );
+    assert_within(took, usual.unwrap() * 2);
+    // One copy of each takes 24 s, and the flood sends up to four.
+    assert_within(slow, secs(120));
+    assert_eq!(dead, 0);
+}
+
+#[test]
+fn wait_holds_senders_near_retention_and_names_the_peer() {
+    let mut simulation = retaining_2000(SlowPeers::Wait);
+    simulation.feed_bytes(1, 400, 200);
+    let mut was_held = false;
+    let caught_up = time_until(&mut simulation, secs(60), |s| {
+        was_held |= is_held(s);
+        delivered(s, 5) == 400
+    });
+    assert!(caught_up.is_some() && !was_held, "a fifth of retention holds nobody");
+
+    simulation.feed_bytes(1, 3_000, 200);
+    let names_it = |s: &Simulation| {
+        let named = (1..=4).flat_map(|node| transport(s, node).waiting_for);
+        let named: Vec<_> = named.map(|peer| peer.node).collect();
+        assert!(named.iter().all(|node| *node == NodeId(5)), "{named:?}");
+        !named.is_empty() && transport(s, 1).senders_held
+    };
+    assert_within(time_until(&mut simulation, secs(10), names_it), secs(2));
+    let lag = simulation.sent() as u64 - delivered(&simulation, 5);
+    let took = simulation.run_until(secs(300), millis(100), |s| delivered(s, 5) == 3_400).unwrap();
+    println!("held at a lag of {lag}; the slow host had all {took:?} later");
+    assert!((400..2_000).contains(&lag));
+    assert_within(took, secs(150));
+    assert_eq!(simulation.counters().limit_in_flight_evicted, 0);
+    assert_within(time_until(&mut simulation, secs(60), |s| !is_held(s)), secs(20));
+}
+
+#[test]
+fn wait_ends_when_the_slow_peer_dies() {
+    let mut simulation = retaining_2000(SlowPeers::Wait);
+    simulation.feed_bytes(1, 3_000, 200);
+    simulation.run_for(secs(2)).unwrap();
+    assert!(simulation.sent() < 3_000);
+    simulation.crash(5);
+    let took = time_until(&mut simulation, secs(60), |s| healthy_have(s, 3_000));
+    println!("the healthy hosts had all {took:?} after the crash");
+    assert_within(took, secs(15));
+}
+
+#[test]
+fn skip_never_holds_senders() {
+    let mut simulation = retaining_2000(SlowPeers::Skip);
+    simulation.feed_bytes(1, 5_000, 200);
+    let took = time_until(&mut simulation, secs(200), |s| {
+        assert!((1..=4).all(|node| transport(s, node).waiting_for.is_empty()));
+        healthy_have(s, 5_000)
+    });
+    let rest = simulation.run_until(secs(200), secs(1), |s| s.lacking().is_none()).unwrap();
+    let slow = delivered(&simulation, 5);
+    println!("healthy hosts {took:?}; the slow one has {slow} of 5,000 after {rest:?}");
+    assert_within(took, secs(1));
+    // It gets what is still retained.
+    assert_within(rest, secs(100));
+    assert!((2_000..5_000).contains(&slow));
+}
