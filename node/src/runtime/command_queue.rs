@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, after, bounded};
 use gossip_protocol::{MemberInfo, Query, Survey};
+use rustix::net::{SendFlags, sendto};
 
 use super::admission::TEXTS_MAX;
 use super::subscribers::{Subscriber, Told};
@@ -136,9 +137,10 @@ impl CommandQueue {
         Err(Unanswered::Busy)
     }
 
-    /// Wakes the loop. If the socket refuses even this, the loop wakes at its next deadline.
+    /// Wakes the loop without blocking. If the send buffer is full, [`Self::wait`] tries again, and
+    /// the loop wakes at its next deadline anyway.
     fn wake_loop(&self) {
-        let _ = self.wake.send_to(&[], self.addr);
+        let _ = sendto(&self.wake, &[], SendFlags::DONTWAIT, &self.addr);
     }
 }
 

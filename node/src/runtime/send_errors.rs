@@ -35,9 +35,10 @@ impl SendErrors {
     /// If this failure is to be logged, returns how many were suppressed before it.
     fn admit(&mut self, now: Monotonic, to: SocketAddr, errno: Errno) -> Option<u64> {
         self.recent.retain(|(.., at)| now.since(*at) < INTERVAL);
-        if self.recent.len() == PAIRS_MAX
-            || self.recent.iter().any(|it| (it.0, it.1) == (to, errno))
-        {
+        // A full buffer fails the sends to all destinations at once.
+        let is_repeat =
+            |&(before, cause, _): &_| cause == errno && (before == to || is_full(errno));
+        if self.recent.len() == PAIRS_MAX || self.recent.iter().any(is_repeat) {
             self.suppressed += 1;
             return None;
         }
@@ -46,12 +47,17 @@ impl SendErrors {
     }
 }
 
+fn is_full(errno: Errno) -> bool {
+    matches!(errno, Errno::AGAIN | Errno::NOBUFS)
+}
+
 /// The likely reason, since the system's own message is often just "Invalid argument".
 fn hint(local: SocketAddr, to: SocketAddr, errno: Errno) -> Option<&'static str> {
     let is_dual_stack = local.is_ipv6() && local.ip().is_unspecified();
     let local = canonical(local);
     Some(match errno {
         Errno::PERM => "a firewall on this host drops it",
+        _ if is_full(errno) => "the send buffer is full, so the datagram counts as lost",
         _ if !is_dual_stack && local.is_ipv4() != to.is_ipv4() => {
             "the node listens on an address of the other IP version"
         }
@@ -80,5 +86,13 @@ mod tests {
         assert_eq!(logged.count(), PAIRS_MAX - 2);
         let later = errors.admit(start + INTERVAL, to(0), Errno::PERM);
         assert_eq!(later, Some(102 - PAIRS_MAX as u64));
+    }
+
+    #[test]
+    fn a_full_send_buffer_is_logged_once_for_all_destinations() {
+        let mut errors = SendErrors::default();
+        let to = |port| SocketAddr::from(([192, 0, 2, 1], port));
+        let logged = (1..=9).filter_map(|port| errors.admit(Monotonic(0), to(port), Errno::AGAIN));
+        assert_eq!(logged.count(), 1);
     }
 }

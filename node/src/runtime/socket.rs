@@ -2,6 +2,9 @@
 //!
 //! On a specific address it uses plain `recvfrom` and `sendto`. On a wildcard address it also learns
 //! at which local address each datagram arrived, and replies from there; see [`Sources`].
+//!
+//! Receiving may block, but sending never does: one slow interface would stall the whole node. A
+//! datagram that does not fit the send buffer is lost, as it would be in any queue on the path.
 
 use std::io::{self, IoSlice, IoSliceMut};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
@@ -147,7 +150,7 @@ impl Socket {
                 sent => return sent,
             }
         }
-        rustix::net::sendto(&self.udp, bytes, SendFlags::empty(), &target).map(drop)
+        rustix::net::sendto(&self.udp, bytes, SendFlags::DONTWAIT, &target).map(drop)
     }
 }
 
@@ -175,7 +178,7 @@ fn source_of(message: ControlMessageOwned) -> Option<Source> {
 fn send_from(udp: &UdpSocket, source: Source, to: SocketAddr, bytes: &[u8]) -> Result<(), Errno> {
     let (buffers, to) = ([IoSlice::new(bytes)], SockaddrStorage::from(to));
     let send = |control: ControlMessage<'_>| {
-        sendmsg(udp.as_raw_fd(), &buffers, &[control], MsgFlags::empty(), Some(&to))
+        sendmsg(udp.as_raw_fd(), &buffers, &[control], MsgFlags::MSG_DONTWAIT, Some(&to))
     };
     let sent = match source.ip {
         IpAddr::V4(ip) => send(ControlMessage::Ipv4PacketInfo(&in_pktinfo {
