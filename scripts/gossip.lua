@@ -5,7 +5,7 @@
 -- 3.4, 4.0 and 4.4, whose Lua is 5.2 or 5.4. For root, 4.4 and later run only scripts in the global folder.
 --
 -- Read it beside docs/wire-format.md and protocol/src/datagram (header.rs, discovery.rs, frame.rs,
--- extension.rs). It has their order: how numbers are
+-- extension.rs, transfer.rs). It has their order: how numbers are
 -- written, the parts of frames, the frames, the datagram; then all that Wireshark is told. Each
 -- frame is described once, in the table `frames`; its fields, its bytes and its place in the tree
 -- all follow from that, so `gossip.rumor.hops` is the part `hops` of the frame `rumor`.
@@ -21,6 +21,8 @@ local ROUND_MS_MIN, ROUND_MS_MAX, ROUNDS_MAX = 10, 1000, 1000
 local HEARD_LATELY_MS = 2000
 local DISCOVER_BYTES, CONTACTS_MAX = 192, 3
 local ROUTE_NODES_MAX, QUERY_BYTES_MAX, PAGE_BYTES = 32, 256, 896
+local CHUNK_BYTES, COPY_PATH_BYTES_MAX, FETCH_RANGES_MAX = 1024, 1000, 128
+local MESSAGE_BYTES_MAX = 16777216
 
 local proto = Proto("gossip", "Gossip")
 local fields = {} -- Every ProtoField by its name.
@@ -219,7 +221,7 @@ local path = {
     local upto = reader.at + length
     local within = setmetatable({ bytes = reader.bytes, at = reader.at, upto = upto }, Reader)
     local names = {}
-    part.nodes, part.cut = {}, false
+    part.nodes, part.cut, part.bytes = {}, false, length
     while within.at < upto do
       local hop = read(u32, within)
       if hop.value > 0 then
@@ -550,7 +552,7 @@ local function route_text(route)
   return table.concat(names, " ➜ ")
 end
 
-local queries = { [0] = "members", [1] = "status", [2] = "a message", [3] = "message ids" }
+local queries = { [0] = "members", [1] = "status", [2] = "a message", [3] = "message ids", [4] = "transport" }
 
 -- The outcomes of a query, by number.
 local outcomes = {
@@ -599,12 +601,152 @@ local outcome = {
   end,
 }
 
+local function has_bit(number, bit)
+  return math.floor(number / 2 ^ bit) % 2 == 1
+end
+
+-- The feature bits of a capabilities frame, by position.
+local feature_names = { [0] = "queries", [1] = "chunks" }
+
+local features = {
+  declare = function(abbr, name)
+    hash.declare(abbr, name)
+    for _, feature in pairs(feature_names) do flag.declare(abbr .. "." .. feature, feature) end
+  end,
+  read = function(part, reader)
+    hash.read(part, reader)
+    for bit, feature in pairs(feature_names) do part[feature] = has_bit(part.value:lower(), bit) end
+  end,
+  show = function(part, tree, tvb, abbr)
+    local item = hash.show(part, tree, tvb, abbr)
+    for bit = 0, #feature_names do
+      local feature = feature_names[bit]
+      item:add(fields[abbr .. "." .. feature], bytes_of(part, tvb), part[feature])
+    end
+  end,
+}
+
+local function say_capabilities(e)
+  if e.features.queries then
+    return e.features.chunks and "supports queries and chunks" or "supports queries"
+  end
+  return e.features.chunks and "supports chunks but no queries" or "supports no queries"
+end
+
+local function chunks_in(bytes)
+  return math.ceil(bytes / CHUNK_BYTES)
+end
+
+-- "1 byte" or "2 bytes".
+local function counted(count, noun)
+  return ("%d %s%s"):format(count, noun, count == 1 and "" or "s")
+end
+
+-- The length and hash of a payload; its value describes its size.
+local manifest = struct({ { "length", u32 }, { "hash", raw(32) } }, ProtoField.string, function(part)
+  local length = part.length.value
+  return ("%s in %s"):format(counted(length, "byte"), counted(chunks_in(length), "chunk"))
+end, function(part)
+  local length = part.length.value
+  if length < 1 or length > MESSAGE_BYTES_MAX then refuse("a message of %d bytes", length) end
+end)
+
+-- "3", or "3–5" for three chunks.
+local function chunk_span(first, count)
+  if count == 0 then return ("none from %d"):format(first) end
+  return count == 1 and ("%d"):format(first) or ("%d–%d"):format(first, first + count - 1)
+end
+
+local chunk_range = struct({ { "first", u32 }, { "count", u32 } }, ProtoField.string, function(part)
+  return chunk_span(part.first.value, part.count.value)
+end)
+
+local function check_copy(copy, reader)
+  check_rumor(copy, reader)
+  if copy.text.value ~= "" then refuse("a copy with a payload") end
+  if copy.path.bytes > COPY_PATH_BYTES_MAX then refuse("a path of %d bytes", copy.path.bytes) end
+end
+
+local function say_copy(copy)
+  local what = ("%s (%s)"):format(copy.id.value, copy.manifest.value)
+  local how = copy.repaired.value and ", repaired" or ""
+  if copy.hops.value == 1 then return ("sends its %s%s"):format(what, how) end
+  return ("passes on %s%s, hop %d (%s)"):format(what, how, copy.hops.value, trail(copy.path))
+end
+
+local function say_fetch(fetch)
+  local ranges = fetch.range
+  if #ranges == 0 then return ("cancels its fetch of %s"):format(fetch.id.value) end
+  local noun = #ranges == 1 and ranges[1].count.value == 1 and "chunk" or "chunks"
+  return ("fetches %s %s of %s"):format(noun, enumerated(ranges), fetch.id.value)
+end
+
+local function say_chunk(chunk)
+  local count = chunks_in(chunk.bytes.count)
+  return ("sends %s %s of %s (%s, packet %s%s)"):format(
+    count == 1 and "chunk" or "chunks",
+    chunk_span(chunk.index.value, count),
+    chunk.id.value,
+    counted(chunk.bytes.count, "byte"),
+    tostring(chunk.packet.value),
+    chunk.ack_now.value and ", ack now" or ""
+  )
+end
+
+-- A varint of 128 bits, which Wireshark has no type for. Its value is hexadecimal digits, and
+-- `bits` lists the positions that are set, highest first.
+local bitmap = leaf(ProtoField.string)
+function bitmap.read(part, reader)
+  local first = reader:byte()
+  if first == 0xff then refuse("ff begins no number of 128 bits, at byte %d", part.from) end
+  local width = first == 0xfe and 16 or WIDTHS[first]
+  local from = width and reader:take(width) or part.from
+  local digits = {}
+  part.bits = {}
+  for at = width or 1, 1, -1 do
+    local value = reader.bytes:byte(from + at)
+    digits[#digits + 1] = ("%02x"):format(value)
+    for bit = 7, 0, -1 do
+      if has_bit(value, bit) then part.bits[#part.bits + 1] = (at - 1) * 8 + bit end
+    end
+  end
+  part.value = "0x" .. table.concat(digits):match("^0*(.+)$")
+end
+
+-- The bitmap of an acknowledgement, with the packet numbers that `note_missing` derives from it.
+local missing_packets = {
+  declare = function(abbr, name)
+    bitmap.declare(abbr, name)
+    u64.declare(abbr .. ".packet", "packet")
+  end,
+  read = bitmap.read,
+  show = function(part, tree, tvb, abbr)
+    local item = bitmap.show(part, tree, tvb, abbr)
+    for _, packet in ipairs(part.packets) do
+      item:add(fields[abbr .. ".packet"], packet.value):set_generated()
+    end
+  end,
+}
+
+local function note_missing(ack)
+  local largest, packets = ack.largest.value, {}
+  for _, bit in ipairs(ack.missing.bits) do
+    -- Bits that reach below packet 0 name no packet.
+    if UInt64.new(bit) < largest then packets[#packets + 1] = { value = largest - UInt64.new(bit + 1) } end
+  end
+  ack.missing.packets = packets
+end
+
+local function say_ack(ack)
+  local missing = enumerated(ack.missing.packets)
+  local except = missing and (" except %s"):format(missing) or ""
+  return ("acknowledges packets up to %s%s"):format(tostring(ack.largest.value), except)
+end
+
 -- The kinds of extension. Each is described like a frame, and its fields are `gossip.NAME.PART` too.
 local extension_kind = frame
 local extensions = {
-  [0] = extension_kind("capabilities", { { "features", hash } }, function(e)
-    return e.features.value:lower() % 2 == 1 and "supports queries" or "supports no queries"
-  end),
+  [0] = extension_kind("capabilities", { { "features", features } }, say_capabilities),
   [1] = extension_kind("request", {
     { "route", list(u32) },
     { "survey", u64 },
@@ -625,6 +767,41 @@ local extensions = {
   }, function(e)
     return ("responds (%s): %s"):format(route_text(e.route), e.outcome.described.says(e.outcome.body))
   end, function(e) check_route(e.route) end),
+  [3] = extension_kind("copy", {
+    { "id", id },
+    { "sent_at", time },
+    { "relays", byte },
+    { "repaired", flag },
+    { "hops", u32 },
+    { "path", path },
+    { "text", text },
+    { "manifest", manifest },
+  }, say_copy, check_copy),
+  [4] = extension_kind("announce", { { "id", id }, { "manifest", manifest } }, function(e)
+    return ("is receiving %s (%s)"):format(e.id.value, e.manifest.value)
+  end, function(e)
+    if e.id.sequence.value == UInt64.new(0) then refuse("a message number 0") end
+    if e.id.origin.value == 0 then refuse("a message of node 0") end
+  end),
+  [5] = extension_kind("fetch", { { "id", id }, { "range", list(chunk_range) } }, say_fetch, function(e)
+    if #e.range > FETCH_RANGES_MAX then refuse("a fetch of %d ranges", #e.range) end
+  end),
+  [6] = extension_kind("fetch_reply", { { "id", id }, { "accepted", flag } }, function(e)
+    return ("%s the fetch of %s"):format(e.accepted.value and "accepts" or "refuses", e.id.value)
+  end),
+  [7] = extension_kind("chunk", {
+    { "packet", u64 },
+    { "ack_now", flag },
+    { "id", id },
+    { "index", u32 },
+    { "bytes", byte_list },
+  }, say_chunk, function(e)
+    if e.bytes.count == 0 then refuse("an empty chunk") end
+  end),
+  [8] = extension_kind("ping", { { "packet", u64 } }, function(e)
+    return ("asks for an acknowledgement (packet %s)"):format(tostring(e.packet.value))
+  end),
+  [9] = extension_kind("ack", { { "largest", u64 }, { "missing", missing_packets } }, say_ack, note_missing),
 }
 
 -- The body of an extension. Nodes skip an unknown kind, an invalid body and bytes after the known
@@ -656,6 +833,7 @@ local function decode_extension(extension, reader)
     return
   end
   local within = setmetatable({ bytes = reader.bytes, at = body.data, upto = body.upto }, Reader)
+  within.wire, within.sender = reader.wire, reader.sender
   local valid, result = pcall(read, body.described.body, within)
   if not valid and type(result) ~= "table" then error(result, 0) end
   if valid then body.known = result else body.skipped = result.reason end
@@ -1037,15 +1215,16 @@ for name, field in pairs({
   since_first_seen = { ProtoField.relative_time, "Since first seen" },
   since_sent = { ProtoField.relative_time, "Since sent" },
 }) do
-  local abbr = "gossip.rumor." .. name
-  fields[abbr] = field[1](abbr, field[2], field[3], field[4])
+  for _, prefix in ipairs({ "gossip.rumor.", "gossip.copy." }) do
+    fields[prefix .. name] = field[1](prefix .. name, field[2], field[3], field[4])
+  end
 end
 
--- Adds to a rumor's tree what this capture tells of its message.
-local function show_copy(rumor, item, tvb, pinfo)
+-- Adds to the tree of a rumor or a copy frame what this capture tells of its message.
+local function show_copy(rumor, item, tvb, pinfo, prefix)
   local copy = copy_of(rumor, tvb, pinfo)
   local first, following = copy.message[1], copy.message[copy.number + 1]
-  local function add(name, value) item:add(fields["gossip.rumor." .. name], value):set_generated() end
+  local function add(name, value) item:add(fields[prefix .. name], value):set_generated() end
   add("copy", copy.number)
   if first ~= copy then
     add("first_seen_in", first.packet)
@@ -1078,6 +1257,7 @@ end
 fields["gossip.kind"] =
   ProtoField.uint32("gossip.kind", "Kind", base.DEC, wire1.with_alias_labels(kinds))
 fields["gossip.tag"] = ProtoField.bytes("gossip.tag", "Tag")
+fields["gossip.transfer"] = ProtoField.string("gossip.transfer", "Transfer")
 
 local all = {}
 for _, field in pairs(fields) do all[#all + 1] = field end
@@ -1111,7 +1291,12 @@ local function show_frame(one, tree, tvb, pinfo, whole)
   wire1.show_alias(one.kind.value, body, tree, tvb)
   -- A datagram that a node drops is no copy, nor is one that an ICMP error quotes.
   local counts = not whole.problem and not pinfo.in_error_pkt
-  if described.name == "rumor" and counts then show_copy(body, item, tvb, pinfo) end
+  if described.name == "rumor" and counts then show_copy(body, item, tvb, pinfo, "gossip.rumor.") end
+  local extension = described.name == "extension" and body.body.known
+  if not extension then return end
+  -- One filter for the frames of all kinds that move a large message.
+  if extension.id then item:add(fields["gossip.transfer"], extension.id.value):set_generated() end
+  if body.body.described.name == "copy" and counts then show_copy(extension, item, tvb, pinfo, "gossip.copy.") end
 end
 
 local function show_problem(datagram, tree, tvb)

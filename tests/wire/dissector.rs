@@ -4,6 +4,7 @@
 //! nodes.
 
 mod capture;
+mod chunks;
 mod examples;
 mod mutated;
 mod released;

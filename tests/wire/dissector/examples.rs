@@ -79,7 +79,7 @@ const SENTENCES: [(&str, &str); 44] = [
     ),
     ("0b 01 09 00 00000000 00", "asks for capabilities"),
     ("17 00 01 01", "supports queries"),
-    ("17 00 03 02 abcd", "supports no queries"),
+    ("17 00 03 04 abcd", "supports no queries"),
     ("17 01 09 03 08 09 0a 07 05 00 01 00", "queries members (8 ➜ 9 ➜ 10)"),
     ("17 01 07 02 09 0a 07 05 00 00", "queries something unknown (9 ➜ 10)"),
     ("17 02 08 03 08 09 0a 07 05 01 0a", "responds (8 ➜ 9 ➜ 10): unsupported by node 10"),

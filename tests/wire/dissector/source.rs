@@ -93,7 +93,7 @@ fn mark(number: u64, width: usize) -> String {
 fn private(file: &str, name: &'static str) -> (&'static str, String) {
     let source = read(&format!("protocol/src/datagram/{file}"));
     let (_, rest) = source.split_once(&format!("const {name}: usize = ")).unwrap();
-    (name, rest.split(';').next().unwrap().to_owned())
+    (name, rest.split(';').next().unwrap().replace('_', ""))
 }
 
 #[test]
@@ -119,6 +119,10 @@ fn its_constants_are_those_of_the_code() {
         private("extension.rs", "ROUTE_NODES_MAX"),
         private("extension.rs", "QUERY_BYTES_MAX"),
         private("extension.rs", "PAGE_BYTES"),
+        private("transfer.rs", "CHUNK_BYTES"),
+        private("transfer.rs", "COPY_PATH_BYTES_MAX"),
+        private("transfer.rs", "FETCH_RANGES_MAX"),
+        ("MESSAGE_BYTES_MAX", gossip_protocol::MESSAGE_BYTES_MAX.to_string()),
         ("WIDTHS", format!("{{ {widths} }}")),
     ];
     // How much is shown in one line, and in which order, is the dissector's own affair.
