@@ -4,8 +4,9 @@
 //! topology changes as [`LinkChange`]s, and outgoing frames go to the outbox.
 //!
 //! [`Broadcast`] is the coordinator. It owns the components below, routes each input to one of
-//! them, and lends it the [`Store`] and the [`Links`]. The relay path (`relay`) and the calls into
-//! the strategy (`strategy_driver`) span several components, so they belong to the coordinator.
+//! them, and lends it the [`Store`] and the [`Links`]. The relay path (`relay`), the calls into the
+//! strategy (`strategy_driver`), large messages (`transfer`) and queued copies (`transmit`) span
+//! several components, so they belong to the coordinator.
 //!
 //! | Component | Responsibility |
 //! |---|---|
@@ -13,27 +14,33 @@
 //! | [`Signals`] | Batches the control messages of the strategy |
 //! | [`AntiEntropy`] | Compares message ids with peers to find what is missing |
 //! | [`Recovery`] | Acknowledges copies, probes for lost ones, and repairs them |
+//! | [`Downloads`] | Fetches the chunks of large messages |
+//! | [`Transport`] | Paces copies, repairs and chunks with one congestion controller per peer |
 //! | [`FlowControl`] | Limits new messages with a send window and back-pressure |
 //!
 //! Anti-entropy calls into recovery, and recovery into flow control, never the other way round.
 
 use anti_entropy::{AntiEntropy, Context};
+use downloads::Downloads;
 use flow_control::FlowControl;
 use links::Links;
 use recovery::Recovery;
 use signals::Signals;
 use store::Store;
 use strategy::Strategy;
+use transport::Transport;
 
 use crate::config::Config;
 use crate::datagram::frame::{BackPressure, Offer, Ranges, Summary};
 use crate::effects::Effects;
-use crate::ids::link::{LinkChange, LinkId, LinkState, Sender};
+use crate::ids::link::{LinkChange, LinkState, Sender};
 use crate::ids::set::IdRange;
 use crate::ids::{MessageId, NodeId};
 use crate::time::Monotonic;
 
 mod anti_entropy;
+mod chunk_set;
+pub(crate) mod downloads;
 mod flow_control;
 pub(crate) mod links;
 mod recovery;
@@ -42,6 +49,9 @@ mod signals;
 pub(crate) mod store;
 pub(crate) mod strategy;
 mod strategy_driver;
+mod transfer;
+mod transmit;
+mod transport;
 
 pub(crate) use flow_control::send_window::window_max;
 
@@ -55,6 +65,9 @@ pub(crate) struct Broadcast {
     pub(crate) anti_entropy: AntiEntropy,
     pub(crate) recovery: Recovery,
     pub(crate) flow: FlowControl,
+    pub(crate) transport: Transport,
+    /// Allocated while a large message is incomplete.
+    pub(crate) downloads: Option<Box<Downloads>>,
     /// Whether to emit the events that carry a payload.
     pub(crate) emits_messages: bool,
     /// The sequence number of the last message that this incarnation accepted.
@@ -97,6 +110,11 @@ impl Broadcast {
                 self.links.down(node);
                 self.anti_entropy.on_peer_gone(node);
                 self.recovery.on_peer_gone(now, node);
+                self.transport.on_peer_gone(node);
+                if let Some(downloads) = &mut self.downloads {
+                    downloads.on_peer_gone(now, node);
+                    self.release_orphans();
+                }
             }
         }
     }
@@ -118,28 +136,52 @@ impl Broadcast {
             flow.check_lag(fx, store, links);
         }
         if is_due {
-            repair.retry(fx, links);
+            repair.retry(fx, store, links);
             flow.back_pressure.set_timer(fx.now);
         }
         self.tick_strategy(fx);
+        self.transport.tick(fx.now);
+        if let Some(downloads) = &mut self.downloads {
+            downloads.tick(fx, &self.links);
+            self.release_orphans();
+        }
     }
 
     /// Returns when the next tick is due.
     pub(crate) fn deadline(&self) -> Option<Monotonic> {
-        let back_pressure = self.flow.back_pressure.deadline();
-        Monotonic::earliest([self.recovery.deadline(), back_pressure, self.strategy.deadline()])
+        Monotonic::earliest([
+            self.recovery.deadline(),
+            self.flow.back_pressure.deadline(),
+            self.strategy.deadline(),
+            self.transport.deadline(),
+            self.downloads.as_ref().and_then(|downloads| downloads.deadline()),
+        ])
     }
 
-    /// Moves batched acknowledgements, replies and signals to the outbox. Call before each flush.
+    /// Moves what is batched or queued to the outbox, in order of priority. Call before each flush.
     pub(crate) fn flush(&mut self, fx: &mut Effects) {
-        self.recovery.flush(fx, &mut self.store, &mut self.links, &mut self.flow);
+        self.start_downloads(fx);
+        let Self { store, links, flow, transport, .. } = self;
+        self.recovery.flush(fx, store, links, flow, transport);
         self.signals.flush(fx);
+        self.transmit(fx);
+    }
+
+    /// Returns how many messages are known to exist but have not arrived.
+    pub(crate) fn missing(&self) -> u64 {
+        let repair = &self.recovery.repair;
+        let incomplete = self.downloads.iter().flat_map(|downloads| downloads.ids());
+        let unrequested = incomplete.filter(|id| !repair.wanted.contains_key(id));
+        repair.missing().saturating_add(unrequested.count() as u64)
     }
 
     /// Returns how many more messages this node may originate now.
     pub(crate) fn send_window(&mut self, fx: &Effects) -> usize {
         let last_sent = MessageId { origin: fx.me(), sequence: self.sequence };
-        self.flow.available(fx, &mut self.store, &self.links, last_sent)
+        let available = self.flow.available(fx, &mut self.store, &self.links, last_sent);
+        let is_pressed = available * 4 <= self.flow.window.size(&fx.config.limits);
+        self.recovery.probes.set_pressed(fx.now, &mut self.links, is_pressed);
+        available
     }
 
     /// Sends a summary to each of `to`; see [`AntiEntropy::send_summaries`].
@@ -174,8 +216,9 @@ impl Broadcast {
         self.recovery.repair.on_lacks(fx, &self.store, &self.links, from.node, ids);
     }
 
-    pub(crate) fn on_echo(&mut self, fx: &Effects, link: LinkId, stamp: u32) {
-        if self.links.on_echo(link, fx.now, stamp, &fx.config.timing) {
+    pub(crate) fn on_echo(&mut self, fx: &Effects, from: Sender, stamp: u32) {
+        self.transport.on_echo(fx.now, from.node, stamp);
+        if self.links.on_echo(from.link, fx.now, stamp, &fx.config.timing) {
             self.store.rescan_in_flight();
         }
     }

@@ -1,7 +1,7 @@
 //! The only interface between a node's state machines and the outside: outgoing frames, events,
 //! counters, the RNG, the time and the configuration.
 
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 
 use rand::SeedableRng;
 use rand::rngs::Xoshiro256PlusPlus;
@@ -9,12 +9,14 @@ use rand::rngs::Xoshiro256PlusPlus;
 use crate::config::Config;
 use crate::datagram::discovery::Discovery;
 use crate::datagram::extension::Extension;
-use crate::datagram::frame::{Frame, Rumor};
+use crate::datagram::frame::{Frame, RUMOR_FIELDS_BYTES_MAX, Rumor};
 use crate::datagram::outbox::{Encoded, FRAME_BYTES_MAX, Outbox, Outputs, is_near};
 use crate::datagram::sessions::Sessions;
 use crate::datagram::sessions::packing::Packing;
+use crate::datagram::transfer::{Manifest, TransferFrame};
 use crate::ids::set::{self, IdRange};
 use crate::ids::{MessageId, NodeId, Origin, PeerAddr};
+use crate::report::transport::TransportCounters;
 use crate::report::{Counters, Event};
 use crate::time::{Monotonic, Now, Wall, round_trip};
 
@@ -33,6 +35,8 @@ pub(crate) struct Effects {
     pub(crate) outbox: Outbox,
     pub(crate) sessions: Sessions,
     pub(crate) counters: Counters,
+    /// Allocated on first use, to keep simulated nodes small.
+    pub(crate) transport_counters: Option<Box<TransportCounters>>,
     pub(crate) events: Vec<Event>,
 }
 
@@ -55,6 +59,7 @@ impl Effects {
             outbox: Outbox::default(),
             sessions: Sessions::new(config, now.monotonic),
             counters: Counters::default(),
+            transport_counters: None,
             events: Vec::new(),
         }
     }
@@ -79,11 +84,47 @@ impl Effects {
         self.sessions.addr_of(node).is_some_and(is_near)
     }
 
+    pub(crate) fn transport_counters(&mut self) -> &mut TransportCounters {
+        self.transport_counters.get_or_insert_default()
+    }
+
+    /// Returns the frame that asks a peer for its features; see `capabilities`.
+    pub(crate) fn capability_probe(&self) -> Frame<'static> {
+        let addr = SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0));
+        Frame::Probe { on_behalf_of: Some(PeerAddr { node: self.config.node, addr }) }
+    }
+
+    /// Sends a timestamp, whose echo measures the RTT.
+    pub(crate) fn send_timestamp(&mut self, to: NodeId) {
+        self.send(to, &Frame::Timestamp(round_trip::timestamp(self.now)));
+    }
+
+    /// Sends a control frame of a transfer to a peer that is known to support chunks.
+    pub(crate) fn send_transfer(&mut self, to: NodeId, frame: &TransferFrame<'_>) {
+        let mut body = Vec::new();
+        let kind = frame.encode_into(&mut body);
+        self.send(to, &Frame::Extension { kind, body: &body });
+    }
+
     /// Encodes a rumor for relaying.
     pub(crate) fn encode_onward(&mut self, rumor: &Rumor<'_>) -> Encoded {
         let (frame, was_cut) = self.outbox.encode_onward(rumor, &self.config);
         self.counters.limit_paths_cut += u64::from(was_cut);
         frame
+    }
+
+    /// Encodes a large message for relaying.
+    pub(crate) fn encode_manifest(&mut self, rumor: &Rumor<'_>, manifest: Manifest) -> Encoded {
+        let (frame, was_cut) = self.outbox.encode_manifest(rumor, manifest, &self.config);
+        self.counters.limit_paths_cut += u64::from(was_cut);
+        frame
+    }
+
+    /// Returns whether a message is too large to be sent whole to a peer that supports chunks.
+    pub(crate) fn needs_chunks(&self, to: NodeId, rumor: &Rumor<'_>) -> bool {
+        let bytes = rumor.payload.len() + rumor.path.len() + RUMOR_FIELDS_BYTES_MAX;
+        rumor.payload.len() > self.config.limits.short_text_bytes_max
+            || (bytes > FRAME_BYTES_MAX && !self.is_near(to))
     }
 
     /// Appends the pending datagrams and events to `out`. `addr_of` looks up a node's address.
@@ -150,7 +191,7 @@ impl Effects {
         kind: fn(Vec<IdRange>) -> Frame<'static>,
         ids: Vec<MessageId>,
     ) {
-        self.send(to, &Frame::Timestamp(round_trip::timestamp(self.now)));
+        self.send_timestamp(to);
         self.send_ids(to, kind, set::to_ranges(ids));
     }
 

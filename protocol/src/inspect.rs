@@ -7,11 +7,13 @@ use std::fmt::Write as _;
 use std::net::SocketAddr;
 use std::ops::Range;
 
+use crate::broadcast::downloads::{DOWNLOADS_MAX, reassembly_bytes_max};
 use crate::broadcast::links::copies::LinkCopies;
 use crate::broadcast::store::Slot;
 use crate::datagram::discovery::Discovery;
 use crate::datagram::frame::{self, Frame, Frames};
 use crate::datagram::header::{self, Header};
+use crate::datagram::transfer::TransferFrame;
 use crate::ids::link::Link;
 use crate::ids::{Incarnation, MessageId, NodeId, PeerAddr};
 use crate::membership::peers::Peer;
@@ -44,21 +46,44 @@ pub fn has_frames(bytes: &[u8]) -> bool {
     parse(bytes).is_some_and(|(_, frames)| !frames.is_empty())
 }
 
-/// Returns whether a datagram contains an echo, an acknowledgement or a copy of a message.
+/// Returns whether a datagram contains an echo, an acknowledgement, or any part of a message.
 #[must_use]
 pub fn answers(bytes: &[u8]) -> bool {
-    let answers =
-        |frame: &Frame<'_>| matches!(frame, Frame::Echo(_) | Frame::Got(_) | Frame::Rumor(_));
+    let answers = |frame: &Frame<'_>| {
+        matches!(frame, Frame::Echo(_) | Frame::Got(_) | Frame::Rumor(_) | Frame::Extension { .. })
+    };
     parse(bytes).is_some_and(|(_, frames)| frames.iter().any(answers))
 }
 
-/// Calls `see` for each rumor in a datagram, in order.
+/// Calls `see` for each copy of a message in a datagram, in order.
 pub fn rumors(bytes: &[u8], mut see: impl FnMut(RumorSeen)) {
-    let Some((_, frames)) = parse(bytes) else { return };
+    let Some((header, frames)) = parse(bytes) else { return };
     for frame in &frames {
-        if let Frame::Rumor(rumor) = frame {
+        if let (Frame::Rumor(rumor), _) | (_, Some(TransferFrame::Copy { rumor, .. })) =
+            (frame, &transfer_in(&header, frame))
+        {
             see(RumorSeen { id: rumor.id, repaired: rumor.repaired });
         }
+    }
+}
+
+fn transfer_in<'a>(header: &Header, frame: &Frame<'a>) -> Option<TransferFrame<'a>> {
+    let Frame::Extension { kind, body } = frame else { return None };
+    TransferFrame::decode(header.sender(), *kind, body)
+}
+
+fn describe_transfer(frame: &TransferFrame<'_>) -> String {
+    match frame {
+        TransferFrame::Copy { rumor, manifest } => {
+            let how = if rumor.repaired { "repaired" } else { "flooded" };
+            format!("Copy {} {how} {} hops {} B", rumor.id, rumor.hops, manifest.length)
+        }
+        TransferFrame::Announce { id, manifest } => format!("Announce {id} {} B", manifest.length),
+        TransferFrame::Chunk(chunk) => {
+            let (id, index, packet) = (chunk.id, chunk.index, chunk.packet);
+            format!("Chunk {id} #{index} packet {packet} {} B", chunk.bytes.len())
+        }
+        other => format!("{other:?}"),
     }
 }
 
@@ -85,7 +110,8 @@ pub fn describe(bytes: &[u8]) -> String {
                 let how = if rumor.repaired { "repaired" } else { "flooded" };
                 format!("Rumor {} {how} {} hops", rumor.id, rumor.hops)
             }
-            other => format!("{other:?}"),
+            other => transfer_in(&header, other)
+                .map_or_else(|| format!("{other:?}"), |frame| describe_transfer(&frame)),
         };
         // Writing to a string does not fail.
         let _ = write!(text, " {shown}");
@@ -192,6 +218,10 @@ impl Node {
         for peer in broadcast.recovery.repair.sources.values() {
             within("messages asked of one peer", peer.asked, limits.wanted_per_peer_max)?;
             within("ranges on offer", peer.offers.ranges(), limits.id_ranges_max)?;
+        }
+        if let Some(used) = broadcast.downloads.as_ref().map(|downloads| downloads.used) {
+            within("incomplete messages", used.messages, DOWNLOADS_MAX)?;
+            within("reassembly bytes", used.bytes, reassembly_bytes_max(limits))?;
         }
         fx.sessions.audit(&fx.config)?;
         self.audit_links()?;

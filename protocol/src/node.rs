@@ -18,6 +18,7 @@ use crate::datagram::discovery;
 use crate::datagram::frame::{Frame, Rumor};
 use crate::datagram::header::{Dropped, MAGIC};
 use crate::datagram::outbox::Outputs;
+use crate::datagram::transfer::TransferFrame;
 use crate::effects::{Buffers, Effects};
 use crate::ids::{Incarnation, MessageId, NodeId, PeerAddr};
 use crate::membership::Membership;
@@ -219,7 +220,10 @@ impl Node {
             Frame::Want(ids) => broadcast.on_want(fx, sender, ids),
             Frame::Lacks(ids) => broadcast.on_lacks(fx, sender, ids),
             Frame::Timestamp(stamp) => fx.send(from, &Frame::Echo(*stamp)),
-            Frame::Echo(stamp) => broadcast.on_echo(fx, sender.link, *stamp),
+            Frame::Echo(stamp) => {
+                membership.on_echo(fx, from, *stamp);
+                broadcast.on_echo(fx, sender, *stamp);
+            }
             Frame::Summary(summary) => broadcast.on_summary(fx, sender, summary),
             Frame::Ranges(ranges) => broadcast.on_ranges(fx, sender, ranges),
             Frame::Offer(offer) => broadcast.on_offer(fx, sender, offer),
@@ -244,7 +248,10 @@ impl Node {
             Frame::Shuffle { nodes, answer } => membership.on_shuffle(fx, from, nodes, *answer),
             Frame::Component(component) => membership.on_component(fx, from, component),
             Frame::Share(share) => self.on_share(from, share),
-            Frame::Extension { kind, body } => self.on_extension(from, *kind, body),
+            Frame::Extension { kind, body } => match TransferFrame::decode(from, *kind, body) {
+                Some(frame) => broadcast.on_transfer(fx, sender, &frame),
+                None => self.on_extension(from, *kind, body),
+            },
         }
     }
 
@@ -326,6 +333,10 @@ impl Node {
     pub fn flush(&mut self, out: &mut Outputs) {
         let Self { fx, membership, broadcast, .. } = self;
         broadcast.flush(fx);
+        if let Some(addr) = broadcast.recovery.too_old.take().and_then(|it| fx.sessions.addr_of(it))
+        {
+            self.report_once.on_chunks_unsupported(addr);
+        }
         fx.flush(|node| membership.addr_of(node), out);
     }
 

@@ -13,8 +13,9 @@ use std::time::Duration;
 use crawl::Crawl;
 use responder::Responder;
 
-use crate::capabilities::{Capabilities, QUERIES};
+use crate::capabilities::Capabilities;
 use crate::datagram::codec;
+use crate::datagram::extension::QUERIES;
 use crate::datagram::extension::{Envelope, Extension, Outcome, Request, Response};
 use crate::effects::Effects;
 use crate::ids::{NodeId, PeerAddr};
@@ -37,7 +38,6 @@ pub(crate) type Body = (MemberInfo, QueryResult);
 /// A node's part in surveys: its own, and those that it forwards or answers.
 #[derive(Debug, Default)]
 pub(crate) struct Surveys {
-    /// Surveys are the only user of extension frames.
     pub(crate) capabilities: Capabilities,
     responder: Responder,
     crawls: Vec<Crawl>,

@@ -20,6 +20,7 @@ use super::recovery::repair::Repair;
 use super::recovery::replies::TRANSIT_TIME_MAX;
 use super::store::Store;
 use super::strategy::Strategy;
+use crate::datagram::extension::CHUNKS;
 use crate::datagram::frame::{Frame, Offer, Page, Ranges, Summary};
 use crate::datagram::outbox::FRAME_BYTES_MAX;
 use crate::effects::Effects;
@@ -75,6 +76,12 @@ impl Context<'_> {
         recent_window(self.fx, self.links, self.strategy)
     }
 
+    /// The stored messages that a peer cannot receive because it lacks chunks. They are treated as
+    /// evicted, so that it does not request them again and again.
+    fn withheld_from(&self, node: NodeId) -> Option<&IdSet> {
+        self.store.oversize().filter(|_| self.fx.sessions.supports(node, CHUNKS) == Some(false))
+    }
+
     fn request(&mut self, from: NodeId) {
         self.repair.request(self.fx, self.store, self.links, from);
     }
@@ -97,6 +104,12 @@ impl AntiEntropy {
 
     pub(super) fn on_peer_gone(&mut self, node: NodeId) {
         self.comparisons.remove(&node);
+    }
+
+    /// Compares with all peers afresh, because a message that was expected will not arrive.
+    pub(super) fn forget_agreements(&mut self) {
+        self.comparisons.values_mut().for_each(|peer| peer.agreed = Account::default());
+        self.out_of_step = true;
     }
 
     /// Sends a summary to each of `to`. Periodic summaries, which accompany heartbeats, are exempt
@@ -191,7 +204,20 @@ impl AntiEntropy {
     /// Sends a peer one page of the known ids, starting at `first`.
     fn list_ranges(&mut self, cx: &mut Context<'_>, to: NodeId, first: MessageId) {
         let list_bytes_max = list_bytes_max(cx.fx, to);
-        let (page, held, gone) = page_of_ranges(cx.store, first, list_bytes_max);
+        let (page, mut held, mut gone) = page_of_ranges(cx.store, first, list_bytes_max);
+        if let Some(withheld) = cx.withheld_from(to) {
+            gone.extend(held.iter().flat_map(|range| withheld.ids().common_with(*range)));
+            held = held.iter().flat_map(|range| withheld.ids().missing_in(*range)).collect();
+        }
+        // Messages that are being fetched need no offer.
+        if let Some(arriving) = cx.store.arriving() {
+            let used: usize = held.iter().chain(&gone).map(IdRange::encoded_bytes).sum();
+            let ranges: Vec<IdRange> = arriving.ids().between(page.first, page.end).collect();
+            let mut left = list_bytes_max.saturating_sub(used);
+            gone.extend(ranges.into_iter().take_while(|range| {
+                left.checked_sub(range.encoded_bytes()).map(|rest| left = rest).is_some()
+            }));
+        }
         let summary = self.summary(cx, list_bytes_max);
         let until = cx.fx.now + cx.fx.config.timing.listing_timeout;
         self.comparison(cx, to).listing_until = Some(until);
@@ -209,6 +235,9 @@ impl AntiEntropy {
             if let Some(last) = range.last() {
                 listed.insert_range(range.origin, range.first, last);
             }
+        }
+        for range in cx.withheld_from(from).iter().flat_map(|withheld| withheld.ids().iter()) {
+            listed.insert_range(range.origin, range.first, range.first + range.more);
         }
         // Second, find what this node holds within the page and the peer did not list. Ids that do
         // not fit the answer come up with a later listing.

@@ -1,22 +1,23 @@
-//! Flow control: keeps senders from outrunning the slowest node.
+//! Flow control: keeps accepted messages in the store until every neighbour has them.
 //!
-//! An accepted message must stay in the store until every neighbour has it. The [`SendWindow`]
-//! stops a node from overrunning its own links. [`BackPressureState`] pauses all senders when their
-//! messages pile up elsewhere. Both limit new messages only; relaying never waits.
+//! The [`SendWindow`] stops a node from outrunning the neighbours that keep up. A slower neighbour
+//! falls behind and reads from the store at its own pace. Only when it is about to fall out of
+//! retention does [`BackPressureState`] pause all senders. Both limit new messages only; relaying
+//! never waits for them.
 
 use back_pressure::BackPressureState;
 use send_window::{LAG_DIVISOR, SendWindow, window_max};
 
-use super::links::Links;
-use super::store::{Mark, Store};
-use crate::config::SlowPeers;
+use super::links::{LinkRecord, Links};
+use super::store::{Mark, Slot, Store};
+use crate::config::{Limits, SlowPeers};
 use crate::datagram::frame::BackPressure;
 use crate::effects::Effects;
-use crate::ids::link::LinkState;
 use crate::ids::{MessageId, NodeId};
 use crate::time::Monotonic;
 
 mod back_pressure;
+mod load;
 pub(super) mod send_window;
 
 /// The flow control state of one node.
@@ -40,12 +41,34 @@ impl FlowControl {
         self.window.on_poll(fx.now, window_max(limits));
         let backlog = backlog(store, links);
         // Closed during back-pressure, and when this node is about to signal it.
-        if self.back_pressure.is_active(fx.now)
-            || store.exceeds_fraction(limits, backlog, LAG_DIVISOR)
-        {
+        if self.back_pressure.is_active(fx.now) || self.is_lagging(limits, store, backlog) {
             return 0;
         }
         self.window.available(fx, store, links, backlog, last_sent)
+    }
+
+    /// Returns whether senders have to wait for a neighbour that lacks `backlog`.
+    fn is_lagging(&self, limits: &Limits, store: &Store, backlog: Mark) -> bool {
+        self.slow_peers == SlowPeers::Wait && store.exceeds_fraction(limits, backlog, LAG_DIVISOR)
+    }
+
+    /// Returns whether senders are held at any node's request.
+    pub(crate) fn is_paused(&self, now: Monotonic) -> bool {
+        self.back_pressure.is_active(now)
+    }
+
+    /// Returns the neighbours that senders have to wait for. Scans the backlog.
+    pub(crate) fn waiting_for(&self, limits: &Limits, store: &Store, links: &Links) -> Vec<NodeId> {
+        let mut links: Vec<&LinkRecord> = links.iter().filter(|it| it.is_retained_for()).collect();
+        let (mut nodes, mut backlog) = (Vec::new(), store.maybe_in_flight());
+        while self.is_lagging(limits, store, backlog)
+            && let Some(record) = store.at(Slot(backlog.first))
+        {
+            let lagging = links.extract_if(.., |link| record.acknowledges(link.link.id));
+            nodes.extend(lagging.map(|link| link.link.node));
+            backlog = store.rest_from(backlog, backlog.first + 1);
+        }
+        nodes
     }
 
     /// Signals back-pressure to all nodes if a neighbour lags, unless some node just did.
@@ -54,8 +77,9 @@ impl FlowControl {
             return;
         }
         let backlog = backlog(store, links);
-        if store.exceeds_fraction(&fx.config.limits, backlog, LAG_DIVISOR) {
+        if self.is_lagging(&fx.config.limits, store, backlog) {
             self.start_wave(fx, links, self.back_pressure.wave().saturating_add(1), None);
+            self.back_pressure.renew_in_time(fx.now);
         }
     }
 
@@ -85,12 +109,14 @@ impl FlowControl {
             for copies in record.copies.iter().filter(|copies| copies.is_in_flight()) {
                 // An evicted message cannot be probed for or retransmitted, so stop waiting for it.
                 let link = links.on_acked(copies.link, record.in_flight_bytes());
-                too_early |= link.is_some_and(|link| link.is_awaited());
+                too_early |= link.is_some_and(|link| link.is_retained_for());
             }
             // A neighbour could not keep up, and may now miss this message permanently.
             if too_early {
                 fx.counters.limit_in_flight_evicted += 1;
-                self.pause(fx.now);
+                if self.slow_peers == SlowPeers::Wait {
+                    self.pause(fx.now);
+                }
             }
         }
     }
@@ -113,11 +139,7 @@ impl FlowControl {
 
 /// Returns the stored messages from the oldest one that a live neighbour has not acknowledged.
 fn backlog(store: &mut Store, links: &Links) -> Mark {
-    // A suspected or joining neighbour may never answer, so it does not count.
-    let lives = |id| {
-        let link = links.get(id);
-        link.is_some_and(|link| link.link.state == LinkState::Alive && link.is_awaited())
-    };
+    let lives = |id| links.get(id).is_some_and(LinkRecord::is_retained_for);
     store.in_flight(|record| {
         record.copies.iter().any(|copies| copies.is_in_flight() && lives(copies.link))
     })
@@ -132,6 +154,7 @@ mod tests {
     use super::*;
     use crate::Config;
     use crate::datagram::frame::Frame;
+    use crate::ids::link::LinkState;
     use crate::ids::link::{Link, LinkChange};
     use crate::testing::table::Table;
 

@@ -21,6 +21,9 @@ pub(crate) mod in_flight;
 /// An older echo is no RTT sample: the neighbour was suspended, or the datagram was held back.
 const RTT_SAMPLE_MAX: Duration = Duration::from_secs(4);
 
+/// A link that takes longer than this to acknowledge no longer limits the send window.
+pub(super) const SLOW_AFTER: Duration = Duration::from_millis(10);
+
 /// The links that are up, sorted by id, because every copy of a message looks one up by id.
 #[derive(Debug, Default)]
 pub(crate) struct Links {
@@ -33,6 +36,9 @@ pub(crate) struct Links {
     pub(crate) rtt: RttEstimates,
     /// How many of the next copies use the short probe timeout, because of a recent loss.
     pub(crate) watched: u8,
+    /// Whether a sender has used most of its window. Acknowledgements that come back through the
+    /// network may then be held up by a slow node, so the neighbours are asked directly.
+    pub(crate) is_pressed: bool,
     /// All nodes, if copies may go to any of them; see [`LinkId::unwatched`]. The nodes of one
     /// process share it, so it includes this node, at index `own_place`.
     directory: Arc<[PeerAddr]>,
@@ -44,12 +50,20 @@ pub(crate) struct Links {
 pub(crate) struct LinkRecord {
     pub(crate) link: Link,
     pub(crate) in_flight: InFlight,
+    /// Whether the neighbour was ever alive on this link.
+    was_alive: bool,
 }
 
 impl LinkRecord {
     /// Returns whether flow control waits for this link: it is responsive and not suspected.
     pub(crate) fn is_awaited(&self) -> bool {
         self.link.state != LinkState::Suspected && self.in_flight.is_responsive()
+    }
+
+    /// Returns whether messages are retained for this neighbour, however slow it is. That ends when
+    /// membership gives the link up.
+    pub(crate) fn is_retained_for(&self) -> bool {
+        self.was_alive
     }
 }
 
@@ -58,7 +72,9 @@ impl Links {
     pub(crate) fn up(&mut self, link: Link) -> Option<LinkState> {
         self.meet(link.id);
         // The same link in another state keeps what is in flight on it.
+        let was_alive = link.state == LinkState::Alive;
         if let Some(record) = self.get_mut(link.id) {
+            record.was_alive |= was_alive;
             return Some(std::mem::replace(&mut record.link, link).state);
         }
         // A new link to the same node owes nothing of the last one.
@@ -66,7 +82,7 @@ impl Links {
         // Most nodes get all their links at once and keep them.
         self.list.reserve_exact(1);
         let at = self.place(link.id).unwrap_or_else(|at| at);
-        self.list.insert(at, LinkRecord { link, in_flight: InFlight::default() });
+        self.list.insert(at, LinkRecord { link, in_flight: InFlight::default(), was_alive });
         None
     }
 
@@ -102,22 +118,29 @@ impl Links {
         self.list.iter().find(|record| record.link.node == node)
     }
 
-    /// Puts the first copy of a message of `bytes` in flight. Returns the link and when to check on
-    /// the message.
+    /// Counts a message of `bytes` as in flight, whether its first copy was sent or queued.
+    pub(crate) fn add_in_flight(&mut self, id: LinkId, bytes: u64) -> Option<Link> {
+        let at = self.place(id).ok()?;
+        let record = &mut self.list[at];
+        record.in_flight.messages += 1;
+        record.in_flight.bytes += bytes;
+        self.in_flight += 1;
+        Some(record.link)
+    }
+
+    /// Records that the first copy of a message was sent. Returns when to check on it.
     pub(crate) fn on_sent(
         &mut self,
         id: LinkId,
         now: Monotonic,
-        (slot, bytes): (Slot, u64),
+        slot: Slot,
         timing: &Timing,
-    ) -> Option<(Link, Monotonic)> {
-        self.get_mut(id)?.in_flight.on_sent(now, slot, bytes);
+    ) -> Option<Monotonic> {
+        self.get_mut(id)?.in_flight.on_sent(now, slot);
         let record = self.get(id)?;
         let wait = self.ack_timeout(record, timing).min(record.in_flight.ping_after(timing));
-        let expected = (record.link, now + wait);
-        self.in_flight += 1;
         self.watched = self.watched.saturating_sub(1);
-        Some(expected)
+        Some(now + wait)
     }
 
     /// Puts offered messages of `bytes` in total in flight.
@@ -139,7 +162,11 @@ impl Links {
 
     /// Returns how long a message may be in flight on a link before it is probed for.
     pub(crate) fn ack_timeout(&self, record: &LinkRecord, timing: &Timing) -> Duration {
-        record.in_flight.timeout(&self.rtt, self.watched > 0, timing)
+        let timeout = record.in_flight.timeout(&self.rtt, self.watched > 0, timing);
+        if !self.is_pressed {
+            return timeout;
+        }
+        timeout.min(record.in_flight.timeout(&self.rtt, true, timing).max(SLOW_AFTER))
     }
 
     /// Records how long a copy took to be acknowledged.
@@ -215,11 +242,6 @@ impl Links {
     /// Returns the most messages in flight on any awaited link.
     pub(crate) fn in_flight_max(&self) -> u64 {
         self.awaited().map(|link| u64::from(link.in_flight.messages)).max().unwrap_or(0)
-    }
-
-    /// Returns the most bytes in flight on any awaited link.
-    pub(crate) fn bytes_in_flight_max(&self) -> u64 {
-        self.awaited().map(|link| link.in_flight.bytes).max().unwrap_or(0)
     }
 
     /// Returns the health of a link, if it has been allocated.

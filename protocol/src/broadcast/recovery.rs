@@ -5,19 +5,19 @@
 //! the neighbour is alive. The neighbour answers [`Frame::Got`], or requests the message with
 //! [`Frame::Want`] ([`Repair`]), and the sender retransmits it ([`Replies`]).
 //!
-//! Flow control does not wait for a message that the path cannot carry, nor for a link that loses
-//! most probes or their answers: such a link is broken, not slow.
+//! Flow control does not wait for a message that cannot reach a peer without chunks.
 
 use acks::Acks;
 use passed_over::PassedOver;
 use probes::Probes;
 use repair::Repair;
-use replies::Replies;
+use replies::{Failure, Replies};
 
 use super::flow_control::FlowControl;
 use super::links::Links;
 use super::links::copies::LinkCopies;
 use super::store::{Slot, Store};
+use super::transport::Transport;
 use crate::datagram::frame::Frame;
 use crate::effects::Effects;
 use crate::ids::link::Sender;
@@ -26,7 +26,7 @@ use crate::ids::{MessageId, NodeId};
 use crate::report::Event;
 use crate::time::Monotonic;
 
-mod acks;
+pub(super) mod acks;
 mod passed_over;
 mod probes;
 pub(super) mod repair;
@@ -43,6 +43,8 @@ pub(crate) struct Recovery {
     pub(crate) repair: Repair,
     pub(crate) replies: Replies,
     passed_over: PassedOver,
+    /// A peer that lacks chunks and so cannot get a message, for the node to report.
+    pub(crate) too_old: Option<NodeId>,
 }
 
 impl Recovery {
@@ -152,30 +154,48 @@ impl Recovery {
         }
     }
 
-    /// Sends the queued acknowledgements and replies.
+    /// Stops waiting for a message that is too large for a peer without chunks.
+    pub(super) fn on_impossible(
+        &mut self,
+        store: &mut Store,
+        links: &mut Links,
+        to: NodeId,
+        id: MessageId,
+    ) {
+        self.too_old = Some(to);
+        self.give_up(store, links, to, id);
+    }
+
+    fn give_up(&mut self, store: &mut Store, links: &mut Links, to: NodeId, id: MessageId) {
+        if let Some(link) = links.to(to).map(|record| record.link.id) {
+            self.acks.settle(store, links, &mut self.probes, link, true, id);
+        }
+    }
+
+    /// Sends the queued acknowledgements, and the replies that the congestion windows allow.
     pub(super) fn flush(
         &mut self,
         fx: &mut Effects,
         store: &mut Store,
         links: &mut Links,
         flow: &mut FlowControl,
+        transport: &mut Transport,
     ) {
-        let Self { acks, probes, repair, replies, .. } = self;
-        acks.flush(fx, store, links, flow);
-        // A stuck message leaves the flight. The peer still requests it after each summary.
-        let on_stuck = |fx: &mut Effects, store: &mut Store, to: NodeId, id: MessageId| {
-            fx.counters.messages_stuck += 1;
-            fx.events.push(Event::MessageStuck { id, node: to });
-            if let Some(link) = links.to(to).map(|record| record.link.id) {
-                acks.settle(store, links, probes, link, true, id);
+        self.acks.flush(fx, store, links, flow);
+        for (to, id, failure) in self.replies.flush(fx, store, transport) {
+            match failure {
+                Failure::Impossible => self.on_impossible(store, links, to, id),
+                // The peer still requests it after each summary.
+                Failure::Stuck => {
+                    fx.counters.messages_stuck += 1;
+                    fx.events.push(Event::MessageStuck { id, node: to });
+                    self.give_up(store, links, to, id);
+                }
             }
-        };
-        if let Some(resume_at) = replies.flush(fx, store, on_stuck) {
-            repair.timer.at(resume_at);
         }
     }
 
-    /// Returns when the next probe, retry or reply is due.
+    /// Returns when the next probe or retry is due.
     pub(super) fn deadline(&self) -> Option<Monotonic> {
         Monotonic::earliest([self.repair.timer.earliest(), self.probes.deadline()])
     }

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use copier::Copier;
+use copier::{Copier, Outlets};
 use smallvec::SmallVec;
 
 use super::Broadcast;
@@ -13,6 +13,7 @@ use super::links::copies::{Copies, LinkCopies};
 use super::store::{self, Arrival, Found, Passed, Slot};
 use super::strategy::{Acts, CopyKind, Turn};
 use crate::datagram::frame::Rumor;
+use crate::datagram::transfer::CHUNK_BYTES;
 use crate::effects::Effects;
 use crate::ids::link::{LinkId, Sender};
 use crate::ids::set::IdRange;
@@ -79,8 +80,11 @@ impl Broadcast {
         let link = self.links.way_to(from);
         // Nobody waits for partners that are no neighbours.
         let is_awaited = fx.config.spreading.repair && link == from.link;
-        if is_awaited {
-            self.recovery.acks.on_copy(from.node, rumor.id);
+        // A copy that goes back acknowledges this one, unless it has to wait in a queue.
+        let is_explicit = !self.recovery.acks.are_implicit || self.transport.has_backlog(from.node);
+        let has_payload = || !rumor.payload.is_empty() || self.store.knows(rumor.id);
+        if is_awaited && is_explicit && has_payload() {
+            self.recovery.acks.queue(from.node, rumor.id);
         }
         match self.store.find(rumor.id) {
             Found::Held(slot) => return self.on_duplicate(fx, (from.node, link), rumor, slot),
@@ -103,7 +107,8 @@ impl Broadcast {
         }
         // A new message, whether it was asked for or not.
         let (catching_up, asked) = self.recovery.repair.on_message(fx, &self.links, from, rumor);
-        if self.may_keep(fx, rumor) {
+        self.cancel_download(rumor.id);
+        if self.may_keep(fx, rumor.id, rumor.payload.len()) {
             let passed = self.pass_on(fx, rumor, Some(link), catching_up);
             if let Some(send_now) = send_now {
                 send_now(fx);
@@ -137,7 +142,8 @@ impl Broadcast {
         self.evict(fx);
     }
 
-    /// Requests a message that came without its payload, because this node had it before a restart.
+    /// Requests a message that came without its payload: this node is catching up, or had it before
+    /// a restart.
     fn fetch_payload(&mut self, fx: &mut Effects, from: NodeId, id: MessageId) {
         if fx.config.spreading.repair
             && self.recovery.repair.add_offers(fx, &self.store, from, &[IdRange::one(id)])
@@ -147,16 +153,16 @@ impl Broadcast {
     }
 
     /// Returns whether a new message is within the limits, and counts it if not.
-    fn may_keep(&mut self, fx: &mut Effects, rumor: &Rumor<'_>) -> bool {
+    pub(super) fn may_keep(&mut self, fx: &mut Effects, id: MessageId, bytes: usize) -> bool {
         let limits = &fx.config.limits;
-        if self.store.is_beyond_ranges(rumor.id, limits) {
+        if self.store.is_beyond_ranges(id, limits) {
             fx.counters.limit_ranges_refused += 1;
             return false;
         }
-        if rumor.payload.len() > limits.text_bytes_max {
+        if bytes > limits.message_bytes_max() {
             // Known from now on, or every summary would bring it up again.
             fx.counters.dropped_oversize += 1;
-            self.store.refuse(rumor.id);
+            self.store.refuse(id);
             return false;
         }
         true
@@ -206,7 +212,7 @@ impl Broadcast {
         from: Option<LinkId>,
         catching_up: bool,
     ) -> Passed {
-        let Self { links, strategy, signals, .. } = self;
+        let Self { links, strategy, signals, transport, recovery, .. } = self;
         let (mut copies, mut acts) = (Copies::default(), Acts::new());
         // One allocation at most, however many links there are.
         copies.reserve(links.len());
@@ -222,7 +228,6 @@ impl Broadcast {
             now: fx.now(),
             age: Duration::ZERO,
             hops: rumor.hops,
-            is_long: is_long(fx, rumor.payload),
             relays: rumor.relays,
             copies: &copies,
             links: &mut links.partners_up_to(links.newest),
@@ -233,18 +238,22 @@ impl Broadcast {
             None => strategy.on_publish(turn),
             Some(from) => strategy.on_copy(turn, from, CopyKind::First),
         }
-        let mut copier = Copier::new(rumor, links);
-        copier.execute(fx, acts, &mut copies, signals, |_| ());
+        let outlets = Outlets { links, transport, signals, acks: &mut recovery.acks };
+        let mut copier = Copier::new(rumor, outlets);
+        copier.execute(fx, acts, &mut copies, |_| ());
         Passed { copies, sent: copier.sent, bytes: copier.bytes }
     }
 
     /// Passes on a later copy of a message, if that counts.
     fn pass_on_again(&mut self, fx: &mut Effects, rumor: &Rumor<'_>, slot: Slot, from: LinkId) {
-        let Self { store, links, strategy, signals, .. } = self;
+        let Self { store, links, strategy, signals, transport, recovery, .. } = self;
         let mut first: SmallVec<[LinkId; 4]> = SmallVec::new();
         let outcome = store.update_at(slot, |record| {
             let acknowledged = record.acknowledges(from);
-            let since = record.is_timed_by(from, rumor.repaired).then_some(record.arrived);
+            // The time of a transfer says nothing about short messages.
+            let is_short = record.payload().len() <= CHUNK_BYTES;
+            let is_timed = is_short && record.is_timed_by(from, rumor.repaired);
+            let since = is_timed.then_some(record.arrived);
             // The limit of the first copy holds: a later copy may claim another.
             let relays = record.relays;
             let counts = record.copies.on(from).take_in(relays);
@@ -254,7 +263,6 @@ impl Broadcast {
                 now: fx.now(),
                 age: fx.now.since(record.arrived),
                 hops: rumor.hops,
-                is_long: is_long(fx, record.payload()),
                 relays,
                 copies: &record.copies,
                 // A node that became a neighbour later hears of it by repair, if at all.
@@ -264,11 +272,12 @@ impl Broadcast {
             };
             strategy.on_copy(turn, from, if counts { CopyKind::Again } else { CopyKind::Beyond });
             // The payload, too, is that of the first copy. This one may have come without.
-            let (Rumor { payload, .. }, copies) = record.first_copy();
+            let (Rumor { payload, .. }, copies) = record.first_copy_mut();
             let whole = Rumor { payload, ..*rumor };
-            let mut copier = Copier::new(&whole, links);
+            let outlets = Outlets { links, transport, signals, acks: &mut recovery.acks };
+            let mut copier = Copier::new(&whole, outlets);
             // Seldom any: a node that has just caught up passed nothing on before.
-            copier.execute(fx, acts, copies, signals, |link| first.push(link));
+            copier.execute(fx, acts, copies, |link| first.push(link));
             let Copier { sent, bytes, .. } = copier;
             // All others had as many copies as they may get. With that link they are all: the
             // duplicates to come need not look at any. A hub gets one from each neighbour.
@@ -306,11 +315,6 @@ impl Broadcast {
     pub(super) fn evict(&mut self, fx: &mut Effects) {
         self.flow.evict(fx, &mut self.store, &mut self.links);
     }
-}
-
-/// See [`Turn::is_long`].
-fn is_long(fx: &Effects, payload: &[u8]) -> bool {
-    payload.len() > fx.config.limits.short_text_bytes_max
 }
 
 #[cfg(test)]

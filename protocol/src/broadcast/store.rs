@@ -4,10 +4,12 @@
 //! Beyond these, the oldest are evicted. Their ids stay known, so that they are neither delivered
 //! again nor counted as missing. The store knows nothing about neighbours or timeouts.
 
+mod large;
 mod log;
 mod origins;
 mod record;
 
+use large::Large;
 use log::Log;
 use origins::Origins;
 pub(crate) use origins::{Found, OfOrigin, Slot};
@@ -34,6 +36,7 @@ const SPARE_MEASURED_EVERY: u64 = 1_024;
 pub(crate) struct Store {
     pub(crate) messages: Log,
     origins: Origins,
+    large: Option<Box<Large>>,
     /// The account of all ids known.
     pub(crate) account: Account,
     /// Bytes retained.
@@ -102,6 +105,12 @@ impl Store {
         self.acknowledged = self.acknowledged.min(mark.bytes_before);
     }
 
+    /// The messages that may be in flight, without scanning any.
+    pub(crate) fn maybe_in_flight(&self) -> Mark {
+        let (first, bytes_before) = (self.acknowledged_before, self.acknowledged);
+        Mark { first, end: self.messages.end, bytes_before }
+    }
+
     /// Where the next message will lie.
     pub(crate) fn next(&self) -> Mark {
         Mark { first: self.messages.end, end: self.messages.end, bytes_before: self.came }
@@ -130,8 +139,7 @@ impl Store {
             self.acknowledged_before += 1;
             self.acknowledged += record.in_flight_bytes();
         }
-        let (first, bytes_before) = (self.acknowledged_before, self.acknowledged);
-        Mark { first, end: self.messages.end, bytes_before }
+        self.maybe_in_flight()
     }
 
     /// How many messages, and about how many bytes, came since a mark's first message.
@@ -225,6 +233,7 @@ impl Store {
         }
         let slot = self.messages.push(record);
         self.origins.hold(id, slot);
+        self.note_size(id, arrival.rumor.payload.len());
         slot
     }
 
@@ -251,6 +260,7 @@ impl Store {
         } += 1;
         let record = self.messages.pop_first()?;
         self.origins.let_go(record.id);
+        self.forget_large(record.id, record.payload().len());
         self.bytes -= record.bytes();
         self.went += record.in_flight_bytes();
         // The messages behind the oldest held count as acknowledged: nothing waits for them.

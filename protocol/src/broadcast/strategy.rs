@@ -50,8 +50,6 @@ pub(crate) type Acts = SmallVec<[Act; 16]>;
 pub(crate) enum Act {
     /// Send a copy of the message over this link.
     Copy(LinkId),
-    /// The same without the payload: the other end said that it has the message.
-    BareCopy(LinkId),
     /// Tell the strategy at the other end of this link something about the message, and a number
     /// with it.
     Tell(LinkId, Signal, u32),
@@ -76,8 +74,6 @@ pub(crate) struct Turn<'a> {
     pub(crate) age: Duration,
     /// The links that the copy at hand crossed; 0 where the message starts.
     pub(crate) hops: u32,
-    /// Whether the payload is so long that a copy too many costs more than a signal.
-    pub(crate) is_long: bool,
     /// How many copies of the message a node may send on each link.
     pub(crate) relays: u8,
     /// The copies that went over each link so far, the one that just came in included.
@@ -130,7 +126,7 @@ impl<'a> dyn Partners + 'a {
 
 /// What a strategy may know of the messages here.
 pub(crate) trait Messages {
-    /// Whether a message came, though it may be gone.
+    /// Whether a message is being fetched or came, though it may be gone.
     fn is_known(&self, id: MessageId) -> bool;
 
     /// Whether a message can be sent.
@@ -174,6 +170,12 @@ pub(crate) trait Strategy: Debug + Send {
     /// for a message.
     fn is_eager(&self, _id: MessageId, _link: LinkId) -> bool {
         false
+    }
+
+    /// Whether the chunks of a large message are offered on a link while they still arrive. On
+    /// other links a message is relayed once it is complete.
+    fn relays_chunks(&self, id: MessageId, link: LinkId) -> bool {
+        self.is_eager(id, link)
     }
 
     /// Whether it has copies to send later. Simulators ask.

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::Broadcast;
-use super::relay::copier::Copier;
+use super::relay::copier::{Copier, Outlets};
 use super::store::{Found, Store};
 use super::strategy::{Act, Messages, Moment, Partners, Strategy};
 use crate::datagram::frame::{About, Signal};
@@ -18,7 +18,7 @@ const BUDGET_FACTOR_WITHOUT_REPAIR: usize = 16;
 
 impl Messages for Store {
     fn is_known(&self, id: MessageId) -> bool {
-        self.knows(id)
+        self.knows(id) || self.is_arriving(id)
     }
 
     fn is_held(&self, id: MessageId) -> bool {
@@ -103,12 +103,13 @@ impl Broadcast {
         let Some((id, _)) = acts.first() else { return };
         let copies = acts.iter().map(|(_, act)| *act).filter(|act| !matches!(act, Act::Tell(..)));
         let Found::Held(slot) = self.store.find(*id) else { return };
-        let Self { store, links, signals, .. } = self;
+        let Self { store, links, signals, transport, recovery, .. } = self;
         let mut first = Vec::new();
         store.update_at(slot, |record| {
-            let (rumor, on_links) = record.first_copy();
-            let mut copier = Copier::new(&rumor, links);
-            copier.execute(fx, copies, on_links, signals, |link| first.push(link));
+            let (rumor, on_links) = record.first_copy_mut();
+            let outlets = Outlets { links, transport, signals, acks: &mut recovery.acks };
+            let mut copier = Copier::new(&rumor, outlets);
+            copier.execute(fx, copies, on_links, |link| first.push(link));
             let Copier { sent, bytes, .. } = copier;
             record.copies_sent = record.copies_sent.saturating_add(sent);
             record.bytes_sent += bytes;

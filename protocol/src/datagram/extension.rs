@@ -11,6 +11,13 @@ use crate::datagram::codec;
 use crate::ids::NodeId;
 use crate::time::{Monotonic, Wall};
 
+/// The feature bit for forwarding and answering queries.
+pub(crate) const QUERIES: u8 = 1;
+/// The feature bit for large messages in chunks; see [`super::transfer`].
+pub(crate) const CHUNKS: u8 = 2;
+/// All features of this release.
+pub(crate) const SUPPORTED: u8 = QUERIES | CHUNKS;
+
 /// The maximum number of nodes on a route, including both ends.
 pub(crate) const ROUTE_NODES_MAX: usize = 32;
 /// The maximum size of an encoded query.

@@ -23,11 +23,15 @@ use crate::time::Wall;
 /// frame its kind (1), id (23), time (9), relays, flag (2), hops (5), lengths (10).
 pub(crate) const RUMOR_OVERHEAD_BYTES_MAX: usize = HEADER_BYTES_MAX + TAG_BYTES + 50;
 
+/// The same without header and tag, and with the relaying node's number for the path.
+pub(crate) const RUMOR_FIELDS_BYTES_MAX: usize = 55;
 /// The most frames that memory is reserved for before they are decoded.
 const FRAMES_FORESEEN_MAX: usize = 256;
 
 /// The kind of a rumor, as it is encoded.
 const RUMOR: u8 = 0;
+/// The kind of an extension frame.
+pub(super) const EXTENSION: u32 = 23;
 
 /// One copy of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -118,7 +122,7 @@ pub(crate) enum Signal {
     Graft,
     /// 7: send me none from now on.
     Prune,
-    /// 8: I have these, and want no copy.
+    /// 8: I have these, and want no copy. Only release 577b404 sends it, and it is ignored.
     Unwanted,
 }
 
@@ -299,8 +303,6 @@ impl Frame<'_> {
                 | Self::Got(_)
                 | Self::Want(_)
                 | Self::Lacks(_)
-                | Self::Timestamp(_)
-                | Self::Echo(_)
                 | Self::Summary(_)
                 | Self::Ranges(_)
                 | Self::Offer(_)

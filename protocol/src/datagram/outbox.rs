@@ -12,6 +12,7 @@ use crate::datagram::codec;
 use crate::datagram::frame::{self, Frame, Rumor};
 use crate::datagram::header::{HEADER_BYTES_MAX, TAG_BYTES};
 use crate::datagram::path;
+use crate::datagram::transfer::{COPY_PATH_BYTES_MAX, Manifest, TransferFrame};
 use crate::ids::{NodeId, PeerAddr};
 use crate::report::{Counters, Event};
 
@@ -101,8 +102,8 @@ pub(crate) struct Outbox {
     items: Vec<Item>,
     /// Bytes of control frames since the last flush.
     control_bytes: usize,
-    /// Reused: the path of the copy being encoded.
-    path: Vec<u8>,
+    /// Reused: the path of the copy, or the body of the extension, being encoded.
+    scratch: Vec<u8>,
 }
 
 impl Outbox {
@@ -130,7 +131,7 @@ impl Outbox {
     /// path, which is cut where it grows too long. Says whether it was cut.
     pub(crate) fn encode_onward(&mut self, rumor: &Rumor<'_>, config: &Config) -> (Encoded, bool) {
         // Taken out for as long as `encode` borrows the outbox.
-        let mut path = std::mem::take(&mut self.path);
+        let mut path = std::mem::take(&mut self.scratch);
         path.clear();
         path.extend_from_slice(rumor.path);
         path::push(&mut path, config.node);
@@ -140,8 +141,34 @@ impl Outbox {
         let was_cut = path::cut(&mut path, config.limits.path_nodes_max, left);
         let hops = rumor.hops.saturating_add(1);
         let frame = self.encode(&Frame::Rumor(Rumor { hops, path: &path, ..*rumor }));
-        self.path = path;
+        self.scratch = path;
         (frame, was_cut)
+    }
+
+    /// Like [`Outbox::encode_onward`], with a manifest in place of the payload.
+    pub(crate) fn encode_manifest(
+        &mut self,
+        rumor: &Rumor<'_>,
+        manifest: Manifest,
+        config: &Config,
+    ) -> (Encoded, bool) {
+        let mut path = rumor.path.to_vec();
+        path::push(&mut path, config.node);
+        let was_cut = path::cut(&mut path, config.limits.path_nodes_max, COPY_PATH_BYTES_MAX);
+        let hops = rumor.hops.saturating_add(1);
+        let rumor = Rumor { hops, path: &path, payload: &[], ..*rumor };
+        (self.encode_transfer(&TransferFrame::Copy { rumor, manifest }), was_cut)
+    }
+
+    /// Encodes a frame that carries a large message or a part of one.
+    pub(crate) fn encode_transfer(&mut self, frame: &TransferFrame<'_>) -> Encoded {
+        let start = self.bytes.len();
+        self.scratch.clear();
+        let kind = frame.encode_into(&mut self.scratch);
+        // The same bytes as `Frame::Extension`, whose body serde would write one by one.
+        codec::encode_into(&(frame::EXTENSION, kind, self.scratch.len()), &mut self.bytes);
+        self.bytes.extend_from_slice(&self.scratch);
+        Encoded { start, end: self.bytes.len(), rumor: true, summary: false }
     }
 
     /// Puts an encoded frame for one receiver.

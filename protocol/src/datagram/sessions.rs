@@ -30,6 +30,7 @@ use session::Session;
 use waiting::Waiting;
 
 use crate::config::{Config, Limits};
+use crate::datagram::extension::SUPPORTED;
 use crate::datagram::frame::Frames;
 use crate::datagram::header::{self, Dropped, Header, SessionId};
 use crate::datagram::outbox::{self, Outbox, Outputs};
@@ -184,11 +185,14 @@ impl Entry {
 
     /// Takes in a new session. False if it must not be: a session that was used, and leaves while
     /// its nonces are good, could be made again, and what it counted would count again.
-    fn renew(&mut self, session: Session) -> bool {
+    fn renew(&mut self, mut session: Session) -> bool {
         let Some(newest) = &self.newest else {
             self.newest = Some(session);
             return true;
         };
+        if session.incarnation == newest.incarnation {
+            session.features = session.features.or(newest.features);
+        }
         let (life, place) = (handshake::NONCE_LIFE_MAX, newest.addr);
         let may_go = |s: &Session| s.is_unused() || session.made.since(s.made) >= life;
         if session.incarnation > newest.incarnation {
@@ -238,7 +242,9 @@ impl Sessions {
     ) {
         let ends = (config.node, peer.node);
         let secret = handshake::launched(&config.key, launch, ends, incarnation);
-        let session = Session::new(secret, incarnation, peer.addr, None, now);
+        let mut session = Session::new(secret, incarnation, peer.addr, None, now);
+        // One program launches them all.
+        session.features = Some(SUPPORTED);
         let at = self.place(peer.node).unwrap_or_else(|at| {
             self.peers.insert(at, Entry::new(peer.node));
             at
@@ -483,9 +489,19 @@ impl Sessions {
         u64::try_from(now.since(self.started).as_millis()).unwrap_or(u64::MAX)
     }
 
-    /// The incarnation of the peer in the current session, or 0 if there is none.
-    pub(crate) fn peer_incarnation(&self, node: NodeId) -> Incarnation {
-        self.place(node).map_or(0, |at| self.peers[at].incarnation())
+    /// Whether a peer has `feature`, or `None` if this incarnation of it has not said so yet.
+    pub(crate) fn supports(&self, node: NodeId, feature: u8) -> Option<bool> {
+        let session = self.peers[self.place(node).ok()?].newest.as_ref()?;
+        session.features.map(|features| features & feature != 0)
+    }
+
+    /// Records the features of a peer, which hold until it restarts.
+    pub(crate) fn set_features(&mut self, node: NodeId, features: u64) {
+        let Ok(at) = self.place(node) else { return };
+        let Entry { newest, before, .. } = &mut self.peers[at];
+        for session in newest.iter_mut().chain(before.as_deref_mut()) {
+            session.features = Some(features as u8 & SUPPORTED);
+        }
     }
 
     /// The address that datagrams to a peer go to, if there is a session with it.

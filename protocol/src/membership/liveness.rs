@@ -5,7 +5,8 @@
 //! round trip fails in 36 of 100 cases, so three probes would be wrong once in twenty. Any authentic
 //! datagram from it clears it. A node whose own tick comes late was stopped or starved: then all
 //! other nodes seem silent, and it takes itself for absent first. (SWIM, Das et al. 2002;
-//! Lifeguard, Dadgar et al. 2018.)
+//! Lifeguard, Dadgar et al. 2018.) On a path whose RTT exceeds the probe interval, suspicion waits
+//! one RTT longer, and the probes are spread over two more.
 //!
 //! A link is judged by itself, a node by all who know it. The word of others keeps a suspect from
 //! being declared dead, and no more: if the link still carries nothing, it is given up. A link may also
@@ -21,7 +22,7 @@ use crate::effects::Effects;
 use crate::ids::link::{LinkChange, LinkState};
 use crate::ids::{Incarnation, NodeId, PeerAddr};
 use crate::report::Event;
-use crate::time::Monotonic;
+use crate::time::{Monotonic, round_trip};
 
 mod lost;
 
@@ -189,7 +190,9 @@ impl Membership {
                 Standing::Alive => {
                     let quiet_since =
                         peer.unproven.map_or(peer.heard, |since| since.min(peer.heard));
-                    let suspect_at = quiet_since + fx.config.timing.suspect_after;
+                    let timing = &fx.config.timing;
+                    let suspect_at =
+                        quiet_since + timing.suspect_after + peer.delay.allowance(timing);
                     if suspect_at <= fx.now {
                         let next = fx.now;
                         self.set_standing(fx, node, Standing::Suspected { probes: 0, next });
@@ -231,7 +234,7 @@ impl Membership {
     fn probe_again(&mut self, fx: &mut Effects, node: NodeId, probes: u32) {
         let Some(peer) = self.peers.get(node) else { return };
         let timing = &fx.config.timing;
-        let fresh = fx.now - timing.suspect_after;
+        let fresh = fx.now - timing.suspect_after - peer.delay.allowance(timing);
         let lives = [peer.spoke, peer.vouched].into_iter().flatten().any(|at| at >= fresh);
         let factor = if lives { LINK_PROBES_FACTOR } else { 1 };
         if probes < timing.probes.saturating_mul(factor) {
@@ -245,8 +248,10 @@ impl Membership {
 
     /// Probes a suspect, directly and through one other neighbour.
     fn probe(&mut self, fx: &mut Effects, node: NodeId, probes: u32) {
-        let next = fx.now + fx.config.timing.probe_interval;
         let Some(peer) = self.peers.get_mut(node) else { return };
+        let timing = &fx.config.timing;
+        let spread = peer.delay.allowance(timing) * 2 / timing.probes.max(1);
+        let next = fx.now + timing.probe_interval + spread;
         peer.standing = Standing::Suspected { probes: probes + 1, next };
         let target = peer.addr;
         self.due.at(next);
@@ -340,6 +345,13 @@ impl Membership {
         self.greet(fx, node);
         self.take_spared_links_back(fx);
         self.retire_stand_ins(fx);
+    }
+
+    /// Takes an RTT sample from the echo of a timestamp.
+    pub(crate) fn on_echo(&mut self, fx: &Effects, from: NodeId, stamp: u32) {
+        if let Some(peer) = self.peers.get_mut(from) {
+            peer.delay.on_sample(round_trip::since_timestamp(fx.now, stamp));
+        }
     }
 
     /// A peer asks whether this node is there.

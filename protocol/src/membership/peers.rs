@@ -5,11 +5,15 @@
 
 use std::net::SocketAddr;
 
+use path_delay::PathDelay;
+
 use super::peer_list::PeerList;
 use crate::ids::link::{LinkId, LinkState};
 use crate::ids::{Incarnation, NodeId, PeerAddr};
 use crate::report::PeerState;
 use crate::time::Monotonic;
+
+mod path_delay;
 
 /// How a peer stands with this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,6 +54,7 @@ pub(crate) struct Peer {
     pub(crate) spoke: Option<Monotonic>,
     /// When another node last said that it had just heard from it.
     pub(crate) vouched: Option<Monotonic>,
+    pub(crate) delay: PathDelay,
     /// How often others were asked to probe it, which says whose turn it is.
     pub(crate) helpers_asked: u8,
     /// It is dead, and a neighbour is asked about it with the next heartbeats.
@@ -97,6 +102,7 @@ impl Peer {
             heard: now,
             spoke: None,
             vouched: None,
+            delay: PathDelay::default(),
             helpers_asked: 0,
             is_to_be_asked_about: false,
             unproven: Some(now),

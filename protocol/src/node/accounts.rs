@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::Node;
+use crate::broadcast::Broadcast;
 use crate::ids::{MessageId, NodeId};
 use crate::membership::peers::Peer;
 use crate::report::{Holding, MessageInfo, MessagePage, MessageQuery, PeerInfo, Status};
@@ -66,18 +67,19 @@ impl Node {
         self.membership.peers.iter().filter_map(info).collect()
     }
 
-    /// Returns whether datagrams were lost recently.
+    /// Returns whether datagrams were lost recently, or congestion control is pacing.
     ///
     /// If so, [`Node::deadline`] is about one RTT away, and a precise timer speeds up recovery.
     #[must_use]
     pub fn sees_losses(&self) -> bool {
-        self.broadcast.links.watched > 0
+        self.broadcast.links.watched > 0 || self.broadcast.transport.deadline().is_some()
     }
 
     /// Returns whether copies are still to be sent, as replies to requests or by the strategy.
     #[must_use]
     pub fn owes_copies(&self) -> bool {
-        self.broadcast.recovery.replies.is_pending() || self.broadcast.strategy.is_spreading()
+        let Broadcast { recovery, strategy, transport, .. } = &self.broadcast;
+        recovery.replies.is_pending() || strategy.is_spreading() || transport.is_sending()
     }
 
     /// Returns a snapshot of the node's state, limits and counters.
@@ -95,7 +97,7 @@ impl Node {
             unread: broadcast.store.unread,
             retained_bytes: broadcast.store.bytes as u64,
             known_messages: broadcast.store.account.count,
-            missing: broadcast.recovery.repair.missing(),
+            missing: broadcast.missing(),
             owes_copies: self.owes_copies(),
             limits: (*fx.config.limits).clone(),
             counters: fx.counters.clone(),

@@ -4,10 +4,9 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::Node;
-use crate::capabilities;
 use crate::config::{ClusterOptions, Config};
 use crate::datagram::discovery::Discovery;
-use crate::datagram::extension::Extension;
+use crate::datagram::extension::{Extension, SUPPORTED};
 use crate::datagram::header::Dropped;
 use crate::ids::{NodeId, PeerAddr};
 use crate::report::Holding;
@@ -130,15 +129,22 @@ impl Node {
 
     pub(super) fn on_capability_probe(&mut self, from: NodeId) {
         if let Some(from) = self.peer_addr(from) {
-            self.fx.send_extension(from, &Extension::Capabilities(capabilities::SUPPORTED));
+            self.fx.send_extension(from, &Extension::Capabilities(SUPPORTED.into()));
         }
     }
 
     /// The peer treated a capability probe as an ordinary one, so it supports no extension.
     pub(super) fn on_old_peer(&mut self, from: NodeId) {
-        if let (Some(from), Some(surveys)) = (self.peer_addr(from), &mut self.surveys) {
-            surveys.capabilities.on_reply(&mut self.fx, from, 0);
+        self.on_features(from, 0);
+        if let (Some(from), Some(_)) = (self.peer_addr(from), &self.surveys) {
             self.report_once.on_old_peer(from.addr);
+        }
+    }
+
+    fn on_features(&mut self, from: NodeId, features: u64) {
+        self.fx.sessions.set_features(from, features);
+        if let (Some(from), Some(surveys)) = (self.peer_addr(from), &mut self.surveys) {
+            surveys.capabilities.on_reply(&mut self.fx, from);
         }
     }
 
@@ -147,12 +153,14 @@ impl Node {
         else {
             return;
         };
-        let (fx, surveys) = (&mut self.fx, self.surveys.get_or_insert_default());
         match extension {
-            Extension::Capabilities(features) => surveys.capabilities.on_reply(fx, from, features),
-            Extension::Response(response) => surveys.on_response(fx, from.node, response),
+            Extension::Capabilities(features) => self.on_features(from.node, features),
+            Extension::Response(response) => {
+                self.surveys.get_or_insert_default().on_response(&mut self.fx, from.node, response);
+            }
             Extension::Request(request) => {
-                if let Some(query) = surveys.on_request(fx, from, &request) {
+                let surveys = self.surveys.get_or_insert_default();
+                if let Some(query) = surveys.on_request(&mut self.fx, from, &request) {
                     let body = self.answer(query);
                     self.surveys.get_or_insert_default().respond(
                         &mut self.fx,

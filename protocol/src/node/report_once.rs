@@ -24,6 +24,7 @@ enum Condition {
     OtherVersion(SocketAddr),
     SilentSeed(SocketAddr),
     OldPeer(SocketAddr),
+    NoChunks(SocketAddr),
 }
 
 impl ReportOnce {
@@ -60,6 +61,12 @@ impl ReportOnce {
     pub(super) fn on_old_peer(&mut self, addr: SocketAddr) {
         if self.insert_bounded(Condition::OldPeer(addr)) {
             self.notices.insert(0, Notice::QueriesUnsupported { addr });
+        }
+    }
+
+    pub(super) fn on_chunks_unsupported(&mut self, addr: SocketAddr) {
+        if self.insert_bounded(Condition::NoChunks(addr)) {
+            self.notices.insert(0, Notice::LargeMessagesUnsupported { addr });
         }
     }
 

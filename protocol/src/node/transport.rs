@@ -2,6 +2,7 @@
 
 use super::Node;
 use crate::config::SlowPeers;
+use crate::ids::PeerAddr;
 use crate::report::transport::TransportStatus;
 
 impl Node {
@@ -13,10 +14,21 @@ impl Node {
     /// Returns the state of congestion control, large messages and slow peers.
     #[must_use]
     pub fn transport_status(&self) -> TransportStatus {
+        let Self { fx, broadcast, membership, .. } = self;
+        let lagging =
+            broadcast.flow.waiting_for(&fx.config.limits, &broadcast.store, &broadcast.links);
+        let waiting_for: Vec<PeerAddr> =
+            lagging.into_iter().filter_map(|node| Some(membership.peers.get(node)?.addr)).collect();
+        let used = broadcast.downloads.as_ref().map(|downloads| downloads.used).unwrap_or_default();
         TransportStatus {
-            slow_peers: self.broadcast.flow.slow_peers,
-            message_bytes_max: self.fx.config.limits.message_bytes_max() as u64,
-            ..TransportStatus::default()
+            slow_peers: broadcast.flow.slow_peers,
+            senders_held: !waiting_for.is_empty() || broadcast.flow.is_paused(fx.now),
+            waiting_for,
+            message_bytes_max: fx.config.limits.message_bytes_max() as u64,
+            incomplete_messages: used.messages as u64,
+            reassembly_bytes: used.bytes as u64,
+            links: broadcast.transport.status(),
+            counters: fx.transport_counters.as_deref().cloned().unwrap_or_default(),
         }
     }
 }

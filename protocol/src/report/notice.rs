@@ -30,6 +30,13 @@ pub enum Notice {
         /// The peer's address.
         addr: SocketAddr,
     },
+    /// A peer runs a release without chunks, so it does not get a message of more than 60,000
+    /// bytes. Reported once per address, for at most 16 addresses.
+    #[non_exhaustive]
+    LargeMessagesUnsupported {
+        /// The peer's address.
+        addr: SocketAddr,
+    },
 }
 
 impl fmt::Display for Notice {
@@ -44,6 +51,11 @@ impl fmt::Display for Notice {
                 f,
                 "gets no answer from the seed at {addr}; check that it is running version 0.1.1 or \
                  later with the same key, and that no firewall blocks UDP"
+            ),
+            Self::LargeMessagesUnsupported { addr } => write!(
+                f,
+                "cannot send messages of more than 60,000 bytes to the peer at {addr}, which runs \
+                 an older release; upgrade it to have it receive and relay them"
             ),
             Self::QueriesUnsupported { addr } => write!(
                 f,

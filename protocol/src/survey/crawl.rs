@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use super::{ANSWER_BYTES_MAX, BURST_PAGES, Body};
-use crate::capabilities::{Capabilities, QUERIES};
+use crate::capabilities::Capabilities;
 use crate::datagram::codec;
+use crate::datagram::extension::QUERIES;
 use crate::datagram::extension::{
     Envelope, Extension, Outcome, PAGE_BYTES, Page, ROUTE_NODES_MAX, Request, Response,
 };

@@ -49,6 +49,11 @@ impl BackPressureState {
         self.set_timer(now);
     }
 
+    /// Wakes the node that started a wave in time to renew it before it ends anywhere.
+    pub(super) fn renew_in_time(&mut self, now: Monotonic) {
+        self.timer.at(now + BACK_PRESSURE_FOR / 2);
+    }
+
     /// Adopts `wave` and sends it to all live neighbours except `from`.
     pub(super) fn forward(
         &mut self,

@@ -2,7 +2,8 @@
 //!
 //! An accepted message must stay in the store until all neighbours have it. The window therefore
 //! limits what is in flight, in messages and in bytes, relative to the retention limits. Relayed
-//! messages count as in flight too, since they need the same memory.
+//! messages count as in flight too, since they need the same memory. Slow links do not count, unless
+//! all are slow: see `load`.
 //!
 //! As in TCP (RFC 5681), a node knows neither the network's capacity nor how many others are about
 //! to send. The window starts small, doubles once it has been acknowledged, and halves on
@@ -15,6 +16,7 @@
 
 use std::time::Duration;
 
+use super::load::{Load, LoadMeter};
 use crate::broadcast::links::{LinkRecord, Links};
 use crate::broadcast::store::{Mark, Store};
 use crate::config::Limits;
@@ -32,8 +34,8 @@ pub(super) const LAG_DIVISOR: u64 = 4;
 const HALVED_MAX: u32 = 6;
 /// The window in messages at the start and after idling, unless the maximum is smaller.
 pub(super) const INITIAL_WINDOW: usize = 8;
-/// The window restarts if it is not polled for this long. A used window also waits this long for
-/// acknowledgements before it is renewed at the same size.
+/// The window restarts if it is not polled for this long. A used window also waits this long,
+/// or four RTTs, for acknowledgements before it is renewed at the same size.
 pub(super) const IDLE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The size of the send window, and how much of it is used.
@@ -51,6 +53,8 @@ pub(crate) struct SendWindow {
     full_since: Option<Monotonic>,
     /// Whether the last message was refused.
     refused: bool,
+    /// Allocated by nodes that send.
+    meter: Option<Box<LoadMeter>>,
 }
 
 /// Messages, and their bytes as `in_flight_bytes` counts them.
@@ -121,16 +125,18 @@ impl SendWindow {
     ) -> usize {
         let limits = &fx.config.limits;
         // Only polling renews the window: a node that sends nothing needs none.
-        self.renew(limits, fx.now, store, links, backlog);
-        // The fullest link decides, in bytes and in messages: its neighbour is the last to have
-        // them.
-        let bytes = links.bytes_in_flight_max();
+        let load = self.meter.get_or_insert_default().measure(fx.now, links);
+        let timeout = IDLE_TIMEOUT.max(links.rtt.probe.smoothed().unwrap_or_default() * 4);
+        self.renew(limits, fx.now, store, (load, timeout), backlog);
         // An empty link takes any message, however large.
-        let takes_bytes = bytes == 0 || bytes < bytes_max(limits);
-        let messages = usize::try_from(links.in_flight_max()).unwrap_or(usize::MAX);
-        let room = if takes_bytes && messages < window_max(limits) {
+        let takes_bytes = load.bytes == 0 || load.bytes < bytes_max(limits);
+        // On a long or narrow path, congestion control sets the pace and only retention is a limit.
+        let most = window_max(limits);
+        let most =
+            if load.is_slow { most.max(limits.messages_max / IN_FLIGHT_DIVISOR) } else { most };
+        let room = if takes_bytes && load.messages < most {
             self.full_since = None;
-            window_max(limits) - messages
+            (most - load.messages).min(window_max(limits))
         } else {
             usize::from(self.is_starved(fx.now, store, links, last_sent))
         };
@@ -172,7 +178,7 @@ impl SendWindow {
         limits: &Limits,
         now: Monotonic,
         store: &Store,
-        links: &Links,
+        (load, timeout): (Load, Duration),
         backlog: Mark,
     ) {
         let (most, Accepted { messages, bytes }) = (self.capacity(limits), self.accepted);
@@ -182,13 +188,12 @@ impl SendWindow {
         }
         let Some((used, since)) = self.used else { return };
         // A few stragglers on a lossy link must not keep the window small.
-        let few_are_left = links.in_flight_max() * 4 <= most.messages as u64
-            && links.bytes_in_flight_max() * 4 <= most.bytes;
+        let few_are_left = load.messages * 4 <= most.messages && load.bytes * 4 <= most.bytes;
         if used.end <= backlog.first || few_are_left {
             // Half the threshold, since the other nodes may double their windows as well.
             let was_easy = !store.exceeds_fraction(limits, used, LAG_DIVISOR * 2);
             self.reset(self.halved.saturating_sub(u32::from(was_easy)));
-        } else if now.since(since) > IDLE_TIMEOUT {
+        } else if now.since(since) > timeout {
             self.reset(self.halved);
         }
     }

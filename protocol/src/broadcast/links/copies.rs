@@ -22,6 +22,8 @@ pub(crate) struct LinkCopies {
 pub(crate) enum Ack {
     /// It is waited for if a copy was sent.
     Open,
+    /// It is waited for, and the copy still waits for the congestion window.
+    Queued,
     /// It is waited for, since the message was offered.
     Offered,
     /// The other end is known to have the message, or cannot get it: nobody waits for it.
@@ -56,7 +58,7 @@ impl LinkCopies {
 
     /// Whether the other end got a copy or an offer, and is not known to have it.
     pub(crate) fn is_in_flight(&self) -> bool {
-        self.ack == Ack::Offered || (self.ack == Ack::Open && self.sent > 0)
+        matches!(self.ack, Ack::Offered | Ack::Queued) || (self.ack == Ack::Open && self.sent > 0)
     }
 }
 
@@ -85,6 +87,15 @@ impl Copies {
 
     fn place(&self, link: LinkId) -> Result<usize, usize> {
         place(&self.links, link, |copies| copies.link)
+    }
+
+    /// Counts one copy on a link as having carried the payload, which the peer fetched afterwards.
+    pub(crate) fn count_payload(&mut self, link: LinkId) {
+        let Ok(at) = self.place(link) else { return };
+        let copies = &mut self.links[at];
+        if copies.sent_bare == copies.sent {
+            copies.sent_bare = copies.sent_bare.saturating_sub(1);
+        }
     }
 
     /// Reserves memory for this many links, in one piece.

@@ -58,18 +58,18 @@ pub(crate) struct InFlight {
     pub(crate) pending: VecDeque<(Monotonic, Slot)>,
     /// How many messages are in flight.
     pub(crate) messages: u32,
-    /// Their bytes, about.
+    /// How many have left the flight. It wraps around.
+    pub(crate) settled: u32,
+    /// The bytes in flight, about.
     pub(crate) bytes: u64,
 }
 
 impl InFlight {
-    /// Puts the first copy of a message of `bytes` in flight.
-    pub(super) fn on_sent(&mut self, now: Monotonic, slot: Slot, bytes: u64) {
+    /// Starts waiting for the acknowledgement of a first copy.
+    pub(super) fn on_sent(&mut self, now: Monotonic, slot: Slot) {
         // Mostly one message is in flight at a time, so memory is taken for one.
         self.pending.reserve_exact(usize::from(self.pending.capacity() == 0));
         self.pending.push_back((now, slot));
-        self.messages += 1;
-        self.bytes += bytes;
         // Some are never acknowledged.
         if self.timed.is_none_or(|timed| now.since(timed.since) > TIMED_FOR) {
             self.timed = Some(Timed { slot, since: now, was_probed: false });
@@ -79,6 +79,7 @@ impl InFlight {
     /// Takes an acknowledged or evicted message of `bytes` out of flight.
     pub(super) fn on_acked(&mut self, bytes: u64) {
         self.messages = self.messages.saturating_sub(1);
+        self.settled = self.settled.wrapping_add(1);
         self.bytes = self.bytes.saturating_sub(bytes);
         if self.messages == 0 {
             self.pending.clear();

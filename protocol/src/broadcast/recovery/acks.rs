@@ -11,6 +11,7 @@ use crate::broadcast::links::Links;
 use crate::broadcast::links::copies::Ack;
 use crate::broadcast::store::{Found, Record, Slot, Store};
 use crate::datagram::frame::Frame;
+use crate::datagram::transfer::CHUNK_BYTES;
 use crate::effects::Effects;
 use crate::ids::link::{LinkId, LinkState};
 use crate::ids::set::{self, IdRange};
@@ -27,11 +28,9 @@ pub(in crate::broadcast) struct Acks {
 }
 
 impl Acks {
-    /// Queues an acknowledgement of a received copy, unless a returning copy will serve as one.
-    pub(in crate::broadcast) fn on_copy(&mut self, from: NodeId, id: MessageId) {
-        if !self.are_implicit {
-            self.queued.push((from, id));
-        }
+    /// Queues an explicit acknowledgement.
+    pub(in crate::broadcast) fn queue(&mut self, to: NodeId, id: MessageId) {
+        self.queued.push((to, id));
     }
 
     /// Queues an acknowledgement to each neighbour that sent the message and will get no copy back.
@@ -116,9 +115,11 @@ impl Acks {
         let Found::Held(slot) = store.find(id) else { return false };
         let is_timed = |record: &Record| record.acknowledges(link) && record.repairs_sent == 0;
         let is_timed = store.at(slot).is_some_and(is_timed);
+        // The time of a transfer says nothing about short messages.
+        let is_large = store.at(slot).is_some_and(|record| record.payload().len() > CHUNK_BYTES);
         // Watched copies are acknowledged before the flood brings one back.
         let is_early = self.are_implicit && links.watched > 0;
-        if is_timed && !is_early {
+        if is_timed && !is_early && !is_large {
             links.stop_timing(link, now, slot);
         }
         is_timed

@@ -7,17 +7,17 @@
 use std::time::Duration;
 
 use super::IDS_PER_FRAME_MAX;
-use crate::broadcast::links::Links;
-use crate::broadcast::links::copies::LinkCopies;
+use crate::broadcast::links::copies::{Ack, LinkCopies};
 use crate::broadcast::links::health::echo_age_max;
+use crate::broadcast::links::{Links, SLOW_AFTER};
 use crate::broadcast::store::{Record, Slot, Store};
 use crate::config::Timing;
 use crate::datagram::frame::Frame;
 use crate::effects::Effects;
 use crate::ids::MessageId;
 use crate::ids::link::{Link, LinkId, LinkState};
+use crate::time::Monotonic;
 use crate::time::timers::Due;
-use crate::time::{Monotonic, round_trip};
 
 /// Messages that time out within this interval share a probe.
 const GRANULARITY: Duration = Duration::from_micros(250);
@@ -33,8 +33,8 @@ pub(in crate::broadcast) struct Probes {
 }
 
 impl Probes {
-    /// Puts a stored message in flight on the links that `was_sent` selects. Returns whether any of
-    /// them leads to a live neighbour.
+    /// Puts a stored message in flight on the links that `was_sent` selects. Returns whether a
+    /// copy has gone to a live neighbour.
     pub(in crate::broadcast) fn on_copies_sent(
         &mut self,
         fx: &Effects,
@@ -44,22 +44,47 @@ impl Probes {
         was_sent: impl Fn(&LinkCopies) -> bool,
     ) -> bool {
         let Some(record) = store.at(slot) else { return false };
-        let (message, timing) = ((slot, record.in_flight_bytes()), &fx.config.timing);
         let mut any_alive = false;
         for copies in record.copies.iter().filter(|copies| was_sent(copies)) {
-            let Some((link, at)) = links.on_sent(copies.link, fx.now, message, timing) else {
-                continue;
-            };
-            self.timer.at(at + GRANULARITY);
-            any_alive |= link.state == LinkState::Alive;
+            let link = links.add_in_flight(copies.link, record.in_flight_bytes());
+            if let Some(link) = link.filter(|_| copies.ack != Ack::Queued) {
+                self.on_dequeued(fx, links, link.id, slot);
+                any_alive |= link.state == LinkState::Alive;
+            }
         }
         any_alive
+    }
+
+    /// Starts the timeout of a first copy that is now in the outbox.
+    pub(in crate::broadcast) fn on_dequeued(
+        &mut self,
+        fx: &Effects,
+        links: &mut Links,
+        link: LinkId,
+        slot: Slot,
+    ) {
+        if let Some(at) = links.on_sent(link, fx.now, slot, &fx.config.timing) {
+            self.timer.at(at + GRANULARITY);
+        }
+    }
+
+    /// Shortens or restores the probe timeout; see [`Links::is_pressed`].
+    pub(in crate::broadcast) fn set_pressed(
+        &mut self,
+        now: Monotonic,
+        links: &mut Links,
+        is_pressed: bool,
+    ) {
+        links.is_pressed = is_pressed && links.in_flight > 0;
+        if links.is_pressed {
+            self.timer.at(now + SLOW_AFTER + GRANULARITY);
+        }
     }
 
     /// Takes an acknowledged message of `bytes` out of flight on `link`.
     pub(in crate::broadcast) fn on_acked(&mut self, links: &mut Links, link: LinkId, bytes: u64) {
         if links.on_acked(link, bytes).is_some() && links.in_flight == 0 {
-            self.timer = Due::default();
+            (self.timer, links.is_pressed) = (Due::default(), false);
         }
     }
 
@@ -163,7 +188,7 @@ impl Probes {
         let health = sent.health.get_or_insert_default();
         health.on_progress(first_sent);
         if health.poll_ping(fx.now, timing, &mut self.timer) {
-            fx.send(link.node, &Frame::Timestamp(round_trip::timestamp(fx.now)));
+            fx.send_timestamp(link.node);
         }
     }
 
@@ -176,8 +201,10 @@ impl Probes {
         links: &mut Links,
         link: Link,
     ) -> Vec<MessageId> {
-        let (all, is_lossy) = (links.rtt, links.watched > 0);
-        let Some(record) = links.get_mut(link.id) else { return Vec::new() };
+        let timeout = links.get(link.id).map(|record| links.ack_timeout(record, timing));
+        let (Some(timeout), Some(record)) = (timeout, links.get_mut(link.id)) else {
+            return Vec::new();
+        };
         let (link, sent) = (link.id, &mut record.in_flight);
         // Queues are not searched when a message is acknowledged or evicted: its entry is found
         // stale here.
@@ -185,7 +212,6 @@ impl Probes {
             let record = record?;
             record.copies.get(link).is_some_and(LinkCopies::is_in_flight).then_some(record.id)
         };
-        let timeout = sent.timeout(&all, is_lossy, timing);
         // Once a probe is certain to go out, retries that are due soon join it.
         let soon = now + timing.ack_timeout_min;
         let (mut ids, mut again_until) = (Vec::new(), now);

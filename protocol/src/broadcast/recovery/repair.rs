@@ -7,14 +7,15 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use smallvec::SmallVec;
-use source::{Source, WANT_WAIT_MAX};
+use source::Source;
 
 use crate::broadcast::links::Links;
 use crate::broadcast::store::Store;
 use crate::datagram::frame::{Frame, Rumor};
+use crate::datagram::transfer::CHUNK_BYTES;
 use crate::effects::Effects;
 use crate::ids::link::Sender;
-use crate::ids::set::IdRange;
+use crate::ids::set::{IdRange, IdSet};
 use crate::ids::{MessageId, NodeId};
 use crate::time::Monotonic;
 use crate::time::timers::{Due, back_off};
@@ -23,6 +24,8 @@ mod source;
 
 /// The most retries for one message. After that, only a later summary causes a new request.
 const WANT_ATTEMPTS_MAX: u8 = 20;
+/// Backoff does not lengthen a request timeout beyond this.
+const WANT_WAIT_MAX: Duration = Duration::from_secs(2);
 /// The cap on a source's estimated response time. The estimate grows during loss, and must recover
 /// soon after it.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(1);
@@ -44,7 +47,7 @@ pub(crate) struct Repair {
     pub(crate) wanted: BTreeMap<MessageId, Wanted>,
     /// The peers that messages are, or may be, requested from. Usually empty.
     pub(crate) sources: BTreeMap<NodeId, Source>,
-    /// The next retry, or the next batch of replies.
+    /// The next retry.
     pub(in crate::broadcast) timer: Due,
     /// Set when a non-neighbour supplied a missing message. The neighbours may then have evicted
     /// more messages that other nodes still hold.
@@ -62,6 +65,8 @@ pub(crate) struct Wanted {
     at: Monotonic,
     until: Monotonic,
     attempts: u8,
+    /// Whether the peer has answered a later request, which shows that this one was lost.
+    is_overtaken: bool,
     /// Other peers that have the message.
     others: SmallVec<[NodeId; 2]>,
 }
@@ -105,6 +110,9 @@ impl Repair {
         let known = store.known();
         let mut any = false;
         let missing = ranges.iter().flat_map(|range| known.missing_in(*range));
+        let none = IdSet::default();
+        let missing =
+            missing.flat_map(|part| store.arriving().unwrap_or(&none).ids().missing_in(part));
         // Counted in ranges, not ids: a single forged range may name 2⁶⁴ − 1 ids.
         for part in missing.take(ranges_max) {
             // It would be refused as it comes, and brought up by each summary.
@@ -123,8 +131,8 @@ impl Repair {
         any
     }
 
-    /// Requests as many offered messages from a peer as its window allows. Returns whether it sent
-    /// a request.
+    /// Requests as many offered messages from a peer as the limit allows. The peer paces its
+    /// replies. Returns whether a request was sent.
     pub(in crate::broadcast) fn request(
         &mut self,
         fx: &mut Effects,
@@ -134,13 +142,13 @@ impl Repair {
     ) -> bool {
         let limits = &fx.config.limits;
         let Some(peer) = self.sources.get_mut(&from) else { return false };
-        let wanted_max = peer.window.messages(limits.request_max());
+        let wanted_max = limits.request_max();
         // Ask in batches: not one request for each message that comes in.
         if peer.offers.is_empty() || peer.asked > wanted_max * 3 / 4 {
             return false;
         }
         let (rtt, timing) = (links.probe_rtt(from), &fx.config.timing);
-        let wait = peer.want_wait(links.answer_timeout(from, timing), timing);
+        let wait = peer.want_wait(links.answer_timeout(from, timing));
         // Where datagrams get lost, a second offer more likely shows a loss than a long way.
         let unknown = if links.watched > 0 { Duration::ZERO } else { wait / 2 };
         let rtt = rtt.smoothed().unwrap_or(unknown).max(peer.answer_time);
@@ -151,7 +159,7 @@ impl Repair {
         while peer.asked < wanted_max && self.wanted.len() < all_max {
             let Some(id) = peer.offers.pop_first() else { break };
             // The flood may have brought it since it was offered.
-            if store.knows(id) {
+            if store.knows(id) || store.is_arriving(id) {
                 continue;
             }
             if let Some(wanted) = self.wanted.get_mut(&id) {
@@ -167,7 +175,15 @@ impl Repair {
             }
             // Nobody was asked for it yet.
             let others = SmallVec::new();
-            let wanted = Wanted { asked: from, since: at, at, until, attempts: 0, others };
+            let wanted = Wanted {
+                asked: from,
+                since: at,
+                at,
+                until,
+                attempts: 0,
+                is_overtaken: false,
+                others,
+            };
             self.wanted.insert(id, wanted);
             peer.asked += 1;
             ask.push(id);
@@ -204,8 +220,10 @@ impl Repair {
             // Saturating: the peer may have gone and come back since, with nothing asked of it.
             peer.asked = peer.asked.saturating_sub(1);
         }
-        if let Some(peer) = self.sources.get_mut(&wanted.asked).filter(|_| is_answer) {
-            peer.window.on_arrival(fx.now, wanted.at, rumor.payload.len());
+        // The time of a transfer says nothing about how soon the peer replies.
+        let is_timed = is_answer && rumor.payload.len() <= CHUNK_BYTES;
+        if let Some(peer) = self.sources.get_mut(&wanted.asked).filter(|_| is_timed) {
+            peer.replied_at = fx.now;
             // As with Karn's algorithm, only what was asked for once shows which request was
             // answered. Else lost ones would seem to take long, and the next ones wait for that.
             // Until there is such an answer, the time runs from the first request, unless probes
@@ -226,11 +244,11 @@ impl Repair {
                 // An eighth of a round trip (RFC 9002, section 6.1.2).
                 let until = fx.now + (peer.answer_time / 8).max(GRANULARITY);
                 let is_lost = |other: &&mut Wanted| {
-                    other.asked == wanted.asked && other.at < wanted.at && other.until > until
+                    other.asked == wanted.asked && other.at < wanted.at && !other.is_overtaken
                 };
                 for lost in self.wanted.values_mut().filter(is_lost) {
-                    lost.until = until;
-                    self.timer.at(until);
+                    (lost.until, lost.is_overtaken) = (lost.until.min(until), true);
+                    self.timer.at(lost.until);
                 }
             }
         }
@@ -242,6 +260,19 @@ impl Repair {
         (catching_up, Some(wanted.asked))
     }
 
+    /// Drops the request for a message that this node refuses.
+    pub(in crate::broadcast) fn cancel(&mut self, id: MessageId) {
+        let asked = self.wanted.remove(&id).and_then(|wanted| self.sources.get_mut(&wanted.asked));
+        if let Some(peer) = asked {
+            peer.asked = peer.asked.saturating_sub(1);
+        }
+        self.catching_up &= !self.wanted.is_empty();
+    }
+
+    pub(in crate::broadcast) fn is_catching_up(&self) -> bool {
+        self.catching_up
+    }
+
     /// Handles a duplicate reply, which suggests a spurious retry. The peer is given more time
     /// until the next unambiguous sample.
     pub(in crate::broadcast) fn on_spurious_reply(&mut self, from: NodeId) {
@@ -251,16 +282,22 @@ impl Repair {
     }
 
     /// Retries the requests that have timed out, with another source if there is one.
-    pub(in crate::broadcast) fn retry(&mut self, fx: &mut Effects, links: &Links) {
+    pub(in crate::broadcast) fn retry(&mut self, fx: &mut Effects, store: &Store, links: &Links) {
         let mut ask: BTreeMap<NodeId, Vec<MessageId>> = BTreeMap::new();
         let mut given_up = Vec::new();
         for (id, wanted) in &mut self.wanted {
+            if wanted.until <= fx.now && store.is_arriving(*id) {
+                wanted.until = fx.now + WANT_WAIT_MAX;
+            } else if wanted.until <= fx.now
+                && !wanted.is_overtaken
+                && let Some(peer) = self.sources.get(&wanted.asked)
+            {
+                // A peer that keeps replying is working through its queue.
+                let timeout = links.answer_timeout(wanted.asked, &fx.config.timing);
+                wanted.until = wanted.until.max(peer.replied_at + peer.want_wait(timeout));
+            }
             if wanted.until <= fx.now {
-                wanted.attempts += 1;
-                // Some messages never get through. They must not block the first size sample.
-                if let Some(peer) = self.sources.get_mut(&wanted.asked) {
-                    peer.window.assume_length();
-                }
+                (wanted.attempts, wanted.is_overtaken) = (wanted.attempts + 1, false);
                 // In turns: the peer asked last goes to the end of the queue.
                 let next = next_source(wanted, &mut self.sources, fx.config.limits.request_max());
                 // Given up if this was the last attempt, or if no peer that has it may be asked
@@ -274,9 +311,10 @@ impl Repair {
                 peer.asked += 1;
                 // Each peer is given the time that it needs; several attempts make it longer.
                 let timing = &fx.config.timing;
-                let wait = peer.want_wait(links.answer_timeout(wanted.asked, timing), timing);
+                let wait = peer.want_wait(links.answer_timeout(wanted.asked, timing));
                 wanted.at = fx.now;
-                wanted.until = fx.now + back_off(wait, wanted.attempts).min(WANT_WAIT_MAX);
+                wanted.until =
+                    fx.now + back_off(wait, wanted.attempts).min(WANT_WAIT_MAX.max(wait));
                 ask.entry(wanted.asked).or_default().push(*id);
             }
             // Requests whose time is over within one grain share a tick.
@@ -322,7 +360,6 @@ impl Repair {
         ranges: &[IdRange],
     ) {
         let Some(peer) = self.sources.get_mut(&from) else { return };
-        peer.window.assume_length();
         let before = peer.asked;
         let mut looks = LOOKS_PER_LACKS_MAX;
         for range in ranges {
@@ -337,7 +374,7 @@ impl Repair {
             }
         }
         if peer.asked < before {
-            self.retry(fx, links);
+            self.retry(fx, store, links);
             self.request(fx, store, links, from);
         }
     }
@@ -356,9 +393,7 @@ fn next_source(
     wanted.others.push(wanted.asked);
     // A node that is gone has no source entry any more.
     wanted.others.retain(|node| sources.contains_key(node));
-    let may_be_asked = |node: &NodeId| {
-        sources.get(node).is_some_and(|peer| peer.asked < peer.window.messages(asked_max))
-    };
+    let may_be_asked = |node: &NodeId| sources.get(node).is_some_and(|peer| peer.asked < asked_max);
     wanted.others.iter().position(may_be_asked)
 }
 

@@ -1,4 +1,4 @@
-//! Retransmits the messages that peers request, rate-limited and round-robin.
+//! Retransmits the messages that peers request, as their congestion windows allow.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
@@ -8,8 +8,10 @@ use stuck::StuckMessages;
 use super::IDS_PER_FRAME_MAX;
 use crate::broadcast::links::Links;
 use crate::broadcast::links::in_flight::RttEstimates;
-use crate::broadcast::store::Store;
-use crate::datagram::frame::{Frame, Rumor};
+use crate::broadcast::store::{Found, Store};
+use crate::broadcast::transmit::{self, Form};
+use crate::broadcast::transport::Transport;
+use crate::datagram::frame::Frame;
 use crate::datagram::outbox::FRAME_BYTES_MAX;
 use crate::effects::Effects;
 use crate::ids::link::{LinkId, Sender};
@@ -28,14 +30,19 @@ const ROUND_TRIPS_TO_NEIGHBOUR: u32 = 8;
 /// The messages that peers have requested and not been sent yet.
 #[derive(Debug, Default)]
 pub(crate) struct Replies {
-    /// One queue per peer, in request order. The peer at the front is served next.
+    /// One queue per peer, in request order.
     pub(crate) queues: VecDeque<(NodeId, VecDeque<MessageId>)>,
     /// The entries of all queues, to detect repeated requests.
     pub(crate) queued: BTreeSet<(NodeId, MessageId)>,
-    /// The bytes sent in the current rate-limit interval, and when it ends.
-    interval_bytes: usize,
-    interval_end: Monotonic,
     stuck: StuckMessages,
+}
+
+/// Why a requested message does not reach a peer that lacks chunks.
+pub(super) enum Failure {
+    /// It does not fit a datagram.
+    Impossible,
+    /// It needs IP fragments, and was lost again and again.
+    Stuck,
 }
 
 impl Replies {
@@ -107,67 +114,57 @@ impl Replies {
         was_pending
     }
 
-    /// Returns whether this interval has budget left. The last message may exceed the budget, so
-    /// that large messages are sent too.
-    fn may_reply(&mut self, fx: &Effects) -> bool {
-        if self.interval_end <= fx.now {
-            self.interval_end = fx.now + fx.config.timing.repair_reply_interval;
-            self.interval_bytes = 0;
-        }
-        self.interval_bytes < fx.config.limits.repair_reply_bytes_max
-    }
-
-    /// Sends queued replies until the budget is spent, and returns when to continue if any remain.
-    ///
-    /// Peers take turns, so that none waits for another to catch up. Replying at the flush answers
-    /// repeated requests once. `on_stuck` is called when a message is found to be stuck.
+    /// Sends the replies that the congestion windows allow, and returns those that failed. Replying
+    /// at the flush answers repeated requests once.
     pub(super) fn flush(
         &mut self,
         fx: &mut Effects,
         store: &mut Store,
-        mut on_stuck: impl FnMut(&mut Effects, &mut Store, NodeId, MessageId),
-    ) -> Option<Monotonic> {
-        if self.queues.is_empty() {
-            return None;
-        }
-        while self.may_reply(fx)
-            && let Some((to, mut ids)) = self.queues.pop_front()
-        {
-            let Some(id) = ids.pop_front() else { continue };
-            self.queues.push_back((to, ids));
-            self.queued.remove(&(to, id));
-            if self.reply(fx, store, to, id) {
-                on_stuck(fx, store, to, id);
+        transport: &mut Transport,
+    ) -> Vec<(NodeId, MessageId, Failure)> {
+        let mut failures = Vec::new();
+        let Self { queues, queued, stuck } = self;
+        queues.retain_mut(|(to, ids)| {
+            let channel = transport.channel(fx, *to);
+            while let Some(&id) = ids.front() {
+                // It may have been evicted since it was requested.
+                if let Found::Held(slot) = store.find(id)
+                    && let Some(record) = store.at(slot)
+                {
+                    let rumor = record.first_copy();
+                    let may_send = channel.may_send(fx.now);
+                    let form = may_send.then(|| transmit::form_for(fx, channel, &rumor));
+                    let Some(form) = form.flatten() else { return true };
+                    let was_sent = record.repairs_sent > 0;
+                    if form == Form::Impossible {
+                        fx.send(*to, &Frame::Lacks(vec![IdRange::one(id)]));
+                        failures.push((*to, id, Failure::Impossible));
+                    } else if let Some(frame) = transmit::encode(fx, store, slot, form, true) {
+                        store.update_at(slot, |it| {
+                            it.repairs_sent = it.repairs_sent.saturating_add(1)
+                        });
+                        fx.outbox.put(*to, frame);
+                        channel.on_sent(fx.now, frame.len());
+                        fx.counters.repairs_sent += 1;
+                        fx.counters.repair_bytes_sent += frame.len() as u64;
+                        // Mostly the first one arrives, and nothing needs to be noted.
+                        let may_be_stuck = was_sent && frame.len() > FRAME_BYTES_MAX;
+                        if may_be_stuck && stuck.on_sent(fx.now, *to, id) {
+                            failures.push((*to, id, Failure::Stuck));
+                        }
+                    }
+                }
+                ids.pop_front();
+                queued.remove(&(*to, id));
             }
-        }
-        self.is_pending().then_some(self.interval_end)
-    }
-
-    /// Sends one reply. Returns whether the message has just become stuck.
-    fn reply(&mut self, fx: &mut Effects, store: &mut Store, to: NodeId, id: MessageId) -> bool {
-        let encoded = store.update(id, |record| {
-            let (rumor, _) = record.first_copy();
-            let frame = fx.encode_onward(&Rumor { repaired: true, ..rumor });
-            let was_sent = record.repairs_sent > 0;
-            record.repairs_sent = record.repairs_sent.saturating_add(1);
-            record.bytes_sent += frame.len() as u64;
-            (frame, was_sent)
+            false
         });
-        // Evicted since it was asked for.
-        let Some((frame, was_sent)) = encoded else { return false };
-        // Not `Effects::send`, which bounds control frames: replies have a budget of their own.
-        fx.outbox.put(to, frame);
-        self.interval_bytes += frame.len();
-        fx.counters.repairs_sent += 1;
-        fx.counters.repair_bytes_sent += frame.len() as u64;
-        // Mostly the first one arrives, and nothing needs to be noted.
-        let may_be_stuck = was_sent && frame.len() > FRAME_BYTES_MAX;
-        may_be_stuck && self.stuck.on_sent(fx.now, to, id)
+        failures
     }
 }
 
 /// Returns whether the copy sent on `link` is lost (`false` while it may still arrive), or `None`
-/// if no copy took that link.
+/// if no payload took that link.
 fn is_lost(
     store: &Store,
     links: &Links,
@@ -180,6 +177,10 @@ fn is_lost(
     // Its own copy overtook its request.
     if copies.received > 0 {
         return Some(false);
+    }
+    // The copy is still queued, or only announced the message.
+    if copies.sent_bare >= copies.sent {
+        return None;
     }
     let age = now.since(record.copied);
     Some(!links.get(link)?.in_flight.may_be_in_transit(&links.rtt, age))

@@ -2,32 +2,44 @@
 
 use crate::broadcast::links::Links;
 use crate::broadcast::links::copies::{Ack, Copies};
+use crate::broadcast::recovery::acks::Acks;
 use crate::broadcast::signals::Signals;
 use crate::broadcast::strategy::Act;
-use crate::datagram::frame::{About, Frame, Rumor, Signal};
+use crate::broadcast::transport::{Queued, Transport};
+use crate::datagram::frame::{About, Rumor};
 use crate::datagram::outbox::Encoded;
 use crate::effects::Effects;
+use crate::ids::NodeId;
 use crate::ids::link::LinkId;
+
+/// The components that a strategy's actions go to.
+pub(in crate::broadcast) struct Outlets<'a> {
+    pub(in crate::broadcast) links: &'a Links,
+    pub(in crate::broadcast) transport: &'a mut Transport,
+    pub(in crate::broadcast) signals: &'a mut Signals,
+    pub(in crate::broadcast) acks: &'a mut Acks,
+}
 
 /// Executes a strategy's actions for one message.
 ///
 /// A neighbour that sent the message gets its copies without the payload. They serve as an
-/// acknowledgement and tell it a path.
+/// acknowledgement and tell it a path. Copies that the congestion window does not allow, and those
+/// of large messages, are queued for `transmit`.
 pub(in crate::broadcast) struct Copier<'a> {
     rumor: &'a Rumor<'a>,
-    links: &'a Links,
+    outlets: Outlets<'a>,
     /// The frames with and without the payload, encoded lazily: a duplicate is rarely relayed.
     whole: Option<Encoded>,
     bare: Option<Encoded>,
-    /// Copies sent, and their bytes.
+    /// Copies sent or queued, and the bytes of those sent.
     pub(in crate::broadcast) sent: u32,
     pub(in crate::broadcast) bytes: u64,
 }
 
 impl<'a> Copier<'a> {
     /// For a message as it came in; this node adds itself to the path.
-    pub(in crate::broadcast) fn new(rumor: &'a Rumor<'a>, links: &'a Links) -> Self {
-        Self { rumor, links, whole: None, bare: None, sent: 0, bytes: 0 }
+    pub(in crate::broadcast) fn new(rumor: &'a Rumor<'a>, outlets: Outlets<'a>) -> Self {
+        Self { rumor, outlets, whole: None, bare: None, sent: 0, bytes: 0 }
     }
 
     /// Sends the copies and queues the signals. Calls `on_first` for each link on which the message
@@ -37,71 +49,77 @@ impl<'a> Copier<'a> {
         fx: &mut Effects,
         acts: impl IntoIterator<Item = Act>,
         copies: &mut Copies,
-        signals: &mut Signals,
         mut on_first: impl FnMut(LinkId),
     ) {
-        let repair = fx.config.spreading.repair;
+        let (id, repair) = (self.rumor.id, fx.config.spreading.repair);
         for act in acts {
-            let link = match act {
-                Act::Copy(link) | Act::BareCopy(link) => link,
-                Act::Tell(link, Signal::Unwanted, _) => {
-                    self.send_unwanted(fx, link);
-                    continue;
-                }
-                Act::Tell(link, signal, value) => {
-                    if let Some(to) = self.links.node(link) {
-                        signals.queue(to, signal, About { id: self.rumor.id, value });
-                    }
-                    continue;
-                }
-            };
+            let (Act::Copy(link) | Act::Tell(link, ..)) = act;
+            let Some(to) = self.outlets.links.node(link) else { continue };
+            if let Act::Tell(_, signal, value) = act {
+                self.outlets.signals.queue(to, signal, About { id, value });
+                continue;
+            }
             let on_link = copies.on(link);
             on_link.sent = on_link.sent.saturating_add(1);
             let is_first = on_link.sent == 1 && on_link.ack == Ack::Open;
-            let is_known = act == Act::BareCopy(link) || on_link.shows_message(repair);
-            on_link.sent_bare = on_link.sent_bare.saturating_add(u8::from(is_known));
-            let frame = self.frame(fx, is_known);
-            self.send(fx, link, frame, is_first);
-            if !repair || link.unwatched_node().is_some() {
-                // Nobody waits for an acknowledgement.
+            let is_bare = on_link.shows_message(repair);
+            // Without acknowledgements there is no congestion control either.
+            let is_awaited = repair && link.unwatched_node().is_none();
+            let is_sent = self.try_send(fx, to, (is_first, is_bare, is_awaited));
+            self.sent += 1;
+            // A queued copy counts as bare until its payload is sent.
+            on_link.sent_bare = on_link.sent_bare.saturating_add(u8::from(is_bare || !is_sent));
+            if !is_sent {
+                let copy = Queued { id, link, is_bare, since: fx.now };
+                self.outlets.transport.queue(fx, to, copy, is_first);
+            }
+            if !is_awaited {
                 on_link.ack = Ack::Settled;
             } else if is_first {
+                on_link.ack = if is_sent { Ack::Open } else { Ack::Queued };
                 on_first(link);
+            } else if is_bare && !is_sent {
+                self.outlets.acks.queue(to, id);
             }
         }
     }
 
-    /// Tells a neighbour not to send a copy. This goes ahead of the payloads, or it would be late.
-    fn send_unwanted(&self, fx: &mut Effects, link: LinkId) {
-        let Some(to) = self.links.node(link) else { return };
-        let about = vec![About::from(self.rumor.id)];
-        let frame = fx.outbox.encode(&Frame::Signal { signal: Signal::Unwanted, about });
-        fx.counters.signals_sent += 1;
-        fx.outbox.put(to, frame);
-    }
-
-    /// The copy for a neighbour that is known to have the message, or not.
-    fn frame(&mut self, fx: &mut Effects, is_known: bool) -> Encoded {
-        let rumor = self.rumor;
-        let (frame, payload) = match is_known {
-            true => (&mut self.bare, &[][..]),
-            false => (&mut self.whole, rumor.payload),
-        };
-        fx.counters.rumor_payloads_sent += u64::from(!is_known);
-        *frame.get_or_insert_with(|| fx.encode_onward(&Rumor { payload, ..*rumor }))
-    }
-
-    /// Sends one copy over a link: the first to a neighbour not known to have the message, or not.
-    fn send(&mut self, fx: &mut Effects, link: LinkId, frame: Encoded, is_first: bool) {
-        let bytes = frame.len() as u64;
-        self.sent += 1;
-        self.bytes += bytes;
-        fx.counters.rumors_sent += 1;
-        fx.counters.rumor_bytes_sent += bytes;
-        match self.links.node(link) {
-            Some(to) if is_first => fx.outbox.put_first(to, frame),
-            Some(to) => fx.outbox.put(to, frame),
-            None => {}
+    /// Sends one copy, unless it has to be queued.
+    fn try_send(
+        &mut self,
+        fx: &mut Effects,
+        to: NodeId,
+        (is_first, is_bare, is_awaited): (bool, bool, bool),
+    ) -> bool {
+        if !is_bare && fx.needs_chunks(to, self.rumor) {
+            return false;
         }
+        let frame = self.frame(fx, is_bare);
+        if is_awaited && !self.outlets.transport.try_send(fx, to, frame.len()) {
+            fx.transport_counters().copies_queued += 1;
+            return false;
+        }
+        self.bytes += frame.len() as u64;
+        fx.counters.rumors_sent += 1;
+        fx.counters.rumor_bytes_sent += frame.len() as u64;
+        fx.counters.rumor_payloads_sent += u64::from(!is_bare);
+        if is_first {
+            fx.outbox.put_first(to, frame);
+        } else {
+            fx.outbox.put(to, frame);
+        }
+        true
+    }
+
+    fn frame(&mut self, fx: &mut Effects, is_bare: bool) -> Encoded {
+        let (frame, payload) = match is_bare {
+            true => (&mut self.bare, &[][..]),
+            false => (&mut self.whole, self.rumor.payload),
+        };
+        *frame.get_or_insert_with(|| {
+            let frame = fx.encode_onward(&Rumor { payload, ..*self.rumor });
+            self.outlets.transport.on_short_message(fx.now, frame.len());
+            frame
+        })
     }
 }

@@ -7,7 +7,7 @@
 use smallvec::SmallVec;
 
 use super::origins::Origins;
-use crate::broadcast::links::copies::{Copies, LinkCopies};
+use crate::broadcast::links::copies::{Ack, Copies, LinkCopies};
 use crate::config::UDP_PAYLOAD_BYTES_MAX;
 use crate::datagram::frame::Rumor;
 use crate::datagram::path;
@@ -126,8 +126,15 @@ impl Record {
         &self.body[..self.payload_bytes as usize]
     }
 
-    /// The first copy, as it came, and the counts of all copies, to be changed.
-    pub(crate) fn first_copy(&mut self) -> (Rumor<'_>, &mut Copies) {
+    /// The first copy, as it came.
+    pub(crate) fn first_copy(&self) -> Rumor<'_> {
+        let Self { id, sent_at, relays, repaired, .. } = *self;
+        let (hops, path) = self.first_path();
+        Rumor { id, sent_at, relays, repaired, hops, path, payload: self.payload() }
+    }
+
+    /// The first copy, and the counts of all copies, to be changed.
+    pub(crate) fn first_copy_mut(&mut self) -> (Rumor<'_>, &mut Copies) {
         let Self { id, sent_at, relays, repaired, .. } = *self;
         let (payload, paths) = self.body.split_at(self.payload_bytes as usize);
         let (hops, path) = Trail::read(paths).map_or((0, &[][..]), |(t, _)| (t.hops, t.nodes));
@@ -143,7 +150,9 @@ impl Record {
     /// takes to bring one back: it is the first, and repair had no hand in it. The neighbour may
     /// have been asked meanwhile; that changes nothing.
     pub(crate) fn is_timed_by(&self, from: LinkId, repaired: bool) -> bool {
-        let is_first = |copies: &LinkCopies| copies.sent > 0 && copies.received == 0;
+        let is_first = |copies: &LinkCopies| {
+            copies.sent > 0 && copies.received == 0 && copies.ack != Ack::Queued
+        };
         let was_repaired = repaired || self.repaired || self.repairs_sent > 0;
         !was_repaired && self.copies.get(from).is_some_and(is_first)
     }
@@ -154,7 +163,10 @@ impl Record {
     /// well.
     pub(crate) fn waits(&mut self, is_awaited: impl Fn(LinkId) -> bool) -> bool {
         let rest = self.copies.iter().skip(self.settled as usize);
-        let is_over = |copies: &&LinkCopies| !copies.is_in_flight() || !is_awaited(copies.link);
+        // A queued copy may take long, and must not delay the nodes upstream.
+        let is_over = |copies: &&LinkCopies| {
+            !copies.is_in_flight() || copies.ack == Ack::Queued || !is_awaited(copies.link)
+        };
         self.settled += u32::try_from(rest.take_while(is_over).count()).unwrap_or(0);
         self.copies.iter().len() > self.settled as usize
     }

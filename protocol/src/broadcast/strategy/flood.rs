@@ -3,73 +3,40 @@
 //! Duplicates are relayed too, on every other link that has carried fewer than `relays` copies.
 //! With a limit of R, no link carries more than R copies in each direction, for a total of 2·|E|·R
 //! if every node has at least two links.
-//!
-//! A long payload takes time on a slow link, during which the neighbour may get it elsewhere. A
-//! short signal therefore precedes it, like IDONTWANT in gossipsub 1.2, and the neighbour omits the
-//! payload from its own copy.
-
-use std::collections::BTreeSet;
 
 use super::choice::Entry;
-use super::{Act, CopyKind, Moment, Strategy, Turn};
-use crate::datagram::frame::{About, Signal};
+use super::{Act, CopyKind, Strategy, Turn};
 use crate::ids::MessageId;
 use crate::ids::link::LinkId;
 
 pub(super) const ENTRY: Entry =
-    Entry { name: "flood", parameters: &[], make: |_, _| Box::<Flood>::default() };
+    Entry { name: "flood", parameters: &[], make: |_, _| Box::new(Flood) };
 
-/// The most signals that wait for their messages. Some messages never come; to forget a signal
-/// costs one text.
-const UNWANTED_MAX: usize = 4_096;
+#[derive(Debug)]
+struct Flood;
 
-#[derive(Debug, Default)]
-struct Flood {
-    /// Messages that are not here yet, and the links whose other ends have them.
-    unwanted: BTreeSet<(MessageId, LinkId)>,
-}
-
-impl Flood {
-    fn pass_on(&mut self, turn: Turn<'_>, from: Option<LinkId>, kind: CopyKind) {
-        let Turn { id, is_long, relays, copies, links, acts, .. } = turn;
-        let sent = |link| copies.get(link).map_or(0, |copies| copies.sent);
-        for link in links {
-            let is_unwanted = self.unwanted.remove(&(id, link));
-            if Some(link) == from || sent(link) >= relays {
-                continue;
-            }
-            if is_long && kind == CopyKind::First && !is_unwanted {
-                acts.push(Act::Tell(link, Signal::Unwanted, 0));
-            }
-            acts.push(if is_unwanted { Act::BareCopy(link) } else { Act::Copy(link) });
-        }
-    }
+fn pass_on(turn: Turn<'_>, from: Option<LinkId>) {
+    let Turn { relays, copies, links, acts, .. } = turn;
+    let sent = |link| copies.get(link).map_or(0, |copies| copies.sent);
+    acts.extend(links.filter(|link| Some(*link) != from && sent(*link) < relays).map(Act::Copy));
 }
 
 impl Strategy for Flood {
     fn on_publish(&mut self, turn: Turn<'_>) {
-        self.pass_on(turn, None, CopyKind::First);
+        pass_on(turn, None);
     }
 
     fn on_copy(&mut self, turn: Turn<'_>, from: LinkId, kind: CopyKind) {
         if kind != CopyKind::Beyond {
-            self.pass_on(turn, Some(from), kind);
-        }
-    }
-
-    fn on_signal(&mut self, moment: Moment<'_>, from: LinkId, signal: Signal, about: &[About]) {
-        if signal != Signal::Unwanted {
-            return;
-        }
-        for about in about.iter().filter(|about| !moment.messages.is_known(about.id)) {
-            if self.unwanted.len() == UNWANTED_MAX {
-                self.unwanted.clear();
-            }
-            self.unwanted.insert((about.id, from));
+            pass_on(turn, Some(from));
         }
     }
 
     fn copies_come_back(&self) -> bool {
+        true
+    }
+
+    fn relays_chunks(&self, _id: MessageId, _link: LinkId) -> bool {
         true
     }
 }

@@ -217,7 +217,6 @@ impl Ideal {
             now,
             age: Duration::from_nanos(now.monotonic.0 - *first),
             hops,
-            is_long: false,
             relays,
             copies,
             links: &mut links.0.iter().copied(),

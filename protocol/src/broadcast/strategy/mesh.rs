@@ -1,4 +1,4 @@
-//! A gossipsub mesh (libp2p specification 1.1 and 1.2): copies go to a few neighbours, and some of
+//! A gossipsub mesh (libp2p specification 1.1): copies go to a few neighbours, and some of
 //! the others get announcements.
 //!
 //! - `degree`: the target number of mesh links, which receive copies.
@@ -6,9 +6,9 @@
 //! - `lazy`: how many other neighbours get an announcement of the last three heartbeats' messages.
 //! - `heartbeat`: the interval between heartbeats.
 //!
-//! A node requests announced messages that it lacks. On receiving a long message, it tells its mesh
-//! not to send duplicates (1.2). There is no peer scoring, and a node's own messages take the same
-//! route as all others.
+//! A node requests announced messages that it lacks. There is no peer scoring, and a node's own
+//! messages take the same route as all others. IDONTWANT (1.2) is not needed, because a large
+//! payload is fetched once under every strategy.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -49,7 +49,6 @@ pub(super) const ENTRY: Entry = Entry {
             pruned: BTreeMap::new(),
             recent: VecDeque::from([Vec::new()]),
             asked: BTreeSet::new(),
-            unwanted: BTreeSet::new(),
         })
     },
 };
@@ -80,8 +79,6 @@ struct Mesh {
     recent: VecDeque<Vec<MessageId>>,
     /// Messages that were announced and asked for since the last heartbeat.
     asked: BTreeSet<MessageId>,
-    /// Who wants no copy of which message.
-    unwanted: BTreeSet<(MessageId, LinkId)>,
 }
 
 impl Mesh {
@@ -109,12 +106,8 @@ impl Mesh {
             turn.acts.extend(new.into_iter().map(|link| Act::Tell(link, Signal::Graft, 0)));
         }
         let members =
-            || links.iter().filter(|link| self.members.contains(link) && Some(**link) != from);
-        if turn.is_long {
-            turn.acts.extend(members().map(|link| Act::Tell(*link, Signal::Unwanted, 0)));
-        }
-        let wants = |link: &&LinkId| !self.unwanted.contains(&(turn.id, **link));
-        turn.acts.extend(members().filter(wants).map(|link| Act::Copy(*link)));
+            links.iter().filter(|link| self.members.contains(link) && Some(**link) != from);
+        turn.acts.extend(members.map(|link| Act::Copy(*link)));
         if let Some(recent) = self.recent.back_mut() {
             recent.push(turn.id);
         }
@@ -180,10 +173,6 @@ impl Strategy for Mesh {
             Signal::Ask => {
                 moment.acts.extend(about.iter().map(|about| (about.id, Act::Copy(from))));
             }
-            Signal::Unwanted => {
-                let left = ANNOUNCED_MAX.saturating_sub(self.unwanted.len());
-                self.unwanted.extend(about.iter().take(left).map(|about| (about.id, from)));
-            }
             _ => {}
         }
     }
@@ -194,7 +183,6 @@ impl Strategy for Mesh {
             return;
         }
         self.asked.clear();
-        self.unwanted.clear();
         self.pruned.retain(|_, until| *until > now);
         self.members.retain(|link| moment.partners.has(*link));
         if self.members.len() < self.low {

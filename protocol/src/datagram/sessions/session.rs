@@ -21,6 +21,8 @@ pub(super) struct Session {
     pub(super) addr: SocketAddr,
     /// Sent along until the peer is known to have the session: only where this end said hello.
     nonces: Option<Box<Nonces>>,
+    /// The features that the peer shares with this node, once they are known.
+    pub(super) features: Option<u8>,
     /// The next counter.
     sent: u64,
     window: ReplayWindow,
@@ -39,7 +41,18 @@ impl Session {
         now: Monotonic,
     ) -> Self {
         let (window, nonces) = (ReplayWindow::default(), nonces.map(Box::new));
-        Self { key, id, incarnation, addr, nonces, sent: 0, window, heard: now, made: now }
+        Self {
+            key,
+            id,
+            incarnation,
+            addr,
+            nonces,
+            features: None,
+            sent: 0,
+            window,
+            heard: now,
+            made: now,
+        }
     }
 
     pub(super) fn id(&self) -> SessionId {

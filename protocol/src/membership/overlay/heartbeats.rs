@@ -8,7 +8,9 @@
 use std::time::Duration;
 
 use super::Overlay;
+use crate::datagram::extension::CHUNKS;
 use crate::datagram::frame::{Beat, Frame, Neighbours};
+use crate::datagram::outbox::is_near;
 use crate::effects::Effects;
 use crate::ids::{NodeId, PeerAddr};
 use crate::membership::Membership;
@@ -94,6 +96,20 @@ impl Membership {
             }
         }
         self.tell_links(fx);
+        self.measure_paths(fx);
+    }
+
+    /// Learns the RTT and the features of neighbours on other hosts before either is needed.
+    fn measure_paths(&mut self, fx: &mut Effects) {
+        for peer in self.peers.iter_mut().filter(|peer| peer.is_linked() && peer.incarnation > 0) {
+            let (node, is_loopback) = (peer.addr.node, is_near(peer.addr.addr));
+            if peer.delay.on_heartbeat(&fx.config.timing, is_loopback) {
+                fx.send_timestamp(node);
+            }
+            if !is_loopback && fx.sessions.supports(node, CHUNKS).is_none() {
+                fx.send(node, &fx.capability_probe());
+            }
+        }
     }
 
     /// Tells this node's links to neighbours that have not seen them, in turn: it begins after the one
@@ -191,7 +207,8 @@ impl Membership {
         }
         let Some(peer) = self.peers.get_mut(from) else { return };
         let heard = beat.heard.map(|millis| Duration::from_millis(millis.into()));
-        let lately = heard.filter(|ago| *ago < fx.config.timing.suspect_after);
+        let timing = &fx.config.timing;
+        let lately = heard.filter(|ago| *ago < timing.suspect_after + peer.delay.allowance(timing));
         // A datagram that it heard before the link began, or came under doubt, proves nothing.
         let proven =
             lately.is_some_and(|ago| peer.unproven.is_none_or(|since| fx.now - ago >= since));
@@ -239,6 +256,8 @@ impl Membership {
         let memory = fx.config.timing.unlinked_memory;
         // A heartbeat that was under way when the link was given up must not bring it back.
         let unlinked = peer.changes.unlinked.is_some_and(|at| fx.now.since(at) < memory);
+        // On a long path, the answer to a request for a link may come after its timeout.
+        let unlinked = unlinked && !(peer.changes.unanswered && self.random_links().is_some());
         let full = self.peers.linked().count() >= fx.config.limits.neighbours_max;
         if full {
             fx.counters.limit_neighbours_refused += 1;

@@ -1,0 +1,398 @@
+//! Fetches the payloads of large messages, each from one peer at a time.
+//!
+//! The first source is the first peer that announces a message, which may still be receiving it.
+//! These choices form a tree in which chunks are relayed as they arrive. A node changes its source
+//! only to a peer that has the whole message, so no cycle can form. It does so if the source is
+//! gone, or is much slower than another one may be.
+//!
+//! The sender retransmits lost chunks (see `transport`), so a request is repeated only if it may
+//! have been lost or forgotten.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+pub(super) use download::Download;
+use download::{Body, PendingCopy, Request, SOURCES_MAX};
+
+use super::links::Links;
+use super::transport::{Available, UPLOADS_MAX};
+use crate::config::Limits;
+use crate::datagram::frame::Rumor;
+use crate::datagram::transfer::{Chunk, Manifest, TransferFrame};
+use crate::effects::Effects;
+use crate::ids::link::Sender;
+use crate::ids::{MessageId, NodeId};
+use crate::time::Monotonic;
+use crate::time::timers::{Due, back_off};
+
+mod download;
+
+/// The most incomplete messages, and the most of them that are being fetched. One peer's
+/// announcements may take half of each, and half of the memory.
+pub(crate) const DOWNLOADS_MAX: usize = 1_024;
+const ACTIVE_MAX: usize = UPLOADS_MAX;
+/// A source is judged over this period, or over four answer timeouts if that is longer.
+const PERIOD_MIN: Duration = Duration::from_millis(250);
+/// A confirmed request is repeated after this time without a chunk.
+const REFRESH_AFTER: Duration = Duration::from_secs(4);
+/// A download is abandoned after this time without a chunk from its source.
+const ABANDON_AFTER: Duration = Duration::from_secs(30);
+/// The resolution of the timer.
+const GRANULARITY: Duration = Duration::from_millis(2);
+
+/// The memory for the payloads of incomplete messages.
+pub(crate) fn reassembly_bytes_max(limits: &Limits) -> usize {
+    (limits.retained_bytes_max / 2).max(limits.message_bytes_max() * 2)
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Downloads {
+    all: BTreeMap<MessageId, Download>,
+    /// Those that wait for memory, oldest first.
+    waiting: VecDeque<MessageId>,
+    peers: BTreeMap<NodeId, Supplier>,
+    pub(crate) used: Usage,
+    /// Whether a waiting download may be able to start.
+    may_start: bool,
+    timer: Due,
+    /// Messages that have lost their last complete source, so that repair has to find another.
+    pub(super) orphaned: Vec<MessageId>,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Usage {
+    pub(crate) messages: usize,
+    active: usize,
+    pub(crate) bytes: usize,
+}
+
+/// What one peer has announced and supplied.
+#[derive(Debug, Default)]
+struct Supplier {
+    used: Usage,
+    supplied: u64,
+    supplied_at: Monotonic,
+    /// Bytes per second in the last period in which it was a source.
+    rate: Option<u64>,
+}
+
+impl Downloads {
+    pub(super) fn ids(&self) -> impl Iterator<Item = MessageId> {
+        self.all.keys().copied()
+    }
+
+    pub(super) fn get_mut(&mut self, id: MessageId) -> Option<&mut Download> {
+        self.all.get_mut(&id)
+    }
+
+    /// The chunks of a message that have arrived so far.
+    pub(super) fn available(&self, id: MessageId) -> Option<Available<'_>> {
+        let body = self.all.get(&id)?.body.as_ref()?;
+        Some(Available { payload: &body.payload, missing: Some(&body.missing) })
+    }
+
+    /// Records an announcement, or a `copy` from a peer that has the whole message. Returns whether
+    /// it was accepted.
+    pub(super) fn on_manifest(
+        &mut self,
+        fx: &mut Effects,
+        links: &Links,
+        from: Sender,
+        (id, manifest): (MessageId, Manifest),
+        copy: Option<&Rumor<'_>>,
+    ) -> bool {
+        if let Some(known) = self.all.get(&id).filter(|known| known.manifest != manifest) {
+            // Only a copy was verified by its sender, so it overrules announcements.
+            if copy.is_none() || known.has_complete_source() {
+                return false;
+            }
+            self.remove(id);
+        }
+        if !self.all.contains_key(&id) {
+            let owner = self.peers.entry(from.node).or_default();
+            if self.used.messages >= DOWNLOADS_MAX || owner.used.messages >= DOWNLOADS_MAX / 2 {
+                fx.transport_counters().transfers_refused += 1;
+                return false;
+            }
+            owner.used.messages += 1;
+            self.used.messages += 1;
+            self.waiting.push_back(id);
+            self.may_start = true;
+        }
+        let download =
+            self.all.entry(id).or_insert_with(|| Download::new(fx.now, from.node, manifest));
+        download.add_source(from.node, copy.is_some());
+        if let Some(copy) = copy.filter(|_| download.copies.len() < SOURCES_MAX) {
+            download.copies.push(PendingCopy::new(from, copy));
+        }
+        self.request_if_idle(fx, links, id);
+        true
+    }
+
+    /// Starts the next waiting download for which there is memory. Returns its id and manifest, and
+    /// the peers that are known to have it or to be fetching it.
+    pub(super) fn start_next(
+        &mut self,
+        fx: &mut Effects,
+        links: &Links,
+    ) -> Option<(MessageId, Manifest, Vec<NodeId>)> {
+        if !std::mem::take(&mut self.may_start) || self.used.active >= ACTIVE_MAX {
+            return None;
+        }
+        let bytes_max = reassembly_bytes_max(&fx.config.limits);
+        // A peer's messages start in order, or small ones would keep a large one out.
+        let mut full: Vec<NodeId> = Vec::new();
+        let at = self.waiting.iter().position(|id| {
+            let Download { owner, manifest, .. } = &self.all[id];
+            if full.contains(owner) {
+                return false;
+            }
+            let (theirs, length) = (self.peers[owner].used, manifest.length as usize);
+            let fits = theirs.active < ACTIVE_MAX / 2
+                && theirs.bytes + length <= bytes_max / 2
+                && self.used.bytes + length <= bytes_max;
+            full.extend((!fits).then_some(*owner));
+            fits
+        })?;
+        let id = self.waiting.remove(at)?;
+        self.may_start = !self.waiting.is_empty();
+        let download = self.all.get_mut(&id)?;
+        (download.body, download.progress_at) = (Some(Body::new(download.manifest)), fx.now);
+        let manifest = download.manifest;
+        for used in [&mut self.used, &mut self.peers.entry(download.owner).or_default().used] {
+            used.active += 1;
+            used.bytes += manifest.length as usize;
+        }
+        let sources: Vec<NodeId> = download.sources.iter().map(|source| source.node).collect();
+        // This node has not announced the message yet, so no source is fetching it from here.
+        if let Some(source) = self.fastest_source(id, None).or(sources.first().copied()) {
+            self.request(fx, links, id, source);
+        }
+        self.timer.at(fx.now + PERIOD_MIN);
+        Some((id, manifest, sources))
+    }
+
+    /// The complete source with the highest rate, other than `except`. One that was never measured
+    /// counts as the fastest.
+    fn fastest_source(&self, id: MessageId, except: Option<NodeId>) -> Option<NodeId> {
+        let sources = self.all.get(&id)?.sources.iter().rev();
+        let complete = sources.filter(|it| it.is_complete && Some(it.node) != except);
+        complete.map(|source| source.node).max_by_key(|node| self.rate(*node))
+    }
+
+    fn rate(&self, node: NodeId) -> u64 {
+        self.peers.get(&node).and_then(|peer| peer.rate).unwrap_or(u64::MAX)
+    }
+
+    /// Asks a complete source if a download has started and has none.
+    fn request_if_idle(&mut self, fx: &mut Effects, links: &Links, id: MessageId) {
+        let is_idle = |it: &Download| it.body.is_some() && it.request.is_none() && !it.is_filled();
+        if self.all.get(&id).is_some_and(is_idle)
+            && let Some(source) = self.fastest_source(id, None)
+        {
+            self.request(fx, links, id, source);
+        }
+    }
+
+    /// Asks `node` for the missing chunks, and cancels the request to any other source.
+    fn request(&mut self, fx: &mut Effects, links: &Links, id: MessageId, node: NodeId) {
+        let Some(download) = self.all.get_mut(&id) else { return };
+        let Some(body) = &download.body else { return };
+        let before = download.request.take();
+        if let Some(other) = before.as_ref().filter(|before| before.node != node) {
+            fx.send_transfer(other.node, &TransferFrame::Fetch { id, chunks: Vec::new() });
+        }
+        let mut request = before.filter(|before| before.node == node).unwrap_or_else(|| Request {
+            node,
+            attempts: 0,
+            sent_at: fx.now,
+            period_began: fx.now,
+            missing_before: body.missing.len(),
+            supplied_before: self.peers.entry(node).or_default().supplied,
+        });
+        (request.attempts, request.sent_at) = (request.attempts.saturating_add(1), fx.now);
+        fx.send_timestamp(node);
+        fx.send_transfer(node, &TransferFrame::Fetch { id, chunks: body.missing.ranges() });
+        self.timer.at(retry_at(&request, links.answer_timeout(node, &fx.config.timing)));
+        download.request = Some(request);
+        download.sources.iter_mut().for_each(|source| source.was_asked |= source.node == node);
+    }
+
+    pub(super) fn on_reply(
+        &mut self,
+        fx: &mut Effects,
+        links: &Links,
+        from: NodeId,
+        id: MessageId,
+        accepted: bool,
+    ) {
+        let request = self.all.get_mut(&id).and_then(|download| download.request.as_mut());
+        let Some(request) = request.filter(|request| request.node == from) else { return };
+        request.attempts = 0;
+        if !accepted {
+            self.remove_source(id, from);
+            self.request_if_idle(fx, links, id);
+        }
+    }
+
+    /// Stores the chunks of a frame. Returns how many bytes were new, and whether more are wanted
+    /// from this peer.
+    pub(super) fn on_chunk(
+        &mut self,
+        now: Monotonic,
+        from: NodeId,
+        chunk: &Chunk<'_>,
+    ) -> (usize, bool) {
+        let Some(download) = self.all.get_mut(&chunk.id) else { return (0, false) };
+        let was_asked = download.sources.iter().any(|it| it.node == from && it.was_asked);
+        let Some(body) = download.body.as_mut().filter(|_| was_asked) else { return (0, false) };
+        let stored = body.insert(chunk);
+        if stored > 0 {
+            let supplier = self.peers.entry(from).or_default();
+            supplier.supplied += stored as u64;
+            (supplier.supplied_at, download.progress_at) = (now, now);
+        }
+        let request = download.request.as_mut().filter(|request| request.node == from);
+        (stored, request.map(|request| request.attempts = 0).is_some())
+    }
+
+    /// Takes a download that has all its chunks and a copy, if its hash is right. The copy from the
+    /// peer that supplied the chunks comes first.
+    pub(super) fn take_complete(
+        &mut self,
+        fx: &mut Effects,
+        links: &Links,
+        id: MessageId,
+    ) -> Option<Download> {
+        let download =
+            self.all.get_mut(&id).filter(|it| it.is_filled() && !it.copies.is_empty())?;
+        let supplier = download.request.as_ref().map(|request| request.node);
+        if Manifest::of(&download.body.as_ref()?.payload) == download.manifest {
+            download.copies.sort_by_key(|copy| Some(copy.from.node) != supplier);
+            return self.remove(id);
+        }
+        fx.transport_counters().hash_mismatches += 1;
+        download.body = Some(Body::new(download.manifest));
+        // Any of the peers that were asked may be at fault. Repair finds the honest ones again.
+        let asked = download.sources.iter().filter(|source| source.was_asked);
+        for node in asked.map(|source| source.node).collect::<Vec<NodeId>>() {
+            self.remove_source(id, node);
+        }
+        self.request_if_idle(fx, links, id);
+        None
+    }
+
+    fn remove_source(&mut self, id: MessageId, node: NodeId) {
+        let Some(download) = self.all.get_mut(&id) else { return };
+        let had_complete_source = download.has_complete_source();
+        download.remove_source(node);
+        if had_complete_source && !download.has_complete_source() {
+            self.orphaned.push(id);
+        }
+        if download.sources.is_empty() && download.body.is_none() {
+            self.remove(id);
+        }
+    }
+
+    /// Forgets a message, and frees its memory.
+    pub(super) fn remove(&mut self, id: MessageId) -> Option<Download> {
+        let download = self.all.remove(&id)?;
+        for used in [&mut self.used, &mut self.peers.entry(download.owner).or_default().used] {
+            used.messages -= 1;
+            if download.body.is_some() {
+                used.active -= 1;
+                used.bytes -= download.manifest.length as usize;
+            }
+        }
+        if download.body.is_none() {
+            self.waiting.retain(|waiting| *waiting != id);
+        }
+        self.may_start = true;
+        Some(download)
+    }
+
+    /// Forgets a peer. Its requests go to other sources at the next tick.
+    pub(super) fn on_peer_gone(&mut self, now: Monotonic, node: NodeId) {
+        let has_it = |download: &Download| download.sources.iter().any(|it| it.node == node);
+        let ids = self.all.iter().filter(|(_, download)| has_it(download)).map(|(id, _)| *id);
+        for id in ids.collect::<Vec<MessageId>>() {
+            self.remove_source(id, node);
+            self.timer.at(now);
+        }
+        if self.peers.get(&node).is_some_and(|peer| peer.used.messages == 0) {
+            self.peers.remove(&node);
+        }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.all.is_empty() && self.orphaned.is_empty()
+    }
+
+    pub(super) fn deadline(&self) -> Option<Monotonic> {
+        self.timer.earliest()
+    }
+
+    /// Repeats requests, replaces slow sources and abandons stalled downloads.
+    pub(super) fn tick(&mut self, fx: &mut Effects, links: &Links) {
+        if !self.timer.take_if_over(fx.now) {
+            return;
+        }
+        let active = self.all.iter().filter(|(_, download)| download.body.is_some());
+        for id in active.map(|(id, _)| *id).collect::<Vec<MessageId>>() {
+            self.request_if_idle(fx, links, id);
+            self.review(fx, links, id);
+        }
+        if self.used.active > 0 {
+            self.timer.at(fx.now + PERIOD_MIN);
+        }
+    }
+
+    fn review(&mut self, fx: &mut Effects, links: &Links, id: MessageId) {
+        let Some(download) = self.all.get_mut(&id) else { return };
+        let source = download.request.as_ref().and_then(|request| self.peers.get(&request.node));
+        // A source that is busy with other messages will get to this one.
+        let alive_at = download.progress_at.max(source.map_or(Monotonic(0), |it| it.supplied_at));
+        if fx.now.since(alive_at) > ABANDON_AFTER {
+            fx.transport_counters().transfers_abandoned += 1;
+            self.remove(id);
+            return self.orphaned.push(id);
+        }
+        let missing = download.body.as_ref().map_or(0, |body| body.missing.len());
+        let Some(request) = download.request.as_mut().filter(|_| missing > 0) else { return };
+        let (node, timeout) = (request.node, links.answer_timeout(request.node, &fx.config.timing));
+
+        let quiet_for = fx.now.since(download.progress_at.max(request.sent_at));
+        let mut repeats = match request.attempts {
+            0 => quiet_for > REFRESH_AFTER.max(timeout * 2),
+            _ => retry_at(request, timeout) <= fx.now,
+        };
+        if request.attempts > 0 && !repeats {
+            self.timer.at(retry_at(request, timeout).max(fx.now + GRANULARITY));
+        }
+        let period = fx.now.since(request.period_began);
+        if period >= PERIOD_MIN.max(timeout * 4) {
+            let supplier = self.peers.entry(node).or_default();
+            let supplied = supplier.supplied.saturating_sub(request.supplied_before);
+            let rate = (supplied as f64 / period.as_secs_f64()) as u64;
+            let ends_soon = request.missing_before >= 2 * missing;
+            supplier.rate = Some(rate);
+            (request.period_began, request.missing_before) = (fx.now, missing);
+            request.supplied_before = supplier.supplied;
+            repeats |= rate == 0 && request.attempts == 0;
+
+            let other = self.fastest_source(id, Some(node)).filter(|_| !ends_soon);
+            if let Some(other) = other.filter(|other| self.rate(*other) / 2 >= rate) {
+                return self.request(fx, links, id, other);
+            }
+        }
+        if repeats {
+            self.request(fx, links, id, node);
+        }
+    }
+}
+
+/// When an unconfirmed request is repeated.
+fn retry_at(request: &Request, timeout: Duration) -> Monotonic {
+    let wait = back_off(timeout.max(GRANULARITY), request.attempts);
+    request.sent_at + wait.min(REFRESH_AFTER.max(timeout))
+}

@@ -1,0 +1,158 @@
+//! One large message that is being fetched: its sources, its copies and its chunks.
+
+use crate::broadcast::chunk_set::ChunkSet;
+use crate::datagram::frame::Rumor;
+use crate::datagram::transfer::{CHUNK_BYTES, Chunk, ChunkRange, Manifest};
+use crate::ids::NodeId;
+use crate::ids::link::Sender;
+use crate::time::Monotonic;
+
+/// The most sources, and the most copies, remembered for one message.
+pub(super) const SOURCES_MAX: usize = 16;
+
+#[derive(Debug)]
+pub(in crate::broadcast) struct Download {
+    pub(in crate::broadcast) manifest: Manifest,
+    /// The peer that announced it first. The message counts towards that peer's limits.
+    pub(super) owner: NodeId,
+    pub(super) sources: Vec<Source>,
+    /// The copies that arrived. They take effect once the payload is complete.
+    pub(in crate::broadcast) copies: Vec<PendingCopy>,
+    /// `None` while it waits for memory.
+    pub(super) body: Option<Body>,
+    pub(super) request: Option<Request>,
+    /// When it began or a chunk last arrived.
+    pub(super) progress_at: Monotonic,
+    /// The peers that fetched chunks from this node meanwhile, and the frame bytes sent to them.
+    pub(in crate::broadcast) served: Vec<Sender>,
+    pub(in crate::broadcast) bytes_served: u64,
+}
+
+/// A peer that can supply the chunks.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Source {
+    pub(super) node: NodeId,
+    /// Whether it has all of them. Otherwise it relays them as they arrive.
+    pub(super) is_complete: bool,
+    /// Chunks are accepted only from a source that was asked for them.
+    pub(super) was_asked: bool,
+}
+
+/// A copy without its payload.
+#[derive(Debug)]
+pub(in crate::broadcast) struct PendingCopy {
+    pub(in crate::broadcast) from: Sender,
+    fields: Rumor<'static>,
+    path: Box<[u8]>,
+}
+
+#[derive(Debug)]
+pub(super) struct Body {
+    pub(super) payload: Vec<u8>,
+    pub(super) missing: ChunkSet,
+}
+
+/// The request to the current source.
+#[derive(Debug)]
+pub(super) struct Request {
+    pub(super) node: NodeId,
+    /// How often it was sent without a reply; 0 once the source has confirmed it.
+    pub(super) attempts: u8,
+    pub(super) sent_at: Monotonic,
+    /// The start of the period over which the source is judged; the chunks that were missing then;
+    /// and the bytes that the source had supplied by then, for all messages.
+    pub(super) period_began: Monotonic,
+    pub(super) missing_before: u32,
+    pub(super) supplied_before: u64,
+}
+
+impl PendingCopy {
+    pub(super) fn new(from: Sender, rumor: &Rumor<'_>) -> Self {
+        Self { from, fields: Rumor { path: &[], payload: &[], ..*rumor }, path: rumor.path.into() }
+    }
+
+    pub(in crate::broadcast) fn rumor<'a>(&'a self, payload: &'a [u8]) -> Rumor<'a> {
+        Rumor { path: &self.path, payload, ..self.fields }
+    }
+}
+
+impl Body {
+    pub(super) fn new(manifest: Manifest) -> Self {
+        let all = ChunkRange { first: 0, count: manifest.chunks() };
+        Self {
+            payload: vec![0; manifest.length as usize],
+            missing: ChunkSet::of(all.count, &[all]),
+        }
+    }
+
+    /// Stores the chunks of a frame that are still missing, and returns their size in bytes. A frame
+    /// that does not start and end at chunk boundaries is ignored.
+    pub(super) fn insert(&mut self, chunk: &Chunk<'_>) -> usize {
+        let start = (chunk.index as usize).saturating_mul(CHUNK_BYTES);
+        let end = start.saturating_add(chunk.bytes.len());
+        if end > self.payload.len()
+            || (end < self.payload.len() && !end.is_multiple_of(CHUNK_BYTES))
+        {
+            return 0;
+        }
+        let places = self.payload[start..end].chunks_mut(CHUNK_BYTES);
+        let mut stored = 0;
+        for ((place, bytes), index) in
+            places.zip(chunk.bytes.chunks(CHUNK_BYTES)).zip(chunk.index..)
+        {
+            if self.missing.remove(index) {
+                place.copy_from_slice(bytes);
+                stored += bytes.len();
+            }
+        }
+        stored
+    }
+}
+
+impl Download {
+    pub(super) fn new(now: Monotonic, owner: NodeId, manifest: Manifest) -> Self {
+        Self {
+            manifest,
+            owner,
+            sources: Vec::new(),
+            copies: Vec::new(),
+            body: None,
+            request: None,
+            progress_at: now,
+            served: Vec::new(),
+            bytes_served: 0,
+        }
+    }
+
+    pub(super) fn add_source(&mut self, node: NodeId, is_complete: bool) {
+        let source = Source { node, is_complete, was_asked: false };
+        if let Some(known) = self.sources.iter_mut().find(|source| source.node == node) {
+            known.is_complete |= is_complete;
+        } else if self.sources.len() < SOURCES_MAX {
+            self.sources.push(source);
+        } else if let Some(spare) =
+            self.sources.iter_mut().find(|it| is_complete && !it.is_complete && !it.was_asked)
+        {
+            *spare = source;
+        }
+    }
+
+    pub(super) fn remove_source(&mut self, node: NodeId) {
+        self.sources.retain(|source| source.node != node);
+        self.request.take_if(|request| request.node == node);
+    }
+
+    pub(super) fn has_complete_source(&self) -> bool {
+        self.sources.iter().any(|source| source.is_complete)
+    }
+
+    /// Whether every chunk has arrived.
+    pub(super) fn is_filled(&self) -> bool {
+        self.body.as_ref().is_some_and(|body| body.missing.is_empty())
+    }
+
+    /// Takes the payload of a filled download.
+    pub(in crate::broadcast) fn take_payload(&mut self) -> Vec<u8> {
+        self.body.take().map(|body| body.payload).unwrap_or_default()
+    }
+}

@@ -1,0 +1,70 @@
+//! The load that limits the send window: what is in flight on the links that keep up.
+
+use crate::broadcast::links::{LinkRecord, Links, SLOW_AFTER};
+use crate::ids::link::LinkId;
+use crate::time::Monotonic;
+
+/// What is in flight on one link.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Load {
+    pub(super) messages: usize,
+    pub(super) bytes: u64,
+    /// Whether no link keeps up, so that this is the least loaded one.
+    pub(super) is_slow: bool,
+}
+
+/// Times how long each link takes to acknowledge as many messages as it had in flight.
+#[derive(Debug, Default)]
+pub(super) struct LoadMeter(Vec<Lap>);
+
+#[derive(Debug)]
+struct Lap {
+    link: LinkId,
+    began: Monotonic,
+    /// The link's count of settled messages at the start, and the messages in flight then.
+    settled: u32,
+    messages: u32,
+    /// Whether the previous lap was slow.
+    was_slow: bool,
+}
+
+impl LoadMeter {
+    /// Returns the highest load among the links that keep up, or else the lowest of all.
+    pub(super) fn measure(&mut self, now: Monotonic, links: &Links) -> Load {
+        if self.0.len() > links.len() {
+            self.0.retain(|lap| links.get(lap.link).is_some());
+        }
+        let (mut highest, mut lowest) = (None::<Load>, None::<Load>);
+        for record in links.awaited() {
+            let (messages, bytes) = (record.in_flight.messages as usize, record.in_flight.bytes);
+            if self.is_slow(now, record) {
+                let other = lowest.map_or((messages, bytes), |it| (it.messages, it.bytes));
+                let (messages, bytes) = (messages.min(other.0), bytes.min(other.1));
+                lowest = Some(Load { messages, bytes, is_slow: true });
+            } else {
+                let other = highest.unwrap_or_default();
+                let (messages, bytes) = (messages.max(other.messages), bytes.max(other.bytes));
+                highest = Some(Load { messages, bytes, is_slow: false });
+            }
+        }
+        highest.or(lowest).unwrap_or_default()
+    }
+
+    fn is_slow(&mut self, now: Monotonic, record: &LinkRecord) -> bool {
+        let (link, settled, messages) =
+            (record.link.id, record.in_flight.settled, record.in_flight.messages);
+        let next = Lap { link, began: now, settled, messages, was_slow: false };
+        let lap = match self.0.binary_search_by_key(&link, |lap| lap.link) {
+            Ok(at) => &mut self.0[at],
+            Err(at) => {
+                self.0.insert(at, next);
+                return false;
+            }
+        };
+        let is_late = lap.messages > 0 && now.since(lap.began) >= SLOW_AFTER;
+        if settled.wrapping_sub(lap.settled) >= lap.messages {
+            *lap = Lap { was_slow: is_late && messages > 0, ..next };
+        }
+        is_late && messages > 0 || lap.was_slow
+    }
+}

@@ -1,0 +1,192 @@
+//! Large messages: handles their frames, and passes complete ones to the relay path.
+//!
+//! Until its payload is complete, a message is not in the store and the strategy has not seen it.
+//! Its copies are then replayed, so that strategies, acknowledgements and repair treat it like any
+//! other message.
+
+use super::Broadcast;
+use super::chunk_set::ChunkSet;
+use super::downloads::Downloads;
+use super::store::Store;
+use super::transport::{Available, Payloads};
+use crate::datagram::extension::CHUNKS;
+use crate::datagram::frame::Rumor;
+use crate::datagram::transfer::{CHUNK_BYTES, Chunk, ChunkRange, Manifest, TransferFrame};
+use crate::effects::Effects;
+use crate::ids::MessageId;
+use crate::ids::link::Sender;
+
+/// The payloads that chunks are read from: stored messages, and those that are still arriving.
+pub(super) struct AllPayloads<'a> {
+    pub(super) store: &'a mut Store,
+    pub(super) downloads: Option<&'a mut Downloads>,
+}
+
+impl Payloads for AllPayloads<'_> {
+    fn get(&self, id: MessageId) -> Option<Available<'_>> {
+        match self.store.get(id) {
+            Some(record) => Some(Available { payload: record.payload(), missing: None }),
+            None => self.downloads.as_ref()?.available(id),
+        }
+    }
+
+    fn on_sent(&mut self, id: MessageId, frame_bytes: u64) {
+        if self.store.update(id, |record| record.bytes_sent += frame_bytes).is_none()
+            && let Some(download) = self.downloads.as_mut().and_then(|all| all.get_mut(id))
+        {
+            download.bytes_served += frame_bytes;
+        }
+    }
+}
+
+impl Broadcast {
+    pub(crate) fn on_transfer(
+        &mut self,
+        fx: &mut Effects,
+        from: Sender,
+        frame: &TransferFrame<'_>,
+    ) {
+        match *frame {
+            TransferFrame::Copy { ref rumor, manifest } => {
+                self.on_manifest(fx, from, rumor.id, manifest, Some(rumor));
+            }
+            TransferFrame::Announce { id, manifest } => {
+                self.on_manifest(fx, from, id, manifest, None);
+            }
+            TransferFrame::Fetch { id, ref chunks } => self.on_fetch(fx, from, id, chunks),
+            TransferFrame::FetchReply { id, accepted } => {
+                if let Some(downloads) = &mut self.downloads {
+                    downloads.on_reply(fx, &self.links, from.node, id, accepted);
+                }
+            }
+            TransferFrame::Chunk(ref chunk) => self.on_chunk(fx, from, chunk),
+            TransferFrame::Ping { packet } => self.transport.on_packet(fx, from.node, packet, true),
+            TransferFrame::Ack(ack) => self.transport.on_ack(fx.now, from.node, ack),
+        }
+        self.release_orphans();
+    }
+
+    fn on_manifest(
+        &mut self,
+        fx: &mut Effects,
+        from: Sender,
+        id: MessageId,
+        manifest: Manifest,
+        copy: Option<&Rumor<'_>>,
+    ) {
+        let is_oversize = manifest.length as usize > fx.config.limits.message_bytes_max();
+        match copy {
+            Some(copy) if self.store.knows(id) => return self.on_rumor(fx, from, copy, None),
+            Some(_) if !self.may_keep(fx, id, manifest.length as usize) => {
+                return self.recovery.repair.cancel(id);
+            }
+            None if is_oversize || self.store.knows(id) => return,
+            _ => {}
+        }
+        let downloads = self.downloads.get_or_insert_default();
+        if downloads.on_manifest(fx, &self.links, from, (id, manifest), copy) && copy.is_some() {
+            self.release_orphans();
+            self.store.set_arriving(id, true);
+            self.deliver_if_complete(fx, id);
+        }
+    }
+
+    fn on_fetch(&mut self, fx: &mut Effects, from: Sender, id: MessageId, ranges: &[ChunkRange]) {
+        if ranges.is_empty() {
+            return self.transport.on_cancel(from.node, id);
+        }
+        let payloads =
+            AllPayloads { store: &mut self.store, downloads: self.downloads.as_deref_mut() };
+        let total = payloads.get(id).map(|it| it.payload.len().div_ceil(CHUNK_BYTES) as u32);
+        let is_new = total.and_then(|total| {
+            let is_new = self.transport.on_fetch(fx, from.node, id, ChunkSet::of(total, ranges));
+            fx.transport_counters().transfers_refused += u64::from(is_new.is_none());
+            is_new
+        });
+        fx.send_transfer(from.node, &TransferFrame::FetchReply { id, accepted: is_new.is_some() });
+        if is_new != Some(true) {
+            return;
+        }
+        fx.counters.rumor_payloads_sent += 1;
+        match self.downloads.as_mut().and_then(|downloads| downloads.get_mut(id)) {
+            Some(download) if download.served.len() < fx.config.limits.neighbours_max => {
+                download.served.push(from);
+            }
+            _ => self.count_payload(id, from),
+        }
+    }
+
+    /// Records, for traces, that the copy to a peer brought it the payload.
+    fn count_payload(&mut self, id: MessageId, to: Sender) {
+        let link = self.links.way_to(to);
+        self.store.update(id, |record| record.copies.count_payload(link));
+    }
+
+    fn on_chunk(&mut self, fx: &mut Effects, from: Sender, chunk: &Chunk<'_>) {
+        self.transport.on_packet(fx, from.node, chunk.packet, chunk.ack_now);
+        let downloads = self.downloads.as_mut();
+        let (stored, wants_more) =
+            downloads.map_or((0, false), |all| all.on_chunk(fx.now, from.node, chunk));
+        let counters = fx.transport_counters();
+        counters.chunk_bytes_received += chunk.bytes.len() as u64;
+        counters.chunk_bytes_dropped += (chunk.bytes.len() - stored) as u64;
+        // The cancellation may have been lost.
+        if !wants_more && chunk.ack_now {
+            fx.send_transfer(from.node, &TransferFrame::Fetch { id: chunk.id, chunks: Vec::new() });
+        }
+        if stored > 0 {
+            self.deliver_if_complete(fx, chunk.id);
+        }
+    }
+
+    fn deliver_if_complete(&mut self, fx: &mut Effects, id: MessageId) {
+        let complete = self.downloads.as_mut().and_then(|it| it.take_complete(fx, &self.links, id));
+        let Some(mut download) = complete else { return };
+        self.store.set_arriving(id, false);
+        let payload = download.take_payload();
+        for copy in &download.copies {
+            let payload = if self.store.knows(id) { &[] } else { payload.as_slice() };
+            self.on_rumor(fx, copy.from, &copy.rumor(payload), None);
+        }
+        self.store.cache_manifest(id, download.manifest);
+        self.store.update(id, |record| record.bytes_sent += download.bytes_served);
+        download.served.iter().for_each(|peer| self.count_payload(id, *peer));
+    }
+
+    /// Ends the download of a message that has arrived whole from a peer without chunks.
+    pub(super) fn cancel_download(&mut self, id: MessageId) {
+        if self.downloads.as_mut().is_some_and(|downloads| downloads.remove(id).is_some()) {
+            self.store.set_arriving(id, false);
+        }
+    }
+
+    /// Hands the messages that have lost their sources back to repair and anti-entropy.
+    pub(super) fn release_orphans(&mut self) {
+        let Some(downloads) = &mut self.downloads else { return };
+        for id in std::mem::take(&mut downloads.orphaned) {
+            self.store.set_arriving(id, false);
+            self.anti_entropy.forget_agreements();
+        }
+    }
+
+    /// Starts the downloads that memory allows. Each is announced, so that neighbours can fetch its
+    /// chunks as they arrive.
+    pub(super) fn start_downloads(&mut self, fx: &mut Effects) {
+        let Self { downloads: Some(downloads), links, strategy, recovery, .. } = self else {
+            return;
+        };
+        while let Some((id, manifest, sources)) = downloads.start_next(fx, links) {
+            if recovery.repair.is_catching_up() {
+                continue;
+            }
+            let onward = links.partners_up_to(links.newest);
+            for link in onward.filter(|link| strategy.relays_chunks(id, *link)) {
+                let to = links.node(link).filter(|to| !sources.contains(to));
+                if let Some(to) = to.filter(|to| fx.sessions.supports(*to, CHUNKS) == Some(true)) {
+                    fx.send_transfer(to, &TransferFrame::Announce { id, manifest });
+                }
+            }
+        }
+        self.downloads.take_if(|downloads| downloads.is_empty());
+    }
+}

@@ -1,0 +1,312 @@
+//! Congestion control and scheduling for each peer.
+//!
+//! Everything that carries a payload shares one congestion window per peer. Control frames never
+//! wait for it. When it opens, repairs go first, then queued copies, then chunks. The queues hold
+//! ids, not payloads, so a slow peer reads from the store at its own pace.
+//!
+//! A node that sends little keeps no state here and sends no extra frames.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use flight::Flight;
+use received::Received;
+use uploads::Uploads;
+pub(super) use uploads::{Available, Payloads, UPLOADS_MAX};
+
+use super::chunk_set::ChunkSet;
+use super::links::Links;
+use crate::config::Timing;
+use crate::datagram::extension::CHUNKS;
+use crate::datagram::transfer::{CHUNK_BYTES, PacketAck, TransferFrame};
+use crate::effects::Effects;
+use crate::ids::link::LinkId;
+use crate::ids::{MessageId, NodeId};
+use crate::report::transport::LinkStatus;
+use crate::time::Monotonic;
+use crate::time::timers::Due;
+
+mod congestion;
+mod flight;
+mod received;
+mod uploads;
+
+/// Traffic below this many bytes per period, 38 kbit/s, is not accounted.
+const LIGHT_BYTES: usize = 2_400;
+const LIGHT_PERIOD: Duration = Duration::from_millis(500);
+/// An unused channel is dropped after this time, so that an outdated window is not used.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
+/// A channel to a peer that is no neighbour is dropped after this much silence.
+const SILENCE_MAX: Duration = Duration::from_secs(30);
+/// Beyond this many queued copies for one peer, only its first copy of a message is queued.
+const QUEUED_REPEATS_MAX: usize = 65_536;
+
+/// The channels of one node.
+#[derive(Debug, Default)]
+pub(crate) struct Transport {
+    /// The bytes that any one peer may have got without a channel, and since when.
+    light_bytes: usize,
+    light_since: Monotonic,
+    /// Sorted by node.
+    channels: Vec<Channel>,
+    /// Above all packet numbers of dropped channels, which their peers may still remember.
+    first_packet: u64,
+    timer: Due,
+}
+
+/// A copy that waits for the congestion window.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Queued {
+    pub(super) id: MessageId,
+    pub(super) link: LinkId,
+    /// Whether the peer is known to have the payload.
+    pub(super) is_bare: bool,
+    pub(super) since: Monotonic,
+}
+
+/// The traffic with one peer, which need not be a neighbour.
+#[derive(Debug)]
+pub(super) struct Channel {
+    pub(super) node: NodeId,
+    pub(super) queue: VecDeque<Queued>,
+    flight: Flight,
+    uploads: Uploads,
+    received: Received,
+    /// Whether a short message has found the window closed since the last flush.
+    is_blocked: bool,
+    /// While a large message waits to learn whether the peer supports chunks: since when, and the
+    /// time of the next capability probe.
+    probing: Option<(Monotonic, Monotonic)>,
+    used_at: Monotonic,
+}
+
+impl Transport {
+    fn place(&self, node: NodeId) -> Result<usize, usize> {
+        self.channels.binary_search_by_key(&node, |channel| channel.node)
+    }
+
+    fn get_mut(&mut self, node: NodeId) -> Option<&mut Channel> {
+        self.place(node).ok().map(|at| &mut self.channels[at])
+    }
+
+    /// Returns the channel to a peer, creating it if necessary.
+    pub(super) fn channel(&mut self, fx: &Effects, node: NodeId) -> &mut Channel {
+        let at = self.place(node).unwrap_or_else(|at| {
+            let channel = Channel {
+                node,
+                queue: VecDeque::new(),
+                flight: Flight::new(fx.now, fx.is_near(node), self.first_packet),
+                uploads: Uploads::default(),
+                received: Received::default(),
+                is_blocked: false,
+                probing: None,
+                used_at: fx.now,
+            };
+            self.channels.insert(at, channel);
+            at
+        });
+        self.channels[at].used_at = fx.now;
+        &mut self.channels[at]
+    }
+
+    /// Counts a short message that is about to be sent to one or more peers.
+    pub(super) fn on_short_message(&mut self, now: Monotonic, bytes: usize) {
+        if now.since(self.light_since) > LIGHT_PERIOD {
+            (self.light_bytes, self.light_since) = (0, now);
+        }
+        self.light_bytes += bytes;
+    }
+
+    /// Charges a copy of `bytes` to a peer's window. Returns `false` if it has to be queued.
+    pub(super) fn try_send(&mut self, fx: &Effects, to: NodeId, bytes: usize) -> bool {
+        if self.light_bytes <= LIGHT_BYTES && self.place(to).is_err() {
+            return true;
+        }
+        let channel = self.channel(fx, to);
+        let is_next = channel.queue.is_empty() && channel.may_send(fx.now);
+        if is_next {
+            channel.on_sent(fx.now, bytes);
+        }
+        is_next
+    }
+
+    /// Queues a copy. One that is not `is_first` on its link is dropped if the queue is very long.
+    pub(super) fn queue(&mut self, fx: &Effects, to: NodeId, copy: Queued, is_first: bool) {
+        let queue = &mut self.channel(fx, to).queue;
+        if is_first || queue.len() < QUEUED_REPEATS_MAX {
+            queue.push_back(copy);
+        }
+    }
+
+    /// Whether copies for a peer wait for its window.
+    pub(super) fn has_backlog(&self, node: NodeId) -> bool {
+        self.place(node).is_ok_and(|at| !self.channels[at].queue.is_empty())
+    }
+
+    pub(super) fn channels_mut(&mut self) -> impl Iterator<Item = &mut Channel> {
+        self.channels.iter_mut()
+    }
+
+    /// Records a request for chunks. Returns whether it is new, or `None` if it is refused.
+    pub(super) fn on_fetch(
+        &mut self,
+        fx: &Effects,
+        from: NodeId,
+        id: MessageId,
+        chunks: ChunkSet,
+    ) -> Option<bool> {
+        self.channel(fx, from).uploads.request(fx.now, id, chunks)
+    }
+
+    pub(super) fn on_cancel(&mut self, from: NodeId, id: MessageId) {
+        if let Some(channel) = self.get_mut(from) {
+            channel.uploads.cancel(id);
+        }
+    }
+
+    /// Records a chunk frame or a ping, to be acknowledged.
+    pub(super) fn on_packet(&mut self, fx: &Effects, from: NodeId, packet: u64, ack_now: bool) {
+        self.channel(fx, from).received.on_packet(packet, ack_now);
+    }
+
+    pub(super) fn on_ack(&mut self, now: Monotonic, from: NodeId, ack: PacketAck) {
+        if let Some(Channel { flight, uploads, .. }) = self.get_mut(from) {
+            flight.on_ack(now, ack, |chunks| uploads.on_resolved(chunks, false));
+        }
+    }
+
+    pub(super) fn on_echo(&mut self, now: Monotonic, from: NodeId, stamp: u32) {
+        if let Some(channel) = self.get_mut(from) {
+            channel.flight.on_echo(now, stamp);
+        }
+    }
+
+    pub(super) fn on_peer_gone(&mut self, node: NodeId) {
+        if let Ok(at) = self.place(node) {
+            self.first_packet = self.first_packet.max(self.channels.remove(at).flight.next_packet);
+        }
+    }
+
+    pub(crate) fn deadline(&self) -> Option<Monotonic> {
+        self.timer.earliest()
+    }
+
+    /// Stops an expired timer. The flush that follows does the work and sets it again.
+    pub(super) fn tick(&mut self, now: Monotonic) {
+        self.timer.take_if_over(now);
+    }
+
+    /// Sends acknowledgements, chunks and probes. Call it after short messages have had their turn.
+    pub(super) fn flush(&mut self, fx: &mut Effects, links: &Links, payloads: &mut dyn Payloads) {
+        let Self { channels, timer, first_packet, .. } = self;
+        *timer = Due::default();
+        channels.retain_mut(|channel| {
+            channel.flush(fx, links, payloads, timer);
+            let is_over = channel.is_over(fx.now, links);
+            if is_over {
+                *first_packet = channel.flight.next_packet.max(*first_packet);
+            }
+            !is_over
+        });
+    }
+
+    pub(super) fn is_unused(&self) -> bool {
+        self.channels.is_empty()
+    }
+
+    /// Whether copies or chunks are still to be sent or acknowledged.
+    pub(crate) fn is_sending(&self) -> bool {
+        self.channels.iter().any(Channel::is_sending)
+    }
+
+    pub(crate) fn status(&self) -> Vec<LinkStatus> {
+        let status = |channel: &Channel| LinkStatus {
+            node: channel.node,
+            rtt_us: channel.flight.controller.rtt.smoothed().map(|rtt| rtt.as_micros() as u64),
+            window_bytes: channel.flight.controller.window() as u64,
+            in_flight_bytes: channel.flight.bytes() as u64,
+            queued_messages: channel.queue.len() as u64,
+        };
+        self.channels.iter().map(status).collect()
+    }
+}
+
+impl Channel {
+    /// Whether a short message may be sent now. If not, the node wakes up when one may.
+    pub(super) fn may_send(&mut self, now: Monotonic) -> bool {
+        let may_send = self.flight.may_send_short(now);
+        self.is_blocked |= !may_send;
+        may_send
+    }
+
+    /// Charges a short message to the window.
+    pub(super) fn on_sent(&mut self, now: Monotonic, bytes: usize) {
+        self.used_at = now;
+        self.flight.on_short_sent(now, bytes);
+    }
+
+    /// Whether the peer supports chunks. If that is unknown, it is asked until it replies.
+    pub(super) fn supports_chunks(&mut self, fx: &Effects) -> Option<bool> {
+        let supports = fx.sessions.supports(self.node, CHUNKS);
+        if supports.is_none() {
+            self.probing.get_or_insert((fx.now, fx.now));
+        }
+        supports
+    }
+
+    fn flush(
+        &mut self,
+        fx: &mut Effects,
+        links: &Links,
+        payloads: &mut dyn Payloads,
+        timer: &mut Due,
+    ) {
+        let Self { node, flight, uploads, .. } = self;
+        if let Some(ack) = self.received.take_ack() {
+            fx.send_transfer(*node, &TransferFrame::Ack(ack));
+        }
+        let mut is_blocked = std::mem::take(&mut self.is_blocked);
+        flight.end_batch(fx, *node, is_blocked);
+        flight.detect_losses(fx.now, |chunks| {
+            let bytes = u64::from(chunks.1.count) * CHUNK_BYTES as u64;
+            fx.transport_counters().chunk_bytes_lost += bytes;
+            uploads.on_resolved(chunks, true);
+        });
+        if !uploads.is_empty() {
+            self.used_at = fx.now;
+            if uploads.send(fx, *node, flight, payloads) {
+                is_blocked = true;
+                flight.end_batch(fx, *node, true);
+            }
+        }
+        let initial_timeout = |timing: &Timing| links.answer_timeout(*node, timing);
+        if let Some(deadline) = flight.poll(fx, *node, is_blocked, initial_timeout) {
+            timer.at(deadline);
+        }
+        self.probe_features(fx, links, timer);
+    }
+
+    fn probe_features(&mut self, fx: &mut Effects, links: &Links, timer: &mut Due) {
+        self.probing.take_if(|_| fx.sessions.supports(self.node, CHUNKS).is_some());
+        let Some((since, next)) = &mut self.probing else { return };
+        if *next <= fx.now {
+            let timeout = links.answer_timeout(self.node, &fx.config.timing);
+            *next = fx.now + timeout.max(fx.now.since(*since) / 4);
+            fx.send(self.node, &fx.capability_probe());
+        }
+        timer.at(*next);
+    }
+
+    fn is_sending(&self) -> bool {
+        !self.queue.is_empty() || !self.uploads.is_empty() || self.flight.has_packets()
+    }
+
+    /// Whether the channel is idle, or leads to a silent peer that membership does not watch.
+    fn is_over(&self, now: Monotonic, links: &Links) -> bool {
+        if !self.is_sending() {
+            return now.since(self.used_at) > IDLE_TIMEOUT;
+        }
+        let unanswered = self.probing.map_or(Duration::ZERO, |(since, _)| now.since(since));
+        self.flight.silence(now).max(unanswered) > SILENCE_MAX && links.to(self.node).is_none()
+    }
+}

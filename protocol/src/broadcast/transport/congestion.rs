@@ -1,0 +1,253 @@
+//! The congestion controller for one peer: a window in bytes, and a pacer.
+//!
+//! It has the structure of RFC 9002, section 7, but NewReno's response does not suit gossip. It
+//! fills queues, which delays heartbeats and short messages by seconds on a narrow path, and it
+//! nearly stops on a path that loses packets at any load. So there are two signals:
+//!
+//! - **Queueing delay**, the RTT above the lowest one seen, is kept near a target, as in LEDBAT
+//!   (RFC 6817).
+//! - **Loss** shrinks the window if it exceeds the path's usual loss, which is the loss that
+//!   remains after the window has shrunk.
+//!
+//! Delay that remains at the smallest window is not ours: it comes from a longer route or from
+//! other traffic, and becomes the new baseline.
+
+use std::time::Duration;
+
+use crate::time::Monotonic;
+use crate::time::round_trip::RoundTrip;
+
+/// The size of a full datagram to another host.
+pub(super) const PACKET_BYTES: usize = 1_200;
+/// The smallest window (RFC 9002, section 7.2).
+const WINDOW_MIN: usize = 2 * PACKET_BYTES;
+/// The initial window of RFC 3390. Ten packets to each of four neighbours would silence a node on a
+/// 64 kbit/s uplink for long enough to be declared dead.
+const WINDOW_INITIAL: usize = 4 * PACKET_BYTES;
+/// On loopback, delay mostly means a wait for a processor, and does not shrink the window below
+/// this.
+const WINDOW_LOOPBACK: usize = 32 << 10;
+const WINDOW_MAX: usize = 8 << 20;
+/// The queueing delay to aim for, and the most that jitter adds to it.
+const TARGET_DELAY: Duration = Duration::from_millis(12);
+const JITTER_ALLOWANCE_MAX: Duration = Duration::from_millis(40);
+/// With this much queueing delay, even a single loss counts.
+const QUEUE_NOTICED: Duration = Duration::from_millis(3);
+/// The delay is the lowest of this many samples, so that one late acknowledgement changes nothing.
+const DELAY_SAMPLES: usize = 4;
+/// Loss is judged once per RTT, but not more often than this.
+const ROUND_MIN: Duration = Duration::from_millis(10);
+/// More loss than this is never taken as usual.
+const USUAL_LOSS_MAX: f64 = 0.75;
+/// The pacer allows a burst of this many bytes, or of this much time if that is more.
+const BURST_BYTES: usize = 10 * PACKET_BYTES;
+const BURST_TIME: Duration = Duration::from_millis(4);
+/// The resolution of the pacing timer.
+const PACING_INTERVAL_MIN: Duration = Duration::from_millis(1);
+
+/// What the controller needs to know about a packet when its fate is known.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Sent {
+    pub(super) at: Monotonic,
+    pub(super) bytes: usize,
+    /// Whether at least half of the window was in use. Otherwise its arrival does not show that a
+    /// larger window is safe.
+    pub(super) was_limited: bool,
+}
+
+#[derive(Debug)]
+pub(super) struct Controller {
+    window: usize,
+    /// Delay does not shrink the window below this.
+    floor: usize,
+    is_slow_start: bool,
+    /// Packets sent before the last reduction cause no further one.
+    reduced_at: Monotonic,
+    pub(super) rtt: RoundTrip,
+    delay: Delay,
+    loss: Loss,
+    /// The bytes that the pacer allowed at `budget_at`. Negative after a large frame.
+    budget: f64,
+    budget_at: Monotonic,
+}
+
+/// The estimate of the queueing delay.
+#[derive(Debug, Default)]
+struct Delay {
+    base: Option<Duration>,
+    latest: Duration,
+    /// The smoothed difference between consecutive samples.
+    jitter: Duration,
+    /// The latest samples, and how many were taken since the last reduction.
+    recent: [Duration; DELAY_SAMPLES],
+    samples: usize,
+}
+
+/// The packets of the current round, and the fraction that the path loses at any load.
+#[derive(Debug, Default)]
+struct Loss {
+    acked: u32,
+    lost: u32,
+    round_began: Option<Monotonic>,
+    follows_reduction: bool,
+    usual: f64,
+}
+
+impl Delay {
+    fn queue(&self, rtt: Duration) -> Duration {
+        rtt.saturating_sub(self.base.unwrap_or(rtt))
+    }
+
+    fn target(&self) -> Duration {
+        TARGET_DELAY + (self.jitter * 2).min(JITTER_ALLOWANCE_MAX)
+    }
+
+    /// The filtered RTT, once there are enough samples.
+    fn current(&self) -> Option<Duration> {
+        self.recent.into_iter().min().filter(|_| self.samples >= DELAY_SAMPLES)
+    }
+}
+
+impl Controller {
+    pub(super) fn new(now: Monotonic, is_loopback: bool) -> Self {
+        let (window, floor) = match is_loopback {
+            true => (WINDOW_LOOPBACK, WINDOW_LOOPBACK),
+            false => (WINDOW_INITIAL, WINDOW_MIN),
+        };
+        Self {
+            window,
+            floor,
+            is_slow_start: true,
+            reduced_at: now,
+            rtt: RoundTrip::default(),
+            delay: Delay::default(),
+            loss: Loss::default(),
+            budget: window.max(BURST_BYTES) as f64,
+            budget_at: now,
+        }
+    }
+
+    pub(super) fn window(&self) -> usize {
+        self.window
+    }
+
+    /// Takes an RTT sample from a packet that was sent at `sent_at`.
+    pub(super) fn on_rtt(&mut self, now: Monotonic, sent_at: Monotonic) {
+        let (sample, delay) = (now.since(sent_at), &mut self.delay);
+        self.rtt.measure_afresh(sample);
+        if delay.base.is_some() {
+            delay.jitter = (delay.jitter * 7 + sample.abs_diff(delay.latest)) / 8;
+        }
+        let base = delay.base.map_or(sample, |base| base.min(sample));
+        (delay.base, delay.latest) = (Some(base), sample);
+        if sent_at < self.reduced_at {
+            return;
+        }
+        delay.recent[delay.samples % DELAY_SAMPLES] = sample;
+        delay.samples += 1;
+        let Some(current) = delay.current().filter(|rtt| delay.queue(*rtt) > delay.target()) else {
+            return;
+        };
+        if self.window <= self.floor {
+            delay.base = Some(current);
+        } else {
+            let factor = (base + delay.target() * 3 / 4).div_duration_f64(current);
+            self.reduce(now, factor, self.floor);
+        }
+    }
+
+    /// Grows the window: quickly while the queue is short, by a packet per RTT near the target.
+    pub(super) fn on_acked(&mut self, now: Monotonic, sent: Sent) {
+        if sent.at < self.reduced_at {
+            return;
+        }
+        let (queue, target) = (self.delay.queue(self.delay.latest), self.delay.target());
+        let linear = sent.bytes * PACKET_BYTES / self.window;
+        // Growth is per round, so that it cannot outrun the response to loss.
+        let per_round = |bytes: usize| {
+            (bytes as f64 * self.delay.latest.div_duration_f64(ROUND_MIN).min(1.0)).ceil() as usize
+        };
+        let growth = match () {
+            () if !sent.was_limited || queue > target || self.loss.follows_reduction => 0,
+            () if queue > target / 2 => per_round(linear),
+            () if self.is_slow_start => sent.bytes,
+            () => per_round(linear.max(sent.bytes / 4)),
+        };
+        self.window = (self.window + growth).min(WINDOW_MAX);
+        self.loss.acked += 1;
+        self.end_round_if_due(now);
+    }
+
+    pub(super) fn on_lost(&mut self, now: Monotonic, sent: Sent) {
+        if sent.at >= self.reduced_at {
+            self.loss.lost += 1;
+            self.end_round_if_due(now);
+        }
+    }
+
+    /// Starts again from a small window, after nothing was acknowledged for long.
+    pub(super) fn on_outage(&mut self) {
+        (self.window, self.is_slow_start) = (self.window.min(self.floor), true);
+    }
+
+    fn end_round_if_due(&mut self, now: Monotonic) {
+        let began = *self.loss.round_began.get_or_insert(now);
+        if now.since(began) < self.rtt.smoothed().unwrap_or_default().max(ROUND_MIN) {
+            return;
+        }
+        let Loss { acked, lost, follows_reduction, usual, .. } = std::mem::take(&mut self.loss);
+        let (packets, lost) = (f64::from(acked + lost), f64::from(lost));
+        let fraction = lost / packets;
+        let is_queueing = self.delay.current().is_some_and(|rtt| {
+            self.delay.queue(rtt) > QUEUE_NOTICED + self.delay.jitter.min(JITTER_ALLOWANCE_MAX)
+        });
+        // The estimate rises only after a reduction has emptied the queue, or it would follow the
+        // loss that we cause.
+        let weight = match () {
+            () if follows_reduction && !is_queueing => (packets / 16.0).min(0.5),
+            () if fraction < usual => (packets / 512.0).min(0.125),
+            () => 0.0,
+        };
+        self.loss.usual = (usual + (fraction - usual) * weight).min(USUAL_LOSS_MAX);
+
+        let expected = packets * usual;
+        let slack = if is_queueing { 0.0 } else { 1.0 + packets / 50.0 };
+        // Two standard deviations above the usual loss.
+        if lost > expected + 2.0 * expected.sqrt() + slack {
+            self.reduce(now, (0.9 * (1.0 - fraction) / (1.0 - usual)).min(0.8), WINDOW_MIN);
+            self.loss.follows_reduction = true;
+        }
+    }
+
+    /// Multiplies the window by `factor`, but at most halves it.
+    fn reduce(&mut self, now: Monotonic, factor: f64, floor: usize) {
+        self.window = ((self.window as f64 * factor.max(0.5)) as usize).max(floor);
+        (self.is_slow_start, self.reduced_at, self.delay.samples) = (false, now, 0);
+        self.loss = Loss { usual: self.loss.usual, ..Loss::default() };
+    }
+
+    /// The pacing rate in bytes per second: two windows per RTT, so that the window can double.
+    fn rate(&self) -> Option<f64> {
+        self.rtt.smoothed().map(|rtt| 2.0 * self.window as f64 / rtt.as_secs_f64())
+    }
+
+    fn budget(&self, now: Monotonic) -> f64 {
+        let burst = self.floor.max(BURST_BYTES) as f64;
+        let Some(rate) = self.rate() else { return burst };
+        let earned = rate * now.since(self.budget_at).as_secs_f64();
+        (self.budget + earned).min(burst.max(rate * BURST_TIME.as_secs_f64()))
+    }
+
+    /// Charges the pacer.
+    pub(super) fn on_sent(&mut self, now: Monotonic, bytes: usize) {
+        (self.budget, self.budget_at) = (self.budget(now) - bytes as f64, now);
+    }
+
+    /// Returns when the pacer allows the next packet, or `None` if it does now.
+    pub(super) fn paced_until(&self, now: Monotonic) -> Option<Monotonic> {
+        let budget = self.budget(now);
+        let rate = self.rate().filter(|_| budget <= 0.0)?;
+        let wait = Duration::from_secs_f64((PACKET_BYTES as f64 - budget) / rate);
+        Some(now + wait.max(PACING_INTERVAL_MIN))
+    }
+}

@@ -1,0 +1,312 @@
+//! What is in flight to one peer, and loss detection (RFC 9002, section 6).
+//!
+//! Chunk frames have packet numbers and are acknowledged individually. Copies of short messages
+//! have none, so that they stay small and every release understands them. They are counted in
+//! batches, each followed by a timestamp whose echo shows that the batch has left the network.
+//! Recovery, not this module, retransmits those.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use super::congestion::{Controller, PACKET_BYTES, Sent};
+use super::received::is_acked;
+use super::{LIGHT_BYTES, LIGHT_PERIOD};
+use crate::config::Timing;
+use crate::datagram::transfer::{ChunkRange, PacketAck, TransferFrame};
+use crate::effects::Effects;
+use crate::ids::{MessageId, NodeId};
+use crate::time::timers::back_off;
+use crate::time::{Monotonic, round_trip};
+
+/// The most bytes between two requests for an acknowledgement.
+const ACK_INTERVAL_MAX: usize = 16 * PACKET_BYTES;
+/// Chunks that trickle ask for an acknowledgement this often.
+const ACK_DELAY: Duration = Duration::from_millis(2);
+/// The least time that a skipped packet is given to arrive.
+const REORDERING_MIN: Duration = Duration::from_millis(1);
+/// Silence for this long, and for four probe timeouts, is an outage.
+const OUTAGE_AFTER: Duration = Duration::from_secs(1);
+/// The most batches that wait for an echo. Beyond that, the oldest two are merged.
+const BATCHES_MAX: usize = 1_024;
+
+/// The chunks in a packet.
+pub(super) type Chunks = (MessageId, ChunkRange);
+
+#[derive(Debug)]
+struct Packet {
+    number: u64,
+    sent: Sent,
+    /// `None` for a ping.
+    chunks: Option<Chunks>,
+}
+
+#[derive(Debug)]
+pub(super) struct Flight {
+    pub(super) controller: Controller,
+    /// Bytes of short messages that no timestamp has followed yet, and since when.
+    unmarked: usize,
+    unmarked_since: Monotonic,
+    batches: VecDeque<Sent>,
+    batch_bytes: usize,
+    packets: VecDeque<Packet>,
+    packet_bytes: usize,
+    /// Packets that a later one has overtaken, and since when. They are no longer in flight.
+    skipped: VecDeque<(Monotonic, Packet)>,
+    pub(super) next_packet: u64,
+    /// The bytes since the last request for an acknowledgement, and the time of that.
+    unrequested: usize,
+    requested_at: Monotonic,
+    last_ack: Option<PacketAck>,
+    /// Whether the path has reordered packets.
+    reorders: bool,
+    /// When something was last sent or acknowledged, and the probes since the last answer.
+    active_at: Monotonic,
+    probes: u8,
+    /// Since when an answer has been awaited.
+    silent_since: Option<Monotonic>,
+}
+
+impl Flight {
+    pub(super) fn new(now: Monotonic, is_loopback: bool, next_packet: u64) -> Self {
+        Self {
+            controller: Controller::new(now, is_loopback),
+            unmarked: 0,
+            unmarked_since: now,
+            batches: VecDeque::new(),
+            batch_bytes: 0,
+            packets: VecDeque::new(),
+            packet_bytes: 0,
+            skipped: VecDeque::new(),
+            next_packet,
+            unrequested: 0,
+            requested_at: Monotonic::default(),
+            last_ack: None,
+            reorders: false,
+            active_at: now,
+            probes: 0,
+            silent_since: None,
+        }
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.unmarked + self.batch_bytes + self.packet_bytes
+    }
+
+    fn has_room(&self, now: Monotonic) -> bool {
+        self.bytes() < self.controller.window() && self.controller.paced_until(now).is_none()
+    }
+
+    /// Whether a short message may be sent now. One packet of them never waits for chunks.
+    pub(super) fn may_send_short(&self, now: Monotonic) -> bool {
+        self.has_room(now)
+            || (self.packet_bytes > 0 && self.unmarked + self.batch_bytes < PACKET_BYTES)
+    }
+
+    /// Whether a chunk frame may be sent now. Short messages cannot starve chunks completely.
+    pub(super) fn may_send_chunks(&self, now: Monotonic) -> bool {
+        self.has_room(now) || (self.packet_bytes == 0 && self.controller.paced_until(now).is_none())
+    }
+
+    pub(super) fn has_packets(&self) -> bool {
+        !self.packets.is_empty() || !self.skipped.is_empty()
+    }
+
+    /// How long the peer has not answered.
+    pub(super) fn silence(&self, now: Monotonic) -> Duration {
+        self.silent_since.map_or(Duration::ZERO, |since| now.since(since))
+    }
+
+    fn sent_now(&mut self, now: Monotonic, bytes: usize) -> Sent {
+        self.active_at = now;
+        self.silent_since.get_or_insert(now);
+        Sent { at: now, bytes, was_limited: self.bytes() * 2 >= self.controller.window() }
+    }
+
+    /// Counts a copy of a short message, which is in the outbox.
+    pub(super) fn on_short_sent(&mut self, now: Monotonic, bytes: usize) {
+        if self.unmarked == 0 || now.since(self.unmarked_since) > LIGHT_PERIOD {
+            (self.unmarked, self.unmarked_since) = (0, now);
+        }
+        self.unmarked += bytes;
+        self.controller.on_sent(now, bytes);
+    }
+
+    /// Ends the current batch if it is large enough, or if something waits for the window.
+    pub(super) fn end_batch(&mut self, fx: &mut Effects, to: NodeId, is_blocked: bool) {
+        let enough = if is_blocked { 1 } else { (self.controller.window() / 4).max(LIGHT_BYTES) };
+        if self.unmarked >= enough {
+            self.mark(fx, to);
+        }
+    }
+
+    fn mark(&mut self, fx: &mut Effects, to: NodeId) {
+        let sent = self.sent_now(fx.now, self.unmarked);
+        self.batch_bytes += std::mem::take(&mut self.unmarked);
+        match self.batches.back_mut() {
+            Some(last) if round_trip::timestamp(last.at) == round_trip::timestamp(sent.at) => {
+                last.bytes += sent.bytes;
+                last.was_limited |= sent.was_limited;
+            }
+            _ => self.batches.push_back(sent),
+        }
+        if self.batches.len() > BATCHES_MAX {
+            let bytes = self.batches.pop_front().map_or(0, |oldest| oldest.bytes);
+            self.batches[0].bytes += bytes;
+        }
+        fx.send_timestamp(to);
+    }
+
+    /// Handles the echo of any timestamp. Earlier batches whose own echo is missing count as lost.
+    pub(super) fn on_echo(&mut self, now: Monotonic, stamp: u32) {
+        let age = round_trip::since_timestamp(now, stamp);
+        let age_of = |sent: &Sent| round_trip::since_timestamp(now, round_trip::timestamp(sent.at));
+        while let Some(&sent) = self.batches.front().filter(|sent| age_of(sent) >= age) {
+            self.batches.pop_front();
+            self.batch_bytes -= sent.bytes;
+            if age_of(&sent) == age {
+                self.controller.on_rtt(now, sent.at);
+                self.controller.on_acked(now, sent);
+            } else {
+                self.controller.on_lost(now, sent);
+            }
+            self.on_answer(now);
+        }
+    }
+
+    fn on_answer(&mut self, now: Monotonic) {
+        let awaits_more = !self.batches.is_empty() || !self.packets.is_empty();
+        (self.active_at, self.probes, self.silent_since) = (now, 0, awaits_more.then_some(now));
+    }
+
+    /// Records a chunk frame of `bytes`. Returns its packet number, and whether it should ask for an
+    /// acknowledgement. `more_is_ready` says whether another could follow at once, and is `None`
+    /// for the last of a message.
+    pub(super) fn on_chunks_sent(
+        &mut self,
+        now: Monotonic,
+        chunks: Chunks,
+        bytes: usize,
+        more_is_ready: Option<bool>,
+    ) -> (u64, bool) {
+        let is_alone = self.packet_bytes == 0 && self.bytes() >= self.controller.window();
+        self.unrequested += bytes;
+        let ack_now = is_alone
+            || self.unrequested >= (self.controller.window() / 4).min(ACK_INTERVAL_MAX)
+            || more_is_ready
+                .is_none_or(|ready| !ready && now.since(self.requested_at) >= ACK_DELAY);
+        if ack_now {
+            (self.unrequested, self.requested_at) = (0, now);
+        }
+        self.controller.on_sent(now, bytes);
+        (self.push_packet(now, bytes, Some(chunks)), ack_now)
+    }
+
+    fn push_packet(&mut self, now: Monotonic, bytes: usize, chunks: Option<Chunks>) -> u64 {
+        self.packet_bytes += bytes;
+        let (number, sent) = (self.next_packet, self.sent_now(now, bytes));
+        self.packets.push_back(Packet { number, sent, chunks });
+        self.next_packet += 1;
+        number
+    }
+
+    /// Handles an acknowledgement, and calls `on_acked` with the chunks that have arrived.
+    pub(super) fn on_ack(
+        &mut self,
+        now: Monotonic,
+        ack: PacketAck,
+        mut on_acked: impl FnMut(Chunks),
+    ) {
+        if ack.largest >= self.next_packet {
+            return;
+        }
+        if let Some(last) = self.last_ack {
+            // A packet that was reported missing has arrived after all.
+            let step = ack.largest.checked_sub(last.largest).and_then(|it| it.try_into().ok());
+            let was_missing = step.and_then(|step| last.missing.checked_shl(step)).unwrap_or(0);
+            self.reorders |= was_missing & !ack.missing != 0 || ack.largest < last.largest;
+        }
+        self.last_ack = Some(ack);
+
+        let covered = self.packets.partition_point(|packet| packet.number <= ack.largest);
+        if let Some(newest) = covered.checked_sub(1).map(|at| &self.packets[at]) {
+            if newest.number == ack.largest {
+                self.controller.on_rtt(now, newest.sent.at);
+            }
+            for packet in self.packets.drain(..covered) {
+                self.packet_bytes -= packet.sent.bytes;
+                self.skipped.push_back((now, packet));
+            }
+            self.on_answer(now);
+        }
+        self.skipped.retain(|(_, packet)| {
+            let has_arrived = is_acked(ack, packet.number);
+            if has_arrived {
+                self.controller.on_acked(now, packet.sent);
+                packet.chunks.into_iter().for_each(&mut on_acked);
+            }
+            !has_arrived
+        });
+    }
+
+    /// How long a skipped packet is given to arrive (RFC 8985, section 6.2).
+    fn reordering_window(&self) -> Duration {
+        let rtt = self.controller.rtt;
+        let window = match self.reorders {
+            true => rtt.timeout(REORDERING_MIN).unwrap_or_default(),
+            false => rtt.smoothed().unwrap_or_default() / 8,
+        };
+        window.max(REORDERING_MIN)
+    }
+
+    /// Calls `on_lost` with the chunks that are now presumed lost.
+    pub(super) fn detect_losses(&mut self, now: Monotonic, mut on_lost: impl FnMut(Chunks)) {
+        while self.skipped.front().is_some_and(|(at, _)| *at + self.reordering_window() <= now)
+            && let Some((_, packet)) = self.skipped.pop_front()
+        {
+            self.controller.on_lost(now, packet.sent);
+            packet.chunks.into_iter().for_each(&mut on_lost);
+        }
+    }
+
+    /// Asks a silent peer for an answer if that is due, and returns the next deadline. A probe
+    /// carries no data, so a spurious timeout retransmits nothing.
+    pub(super) fn poll(
+        &mut self,
+        fx: &mut Effects,
+        to: NodeId,
+        is_blocked: bool,
+        initial_timeout: impl FnOnce(&Timing) -> Duration,
+    ) -> Option<Monotonic> {
+        let now = fx.now;
+        let loss_at = self.skipped.front().map(|(at, _)| *at + self.reordering_window());
+        let paced_until = is_blocked.then(|| self.controller.paced_until(now)).flatten();
+        // A lost echo matters only while something waits. Otherwise the next one stands in for it.
+        let awaits_echo = is_blocked && !self.batches.is_empty();
+        if !awaits_echo && self.packets.is_empty() {
+            return Monotonic::earliest([loss_at, paced_until]);
+        }
+        let margin = fx.config.timing.ack_timeout_min + ACK_DELAY;
+        let measured = self.controller.rtt.timeout(margin);
+        let timeout = measured.unwrap_or_else(|| initial_timeout(&fx.config.timing).max(margin));
+        if self.probe_at(timeout) <= now {
+            if self.probes >= 3 && self.silence(now) > OUTAGE_AFTER.max(timeout * 4) {
+                self.controller.on_outage();
+            }
+            self.probes = self.probes.saturating_add(1);
+            if !self.packets.is_empty() {
+                let packet = self.push_packet(now, 0, None);
+                fx.send_transfer(to, &TransferFrame::Ping { packet });
+            }
+            if awaits_echo {
+                self.mark(fx, to);
+            }
+        }
+        Monotonic::earliest([loss_at, paced_until, Some(self.probe_at(timeout))])
+    }
+
+    fn probe_at(&self, timeout: Duration) -> Monotonic {
+        let silence = if self.probes > 0 { self.silence(self.active_at) } else { Duration::ZERO };
+        let wait = back_off(timeout, self.probes).max(silence / 8);
+        self.active_at + wait.min(OUTAGE_AFTER.max(timeout))
+    }
+}

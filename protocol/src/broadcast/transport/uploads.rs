@@ -1,0 +1,159 @@
+//! The chunks that one peer has requested and not yet acknowledged.
+
+use std::time::Duration;
+
+use super::flight::{Chunks, Flight};
+use crate::broadcast::chunk_set::ChunkSet;
+use crate::datagram::header::{HEADER_BYTES_MAX, TAG_BYTES};
+use crate::datagram::transfer::{
+    CHUNK_BYTES, CHUNK_OVERHEAD_BYTES, Chunk, ChunkRange, TransferFrame,
+};
+use crate::effects::Effects;
+use crate::ids::{MessageId, NodeId};
+use crate::time::Monotonic;
+
+/// The most messages that one peer may be fetching. An honest peer fetches no more at a time.
+pub(in crate::broadcast) const UPLOADS_MAX: usize = 256;
+/// Uploads are served in the order of their request time plus this for each chunk. Small messages
+/// overtake a large one, but not forever.
+const DELAY_PER_CHUNK: Duration = Duration::from_millis(1);
+
+/// A payload, whole or in part.
+#[derive(Clone, Copy)]
+pub(in crate::broadcast) struct Available<'a> {
+    pub(in crate::broadcast) payload: &'a [u8],
+    /// The chunks of `payload` that have yet to arrive.
+    pub(in crate::broadcast) missing: Option<&'a ChunkSet>,
+}
+
+/// Where chunks are read from, and their cost is recorded.
+pub(in crate::broadcast) trait Payloads {
+    fn get(&self, id: MessageId) -> Option<Available<'_>>;
+    fn on_sent(&mut self, id: MessageId, frame_bytes: u64);
+}
+
+#[derive(Debug)]
+struct Upload {
+    id: MessageId,
+    order: Monotonic,
+    unsent: ChunkSet,
+    /// The number of its packets whose fate is unknown.
+    packets: u32,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Uploads(Vec<Upload>);
+
+impl Uploads {
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Records a request. Returns whether it is new, or `None` if there are too many.
+    pub(super) fn request(&mut self, now: Monotonic, id: MessageId, set: ChunkSet) -> Option<bool> {
+        if let Some(upload) = self.0.iter_mut().find(|upload| upload.id == id) {
+            // The other chunks in a repeated request are in flight.
+            upload.unsent.intersect(&set);
+            return Some(false);
+        }
+        if self.0.len() >= UPLOADS_MAX {
+            return None;
+        }
+        let order = now + DELAY_PER_CHUNK * set.len();
+        let at = self.0.partition_point(|upload| upload.order <= order);
+        self.0.insert(at, Upload { id, order, unsent: set, packets: 0 });
+        Some(true)
+    }
+
+    pub(super) fn cancel(&mut self, id: MessageId) {
+        self.0.retain(|upload| upload.id != id);
+    }
+
+    /// Records the fate of a packet. Lost chunks are sent again.
+    pub(super) fn on_resolved(&mut self, (id, range): Chunks, is_lost: bool) {
+        let Some(at) = self.0.iter().position(|upload| upload.id == id) else { return };
+        let upload = &mut self.0[at];
+        upload.packets = upload.packets.saturating_sub(1);
+        if is_lost {
+            upload.unsent.insert_range(range);
+        }
+        if upload.packets == 0 && upload.unsent.is_empty() {
+            self.0.remove(at);
+        }
+    }
+
+    /// Sends as many chunks as `flight` allows. Returns whether more may be ready.
+    pub(super) fn send(
+        &mut self,
+        fx: &mut Effects,
+        to: NodeId,
+        flight: &mut Flight,
+        payloads: &mut dyn Payloads,
+    ) -> bool {
+        let mut is_blocked = false;
+        self.0.retain_mut(|upload| {
+            while !is_blocked && !upload.unsent.is_empty() {
+                let Some(available) = payloads.get(upload.id) else {
+                    let refusal = TransferFrame::FetchReply { id: upload.id, accepted: false };
+                    fx.send_transfer(to, &refusal);
+                    return false;
+                };
+                let Some(first) = upload.unsent.first_without(available.missing) else { break };
+                is_blocked = !flight.may_send_chunks(fx.now);
+                if !is_blocked {
+                    let bytes = upload.send_from(fx, to, flight, available, first);
+                    payloads.on_sent(upload.id, bytes);
+                }
+            }
+            upload.packets > 0 || !upload.unsent.is_empty()
+        });
+        is_blocked
+    }
+}
+
+impl Upload {
+    /// Sends one frame that starts with the chunk `first`, and returns its size.
+    fn send_from(
+        &mut self,
+        fx: &mut Effects,
+        to: NodeId,
+        flight: &mut Flight,
+        Available { payload, missing }: Available<'_>,
+        first: u32,
+    ) -> u64 {
+        let most = chunks_per_frame(fx, to, flight.controller.window());
+        let has_arrived = |index| missing.is_none_or(|missing| !missing.contains(index));
+        let run =
+            (first..first + most).take_while(|it| has_arrived(*it) && self.unsent.remove(*it));
+        let count = run.count() as u32;
+        // A message that was announced again with another length may be shorter than the request.
+        let offset = |index: u32| (index as usize * CHUNK_BYTES).min(payload.len());
+        let bytes = &payload[offset(first)..offset(first + count)];
+        if bytes.is_empty() {
+            return 0;
+        }
+        let more_is_ready =
+            (!self.unsent.is_empty()).then(|| self.unsent.first_without(missing).is_some());
+        let chunks = (self.id, ChunkRange { first, count });
+        let charged = bytes.len() + CHUNK_OVERHEAD_BYTES + HEADER_BYTES_MAX + TAG_BYTES;
+        let (packet, ack_now) = flight.on_chunks_sent(fx.now, chunks, charged, more_is_ready);
+        self.packets += 1;
+
+        let chunk = Chunk { packet, ack_now, id: self.id, index: first, bytes };
+        let frame = fx.outbox.encode_transfer(&TransferFrame::Chunk(chunk));
+        fx.outbox.put(to, frame);
+        fx.transport_counters().chunk_bytes_sent += bytes.len() as u64;
+        fx.counters.rumor_bytes_sent += frame.len() as u64;
+        frame.len() as u64
+    }
+}
+
+/// One chunk fits any path. Loopback takes several, which saves system calls.
+fn chunks_per_frame(fx: &Effects, to: NodeId, window: usize) -> u32 {
+    if !fx.is_near(to) {
+        return 1;
+    }
+    let overhead = CHUNK_OVERHEAD_BYTES + HEADER_BYTES_MAX + TAG_BYTES;
+    let room = fx.config.limits.packed_datagram_bytes_max.saturating_sub(overhead);
+    (room.min(window / 4) / CHUNK_BYTES).max(1) as u32
+}

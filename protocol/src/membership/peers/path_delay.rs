@@ -1,0 +1,44 @@
+//! A peer's RTT, as far as failure detection needs it.
+
+use std::time::Duration;
+
+use crate::config::Timing;
+
+/// A longer sample comes from a peer that was suspended.
+const RTT_MAX: Duration = Duration::from_secs(10);
+/// A long RTT is measured again with every eighth heartbeat, since it may be a passing queue.
+const HEARTBEATS_PER_SAMPLE: u8 = 8;
+
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct PathDelay {
+    latest_ms: Option<u16>,
+    heartbeats_to_sample: u8,
+}
+
+impl PathDelay {
+    pub(crate) fn on_sample(&mut self, rtt: Duration) {
+        if rtt > RTT_MAX {
+            return;
+        }
+        let ms = rtt.as_millis() as u16;
+        let has_jumped = self.latest_ms.is_none_or(|before| ms / 2 > before);
+        self.heartbeats_to_sample = if has_jumped { 0 } else { HEARTBEATS_PER_SAMPLE };
+        self.latest_ms = Some(ms);
+    }
+
+    /// The RTT if the configured timeouts are too short for it, and otherwise zero.
+    pub(crate) fn allowance(self, timing: &Timing) -> Duration {
+        let rtt = Duration::from_millis(self.latest_ms.unwrap_or(0).into());
+        if rtt > timing.probe_interval { rtt } else { Duration::ZERO }
+    }
+
+    /// Whether this heartbeat should carry a timestamp. A peer on loopback needs no first sample.
+    pub(crate) fn on_heartbeat(&mut self, timing: &Timing, is_loopback: bool) -> bool {
+        if self.allowance(timing).is_zero() {
+            return self.latest_ms.is_none() && !is_loopback;
+        }
+        let is_due = self.heartbeats_to_sample == 0;
+        self.heartbeats_to_sample = self.heartbeats_to_sample.saturating_sub(1);
+        is_due
+    }
+}
