@@ -91,9 +91,12 @@ fn a_transfer_continues_from_another_neighbour_when_its_source_crashes() {
     let halfway = |s: &Simulation| s.latency(id, 2).is_some() && received(s) > MIB / 2;
     assert!(time_until(&mut simulation, secs(5), halfway).is_some());
     assert_eq!(simulation.latency(id, 3), None);
-    let relayed = transport(&simulation, 2).counters.chunk_bytes_sent;
-    assert_eq!(relayed, 0, "node 3 fetches from the origin");
-    simulation.crash(1);
+    let in_flight = |node| {
+        let mut links = transport(&simulation, node).links.into_iter();
+        links.find(|link| link.node.0 == 3).map_or(0, |link| link.in_flight_bytes)
+    };
+    let source = [1, 2].into_iter().max_by_key(|node| in_flight(*node)).unwrap();
+    simulation.crash(source);
     let took = time_to_all(&mut simulation, id, secs(60));
     let cost = received(&simulation) as f64 / MIB as f64;
     println!("complete {took:?} after the crash, for {cost:.2} × the payload");

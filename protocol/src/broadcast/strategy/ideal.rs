@@ -237,7 +237,7 @@ impl Ideal {
 
     fn carry_out(&mut self, from: u32, id: MessageId, act: Act) {
         match act {
-            Act::Copy(LinkId(to)) | Act::BareCopy(LinkId(to)) => {
+            Act::Copy(LinkId(to)) => {
                 let held = &mut self.nodes[from as usize].held.0;
                 let Some((_, hops, copies)) = held.get_mut(&id) else { return };
                 let hops = *hops + 1;
