@@ -148,3 +148,182 @@ impl<'a> TransferFrame<'a> {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use rand::rngs::Xoshiro256PlusPlus;
+    use rand::{Rng, RngExt, SeedableRng};
+
+    use super::*;
+    use crate::config::RELAYS_MAX;
+    use crate::datagram::frame::Frame;
+    use crate::datagram::outbox::FRAME_BYTES_MAX;
+    use crate::datagram::path;
+    use crate::time::Wall;
+
+    const SENDER: NodeId = NodeId(u32::MAX);
+    const CHUNKS_MAX: u32 = (MESSAGE_BYTES_MAX / CHUNK_BYTES) as u32;
+
+    fn encoded(frame: &TransferFrame<'_>) -> (u32, Vec<u8>) {
+        let mut body = Vec::new();
+        (frame.encode_into(&mut body), body)
+    }
+
+    fn is_accepted(frame: &TransferFrame<'_>) -> bool {
+        let (kind, body) = encoded(frame);
+        TransferFrame::decode(SENDER, kind, &body).is_some()
+    }
+
+    /// The size of the whole extension frame.
+    fn size(frame: &TransferFrame<'_>) -> usize {
+        let (kind, body) = encoded(frame);
+        codec::encode(&Frame::Extension { kind, body: &body }).len()
+    }
+
+    fn largest_id() -> MessageId {
+        MessageId::new(u32::MAX, u64::MAX, u64::MAX)
+    }
+
+    fn manifest(length: usize) -> Manifest {
+        Manifest { length: length as u32, hash: [255; 32] }
+    }
+
+    /// A cut path of this many bytes, at least 11, that starts and ends at the sender.
+    fn cut_path(bytes: usize) -> Vec<u8> {
+        let mut encoded = Vec::new();
+        path::push(&mut encoded, SENDER);
+        encoded.push(0);
+        encoded.resize(bytes - 5, 1);
+        path::push(&mut encoded, SENDER);
+        encoded
+    }
+
+    fn largest_rumor(path: &[u8]) -> Rumor<'_> {
+        let (id, sent_at, relays) = (largest_id(), Wall(u64::MAX), RELAYS_MAX);
+        Rumor { id, sent_at, relays, repaired: true, hops: u32::MAX, path, payload: &[] }
+    }
+
+    fn largest_chunk(bytes: &[u8]) -> TransferFrame<'_> {
+        let id = largest_id();
+        TransferFrame::Chunk(Chunk { packet: u64::MAX, ack_now: true, id, index: u32::MAX, bytes })
+    }
+
+    /// Checks a valid frame of each kind for each seed, with numbers of every encoded width.
+    fn for_random_frames(seeds: u64, check: impl Fn(&TransferFrame<'_>)) {
+        fn number(rng: &mut Xoshiro256PlusPlus) -> u64 {
+            rng.random::<u64>() >> rng.random_range(0..64)
+        }
+        for seed in 0..seeds {
+            let rng = &mut Xoshiro256PlusPlus::seed_from_u64(seed);
+            let id = MessageId::new((number(rng) as u32).max(1), number(rng), number(rng).max(1));
+            let length = 1 + number(rng) as u32 % MESSAGE_BYTES_MAX as u32;
+            let manifest = Manifest { length, hash: rng.random() };
+            let (hops, mut path) = (rng.random_range(2..20), Vec::new());
+            path::push(&mut path, id.origin.node);
+            (2..hops).for_each(|_| path::push(&mut path, NodeId((number(rng) as u32).max(1))));
+            path::push(&mut path, SENDER);
+            let (sent_at, relays) = (Wall(number(rng)), rng.random_range(1..=RELAYS_MAX));
+            let repaired = rng.random();
+            let rumor = Rumor { id, sent_at, relays, repaired, hops, path: &path, payload: &[] };
+            let chunks = (0..rng.random_range(0..=FETCH_RANGES_MAX))
+                .map(|_| ChunkRange { first: number(rng) as u32, count: number(rng) as u32 })
+                .collect();
+            let mut bytes = vec![0; rng.random_range(1..=3 * CHUNK_BYTES)];
+            rng.fill_bytes(&mut bytes);
+            let (packet, index) = (number(rng), number(rng) as u32);
+            let missing = rng.random::<u128>() >> rng.random_range(0..128);
+            let frames = [
+                TransferFrame::Copy { rumor, manifest },
+                TransferFrame::Announce { id, manifest },
+                TransferFrame::Fetch { id, chunks },
+                TransferFrame::FetchReply { id, accepted: rng.random() },
+                TransferFrame::Chunk(Chunk { packet, ack_now: repaired, id, index, bytes: &bytes }),
+                TransferFrame::Ping { packet },
+                TransferFrame::Ack(PacketAck { largest: packet, missing }),
+            ];
+            frames.iter().for_each(&check);
+        }
+    }
+
+    #[test]
+    fn frames_survive_a_round_trip_with_or_without_later_fields() {
+        for_random_frames(500, |frame| {
+            let (kind, mut body) = encoded(frame);
+            assert_eq!(TransferFrame::decode(SENDER, kind, &body).as_ref(), Some(frame));
+            body.extend([255, 0, 7]);
+            assert_eq!(TransferFrame::decode(SENDER, kind, &body).as_ref(), Some(frame));
+        });
+    }
+
+    #[test]
+    fn every_truncation_is_invalid() {
+        for_random_frames(30, |frame| {
+            let (kind, body) = encoded(frame);
+            for end in 0..body.len() {
+                assert_eq!(TransferFrame::decode(SENDER, kind, &body[..end]), None, "{frame:?}");
+            }
+        });
+    }
+
+    #[test]
+    fn other_kinds_are_not_transfer_frames() {
+        for_random_frames(10, |frame| {
+            for kind in [0, 1, 2, 10, u32::MAX] {
+                assert_eq!(TransferFrame::decode(SENDER, kind, &encoded(frame).1), None);
+            }
+        });
+    }
+
+    #[test]
+    fn the_largest_frame_of_each_kind_fits_any_path() {
+        let (id, manifest) = (largest_id(), manifest(MESSAGE_BYTES_MAX));
+        let path = cut_path(COPY_PATH_BYTES_MAX);
+        // A node asks only for chunks that a message can have. Larger numbers would not fit.
+        let range = ChunkRange { first: CHUNKS_MAX - 1, count: CHUNKS_MAX };
+        for frame in [
+            TransferFrame::Copy { rumor: largest_rumor(&path), manifest },
+            TransferFrame::Announce { id, manifest },
+            TransferFrame::Fetch { id, chunks: vec![range; FETCH_RANGES_MAX] },
+            TransferFrame::FetchReply { id, accepted: true },
+            largest_chunk(&[255; CHUNK_BYTES]),
+            TransferFrame::Ping { packet: u64::MAX },
+            TransferFrame::Ack(PacketAck { largest: u64::MAX, missing: u128::MAX }),
+        ] {
+            assert!(is_accepted(&frame), "{frame:?}");
+            assert!(size(&frame) <= FRAME_BYTES_MAX, "{} bytes: {frame:?}", size(&frame));
+        }
+    }
+
+    #[test]
+    fn a_chunk_frame_stays_within_its_stated_overhead() {
+        const { assert!(CHUNK_BYTES + CHUNK_OVERHEAD_BYTES <= FRAME_BYTES_MAX) };
+        // The last length is the most that a datagram on loopback can hold.
+        for length in [1, 251, CHUNK_BYTES, 63 * CHUNK_BYTES] {
+            assert!(size(&largest_chunk(&vec![255; length])) <= length + CHUNK_OVERHEAD_BYTES);
+        }
+    }
+
+    #[test]
+    fn values_past_a_limit_are_invalid() {
+        let (id, valid) = (largest_id(), manifest(1));
+        let (path, too_long) = (cut_path(11), cut_path(COPY_PATH_BYTES_MAX + 1));
+        let rumor = largest_rumor(&path);
+        assert!(is_accepted(&TransferFrame::Copy { rumor, manifest: valid }));
+        let range = ChunkRange { first: 0, count: 1 };
+        for frame in [
+            TransferFrame::Copy { rumor: largest_rumor(&too_long), manifest: valid },
+            TransferFrame::Copy { rumor: Rumor { payload: b"x", ..rumor }, manifest: valid },
+            TransferFrame::Copy { rumor: Rumor { path: &path[..6], ..rumor }, manifest: valid },
+            TransferFrame::Copy { rumor, manifest: manifest(0) },
+            TransferFrame::Copy { rumor, manifest: manifest(MESSAGE_BYTES_MAX + 1) },
+            TransferFrame::Announce { id, manifest: manifest(0) },
+            TransferFrame::Announce { id, manifest: manifest(MESSAGE_BYTES_MAX + 1) },
+            TransferFrame::Announce { id: MessageId::new(0, 1, 1), manifest: valid },
+            TransferFrame::Announce { id: MessageId::new(1, 1, 0), manifest: valid },
+            TransferFrame::Fetch { id, chunks: vec![range; FETCH_RANGES_MAX + 1] },
+            largest_chunk(&[]),
+        ] {
+            assert!(!is_accepted(&frame), "{frame:?}");
+        }
+    }
+}
