@@ -53,6 +53,15 @@ impl Bench {
         Self::of(change, |config| Node::new(config, at(0)))
     }
 
+    /// Node 9 with joined neighbours that were started separately, so their features are unknown.
+    fn unacquainted() -> Self {
+        let mut bench = Self::with(|config| config.launch = None);
+        for node in [8, 10] {
+            bench.shake_hands(node);
+        }
+        bench.joined()
+    }
+
     /// Node 9 with a name and an advertised address.
     fn named() -> Self {
         let mut options = ClusterOptions::default();
@@ -116,6 +125,11 @@ impl Bench {
 
     /// A session with a node that this one does not know, by a handshake of that.
     fn meet(&mut self, node: u32) {
+        assert_eq!(self.shake_hands(node), []);
+    }
+
+    /// Completes a handshake that `node` initiates, and returns the frames sent in the new session.
+    fn shake_hands(&mut self, node: u32) -> Vec<Sent> {
         let nonce = [0x77; 16];
         let sent = self.feed_bytes(node, &hand::hello((node, 1), (self.number, 0), nonce));
         let [(to, welcome)] = &sent[..] else { panic!("{sent:?}") };
@@ -123,7 +137,7 @@ impl Bench {
         let session = hand::welcomed(welcome, (self.number, 1), (node, 1), nonce);
         let opening = session.opening((node, 1), 0, &hex(ANSWER));
         self.sessions.insert(node, (session, 1, 0));
-        assert_eq!(self.feed_bytes(node, &opening), []);
+        self.feed_bytes(node, &opening)
     }
 
     /// Lets some milliseconds pass, and gives the frames sent meanwhile.
@@ -192,14 +206,21 @@ const ECHO: &str = "16 00";
 const ADVERTISED: &str = "0f 01 09 00 cb007109 fb581b 01";
 const CAPABILITY_PROBE: &str = "0b 01 09 00 00000000 00";
 const OLD_ANSWER: &str = "0c 01 09 00 00000000 00";
-const CAPABILITIES: &str = "17 00 01 01";
+const CAPABILITIES: &str = "17 00 01 03";
 const UNKNOWN_EXTENSION: &str = "17 63 02 abcd";
 const REQUEST: &str = "17 01 08 02 08 09 07 05 00 01 00";
 const REQUEST_FOR_10: &str = "17 01 09 03 08 09 0a 07 05 00 01 00";
 const UNSUPPORTED: &str = "17 02 08 03 08 09 0a 07 05 01 0a";
 const UNREACHABLE: &str = "17 02 07 03 08 09 0c 07 05 02";
+const FETCH: &str = "17 05 06 08 01 01 01 00 03";
+const CANCEL: &str = "17 05 04 08 01 01 00";
+const ACCEPTED: &str = "17 06 04 08 01 01 01";
+const REFUSED: &str = "17 06 04 08 01 01 00";
+const LAST_CHUNK: &str = "17 07 0d 03 01 08 01 01 02 06 62616e616e61";
+const PING: &str = "17 08 01 04";
+const ACK: &str = "17 09 12 03 fe f9ffffffffffffffffffffffffffffff";
 
-const ALL: [&str; 43] = [
+const ALL: [&str; 50] = [
     RUMOR,
     RELAYED,
     REPAIRED,
@@ -243,6 +264,13 @@ const ALL: [&str; 43] = [
     REQUEST_FOR_10,
     UNSUPPORTED,
     UNREACHABLE,
+    FETCH,
+    CANCEL,
+    ACCEPTED,
+    REFUSED,
+    LAST_CHUNK,
+    PING,
+    ACK,
 ];
 
 pub(crate) mod examples_shown;
@@ -503,6 +531,8 @@ mod asked_in_vain;
 mod discovery;
 
 mod handshake;
+
+mod large_messages;
 
 mod old_peer;
 

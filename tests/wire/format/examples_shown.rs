@@ -60,9 +60,14 @@ fn the_document_gives_the_constants_of_the_code() {
         assert!(DOCUMENT.contains(&digits));
     }
     let limits = Config::new(NodeId(1), gossip_protocol::testing::start(1), super::key(), 1).limits;
-    for number in [limits.text_bytes_max, limits.path_nodes_max, UDP_PAYLOAD_BYTES_MAX] {
-        let digits = number.to_string();
-        let (thousands, rest) = digits.split_at(digits.len() - 3);
-        assert!(DOCUMENT.contains(&format!("{thousands},{rest}")), "{number}");
+    let without_commas = DOCUMENT.replace(',', "");
+    for number in [
+        limits.text_bytes_max,
+        limits.short_text_bytes_max,
+        limits.path_nodes_max,
+        gossip_protocol::MESSAGE_BYTES_MAX,
+        UDP_PAYLOAD_BYTES_MAX,
+    ] {
+        assert!(without_commas.contains(&format!(" {number} ")), "{number}");
     }
 }

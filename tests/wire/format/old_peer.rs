@@ -39,7 +39,7 @@ fn reported(bench: &mut Bench) -> Vec<SocketAddr> {
 
 #[test]
 fn an_old_peer_is_probed_once_reported_once_and_sent_no_extension() {
-    let mut bench = Bench::named().joined();
+    let mut bench = Bench::unacquainted();
     assert_eq!(run_between_old_peers(&mut bench, 5), 0, "nothing needs an extension yet");
     let mut probes = 0;
     for _ in 0..3 {
@@ -58,7 +58,7 @@ fn an_old_peer_is_probed_once_reported_once_and_sent_no_extension() {
 
 #[test]
 fn a_request_is_not_forwarded_to_an_old_peer() {
-    let mut bench = Bench::new().joined();
+    let mut bench = Bench::unacquainted();
     assert_eq!(bench.feed(8, REQUEST_FOR_10), [(addr(10), hex(CAPABILITY_PROBE))]);
     assert!(bench.feed(10, OLD_ANSWER).iter().all(|(to, _)| *to != addr(10)));
     for _ in 0..3 {
@@ -69,7 +69,7 @@ fn a_request_is_not_forwarded_to_an_old_peer() {
 
 #[test]
 fn a_peer_that_never_replies_is_probed_only_until_the_survey_ends() {
-    let mut bench = Bench::new().joined();
+    let mut bench = Bench::unacquainted();
     bench.node.survey(at(0), Query::Members, Duration::from_secs(1)).unwrap();
     let mut sent = bench.sent();
     sent.extend(bench.pass(1_100));

@@ -61,10 +61,9 @@ fn decoded(query: Query, encoded_query: &str, answer: &[u8]) -> Answer {
     bench.sessions = [(9, (Session::launched(8, 9), 0, 0))].into();
     bench.feed(9, BEAT);
     bench.node.survey(at(0), query, Duration::from_secs(1)).unwrap();
-    assert_eq!(bench.sent(), [(addr(9), hex("0b 01 08 00 00000000 00"))]);
     let envelope = [hex("02 08 09"), varint(SENT_AT), varint(0)].concat();
     let body = [&envelope[..], &[0], &list(&hex(encoded_query))].concat();
-    assert_eq!(bench.feed(9, CAPABILITIES), [(addr(9), [hex("17 01"), list(&body)].concat())]);
+    assert_eq!(bench.sent(), [(addr(9), [hex("17 01"), list(&body)].concat())]);
     for start in (0..answer.len()).step_by(50) {
         feed(&mut bench, 9, &page(&envelope, answer, start..answer.len().min(start + 50)));
     }
@@ -98,7 +97,7 @@ fn unknown_and_invalid_extensions_are_skipped() {
 
 #[test]
 fn requests_and_responses_follow_their_route() {
-    let mut bench = Bench::new().joined();
+    let mut bench = Bench::unacquainted();
     assert_eq!(bench.feed(8, REQUEST_FOR_10), [(addr(10), hex(CAPABILITY_PROBE))]);
     assert_eq!(bench.feed(10, CAPABILITIES), [(addr(10), hex(REQUEST_FOR_10))]);
     assert_eq!(bench.feed(10, UNSUPPORTED), [(addr(8), hex(UNSUPPORTED))]);

@@ -120,10 +120,26 @@ fn every_truncation_is_refused_or_harmless() {
 #[test]
 fn a_request_for_everything_is_answered_in_portions() {
     let mut bench = busy();
-    let long = |sent: Vec<(SocketAddr, Vec<u8>)>| {
-        sent.iter().filter(|(_, bytes)| bytes.len() > 30_000).count()
-    };
-    // At most three messages of 30,000 bytes go out at once; two more follow.
-    assert_eq!(long(bench.feed(10, "03 01 09 01 01 fc00ffff00")), 3);
-    assert_eq!(long(bench.pass(5)), 2);
+    // Without chunks, node 10 gets the five messages of 30,000 bytes whole.
+    bench.feed(10, "17 00 01 01");
+    let (mut frames, mut portions) = (String::from("03 01 09 01 01 fc00ffff00"), Vec::new());
+    for _ in 0..10 {
+        let sent = [bench.feed(10, &frames), bench.pass(5)].concat();
+        portions.push(sent.iter().filter(|(_, bytes)| bytes.len() > 30_000).count());
+        // Echoes of its timestamps open the congestion window again.
+        frames = BEAT.into();
+        for (_, packed) in sent.iter().filter(|(to, _)| *to == addr(10)) {
+            if let [0x15, stamp @ ..] = &packed[..] {
+                let width = match stamp[0] {
+                    0xfb => 3,
+                    0xfc => 5,
+                    _ => 1,
+                };
+                frames.push_str("16");
+                frames.extend(stamp[..width].iter().map(|byte| format!("{byte:02x}")));
+            }
+        }
+    }
+    assert!(portions.iter().all(|count| *count <= 3), "{portions:?}");
+    assert_eq!(portions.iter().sum::<usize>(), 5, "{portions:?}");
 }

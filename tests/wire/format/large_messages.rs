@@ -1,0 +1,111 @@
+//! A message of three chunks passes from node 8 through node 9 to node 10.
+
+use super::examples_shown::has;
+use super::*;
+
+const COPY: &str = "17 03 35 08 01 01 fd15cd853dfe9c9717 03 00 01 01 08 00 fb0608 HASH";
+const RELAYED_COPY: &str = "17 03 36 08 01 01 fd15cd853dfe9c9717 03 00 02 02 08 09 00 fb0608 HASH";
+const ANNOUNCE: &str = "17 04 26 08 01 01 fb0608 HASH";
+
+fn payload() -> Vec<u8> {
+    [&[b'a'; 1_024][..], &[b'b'; 1_024], b"banana"].concat()
+}
+
+fn hashed(frame: &str) -> String {
+    frame.replace("HASH", &blake3::hash(&payload()).to_hex())
+}
+
+/// A frame with one of the two full chunks.
+fn chunk(packet: u8, index: u8) -> String {
+    let data = format!("{:02x}", b'a' + index).repeat(1_024);
+    format!("17 07 fb0904 {packet:02x} 00 08 01 01 {index:02x} fb0004 {data}")
+}
+
+/// Node 9 after the copy from node 8, with what it sent.
+fn fetching() -> (Bench, Vec<Sent>) {
+    let mut bench = Bench::new().joined();
+    let sent = bench.feed(8, &hashed(COPY));
+    (bench, sent)
+}
+
+/// Node 9 with the whole message.
+fn holding() -> Bench {
+    let (mut bench, _) = fetching();
+    bench.feed(8, &[ACCEPTED, &chunk(1, 0), &chunk(2, 1), LAST_CHUNK].join(" "));
+    assert_eq!(delivered(&bench), [payload()]);
+    bench
+}
+
+fn delivered(bench: &Bench) -> Vec<Vec<u8>> {
+    let payload = |event: &Event| match event {
+        Event::Delivered { payload, .. } => Some(payload.clone()),
+        _ => None,
+    };
+    bench.out.events.iter().filter_map(payload).collect()
+}
+
+#[track_caller]
+fn assert_sent(sent: &[Sent], to: u32, frame: &str) {
+    assert!(sent.contains(&(addr(to), hex(&hashed(frame)))), "no {frame} in {sent:02x?}");
+}
+
+#[test]
+fn the_document_shows_the_manifests() {
+    assert!([COPY, RELAYED_COPY, ANNOUNCE, &hashed("HASH")].into_iter().all(has));
+}
+
+#[test]
+fn a_copy_is_fetched_and_announced_at_once() {
+    let (_, sent) = fetching();
+    assert_sent(&sent, 8, FETCH);
+    assert_sent(&sent, 10, ANNOUNCE);
+}
+
+#[test]
+fn a_missing_packet_is_reported_and_the_message_is_relayed_when_whole() {
+    let (mut bench, _) = fetching();
+    bench.feed(8, &[ACCEPTED, "17 08 01 00", &chunk(1, 0)].join(" "));
+    assert_sent(&bench.feed(8, LAST_CHUNK), 8, ACK);
+    assert!(delivered(&bench).is_empty());
+    assert_sent(&bench.feed(8, PING), 8, &ACK.replace("03 fe f9", "04 fe f2"));
+    assert_sent(&bench.feed(8, &chunk(5, 1)), 10, RELAYED_COPY);
+    assert_eq!(delivered(&bench), [payload()]);
+}
+
+#[test]
+fn a_fetch_is_answered_with_the_chunks() {
+    let mut bench = holding();
+    let sent = bench.feed(10, "17 05 06 08 01 01 01 02 01");
+    assert_sent(&sent, 10, ACCEPTED);
+    assert_sent(&sent, 10, &LAST_CHUNK.replacen("03", "00", 1));
+    // Without an acknowledgement, the node asks for one.
+    assert_sent(&bench.pass(1_500), 10, &PING.replace("04", "01"));
+}
+
+#[test]
+fn a_fetch_of_an_unknown_message_is_refused() {
+    assert_sent(&Bench::new().joined().feed(10, FETCH), 10, REFUSED);
+}
+
+#[test]
+fn a_fetch_is_cancelled_when_the_message_arrives_whole() {
+    let (mut bench, _) = fetching();
+    let text: String = payload().iter().map(|byte| format!("{byte:02x}")).collect();
+    let rumor = format!("00 08 01 01 fd15cd853dfe9c9717 03 00 02 02 08 0a fb0608 {text}");
+    bench.feed(10, &rumor);
+    assert_eq!(delivered(&bench), [payload()]);
+    assert_sent(&bench.feed(8, LAST_CHUNK), 8, CANCEL);
+}
+
+#[test]
+fn a_peer_without_chunks_gets_a_whole_rumor() {
+    for reply in [OLD_ANSWER, "17 00 01 01"] {
+        let mut bench = Bench::unacquainted();
+        bench.node.send(at(0), &payload(), 3).unwrap();
+        assert_sent(&bench.sent(), 10, CAPABILITY_PROBE);
+        let sent = bench.feed(10, reply);
+        let start = hex("00 09 01 01 fd15cd853dfe9c9717 03 00 01 01 09 fb0608");
+        assert!(sent.contains(&(addr(10), [start, payload()].concat())), "{sent:02x?}");
+        assert!(sent.iter().all(|(_, frame)| frame[0] != 23));
+    }
+}
