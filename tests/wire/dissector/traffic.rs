@@ -10,6 +10,7 @@ use gossip_node::runtime::clock;
 use rustix::process::Signal;
 use serde_json::Value;
 
+use super::examples::bytes;
 use super::tshark::Tshark;
 use crate::harness::namespace;
 use crate::harness::{Lab, PATIENCE, finish, signal, wait_for};
@@ -40,6 +41,50 @@ fn fields_of_every_kind_of_frame_are_what_the_nodes_report() {
         quiet.assert_neighbours(&lab, &tshark);
         assert_addresses(&lab, &tshark);
         tshark.read(&["-2", "-V", "-O", "gossip"]);
+    });
+}
+
+#[test]
+fn the_captured_chunks_of_a_large_message_add_up_to_its_manifest() {
+    namespace::inside(|| {
+        let lab = Lab::new();
+        let capture = Capture::start(&lab);
+        lab.start("line --num-nodes 3");
+        capture.until_it_runs();
+        let text: String = (0..20_000).map(|number| format!("{number:05}")).collect();
+        let id = lab.run_words(["send-message", "1", &text]).ok("a large message");
+        lab.until_messages(3, 1);
+        // Node 3 returns a copy, or acknowledges it otherwise, after the last chunk.
+        let last = "gossip.sender == 3 && (gossip.copy || gossip.rumor || gossip.got)";
+        wait_for("the transfer to be captured", || {
+            !capture.tshark().fields(last, &["frame.number"]).is_empty()
+        });
+        let tshark = capture.end();
+        let invalid = "gossip.malformed || gossip.extension.skipped";
+        assert!(tshark.fields(invalid, &["frame.number"]).is_empty());
+
+        let column = |filter: &str, field: &str| -> Vec<String> {
+            let rows = tshark.fields(&format!("{field} && {filter}"), &[field]).concat();
+            rows.iter().flat_map(|row| row.split(',')).map(str::to_owned).collect()
+        };
+        let distinct = |field: &str| Vec::from_iter(BTreeSet::from_iter(column("gossip", field)));
+        assert_eq!(distinct("gossip.transfer"), [id.trim()]);
+        assert_eq!(distinct("gossip.copy.manifest.length"), [text.len().to_string()]);
+        let hash = blake3::hash(text.as_bytes()).to_hex();
+        assert_eq!(distinct("gossip.copy.manifest.hash"), [hash.as_str()]);
+        let kinds = distinct("gossip.extension.type");
+        for kind in ["3", "5", "6", "7", "9"] {
+            assert!(kinds.iter().any(|seen| seen == kind), "no extension {kind} in {kinds:?}");
+        }
+        for sender in ["gossip.sender == 1", "gossip.sender == 2"] {
+            let mut payload = vec![0; text.len()];
+            let indices = column(sender, "gossip.chunk.index");
+            for (index, data) in indices.iter().zip(column(sender, "gossip.chunk.bytes")) {
+                let (start, data) = (index.parse::<usize>().unwrap() * 1_024, bytes(&data));
+                payload[start..start + data.len()].copy_from_slice(&data);
+            }
+            assert!(payload == text.as_bytes(), "the chunks with {sender} differ from the text");
+        }
     });
 }
 
@@ -151,7 +196,8 @@ struct Sent {
 
 /// Sends messages from several nodes, one after the other, and waits until all copies have arrived.
 fn send_messages(lab: &Lab) -> BTreeMap<String, Sent> {
-    let long = "long ".repeat(1_000);
+    // The longest text that travels in a rumor.
+    let long = "long ".repeat(240);
     let texts = ["banana", "ünï ➜ “quoted”, a \\ and a \"", &long, "a,b;c\u{7}d"];
     let mut sent = BTreeMap::new();
     let mut copies = 0;
