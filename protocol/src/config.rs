@@ -682,7 +682,10 @@ mod tests {
         assert_eq!(validated(|c| c.start.incarnation = 0), Err(ConfigError::IncarnationZero));
 
         rejects(|c| c.limits_mut().paths_max = 0, &["paths_max", "zero"]);
-        rejects(|c| c.limits_mut().text_bytes_max += 1, &["text_bytes_max", "60000", "60001"]);
+        rejects(
+            |c| c.limits_mut().text_bytes_max = MESSAGE_BYTES_MAX + 1,
+            &["text_bytes_max", "16777216", "16777217"],
+        );
         rejects(|c| c.limits_mut().retained_bytes_max = 8, &["retained_bytes_max", "976000", "8"]);
         rejects(|c| c.limits_mut().messages_max = 15, &["messages_max", "at least 16"]);
         assert_eq!(validated(|c| c.limits_mut().messages_max = 16), Ok(()));

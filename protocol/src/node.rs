@@ -244,7 +244,10 @@ impl Node {
             Frame::Probe { on_behalf_of } => membership.on_probe(fx, from, *on_behalf_of),
             Frame::Answer { on_behalf_of } => membership.on_answer(fx, from, *on_behalf_of),
             Frame::ProbeFor { target } => membership.on_probe_for(fx, from, *target),
-            Frame::Vouch { node } => membership.on_vouch(fx, *node),
+            Frame::Vouch { node } => {
+                membership.on_vouch(fx, *node);
+                broadcast.links.on_vouch(*node);
+            }
             Frame::Shuffle { nodes, answer } => membership.on_shuffle(fx, from, nodes, *answer),
             Frame::Component(component) => membership.on_component(fx, from, component),
             Frame::Share(share) => self.on_share(from, share),

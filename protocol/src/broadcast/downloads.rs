@@ -35,8 +35,10 @@ const ACTIVE_MAX: usize = UPLOADS_MAX;
 const PERIOD_MIN: Duration = Duration::from_millis(250);
 /// A confirmed request is repeated after this time without a chunk.
 const REFRESH_AFTER: Duration = Duration::from_secs(4);
-/// A download is abandoned after this time without a chunk from its source.
+/// A download is abandoned after this time without a chunk from its source. It is abandoned sooner
+/// if others wait for its memory and no peer has the whole message.
 const ABANDON_AFTER: Duration = Duration::from_secs(30);
+const DISPLACED_AFTER: Duration = Duration::from_secs(2);
 /// The resolution of the timer.
 const GRANULARITY: Duration = Duration::from_millis(2);
 
@@ -122,6 +124,16 @@ impl Downloads {
         let download =
             self.all.entry(id).or_insert_with(|| Download::new(fx.now, from.node, manifest));
         download.add_source(from.node, copy.is_some());
+        // It must not wait behind a stalled peer's messages if another peer can supply it.
+        if copy.is_some() && download.body.is_none() {
+            let [owner, sender] =
+                [download.owner, from.node].map(|node| self.peers.entry(node).or_default().used);
+            if sender.bytes < owner.bytes && sender.messages < DOWNLOADS_MAX / 2 {
+                self.peers.entry(download.owner).or_default().used.messages -= 1;
+                self.peers.entry(from.node).or_default().used.messages += 1;
+                (download.owner, self.may_start) = (from.node, true);
+            }
+        }
         if let Some(copy) = copy.filter(|_| download.copies.len() < SOURCES_MAX) {
             download.copies.push(PendingCopy::new(from, copy));
         }
@@ -347,15 +359,32 @@ impl Downloads {
         }
     }
 
+    /// Drops a stalled download, and the waiting ones that only the same peer has announced.
+    fn abandon(&mut self, fx: &mut Effects, id: MessageId) {
+        let Some(owner) = self.all.get(&id).map(|download| download.owner) else { return };
+        let is_silent = |peer: &Supplier| fx.now.since(peer.supplied_at) > ABANDON_AFTER;
+        let was_promised = self.all[&id].has_complete_source();
+        let drops_copies = was_promised && self.peers.get(&owner).is_none_or(is_silent);
+        let is_hopeless = |id: &MessageId| {
+            let sources = &self.all[id].sources;
+            sources.iter().all(|it| it.node == owner && (drops_copies || !it.is_complete))
+        };
+        let ids: Vec<MessageId> = self.waiting.iter().copied().filter(is_hopeless).collect();
+        for id in ids.into_iter().chain([id]) {
+            fx.transport_counters().transfers_abandoned += 1;
+            self.remove(id);
+            self.orphaned.push(id);
+        }
+    }
+
     fn review(&mut self, fx: &mut Effects, links: &Links, id: MessageId) {
         let Some(download) = self.all.get_mut(&id) else { return };
         let source = download.request.as_ref().and_then(|request| self.peers.get(&request.node));
         // A source that is busy with other messages will get to this one.
         let alive_at = download.progress_at.max(source.map_or(Monotonic(0), |it| it.supplied_at));
-        if fx.now.since(alive_at) > ABANDON_AFTER {
-            fx.transport_counters().transfers_abandoned += 1;
-            self.remove(id);
-            return self.orphaned.push(id);
+        let is_in_the_way = !self.waiting.is_empty() && !download.has_complete_source();
+        if fx.now.since(alive_at) > if is_in_the_way { DISPLACED_AFTER } else { ABANDON_AFTER } {
+            return self.abandon(fx, id);
         }
         let missing = download.body.as_ref().map_or(0, |body| body.missing.len());
         let Some(request) = download.request.as_mut().filter(|_| missing > 0) else { return };

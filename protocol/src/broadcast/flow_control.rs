@@ -299,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn many_messages_that_cannot_be_delivered_leave_a_window_each_second() {
+    fn messages_that_cannot_be_delivered_hold_a_sender_only_near_retention() {
         let mut table = Table::ring(3);
         table.run(SECOND);
         table.passes = Box::new(|_, to, frames| to != 2 || !frames.iter().any(is_bad));
@@ -319,7 +319,10 @@ mod tests {
             }
             table.run(Duration::from_millis(1));
         }
-        assert!((3 * INITIAL_WINDOW..6 * INITIAL_WINDOW).contains(&sent), "{sent} in five seconds");
+        let quarter = Limits::default().messages_max / 4;
+        assert!((quarter - INITIAL_WINDOW..=quarter).contains(&sent), "{sent} in five seconds");
+        let waiting_for = table.node(1).transport_status().waiting_for;
+        assert_eq!(waiting_for, [crate::testing::table::addr(2)]);
     }
 
     fn is_bad(frame: &Frame<'_>) -> bool {
@@ -340,7 +343,7 @@ mod tests {
     }
 
     #[test]
-    fn a_neighbour_that_was_suspected_for_a_while_is_waited_for_again() {
+    fn a_suspected_neighbour_is_waited_for_unless_others_reach_it() {
         let mut table = Table::with(2, &[(1, 2)], |config| config.limits_mut().messages_max = 64);
         table.run(SECOND);
         table.passes = Box::new(|_, _, _| false);
@@ -352,12 +355,16 @@ mod tests {
         let broadcast = &mut table.node(1).broadcast;
         let mark = backlog(&mut broadcast.store, &broadcast.links);
         let link = broadcast.links.to(NodeId(2)).unwrap().link;
-        let mut turn = |state| {
+        let mut turn = |state, is_vouched_for| {
             broadcast.on_link_change(now.monotonic, LinkChange::Up(Link { state, ..link }));
+            if is_vouched_for {
+                broadcast.links.on_vouch(link.node);
+            }
             backlog(&mut broadcast.store, &broadcast.links)
         };
-        assert_ne!(turn(LinkState::Suspected), mark, "a suspected neighbour is not waited for");
-        assert_eq!(turn(LinkState::Alive), mark);
+        assert_eq!(turn(LinkState::Suspected, false), mark);
+        assert_ne!(turn(LinkState::Suspected, true), mark);
+        assert_eq!(turn(LinkState::Alive, true), mark);
     }
 
     #[test]

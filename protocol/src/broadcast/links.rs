@@ -50,8 +50,8 @@ pub(crate) struct Links {
 pub(crate) struct LinkRecord {
     pub(crate) link: Link,
     pub(crate) in_flight: InFlight,
-    /// Whether the neighbour was ever alive on this link.
-    was_alive: bool,
+    /// See [`LinkRecord::is_retained_for`].
+    is_retained_for: bool,
 }
 
 impl LinkRecord {
@@ -60,10 +60,11 @@ impl LinkRecord {
         self.link.state != LinkState::Suspected && self.in_flight.is_responsive()
     }
 
-    /// Returns whether messages are retained for this neighbour, however slow it is. That ends when
-    /// membership gives the link up.
+    /// Returns whether messages are retained for this neighbour, however slow it is. That begins
+    /// when it is first alive. It ends when membership gives the link up, or when the link is
+    /// suspected while other nodes reach the neighbour.
     pub(crate) fn is_retained_for(&self) -> bool {
-        self.was_alive
+        self.is_retained_for
     }
 }
 
@@ -72,9 +73,9 @@ impl Links {
     pub(crate) fn up(&mut self, link: Link) -> Option<LinkState> {
         self.meet(link.id);
         // The same link in another state keeps what is in flight on it.
-        let was_alive = link.state == LinkState::Alive;
+        let is_retained_for = link.state == LinkState::Alive;
         if let Some(record) = self.get_mut(link.id) {
-            record.was_alive |= was_alive;
+            record.is_retained_for |= is_retained_for;
             return Some(std::mem::replace(&mut record.link, link).state);
         }
         // A new link to the same node owes nothing of the last one.
@@ -82,8 +83,15 @@ impl Links {
         // Most nodes get all their links at once and keep them.
         self.list.reserve_exact(1);
         let at = self.place(link.id).unwrap_or_else(|at| at);
-        self.list.insert(at, LinkRecord { link, in_flight: InFlight::default(), was_alive });
+        self.list.insert(at, LinkRecord { link, in_flight: InFlight::default(), is_retained_for });
         None
+    }
+
+    /// Records that another node has just heard from `node`.
+    pub(crate) fn on_vouch(&mut self, node: NodeId) {
+        for record in self.list.iter_mut().filter(|record| record.link.node == node) {
+            record.is_retained_for &= record.link.state != LinkState::Suspected;
+        }
     }
 
     /// Removes the link to `node`, if any.

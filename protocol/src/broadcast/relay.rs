@@ -466,12 +466,12 @@ mod tests {
     fn a_message_that_cannot_be_sent_is_refused_and_changes_nothing() {
         let mut table = Table::ring(3);
         let now = table.now();
-        let long = "x".repeat(60_001);
+        let long = "x".repeat((4 << 20) + 1);
         let node = table.node(1);
         assert_eq!(node.send(now, b"", 1), Err(Refused::Empty));
         assert_eq!(node.send(now, b"x", 0), Err(Refused::Relays { relays: 0 }));
         assert_eq!(node.send(now, b"x", 17), Err(Refused::Relays { relays: 17 }));
-        let refused = Refused::TooLong { bytes: 60_001, bytes_max: 60_000 };
+        let refused = Refused::TooLong { bytes: (4 << 20) + 1, bytes_max: 4 << 20 };
         assert_eq!(node.send(now, long.as_bytes(), 1), Err(refused));
         assert_eq!(node.status().counters.limit_text_refused, 1);
         assert_eq!(table.send(1, "x").sequence, 1);

@@ -28,6 +28,7 @@ use crate::time::timers::Due;
 
 mod congestion;
 mod flight;
+mod policer;
 mod received;
 mod uploads;
 

@@ -267,7 +267,7 @@ impl Membership {
 
     /// SWIM's indirect probe, through one neighbour after the other: the direct path may be broken
     /// while the peer lives.
-    fn probe_through_another(&mut self, fx: &mut Effects, target: PeerAddr) {
+    pub(super) fn probe_through_another(&mut self, fx: &mut Effects, target: PeerAddr) {
         let works = |peer: &&Peer| peer.link_state() == Some(LinkState::Alive);
         let alive = self.peers.iter().filter(works);
         let helpers: Vec<NodeId> = alive.map(|peer| peer.addr.node).collect();

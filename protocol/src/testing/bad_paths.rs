@@ -136,11 +136,14 @@ fn a_link_that_loses_most_holds_up_neither_end_for_long() {
     }
 }
 
-/// Long texts are lost on the way to node 2, as where fragments are dropped.
+/// Node 2 lacks chunks, and long texts are lost on the way to it, as where fragments are dropped.
 #[test]
 fn a_text_that_never_gets_through_is_sent_ever_more_rarely_and_holds_up_nobody() {
     let mut table = Table::ring(3);
     table.run(SECOND * 3);
+    for node in [1, 3] {
+        table.node(node).fx.sessions.set_features(crate::NodeId(2), 0);
+    }
     let sent = Rc::new(Cell::new(0));
     let seen = Rc::clone(&sent);
     table.passes = Box::new(move |_, to, frames| {
@@ -219,7 +222,8 @@ fn a_narrow_path_with_a_deep_queue_is_slow_and_not_broken() {
             table.run(MOMENT);
         }
         let [accepted, arrived] = [1, 2].map(|node| table.node(node).counters().delivered);
-        assert!(arrived > 200 && accepted < arrived + 100, "{arrived} of {accepted}");
+        assert!(arrived > 200 && accepted <= arrived + 1_000 / 4 + 1, "{arrived} of {accepted}");
+        assert_eq!(table.count(|it| it.limit_in_flight_evicted + it.peers_suspected), 0);
     }
 }
 

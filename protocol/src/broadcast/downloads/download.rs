@@ -13,7 +13,7 @@ pub(super) const SOURCES_MAX: usize = 16;
 #[derive(Debug)]
 pub(in crate::broadcast) struct Download {
     pub(in crate::broadcast) manifest: Manifest,
-    /// The peer that announced it first. The message counts towards that peer's limits.
+    /// The peer whose limits it counts towards: usually the first to announce it.
     pub(super) owner: NodeId,
     pub(super) sources: Vec<Source>,
     /// The copies that arrived. They take effect once the payload is complete.

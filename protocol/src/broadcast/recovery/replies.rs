@@ -225,7 +225,6 @@ mod tests {
         table.run(SECOND);
         let ids = IdRange { more: 199, ..IdRange::one(MessageId::new(9, 1, 1)) };
         table.hold(1, ids);
-        table.node(1).fx.config.limits_mut().repair_reply_bytes_max = 1_000;
         for node in [2, 3] {
             table.feed(1, node, &[Frame::Want(vec![ids])]);
         }
@@ -243,35 +242,37 @@ mod tests {
     fn peers_that_ask_for_much_hold_up_no_other_and_get_answers_in_request_order() {
         let mut table = Table::with_links(3, &[(1, 2), (1, 3)]);
         table.run(SECOND);
-        let ids = IdRange { more: 199, ..IdRange::one(MessageId::new(9, 1, 1)) };
+        let ids = IdRange { more: 3_999, ..IdRange::one(MessageId::new(9, 1, 1)) };
         table.hold(1, ids);
-        table.node(1).fx.config.limits_mut().repair_reply_bytes_max = 100;
-        table.feed(1, 2, &[Frame::Want(vec![IdRange { first: 50, more: 150, ..ids }])]);
+        for first in [1_000, 2_000, 3_000] {
+            table.feed(1, 2, &[Frame::Want(vec![IdRange { first, more: 999, ..ids }])]);
+        }
         table.feed(1, 2, &[Frame::Want(vec![IdRange { more: 9, ..ids }])]);
         let (to, queue) = &table.node(1).broadcast.recovery.replies.queues[0];
         let last = queue.back().map(|id| id.sequence);
         assert_eq!((*to, last, queue.len() > 100), (NodeId(2), Some(10), true));
         table.feed(1, 3, &[Frame::Want(vec![IdRange::one(ids.first_id())])]);
-        table.run(SECOND / 100);
+        table.run(SECOND / 1_000);
         assert_eq!(table.held(3), 1);
-        assert!(table.held(2) < 20, "{}", table.held(2));
+        assert!(table.held(2) < 3_000, "{}", table.held(2));
     }
 
     #[test]
-    fn no_request_makes_a_node_send_more_than_its_budget_at_once() {
+    fn no_request_makes_a_node_send_more_than_its_window_at_once() {
         let mut table = Table::with_links(2, &[(1, 2)]);
         table.run(SECOND);
         for _ in 0..200 {
             table.send(1, &"x".repeat(1_000));
         }
-        table.run(SECOND);
+        // Long enough for the window to be forgotten.
+        table.run(SECOND * 15);
         table.sent.clear();
         let origin = MessageId::new(1, 1, 1).origin;
         let all = IdRange { origin, first: 1, more: u64::MAX - 1 };
         table.feed(1, 2, &[Frame::Want(vec![all; 50])]);
         table.run(Duration::ZERO);
         let bytes: usize = table.sent.iter().map(|(_, _, bytes)| bytes).sum();
-        assert!((64_000..70_000).contains(&bytes), "{bytes}");
+        assert!((32_000..36_000).contains(&bytes), "{bytes}");
         table.run(SECOND);
         assert_eq!(table.node(1).status().counters.repairs_sent, 200, "each once, paced");
     }

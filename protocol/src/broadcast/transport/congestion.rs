@@ -14,6 +14,7 @@
 
 use std::time::Duration;
 
+use super::policer::Policer;
 use crate::time::Monotonic;
 use crate::time::round_trip::RoundTrip;
 
@@ -66,6 +67,7 @@ pub(super) struct Controller {
     pub(super) rtt: RoundTrip,
     delay: Delay,
     loss: Loss,
+    policer: Policer,
     /// The bytes that the pacer allowed at `budget_at`. Negative after a large frame.
     budget: f64,
     budget_at: Monotonic,
@@ -122,6 +124,7 @@ impl Controller {
             rtt: RoundTrip::default(),
             delay: Delay::default(),
             loss: Loss::default(),
+            policer: Policer::default(),
             budget: window.max(BURST_BYTES) as f64,
             budget_at: now,
         }
@@ -158,7 +161,7 @@ impl Controller {
 
     /// Grows the window: quickly while the queue is short, by a packet per RTT near the target.
     pub(super) fn on_acked(&mut self, now: Monotonic, sent: Sent) {
-        if sent.at < self.reduced_at {
+        if !self.counts(now, sent, false) {
             return;
         }
         let (queue, target) = (self.delay.queue(self.delay.latest), self.delay.target());
@@ -179,10 +182,19 @@ impl Controller {
     }
 
     pub(super) fn on_lost(&mut self, now: Monotonic, sent: Sent) {
-        if sent.at >= self.reduced_at {
+        if self.counts(now, sent, true) {
             self.loss.lost += 1;
             self.end_round_if_due(now);
         }
+    }
+
+    /// Returns whether the fate of a packet says anything about the current window. A probe is so
+    /// small that it may pass where data does not.
+    fn counts(&mut self, now: Monotonic, sent: Sent, is_lost: bool) -> bool {
+        if sent.bytes > 0 {
+            self.policer.on_packet(now, sent.bytes, is_lost);
+        }
+        sent.bytes > 0 && sent.at >= self.reduced_at
     }
 
     /// Starts again from a small window, after nothing was acknowledged for long.
@@ -228,11 +240,13 @@ impl Controller {
 
     /// The pacing rate in bytes per second: two windows per RTT, so that the window can double.
     fn rate(&self) -> Option<f64> {
-        self.rtt.smoothed().map(|rtt| 2.0 * self.window as f64 / rtt.as_secs_f64())
+        let rate = 2.0 * self.window as f64 / self.rtt.smoothed()?.as_secs_f64();
+        Some(self.policer.rate().map_or(rate, |limit| limit.min(rate)))
     }
 
     fn budget(&self, now: Monotonic) -> f64 {
-        let burst = self.floor.max(BURST_BYTES) as f64;
+        let is_policed = self.policer.rate().is_some();
+        let burst = if is_policed { PACKET_BYTES } else { self.floor.max(BURST_BYTES) } as f64;
         let Some(rate) = self.rate() else { return burst };
         let earned = rate * now.since(self.budget_at).as_secs_f64();
         (self.budget + earned).min(burst.max(rate * BURST_TIME.as_secs_f64()))

@@ -29,6 +29,9 @@ const OUTAGE_AFTER: Duration = Duration::from_secs(1);
 /// The most batches that wait for an echo. Beyond that, the oldest two are merged.
 const BATCHES_MAX: usize = 1_024;
 
+/// The most unanswered pings that are remembered.
+const PINGS_MAX: u8 = 64;
+
 /// The chunks in a packet.
 pub(super) type Chunks = (MessageId, ChunkRange);
 
@@ -294,6 +297,11 @@ impl Flight {
             }
             self.probes = self.probes.saturating_add(1);
             if !self.packets.is_empty() {
+                if self.probes > PINGS_MAX
+                    && let Some(oldest) = self.packets.iter().position(|it| it.chunks.is_none())
+                {
+                    self.packets.remove(oldest);
+                }
                 let packet = self.push_packet(now, 0, None);
                 fx.send_transfer(to, &TransferFrame::Ping { packet });
             }

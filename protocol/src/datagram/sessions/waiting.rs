@@ -3,10 +3,9 @@
 
 use std::time::Duration;
 
+use crate::datagram::outbox::FRAME_BYTES_MAX;
 use crate::time::Monotonic;
 
-/// As much as fits through any path, so that a first datagram gets there.
-const BYTES_MAX: usize = 1_200;
 /// Frames that waited for longer were said again meanwhile, or are asked for.
 const TIME_MAX: Duration = Duration::from_secs(2);
 
@@ -27,7 +26,8 @@ impl Waiting {
         if !self.is_fresh(now) {
             *self = Self { since: now, summary: self.summary, ..Self::default() };
         }
-        let fits = self.frames.len() + frame.len() <= BYTES_MAX;
+        // They leave as one datagram, which has to fit any path.
+        let fits = self.frames.len() + frame.len() <= FRAME_BYTES_MAX;
         if fits {
             self.frames.extend_from_slice(frame);
             self.rumors |= is_rumor;

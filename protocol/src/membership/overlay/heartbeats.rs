@@ -239,11 +239,14 @@ impl Membership {
         peer.seen_version = beat.seen;
         if lately.is_none() && peer.unproven.is_none() {
             peer.doubt_link(fx.now);
+            let target = peer.addr;
             // The answer clears the doubt in one round trip.
             fx.send(from, &Frame::Probe { on_behalf_of: None });
             fx.counters.probes_sent += 1;
             self.due.at(fx.now + fx.config.timing.suspect_after);
             self.tell_link(from);
+            // If others reach it, senders need not wait for this link.
+            self.probe_through_another(fx, target);
         }
         if confirmed || beat.asking {
             self.greet(fx, from);

@@ -41,23 +41,27 @@ fn a_peer_that_got_no_copy_is_refused_while_the_message_may_be_on_its_way() {
 }
 
 #[test]
-fn replies_wait_for_their_interval_in_a_bounded_queue_that_a_peer_frees_when_it_leaves() {
-    let mut lone = Lone::with(&[2, 3], |config| {
-        let limits = config.limits_mut();
-        (limits.repair_reply_bytes_max, limits.repair_replies_max) = (1, 4);
-    });
-    lone.table.hold(1, ids(1..=9)[0]);
-    assert_eq!(receivers!(lone.hear(2, Frame::Want(ids(1..=9))), Frame::Rumor(_)), [2]);
-    assert_eq!(receivers!(lone.wait(5), Frame::Rumor(_)), [2]);
+fn replies_wait_for_the_window_in_a_bounded_queue_that_a_peer_frees_when_it_leaves() {
+    let mut lone = Lone::with(&[2, 3], |config| config.limits_mut().repair_replies_max = 40);
+    for number in 1..=80 {
+        let arrival = crate::broadcast::store::Arrival::of(id(number), &[7; 1_024], 1, &[9]);
+        lone.node().broadcast.store.insert(&arrival, Default::default());
+    }
+    let replies = |said: Said| receivers!(said, Frame::Rumor(_)).len();
+    assert_eq!(replies(lone.hear(2, Frame::Want(ids(1..=80)))), 32);
+    assert_eq!(replies(lone.hear(2, Frame::Want(ids(41..=72)))) + replies(lone.wait(50)), 0);
     lone.hear(2, Frame::Leave);
-    lone.hear(3, Frame::Want(ids(1..=4)));
-    assert_eq!(receivers!(lone.wait(20), Frame::Rumor(_)), [3; 4]);
+    assert_eq!(replies(lone.hear(3, Frame::Want(ids(1..=40)))), 32);
+    let stamp = crate::time::round_trip::timestamp(lone.table.now);
+    assert_eq!(replies(lone.wait(5)), 0);
+    assert_eq!(replies(lone.hear(3, Frame::Echo(stamp))), 8);
     assert_eq!(lone.counters().limit_repair_replies_cut, 1);
 }
 
 #[test]
-fn a_long_text_is_stuck_after_nine_replies() {
+fn a_long_text_for_a_peer_without_chunks_is_stuck_after_nine_replies() {
     let mut lone = Lone::new(&[2, 3]);
+    lone.node().fx.sessions.set_features(NodeId(3), 0);
     lone.copy(2, 1, false, &"x".repeat(2_000));
     assert_eq!((0..20).filter(|_| answers(&mut lone, 3)).count(), 9);
 }

@@ -17,9 +17,9 @@ fn more_is_asked_for_once_a_quarter_has_come() {
     let mut lone = Lone::with(&[2], |config| config.limits_mut().repair_replies_max = 16);
     let said = lone.hear(2, Frame::Have(ids(1..=100)));
     assert_eq!(receivers!(said, Frame::Got(_)), NOBODY, "the request is the answer");
-    assert_eq!(wanted(said).len(), 4);
+    assert_eq!(wanted(said).len(), 16);
     let asked = [1, 2, 3, 4, 5].map(|number| wanted(lone.copy(2, number, true, "banana")).len());
-    assert_eq!((asked, lone.counters().repairs_received), ([13, 0, 0, 0, 4], 5));
+    assert_eq!((asked, lone.counters().repairs_received), ([0, 0, 0, 4, 0], 5));
 }
 
 #[test]
@@ -34,7 +34,7 @@ fn requests_are_bounded_for_all_peers_together() {
 
 #[test]
 fn a_peer_that_has_enough_to_send_takes_over_no_request() {
-    let mut lone = Lone::new(&[2, 3]);
+    let mut lone = Lone::with(&[2, 3], |config| config.limits_mut().wanted_per_peer_max = 4);
     lone.hear(2, offer(ids(1..=1)));
     lone.wait(50);
     assert_eq!(wanted(lone.hear(3, offer(ids(1..=9)))).len(), 4);

@@ -62,17 +62,17 @@ fn the_last_link_gets_its_copies_after_all_others_have_theirs() {
 }
 
 #[test]
-fn a_neighbour_that_wants_no_text_gets_none_and_the_others_are_told_first() {
-    let unwanted = |signal, number| Frame::Signal { signal, about: vec![id(number).into()] };
+fn a_long_text_goes_whole_only_to_a_neighbour_without_chunks() {
     let mut lone = Lone::with(&[2, 3, 4], |config| config.limits_mut().short_text_bytes_max = 5);
-    lone.hear(3, unwanted(Signal::Unwanted, 1));
-    lone.hear(4, unwanted(Signal::Unwanted, 9));
-    lone.hear(4, unwanted(Signal::Announce, 1));
+    lone.node().fx.sessions.set_features(NodeId(4), 0);
     let texts = |said: Said| -> Vec<(u32, Option<usize>)> {
         let text = |frame| if let Frame::Rumor(it) = frame { Some(it.payload.len()) } else { None };
         said.into_iter().map(|(to, frame)| (to, text(frame))).collect()
     };
-    assert_eq!(texts(lone.copy(2, 1, false, "banana")), [(3, Some(0)), (4, None), (4, Some(6))]);
+    let said = lone.copy(2, 1, false, "banana");
+    assert_eq!(receivers!(said, Frame::Extension { kind: 3, .. }), [3]);
+    assert_eq!(receivers!(said, Frame::Got(_)), [2], "nobody upstream waits for a transfer");
+    assert_eq!(texts(said), [(3, None), (4, Some(6)), (2, None)]);
     assert_eq!(texts(lone.copy(3, 1, false, "banana")), [(2, Some(0))]);
     assert_eq!(texts(lone.copy(2, 2, false, "apple")), [(3, Some(5)), (4, Some(5))]);
 }

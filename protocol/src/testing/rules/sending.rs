@@ -104,14 +104,15 @@ fn a_spell_of_back_pressure_halves_the_window_once_and_goes_with_each_acknowledg
 }
 
 #[test]
-fn a_link_that_others_keep_full_takes_one_message_after_a_second_and_no_more() {
-    let mut lone = Lone::with(&[2, 3], |config| config.limits_mut().in_flight_max = 8);
-    (1..=8).for_each(|number| drop(lone.copy(2, number, false, "banana")));
+fn links_that_others_keep_full_take_one_message_after_a_second_and_no_more() {
+    let mut lone = Lone::with(&[2, 3], |config| config.limits_mut().messages_max = 128);
+    (1..=16).for_each(|number| drop(lone.copy(2 + number as u32 % 2, number, false, "banana")));
     let after = |lone: &mut Lone, tenths| {
         for _ in 0..tenths {
             window(lone);
             lone.wait(100);
             // It answers, so it is slow, and its link is not broken.
+            lone.hear(2, Frame::Got(Vec::new()));
             lone.hear(3, Frame::Got(Vec::new()));
         }
         window(lone).0
@@ -188,7 +189,8 @@ fn an_echo_counts_from_when_its_timestamp_left_but_not_from_long_ago() {
 fn a_far_neighbour_is_pinged_in_time_for_its_echo() {
     let mut lone = Lone::with(&[2], |config| config.timing_mut().ack_timeout_initial = MS * 2_000);
     lone.wait(2_000);
-    lone.learn_round_trip(2, 1_200);
+    // Twice, or membership measures again with each heartbeat.
+    (0..2).for_each(|_| lone.learn_round_trip(2, 1_200));
     send(&mut lone, 6);
     assert_eq!(receivers!(lone.wait(301), Frame::Timestamp(_)), [2]);
 }
