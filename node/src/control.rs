@@ -2,14 +2,15 @@
 //!
 //! A node listens on loopback TCP, on the same port number as its UDP socket. Each frame is a
 //! little-endian `u32` length of at most [`FRAME_BYTES_MAX`], followed by that many bytes of
-//! bincode.
+//! bincode. Only a response with a large payload is longer, by up to the size of that payload.
 //!
 //! The client first sends a [`Hello`], which the node accepts with [`Response::Done`] or rejects.
 //! Requests and responses then alternate. After [`Request::Subscribe`], the node streams events
 //! until either side disconnects.
 //!
-//! Use [`client::Client`] to connect, or [`cluster::ClusterClient`] for queries about the whole
-//! cluster. The node's side is in [`server`].
+//! Use [`client::Client`] to connect, [`payloads::PayloadClient`] for binary or large messages, and
+//! [`cluster::ClusterClient`] for queries about the whole cluster. The node's side is in
+//! [`server`].
 
 use std::fmt;
 
@@ -24,10 +25,13 @@ pub mod cluster;
 pub mod frame;
 #[doc(hidden)]
 pub mod fuzzing_frames;
+pub mod payloads;
 pub mod server;
 
-/// The maximum frame length in either direction.
+/// The maximum frame length in either direction, not counting one large payload in a response.
 pub const FRAME_BYTES_MAX: u32 = 1 << 20;
+/// The maximum length of a response. A page of messages ends after its first large payload.
+const RESPONSE_BYTES_MAX: u32 = FRAME_BYTES_MAX + gossip_protocol::MESSAGE_BYTES_MAX as u32;
 
 /// The control protocol version. Client and node must use the same one.
 pub const VERSION: u32 = 11;
@@ -66,7 +70,8 @@ pub enum Request {
     /// Confirms the node's startup; see
     /// [`Options::confirm_within`](crate::runtime::Options::confirm_within).
     Confirm,
-    /// Broadcasts messages in order, as many as the send window allows and at most 1,024.
+    /// Broadcasts messages in order, as many as the send window allows and at most 1,024. For
+    /// payloads that are binary or exceed a frame, use [`payloads::PayloadClient::send`].
     Send {
         /// The payloads.
         texts: Vec<String>,

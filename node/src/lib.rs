@@ -61,11 +61,22 @@
 //! itself. [`draw_number`](runtime::draw_number) spares you from assigning numbers.
 //! [`ClusterClient`](control::cluster::ClusterClient) queries all members through any one of them.
 //!
+//! # Binary and large messages
+//!
+//! [`PayloadClient`](control::payloads::PayloadClient) sends any bytes as one message, up to
+//! [`Limits::message_bytes_max`](gossip_protocol::Limits::message_bytes_max): 4 MiB by default.
+//! Subscribers and [`Client`](control::client::Client) get such payloads whole.
+//!
 //! # Back-pressure
 //!
 //! [`Request::Send`](control::Request::Send) blocks while the send window is closed, for up to two
 //! seconds. It may accept only some of the messages: [`Response::Sent`](control::Response::Sent)
 //! lists their ids, and you resend the rest.
+//!
+//! A slow neighbour holds senders only when it is about to fall out of retention, and
+//! [`Runtime::set_slow_peers`](runtime::Runtime::set_slow_peers) can turn that off.
+//! [`PayloadClient::send`](control::payloads::PayloadClient::send) waits for as long as that lasts,
+//! whereas `Request::Send` still gets one short message through every two seconds.
 //!
 //! Receiving applies no back-pressure. A subscriber that falls behind loses events and is given
 //! their count. It can still fetch retained messages with

@@ -24,8 +24,8 @@ use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender, bounded};
 use gossip_protocol::{
-    Config, Event, FaultCounts, FaultRule, Faults, Monotonic, Node, Notice, Now, Outputs, Survey,
-    SurveyId, Wall,
+    Config, Event, FaultCounts, FaultRule, Faults, Monotonic, Node, Notice, Now, Outputs,
+    SlowPeers, Survey, SurveyId, Wall,
 };
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
@@ -33,6 +33,7 @@ use rustix::net::RecvFlags;
 use rustix::net::sockopt::{Timeout, set_socket_timeout};
 use serde::{Deserialize, Serialize};
 
+use crate::control::payloads::Excerpt;
 use crate::control::{Request, Response, Token, server};
 
 mod admission;
@@ -184,15 +185,12 @@ impl Runtime {
         })?;
         let (sender, commands) = bounded(COMMANDS_MAX);
         let wake = socket.try_clone().map_err(io("clone the socket"))?;
-        let queue = Arc::new(CommandQueue::new(
-            sender,
-            wake,
-            reachable(local),
-            options.config.limits.control_connections_max,
-        ));
+        let queue =
+            Arc::new(CommandQueue::new(sender, wake, reachable(local), &options.config.limits));
         let services = server::Services {
             node: Arc::clone(&queue) as _,
             cluster: Some(Arc::clone(&queue) as _),
+            payloads: Some(Arc::clone(&queue) as _),
         };
         let control = server::spawn_services(listener, token, services)
             .map_err(io("start the control thread"))?;
@@ -241,10 +239,17 @@ impl Runtime {
         Stopper(Arc::clone(&self.queue))
     }
 
+    /// Sets what the node does when a neighbour is about to fall out of retention. The default is
+    /// [`SlowPeers::Wait`].
+    pub fn set_slow_peers(&mut self, slow_peers: SlowPeers) {
+        self.node.set_slow_peers(slow_peers);
+    }
+
     /// Subscribes to all events, including message deliveries.
     ///
     /// A slow subscriber never blocks the node. Once 4,096 events or about 4 MiB of payloads are
-    /// queued, further events are dropped and counted in [`Told::lost`].
+    /// queued, further events are dropped and counted in [`Told::lost`]. Payloads above 64 KiB have
+    /// their own limit of about 32 MiB.
     pub fn subscribe(&mut self) -> Events {
         let (subscriber, events) = Subscriber::new();
         self.subscribers.add(subscriber);
@@ -457,6 +462,11 @@ impl Runtime {
                     let response = self.answer(request);
                     self.replies.push((reply, response));
                 }
+                Ok(Command::Send(texts)) => self.admission.put(texts, &self.node),
+                Ok(Command::CountTooLong(bytes)) => {
+                    // The node refuses and counts this without reading it, so no page is touched.
+                    let _ = self.node.send_anyway(clock::now(), &vec![0; bytes], 1);
+                }
                 Ok(Command::Subscribe(subscriber, reply)) => {
                     self.subscribers.add(subscriber);
                     self.replies.push((reply, Response::Done));
@@ -465,6 +475,10 @@ impl Runtime {
                 }
                 // The client may have hung up.
                 Ok(Command::Member(reply)) => drop(reply.try_send(self.node.member_info())),
+                Ok(Command::Transport(reply)) => drop(reply.try_send(self.node.transport_status())),
+                Ok(Command::Excerpt(request, reply)) => {
+                    drop(reply.try_send(Excerpt::of(self.answer(request))));
+                }
                 Ok(Command::Survey(query, timeout, reply)) => self.on_survey(query, timeout, reply),
                 Ok(Command::Resolved(resolved)) => self.on_resolved(resolved),
                 Err(_) => return true,

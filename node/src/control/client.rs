@@ -8,7 +8,7 @@ use std::time::Duration;
 use crossbeam_channel::after;
 
 use super::frame;
-use super::{FRAME_BYTES_MAX, Hello, Request, Response, Token, VERSION};
+use super::{FRAME_BYTES_MAX, Hello, RESPONSE_BYTES_MAX, Request, Response, Token, VERSION};
 
 /// The delay before reconnecting to a busy node.
 const TRY_AGAIN_AFTER: Duration = Duration::from_millis(5);
@@ -19,7 +19,7 @@ const CLOSED_MAX: u32 = 20;
 /// A connection to one node. Every request has a timeout.
 #[derive(Debug)]
 pub struct Client {
-    stream: TcpStream,
+    pub(super) stream: TcpStream,
     pub(super) addr: SocketAddr,
     pub(super) timeout: Duration,
 }
@@ -39,7 +39,12 @@ impl Subscription {
     ///
     /// Fails if the connection is closed or broken. The subscription is then unusable.
     pub fn wait(&mut self) -> Result<Response, Error> {
-        frame::read(&mut self.stream).map_err(failed(self.addr, Duration::ZERO))
+        self.read_frame()
+    }
+
+    pub(super) fn read_frame<T: serde::de::DeserializeOwned>(&mut self) -> Result<T, Error> {
+        let value = frame::read_up_to(&mut self.stream, RESPONSE_BYTES_MAX);
+        value.map_err(failed(self.addr, Duration::ZERO))
     }
 }
 
@@ -128,7 +133,8 @@ impl Client {
         let stream = connect().map_err(failed(addr, timeout))?;
         let mut client = Self { stream, addr, timeout };
         client.write(hello)?;
-        match client.read()? {
+        let response = client.read_frame()?;
+        match client.accept(response)? {
             Response::Done => Ok(client),
             _ => Err(Error::Rubbish(addr)),
         }
@@ -141,7 +147,10 @@ impl Client {
     /// Fails on a timeout, an I/O error or a busy node. The connection is then unusable.
     pub fn ask(&mut self, request: &Request) -> Result<Response, Error> {
         self.write(request)?;
-        self.read()
+        let mut stream = frame::timed(&mut self.stream, self.timeout);
+        let response = frame::read_up_to(&mut stream, RESPONSE_BYTES_MAX);
+        drop(stream);
+        self.accept(response.map_err(failed(self.addr, self.timeout))?)
     }
 
     /// Subscribes to the node's future events.
@@ -151,9 +160,13 @@ impl Client {
     /// The same as [`Client::ask`].
     pub fn subscribe(mut self) -> Result<Subscription, Error> {
         match self.ask(&Request::Subscribe)? {
-            Response::Done => {}
-            _ => return Err(Error::Rubbish(self.addr)),
+            Response::Done => self.into_subscription(),
+            _ => Err(Error::Rubbish(self.addr)),
         }
+    }
+
+    /// Call it once the node has confirmed the subscription.
+    pub(super) fn into_subscription(self) -> Result<Subscription, Error> {
         // A paused node may be silent indefinitely.
         self.stream.set_read_timeout(None).map_err(failed(self.addr, self.timeout))?;
         Ok(Subscription { stream: BufReader::new(self.stream), addr: self.addr })
@@ -174,8 +187,9 @@ impl Client {
         value.map_err(failed(self.addr, self.timeout))
     }
 
-    fn read(&mut self) -> Result<Response, Error> {
-        match self.read_frame()? {
+    /// Turns the responses that report a failure into errors.
+    pub(super) fn accept(&self, response: Response) -> Result<Response, Error> {
+        match response {
             Response::NotAllowed => Err(Error::NotAllowed(self.addr)),
             Response::OtherVersion(version) => Err(Error::OtherVersion(self.addr, version)),
             Response::Busy => Err(Error::Busy(self.addr)),
@@ -185,7 +199,7 @@ impl Client {
 }
 
 /// Classifies an I/O or framing error.
-fn failed(addr: SocketAddr, timeout: Duration) -> impl Fn(io::Error) -> Error {
+pub(super) fn failed(addr: SocketAddr, timeout: Duration) -> impl Fn(io::Error) -> Error {
     move |error| match error.kind() {
         ErrorKind::ConnectionRefused => Error::Refused(addr),
         ErrorKind::ConnectionReset | ErrorKind::BrokenPipe | ErrorKind::UnexpectedEof => {

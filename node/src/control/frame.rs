@@ -62,13 +62,22 @@ pub fn write<T: Serialize>(to: &mut impl Write, value: &T) -> io::Result<()> {
 ///
 /// The same as [`write()`]. If any value is too long, nothing is written.
 pub fn write_all<T: Serialize>(to: &mut impl Write, values: &[T]) -> io::Result<()> {
+    write_up_to(to, values, FRAME_BYTES_MAX)
+}
+
+/// Like [`write_all`], with another limit for each frame.
+pub(super) fn write_up_to<T: Serialize>(
+    to: &mut impl Write,
+    values: &[T],
+    bytes_max: u32,
+) -> io::Result<()> {
     let mut bytes = Vec::new();
     for value in values {
         let start = bytes.len();
         bytes.extend_from_slice(&[0; 4]);
         codec::encode_into(value, &mut bytes);
         let length = u32::try_from(bytes.len() - start - 4).unwrap_or(u32::MAX);
-        if length > FRAME_BYTES_MAX {
+        if length > bytes_max {
             return Err(io::Error::new(ErrorKind::InvalidInput, "frame too long"));
         }
         bytes[start..start + 4].copy_from_slice(&length.to_le_bytes());

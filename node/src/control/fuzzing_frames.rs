@@ -6,6 +6,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::cluster::{ClusterRequest, ClusterResponse};
+use super::payloads::{PayloadRequest, PayloadResponse};
 use super::{Hello, Request, Response, frame};
 
 /// Checks that every frame that decodes from `data` survives a round trip.
@@ -15,6 +16,8 @@ pub fn control(data: &[u8]) {
     frames_of::<Response>(data);
     frames_of::<ClusterRequest>(data);
     frames_of::<ClusterResponse>(data);
+    frames_of::<PayloadRequest>(data);
+    frames_of::<PayloadResponse>(data);
 }
 
 fn frames_of<T: DeserializeOwned + Serialize + Debug>(data: &[u8]) {

@@ -11,7 +11,8 @@ use std::thread;
 use std::time::Duration;
 
 use super::cluster::{self, ClusterService};
-use super::{Hello, Request, Response, Token, VERSION, frame};
+use super::payloads::{self, PayloadService};
+use super::{Hello, RESPONSE_BYTES_MAX, Request, Response, Token, VERSION, frame};
 
 /// The maximum number of unauthenticated connections. At the limit the oldest is closed, so that a
 /// client without the token cannot lock others out.
@@ -54,7 +55,7 @@ pub fn spawn(
     token: Token,
     service: Arc<dyn Service>,
 ) -> io::Result<Accepting> {
-    spawn_services(listener, token, Services { node: service, cluster: None })
+    spawn_services(listener, token, Services { node: service, cluster: None, payloads: None })
 }
 
 /// What a control port serves. The version in the [`Hello`] selects one.
@@ -62,9 +63,10 @@ pub fn spawn(
 pub(crate) struct Services {
     pub(crate) node: Arc<dyn Service>,
     pub(crate) cluster: Option<Arc<dyn ClusterService>>,
+    pub(crate) payloads: Option<Arc<dyn PayloadService>>,
 }
 
-/// Like [`spawn`], for both kinds of connection.
+/// Like [`spawn`], for all kinds of connection.
 pub(crate) fn spawn_services(
     listener: TcpListener,
     token: Token,
@@ -184,7 +186,8 @@ fn serve_member(
     members: &Weak<()>,
 ) -> io::Result<()> {
     let cluster = services.cluster.as_ref().filter(|_| version == cluster::VERSION);
-    if version != VERSION && cluster.is_none() {
+    let payloads = services.payloads.as_ref().filter(|_| version == payloads::VERSION);
+    if version != VERSION && cluster.is_none() && payloads.is_none() {
         return frame::write(stream, &Response::OtherVersion(VERSION));
     }
     // Counted for as long as it is served; the accepting thread has one copy more.
@@ -196,9 +199,10 @@ fn serve_member(
     stream.set_read_timeout(Some(IDLE_TIMEOUT))?;
     // Accept the `Hello`.
     frame::write(stream, &Response::Done)?;
-    match cluster {
-        Some(service) => cluster::serve(stream, service.as_ref()),
-        None => serve(stream, services.node.as_ref()),
+    match (cluster, payloads) {
+        (Some(service), _) => cluster::serve(stream, service.as_ref()),
+        (_, Some(service)) => payloads::serve(stream, service.as_ref()),
+        _ => serve(stream, services),
     }
 }
 
@@ -212,16 +216,26 @@ fn authenticate(stream: &mut TcpStream, token: Token) -> io::Result<Option<u32>>
 }
 
 /// Serves requests until the connection closes or sends an invalid frame.
-fn serve(stream: &mut TcpStream, service: &dyn Service) -> io::Result<()> {
+fn serve(stream: &mut TcpStream, services: &Services) -> io::Result<()> {
+    let mut write = {
+        let mut stream = &*stream;
+        move |responses: &[Response]| frame::write_up_to(&mut stream, responses, RESPONSE_BYTES_MAX)
+    };
     loop {
-        let request = frame::read(stream)?;
+        let request = frame::read(&mut &*stream)?;
         if request == Request::Subscribe {
             stream.set_write_timeout(Some(SUBSCRIBER_TIMEOUT))?;
-            service.subscribe(&mut |responses| frame::write_all(stream, responses));
+            services.node.subscribe(&mut write);
             return Ok(());
         }
-        let Some(response) = service.answer(request) else { return Ok(()) };
-        frame::write(stream, &response)?;
+        let answer = match (&services.payloads, &request) {
+            (Some(service), Request::Messages(_) | Request::Message(_)) => {
+                payloads::answer_whole(service.as_ref(), request)
+            }
+            _ => services.node.answer(request).map(|response| (response, None)),
+        };
+        let Some((response, _permit)) = answer else { return Ok(()) };
+        write(&[response])?;
     }
 }
 

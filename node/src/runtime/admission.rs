@@ -5,15 +5,18 @@
 //! which slows it down.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::time::Duration;
 
 use crossbeam_channel::Sender;
 use gossip_protocol::{Monotonic, Node, Now, Refused};
 
 use crate::control::Response;
+use crate::control::payloads::{EXCERPT_BYTES_MAX, Upload};
 
 /// After this wait, one message is accepted even if the window is closed, so that a nearly stalled
-/// network is slow rather than failing.
+/// network is slow rather than failing. While senders are held for a slow peer, the request is
+/// answered without accepting anything; see [`Texts::while_held`].
 const ADMISSION_TIMEOUT: Duration = Duration::from_secs(2);
 /// The most messages taken from one request; the client resends the rest. This bounds the queue and
 /// keeps the reply within one frame.
@@ -23,10 +26,14 @@ pub(super) const TEXTS_MAX: usize = 1_024;
 #[derive(Debug)]
 pub(super) struct Texts {
     texts: Vec<String>,
+    /// The only message, if there are no texts.
+    upload: Option<Arc<Upload>>,
     relays: u8,
     reply: Sender<Response>,
     since: Monotonic,
     held_up: bool,
+    /// Whether the client waits and retries after [`Refused::Full`].
+    is_holdable: bool,
 }
 
 impl Texts {
@@ -36,17 +43,42 @@ impl Texts {
         reply: Sender<Response>,
         now: Monotonic,
     ) -> Self {
-        Self { texts, relays, reply, since: now, held_up: false }
+        Self { texts, upload: None, relays, reply, since: now, held_up: false, is_holdable: false }
+    }
+
+    pub(super) fn of_upload(
+        upload: Arc<Upload>,
+        relays: u8,
+        reply: Sender<Response>,
+        now: Monotonic,
+    ) -> Self {
+        Self { upload: Some(upload), ..Self::new(Vec::new(), relays, reply, now).holdable() }
+    }
+
+    /// Marks a request whose client waits and retries after [`Refused::Full`].
+    pub(super) fn holdable(self) -> Self {
+        Self { is_holdable: true, ..self }
+    }
+
+    /// The response that holds this sender for a slow peer.
+    ///
+    /// Clients of release 577b404 fail unless a short message is accepted in time, so they still
+    /// get one through per timeout. A few large ones would evict what the peer needs.
+    fn while_held(&self) -> Option<Response> {
+        let is_large = self.texts.first().is_some_and(|text| text.len() > EXCERPT_BYTES_MAX);
+        let refused = self.is_holdable.then_some(Refused::Full);
+        (self.is_holdable || is_large).then_some(Response::Sent { ids: Vec::new(), refused })
     }
 
     /// Submits as many messages as the send window allows, and at least one.
     fn accept(&self, now: Now, node: &mut Node) -> Response {
         let (mut ids, mut refused) = (Vec::new(), None);
-        for text in &self.texts {
+        let upload = self.upload.iter().map(|upload| &upload.payload[..]);
+        for payload in self.texts.iter().map(String::as_bytes).chain(upload) {
             let sent = if ids.is_empty() {
-                node.send_anyway(now, text.as_bytes(), self.relays)
+                node.send_anyway(now, payload, self.relays)
             } else {
-                node.send(now, text.as_bytes(), self.relays)
+                node.send(now, payload, self.relays)
             };
             match sent {
                 Ok(id) => ids.push(id),
@@ -97,7 +129,9 @@ impl Admission {
                 return;
             }
             if let Some(texts) = self.0.pop_front() {
-                let response = texts.accept(now, node);
+                let is_held = may_wait && window == 0 && node.transport_status().senders_held;
+                let held = texts.while_held().filter(|_| is_held);
+                let response = held.unwrap_or_else(|| texts.accept(now, node));
                 replies.push((texts.reply, response));
             }
         }

@@ -7,14 +7,19 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, after, bounded};
-use gossip_protocol::{MemberInfo, Query, Survey};
+use gossip_protocol::{
+    Event, Holding, Limits, MemberInfo, MessageId, Query, Refused, Survey, TransportStatus,
+};
 use rustix::net::{SendFlags, sendto};
 
-use super::admission::TEXTS_MAX;
+use super::admission::{TEXTS_MAX, Texts};
+use super::clock;
 use super::subscribers::{Subscriber, Told};
 use crate::addresses::canonical;
 use crate::control::cluster::{ClusterService, PENDING_INTERVAL, SURVEY_TIMEOUTS, Unanswered};
-use crate::control::{Request, Response, server};
+use crate::control::payloads::{Excerpt, PayloadService, Permit, Permits, Upload};
+use crate::control::server::Service;
+use crate::control::{Request, Response};
 use crate::discovery::resolver::Resolved;
 
 /// How long a connection waits for the socket loop.
@@ -37,6 +42,14 @@ const LOWEST_PRIORITY: i32 = 19;
 pub(super) enum Command {
     /// Handle a request.
     Ask(Request, Sender<Response>),
+    /// Handle a query for messages, and cut their payloads.
+    Excerpt(Request, Sender<Excerpt>),
+    /// Queue messages for the send window.
+    Send(Texts),
+    /// Count a message that was refused unread. The length is just above the limit.
+    CountTooLong(usize),
+    /// Report on congestion control, large messages and slow peers.
+    Transport(Sender<TransportStatus>),
     /// Add a subscriber, which gets all events after the reply.
     Subscribe(Subscriber, Sender<Response>),
     /// Describe the node.
@@ -59,6 +72,10 @@ pub(super) struct CommandQueue {
     /// The most control connections, and how many were refused since the loop last asked.
     connections_max: usize,
     refused: AtomicU64,
+    message_bytes_max: usize,
+    /// For large payloads from clients, and to them.
+    uploads: Permits,
+    downloads: Permits,
 }
 
 impl CommandQueue {
@@ -66,10 +83,19 @@ impl CommandQueue {
         commands: Sender<Command>,
         wake: UdpSocket,
         addr: SocketAddr,
-        connections_max: usize,
+        limits: &Limits,
     ) -> Self {
-        let (waiting, refused) = (AtomicBool::new(false), AtomicU64::new(0));
-        Self { commands, wake, addr, waiting, connections_max, refused }
+        Self {
+            commands,
+            wake,
+            addr,
+            waiting: AtomicBool::new(false),
+            connections_max: limits.control_connections_max,
+            refused: AtomicU64::new(0),
+            message_bytes_max: limits.message_bytes_max(),
+            uploads: Permits::default(),
+            downloads: Permits::default(),
+        }
     }
 
     /// Returns and resets the count of refused connections.
@@ -137,6 +163,20 @@ impl CommandQueue {
         Err(Unanswered::Busy)
     }
 
+    /// Restores the payload of an event from the store. The event counts as lost if its message
+    /// has been evicted or there is no permit.
+    fn complete(&self, mut response: Response, permit: Option<&Permit>) -> Response {
+        if let Response::Event { event, lost, .. } = &mut response
+            && let Event::Accepted { id, payload } | Event::Delivered { id, payload, .. } = event
+        {
+            match permit.and_then(|_| self.answer(Request::Message(*id))) {
+                Some(Response::Message(Holding::Held(message, _))) => *payload = message.payload,
+                _ => return Response::Lost(*lost + 1),
+            }
+        }
+        response
+    }
+
     /// Wakes the loop without blocking. If the send buffer is full, [`Self::wait`] tries again, and
     /// the loop wakes at its next deadline anyway.
     fn wake_loop(&self) {
@@ -144,7 +184,7 @@ impl CommandQueue {
     }
 }
 
-impl server::Service for CommandQueue {
+impl Service for CommandQueue {
     fn connections_max(&self) -> usize {
         self.connections_max
     }
@@ -154,37 +194,97 @@ impl server::Service for CommandQueue {
         self.refused.fetch_add(1, Ordering::Relaxed);
     }
 
-    fn answer(&self, mut request: Request) -> Option<Response> {
-        // Truncate before queueing: one frame can hold very many short messages.
-        if let Request::Send { texts, .. } = &mut request {
-            texts.truncate(TEXTS_MAX);
-            texts.shrink_to_fit();
-        }
+    fn answer(&self, request: Request) -> Option<Response> {
+        let request = bounded_request(request);
         self.ask(|reply| Command::Ask(request, reply))
     }
 
     fn subscribe(&self, send: &mut dyn FnMut(&[Response]) -> io::Result<()>) {
-        let (subscriber, events) = Subscriber::new();
+        self.subscribe_to_excerpts(&mut |batch| {
+            let mut responses = Vec::with_capacity(batch.len());
+            for excerpt in batch {
+                if !excerpt.is_cut() {
+                    responses.push(excerpt.response);
+                    continue;
+                }
+                let permit = self.downloads.take(ANSWER_TIMEOUT);
+                responses.push(self.complete(excerpt.response, permit.as_ref()));
+                send(&std::mem::take(&mut responses))?;
+            }
+            send(&responses)
+        });
+    }
+}
+
+impl PayloadService for CommandQueue {
+    fn uploads(&self) -> &Permits {
+        &self.uploads
+    }
+
+    fn downloads(&self) -> &Permits {
+        &self.downloads
+    }
+
+    fn check(&self, bytes: u64) -> Result<(), Refused> {
+        let (bytes, bytes_max) = (bytes.try_into().unwrap_or(usize::MAX), self.message_bytes_max);
+        if bytes <= bytes_max {
+            return Ok(());
+        }
+        self.submit(Command::CountTooLong(bytes_max + 1));
+        Err(Refused::TooLong { bytes, bytes_max })
+    }
+
+    fn send(
+        &self,
+        upload: Arc<Upload>,
+        relays: u8,
+    ) -> Result<Result<MessageId, Refused>, Unanswered> {
+        let texts = |reply| Texts::of_upload(upload, relays, reply, clock::monotonic());
+        let answer = self.request(|reply| Command::Send(texts(reply)))?;
+        match self.wait(&answer, ANSWER_TIMEOUT)? {
+            Response::Sent { ids, refused } => {
+                Ok(ids.first().copied().ok_or(refused.unwrap_or(Refused::Full)))
+            }
+            _ => Err(Unanswered::Busy),
+        }
+    }
+
+    fn excerpt(&self, request: Request) -> Result<Excerpt, Unanswered> {
+        let response = match bounded_request(request) {
+            request @ (Request::Messages(_) | Request::Message(_)) => {
+                let answer = self.request(|reply| Command::Excerpt(request, reply))?;
+                return self.wait(&answer, ANSWER_TIMEOUT);
+            }
+            Request::Send { texts, relays } => self.ask(|reply| {
+                Command::Send(Texts::new(texts, relays, reply, clock::monotonic()).holdable())
+            }),
+            request => self.answer(request),
+        };
+        response.map(Excerpt::of).ok_or(Unanswered::Closed)
+    }
+
+    fn subscribe_to_excerpts(&self, send: &mut dyn FnMut(Vec<Excerpt>) -> io::Result<()>) {
+        let (subscriber, events) = Subscriber::of_excerpts();
         // Confirm the subscription to the client.
         let taken = self.ask(|reply| Command::Subscribe(subscriber, reply));
-        if taken != Some(Response::Done) || send(&[Response::Done]).is_err() {
+        if taken != Some(Response::Done) || send(vec![Excerpt::of(Response::Done)]).is_err() {
             return;
         }
         lower_priority();
         loop {
-            let mut batch = match events.wait(KEEP_ALIVE) {
-                Ok(notification) => vec![to_response(notification)],
-                Err(RecvTimeoutError::Timeout) => vec![Response::Done],
+            let mut batch = match events.wait_with_length(KEEP_ALIVE) {
+                Ok(notification) => vec![to_excerpt(notification)],
+                Err(RecvTimeoutError::Timeout) => vec![Excerpt::of(Response::Done)],
                 Err(RecvTimeoutError::Disconnected) => return,
             };
             let mut bytes = 0;
             while bytes < BATCH_BYTES_MAX
-                && let Some(notification) = events.take()
+                && let Some(notification) = events.take_with_length()
             {
-                bytes += notification.text_bytes() + EVENT_BYTES;
-                batch.push(to_response(notification));
+                bytes += notification.0.text_bytes() + EVENT_BYTES;
+                batch.push(to_excerpt(notification));
             }
-            if send(&batch).is_err() {
+            if send(batch).is_err() {
                 return;
             }
             // Pausing makes batches larger and saves the socket loop a wake-up per event.
@@ -192,6 +292,10 @@ impl server::Service for CommandQueue {
                 events.pause(PAUSE);
             }
         }
+    }
+
+    fn transport(&self) -> Result<TransportStatus, Unanswered> {
+        self.wait(&self.request(Command::Transport)?, ANSWER_TIMEOUT)
     }
 }
 
@@ -219,12 +323,23 @@ impl ClusterService for CommandQueue {
     }
 }
 
-/// Converts a notification to its control protocol form.
-fn to_response(notification: Told) -> Response {
-    match notification.event {
-        Some(event) => Response::Event { at: notification.at.0, event, lost: notification.lost },
-        None => Response::Lost(notification.lost),
+/// Truncates a request before it is queued: one frame can hold very many short messages.
+fn bounded_request(mut request: Request) -> Request {
+    if let Request::Send { texts, .. } = &mut request {
+        texts.truncate(TEXTS_MAX);
+        texts.shrink_to_fit();
     }
+    request
+}
+
+/// Converts a notification to its control protocol form.
+fn to_excerpt((Told { at, event, lost }, whole_bytes): (Told, usize)) -> Excerpt {
+    let response = match event {
+        Some(event) => Response::Event { at: at.0, event, lost },
+        None => Response::Lost(lost),
+    };
+    let payload_bytes = if whole_bytes > 0 { vec![whole_bytes as u64] } else { Vec::new() };
+    Excerpt { response, payload_bytes }
 }
 
 /// Lowers this thread's priority, so that a busy machine drops events rather than slowing the

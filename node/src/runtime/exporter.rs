@@ -12,6 +12,7 @@ use std::time::Duration;
 use super::command_queue::CommandQueue;
 use super::{Runtime, metrics};
 use crate::control::cluster::ClusterService;
+use crate::control::payloads::PayloadService;
 use crate::control::server::Service;
 use crate::control::{Request, Response, frame};
 
@@ -90,7 +91,10 @@ impl Exporter {
     fn answer(&self, path: &str) -> (&'static str, String) {
         let answer = match path {
             "/metrics" => match self.queue.answer(Request::Status) {
-                Some(Response::Status(status)) => Some((OK, metrics::text(&status))),
+                Some(Response::Status(status)) => {
+                    let transport = self.queue.transport().ok();
+                    transport.map(|transport| (OK, metrics::text(&status, &transport)))
+                }
                 _ => None,
             },
             _ => self.queue.member().ok().map(|member| match path {

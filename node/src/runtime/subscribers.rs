@@ -1,5 +1,6 @@
 //! Event subscriptions. A slow subscriber loses events, which are counted; it never slows the node.
 
+use std::borrow::Cow;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -8,9 +9,13 @@ use std::time::Duration;
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, TrySendError, bounded};
 use gossip_protocol::{Event, Monotonic, Wall};
 
-/// The capacity of a subscriber's queue, in events and approximate payload bytes.
+use crate::control::payloads::EXCERPT_BYTES_MAX;
+
+/// The capacity of a subscriber's queue in events.
 const EVENTS_MAX: usize = 4_096;
-const TEXT_BYTES_MAX: usize = 4 << 20;
+/// Its approximate capacity in bytes, for short and for large payloads. They are counted
+/// separately, so that one large message does not displace the events after it.
+const BYTES_MAX: [usize; 2] = [4 << 20, 32 << 20];
 /// How long a stopping node waits for subscribers to write their last events.
 const DRAIN_TIMEOUT: Duration = Duration::from_millis(500);
 
@@ -28,9 +33,11 @@ pub struct Told {
 /// One subscriber.
 #[derive(Debug)]
 pub(super) struct Subscriber {
-    channel: Sender<Told>,
-    /// The queued payload bytes.
-    waiting: Arc<AtomicUsize>,
+    /// Each notification, with the whole length of its payload.
+    channel: Sender<(Told, usize)>,
+    waiting: Arc<Waiting>,
+    /// Whether it gets only the start of a large payload.
+    cuts: bool,
     lost: u64,
     is_gone: bool,
     /// Closed when this subscriber is gone.
@@ -42,10 +49,18 @@ pub(super) struct Subscriber {
 /// The receiving end of [`Runtime::subscribe`](super::Runtime::subscribe).
 #[derive(Debug)]
 pub struct Events {
-    channel: Receiver<Told>,
-    waiting: Arc<AtomicUsize>,
+    channel: Receiver<(Told, usize)>,
+    waiting: Arc<Waiting>,
     over: Receiver<Infallible>,
     _done: Sender<Infallible>,
+}
+
+/// The queued bytes of short and of large payloads.
+type Waiting = [AtomicUsize; 2];
+
+/// The index into [`Waiting`] and [`BYTES_MAX`] for a payload of this length.
+fn class_of(bytes: usize) -> usize {
+    usize::from(bytes > EXCERPT_BYTES_MAX)
 }
 
 impl Events {
@@ -55,13 +70,28 @@ impl Events {
     ///
     /// Fails on timeout, or if the node has stopped and the queue is empty.
     pub fn wait(&self, timeout: Duration) -> Result<Told, RecvTimeoutError> {
-        self.channel.recv_timeout(timeout).map(|notification| self.on_dequeued(notification))
+        self.wait_with_length(timeout).map(|(notification, _)| notification)
     }
 
     /// Returns the next notification without blocking, if there is one.
     #[must_use]
     pub fn take(&self) -> Option<Told> {
-        self.channel.try_recv().ok().map(|notification| self.on_dequeued(notification))
+        self.take_with_length().map(|(notification, _)| notification)
+    }
+
+    /// Like [`Events::wait`], with the whole length of the payload.
+    pub(super) fn wait_with_length(
+        &self,
+        timeout: Duration,
+    ) -> Result<(Told, usize), RecvTimeoutError> {
+        self.channel
+            .recv_timeout(timeout)
+            .inspect(|(notification, _)| self.on_dequeued(notification))
+    }
+
+    /// Like [`Events::take`], with the whole length of the payload.
+    pub(super) fn take_with_length(&self) -> Option<(Told, usize)> {
+        self.channel.try_recv().ok().inspect(|(notification, _)| self.on_dequeued(notification))
     }
 
     /// Sleeps for `time`, or until the node stops.
@@ -69,9 +99,9 @@ impl Events {
         let _ = self.over.recv_timeout(time);
     }
 
-    fn on_dequeued(&self, notification: Told) -> Told {
-        self.waiting.fetch_sub(notification.text_bytes(), Ordering::Relaxed);
-        notification
+    fn on_dequeued(&self, notification: &Told) {
+        let bytes = notification.text_bytes();
+        self.waiting[class_of(bytes)].fetch_sub(bytes, Ordering::Relaxed);
     }
 }
 
@@ -86,32 +116,56 @@ impl Subscriber {
     pub(super) fn new() -> (Self, Events) {
         // The extra slot is for the final count of dropped events.
         let (sender, receiver) = bounded(EVENTS_MAX + 1);
-        let waiting = Arc::new(AtomicUsize::new(0));
+        let waiting = Arc::default();
         let (_over, over) = bounded(0);
         let (_done, done) = bounded(0);
         let events = Events { channel: receiver, waiting: Arc::clone(&waiting), over, _done };
-        (Self { channel: sender, waiting, lost: 0, is_gone: false, _over, done }, events)
+        (
+            Self { channel: sender, waiting, cuts: false, lost: 0, is_gone: false, _over, done },
+            events,
+        )
+    }
+
+    /// Like [`Subscriber::new`], with payloads cut to [`EXCERPT_BYTES_MAX`].
+    pub(super) fn of_excerpts() -> (Self, Events) {
+        let (subscriber, events) = Self::new();
+        (Self { cuts: true, ..subscriber }, events)
     }
 
     /// Queues an event, or only the count of dropped ones. Detects a disconnected receiver.
-    fn notify(&mut self, at: Wall, event: Option<Event>) {
+    fn notify(&mut self, at: Wall, event: Option<Cow<'_, Event>>) {
+        let whole_bytes = event.as_ref().map_or(0, |event| event.payload().len());
+        let is_cut = self.cuts && whole_bytes > EXCERPT_BYTES_MAX;
+        let event = event.map(|event| if is_cut { cut(&event) } else { event.into_owned() });
         let notification = Told { at, event, lost: self.lost };
         let bytes = notification.text_bytes();
-        let waiting = self.waiting.fetch_add(bytes, Ordering::Relaxed);
-        let sent = match waiting {
-            0..=TEXT_BYTES_MAX if self.channel.len() < EVENTS_MAX => {
-                self.channel.try_send(notification)
-            }
-            _ => Err(TrySendError::Full(notification)),
+        let waiting = &self.waiting[class_of(bytes)];
+        let has_room = waiting.fetch_add(bytes, Ordering::Relaxed) <= BYTES_MAX[class_of(bytes)];
+        let sent = if has_room && self.channel.len() < EVENTS_MAX {
+            self.channel.try_send((notification, whole_bytes))
+        } else {
+            Err(TrySendError::Full((notification, whole_bytes)))
         };
         match sent {
             Ok(()) => return self.lost = 0,
-            Err(TrySendError::Full(notification)) => {
+            Err(TrySendError::Full((notification, _))) => {
                 self.lost += u64::from(notification.event.is_some());
             }
             Err(TrySendError::Disconnected(_)) => self.is_gone = true,
         }
-        self.waiting.fetch_sub(bytes, Ordering::Relaxed);
+        waiting.fetch_sub(bytes, Ordering::Relaxed);
+    }
+}
+
+/// Copies an event with only the start of its large payload.
+fn cut(event: &Event) -> Event {
+    let payload = event.payload()[..EXCERPT_BYTES_MAX].to_vec();
+    match *event {
+        Event::Accepted { id, .. } => Event::Accepted { id, payload },
+        Event::Delivered { id, from, hops, latency_us, .. } => {
+            Event::Delivered { id, payload, from, hops, latency_us }
+        }
+        _ => event.clone(),
     }
 }
 
@@ -129,7 +183,7 @@ impl Subscribers {
     pub(super) fn finish(self, at: Wall, clock: impl Fn() -> Monotonic) {
         let until = clock() + DRAIN_TIMEOUT;
         for Subscriber { channel, lost, .. } in self.0.iter().filter(|one| one.lost > 0) {
-            let _ = channel.try_send(Told { at, event: None, lost: *lost });
+            let _ = channel.try_send((Told { at, event: None, lost: *lost }, 0));
         }
         // Disconnect all before waiting for any, since that ends their pauses.
         let ends: Vec<Receiver<Infallible>> = self.0.into_iter().map(|one| one.done).collect();
@@ -157,9 +211,9 @@ impl Subscribers {
             // The last subscriber, usually the only one, needs no clone.
             let Some((last, others)) = self.0.split_last_mut() else { break };
             for other in others {
-                other.notify(at, Some(event.clone()));
+                other.notify(at, Some(Cow::Borrowed(&event)));
             }
-            last.notify(at, Some(event));
+            last.notify(at, Some(Cow::Owned(event)));
         }
         self.0.retain(|subscriber| !subscriber.is_gone);
     }
@@ -228,12 +282,30 @@ mod tests {
         let (subscriber, events) = Subscriber::new();
         subscribers.add(subscriber);
         let id = MessageId::new(1, 1, 1);
-        let long = || Event::Accepted { id, payload: vec![b'x'; 1 << 20] };
-        subscribers.notify(Wall(1), &mut (0..100).map(|_| long()).collect());
-        let count = std::iter::from_fn(|| events.take()).count();
-        assert!((4..=6).contains(&count), "{count}");
-        subscribers.notify(Wall(2), &mut vec![long()]);
-        assert_eq!(events.take().unwrap().lost, 100 - count as u64);
+        for (bytes, fitting) in [(64 << 10, 65), (1 << 20, 33)] {
+            let long = || Event::Accepted { id, payload: vec![0; bytes] };
+            subscribers.notify(Wall(1), &mut (0..100).map(|_| long()).collect());
+            assert_eq!(std::iter::from_fn(|| events.take()).count(), fitting);
+            subscribers.notify(Wall(2), &mut vec![long()]);
+            assert_eq!(events.take().unwrap().lost, 100 - fitting as u64);
+        }
+    }
+
+    #[test]
+    fn the_largest_messages_displace_no_other_event() {
+        let mut subscribers = Subscribers::default();
+        let [whole, cut] = [Subscriber::new(), Subscriber::of_excerpts()].map(|(one, events)| {
+            subscribers.add(one);
+            events
+        });
+        let (id, bytes) = (MessageId::new(1, 1, 1), gossip_protocol::MESSAGE_BYTES_MAX);
+        let large = || Event::Accepted { id, payload: vec![0; bytes] };
+        subscribers.notify(Wall(1), &mut vec![large(), large(), dead()]);
+        for (events, kept) in [(whole, bytes), (cut, EXCERPT_BYTES_MAX)] {
+            let all = std::iter::from_fn(|| events.take_with_length());
+            let lengths: Vec<_> = all.map(|(told, whole)| (told.text_bytes(), whole)).collect();
+            assert_eq!(lengths, [(kept, bytes), (kept, bytes), (0, 0)]);
+        }
     }
 
     #[test]

@@ -8,8 +8,9 @@ use serde::Serialize;
 use serde::de::{Deserialize, DeserializeOwned};
 
 /// The most memory one decoded value may claim: bincode counts elements × their size in
-/// memory, which exceeds the encoded size, so this is larger than any frame we accept.
-const DECODED_BYTES_MAX: usize = 16 << 20;
+/// memory, which exceeds the encoded size, so this is larger than any frame we accept. The longest
+/// is a control response with a payload of 16 MiB.
+const DECODED_BYTES_MAX: usize = 24 << 20;
 
 const FORMAT: bincode::config::Configuration<
     bincode::config::LittleEndian,

@@ -96,12 +96,15 @@ impl Node {
             }
             Query::Message { id, payload_from } => {
                 let mut holding = self.holding(id);
-                if let Holding::Held(message, _) = &mut holding
-                    && payload_from != Some(self.fx.config.node)
-                {
-                    message.payload = Vec::new();
+                if let Holding::Held(message, _) = &mut holding {
+                    let is_wanted = payload_from == Some(self.fx.config.node);
+                    message.payload.truncate(if is_wanted { Query::PAYLOAD_BYTES_MAX } else { 0 });
+                    message.payload.shrink_to_fit();
                 }
                 QueryResult::Message(holding)
+            }
+            Query::PayloadBytes(id) => {
+                QueryResult::PayloadBytes(self.message(id).map(|it| it.payload.len() as u64))
             }
         };
         (self.member_info(), result)

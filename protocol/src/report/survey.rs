@@ -24,7 +24,8 @@ pub enum Query {
     Message {
         /// The message.
         id: MessageId,
-        /// The only member that includes the payload. The others leave it empty.
+        /// The only member that includes the payload, cut to [`Query::PAYLOAD_BYTES_MAX`]. The
+        /// others leave it empty.
         payload_from: Option<NodeId>,
     },
     /// [`Node::numbered`](crate::Node::numbered).
@@ -36,6 +37,14 @@ pub enum Query {
     },
     /// [`Node::transport_status`](crate::Node::transport_status).
     Transport,
+    /// The length of a message's payload.
+    PayloadBytes(MessageId),
+}
+
+impl Query {
+    /// The most bytes of a payload in an answer to [`Query::Message`]. If that many arrive, there
+    /// may be more: [`Query::PayloadBytes`] gives the length.
+    pub const PAYLOAD_BYTES_MAX: usize = 64 << 10;
 }
 
 /// One member's result for a [`Query`].
@@ -52,6 +61,8 @@ pub enum QueryResult {
     Numbered(Vec<MessageId>),
     /// For [`Query::Transport`].
     Transport(Box<TransportStatus>),
+    /// For [`Query::PayloadBytes`]; `None` if the message is not retained.
+    PayloadBytes(Option<u64>),
 }
 
 /// A node's description of itself.

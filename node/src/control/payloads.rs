@@ -1,0 +1,106 @@
+//! Binary and large messages, over a node's control port.
+//!
+//! [`Request`] and [`Response`] cannot grow, so a [`PayloadClient`] has its own frames and its own
+//! version in the [`Hello`](super::Hello). Whole payloads follow their frame as raw bytes. All other
+//! responses are [`Excerpt`]s, so that listing or watching large messages stays cheap.
+//!
+//! A node holds at most four large payloads on their way in and four on their way out, however many
+//! clients it has. The other clients wait.
+
+use gossip_protocol::{Event, Holding, MessageId, Query, Refused, TransportStatus};
+use serde::{Deserialize, Serialize};
+
+use super::{Request, Response};
+
+mod client;
+mod permits;
+mod server;
+
+pub use client::{ExcerptSubscription, PayloadClient, SendError};
+pub(crate) use permits::{Permit, Permits};
+pub(crate) use server::{PayloadService, Upload};
+pub(super) use server::{answer_whole, serve};
+
+/// The version in the `Hello` of a [`PayloadClient`].
+pub(super) const VERSION: u32 = 13;
+
+/// The most bytes of each payload in an [`Excerpt`]. A longer payload is called large.
+pub const EXCERPT_BYTES_MAX: usize = Query::PAYLOAD_BYTES_MAX;
+
+/// A response whose payloads are cut to [`EXCERPT_BYTES_MAX`].
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Excerpt {
+    /// The response.
+    pub response: Response,
+    /// The whole length of each payload in it, in order.
+    pub payload_bytes: Vec<u64>,
+}
+
+impl Excerpt {
+    pub(crate) fn of(mut response: Response) -> Self {
+        let cut = |payload: &mut Vec<u8>| {
+            let bytes = payload.len() as u64;
+            payload.truncate(EXCERPT_BYTES_MAX);
+            payload.shrink_to_fit();
+            bytes
+        };
+        let payload_bytes = payloads_mut(&mut response).into_iter().map(cut).collect();
+        Self { response, payload_bytes }
+    }
+
+    /// Whether any payload is incomplete.
+    #[must_use]
+    pub fn is_cut(&self) -> bool {
+        self.payload_bytes.iter().any(|bytes| *bytes > EXCERPT_BYTES_MAX as u64)
+    }
+}
+
+fn payloads_mut(response: &mut Response) -> Vec<&mut Vec<u8>> {
+    match response {
+        Response::Messages(page) => page.messages.iter_mut().map(|it| &mut it.payload).collect(),
+        Response::Message(Holding::Held(message, _)) => vec![&mut message.payload],
+        Response::Event {
+            event: Event::Accepted { payload, .. } | Event::Delivered { payload, .. },
+            ..
+        } => vec![payload],
+        _ => Vec::new(),
+    }
+}
+
+// These travel between releases: append variants, and change none.
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(super) enum PayloadRequest {
+    /// Answered with `Excerpt`, or with a stream of them after [`Request::Subscribe`].
+    Ask(Request),
+    /// Answered with `Transport`.
+    Transport,
+    /// Asks whether a payload of this length is allowed. Answered with `Proceed` or `Refused`.
+    Check { bytes: u64 },
+    /// Answered with `Refused`, or with `Proceed`. The client then writes the payload, and gets
+    /// `Sent` or `Refused`. After each `Held` in between, it writes whether to keep waiting.
+    Send { bytes: u64, relays: u8 },
+    /// Answered with `Payload` or `NotRetained`.
+    Get(MessageId),
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(super) enum PayloadResponse {
+    Excerpt(Excerpt),
+    Transport(Box<TransportStatus>),
+    Proceed,
+    Refused(Refused),
+    /// Senders are held for a slow peer.
+    Held,
+    Sent(MessageId),
+    /// This many raw bytes follow.
+    Payload {
+        bytes: u64,
+    },
+    NotRetained,
+    /// Other large payloads are in transit. The client repeats its request.
+    Wait,
+    /// The socket loop did not answer in time.
+    Busy,
+}

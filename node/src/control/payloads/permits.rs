@@ -1,0 +1,53 @@
+//! Limits how many large payloads the control connections hold at a time.
+
+use std::time::Duration;
+
+use crossbeam_channel::{Receiver, Sender, bounded};
+
+/// The number of permits for one direction. Several, so that one stalled client blocks nobody.
+const PERMITS: usize = 4;
+
+/// A counting semaphore: each item in the channel is a permit that is taken.
+#[derive(Debug)]
+pub(crate) struct Permits(Sender<()>, Receiver<()>);
+
+/// The right to hold one large payload, until it is dropped.
+#[derive(Debug)]
+pub(crate) struct Permit(Receiver<()>);
+
+impl Default for Permits {
+    fn default() -> Self {
+        let (take, give_back) = bounded(PERMITS);
+        Self(take, give_back)
+    }
+}
+
+impl Permits {
+    /// Waits up to `timeout` for a permit.
+    pub(crate) fn take(&self, timeout: Duration) -> Option<Permit> {
+        self.0.send_timeout((), timeout).ok().map(|()| Permit(self.1.clone()))
+    }
+}
+
+impl Drop for Permit {
+    fn drop(&mut self) {
+        // Its own item is in the channel, so this does not fail.
+        let _ = self.0.try_recv();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_permit_beyond_the_limit_is_available_once_another_is_dropped() {
+        let permits = Permits::default();
+        let take = || permits.take(Duration::ZERO);
+        let mut taken: Vec<Permit> = std::iter::from_fn(take).collect();
+        assert_eq!(taken.len(), PERMITS);
+        taken.pop();
+        taken.extend(std::iter::from_fn(take));
+        assert_eq!(taken.len(), PERMITS);
+    }
+}

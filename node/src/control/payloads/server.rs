@@ -1,0 +1,163 @@
+//! The node's side of a connection for payloads.
+
+use std::io::{self, Read, Write};
+use std::net::TcpStream;
+use std::sync::Arc;
+use std::time::Duration;
+
+use gossip_protocol::{Holding, MessageId, Refused, TransportStatus};
+
+use super::{EXCERPT_BYTES_MAX, Excerpt, PayloadRequest, PayloadResponse, Permit, Permits};
+use crate::control::cluster::Unanswered;
+use crate::control::server::{IDLE_TIMEOUT, SUBSCRIBER_TIMEOUT, Service};
+use crate::control::{Request, Response, frame};
+
+/// How long a request waits for a permit before the client hears of it.
+const PERMIT_TIMEOUT: Duration = Duration::from_secs(1);
+/// The same for a client that cannot be told to wait. It gets [`Response::Busy`].
+const LAST_PERMIT_TIMEOUT: Duration = Duration::from_secs(4);
+
+/// A payload on its way from a client to the node.
+#[derive(Debug)]
+pub(crate) struct Upload {
+    pub(crate) payload: Vec<u8>,
+    /// Present if the payload is large.
+    permit: Option<Permit>,
+}
+
+/// Handles payloads. Shared by all connection threads.
+pub(crate) trait PayloadService: Service {
+    fn uploads(&self) -> &Permits;
+
+    fn downloads(&self) -> &Permits;
+
+    /// Fails if the node accepts no payload of this length.
+    fn check(&self, bytes: u64) -> Result<(), Refused>;
+
+    /// Submits a message. [`Refused::Full`] means that senders are held for a slow peer.
+    fn send(
+        &self,
+        upload: Arc<Upload>,
+        relays: u8,
+    ) -> Result<Result<MessageId, Refused>, Unanswered>;
+
+    /// Like [`Service::answer`], without ever holding a large payload. [`Request::Send`] may be
+    /// refused as in [`PayloadService::send`].
+    fn excerpt(&self, request: Request) -> Result<Excerpt, Unanswered>;
+
+    /// Like [`Service::subscribe`], without ever holding a large payload.
+    fn subscribe_to_excerpts(&self, send: &mut dyn FnMut(Vec<Excerpt>) -> io::Result<()>);
+
+    fn transport(&self) -> Result<TransportStatus, Unanswered>;
+}
+
+/// Serves requests until the connection closes or sends an invalid frame.
+pub(in crate::control) fn serve(
+    stream: &mut TcpStream,
+    service: &dyn PayloadService,
+) -> io::Result<()> {
+    loop {
+        let answered = match frame::read(stream)? {
+            PayloadRequest::Ask(Request::Subscribe) => return subscribe(stream, service),
+            PayloadRequest::Ask(request) => service.excerpt(request).map(PayloadResponse::Excerpt),
+            PayloadRequest::Transport => {
+                service.transport().map(|status| PayloadResponse::Transport(Box::new(status)))
+            }
+            PayloadRequest::Check { bytes } => Ok(service
+                .check(bytes)
+                .map_or_else(PayloadResponse::Refused, |()| PayloadResponse::Proceed)),
+            PayloadRequest::Send { bytes, relays } => on_send(stream, service, bytes, relays)?,
+            PayloadRequest::Get(id) => match get(service, id) {
+                Ok(Some((payload, _permit))) => {
+                    let bytes = payload.len() as u64;
+                    frame::write(stream, &PayloadResponse::Payload { bytes })?;
+                    stream.write_all(&payload)?;
+                    continue;
+                }
+                Ok(None) => Ok(PayloadResponse::NotRetained),
+                Err(Unanswered::Busy) => Ok(PayloadResponse::Wait),
+                Err(closed) => Err(closed),
+            },
+        };
+        match answered {
+            Ok(response) => frame::write(stream, &response)?,
+            Err(Unanswered::Busy) => frame::write(stream, &PayloadResponse::Busy)?,
+            Err(Unanswered::Closed) => return Ok(()),
+        }
+    }
+}
+
+fn subscribe(stream: &mut TcpStream, service: &dyn PayloadService) -> io::Result<()> {
+    stream.set_write_timeout(Some(SUBSCRIBER_TIMEOUT))?;
+    service.subscribe_to_excerpts(&mut |batch| {
+        let batch: Vec<_> = batch.into_iter().map(PayloadResponse::Excerpt).collect();
+        frame::write_all(stream, &batch)
+    });
+    Ok(())
+}
+
+/// Reads a payload and submits it. Returns the last response of the exchange.
+fn on_send(
+    stream: &mut TcpStream,
+    service: &dyn PayloadService,
+    bytes: u64,
+    relays: u8,
+) -> io::Result<Result<PayloadResponse, Unanswered>> {
+    if let Err(refused) = service.check(bytes) {
+        return Ok(Ok(PayloadResponse::Refused(refused)));
+    }
+    let mut upload = Upload { payload: Vec::new(), permit: None };
+    if bytes > EXCERPT_BYTES_MAX as u64 {
+        upload.permit = service.uploads().take(PERMIT_TIMEOUT);
+        if upload.permit.is_none() {
+            return Ok(Ok(PayloadResponse::Wait));
+        }
+    }
+    frame::write(stream, &PayloadResponse::Proceed)?;
+    upload.payload = vec![0; bytes as usize];
+    frame::timed(stream, IDLE_TIMEOUT).read_exact(&mut upload.payload)?;
+    let upload = Arc::new(upload);
+    loop {
+        let sent = service.send(Arc::clone(&upload), relays);
+        if sent == Ok(Err(Refused::Full)) {
+            frame::write(stream, &PayloadResponse::Held)?;
+            // A client that was interrupted must not have its message sent much later.
+            if frame::read::<bool>(stream)? {
+                continue;
+            }
+        }
+        return Ok(
+            sent.map(|sent| sent.map_or_else(PayloadResponse::Refused, PayloadResponse::Sent))
+        );
+    }
+}
+
+/// A retained payload, with the permit to hold it.
+fn get(
+    service: &dyn PayloadService,
+    id: MessageId,
+) -> Result<Option<(Vec<u8>, Permit)>, Unanswered> {
+    let permit = service.downloads().take(PERMIT_TIMEOUT).ok_or(Unanswered::Busy)?;
+    match service.answer(Request::Message(id)).ok_or(Unanswered::Closed)? {
+        Response::Message(Holding::Held(message, _)) => Ok(Some((message.payload, permit))),
+        Response::Busy => Err(Unanswered::Busy),
+        _ => Ok(None),
+    }
+}
+
+/// Answers a query for messages with whole payloads. The caller keeps the permit until it has
+/// written the response. Returns `None` if the node is shutting down.
+pub(in crate::control) fn answer_whole(
+    service: &dyn PayloadService,
+    request: Request,
+) -> Option<(Response, Option<Permit>)> {
+    match service.excerpt(request.clone()) {
+        Ok(excerpt) if !excerpt.is_cut() => Some((excerpt.response, None)),
+        Ok(_) => match service.downloads().take(LAST_PERMIT_TIMEOUT) {
+            None => Some((Response::Busy, None)),
+            permit => Some((service.answer(request)?, permit)),
+        },
+        Err(Unanswered::Busy) => Some((Response::Busy, None)),
+        Err(Unanswered::Closed) => None,
+    }
+}
