@@ -12,7 +12,7 @@ use std::time::Duration;
 use gossip_node::control::Token;
 use gossip_node::control::client::Client;
 use gossip_node::runtime::clock;
-use gossip_protocol::{Incarnation, Key, Limits, NodeId, PeerAddr, Spreading, Timing};
+use gossip_protocol::{Incarnation, Key, Limits, NodeId, PeerAddr, SlowPeers, Spreading, Timing};
 use gossip_sim::topology::file::Particulars;
 use gossip_sim::topology::{Graph, Kind};
 use rand::TryRng;
@@ -28,9 +28,11 @@ mod faults;
 mod host;
 mod launcher;
 mod membership;
+pub(crate) mod messages;
 mod node_config;
 pub(crate) mod query;
 mod reconfigure;
+pub(crate) mod slow_peers;
 mod state;
 mod stop;
 #[cfg(test)]
@@ -44,6 +46,7 @@ pub use host::limits::allow_files;
 pub use host::node_log::{CappedLog, LOG_BYTES_MAX};
 pub use host::process_id::Holder;
 use host::{limits, node_log, ports};
+pub(crate) use launcher::SKIP_SLOW_PEERS;
 pub use reconfigure::Rewired;
 pub(crate) use state::NetworkDir;
 pub(crate) use state::join::Join;
@@ -254,7 +257,7 @@ impl StateDir {
         progress: &mut dyn FnMut(Progress),
         interrupted: &AtomicBool,
     ) -> Result<Record, Error> {
-        self.start_joining(spec, None, progress, interrupted)
+        self.start_joining(spec, None, SlowPeers::default(), progress, interrupted)
     }
 
     /// Like [`StateDir::start`]. With `cluster`, the nodes use its key and join it.
@@ -262,6 +265,7 @@ impl StateDir {
         &self,
         spec: &StartSpec,
         cluster: Option<&(Join, Key)>,
+        slow_peers: SlowPeers,
         progress: &mut dyn FnMut(Progress),
         interrupted: &AtomicBool,
     ) -> Result<Record, Error> {
@@ -288,6 +292,7 @@ impl StateDir {
             faults: &faults,
             metrics: spec.settings.metrics,
             join,
+            slow_peers,
             interrupted,
             progress,
         };
@@ -304,6 +309,7 @@ impl StateDir {
                 nodes,
                 ..Record::new(&spec.name, key)
             };
+            dir.write_slow_peers(&record, slow_peers)?;
             // Write the record before any node confirms, so that `stop` can find them all.
             dir.write(&record)?;
             launcher.confirm(&record.nodes, &key)?;
@@ -410,13 +416,22 @@ impl Record {
     ///
     /// Fails like [`Record::find_up`], and if the node is paused or the handshake fails.
     pub fn connect(&self, node: NodeId) -> Result<Client, Error> {
+        self.connect_with(node, Client::connect)
+    }
+
+    /// Like [`Record::connect`], with any kind of client.
+    pub(crate) fn connect_with<C>(
+        &self,
+        node: NodeId,
+        connect: fan_out::Connect<C>,
+    ) -> Result<C, Error> {
         let found = self.find_up(node)?;
         // The kernel would accept the connection, but nothing would respond.
         if found.process.is_stopped() {
             return Err(Error::NodePaused(node));
         }
         let addr = ports::control_addr(found.addr);
-        Client::connect(addr, &Token::of(&self.key), CONTROL_TIMEOUT)
+        connect(addr, &Token::of(&self.key), CONTROL_TIMEOUT)
             .map_err(|source| Error::Control(node, source))
     }
 

@@ -46,8 +46,8 @@ pub(crate) struct MessageList {
 pub(crate) struct Message {
     /// The message id, such as `8.1`.
     pub(crate) id: String,
-    /// The message text.
-    pub(crate) text: String,
+    #[serde(flatten)]
+    pub(crate) text: Text,
     /// The node that sent the message.
     pub(crate) origin: NodeId,
     /// When the origin accepted the message, by the origin's clock.
@@ -68,6 +68,18 @@ pub(crate) struct Message {
     pub(crate) paths_dropped: u64,
     /// The path of each copy from the origin to this node; null marks a truncated middle.
     pub(crate) paths: Vec<Path>,
+}
+
+/// A message's payload.
+#[derive(Clone, Debug, Serialize, JsonSchema)]
+pub(crate) struct Text {
+    /// The message text; see `text_exact`.
+    pub(crate) text: String,
+    /// Whether `text` is the whole payload. If not, it shows at most the first 64 KiB, with U+FFFD
+    /// for invalid UTF-8, and `get-messages --output` gives the bytes.
+    pub(crate) text_exact: bool,
+    /// The length of the payload.
+    pub(crate) payload_bytes: u64,
 }
 
 /// A message that reached the required coverage.
@@ -116,6 +128,10 @@ pub(crate) struct Traces {
 pub(crate) struct Traced {
     #[serde(flatten)]
     pub(crate) trace: Trace,
+    /// Whether `text` is the whole payload. It is not if that is binary or above 64 KiB.
+    pub(crate) text_exact: bool,
+    /// The length of the payload; null if no node reported it.
+    pub(crate) payload_bytes: Option<u64>,
     /// When the origin accepted the message, by the origin's clock.
     pub(crate) sent_at: String,
     /// How times from other hosts were treated; absent if all are from one clock.

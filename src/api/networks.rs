@@ -233,6 +233,8 @@ pub(crate) enum Health {
         faults: Vec<Fault>,
         /// The coverage of the latest message; null if there is none or it is unknown.
         last_message: Option<Reach>,
+        /// The slow peers that senders are held for.
+        slow_peers: SlowPeerReport,
         /// The members that the command could see; absent unless the network is a cluster.
         #[serde(skip_serializing_if = "Option::is_none")]
         cluster: Option<ClusterView>,
@@ -244,6 +246,32 @@ pub(crate) enum Health {
         /// Why the network's record cannot be read.
         broken: String,
     },
+}
+
+/// Whether a network's senders are held for slow peers.
+#[derive(Debug, Default, Serialize, JsonSchema)]
+pub(crate) struct SlowPeerReport {
+    /// The nodes that are about to fall out of a neighbour's retention, and hold the senders.
+    pub(crate) waiting_for: Vec<SlowPeer>,
+    /// The nodes at which senders are held.
+    pub(crate) held: Vec<NodeId>,
+    /// The nodes that run with `--slow-peers skip`.
+    pub(crate) skipping: Vec<NodeId>,
+    /// The live nodes that did not report, because they are silent or run an older release.
+    pub(crate) unknown: Vec<NodeId>,
+}
+
+/// A node that senders are held for.
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct SlowPeer {
+    /// Its number.
+    pub(crate) node: NodeId,
+    /// Its name; null if it has none or did not answer.
+    pub(crate) name: Option<String>,
+    /// Its UDP address, as one of those neighbours knows it.
+    pub(crate) addr: std::net::SocketAddr,
+    /// Its neighbours that wait for it.
+    pub(crate) reported_by: Vec<NodeId>,
 }
 
 /// A network that reached the awaited state.

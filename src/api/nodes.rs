@@ -134,15 +134,15 @@ pub(crate) enum Happened {
     Accepted {
         /// The message id, such as `8.1`.
         id: String,
-        /// The message text.
-        text: String,
+        #[serde(flatten)]
+        text: super::Text,
     },
     /// The first copy of a message arrived.
     Delivered {
         /// The message id, such as `8.1`.
         id: String,
-        /// The message text.
-        text: String,
+        #[serde(flatten)]
+        text: super::Text,
         /// The peer that sent the copy.
         from: NodeId,
         /// The number of links that the first copy crossed.

@@ -1,10 +1,12 @@
 //! Value parsers and options shared by several commands.
 
+use std::env;
 use std::fmt::Display;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::ops::{Bound, RangeBounds};
 use std::str::FromStr;
 
+use clap::{Arg, ArgAction};
 use gossip_node::runtime::canonical;
 use gossip_protocol::{PeerAddr, RELAYS_MAX};
 use rand::TryRng;
@@ -15,12 +17,26 @@ pub(crate) use crate::experiment::value::{delay, fraction, merge_ranges, node};
 
 pub(crate) mod network_choice;
 pub(crate) mod node_choice;
+pub(crate) mod slow_peers;
 pub(crate) mod strategy_options;
 pub(crate) mod timeout;
 pub(crate) mod topology_choice;
 
 /// The maximum length of a network name, which becomes a directory name.
 const NETWORK_NAME_CHARACTERS_MAX: usize = 64;
+
+/// Lets an option be set by its `GOSSIP_*` variable, in which commas separate repeated values.
+pub(crate) fn with_variable(arg: Arg) -> Arg {
+    let name = arg.get_long().unwrap_or(arg.get_id().as_str());
+    let variable = format!("GOSSIP_{}", name.to_uppercase().replace('-', "_"));
+    let delimiter = matches!(arg.get_action(), ArgAction::Append).then_some(',');
+    let arg = arg.value_delimiter(delimiter);
+    // Templates leave a variable empty to mean that it is not set.
+    if env::var_os(&variable).is_some_and(|value| value.is_empty()) {
+        return arg;
+    }
+    arg.env(variable).hide_env(true)
+}
 
 /// Parses a network name. It becomes part of a path, so only safe characters are allowed.
 pub(crate) fn network_name(text: &str) -> Result<String, String> {

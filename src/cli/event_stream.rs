@@ -23,9 +23,11 @@ use crate::network::{self, ProcessId, Record, StateDir, TooFewFiles, Trouble};
 mod follow;
 mod history;
 mod reorder;
+mod whole_text;
 
 use follow::Update;
 pub(crate) use follow::yield_to_nodes;
+use whole_text::WholeTexts;
 
 /// The capacity of the event queue. Further events are dropped and counted.
 const WAITING_MAX: usize = 16_384;
@@ -121,6 +123,7 @@ pub(crate) fn watch(
             digits: 1,
         },
         waiting: Vec::new(),
+        texts: WholeTexts::default(),
         troubles: record.history.troubles.clone(),
         sender,
         followed: BTreeMap::new(),
@@ -140,6 +143,7 @@ struct Watch<'a> {
     form: Form,
     /// Lines that are not shown yet: a few batches at most.
     waiting: Vec<Line>,
+    texts: WholeTexts,
     /// The network's history, as it was last seen.
     troubles: Vec<Trouble>,
     /// The channel that all follower threads send to.
@@ -204,6 +208,7 @@ impl Watch<'_> {
     fn follow(&mut self, record: Record) -> Result<(), Error> {
         self.form.digits = record.nodes.last().map_or(1, |last| last.node.to_string().len());
         let record = Arc::new(record);
+        self.texts.record = Some(Arc::clone(&record));
         for node in record.nodes.iter().filter(|node| record.is_running(node)) {
             if self.followed.get(&node.node) != Some(&node.process) {
                 follow::start(&record, node, &self.sender)?;
@@ -235,12 +240,18 @@ impl Watch<'_> {
     /// Writes the lines that are due at this time.
     fn show(&mut self, now: Wall, interrupt: &Interrupt) -> Result<(), Error> {
         let mut text = String::new();
-        for line in reorder::due(&mut self.waiting, now) {
+        for mut line in reorder::due(&mut self.waiting, now) {
             if self.left > 0 && self.filter.shows(&line) {
                 let is_remark =
                     matches!(line.what, Happened::Joined | Happened::Gone | Happened::Lost { .. });
                 self.left -= u64::from(!is_remark);
+                if self.form.json && !interrupt.seen() {
+                    self.texts.complete(&mut line);
+                }
                 text.push_str(&self.form.text(line));
+                if text.len() > BATCH_BYTES {
+                    output::result_until(&std::mem::take(&mut text), interrupt)?;
+                }
             }
         }
         output::result_until(&text, interrupt)
@@ -262,12 +273,12 @@ impl Watch<'_> {
                 Line::new(*at, node, Happened::Gone, "is gone")
             }
             Update::Lost(lost) => Line::lost(clock::now().wall, node, *lost),
-            Update::Event { at, event } => {
+            Update::Event { at, event, payload_bytes } => {
                 // A node that was paused as we began, for instance.
                 if let Event::PeerAlive { node } | Event::LinkMade { node } = event {
                     self.stranger |= !self.followed.contains_key(node);
                 }
-                Line::of(*at, node, event)
+                Line::of_excerpt(*at, node, event, *payload_bytes)
             }
         })
     }

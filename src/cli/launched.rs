@@ -1,7 +1,7 @@
 //! `run-node --launched`: a node that `start-network` spawned.
 //!
 //! The process reads its configuration from stdin, reports the result on stdout, and runs the node.
-//! A thousand may start at once, so to stay small it parses no command line, opens no terminal and
+//! A thousand may start at once, so to stay small it runs no argument parser, opens no terminal and
 //! installs no signal handler.
 
 use std::env;
@@ -15,7 +15,7 @@ use std::process::ExitCode;
 use gossip_node::discovery;
 use gossip_node::runtime::{self, ClusterConfig, Options, Runtime};
 use gossip_protocol::codec;
-use gossip_protocol::{Event, NodeId};
+use gossip_protocol::{Event, NodeId, SlowPeers};
 use nix::sys::signal::{SigSet, Signal};
 use nix::unistd::close;
 use rustix::stdio::{dup2_stdin, dup2_stdout};
@@ -24,7 +24,7 @@ use crate::cli::error::not_listening;
 use crate::cli::render::events;
 use crate::cli::render::time::TimeZone;
 use crate::cli::{Error, output};
-use crate::network::{CappedLog, Started};
+use crate::network::{CappedLog, SKIP_SLOW_PEERS, Started};
 
 /// An upper bound on the configuration, far above any valid size.
 const SPEC_BYTES_MAX: u64 = 1 << 20;
@@ -98,7 +98,10 @@ fn prepare() -> Result<(NodeId, Runtime), Started> {
         Runtime::bind(options)
     };
     match bound {
-        Ok(runtime) => {
+        Ok(mut runtime) => {
+            if env::args_os().any(|argument| argument == SKIP_SLOW_PEERS) {
+                runtime.set_slow_peers(SlowPeers::Skip);
+            }
             if let Some(addr) = metrics {
                 runtime
                     .serve_metrics(addr)

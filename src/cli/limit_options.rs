@@ -34,7 +34,7 @@ pub(crate) struct Changes {
 /// another entry.
 const LIMITS: [&str; 18] = [
     "text_bytes_max limit_text_refused maximum message size, in bytes",
-    "short_text_bytes_max - on receiving a larger message, a node declines further copies at once",
+    "short_text_bytes_max - a larger message is announced, and each node fetches its chunks once",
     "packed_datagram_bytes_max - maximum size of a datagram that packs several frames, in bytes",
     "in_flight_max limit_in_flight_held_up unacknowledged messages per neighbour; beyond this, \
      senders wait",
@@ -63,7 +63,7 @@ const TIMING: [&str; 20] = [
     "ack_timeout_max maximum wait for an acknowledgement before probing the neighbour",
     "ack_timeout_initial acknowledgement timeout until the RTT has been measured",
     "ack_retry_max maximum interval between repeated probes for an acknowledgement",
-    "repair_reply_interval interval between repair replies",
+    "repair_reply_interval unused: congestion control paces repair replies",
     "listing_timeout wait for a list of message IDs before requesting it again",
     "suspect_after silence after which a neighbour is suspected and probed",
     "probe_interval interval between probes of a suspected neighbour",
@@ -127,7 +127,10 @@ fn contradiction(error: &ConfigError) -> Error {
             let why = format!("{} is at most {}", hyphened(interval), exact(most));
             return intervals(why, "use a shorter duration".into());
         }
-        ConfigError::TooLarge { limit: "text_bytes_max" | "packed_datagram_bytes_max", .. } => {
+        ConfigError::TooLarge {
+            limit: "short_text_bytes_max" | "packed_datagram_bytes_max",
+            ..
+        } => {
             why.push_str(": more does not fit in a datagram");
             "use a smaller value"
         }
@@ -263,7 +266,8 @@ mod tests {
             "messages-max=-1",
             "mesages=1",
             "=1",
-            "text-bytes-max=70000",
+            "text-bytes-max=16777217",
+            "short-text-bytes-max=70000",
             "packed-datagram-bytes-max=70000",
         ] {
             assert!(limits(&[change]).is_err(), "{change}");

@@ -17,6 +17,8 @@ pub(crate) mod event_line;
 pub(crate) mod events;
 pub(crate) mod faults;
 pub(crate) mod graph;
+pub(crate) mod payload;
+pub(crate) mod slow_peers;
 pub(crate) mod time;
 pub(crate) mod trace;
 pub(crate) mod tree;

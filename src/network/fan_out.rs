@@ -16,6 +16,9 @@ use super::{CONTROL_TIMEOUT, NodeRecord, Record};
 /// How many nodes are asked at the same time.
 const WORKERS: usize = 32;
 
+/// Opens one kind of connection to a control port, such as [`Client::connect`].
+pub(crate) type Connect<C> = fn(SocketAddr, &Token, Duration) -> Result<C, client::Error>;
+
 /// One node's answer.
 pub(super) type Answer<T> = (NodeId, Result<T, client::Error>);
 
@@ -82,8 +85,21 @@ impl Record {
         nodes: impl IntoIterator<Item = &'a NodeRecord>,
         say: impl Fn(&mut Client) -> Result<Option<T>, client::Error> + Clone + Send + 'static,
     ) -> BTreeMap<NodeId, T> {
-        let nodes = nodes.into_iter().map(|node| (node.node, node.addr, ()));
-        let answers = each(nodes, &self.key, CONTROL_TIMEOUT, move |client, ()| say(client));
+        self.ask_each_with(nodes, Client::connect, say)
+    }
+
+    /// Like [`Record::ask_each`], with any kind of client.
+    pub(super) fn ask_each_with<'a, C: 'static, T: Send + 'static>(
+        &self,
+        nodes: impl IntoIterator<Item = &'a NodeRecord>,
+        connect: Connect<C>,
+        say: impl Fn(&mut C) -> Result<Option<T>, client::Error> + Clone + Send + 'static,
+    ) -> BTreeMap<NodeId, T> {
+        let token = Token::of(&self.key);
+        let nodes = nodes.into_iter().map(|node| (node.node, ports::control_addr(node.addr)));
+        let answers = map(nodes, move |(node, addr)| {
+            (node, connect(addr, &token, CONTROL_TIMEOUT).and_then(|mut client| say(&mut client)))
+        });
         answers.iter().filter_map(|(node, answer)| Some((node, answer.ok()??))).collect()
     }
 

@@ -18,7 +18,7 @@ use crossbeam_channel::RecvTimeoutError;
 use gossip_node::control::{Request, Response};
 use gossip_node::runtime::{Options, clock};
 use gossip_protocol::codec;
-use gossip_protocol::{Config, FaultRule, Key, Monotonic, NodeId};
+use gossip_protocol::{Config, FaultRule, Key, Monotonic, NodeId, SlowPeers};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{MemfdFlags, memfd_create};
 use rustix::io::Errno;
@@ -54,6 +54,10 @@ const ANSWER_BYTES_MAX: usize = 64 << 10;
 /// How much of a node's log is shown when it could not start.
 const SAID_LINES_MAX: usize = 5;
 
+/// The argument that selects [`SlowPeers::Skip`] in a launched node. It is not part of the
+/// configuration on stdin, whose format is released.
+pub(crate) const SKIP_SLOW_PEERS: &str = "--slow-peers=skip";
+
 /// All that starting nodes needs.
 pub(super) struct Launcher<'a> {
     pub(super) dir: &'a NetworkDir,
@@ -64,6 +68,7 @@ pub(super) struct Launcher<'a> {
     pub(super) metrics: Option<SocketAddr>,
     /// The cluster that its nodes join, if any.
     pub(super) join: Option<&'a Join>,
+    pub(super) slow_peers: SlowPeers,
     pub(super) interrupted: &'a AtomicBool,
     pub(super) progress: &'a mut dyn FnMut(Progress),
 }
@@ -182,9 +187,9 @@ impl Launcher<'_> {
         // or nodes could not let one another go first (`runtime::step_back`).
         let spawned = Command::new(self.program)
             .process_group(0)
-            // It reads no more than the first two: the name is for a person that looks for the
-            // process.
+            // The name is only for a person who looks for the process.
             .args(["run-node", "--launched", "--network", &self.dir.name])
+            .args((self.slow_peers == SlowPeers::Skip).then_some(SKIP_SLOW_PEERS))
             .stdin(spec)
             .stdout(Stdio::piped())
             .stderr(log)
@@ -350,6 +355,7 @@ mod tests {
             faults: &[],
             metrics: None,
             join: None,
+            slow_peers: SlowPeers::Wait,
             interrupted: &interrupted,
             progress: &mut progress,
         };
@@ -456,6 +462,7 @@ mod tests {
             faults: &[],
             metrics: None,
             join: None,
+            slow_peers: SlowPeers::Wait,
             interrupted: &interrupted,
             progress: &mut |_| {},
         };

@@ -159,6 +159,7 @@ fn start_one(
         faults,
         metrics: settings.metrics,
         join: join.as_ref(),
+        slow_peers: dir.read_slow_peers(&record)?,
         interrupted: &interrupted,
         progress,
     };

@@ -21,6 +21,7 @@ use super::{Error, Holder, Record, StateDir};
 mod drawn;
 pub(super) mod join;
 mod location;
+mod options;
 pub(super) mod place;
 mod trusted_files;
 
@@ -238,7 +239,7 @@ impl NetworkDir {
     pub(super) fn remove(&self, _lock: &Lock) -> Result<(), Error> {
         let logs = self.path.join("logs");
         unless_gone(fs::remove_dir_all(&logs)).map_err(Error::state("remove", &logs))?;
-        for name in ["network.json.new", "network.json", join::FILE, "lock"] {
+        for name in ["network.json.new", "network.json", join::FILE, options::FILE, "lock"] {
             let path = self.path.join(name);
             unless_gone(fs::remove_file(&path)).map_err(Error::state("remove", &path))?;
         }

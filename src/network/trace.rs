@@ -3,15 +3,15 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use gossip_node::control::client::Client;
+use gossip_node::control::payloads::PayloadClient;
 use gossip_node::control::{Request, Response};
 use gossip_protocol::{
-    Holding, MessageId, MessageInfo, MessageQuery, NodeId, Origin, PeerInfo, Query, QueryResult,
-    Wall, Which,
+    Holding, MessageId, MessageQuery, NodeId, PeerInfo, Query, QueryResult, Wall, Which,
 };
-use gossip_sim::analysis::trace::{Faults, NodeState, Overlay, Period, Said, Trace};
+use gossip_sim::analysis::trace::{Faults, Figure, NodeState, Overlay, Period, Said, Trace};
 
 use super::cluster::{Cluster, Member, Observed, SURVEY_TIMEOUT};
+use super::messages::{self, Lookup, Retained};
 use super::query::{self, NodeAnswer, QueryError, Reply};
 use super::{CONTROL_TIMEOUT, Fault, Matter, Record, Trouble};
 
@@ -21,7 +21,7 @@ pub(crate) use clocks::Clocks;
 use clocks::Offset;
 
 /// How many recent messages to request from each node when looking for the newest one. Messages
-/// can arrive out of order, so one is not enough; this many still fit in one page.
+/// can arrive out of order, so one is not enough.
 const RECENT_MESSAGES: u64 = 4;
 
 /// Selects a message to trace.
@@ -57,15 +57,18 @@ pub(crate) enum TraceError {
 struct Report {
     peers: Vec<PeerInfo>,
     /// One entry per requested id, in the same order.
-    holdings: Vec<Holding>,
-    /// Messages of other incarnations that the unknown ids may abbreviate.
-    candidates: Vec<MessageId>,
+    lookups: Vec<Lookup>,
 }
 
 /// A trace, and the view of the cluster that it rests on.
 #[derive(Clone, Debug)]
 pub(crate) struct Gathered {
+    /// Its text is only the start of a large payload.
     pub(crate) trace: Trace,
+    /// The start of the payload.
+    pub(crate) payload: Vec<u8>,
+    /// The length of the whole payload; `None` if it is large and no node reported its length.
+    pub(crate) payload_bytes: Option<u64>,
     pub(crate) clocks: Clocks,
     pub(crate) cluster: Cluster,
 }
@@ -77,9 +80,9 @@ pub(crate) fn gather(record: &Record, ids: &[MessageId]) -> Result<Vec<Trace>, T
 }
 
 /// Traces the newest message; `None` if no local node stores any.
-pub(crate) fn last(record: &Record, timeout: Duration) -> Result<Option<Trace>, TraceError> {
+pub(crate) fn last(record: &Record, timeout: Duration) -> Result<Option<Gathered>, TraceError> {
     let Some(id) = newest(record)? else { return Ok(None) };
-    Ok(select(record, &[Selector::Id(id)], timeout)?.pop().map(|gathered| gathered.trace))
+    Ok(select(record, &[Selector::Id(id)], timeout)?.pop())
 }
 
 /// Traces the selected messages in the given order, skipping duplicates. `timeout` is how long a
@@ -113,7 +116,9 @@ impl Tracer<'_> {
         let mut seen = BTreeSet::new();
         let ids: Vec<MessageId> = ids.iter().copied().filter(|id| seen.insert(*id)).collect();
         let requested = ids.clone();
-        let nodes = query::all(self.record, move |client| report(client, &requested));
+        let nodes = query::all_with(self.record, PayloadClient::connect, move |client| {
+            report(client, &requested)
+        });
         let reports: Vec<&Report> = nodes.iter().filter_map(|node| node.answer.as_ref()).collect();
         if reports.is_empty() {
             return Err(QueryError::no_response(self.record).into());
@@ -130,7 +135,8 @@ impl Tracer<'_> {
         Cluster::align(&mut clusters);
         let faults = faults(self.record);
         let traces = ids.into_iter().zip(clusters).enumerate().map(|(index, (id, cluster))| {
-            self.assemble(id, observations(&nodes, index, &cluster), cluster, &faults)
+            let length = reports.iter().find_map(|report| report.lookups[index].payload_bytes);
+            self.assemble((id, length), observations(&nodes, index, &cluster), cluster, &faults)
         });
         traces.collect()
     }
@@ -147,9 +153,9 @@ impl Tracer<'_> {
         index: usize,
         reports: &[&Report],
     ) -> Result<(MessageId, Option<Cluster>), TraceError> {
-        let local = || reports.iter().map(|report| &report.holdings[index]);
+        let local = || reports.iter().map(|report| &report.lookups[index].holding);
         let is_unknown_here = local().all(|holding| *holding == Holding::Unknown);
-        let candidates = reports.iter().flat_map(|report| &report.candidates);
+        let candidates = reports.iter().flat_map(|report| &report.lookups[index].candidates);
         if is_unknown_here && let Some(full) = expand(id, candidates)? {
             return Ok((full, None));
         }
@@ -175,9 +181,21 @@ impl Tracer<'_> {
         Ok((id, Some(cluster)))
     }
 
+    /// The length of a payload that only remote members hold, given the start that one sent.
+    fn remote_length(&self, id: MessageId, start: &[u8]) -> Option<u64> {
+        if start.len() < Query::PAYLOAD_BYTES_MAX {
+            return (!start.is_empty()).then_some(start.len() as u64);
+        }
+        self.survey(Query::PayloadBytes(id)).remote().find_map(|member| match member.result()? {
+            QueryResult::PayloadBytes(bytes) => *bytes,
+            _ => None,
+        })
+    }
+
+    /// `local_length` is the payload's length, if a local node holds the message.
     fn assemble(
         &self,
-        id: MessageId,
+        (id, local_length): (MessageId, Option<u64>),
         mut nodes: Vec<Said>,
         cluster: Cluster,
         faults: &Faults,
@@ -189,15 +207,33 @@ impl Tracer<'_> {
         };
         let clocks = clocks::correct(&mut nodes, id.origin.node, offset_of);
         let missing = not_stored(record, id, &nodes);
-        let trace = Trace::of(&record.name, id, nodes, faults).ok_or(missing)?;
+        let first = nodes.iter().find_map(|said| match &said.holding {
+            Some(Holding::Held(info, _)) => Some((info.payload.clone(), info.copy_bytes_min())),
+            _ => None,
+        });
+        let trace = Trace::of(&record.name, id, nodes, faults);
+        let (mut trace, (payload, copy_bytes)) = trace.zip(first).ok_or(missing)?;
+        let payload_bytes = local_length.or_else(|| self.remote_length(id, &payload));
+        let omitted = payload_bytes.unwrap_or(0).saturating_sub(payload.len() as u64);
+        if omitted > 0 {
+            raise_floor(&mut trace.figures.bytes, copy_bytes, omitted);
+        }
         let trace = if cluster.is_complete() { trace } else { trace.of_partial_view() };
         // Remote nodes each have their own configuration.
         let trace = match cluster.remote().next() {
             Some(_) => trace.spread_by(None),
             None => with_strategy(record, trace),
         };
-        Ok(Gathered { trace, clocks, cluster })
+        Ok(Gathered { trace, payload, payload_bytes, clocks, cluster })
     }
+}
+
+/// Corrects a lower bound on bytes that was computed from copies of `copy_bytes`, whose payload
+/// lacked `omitted` bytes.
+fn raise_floor(bytes: &mut Figure, copy_bytes: u64, omitted: u64) {
+    let floor = bytes.floor.map(|floor| floor / copy_bytes as f64 * (copy_bytes + omitted) as f64);
+    bytes.floor = floor.filter(|floor| *floor <= bytes.value);
+    bytes.to_floor = bytes.floor.filter(|floor| *floor > 0.0).map(|floor| bytes.value / floor);
 }
 
 /// What a remote member holds of the message that it was asked about.
@@ -213,7 +249,10 @@ fn observations(local: &[NodeAnswer<'_, Report>], index: usize, cluster: &Cluste
     let local = local.iter().map(|node| NodeAnswer {
         record: node.record,
         state: node.state,
-        answer: node.answer.as_ref().map(|it| (it.holdings[index].clone(), it.peers.clone())),
+        answer: node
+            .answer
+            .as_ref()
+            .map(|it| (it.lookups[index].holding.clone(), it.peers.clone())),
     });
     let remote = |member: &Member| Some((holding(member)?.clone(), member.peers.clone()?));
     let said = |Observed { node, state, answer }: Observed<(Holding, Vec<PeerInfo>)>| {
@@ -238,11 +277,10 @@ fn observations(local: &[NodeAnswer<'_, Report>], index: usize, cluster: &Cluste
 }
 
 /// The most recent few messages of every node.
-pub(crate) fn recent_messages(record: &Record) -> Result<Vec<MessageInfo>, QueryError> {
+pub(crate) fn recent_messages(record: &Record) -> Result<Vec<Retained>, QueryError> {
     let recent = MessageQuery { which: Which::All, last: Some(RECENT_MESSAGES), after: None };
-    let nodes = query::all(record, move |client| match client.ask(&Request::Messages(recent))? {
-        Response::Messages(page) => Ok(Some(page.messages)),
-        _ => Ok(None),
+    let nodes = query::all_with(record, PayloadClient::connect, move |client| {
+        messages::list(client, recent)
     });
     let pages: Vec<_> = nodes.into_iter().filter_map(|node| node.answer).collect();
     if pages.is_empty() {
@@ -252,31 +290,21 @@ pub(crate) fn recent_messages(record: &Record) -> Result<Vec<MessageInfo>, Query
 }
 
 fn newest(record: &Record) -> Result<Option<MessageId>, QueryError> {
-    let newest = recent_messages(record)?.into_iter().max_by_key(|info| (info.sent_at, info.id));
-    Ok(newest.map(|info| info.id))
+    let recent = recent_messages(record)?.into_iter().map(|it| (it.info.sent_at, it.info.id));
+    Ok(recent.max().map(|(_, id)| id))
 }
 
-fn report(client: &mut Client, ids: &[MessageId]) -> Reply<Report> {
-    let Some(peers) = query::peers(client)? else { return Ok(None) };
-    let (mut holdings, mut candidates) = (Vec::with_capacity(ids.len()), Vec::new());
-    for id in ids {
-        let Response::Message(holding) = client.ask(&Request::Message(*id))? else {
-            return Ok(None);
-        };
-        let Origin { node, incarnation } = id.origin;
-        if holding == Holding::Unknown && incarnation == 1 {
-            let request = Request::Numbered { node, sequence: id.sequence };
-            let Response::Ids(ids) = client.ask(&request)? else { return Ok(None) };
-            candidates.extend(ids);
-        }
-        holdings.push(holding);
-    }
-    Ok(Some(Report { peers, holdings, candidates }))
+fn report(client: &mut PayloadClient, ids: &[MessageId]) -> Reply<Report> {
+    let Response::Peers(mut peers) = client.ask(Request::Peers)?.response else { return Ok(None) };
+    peers.sort_by_key(|peer| peer.node);
+    let lookups = ids.iter().map(|id| messages::look_up(client, *id));
+    let lookups: Option<Vec<Lookup>> = lookups.collect::<Result<_, _>>()?;
+    Ok(lookups.map(|lookups| Report { peers, lookups }))
 }
 
 /// Expands an id that no node knows. `1.1` is the first message of node 1's first incarnation, but
 /// also stands for `1.1@1795902959123456`, provided only one such id exists.
-fn expand<'a>(
+pub(crate) fn expand<'a>(
     id: MessageId,
     candidates: impl Iterator<Item = &'a MessageId>,
 ) -> Result<Option<MessageId>, TraceError> {

@@ -22,6 +22,8 @@ const SESSION: &str = "\
     LinesSent send-message 2 -
     NetworkAwaited wait-network --quiet
     MessageList get-messages 3
+    MessageSent send-message 1 --file study.toml
+    MessageList get-messages 1 --id 1.2 --output copy.toml
     MemberList list-members
     PeerList list-peers 1
     PeerList list-peers 1 --depth 2

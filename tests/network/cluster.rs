@@ -8,6 +8,7 @@ use std::process::{Child, Stdio};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
+use crate::files::binary_file;
 use crate::harness::{Lab, PATIENCE, Run, signal, wait_until};
 
 /// Sparse numbers, up to the highest that a node draws.
@@ -27,11 +28,15 @@ struct Host {
 impl Host {
     /// Starts a node that joins through the first node of `seed`, and uses its key.
     fn start(lab: Lab, seed: Option<&Lab>, number: u32, name: &str) -> Self {
+        Self::start_with(lab, seed, number, name, "")
+    }
+
+    fn start_with(lab: Lab, seed: Option<&Lab>, number: u32, name: &str, options: &str) -> Self {
         let seed = seed.unwrap_or(&lab);
         let (port, seed_port) = (lab.ports_origin() + 1, seed.ports_origin() + 1);
         let line =
             format!("run-node {number} --listen 127.0.0.1:{port} --join 127.0.0.1:{seed_port}");
-        let mut command = lab.command(&line);
+        let mut command = lab.command(&format!("{line} {options}"));
         command.args(["--name", name, "--key-file"]).arg(seed.directory().join("my.key"));
         let node = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
         Self { lab, node }
@@ -93,6 +98,27 @@ fn send(host: &Host, text: &str) -> String {
 fn assert_exits_with_1_and_names(run: &Run, node: u32) {
     assert_eq!(run.code, Some(1), "{run:?}");
     assert!(run.stderr.contains(&node.to_string()), "{run:?}");
+}
+
+#[test]
+fn status_and_trace_report_what_only_a_remote_member_knows() {
+    let (near, far) = (Lab::new(), Lab::new());
+    near.ok("new-key my.key");
+    // The near node refuses the message, so only a survey can tell its length.
+    let near = Host::start_with(near, None, 1, "near", "--limit text-bytes-max=1000");
+    let far = Host::start_with(far, Some(&near.lab), 2, "far", "--slow-peers skip");
+    near.until_members(|list| list["complete"] == true && each(&list["members"], "node")[1] == 2);
+    let slow = &near.lab.json(&format!("status {SLOW}"))["networks"][0]["slow_peers"];
+    assert_eq!((&slow["skipping"], &slow["unknown"]), (&json!([2]), &json!([])));
+
+    // More than a survey's answer holds.
+    binary_file(&far.lab, "sent", 1 << 20);
+    let id = far.lab.ok("send-message local --file sent");
+    let said = near.lab.json(&format!("trace-message {id} {SLOW}"));
+    assert_eq!(said["cluster"]["complete"], true);
+    assert_eq!(said["traces"][0]["payload_bytes"], 1 << 20);
+    // The short form of the id.
+    assert_eq!(far.lab.json("get-messages local --id 2.1")["messages"][0]["id"], id.trim());
 }
 
 #[test]

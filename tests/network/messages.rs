@@ -208,10 +208,10 @@ fn any_text_arrives_as_it_was_sent_and_is_shown_without_harm() {
 #[test]
 fn a_message_too_long_is_refused_with_the_limit_and_the_longest_arrives() {
     let lab = Lab::new();
-    lab.start("circular -n 3");
-    let longest = "x".repeat(60_000);
+    lab.start("circular -n 3 --limit text-bytes-max=100000");
+    let longest = "x".repeat(100_000);
     let error = lab.run_words(["send-message", "1", &format!("{longest}x")]).fails("too long");
-    assert!(error.contains("60001 bytes") && error.contains("60000"), "{error}");
+    assert!(error.contains("100001 bytes") && error.contains("100000"), "{error}");
     lab.run_words(["send-message", "1", &longest]).ok("the longest");
     let said = lab.until_messages(3, 1);
     assert_eq!(said["messages"][0]["text"], longest.as_str());

@@ -58,7 +58,7 @@ fn each_line_is_a_message() {
 #[test]
 fn sending_ends_at_a_line_that_is_no_message_and_names_it() {
     let lab = Lab::new();
-    lab.start("circular -n 3");
+    lab.start("circular -n 3 --limit text-bytes-max=60000");
     let run = feed(&lab, "send-message 1 -", b"apple\n\n\xff\xfe\nplum\n");
     assert_eq!((run.code, run.stdout.as_str()), (Some(1), "1.1\n"));
     let expected = "error: cannot send line 3\n  why:  the text is not valid UTF-8\n  next: fix \
@@ -75,8 +75,22 @@ fn sending_ends_at_a_line_that_is_no_message_and_names_it() {
 
     let run = feed(&lab, "send-message 1 -", "x".repeat(100_000).as_bytes());
     assert_eq!((run.code, run.stdout.as_str()), (Some(1), ""));
-    assert!(run.stderr.contains("error: cannot send line 1\n"), "{}", run.stderr);
+    assert!(run.stderr.contains("line 1\n") && run.stderr.contains("60000"), "{}", run.stderr);
     lab.until_messages(3, 2);
+}
+
+#[test]
+fn large_and_short_lines_keep_their_order() {
+    let lab = Lab::new();
+    lab.start("circular -n 2");
+    // The second exceeds a frame of the control port.
+    let lines = ["apple".into(), "ä".repeat(600_000), "pear".into(), "y".repeat(70_000)];
+    let run = feed(&lab, "send-message 1 -", lines.join("\n").as_bytes());
+    assert_eq!(run.ok("large lines"), "1.1\n1.2\n1.3\n1.4\n");
+    lab.ok("wait-network --quiet --timeout 60s");
+    let said = lab.until_messages(2, 4);
+    let texts = said["messages"].as_array().unwrap().iter().map(|message| &message["text"]);
+    assert!(texts.eq(&lines));
 }
 
 #[test]

@@ -1,17 +1,24 @@
 //! `gossip get-messages`.
 
+use std::path::{Path, PathBuf};
+
 use clap::builder::{PossibleValuesParser, TypedValueParser};
-use gossip_node::control::client::Client;
-use gossip_node::control::{Request, Response};
-use gossip_protocol::{MessageId, MessageInfo, MessageQuery, NodeId, PathInfo, Which};
+use gossip_node::control::Request;
+use gossip_node::control::payloads::PayloadClient;
+use gossip_protocol::{Holding, MessageId, MessageInfo, MessageQuery, NodeId, PathInfo, Which};
 
 use crate::api;
 use crate::cli::args::node_choice::{self, NodeChoice};
+use crate::cli::message_options::selector;
+use crate::cli::render::payload::Payload;
 use crate::cli::render::time::{self, Detail, TimeZone};
 use crate::cli::render::{Style, count, escape};
 use crate::cli::{Error, Global, args, output};
-use crate::network::query::{self, Reply};
-use crate::network::{Record, StateDir};
+use crate::network::messages::{self, Retained};
+use crate::network::trace::{self, Selector};
+use crate::network::{Record, StateDir, query};
+
+mod payload_file;
 
 /// Keeps a request well below the control protocol's frame limit.
 const IDS_PER_REQUEST: usize = 10_000;
@@ -21,7 +28,11 @@ Examples:
   gossip get-messages 8
   gossip get-messages 3 unread --keep-unread
   gossip get-messages 3 read -p --time
-  gossip get-messages 24 -p -pp -ttt --last 10";
+  gossip get-messages 24 -p -pp -ttt --last 10
+  gossip get-messages 3 --id 8.1 --output a.png
+
+A message that is binary or above 64 KiB is listed by its size. --output writes one message
+unchanged, and replaces a file only once the new one is complete.";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
@@ -47,6 +58,12 @@ pub(crate) struct Args {
     /// Show only the last K messages received
     #[arg(long, value_name = "K", value_parser = args::integer::<u64>(1..))]
     last: Option<u64>,
+    /// Show only this message: its id, or `last` for the last one received
+    #[arg(long, value_name = "ID", value_parser = selector, conflicts_with_all = ["last", "which"])]
+    id: Option<Selector>,
+    /// Write the bytes of the one selected message to this file; - writes only them to stdout
+    #[arg(short, long, value_name = "PATH")]
+    output: Option<PathBuf>,
 }
 
 fn which() -> impl TypedValueParser<Value = Which> {
@@ -106,14 +123,24 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
             "remove `>&-`; to mark messages as read without printing them, use `> /dev/null`",
         ));
     }
+    let path = args.output.as_deref();
+    let path = path.map(|path| if payload_file::is_stdout(path) { Path::new("-") } else { path });
+    output::alone_on_stdout(("the message", "--output", path), ("JSON", "--json", global.json))?;
     let node = args.node.local(global)?;
     let record = StateDir::from_env()?.load(&global.network)?;
-    let query = MessageQuery { which: args.which, last: args.last, after: None };
-    let mut messages = query::one(&record, node, |client| fetch(client, query))?;
-    messages.sort_by_key(|message| (message.sent_at, message.id));
-    show(global, args, &record, node, &messages)?;
+    let mut messages = select(&record, node, args)?;
+    if let Some(path) = path {
+        write_payload(&record, (node, args.which), &messages, path)?;
+    }
+    if global.json {
+        complete_texts(&record, node, &mut messages)?;
+    }
+    if !path.is_some_and(output::is_stdout) {
+        show(global, args, &record, node, &messages)?;
+    }
     // Mark messages as read only after they were written successfully.
-    let unread = messages.iter().filter(|message| message.unread).map(|message| message.id);
+    let unread =
+        messages.iter().filter(|message| message.info.unread).map(|message| message.info.id);
     let unread: Vec<MessageId> = unread.collect();
     if args.keep_unread || args.which == Which::Read || unread.is_empty() {
         return Ok(());
@@ -133,14 +160,14 @@ fn show(
     args: &Args,
     record: &Record,
     node: NodeId,
-    messages: &[MessageInfo],
+    messages: &[Retained],
 ) -> Result<(), Error> {
     let paths = Paths::of(args);
-    let is_remote = |info: &MessageInfo| record.find(info.id.origin.node).is_err();
+    let is_remote = |message: &Retained| record.find(message.info.id.origin.node).is_err();
     if global.json {
         let mut document = json(node, messages, paths);
-        for (message, info) in document.messages.iter_mut().zip(messages) {
-            message.latency_uncorrected = is_remote(info).then_some(true);
+        for (message, retained) in document.messages.iter_mut().zip(messages) {
+            message.latency_uncorrected = is_remote(retained).then_some(true);
         }
         return output::json(&document);
     }
@@ -149,8 +176,7 @@ fn show(
     }
     let (detail, zone) = (Detail::from_count(args.time), TimeZone::system());
     let style = output::style();
-    let shown =
-        messages.iter().map(|info| text((info, is_remote(info)), paths, detail, &zone, style));
+    let shown = messages.iter().map(|it| text((it, is_remote(it)), paths, detail, &zone, style));
     output::result(&shown.collect::<String>())
 }
 
@@ -163,7 +189,7 @@ fn show(
 ///
 /// The latency of a message from another host is marked, because it spans two clocks.
 fn text(
-    (info, is_remote): (&MessageInfo, bool),
+    (message @ Retained { info, .. }, is_remote): (&Retained, bool),
     paths: Paths,
     detail: Detail,
     zone: &TimeZone,
@@ -177,7 +203,7 @@ fn text(
         let mark = if is_remote { " (uncorrected)" } else { "" };
         parts.push(format!("+{}{mark}", time::span(info.received_at.since(info.sent_at))));
     }
-    parts.push(escape::text(&info.text()));
+    parts.push(escape::text(&Payload::of_message(message).label()));
     let mut text = parts.join("  ") + "\n";
     for path in paths.of_those(&info.paths) {
         let hops = style.dim(&format!("({})", count(path.hops, "hop")));
@@ -204,10 +230,10 @@ fn path_text(path: &PathInfo, style: Style) -> String {
 }
 
 /// The JSON document.
-fn json(node: NodeId, messages: &[MessageInfo], paths: Paths) -> api::MessageList {
-    let message = |info: &MessageInfo| api::Message {
+fn json(node: NodeId, messages: &[Retained], paths: Paths) -> api::MessageList {
+    let message = |message @ Retained { info, .. }: &Retained| api::Message {
         id: info.id.to_string(),
-        text: info.text().into(),
+        text: Payload::of_message(message).json(),
         origin: info.id.origin.node,
         sent_at: time::rfc3339(info.sent_at),
         received_at: time::rfc3339(info.received_at),
@@ -221,21 +247,80 @@ fn json(node: NodeId, messages: &[MessageInfo], paths: Paths) -> api::MessageLis
     api::MessageList { node, messages: messages.iter().map(message).collect() }
 }
 
-/// Fetches all pages, one after the other.
-fn fetch(client: &mut Client, mut query: MessageQuery) -> Reply<Vec<MessageInfo>> {
-    let mut messages = Vec::new();
-    loop {
-        let Response::Messages(page) = client.ask(&Request::Messages(query))? else {
-            return Ok(None);
+/// The messages that the arguments select, oldest first.
+fn select(record: &Record, node: NodeId, args: &Args) -> Result<Vec<Retained>, Error> {
+    let last = match args.id {
+        Some(Selector::Id(id)) => return Ok(vec![find(record, node, id)?]),
+        Some(Selector::Last) => Some(1),
+        None => args.last,
+    };
+    let query = MessageQuery { which: args.which, last, after: None };
+    let list = |client: &mut _| messages::list(client, query);
+    let mut messages = query::one_with(record, node, PayloadClient::connect, list)?;
+    messages.sort_by_key(|message| (message.info.sent_at, message.info.id));
+    Ok(messages)
+}
+
+/// Looks up a message by its id, which may omit the incarnation.
+fn find(record: &Record, node: NodeId, id: MessageId) -> Result<Retained, Error> {
+    let look_up = |client: &mut _| messages::look_up(client, id);
+    let found = query::one_with(record, node, PayloadClient::connect, look_up)?;
+    match (found.holding, found.payload_bytes) {
+        (Holding::Held(info, _), Some(payload_bytes)) => {
+            Ok(Retained { info: *info, payload_bytes })
+        }
+        (Holding::Unknown, _) => match trace::expand(id, found.candidates.iter())? {
+            Some(full) => find(record, node, full),
+            None => Err(Error::failed(
+                format!("node {node} does not have message {id}"),
+                "there is no such message, or it has not arrived there yet",
+                format!("`gossip wait-message {id}` waits until it has reached every node"),
+            )),
+        },
+        _ => Err(evicted(node, id)),
+    }
+}
+
+fn evicted(node: NodeId, id: MessageId) -> Error {
+    Error::failed(
+        format!("node {node} no longer has message {id}"),
+        "it was evicted or refused because of a limit",
+        format!("`gossip trace-message {id}` shows whether other nodes have it"),
+    )
+}
+
+/// Writes the payload of the only selected message to `path`.
+fn write_payload(
+    record: &Record,
+    (node, which): (NodeId, Which),
+    messages: &[Retained],
+    path: &Path,
+) -> Result<(), Error> {
+    let [message] = messages else {
+        let (why, next) = match messages.len() {
+            0 => (format!("there are {}", none(which, node)), "try again once one has arrived"),
+            several => (
+                format!("--output takes one message, but {several} match"),
+                "select one with --id ID, or the most recent with --id last",
+            ),
         };
-        messages.extend(page.messages);
-        match page.next {
-            // Guard against a cursor that does not advance.
-            Some(next) if query.after.is_none_or(|after| next > after) => query.after = Some(next),
-            Some(_) => return Ok(None),
-            None => return Ok(Some(messages)),
+        return Err(Error::failed("cannot write a message", why, next));
+    };
+    let id = message.info.id;
+    let fetch = |client: &mut PayloadClient| client.payload(id).map(Some);
+    let payload = query::one_with(record, node, PayloadClient::connect, fetch)?;
+    payload_file::write(path, &payload.ok_or_else(|| evicted(node, id))?)
+}
+
+/// Fetches the rest of each large text. One that was evicted meanwhile stays cut.
+fn complete_texts(record: &Record, node: NodeId, messages: &mut [Retained]) -> Result<(), Error> {
+    for message in messages.iter_mut().filter(|it| Payload::of_message(it).is_cut_text()) {
+        let fetch = |client: &mut PayloadClient| client.payload(message.info.id).map(Some);
+        if let Some(payload) = query::one_with(record, node, PayloadClient::connect, fetch)? {
+            message.info.payload = payload;
         }
     }
+    Ok(())
 }
 
 fn none(which: Which, node: NodeId) -> String {
@@ -320,8 +405,12 @@ mod tests {
         }
     }
 
+    fn retained(info: MessageInfo) -> Retained {
+        Retained { payload_bytes: info.payload.len() as u64, info }
+    }
+
     fn shown(paths: Paths, detail: Detail) -> String {
-        text((&banana(), false), paths, detail, &TimeZone::UTC, Style::default())
+        text((&retained(banana()), false), paths, detail, &TimeZone::UTC, Style::default())
     }
 
     #[test]
@@ -337,8 +426,13 @@ mod tests {
     fn copies_without_a_path_are_counted() {
         let last = |copies_received, hops| {
             let info = MessageInfo { copies_received, hops, ..banana() };
-            let text =
-                text((&info, false), Paths::All, Detail::None, &TimeZone::UTC, Style::default());
+            let text = text(
+                (&retained(info), false),
+                Paths::All,
+                Detail::None,
+                &TimeZone::UTC,
+                Style::default(),
+            );
             text.lines().last().unwrap().trim().to_owned()
         };
         assert_eq!(last(4, 2), "8 ➜ 9 ➜ 8 ➜ 9 ➜ 10  (4 hops)");
@@ -374,9 +468,9 @@ mod tests {
 
     #[test]
     fn json_is_what_was_promised() {
-        let document = json!(json(NodeId(10), &[banana()], Paths::Longest));
+        let document = json!(json(NodeId(10), &[retained(banana())], Paths::Longest));
         let promised = json!({ "node": 10, "messages": [{
-            "id": "8.1", "text": "banana\n", "origin": 8,
+            "id": "8.1", "text": "banana\n", "text_exact": true, "payload_bytes": 7, "origin": 8,
             "sent_at": "2026-07-31T12:03:22.000000000Z",
             "received_at": "2026-07-31T12:03:22.000412000Z",
             "latency_us": 412, "unread": true, "hops": 2, "paths_dropped": 0,

@@ -1,13 +1,12 @@
 //! `gossip run-node`: runs one node in the foreground. Its peers may be on other hosts.
 
 use std::collections::BTreeSet;
+use std::env;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
-use std::{env, iter};
 
-use clap::{Arg, ArgAction};
 use crossbeam_channel::Receiver;
 use gossip_node::discovery::{self, ParseSeedError, SEEDS_MAX, Seed};
 use gossip_node::runtime::{self, ClusterConfig, Events, Options, Runtime, clock};
@@ -18,6 +17,7 @@ use gossip_protocol::{
 use gossip_sim::topology::Kind;
 
 use crate::cli::args::node_choice::{self, NodeChoice};
+use crate::cli::args::slow_peers::SlowPeersChoice;
 use crate::cli::args::strategy_options;
 use crate::cli::error::not_listening;
 use crate::cli::logging::{Log, LogLevel};
@@ -42,13 +42,13 @@ repeated values with commas. The command line takes precedence, and an empty var
 Exit code 2 means that the configuration is invalid, so a restart will not help. With --join or
 without a number, that includes an unusable key file.";
 
-/// The maximum number of lines per write.
-const LINES_MAX: usize = 1_000;
+/// The approximate maximum size of a write.
+const WRITE_BYTES_MAX: usize = 128 << 10;
 
 const CANNOT_RUN: &str = "cannot run this node";
 
 #[derive(Debug, clap::Args)]
-#[command(mut_args(with_variable))]
+#[command(mut_args(args::with_variable))]
 pub(crate) struct Args {
     /// Node number [default: random, and drawn again if it is taken]
     #[arg(value_name = "N", value_parser = args::node)]
@@ -86,6 +86,8 @@ pub(crate) struct Args {
     /// Incarnation number; must increase with each restart [default: microseconds since 1970]
     #[arg(long, value_name = "I", value_parser = args::integer::<u64>(1..=INCARNATION_MAX))]
     incarnation: Option<Incarnation>,
+    #[command(flatten)]
+    policy: SlowPeersChoice,
 
     #[command(flatten)]
     changes: limit_options::Changes,
@@ -93,19 +95,6 @@ pub(crate) struct Args {
 
 /// The largest integer that every JSON parser represents exactly.
 const INCARNATION_MAX: u64 = (1 << 53) - 1;
-
-/// Lets an option be set by its `GOSSIP_*` variable, in which commas separate repeated values.
-fn with_variable(arg: Arg) -> Arg {
-    let name = arg.get_long().unwrap_or(arg.get_id().as_str());
-    let variable = format!("GOSSIP_{}", name.to_uppercase().replace('-', "_"));
-    let delimiter = matches!(arg.get_action(), ArgAction::Append).then_some(',');
-    let arg = arg.value_delimiter(delimiter);
-    // Templates leave a variable empty to mean that it is not set.
-    if env::var_os(&variable).is_some_and(|value| value.is_empty()) {
-        return arg;
-    }
-    arg.env(variable).hide_env(true)
-}
 
 fn seed(text: &str) -> Result<Seed, ParseSeedError> {
     text.trim().parse()
@@ -145,6 +134,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let listen = args.listen.unwrap_or_else(discovery::default_listen);
     let options = Options { config, faults: Vec::new(), listen, confirm_within: None };
     let mut runtime = Runtime::bind_in_cluster(options, cluster)?;
+    runtime.set_slow_peers(args.policy.slow_peers);
     if let Some(addr) = args.metrics {
         let refused = |error| network::Error::NoMetrics(node, not_listening(addr, &error));
         runtime.serve_metrics(addr).map_err(refused)?;
@@ -303,8 +293,12 @@ fn print(
         };
         while let Ok(first) = events.wait(Duration::MAX) {
             // Batch pending events: one system call per event would be too slow.
-            let others = iter::from_fn(|| events.take()).take(LINES_MAX);
-            let text: String = iter::once(first).chain(others).map(&mut lines).collect();
+            let mut text = lines(first);
+            while text.len() < WRITE_BYTES_MAX
+                && let Some(next) = events.take()
+            {
+                text.push_str(&lines(next));
+            }
             out.write(&text);
         }
     };

@@ -9,6 +9,7 @@ use gossip_sim::topology::Kind;
 use gossip_sim::topology::measure::Figures;
 
 use crate::api;
+use crate::cli::args::slow_peers::SlowPeersChoice;
 use crate::cli::args::strategy_options;
 use crate::cli::args::topology_choice;
 use crate::cli::interrupt::{self, Interrupt};
@@ -65,6 +66,8 @@ pub(crate) struct Args {
     /// File that contains the key of the cluster to join
     #[arg(long, value_name = "FILE", requires = "join")]
     key_file: Option<PathBuf>,
+    #[command(flatten)]
+    policy: SlowPeersChoice,
 
     /// Stay in the foreground, stream events, and stop the network on Ctrl-C
     #[arg(long)]
@@ -111,7 +114,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         settings: network::Settings { metrics: args.metrics, ..settings },
     };
     let interrupt = interrupt::watch()?;
-    let record = started(&mut spec, cluster.as_ref(), args.ports_origin.is_none(), &interrupt)?;
+    let record = started(&mut spec, cluster.as_ref(), args, &interrupt)?;
     if let Some((plot, picture)) = plot {
         match plot.write(&picture) {
             Err(error) if !error.is_reader_left() => {
@@ -172,20 +175,21 @@ const PORTS_ORIGIN: u16 = 7000;
 const PORTS_STEP: u16 = 100;
 const PORTS_ORIGIN_MAX: u16 = 9900;
 
-/// Starts the network with a progress bar. If a port is in use and `may_move` is set, retries with
+/// Starts the network with a progress bar. If a port is in use and the user chose none, retries with
 /// higher ports and reports the change.
 fn started(
     spec: &mut StartSpec,
     cluster: Option<&(Join, Key)>,
-    may_move: bool,
+    args: &Args,
     interrupt: &Interrupt,
 ) -> Result<Record, Error> {
     let state = StateDir::from_env()?;
+    let (may_move, slow_peers) = (args.ports_origin.is_none(), args.policy.slow_peers);
     let mut taken = None;
     loop {
         let mut progress = Progress::of_nodes("starting");
         let mut show = |now: network::Progress| progress.show(now.done, now.total);
-        match state.start_joining(spec, cluster, &mut show, &interrupt.seen) {
+        match state.start_joining(spec, cluster, slow_peers, &mut show, &interrupt.seen) {
             Err(error @ network::Error::PortTaken { .. })
                 if may_move && spec.ports_origin < PORTS_ORIGIN_MAX =>
             {

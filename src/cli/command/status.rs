@@ -1,18 +1,18 @@
 //! `gossip status`.
 
-use gossip_protocol::Query;
-use gossip_sim::analysis::trace::{NodeState, Trace};
+use gossip_sim::analysis::trace::NodeState;
 
 use crate::api;
 use crate::cli::cluster_view::SurveyOptions;
 use crate::cli::network_text::{ports_text, states_text};
+use crate::cli::render::payload::Payload;
 use crate::cli::render::trace::covered;
-use crate::cli::render::{cluster, count, escape, faults, links_text};
+use crate::cli::render::{cluster, count, escape, faults, links_text, slow_peers};
 use crate::cli::{Error, Global, output};
 use crate::compat::networks::OldNetwork;
 use crate::network::cluster::Cluster;
-use crate::network::trace;
-use crate::network::{Record, StateDir};
+use crate::network::trace::{self, Gathered};
+use crate::network::{self, Record, StateDir};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -21,6 +21,8 @@ Examples:
 
 Summarises each of your networks, or the one given with --network: how many nodes are up, whether
 the overlay has split into components, the active faults, and the coverage of the newest message.
+If senders are held for a slow peer, it names that peer.
+
 In a cluster, it covers the nodes on all hosts and names those that did not answer.";
 
 /// Summarises every network, or only the named one.
@@ -60,7 +62,8 @@ pub(crate) fn run(global: &Global, options: &SurveyOptions) -> Result<(), Error>
 
 /// A network's summary as text and as JSON.
 fn one(record: &Record, options: &SurveyOptions) -> (String, api::Health) {
-    let cluster = Cluster::query(record, Query::Members, options.timeout);
+    let (cluster, transports) = network::slow_peers::survey(record, options.timeout);
+    let slow = slow_peers::json(&transports, &cluster.names());
     let overlay = trace::overlay(record, &cluster, &[], &trace::faults(record));
     let (states, components) =
         (overlay.nodes.iter().map(|(_, state)| *state), overlay.components());
@@ -69,12 +72,13 @@ fn one(record: &Record, options: &SurveyOptions) -> (String, api::Health) {
     // The first line already shows if no node responds.
     let last = trace::last(record, options.timeout).ok().flatten();
     let text = format!(
-        "{}  {}, {}, ports {}\n{}  faults        {}\n  last message  {}\n",
+        "{}  {}, {}, ports {}\n{}{}  faults        {}\n  last message  {}\n",
         record.name,
         links_text(record),
         states_text(states.clone()) + &pieces,
         ports_text(record),
         cluster_text(&cluster),
+        slow_peers::text(&slow, &transports),
         faults_text(record),
         last.as_ref().map_or("none".into(), last_text),
     );
@@ -84,7 +88,8 @@ fn one(record: &Record, options: &SurveyOptions) -> (String, api::Health) {
         up: states.filter(|state| *state == NodeState::Up).count(),
         components,
         faults: faults::json(&record.faults),
-        last_message: last.as_ref().map(api::Reach::of),
+        last_message: last.as_ref().map(|last| api::Reach::of(&last.trace)),
+        slow_peers: slow,
         cluster: cluster::json(&cluster),
     };
     (text, document)
@@ -105,6 +110,7 @@ fn faults_text(record: &Record) -> String {
     if faults.is_empty() { "none".into() } else { faults.join("; ") }
 }
 
-fn last_text(trace: &Trace) -> String {
-    format!("{} {}: {}", trace.id, escape::excerpt(&trace.text), covered(trace.figures.coverage))
+fn last_text(last: &Gathered) -> String {
+    let text = escape::excerpt(&Payload::of_trace(last).label());
+    format!("{} {text}: {}", last.trace.id, covered(last.trace.figures.coverage))
 }

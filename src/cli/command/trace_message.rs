@@ -7,6 +7,7 @@ use gossip_sim::analysis::trace::Trace;
 use crate::cli::cluster_view::{self, SurveyOptions};
 use crate::cli::message_options::{check_coverage, selector};
 use crate::cli::plot::{self, Pictures};
+use crate::cli::render::payload::Payload;
 use crate::cli::render::time::TimeZone;
 use crate::cli::render::trace as render;
 use crate::cli::render::tree::View;
@@ -82,7 +83,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     args.pictures.check(args.ids.len(), global.json)?;
     let record = StateDir::from_env()?.load(&global.network)?;
     let gathered = trace::select(&record, &args.ids, args.survey.timeout)?;
-    let traces: Vec<Trace> = gathered.iter().map(|one| one.trace.clone()).collect();
+    let traces: Vec<Trace> = gathered.iter().map(labelled).collect();
     // Each message has its own survey. A partial one speaks for all.
     let partial = gathered.iter().find(|one| !one.cluster.is_complete());
     let cluster = &partial.unwrap_or(&gathered[0]).cluster;
@@ -93,6 +94,9 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         let mut document = render::document(&record.name, &traces, &trace::faults(&record));
         document.cluster = cluster::json(cluster);
         for (traced, one) in document.traces.iter_mut().zip(&gathered) {
+            let text = Payload::of_trace(one).json();
+            (traced.trace.text, traced.text_exact) = (text.text, text.text_exact);
+            traced.payload_bytes = one.payload_bytes;
             traced.clocks = cluster::clocks_json(one.clocks);
         }
         output::json(&document)?;
@@ -108,6 +112,11 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     gathered.iter().try_for_each(|one| check_coverage(one, expected))
 }
 
+/// The trace for display, in which a binary or large payload is only described.
+fn labelled(gathered: &Gathered) -> Trace {
+    Trace { text: Payload::of_trace(gathered).label().into_owned(), ..gathered.trace.clone() }
+}
+
 /// How the times were corrected, with the message's id if there are several.
 fn clock_remarks(gathered: &[Gathered]) -> impl Iterator<Item = String> {
     gathered.iter().filter_map(move |one| {
@@ -117,7 +126,7 @@ fn clock_remarks(gathered: &[Gathered]) -> impl Iterator<Item = String> {
 }
 
 fn text(args: &Args, record: &Record, gathered: &[Gathered]) -> String {
-    let one = |Gathered { trace, clocks, cluster }: &Gathered| {
+    let one = |one @ Gathered { clocks, cluster, .. }: &Gathered| {
         let view = View {
             zone: TimeZone::system(),
             style: Style { colour: output::wants_colour(&io::stdout()) },
@@ -130,7 +139,7 @@ fn text(args: &Args, record: &Record, gathered: &[Gathered]) -> String {
             cluster::clocks_text(*clocks).into_iter().chain(cluster::partial_text(cluster));
         let remarks: String = remarks.map(|remark| remark + "\n").collect();
         let gap = if remarks.is_empty() { "" } else { "\n" };
-        render::text(std::slice::from_ref(trace), &view) + gap + &remarks
+        render::text(&[labelled(one)], &view) + gap + &remarks
     };
     gathered.iter().map(one).collect::<Vec<_>>().join("\n")
 }

@@ -8,6 +8,7 @@ use std::thread;
 
 use crossbeam_channel::Sender;
 use gossip_node::control::Response;
+use gossip_node::control::payloads::{Excerpt, PayloadClient};
 use gossip_node::runtime::clock;
 use gossip_protocol::{Event, NodeId, Wall};
 
@@ -24,7 +25,9 @@ pub(crate) enum Update {
     Followed(Wall),
     Event {
         at: Wall,
+        /// It may have only the start of a payload.
         event: Event,
+        payload_bytes: u64,
     },
     /// This many events were dropped; `None` if unknown because the watcher was suspended.
     Lost(Option<u64>),
@@ -57,18 +60,21 @@ pub(crate) fn start(
 /// Forwards a node's events until it exits.
 fn follow(record: &Record, node: NodeId, sender: &Sender<(NodeId, Update)>) -> Option<()> {
     let mut forwarder = Forwarder { node, sender, lost: 0 };
-    let subscribe = || record.connect(node).ok()?.subscribe().ok();
+    let subscribe = || record.connect_with(node, PayloadClient::connect).ok()?.subscribe().ok();
     let mut events = subscribe()?;
     sender.send((node, Update::Followed(clock::now().wall))).ok()?;
     yield_to_nodes();
     loop {
         match events.wait() {
-            Ok(Response::Event { at, event, lost }) => {
+            Ok(Excerpt {
+                response: Response::Event { at, event, lost }, payload_bytes, ..
+            }) => {
                 forwarder.lost += lost;
-                forwarder.forward(Update::Event { at: Wall(at), event });
+                let payload_bytes = payload_bytes.first().copied().unwrap_or(0);
+                forwarder.forward(Update::Event { at: Wall(at), event, payload_bytes });
             }
-            Ok(Response::Lost(lost)) => forwarder.lost += lost,
-            Ok(Response::Done) => {}
+            Ok(Excerpt { response: Response::Lost(lost), .. }) => forwarder.lost += lost,
+            Ok(Excerpt { response: Response::Done, .. }) => {}
             Ok(_) => return None,
             // The node exited, or disconnected us because this process was suspended for too long.
             Err(_) => {

@@ -34,7 +34,7 @@ fn line(at: Wall, matter: &Matter, begins: bool) -> Line {
                 true => (Happened::FaultInjected { fault }, text),
                 false => (Happened::FaultHealed { fault }, format!("healed: {text}")),
             };
-            return Line { at, node: None, what, words };
+            return Line { at, node: None, what, words, cut: None };
         }
         (Matter::Paused(node), true) => (node, Happened::Paused, "is paused"),
         (Matter::Paused(node), false) => (node, Happened::Resumed, "was resumed"),

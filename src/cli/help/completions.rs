@@ -13,6 +13,7 @@ use gossip_sim::topology::kind;
 
 use super::topics::TOPICS;
 use crate::cli::args::{network_choice, strategy_options};
+use crate::cli::render::payload::Payload;
 use crate::cli::render::{escape, links_text};
 use crate::cli::{Error, output};
 use crate::network::trace;
@@ -77,7 +78,7 @@ fn completed(command: &str, arg: Arg) -> Arg {
         (_, "node") | ("remove-node" | "kill-node" | "pause-node", "nodes") => {
             with(arg, || nodes(Record::is_running))
         }
-        ("trace-message", "ids") | ("wait-message", "id") => with(arg, messages),
+        ("trace-message", "ids") | ("wait-message" | "get-messages", "id") => with(arg, messages),
         (_, "topology") => with(arg, || named(kind::ALL.iter().map(|one| (one.name, one.about)))),
         (_, "strategy") => with(arg, || named(strategy_options::ABOUT)),
         ("help", "topic") => with(arg, topics),
@@ -135,8 +136,10 @@ fn nodes(is_meant: fn(&Record, &NodeRecord) -> bool) -> Vec<CompletionCandidate>
 fn messages() -> Vec<CompletionCandidate> {
     let newest =
         record().and_then(|record| trace::recent_messages(&record).ok()).unwrap_or_default();
-    let newest: BTreeMap<_, _> =
-        newest.into_iter().map(|info| (info.id, info.text().into_owned())).collect();
+    let newest: BTreeMap<_, _> = newest
+        .iter()
+        .map(|it| (it.info.id, Payload::of_message(it).label().into_owned()))
+        .collect();
     let one = |(id, text): (MessageId, String)| {
         CompletionCandidate::new(format!("{id}")).help(Some(escape::excerpt(&text).into()))
     };

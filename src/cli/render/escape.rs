@@ -55,6 +55,12 @@ pub(crate) fn lines(text: &str) -> String {
     escaped
 }
 
+/// Whether a text of any number of lines is safe to show as it is.
+pub(crate) fn is_plain(whole: &str) -> bool {
+    let mut parts = whole.lines().flat_map(|line| line.split(['\t', '\\']));
+    parts.all(|part| text(part) == part)
+}
+
 /// Formats a JSON document on one line. Integers above 2^53, which many parsers round, are quoted.
 ///
 /// `serde_json` escapes only what JSON requires (C0 controls and quotes). Other control characters

@@ -1,9 +1,10 @@
 //! The output lines of `watch-network` and `run-node`, as columns or JSON.
 
 use clap::ValueEnum;
-use gossip_protocol::{Event, NodeId, Wall};
+use gossip_protocol::{Event, MessageId, NodeId, Wall};
 use serde::Serialize;
 
+use super::payload::Payload;
 use super::time::{self, TimeZone};
 use super::{Style, columns, count, escape, events, word};
 use crate::api::{self, Document, Happened};
@@ -31,15 +32,30 @@ pub(crate) struct Line {
     pub(crate) node: Option<NodeId>,
     pub(crate) what: Happened,
     pub(crate) words: String,
+    /// The message, if `what` has only the start of its text.
+    pub(crate) cut: Option<MessageId>,
 }
 
 impl Line {
     pub(crate) fn of(at: Wall, node: NodeId, event: &Event) -> Self {
-        Self::new(at, node, events::happened(event), &events::words(event))
+        Self::of_excerpt(at, node, event, event.payload().len() as u64)
+    }
+
+    /// For an event that may have only the start of a payload of `payload_bytes`.
+    pub(crate) fn of_excerpt(at: Wall, node: NodeId, event: &Event, payload_bytes: u64) -> Self {
+        let payload = Payload { start: event.payload(), bytes: Some(payload_bytes) };
+        let cut = match *event {
+            Event::Accepted { id, .. } | Event::Delivered { id, .. } if payload.is_cut_text() => {
+                Some(id)
+            }
+            _ => None,
+        };
+        let (what, words) = (events::happened(event, payload), events::words(event, payload));
+        Self { at, node: Some(node), what, words, cut }
     }
 
     pub(crate) fn new(at: Wall, node: NodeId, what: Happened, words: &str) -> Self {
-        Self { at, node: Some(node), what, words: words.into() }
+        Self { at, node: Some(node), what, words: words.into(), cut: None }
     }
 
     /// Reports events that were dropped because they arrived too fast.
@@ -87,7 +103,7 @@ pub(crate) struct Form {
 impl Form {
     /// `14:03:22.041273  message  node  9  got 8.1 from 8, 1 hop, 412 µs: banana`
     pub(crate) fn text(&self, line: Line) -> String {
-        let (kind, Line { at, node, what, words }) = (line.kind(), line);
+        let (kind, Line { at, node, what, words, .. }) = (line.kind(), line);
         if self.json {
             return escape::json(&api::Event { at: time::rfc3339(at), node, what }.written());
         }

@@ -4,20 +4,22 @@ use std::time::Duration;
 
 use gossip_protocol::{Event, NodeId, Wall};
 
+use super::payload::Payload;
 use super::time::{self, Detail, TimeZone};
 use super::{count, escape};
 use crate::api::Happened;
 
 /// Formats a log line: `14:03:22  node 9  got 8.1 from 8, 1 hop, 412 µs: banana`.
 pub(crate) fn text(zone: &TimeZone, at: Wall, node: NodeId, event: &Event) -> String {
-    format!("{}  node {node}  {}\n", time::local(at, zone, Detail::Time), words(event))
+    let words = words(event, Payload::whole(event.payload()));
+    format!("{}  node {node}  {words}\n", time::local(at, zone, Detail::Time))
 }
 
 /// Describes an event as a phrase that follows the node's number.
-pub(crate) fn words(event: &Event) -> String {
+pub(crate) fn words(event: &Event, payload: Payload<'_>) -> String {
     match event {
-        Event::Accepted { id, payload } => format!("sends {id}: {}", shown(payload)),
-        Event::Delivered { id, payload, from, hops, latency_us } => {
+        Event::Accepted { id, .. } => format!("sends {id}: {}", shown(payload)),
+        Event::Delivered { id, from, hops, latency_us, .. } => {
             let latency = time::span(Duration::from_micros(*latency_us));
             let hops = count(*hops, "hop");
             format!("got {id} from {from}, {hops}, {latency}: {}", shown(payload))
@@ -44,13 +46,13 @@ pub(crate) fn words(event: &Event) -> String {
 }
 
 /// A payload as text, safe for a terminal.
-fn shown(payload: &[u8]) -> String {
-    escape::excerpt(&String::from_utf8_lossy(payload))
+fn shown(payload: Payload<'_>) -> String {
+    escape::excerpt(&payload.label())
 }
 
 /// Converts an event to its JSON form.
-pub(crate) fn happened(event: &Event) -> Happened {
-    let text = String::from_utf8_lossy(event.payload()).into_owned();
+pub(crate) fn happened(event: &Event, payload: Payload<'_>) -> Happened {
+    let text = payload.json();
     match *event {
         Event::Accepted { id, .. } => Happened::Accepted { id: id.to_string(), text },
         Event::Delivered { id, from, hops, latency_us, .. } => {
@@ -97,7 +99,7 @@ mod tests {
             text(&TimeZone::UTC, AT, NodeId(9), &event),
             "12:03:22  node 9  got 8.1 from 8, 1 hop, 412 µs: ba\\nna\\u{1b}na\n"
         );
-        let document = json!(happened(&event));
+        let document = json!(happened(&event, Payload::whole(event.payload())));
         assert_eq!(document["event"], "delivered");
         assert_eq!(document["text"], "ba\nna\x1bna");
     }
@@ -109,7 +111,7 @@ mod tests {
             text(&TimeZone::UTC, AT, NodeId(2), &event),
             "12:03:22  node 2  declared node 3 dead\n"
         );
-        let document = json!(happened(&event));
+        let document = json!(happened(&event, Payload::whole(event.payload())));
         assert_eq!(document["peer"], 3);
     }
 }

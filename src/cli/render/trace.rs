@@ -28,6 +28,8 @@ pub(crate) fn text(traces: &[Trace], view: &View) -> String {
 pub(crate) fn document(network: &str, traces: &[Trace], faults: &Faults) -> Traces {
     let traced = |trace: &Trace| Traced {
         trace: trace.clone(),
+        text_exact: true,
+        payload_bytes: Some(trace.text.len() as u64),
         sent_at: time::rfc3339(trace.sent_at),
         clocks: None,
         deprecated: compat::json::TraceFields::new(faults),

@@ -8,10 +8,13 @@ use std::thread;
 use std::time::Duration;
 
 use crossbeam_channel::{self as channel, Receiver};
-use gossip_node::control::client::{self, Client};
+use gossip_node::control::client;
+use gossip_node::control::payloads::{EXCERPT_BYTES_MAX, PayloadClient, SendError};
 use gossip_node::control::{Request, Response};
-use gossip_protocol::{MessageId, NodeId, Refused, UDP_PAYLOAD_BYTES_MAX};
+use gossip_protocol::{MessageId, NodeId, Refused};
 
+use super::limit::Limit;
+use super::wait_note::WaitNote;
 use crate::api;
 use crate::cli::error::reason;
 use crate::cli::interrupt::{self, Interrupt};
@@ -23,8 +26,6 @@ use crate::network::{self, Record, StateDir};
 /// The maximum number of messages, and the approximate maximum size, of a batch.
 const TEXTS_MAX: usize = 256;
 const BYTES_MAX: usize = 256 << 10;
-/// Longer lines are rejected locally. The node enforces its own, lower limit.
-const LINE_BYTES_MAX: usize = UDP_PAYLOAD_BYTES_MAX;
 /// The keep-alive interval while stdin is idle. Nodes disconnect clients after ten idle seconds.
 const KEEP_ALIVE: Duration = Duration::from_secs(3);
 
@@ -42,7 +43,7 @@ struct Batch {
 enum LineError {
     #[error("the text is not valid UTF-8")]
     NotUtf8,
-    #[error("it is longer than {LINE_BYTES_MAX} bytes, the maximum size of a datagram")]
+    #[error("it is longer than the node's limit")]
     TooLong,
     #[error("{0}")]
     Unreadable(String),
@@ -53,6 +54,8 @@ struct Sending<'a> {
     global: &'a Global,
     record: &'a Record,
     node: NodeId,
+    limit: Limit,
+    wait_note: WaitNote,
     relays: u8,
     interrupt: &'a Interrupt,
     progress: Progress,
@@ -64,13 +67,17 @@ struct Sending<'a> {
 /// Sends all lines, and prints their ids and the rate.
 pub(super) fn run(global: &Global, node: NodeId, relays: u8) -> Result<(), Error> {
     let record = StateDir::from_env()?.load(&global.network)?;
-    let mut client = record.connect(node)?;
+    let mut client = record.connect_with(node, PayloadClient::connect)?;
+    let limit = Limit::of(&mut client, node)?;
     let interrupt = interrupt::watch()?;
-    let batches = read_stdin()?;
+    // A short line is read to its end in any case, so that the error can give its length.
+    let batches = read_stdin(limit.bytes_max().max(EXCERPT_BYTES_MAX))?;
     let mut sending = Sending {
         global,
         record: &record,
         node,
+        limit,
+        wait_note: WaitNote::default(),
         relays,
         interrupt: &interrupt,
         progress: Progress::of_messages(),
@@ -103,7 +110,11 @@ pub(super) fn run(global: &Global, node: NodeId, relays: u8) -> Result<(), Error
 
 impl Sending<'_> {
     /// Sends batches until stdin ends or a signal arrives.
-    fn send_all(&mut self, client: &mut Client, batches: &Receiver<Batch>) -> Result<(), Error> {
+    fn send_all(
+        &mut self,
+        client: &mut PayloadClient,
+        batches: &Receiver<Batch>,
+    ) -> Result<(), Error> {
         loop {
             channel::select! {
                 recv(batches) -> batch => match batch {
@@ -112,7 +123,7 @@ impl Sending<'_> {
                 },
                 recv(self.interrupt.signals) -> _ => {}
                 default(KEEP_ALIVE) => {
-                    client.ask(&Request::Confirm).map_err(|error| self.unanswered(&error))?;
+                    client.ask(Request::Confirm).map_err(|error| self.unanswered(&error))?;
                 }
             }
             if self.interrupt.seen() {
@@ -126,25 +137,64 @@ impl Sending<'_> {
         }
     }
 
-    fn send(&mut self, client: &mut Client, batch: Batch) -> Result<(), Error> {
+    fn send(&mut self, client: &mut PayloadClient, batch: Batch) -> Result<(), Error> {
         let Batch { mut lines, bad } = batch;
         while !lines.is_empty() && !self.interrupt.seen() {
-            let texts = lines.iter().map(|(_, text)| text.clone()).collect();
-            let request = Request::Send { texts, relays: self.relays };
-            let answer = client.ask(&request).map_err(|error| self.unanswered(&error))?;
-            let Response::Sent { ids, refused } = answer else {
-                return Err(Error::unexpected_response(self.node));
-            };
+            let (ids, refused) = self.send_some(client, &lines)?;
             lines.drain(..ids.len().min(lines.len()));
             self.note(&ids)?;
             if let Some(refused) = refused {
                 let number = lines.first().map_or(0, |(number, _)| *number);
-                return Err(refused_line(self.node, number, &refused));
+                return Err(match refused {
+                    Refused::TooLong { bytes, .. } => {
+                        self.limit.refusal(&format!("line {number}"), bytes as u64)
+                    }
+                    _ => refused_line(self.node, number, &refused),
+                });
             }
         }
         match bad.filter(|_| lines.is_empty()) {
+            Some((number, LineError::TooLong)) => {
+                // This lets the node count the refusal. The error is the same if it fails.
+                let _ = client.check_length(self.limit.bytes_max() as u64 + 1);
+                Err(self.limit.open_ended_refusal(&format!("line {number}")))
+            }
             Some((number, bad)) => Err(bad.at_line(number)),
             None => Ok(()),
+        }
+    }
+
+    /// Offers the leading short lines together, or one large line. Returns the ids of those that
+    /// were accepted, and why the next was refused, if it was.
+    fn send_some(
+        &mut self,
+        client: &mut PayloadClient,
+        lines: &[(u64, String)],
+    ) -> Result<(Vec<MessageId>, Option<Refused>), Error> {
+        let short = lines.iter().take_while(|(_, text)| text.len() <= EXCERPT_BYTES_MAX);
+        let texts: Vec<String> = short.map(|(_, text)| text.clone()).collect();
+        if let (true, [(_, large), ..]) = (texts.is_empty(), lines) {
+            let sent = client.send(large.as_bytes(), self.relays, &mut || {
+                self.wait_note.show(self.record, self.node);
+                !self.interrupt.seen()
+            });
+            return match sent {
+                Ok(id) => Ok((vec![id], None)),
+                // The wait was interrupted.
+                Err(SendError::Refused(Refused::Full)) => Ok((Vec::new(), None)),
+                Err(SendError::Refused(refused)) => Ok((Vec::new(), Some(refused))),
+                Err(SendError::Control(error)) => Err(self.unanswered(&error)),
+                Err(_) => Err(Error::unexpected_response(self.node)),
+            };
+        }
+        let answer = client.ask(Request::Send { texts, relays: self.relays });
+        match answer.map_err(|error| self.unanswered(&error))?.response {
+            Response::Sent { ids, refused: Some(Refused::Full) } => {
+                self.wait_note.show(self.record, self.node);
+                Ok((ids, None))
+            }
+            Response::Sent { ids, refused } => Ok((ids, refused)),
+            _ => Err(Error::unexpected_response(self.node)),
         }
     }
 
@@ -175,12 +225,12 @@ impl Sending<'_> {
 }
 
 /// Reads stdin on a separate thread, so that signals are handled while it blocks.
-fn read_stdin() -> Result<Receiver<Batch>, Error> {
+fn read_stdin(line_bytes_max: usize) -> Result<Receiver<Batch>, Error> {
     let (put, batches) = channel::bounded(2);
     let read = move || {
         let mut stdin = BufReader::with_capacity(BYTES_MAX / 2, io::stdin().lock());
         let mut number = 0;
-        while let Some(batch) = next_batch(&mut stdin, &mut number) {
+        while let Some(batch) = next_batch(&mut stdin, &mut number, line_bytes_max) {
             let is_last = batch.bad.is_some();
             if put.send(batch).is_err() || is_last {
                 return;
@@ -194,11 +244,15 @@ fn read_stdin() -> Result<Receiver<Batch>, Error> {
 
 /// Blocks for one line and adds any that are already buffered; `None` at end of input. `number` is
 /// the number of the last line read.
-fn next_batch(input: &mut BufReader<impl Read>, number: &mut u64) -> Option<Batch> {
+fn next_batch(
+    input: &mut BufReader<impl Read>,
+    number: &mut u64,
+    line_bytes_max: usize,
+) -> Option<Batch> {
     let mut batch = Batch::default();
     let mut bytes = 0;
     loop {
-        match next_line(input, number) {
+        match next_line(input, number, line_bytes_max) {
             Ok(Some(text)) => {
                 bytes += text.len();
                 batch.lines.push((*number, text));
@@ -217,13 +271,17 @@ fn next_batch(input: &mut BufReader<impl Read>, number: &mut u64) -> Option<Batc
 }
 
 /// The next non-empty line without its terminator; `None` at end of input.
-fn next_line(input: &mut impl BufRead, number: &mut u64) -> Result<Option<String>, LineError> {
+fn next_line(
+    input: &mut impl BufRead,
+    number: &mut u64,
+    bytes_max: usize,
+) -> Result<Option<String>, LineError> {
     let mut line = Vec::new();
     loop {
         line.clear();
         *number += 1;
-        // Allow two more bytes for CRLF.
-        let mut bounded = input.take(LINE_BYTES_MAX as u64 + 2);
+        // Allow five more bytes for a byte order mark and CRLF.
+        let mut bounded = input.take(bytes_max as u64 + 5);
         let read = bounded.read_until(b'\n', &mut line);
         if read.map_err(|error| LineError::Unreadable(reason(&error)))? == 0 {
             return Ok(None);
@@ -233,7 +291,7 @@ fn next_line(input: &mut impl BufRead, number: &mut u64) -> Result<Option<String
         let text = line.strip_prefix(mark.as_bytes()).unwrap_or(&line);
         let text = text.strip_suffix(b"\n").unwrap_or(text);
         let text = text.strip_suffix(b"\r").unwrap_or(text);
-        if text.len() > LINE_BYTES_MAX {
+        if text.len() > bytes_max {
             return Err(LineError::TooLong);
         }
         if !text.is_empty() {
@@ -271,11 +329,13 @@ fn refused_line(node: NodeId, number: u64, refused: &Refused) -> Error {
 mod tests {
     use super::*;
 
+    const LINE_BYTES_MAX: usize = 5_000;
+
     fn batches(input: impl Read) -> Vec<Batch> {
         let mut input = BufReader::with_capacity(1 << 10, input);
         let mut number = 0;
         let mut all = Vec::new();
-        while let Some(batch) = next_batch(&mut input, &mut number) {
+        while let Some(batch) = next_batch(&mut input, &mut number, LINE_BYTES_MAX) {
             let is_last = batch.bad.is_some();
             all.push(batch);
             if is_last {

@@ -1,0 +1,83 @@
+//! Names the slow peers that a network's senders are held for.
+
+use std::collections::BTreeMap;
+
+use gossip_protocol::{NodeId, SlowPeers, TransportStatus};
+use gossip_sim::analysis::trace::NodeState;
+
+use super::{count, escape, nodes_text};
+use crate::api::{SlowPeer, SlowPeerReport};
+use crate::network::cluster::{Names, Observed};
+
+pub(crate) fn json(nodes: &[Observed<TransportStatus>], names: &Names) -> SlowPeerReport {
+    let (mut report, mut slow) = (SlowPeerReport::default(), BTreeMap::new());
+    for Observed { node, state, answer } in nodes {
+        let Some(status) = answer else {
+            report.unknown.extend(state.lives().then_some(node));
+            continue;
+        };
+        report.held.extend(status.senders_held.then_some(node));
+        report.skipping.extend((status.slow_peers == SlowPeers::Skip).then_some(node));
+        for peer in &status.waiting_for {
+            let new = || SlowPeer {
+                node: peer.node,
+                name: names.get(&peer.node).cloned(),
+                addr: peer.addr,
+                reported_by: Vec::new(),
+            };
+            slow.entry(peer.node).or_insert_with(new).reported_by.push(*node);
+        }
+    }
+    SlowPeerReport { waiting_for: slow.into_values().collect(), ..report }
+}
+
+/// The lines of `status`; none if all nodes report that no sender is held.
+pub(crate) fn text(report: &SlowPeerReport, nodes: &[Observed<TransportStatus>]) -> String {
+    let line = |peer: &SlowPeer| {
+        let name = peer.name.as_ref().map_or(String::new(), |name| escape::text(name) + ", ");
+        let (node, addr, ahead) = (peer.node, peer.addr, nodes_text(&peer.reported_by));
+        format!("  slow peer     senders wait for node {node} ({name}{addr}), far behind {ahead}\n")
+    };
+    let mut text: String = report.waiting_for.iter().map(line).collect();
+    if text.is_empty() && !report.held.is_empty() {
+        let held = count(report.held.len() as u64, "node");
+        text += &format!("  slow peer     senders wait at {held}, but no node reports for whom\n");
+    }
+    // Other lines already name the nodes that are silent.
+    let old = nodes.iter().filter(|it| it.state == NodeState::Up && it.answer.is_none());
+    let old: Vec<NodeId> = old.map(|it| it.node).collect();
+    if !old.is_empty() {
+        let old = count(old.len() as u64, "node");
+        text += &format!("  slow peers    unknown at {old} of an older release\n");
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use gossip_protocol::PeerAddr;
+    use serde_json::json;
+
+    use super::{json as report, *};
+
+    #[test]
+    fn a_slow_peer_is_named_once_and_an_old_node_is_unknown() {
+        let mut waiting = TransportStatus::default();
+        waiting.senders_held = true;
+        waiting.waiting_for.push(PeerAddr { node: NodeId(9), addr: ([10, 0, 0, 9], 7).into() });
+        let nodes = [
+            (1, NodeState::Up, Some(waiting.clone())),
+            (2, NodeState::Up, Some(waiting)),
+            (3, NodeState::Up, None),
+            (4, NodeState::Down, None),
+        ];
+        let nodes =
+            nodes.map(|(node, state, answer)| Observed { node: NodeId(node), state, answer });
+        let report = report(&nodes, &[(NodeId(9), "far".into())].into());
+        let slow = json!({ "node": 9, "name": "far", "addr": "10.0.0.9:7", "reported_by": [1, 2] });
+        let all = json!({ "waiting_for": [slow], "held": [1, 2], "skipping": [], "unknown": [3] });
+        assert_eq!(json!(report), all);
+        let text = text(&report, &nodes);
+        assert!(text.contains("node 9 (far, 10.0.0.9:7)") && text.contains("unknown"), "{text}");
+    }
+}

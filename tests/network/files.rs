@@ -1,0 +1,204 @@
+//! Binary and large messages: `send-message --file`, `get-messages --output`, and the commands that
+//! show such messages.
+
+use std::fs::{self, File};
+use std::net::{SocketAddr, TcpListener};
+use std::os::unix::fs::symlink;
+use std::sync::Arc;
+use std::{io, thread};
+
+use gossip_node::control::payloads::{PayloadClient, SendError};
+use gossip_node::control::server::{self, Service};
+use gossip_node::control::{Request, Response, Token};
+use gossip_protocol::{Holding, Key, MESSAGE_BYTES_MAX, MessageId, NodeId, Refused};
+use rustix::process::Signal;
+use serde_json::Value;
+
+use crate::harness::{Lab, Lines, PATIENCE, finish, path_to_program, signal};
+
+/// Writes a file of bytes that are neither UTF-8 nor periodic, and returns them.
+pub(crate) fn binary_file(lab: &Lab, name: &str, bytes: usize) -> Vec<u8> {
+    let mut payload = vec![0; bytes];
+    blake3::Hasher::new().update(name.as_bytes()).finalize_xof().fill(&mut payload);
+    payload[0] = 0xff;
+    fs::write(lab.directory().join(name), &payload).unwrap();
+    payload
+}
+
+fn read(lab: &Lab, name: &str) -> Vec<u8> {
+    fs::read(lab.directory().join(name)).unwrap()
+}
+
+#[test]
+fn the_largest_file_arrives_unchanged_and_every_command_copes_with_it() {
+    let lab = Lab::new();
+    lab.start(&format!("circular -n 2 --limit text-bytes-max={MESSAGE_BYTES_MAX}"));
+    let payload = binary_file(&lab, "sent", MESSAGE_BYTES_MAX);
+    assert_eq!(lab.ok("send-message 1 --file sent"), "1.1\n");
+    lab.ok("wait-message last --timeout 60s");
+    lab.ok("get-messages 2 --id 1.1 --output got --keep-unread");
+    assert!(read(&lab, "got") == payload);
+
+    for line in ["get-messages 2", "status", "trace-message last", "trace-message last --dot -"] {
+        let shown = lab.ok(line);
+        assert!(shown.len() < 10_000 && shown.contains("16777216 bytes"), "{line}: {shown}");
+    }
+    let trace = &lab.json("trace-message 1.1")["traces"][0];
+    for said in [&lab.json("get-messages 2")["messages"][0], trace] {
+        assert_eq!(said["payload_bytes"], MESSAGE_BYTES_MAX);
+        assert_eq!(said["text_exact"], false);
+    }
+    let floor = trace["figures"]["bytes"]["floor"].as_f64().unwrap();
+    assert!(floor > MESSAGE_BYTES_MAX as f64, "{}", trace["figures"]["bytes"]);
+
+    // The newest message is found behind a large one, which fills a page by itself.
+    lab.ok("send-message 1 apple");
+    assert_eq!(lab.json("wait-message last --timeout 60s")["id"], "1.2");
+}
+
+#[test]
+fn stdin_and_stdout_carry_any_bytes() {
+    let lab = Lab::new();
+    lab.start("circular -n 2");
+    for (at, payload) in [&b"\n"[..], b"a\r\n\0\xfe\n\n", b"\xef\xbb\xbfb\n"].iter().enumerate() {
+        fs::write(lab.directory().join("sent"), payload).unwrap();
+        let stdin = File::open(lab.directory().join("sent")).unwrap();
+        let sent = lab.command("send-message 1 --file -").stdin(stdin).spawn().unwrap();
+        assert_eq!(finish(sent).ok("--file -"), format!("1.{}\n", at + 1));
+        lab.ok("wait-message last --timeout 60s");
+        let got = lab.command("get-messages 2 unread --output -").output().unwrap();
+        assert_eq!((got.status.code(), &got.stdout[..]), (Some(0), *payload));
+    }
+}
+
+#[test]
+fn what_cannot_be_sent_is_refused_without_reading_it_all() {
+    let lab = Lab::new();
+    lab.start("circular -n 2");
+    // Sparse, and far too large to read.
+    File::create(lab.directory().join("huge")).unwrap().set_len(1 << 40).unwrap();
+    File::create(lab.directory().join("over")).unwrap().set_len((4 << 20) + 1).unwrap();
+    for name in ["huge", "over", "/dev/zero"] {
+        let error = lab.fails(&format!("send-message 1 --file {name}"));
+        assert!(error.contains("4194304") && error.contains("text-bytes-max"), "{error}");
+    }
+    let endless = File::open("/dev/zero").unwrap();
+    finish(lab.command("send-message 1 --file -").stdin(endless).spawn().unwrap()).fails("endless");
+
+    File::create(lab.directory().join("empty")).unwrap();
+    for name in ["empty", "missing", "state"] {
+        assert!(lab.run(&format!("send-message 1 --file {name}")).misuses(name).contains(name));
+    }
+    lab.run("send-message 1 --file -").misuses("empty stdin");
+    lab.run("send-message 1 apple --file over").misuses("two messages");
+    let counters = &lab.json("show-network")["nodes"][0]["status"]["counters"];
+    assert_eq!((&counters["accepted"], &counters["limit_text_refused"]), (&0.into(), &4.into()));
+}
+
+#[test]
+fn output_takes_exactly_one_message_and_spares_files_and_terminals() {
+    let lab = Lab::new();
+    lab.start("circular -n 2");
+    fs::write(lab.directory().join("kept"), "an older and longer file").unwrap();
+    lab.fails("get-messages 1 --output kept");
+    let payload = binary_file(&lab, "sent", 9);
+    lab.ok("send-message 1 apple");
+    lab.ok("send-message 1 --file sent");
+    for line in ["--output kept", "--id 1.3 --output kept", "--id 1.1 --output missing/file"] {
+        lab.fails(&format!("get-messages 1 {line}"));
+    }
+    lab.fails("get-messages 1 --id 1.1 --output /dev/full");
+    lab.run("get-messages 1 --id 1.1 --output - --json").misuses("two results on stdout");
+    let in_terminal = |id: &str| {
+        let line = format!("gossip get-messages 1 --keep-unread --id {id} --output -");
+        let mut terminal = lab.tool("script");
+        terminal.args(["-qec", &line, "/dev/null"]).env("PATH", path_to_program());
+        finish(terminal.spawn().unwrap())
+    };
+    assert_eq!(in_terminal("1.1").ok("a text"), "apple");
+    assert_eq!(in_terminal("1.2").code, Some(2));
+    assert_eq!(read(&lab, "kept"), b"an older and longer file");
+    assert_eq!(lab.json("get-messages 1 read")["messages"], Value::Array(Vec::new()));
+
+    symlink("kept", lab.directory().join("link")).unwrap();
+    assert_eq!(lab.json("get-messages 1 --id last --output link")["messages"][0]["id"], "1.2");
+    assert_eq!(read(&lab, "kept"), payload);
+    assert_eq!(lab.json("get-messages 1 read")["messages"][0]["id"], "1.2");
+}
+
+#[test]
+fn watchers_and_older_clients_get_a_large_text_whole() {
+    let lab = Lab::new();
+    lab.start("circular -n 2");
+    // Longer than a frame of the control port.
+    let text = "banana ".repeat(160_000);
+    fs::write(lab.directory().join("sent"), &text).unwrap();
+    let mut watch = lab.command("watch-network --json --kind message --node 2").spawn().unwrap();
+    let mut notes = Lines::of(watch.stderr.take().unwrap());
+    notes.next("the note that it watches");
+    let mut lines = Lines::of(watch.stdout.take().unwrap());
+    let mut events = lab.record().connect(NodeId(2)).unwrap().subscribe().unwrap();
+    lab.ok("send-message 1 --file sent");
+
+    let event: Value = serde_json::from_str(&lines.next("the delivery")).unwrap();
+    assert!(event["text"] == text && event["text_exact"] == true);
+    signal(watch.id().try_into().unwrap(), Signal::INT);
+    finish(watch).ok("watch-network");
+    while !matches!(
+        events.wait().unwrap(),
+        Response::Event { event, lost: 0, .. } if event.payload() == text.as_bytes()
+    ) {}
+    let mut client = lab.record().connect(NodeId(2)).unwrap();
+    let answer = client.ask(&Request::Message(MessageId::new(1, 1, 1))).unwrap();
+    assert!(matches!(answer, Response::Message(Holding::Held(info, _)) if info.text() == text));
+}
+
+#[test]
+fn more_clients_than_the_node_serves_at_once_all_send_and_read() {
+    let lab = Lab::new();
+    lab.start("circular -n 1");
+    let record = lab.record();
+    thread::scope(|scope| {
+        for number in 0..12 {
+            let (addr, token) = (record.nodes[0].addr, Token::of(&record.key));
+            scope.spawn(move || {
+                let mut client = PayloadClient::connect(addr, &token, PATIENCE).unwrap();
+                let refused = client.send(&vec![0; 5 << 20], 1, &mut || true);
+                assert!(matches!(refused, Err(SendError::Refused(Refused::TooLong { .. }))));
+                let payload = vec![number; 200_000];
+                let id = client.send(&payload, 1, &mut || true).unwrap();
+                assert!(client.payload(id).unwrap() == Some(payload));
+            });
+        }
+    });
+}
+
+/// A control port that knows only the requests of release 577b404.
+struct Older;
+
+impl Service for Older {
+    fn connections_max(&self) -> usize {
+        1
+    }
+
+    fn refused(&self) {}
+
+    fn answer(&self, _: Request) -> Option<Response> {
+        Some(Response::Sent { ids: vec![MessageId::new(1, 1, 1)], refused: None })
+    }
+
+    fn subscribe(&self, _: &mut dyn FnMut(&[Response]) -> io::Result<()>) {}
+}
+
+#[test]
+fn an_older_node_gets_texts_and_nothing_that_it_cannot_take() {
+    let listener = TcpListener::bind(SocketAddr::from(([127, 0, 0, 1], 0))).unwrap();
+    let (addr, token) = (listener.local_addr().unwrap(), Token::of(&Key([1; 32])));
+    let _server = server::spawn(listener, token, Arc::new(Older)).unwrap();
+    let mut client = PayloadClient::connect(addr, &token, PATIENCE).unwrap();
+    assert_eq!(client.send(b"apple", 1, &mut || true).unwrap(), MessageId::new(1, 1, 1));
+    for payload in [vec![0xff], vec![b'x'; 100_000]] {
+        assert!(matches!(client.send(&payload, 1, &mut || true), Err(SendError::Unsupported)));
+    }
+    assert_eq!(client.transport_status().unwrap(), None);
+}

@@ -1,0 +1,71 @@
+//! `--slow-peers`, and how `status` and `send-message` report a peer that senders are held for.
+
+use rustix::process::Signal;
+use serde_json::json;
+
+use crate::files::binary_file;
+use crate::harness::{Lab, Lines, finish, signal};
+
+/// A paused node is not suspected, and three files of 300 kB are a quarter of the retention.
+const TIGHT: &str = "circular -n 2 --limit retained-bytes-max=3000000 --timing suspect-after=10min";
+
+#[test]
+fn senders_wait_for_a_slow_peer_that_status_names_and_it_misses_nothing() {
+    let lab = Lab::new();
+    lab.start(TIGHT);
+    binary_file(&lab, "sent", 300_000);
+    lab.ok("send-message 1 --file sent");
+    lab.ok("wait-network --quiet --timeout 60s");
+    lab.ok("pause-node 2");
+    let mut sent = 1;
+    let slow = loop {
+        let slow = lab.json("status")["networks"][0]["slow_peers"].take();
+        if slow["held"] == json!([1]) {
+            break slow;
+        }
+        sent += 1;
+        assert!(sent < 8, "senders are never held");
+        lab.ok("send-message 1 --file sent");
+    };
+    let addr = lab.record().nodes[1].addr.to_string();
+    let named = json!([{ "node": 2, "name": null, "addr": addr, "reported_by": [1] }]);
+    assert_eq!((&slow["waiting_for"], &slow["unknown"]), (&named, &json!([2])));
+    assert!(lab.ok("status").contains(&addr));
+
+    let lines = ["send-message 1 --file sent", "send-message 1 apple", "send-message 1 -f sent"];
+    let [large, short, interrupted] =
+        lines.map(|line| lab.command(line).spawn().unwrap()).map(|mut it| {
+            let mut notes = Lines::of(it.stderr.take().unwrap());
+            assert!(notes.next("the reason for waiting").contains("node 2"));
+            (it, notes)
+        });
+    signal(interrupted.0.id().try_into().unwrap(), Signal::INT);
+    assert_ne!(finish(interrupted.0).code, Some(0));
+    assert_eq!(lab.json("show-network")["nodes"][0]["status"]["counters"]["accepted"], sent);
+
+    lab.ok("resume-node 2");
+    for (sender, _notes) in [large, short] {
+        finish(sender).ok("a sender that was held");
+    }
+    lab.until_messages(2, sent + 2);
+    lab.until("status", |said| said["networks"][0]["slow_peers"]["waiting_for"] == json!([]));
+}
+
+#[test]
+fn skip_holds_nobody_and_applies_to_nodes_that_start_later() {
+    let lab = Lab::new();
+    let line = format!("start-network {TIGHT} --ports-origin {}", lab.ports_origin());
+    finish(lab.command(&line).env("GOSSIP_SLOW_PEERS", "skip").spawn().unwrap()).ok(&line);
+    binary_file(&lab, "sent", 700_000);
+    lab.ok("pause-node 2");
+    for _ in 0..3 {
+        lab.ok("send-message 1 --file sent");
+    }
+    assert_eq!(lab.json("status")["networks"][0]["slow_peers"]["held"], json!([]));
+    for line in ["kill-node 2", "start-node 2", "add-node"] {
+        lab.ok(line);
+    }
+    assert_eq!(lab.json("status")["networks"][0]["slow_peers"]["skipping"], json!([1, 2, 3]));
+    lab.ok("stop-network");
+    assert!(!lab.remembered("default").exists());
+}
