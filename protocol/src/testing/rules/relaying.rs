@@ -1,7 +1,6 @@
 //! Copies that come in, and what they lead to.
 
 use super::*;
-use crate::datagram::frame::Signal;
 
 #[test]
 fn copies_are_acknowledged_by_id_only_where_repair_is_on() {
