@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use gossip_protocol::{Effect, FaultRule, Limits};
-use gossip_sim::simulator::{Action, EARS, Options};
+use gossip_sim::simulator::{Action, EARS, Hosts, Options};
 use gossip_sim::topology::{self, Graph, Kind};
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
@@ -17,6 +17,7 @@ pub(crate) struct Draw {
     pub(super) rng: Xoshiro256PlusPlus,
     pub(super) nodes: u32,
     pub(super) options: Options,
+    pub(super) hosts: Option<Hosts>,
     faulty_for: Duration,
     actions: Vec<(Duration, Action)>,
     /// Which nodes are up, as far as the plan goes, in the order of its actions.
@@ -39,6 +40,7 @@ impl Draw {
             rng,
             nodes,
             options: Options::new(&Graph::default(), 0),
+            hosts: None,
             faulty_for,
             actions: Vec::new(),
             up: vec![true; nodes as usize],
@@ -61,8 +63,8 @@ impl Draw {
         hazards.iter().for_each(|hazard| hazard.draw(seed, &mut draw));
         // Stable: actions of the same time keep their order.
         draw.actions.sort_by_key(|(at, _)| *at);
-        let Self { options, late, actions, .. } = draw;
-        Plan { seed, hazards: hazards.to_vec(), options, late, actions, faulty_for }
+        let Self { options, hosts, late, actions, .. } = draw;
+        Plan { seed, hazards: hazards.to_vec(), options, hosts, late, actions, faulty_for }
     }
 
     fn options(&mut self) -> Options {

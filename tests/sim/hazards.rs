@@ -13,6 +13,7 @@ use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
 
 use super::draw::Draw;
+use super::drawn_hosts;
 
 /// One hazard.
 #[derive(Clone, Copy, Debug)]
@@ -24,7 +25,7 @@ pub(crate) struct Hazard {
 }
 
 /// All of them. New ones come last: generators differ by the place.
-const ALL: [Hazard; 8] = [
+const ALL: [Hazard; 9] = [
     Hazard { name: "broken-links", one_in: 3, draw: break_links },
     Hazard { name: "links-made", one_in: 3, draw: make_links },
     Hazard { name: "least-limits", one_in: 6, draw: take_least_limits },
@@ -33,6 +34,7 @@ const ALL: [Hazard; 8] = [
     Hazard { name: "wrong-clocks", one_in: 4, draw: restart_with_another_clock },
     Hazard { name: "silent-nodes", one_in: 3, draw: silence },
     Hazard { name: "fed-senders", one_in: 4, draw: feed },
+    Hazard { name: "hosts", one_in: 4, draw: drawn_hosts::draw },
 ];
 
 /// The hazards that are drawn: those that `GOSSIP_HAZARDS` names, or all.
@@ -45,6 +47,11 @@ pub(crate) fn drawn() -> Vec<Hazard> {
         found.unwrap_or_else(|| panic!("no hazard `{name}`; there are {}", names_of(&ALL)))
     };
     names.split(',').filter(|name| !name.is_empty()).map(named).collect()
+}
+
+/// Those that are drawn, except the hosts.
+pub(crate) fn drawn_on_loopback() -> Vec<Hazard> {
+    drawn().into_iter().filter(|hazard| hazard.name != "hosts").collect()
 }
 
 /// Their names, as `GOSSIP_HAZARDS` takes them.

@@ -9,9 +9,10 @@ use std::error::Error;
 use std::time::Duration;
 
 use gossip_protocol::StrategyChoice;
-use gossip_sim::simulator::{Action, Options, Simulation};
+use gossip_sim::simulator::{Action, Hosts, Options, Simulation};
 
 use super::draw::Draw;
+use super::drawn_hosts;
 use super::hazards::{self, Hazard};
 
 /// Each living node must have each message this long after the last fault; mostly a second is enough.
@@ -43,6 +44,8 @@ pub(crate) struct Plan {
     pub(crate) hazards: Vec<Hazard>,
     /// The network.
     pub(crate) options: Options,
+    /// Its hosts; `None` on loopback. Their packet loss ends with the other faults.
+    pub(crate) hosts: Option<Hosts>,
     /// The nodes that start later than the rest, by an action, or never.
     pub(crate) late: Vec<u32>,
     /// All actions by time.
@@ -121,7 +124,10 @@ impl Plan {
     ///
     /// [`Failure`].
     pub(crate) fn run_traced(&self) -> (Vec<String>, Result<Outcome, Failure>) {
-        let mut simulation = Simulation::waiting(self.options.clone());
+        let mut simulation = match self.hosts.clone() {
+            Some(hosts) => Simulation::on_hosts(self.options.clone(), hosts),
+            None => Simulation::waiting(self.options.clone()),
+        };
         for node in (1..=simulation.nodes()).filter(|node| !self.late.contains(node)) {
             simulation.start(node);
         }
@@ -139,15 +145,20 @@ impl Plan {
 
     fn play(&self, simulation: &mut Simulation) -> Result<Outcome, Box<dyn Error>> {
         simulation.run_for(self.faulty_for)?;
-        let everywhere_after = Self::get_everywhere(simulation)?;
-        let rest_after = everywhere_after + Self::come_to_rest(simulation)?;
+        if self.hosts.is_some() {
+            simulation.set_hosts(|hosts| hosts.packet_loss = 0.0);
+        }
+        let allowance = drawn_hosts::allowance(self);
+        let everywhere_after = Self::get_everywhere(simulation, EVERYWHERE_WITHIN + allowance)?;
+        let rest_after =
+            everywhere_after + Self::come_to_rest(simulation, REST_WITHIN + allowance)?;
         let datagrams = Self::datagrams_at_rest(simulation)?;
         self.check_quiet(simulation, datagrams)?;
         simulation.check_paths()?;
         // Nodes that retain little, or may have next to nothing in flight, wait for each other all the time: nothing need be broken.
         let limits = &self.options.limits;
         let has_room = limits.messages_max >= 1_000 && limits.in_flight_max >= 8;
-        if has_room && simulation.held_up() > HELD_UP_FOR {
+        if has_room && simulation.held_up() > HELD_UP_FOR + allowance {
             return Err(format!("a sender was held up for {:?}", simulation.held_up()).into());
         }
         Ok(Outcome {
@@ -161,24 +172,30 @@ impl Plan {
     }
 
     /// Waits until all nodes have all messages: they are linked, and no neighbour has what another lacks.
-    fn get_everywhere(simulation: &mut Simulation) -> Result<Duration, Box<dyn Error>> {
+    fn get_everywhere(
+        simulation: &mut Simulation,
+        within: Duration,
+    ) -> Result<Duration, Box<dyn Error>> {
         let amiss = |s: &Simulation| s.apart().or_else(|| s.lacking());
-        let took = simulation.run_until(EVERYWHERE_WITHIN, LOOK_EVERY, |s| amiss(s).is_none())?;
+        let took = simulation.run_until(within, LOOK_EVERY, |s| amiss(s).is_none())?;
         took.ok_or_else(|| {
             let amiss = amiss(simulation).unwrap_or_default();
-            format!("{amiss}, {EVERYWHERE_WITHIN:?} after the last fault").into()
+            format!("{amiss}, {within:?} after the last fault").into()
         })
     }
 
     /// Waits until all is well, and stays so.
-    fn come_to_rest(simulation: &mut Simulation) -> Result<Duration, Box<dyn Error>> {
+    fn come_to_rest(
+        simulation: &mut Simulation,
+        within: Duration,
+    ) -> Result<Duration, Box<dyn Error>> {
         let began = simulation.elapsed();
         loop {
-            let left = REST_WITHIN.saturating_sub(simulation.elapsed() - began);
+            let left = within.saturating_sub(simulation.elapsed() - began);
             let rest = simulation.run_until(left, LOOK_EVERY, |s| s.unrest().is_none())?;
             if rest.is_none() {
                 let unrest = simulation.unrest().unwrap_or_default();
-                return Err(format!("{unrest}, {REST_WITHIN:?} after the last fault").into());
+                return Err(format!("{unrest}, {within:?} after the last fault").into());
             }
             let at_rest = simulation.elapsed();
             // A node that was being waited for may still turn out to be dead.

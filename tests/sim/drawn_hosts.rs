@@ -1,0 +1,84 @@
+//! The hazard that puts a plan on hosts, and the extra time that such a plan may take.
+
+use std::time::Duration;
+
+use gossip_sim::simulator::{Action, Host, Hosts, Shaper};
+use rand::RngExt;
+
+use super::draw::Draw;
+use super::harness::millis;
+use super::plan::Plan;
+
+/// The headers, id and path that accompany a short payload, and its acknowledgement.
+const MESSAGE_OVERHEAD_BYTES: usize = 150;
+/// How often a message crosses one host's link: once per neighbour of a typical node.
+const CROSSINGS: usize = 5;
+/// The RTTs that handshakes, failure detection and new links take, apart from the hops.
+const SETTLING_RTTS: u32 = 20;
+
+/// Draws the MTU, loss, rates, queues and delays, and some large messages.
+pub(super) fn draw(draw: &mut Draw) {
+    let mut hosts = Hosts::default();
+    hosts.mtu = [576, 1_280, 1_280, 1_500, 1_500, 9_000][draw.below(6)];
+    hosts.drop_fragments = hosts.mtu >= 1_280 && draw.rng.random_bool(0.5);
+    if draw.rng.random_bool(0.5) {
+        hosts.packet_loss = draw.rng.random_range(0.0..0.1);
+    }
+    if draw.rng.random_bool(0.7) {
+        hosts.host = host(draw, [2_000_000, 20_000_000, 1_000_000_000]);
+    }
+    for _ in 0..draw.below(3) {
+        let mut slow = host(draw, [128_000, 256_000, 1_000_000]);
+        slow.delay = millis([0, 0, 50, 300][draw.below(4)]);
+        hosts.exceptions.insert(draw.node(), slow);
+    }
+    if draw.rng.random_bool(0.25) {
+        draw.options.latency = millis([100, 400, 1_100][draw.below(3)]);
+    }
+    draw.hosts = Some(hosts);
+    for _ in 0..=draw.below(6) {
+        let bytes_max = if draw.rng.random_bool(0.03) { 1_000_000 } else { 80_000 };
+        let bytes = draw.rng.random_range(1_000..bytes_max);
+        // Numbered, so that no two chunks are equal.
+        let first: u32 = draw.rng.random();
+        let text = (0..bytes / 8).map(|word| format!("{:08x}", first ^ word)).collect();
+        let (at, node, relays) = (draw.time(), draw.node(), draw.rng.random_range(1..=2));
+        draw.at(at, Action::Send { node, text, relays });
+    }
+}
+
+/// A host that is limited to one of these rates in one direction or both.
+fn host(draw: &mut Draw, rates: [u64; 3]) -> Host {
+    let rate = rates[draw.below(3)];
+    let queue_ms = [5, 50, 250, 2_000][draw.below(4)];
+    let queue_bytes = (rate / 8 * queue_ms / 1_000).max(6_000);
+    let mut host =
+        Host::behind(Shaper::new(rate, queue_bytes).with_burst([0, 3_000][draw.below(2)]));
+    match draw.below(4) {
+        0 => host.uplink = None,
+        1 => host.downlink = None,
+        _ => {}
+    }
+    host
+}
+
+/// How much longer than on loopback a plan may take: the time for all its messages to cross the
+/// slowest link, and for a message to be fetched hop by hop over the longest path.
+pub(super) fn allowance(plan: &Plan) -> Duration {
+    let Some(hosts) = &plan.hosts else { return Duration::ZERO };
+    let all = || hosts.exceptions.values().chain([&hosts.host]);
+    let bytes = plan.actions.iter().map(|(_, action)| match action {
+        Action::Send { text, relays, .. } => {
+            text.len() + MESSAGE_OVERHEAD_BYTES * usize::from(*relays)
+        }
+        Action::Feed { texts, .. } => *texts as usize * MESSAGE_OVERHEAD_BYTES,
+        _ => 0,
+    });
+    let bits = bytes.sum::<usize>() * CROSSINGS * 8;
+    let shapers = all().flat_map(|host| [host.uplink, host.downlink]).flatten();
+    let rate = shapers.map(|shaper| shaper.bits_per_second).min().unwrap_or(u64::MAX);
+    let delay = all().map(|host| host.delay).max().unwrap_or_default();
+    let rtt = (plan.options.latency + delay * 2) * 2;
+    let hops = plan.options.neighbours.len() as u32;
+    Duration::from_secs_f64(bits as f64 / rate as f64) + rtt * (SETTLING_RTTS + hops)
+}
