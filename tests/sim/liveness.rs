@@ -112,10 +112,11 @@ fn a_link_that_is_broken_for_good_holds_nobody_up_and_comes_back() {
 }
 
 #[test]
-fn a_link_that_breaks_holds_a_fed_sender_up_only_until_it_is_suspected() {
-    for one_way in [false, true] {
+fn a_link_that_breaks_holds_a_fed_sender_up_only_near_retention() {
+    for (one_way, retained) in [(false, 100_000), (true, 100_000), (false, 400), (true, 400)] {
         let mut simulation = started_with(RANDOM_3, 8, 1, |options| {
-            Arc::make_mut(&mut options.limits).in_flight_max = 16
+            let limits = Arc::make_mut(&mut options.limits);
+            (limits.in_flight_max, limits.messages_max) = (16, retained);
         });
         let other = simulation.neighbours(1)[0];
         simulation.act(&Action::Break { from: 1, to: other });
@@ -125,11 +126,14 @@ fn a_link_that_breaks_holds_a_fed_sender_up_only_until_it_is_suspected() {
         simulation.feed(1, 1_000);
         simulation.run_for(secs(10)).unwrap();
         let (accepted, held_up) = (simulation.sent(), simulation.held_up());
-        println!("one way {one_way}: {accepted} accepted, held up for {held_up:?}");
+        println!("one way {one_way}, {retained} retained: {accepted} accepted, held {held_up:?}");
         assert_eq!(accepted, 1_000);
-        assert!(held_up < secs(4), "{held_up:?}");
-        // Copies come back another way, unless they cannot arrive either: then it is seen that the sender waits.
-        assert!(one_way || held_up >= millis(500), "{held_up:?}");
+        if retained > 1_000 {
+            assert!(held_up < millis(100), "{held_up:?}");
+        } else {
+            // Until the link is suspected and another node vouches for the neighbour.
+            assert!((millis(500)..secs(4)).contains(&held_up), "{held_up:?}");
+        }
     }
 }
 

@@ -1,6 +1,6 @@
 //! Checks that a network has converged after faults have ended.
 
-use gossip_protocol::{NodeId, PeerState};
+use gossip_protocol::{Node, NodeId, PeerState};
 
 use super::invariants::Sent;
 use super::member::{Life, Member};
@@ -11,10 +11,21 @@ use crate::topology::measure;
 impl Simulation {
     /// Describes the first reason why the network has not converged, or returns `None` if it has.
     /// In a converged network, every live node is reachable, has every message that its neighbours
-    /// hold, and has an accurate view of its neighbours.
+    /// hold, has no incomplete message, and has an accurate view of its neighbours.
     #[must_use]
     pub fn unrest(&self) -> Option<String> {
-        self.mistaken().or_else(|| self.apart()).or_else(|| self.lacking())
+        self.mistaken()
+            .or_else(|| self.apart())
+            .or_else(|| self.lacking())
+            .or_else(|| self.fetching())
+    }
+
+    /// Describes the first node with an incomplete message. If no node can supply the rest, the
+    /// message has to be abandoned.
+    fn fetching(&self) -> Option<String> {
+        let is_fetching = |node: &Node| node.transport_status().incomplete_messages > 0;
+        let member = self.alive().find(|member| member.node.as_deref().is_some_and(is_fetching))?;
+        Some(format!("node {} has an incomplete message", member.id))
     }
 
     /// Describes the first message that a node lacks and a neighbour holds. In a connected network
