@@ -258,7 +258,7 @@ pub(crate) struct SlowPeerReport {
     /// The nodes that run with `--slow-peers skip`.
     pub(crate) skipping: Vec<NodeId>,
     /// The live nodes that did not report, because they are silent or run an older release.
-    pub(crate) unknown: Vec<NodeId>,
+    pub(crate) unknown_at: Vec<NodeId>,
 }
 
 /// A node that senders are held for.

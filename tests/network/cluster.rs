@@ -109,7 +109,7 @@ fn status_and_trace_report_what_only_a_remote_member_knows() {
     let far = Host::start_with(far, Some(&near.lab), 2, "far", "--slow-peers skip");
     near.until_members(|list| list["complete"] == true && each(&list["members"], "node")[1] == 2);
     let slow = &near.lab.json(&format!("status {SLOW}"))["networks"][0]["slow_peers"];
-    assert_eq!((&slow["skipping"], &slow["unknown"]), (&json!([2]), &json!([])));
+    assert_eq!((&slow["skipping"], &slow["unknown_at"]), (&json!([2]), &json!([])));
 
     // More than a survey's answer holds.
     binary_file(&far.lab, "sent", 1 << 20);

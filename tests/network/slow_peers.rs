@@ -29,7 +29,7 @@ fn senders_wait_for_a_slow_peer_that_status_names_and_it_misses_nothing() {
     };
     let addr = lab.record().nodes[1].addr.to_string();
     let named = json!([{ "node": 2, "name": null, "addr": addr, "reported_by": [1] }]);
-    assert_eq!((&slow["waiting_for"], &slow["unknown"]), (&named, &json!([2])));
+    assert_eq!((&slow["waiting_for"], &slow["unknown_at"]), (&named, &json!([2])));
     assert!(lab.ok("status").contains(&addr));
 
     let lines = ["send-message 1 --file sent", "send-message 1 apple", "send-message 1 -f sent"];

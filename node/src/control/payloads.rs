@@ -14,12 +14,9 @@ use super::{Request, Response};
 
 mod client;
 mod permits;
-mod server;
 
 pub use client::{ExcerptSubscription, PayloadClient, SendError};
 pub(crate) use permits::{Permit, Permits};
-pub(crate) use server::{PayloadService, Upload};
-pub(super) use server::{answer_whole, serve};
 
 /// The version in the `Hello` of a [`PayloadClient`].
 pub(super) const VERSION: u32 = 13;

@@ -11,8 +11,11 @@ use std::thread;
 use std::time::Duration;
 
 use super::cluster::{self, ClusterService};
-use super::payloads::{self, PayloadService};
 use super::{Hello, RESPONSE_BYTES_MAX, Request, Response, Token, VERSION, frame};
+
+mod payloads;
+
+pub(crate) use payloads::{PayloadService, Upload};
 
 /// The maximum number of unauthenticated connections. At the limit the oldest is closed, so that a
 /// client without the token cannot lock others out.
@@ -186,7 +189,7 @@ fn serve_member(
     members: &Weak<()>,
 ) -> io::Result<()> {
     let cluster = services.cluster.as_ref().filter(|_| version == cluster::VERSION);
-    let payloads = services.payloads.as_ref().filter(|_| version == payloads::VERSION);
+    let payloads = services.payloads.as_ref().filter(|_| version == super::payloads::VERSION);
     if version != VERSION && cluster.is_none() && payloads.is_none() {
         return frame::write(stream, &Response::OtherVersion(VERSION));
     }

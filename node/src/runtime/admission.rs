@@ -12,7 +12,8 @@ use crossbeam_channel::Sender;
 use gossip_protocol::{Monotonic, Node, Now, Refused};
 
 use crate::control::Response;
-use crate::control::payloads::{EXCERPT_BYTES_MAX, Upload};
+use crate::control::payloads::EXCERPT_BYTES_MAX;
+use crate::control::server::Upload;
 
 /// After this wait, one message is accepted even if the window is closed, so that a nearly stalled
 /// network is slow rather than failing. While senders are held for a slow peer, the request is

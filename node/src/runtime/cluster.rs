@@ -243,7 +243,7 @@ mod tests {
     use std::thread;
 
     use gossip_protocol::testing::start;
-    use gossip_protocol::{Key, MemberState, PeerAddr};
+    use gossip_protocol::{Key, MemberState, PeerAddr, SlowPeers};
 
     use super::*;
     use crate::control::Token;
@@ -327,6 +327,15 @@ mod tests {
                 });
             }
         });
+    }
+
+    #[test]
+    fn the_policy_for_slow_peers_survives_a_new_number() {
+        let cluster = ClusterConfig { redraw_number: true, ..ClusterConfig::default() };
+        let mut runtime = bind(&config(1), &cluster).unwrap();
+        runtime.set_slow_peers(SlowPeers::Skip);
+        assert!(runtime.redraw_number(clock::now()));
+        assert_eq!(runtime.node.transport_status().slow_peers, SlowPeers::Skip);
     }
 
     #[test]

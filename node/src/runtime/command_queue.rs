@@ -17,8 +17,8 @@ use super::clock;
 use super::subscribers::{Subscriber, Told};
 use crate::addresses::canonical;
 use crate::control::cluster::{ClusterService, PENDING_INTERVAL, SURVEY_TIMEOUTS, Unanswered};
-use crate::control::payloads::{Excerpt, PayloadService, Permit, Permits, Upload};
-use crate::control::server::Service;
+use crate::control::payloads::{Excerpt, Permit, Permits};
+use crate::control::server::{PayloadService, Service, Upload};
 use crate::control::{Request, Response};
 use crate::discovery::resolver::Resolved;
 

@@ -12,8 +12,7 @@ use std::time::Duration;
 use super::command_queue::CommandQueue;
 use super::{Runtime, metrics};
 use crate::control::cluster::ClusterService;
-use crate::control::payloads::PayloadService;
-use crate::control::server::Service;
+use crate::control::server::{PayloadService, Service};
 use crate::control::{Request, Response, frame};
 
 /// The most connections at a time: a few scrapers and probes. One more is closed at once.

@@ -13,7 +13,7 @@ pub(crate) fn json(nodes: &[Observed<TransportStatus>], names: &Names) -> SlowPe
     let (mut report, mut slow) = (SlowPeerReport::default(), BTreeMap::new());
     for Observed { node, state, answer } in nodes {
         let Some(status) = answer else {
-            report.unknown.extend(state.lives().then_some(node));
+            report.unknown_at.extend(state.lives().then_some(node));
             continue;
         };
         report.held.extend(status.senders_held.then_some(node));
@@ -75,7 +75,8 @@ mod tests {
             nodes.map(|(node, state, answer)| Observed { node: NodeId(node), state, answer });
         let report = report(&nodes, &[(NodeId(9), "far".into())].into());
         let slow = json!({ "node": 9, "name": "far", "addr": "10.0.0.9:7", "reported_by": [1, 2] });
-        let all = json!({ "waiting_for": [slow], "held": [1, 2], "skipping": [], "unknown": [3] });
+        let all =
+            json!({ "waiting_for": [slow], "held": [1, 2], "skipping": [], "unknown_at": [3] });
         assert_eq!(json!(report), all);
         let text = text(&report, &nodes);
         assert!(text.contains("node 9 (far, 10.0.0.9:7)") && text.contains("unknown"), "{text}");

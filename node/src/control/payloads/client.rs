@@ -9,11 +9,12 @@ use gossip_protocol::{Holding, MESSAGE_BYTES_MAX, MessageId, Refused, TransportS
 
 use super::{EXCERPT_BYTES_MAX, Excerpt, PayloadRequest, PayloadResponse, VERSION};
 use crate::control::client::{Client, Error, Subscription, failed};
-use crate::control::server::SUBSCRIBER_TIMEOUT;
 use crate::control::{self, Request, Response, Token, frame};
 
 /// The shortest timeout for a step of a transfer. The node responds at least every two seconds.
 const STEP_TIMEOUT_MIN: Duration = Duration::from_secs(5);
+/// By then the node has disconnected any client that stopped reading a payload.
+const DOWNLOAD_WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// A connection to one node, for sending and reading any payload. Every step has a timeout.
 ///
@@ -164,8 +165,7 @@ impl PayloadClient {
             };
         }
         self.client.raise_timeout(STEP_TIMEOUT_MIN)?;
-        // By then the node has disconnected any client that stopped reading.
-        let over = after(SUBSCRIBER_TIMEOUT);
+        let over = after(DOWNLOAD_WAIT_MAX);
         loop {
             match self.exchange(&PayloadRequest::Get(id))? {
                 PayloadResponse::Wait if over.try_recv().is_err() => {}

@@ -7,9 +7,11 @@ use std::time::Duration;
 
 use gossip_protocol::{Holding, MessageId, Refused, TransportStatus};
 
-use super::{EXCERPT_BYTES_MAX, Excerpt, PayloadRequest, PayloadResponse, Permit, Permits};
+use super::{IDLE_TIMEOUT, SUBSCRIBER_TIMEOUT, Service};
 use crate::control::cluster::Unanswered;
-use crate::control::server::{IDLE_TIMEOUT, SUBSCRIBER_TIMEOUT, Service};
+use crate::control::payloads::{
+    EXCERPT_BYTES_MAX, Excerpt, PayloadRequest, PayloadResponse, Permit, Permits,
+};
 use crate::control::{Request, Response, frame};
 
 /// How long a request waits for a permit before the client hears of it.
@@ -52,10 +54,7 @@ pub(crate) trait PayloadService: Service {
 }
 
 /// Serves requests until the connection closes or sends an invalid frame.
-pub(in crate::control) fn serve(
-    stream: &mut TcpStream,
-    service: &dyn PayloadService,
-) -> io::Result<()> {
+pub(super) fn serve(stream: &mut TcpStream, service: &dyn PayloadService) -> io::Result<()> {
     loop {
         let answered = match frame::read(stream)? {
             PayloadRequest::Ask(Request::Subscribe) => return subscribe(stream, service),
@@ -147,7 +146,7 @@ fn get(
 
 /// Answers a query for messages with whole payloads. The caller keeps the permit until it has
 /// written the response. Returns `None` if the node is shutting down.
-pub(in crate::control) fn answer_whole(
+pub(super) fn answer_whole(
     service: &dyn PayloadService,
     request: Request,
 ) -> Option<(Response, Option<Permit>)> {
