@@ -2,13 +2,20 @@
 //!
 //! Everything lives in the test's own namespaces (see [`namespace`]), which have no route to the
 //! outside and a private `/etc/hosts` instead of DNS. Host N has the addresses `192.0.2.N` and
-//! `2001:db8::N` on `eth0`, and the name `hostN`.
+//! `2001:db8::N` on `eth0`, and the name `hostN`. Tests of lossy or narrow paths use IPv4 hosts
+//! behind a router instead of the bridge.
 
-use std::fs;
+use std::fs::{self, File};
+use std::os::fd::AsFd;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
+use std::thread;
 
+use gossip_node::control::Token;
+use gossip_node::control::client::Client;
+use gossip_protocol::Key;
 use rustix::process::Signal;
+use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 use serde_json::Value;
 
 use super::{Lab, Lines, PATIENCE, Run, finish, namespace, signal, wait_until};
@@ -65,16 +72,11 @@ impl Hosts {
 
     /// Adds host `number`, from 1 to 254.
     pub(crate) fn add(&self, number: u8) -> Host<'_> {
-        let mut unshare = self.tool("unshare");
-        let script = format!("hostname host{number} && echo ready && exec cat");
-        unshare.args(["--net", "--uts", "sh", "-c", &script]).stdin(Stdio::piped());
-        let mut holder = unshare.stderr(Stdio::inherit()).spawn().unwrap();
-        Lines::of(holder.stdout.take().unwrap()).next("the host's namespaces");
+        let host = self.add_unconnected(number);
         self.shell(&format!(
             "ip link add port{number} master bridge0 up type veth peer name eth0 netns {}",
-            holder.id()
+            host.holder.id()
         ));
-        let host = Host { hosts: self, number, holder };
         host.shell(&format!(
             "ip link set lo up
              ip address add {}/24 dev eth0
@@ -91,6 +93,40 @@ impl Hosts {
         (1..=count).map(|number| self.add(number)).collect()
     }
 
+    /// Adds hosts 1 to `count` behind a router, whose interface towards host N is `portN`.
+    ///
+    /// Unlike on the bridge, a packet queued there does not count against its sender's socket
+    /// buffer. Segmentation offload is off, so that packets are dropped one by one.
+    pub(crate) fn add_routed(&self, count: u8, mtu: u32) -> Vec<Host<'_>> {
+        self.shell("echo 1 > /proc/sys/net/ipv4/ip_forward");
+        let add = |number| {
+            let host = self.add_unconnected(number);
+            let (port, ip, pid) = (format!("port{number}"), host.ipv4(), host.holder.id());
+            self.shell(&format!(
+                "ip link add {port} mtu {mtu} up type veth peer name eth0 mtu {mtu} netns {pid}
+                 ip address add 192.0.2.254/32 dev {port}
+                 ip route add {ip} dev {port}"
+            ));
+            host.shell(&format!(
+                "ip link set lo up
+                 ip link set eth0 gso_max_segs 1 up
+                 ip address add {ip}/32 dev eth0
+                 ip route add 192.0.2.0/24 via 192.0.2.254 dev eth0 onlink"
+            ));
+            host
+        };
+        (1..=count).map(add).collect()
+    }
+
+    /// Has the router drop the IP packets that match an nftables expression.
+    pub(crate) fn drop_routed(&self, matches: &str) {
+        self.shell(&format!(
+            "nft 'add table ip path'
+             nft 'add chain ip path forward {{ type filter hook forward priority 0; }}'
+             nft 'add rule ip path forward {matches} drop'"
+        ));
+    }
+
     /// Makes `name` the only host name that resolves, to these addresses.
     pub(crate) fn resolve(&self, name: &str, addrs: impl IntoIterator<Item = String>) {
         let lines: String = addrs.into_iter().map(|addr| format!("{addr} {name}\n")).collect();
@@ -102,6 +138,20 @@ impl Hosts {
     #[track_caller]
     pub(crate) fn shell(&self, script: &str) {
         finish(self.tool("sh").args(["-ec", script]).spawn().unwrap()).ok(script);
+    }
+
+    fn add_unconnected(&self, number: u8) -> Host<'_> {
+        let mut unshare = self.tool("unshare");
+        let script = format!("hostname host{number} && echo ready && exec cat");
+        unshare.args(["--net", "--uts", "sh", "-c", &script]).stdin(Stdio::piped());
+        let mut holder = unshare.stderr(Stdio::inherit()).spawn().unwrap();
+        Lines::of(holder.stdout.take().unwrap()).next("the host's namespaces");
+        Host { hosts: self, number, holder }
+    }
+
+    fn key(&self) -> Key {
+        let hex = fs::read_to_string(self.lab.directory().join("my.key")).unwrap();
+        Key(std::array::from_fn(|at| u8::from_str_radix(&hex[2 * at..][..2], 16).unwrap()))
     }
 
     fn tool(&self, program: &str) -> Command {
@@ -125,6 +175,24 @@ impl Host<'_> {
     /// Its `XDG_STATE_HOME`.
     pub(crate) fn state_home(&self) -> PathBuf {
         self.hosts.lab.directory().join(format!("host{}", self.number))
+    }
+
+    /// The bytes that `eth0` has received and sent, including all headers.
+    pub(crate) fn traffic(&self) -> (u64, u64) {
+        let table = fs::read_to_string(format!("/proc/{}/net/dev", self.holder.id())).unwrap();
+        let counts: Vec<&str> = table.split_once("eth0:").unwrap().1.split_whitespace().collect();
+        (counts[0].parse().unwrap(), counts[8].parse().unwrap())
+    }
+
+    /// Connects to the control port of the node on port 7000. Polling it starts no processes.
+    pub(crate) fn control(&self) -> Client {
+        let namespace = File::open(format!("/proc/{}/ns/net", self.holder.id())).unwrap();
+        let token = Token::of(&self.hosts.key());
+        let connect = move || {
+            move_into_link_name_space(namespace.as_fd(), Some(LinkNameSpaceType::Network)).unwrap();
+            Client::connect(([127, 0, 0, 1], 7000).into(), &token, PATIENCE).unwrap()
+        };
+        thread::Builder::new().name("connect".into()).spawn(connect).unwrap().join().unwrap()
     }
 
     /// A command line of any program on this host.
@@ -196,6 +264,10 @@ impl Drop for Host<'_> {
 }
 
 impl HostNode<'_> {
+    pub(crate) fn pid(&self) -> u32 {
+        self.child.id()
+    }
+
     /// Stops the node cleanly.
     #[track_caller]
     pub(crate) fn stop(mut self) {

@@ -2,5 +2,6 @@
 
 mod addresses;
 mod joining;
+mod paths;
 mod restarts;
 mod service;

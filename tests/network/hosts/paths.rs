@@ -1,0 +1,187 @@
+//! Delivery over paths with a real MTU, packet loss, narrow links, long RTTs and slow hosts.
+//!
+//! These tests check correctness only. `scripts/bench --only paths` times the same paths.
+
+mod mesh;
+
+use std::fs;
+
+use mesh::Mesh;
+use rustix::net::{SocketType, sockopt};
+use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
+
+use crate::harness::hosts::{Host, Hosts, with_hosts};
+use crate::harness::wait_for;
+
+const MTU: u32 = 1500;
+
+fn lose_packets(net: &Hosts, percent: u8) {
+    net.drop_routed(&format!("numgen random mod 100 < {percent}"));
+}
+
+/// Limits the rate from the router to a host, with a queue of `queue_bytes`.
+fn shape_downlink(net: &Hosts, host: u8, rate: &str, queue_bytes: u32) {
+    let queue = format!("tbf rate {rate} burst 3000 limit {queue_bytes}");
+    net.shell(&format!("tc qdisc replace dev port{host} root {queue}"));
+}
+
+/// The bytes that the hosts have sent, including all headers.
+fn bytes_sent(hosts: &[Host<'_>]) -> u64 {
+    hosts.iter().map(|host| host.traffic().1).sum()
+}
+
+/// Gives a node's UDP socket room for only a few datagrams, as a low `net.core.wmem_max` would.
+/// That setting is shared by all namespaces, and may allow a buffer that no test could fill.
+fn shrink_send_buffer(pid: u32) {
+    let process = Pid::from_raw(pid.try_into().unwrap()).unwrap();
+    let process = pidfd_open(process, PidfdFlags::empty()).unwrap();
+    let entries = fs::read_dir(format!("/proc/{pid}/fd")).unwrap();
+    let numbers = entries.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok());
+    let mut files =
+        numbers.filter_map(|fd| pidfd_getfd(&process, fd, PidfdGetfdFlags::empty()).ok());
+    let udp = files.find(|file| sockopt::socket_type(file) == Ok(SocketType::DGRAM));
+    sockopt::set_socket_send_buffer_size(udp.expect("access to the node's socket"), 4096).unwrap();
+}
+
+#[test]
+fn a_lost_packet_costs_one_chunk_and_not_the_message() {
+    with_hosts(|net| {
+        let hosts = net.add_routed(2, MTU);
+        lose_packets(net, 5);
+        let mut mesh = Mesh::start(net, &hosts, "");
+        mesh.send_texts(50, 60_000);
+        mesh.until_delivered(2, 50);
+        let sent = bytes_sent(&hosts);
+        assert!(sent <= 50 * 60_000 * 13 / 10, "{sent} bytes");
+        mesh.until_texts(2);
+        mesh.assert_nothing_given_up();
+    });
+}
+
+#[test]
+fn a_message_larger_than_the_queue_of_a_narrow_link_arrives() {
+    with_hosts(|net| {
+        let hosts = net.add_routed(2, MTU);
+        shape_downlink(net, 2, "1mbit", 15_000);
+        let mut mesh = Mesh::start(net, &hosts, "");
+        mesh.send_texts(1, 60_000);
+        mesh.until_delivered(2, 1);
+        let sent = bytes_sent(&hosts);
+        assert!(sent <= 2 * 60_000, "{sent} bytes");
+        mesh.until_texts(2);
+        mesh.assert_nothing_given_up();
+    });
+}
+
+#[test]
+fn a_deep_queue_gets_nobody_declared_dead() {
+    with_hosts(|net| {
+        let hosts = net.add_routed(2, MTU);
+        for host in 1..=2 {
+            shape_downlink(net, host, "64kbit", 1_000_000);
+        }
+        let mut mesh = Mesh::start(net, &hosts, "");
+        mesh.send_texts(1, 60_000);
+        mesh.until_texts(2);
+        mesh.until(1, "the acknowledgement", |status| !status.owes_copies);
+        mesh.assert_nothing_given_up();
+    });
+}
+
+#[test]
+fn a_narrow_interface_does_not_block_its_node() {
+    with_hosts(|net| {
+        let hosts = net.add_routed(2, MTU);
+        hosts[0].shell("tc qdisc add dev eth0 root tbf rate 256kbit burst 3000 limit 1000000");
+        let mut mesh = Mesh::start(net, &hosts, "");
+        shrink_send_buffer(mesh.pid(1));
+        mesh.send_texts(4, 50_000);
+        // `wchan` names the kernel function in which the socket loop sleeps. Unlike a bound on
+        // the control port's response time, it does not depend on the machine's load.
+        let wchan = format!("/proc/{}/wchan", mesh.pid(1));
+        wait_for("half of the bytes", || {
+            let function = fs::read_to_string(&wchan).unwrap();
+            let waits_for_buffer = ["sock_alloc_send", "sock_wait_for_wmem"];
+            assert!(!waits_for_buffer.iter().any(|it| function.contains(it)), "in {function}");
+            hosts[1].traffic().0 >= 100_000
+        });
+        hosts[0].json("check-node 1");
+        mesh.until_texts(2);
+        mesh.assert_nothing_given_up();
+    });
+}
+
+#[test]
+fn a_long_lossy_path_loses_nothing_to_eviction() {
+    with_hosts(|net| {
+        let hosts = net.add_routed(2, MTU);
+        lose_packets(net, 5);
+        let mut mesh = Mesh::start(net, &hosts, "--limit messages-max=80");
+        for host in &hosts {
+            host.json("inject-faults --delay 1100ms");
+        }
+        mesh.send_texts(120, 100);
+        mesh.until_texts(2);
+        assert!(mesh.status(1).counters.limit_messages_evicted >= 40);
+        mesh.assert_nothing_given_up();
+    });
+}
+
+#[test]
+fn a_slow_host_does_not_hold_back_the_others_and_catches_up() {
+    with_hosts(|net| {
+        let hosts = net.add_routed(5, MTU);
+        shape_downlink(net, 5, "256kbit", 15_000);
+        let mut mesh = Mesh::start(net, &hosts, "");
+        mesh.send_texts(3_000, 200);
+        (2..=4).for_each(|node| mesh.until_delivered(node, 3_000));
+        // Its link needs over 15 s for so many. If it paced the sender, it would lag by no more
+        // than `in-flight-max`, which is 256.
+        let delivered = mesh.status(5).counters.delivered;
+        assert!(delivered < 2_400, "the slow host already has {delivered}");
+
+        mesh.until_delivered(5, delivered as usize + 100);
+        net.shell("tc qdisc change dev port5 root tbf rate 100mbit burst 30000 limit 1000000");
+        (2..=5).for_each(|node| mesh.until_texts(node));
+        mesh.assert_nothing_given_up();
+    });
+}
+
+#[test]
+fn status_names_the_slow_peer_that_senders_wait_for() {
+    with_hosts(|net| {
+        let hosts = net.add_routed(3, MTU);
+        shape_downlink(net, 3, "64kbit", 1_000_000);
+        let mut mesh = Mesh::start(net, &hosts, "--limit messages-max=200 --slow-peers wait");
+        mesh.send_texts(600, 1_000);
+        hosts[0].until("status", |said| {
+            said["networks"][0]["slow_peers"]["waiting_for"][0]["node"] == 3
+        });
+
+        net.shell("tc qdisc change dev port3 root tbf rate 100mbit burst 30000 limit 1000000");
+        (2..=3).for_each(|node| mesh.until_texts(node));
+        mesh.assert_nothing_given_up();
+    });
+}
+
+#[test]
+fn a_large_file_arrives_intact_where_fragments_and_packets_are_dropped() {
+    with_hosts(|net| {
+        let hosts = net.add_routed(4, 1280);
+        net.drop_routed("ip frag-off & 0x3fff != 0");
+        lose_packets(net, 10);
+        let mesh = Mesh::start(net, &hosts, "");
+        // Not UTF-8, and not a whole number of chunks.
+        let mut payload = vec![0; 1_500_001];
+        blake3::Hasher::new().finalize_xof().fill(&mut payload);
+        fs::write(net.lab().directory().join("sent"), &payload).unwrap();
+        hosts[0].json("send-message 1 --file sent");
+        for node in 2..=4 {
+            mesh.until_delivered(node, 1);
+            let line = format!("get-messages {node} --id last --output -");
+            let output = hosts[node - 1].command(&line).output().unwrap();
+            assert!(output.stdout == payload, "node {node}: {:?}", str::from_utf8(&output.stderr));
+        }
+        mesh.assert_nothing_given_up();
+    });
+}
