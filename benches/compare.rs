@@ -3,7 +3,7 @@
 //! Where both runs have a ratio to the bare forwarder, ratios are compared: absolute times of two
 //! runs are about two moods of a machine. A change is worth a line if it exceeds the noise of both.
 
-use super::report::{Figure, MESSAGES_PER_SECOND, Report, quantile};
+use super::report::{Figure, MEGABITS_PER_SECOND, MESSAGES_PER_SECOND, Report, quantile};
 
 /// A line for each figure that changed, and one for the number of figures that did not.
 pub(crate) fn compare(old: &Report, new: &Report) -> String {
@@ -37,7 +37,8 @@ fn change(old: &Figure, new: &Figure) -> Option<String> {
     // Nothing before and nothing now is no change.
     let change = if before == after { 0.0 } else { after / before - 1.0 };
     let noise = old.noise() + new.noise();
-    let is_better = (change > 0.0) == (new.unit == MESSAGES_PER_SECOND);
+    let is_better =
+        (change > 0.0) == [MESSAGES_PER_SECOND, MEGABITS_PER_SECOND].contains(&&new.unit[..]);
     let line = format!(
         "  {}: {}, {before:.2} → {after:.2} {what} ({:+.0} %, noise ±{:.0} %)\n",
         new.name,

@@ -50,7 +50,7 @@ impl Site {
         let state_home = Path::new(STATE_HOME).canonicalize()?;
         let alone = File::create(state_home.join("lock"))?;
         // The bench inside a namespace is a part of the one that has locked it.
-        if !options.inside && alone.try_lock().is_err() {
+        if options.inside.is_none() && alone.try_lock().is_err() {
             let why = format!("it has locked {STATE_HOME}");
             return Err(failure("another bench runs", &why, "wait for its end"));
         }

@@ -6,19 +6,25 @@
 //!
 //! The benchmarks are in `parts`. They drive a `gossip_network` or a `bare_network` through the
 //! interface in `load`, and add results to a `report`, which `table` prints and `compare` compares.
+//! The part `paths` runs `gossip_hosts` and a `tcp_flow` on a `testbed` of network namespaces.
 
 mod compare;
 mod gossip_cluster;
+mod gossip_hosts;
 mod gossip_network;
 mod load;
+mod namespace;
 mod options;
 mod report;
 mod table;
+mod tcp_flow;
+mod testbed;
 mod parts {
     pub(super) mod cluster;
     pub(super) mod costs;
     pub(super) mod latency;
     pub(super) mod lossy;
+    pub(super) mod paths;
     pub(super) mod throughput;
 }
 mod bare_network;
@@ -30,7 +36,7 @@ use std::process::ExitCode;
 use clap::Parser;
 use environment::Site;
 use options::Options;
-use parts::{cluster, costs, latency, lossy, throughput};
+use parts::{cluster, costs, latency, lossy, paths, throughput};
 use report::{Outcome, Report};
 
 fn main() -> ExitCode {
@@ -52,9 +58,10 @@ fn run(options: Options) -> Outcome<()> {
     let site = Site::new(options)?;
     let (commit, machine) = (system::commit(), system::machine());
     let mut report = Report { version: report::VERSION, commit, machine, figures: Vec::new() };
-    if site.options.inside {
-        lossy::measure(&site, &mut report)?;
-        return report.write(lossy::INNER_DOCUMENT.as_ref());
+    if let Some(part) = &site.options.inside {
+        let measure = if part == "loss" { lossy::measure } else { paths::measure };
+        let done = measure(&site, &mut report);
+        return report.write(namespace::INNER_DOCUMENT.as_ref()).and(done);
     }
     // Of a bench that was killed. There is none otherwise, and that is the error.
     let _ = gossip_network::run(&site, "stop-network");
@@ -79,5 +86,6 @@ fn measure(site: &Site, report: &mut Report) -> Outcome<()> {
     cluster::join(site, report)?;
     cluster::queries(site, report)?;
     cluster::idle(site, report)?;
-    lossy::measure(site, report)
+    lossy::measure(site, report)?;
+    paths::measure(site, report)
 }

@@ -5,8 +5,17 @@ use std::path::PathBuf;
 use clap::Parser;
 
 /// The first component of each benchmark's name.
-const PARTS: [&str; 8] =
-    ["latency", "throughput", "memory", "start-up", "command", "simulate", "cluster", "loss"];
+const PARTS: [&str; 9] = [
+    "latency",
+    "throughput",
+    "memory",
+    "start-up",
+    "command",
+    "simulate",
+    "cluster",
+    "loss",
+    "paths",
+];
 
 /// Benchmark gossip against a bare UDP forwarder, print a table and save the results as JSON.
 #[derive(Debug, Parser)]
@@ -16,11 +25,12 @@ const PARTS: [&str; 8] =
 Examples:
   scripts/bench --quick
   scripts/bench --only latency/ring,loss --rounds 5
+  scripts/bench --only paths/goodput,paths/spread/20
   scripts/bench --compare target/bench/before.json
   scripts/bench --compare before.json after.json     compare two saved runs"
 )]
 pub(crate) struct Options {
-    /// Use fewer sizes and rounds (about two minutes)
+    /// Use fewer sizes and rounds (about three minutes)
     #[arg(long)]
     pub(crate) quick: bool,
     /// Run only these benchmarks, such as latency, latency/ring or latency/ring/1000
@@ -38,9 +48,9 @@ pub(crate) struct Options {
     /// The gossip binary to measure [default: the one next to this program]
     #[arg(long, value_name = "FILE")]
     pub(crate) program: Option<PathBuf>,
-    /// Set where the bench runs itself in a network namespace, for the part `loss`
-    #[arg(long, hide = true)]
-    pub(crate) inside: bool,
+    /// Set where the bench runs itself in a network namespace, to the part that it runs there
+    #[arg(long, hide = true, value_name = "PART")]
+    pub(crate) inside: Option<String>,
 }
 
 fn name(text: &str) -> Result<String, String> {

@@ -10,8 +10,9 @@ use serde::{Deserialize, Serialize};
 
 /// The version of the document. It changes when figures are taken in another way.
 pub(crate) const VERSION: u32 = 3;
-/// The unit of which more is better; of every other unit, less is.
+/// The units of which more is better; of every other unit, less is.
 pub(crate) const MESSAGES_PER_SECOND: &str = "messages/s";
+pub(crate) const MEGABITS_PER_SECOND: &str = "Mbit/s";
 /// No figure is taken to be surer than this, however well its rounds agree. Rates are looked for in
 /// steps of a tenth.
 const NOISE_MIN: f64 = 0.03;
@@ -47,7 +48,7 @@ pub(crate) struct Figure {
     pub(crate) name: String,
     pub(crate) unit: String,
     pub(crate) ours: Rounds,
-    /// The bare forwarder's; empty where it cannot do the same.
+    /// The bare forwarder's, or another reference in the part `paths`; empty if there is none.
     pub(crate) bare: Rounds,
     /// Other counts of the same runs, by name.
     pub(crate) notes: BTreeMap<String, f64>,

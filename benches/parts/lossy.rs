@@ -1,10 +1,6 @@
 //! How long messages take to all nodes where the kernel drops a share of all UDP datagrams on input.
-//!
-//! The bench runs itself once more, in a network namespace without a name, which has its own
-//! loopback interface, its own processes and its own `/proc`. When that inner bench ends, however it
-//! does, the kernel ends every process it started. Its document brings the figures back.
 
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::time::Duration;
 
 use gossip_sim::topology::Kind;
@@ -13,6 +9,7 @@ use super::latency::send_in_turn;
 use crate::environment::{REST, Site};
 use crate::gossip_network::Ours;
 use crate::load::{Network, RANDOM, Tally};
+use crate::namespace;
 use crate::report::{Outcome, Report, Rounds};
 
 /// The networks: what they are called, their topology, nodes, and the percentage that is lost.
@@ -27,8 +24,6 @@ const NETWORKS: [(&str, Kind, u32, u8); 5] = [
 const MESSAGES: u32 = 200;
 /// From one message to the next, and up to 9 ms more.
 const APART: Duration = Duration::from_millis(16);
-/// Where the inner bench leaves its figures.
-pub(crate) const INNER_DOCUMENT: &str = "target/bench/state/loss.json";
 
 pub(crate) fn measure(site: &Site, report: &mut Report) -> Outcome<()> {
     for (shape, kind, nodes, percent) in NETWORKS {
@@ -36,8 +31,8 @@ pub(crate) fn measure(site: &Site, report: &mut Report) -> Outcome<()> {
         if !site.options.wants(&name) {
             continue;
         }
-        if !site.options.inside {
-            return run_inside(report);
+        if site.options.inside.is_none() {
+            return namespace::run_inside("loss", "nft list ruleset", report);
         }
         eprintln!("{name}");
         drop_datagrams(percent)?;
@@ -63,36 +58,6 @@ pub(crate) fn measure(site: &Site, report: &mut Report) -> Outcome<()> {
         report.note("repairs a message", tally.repairs as f64 / f64::from(nodes + MESSAGES));
     }
     Ok(())
-}
-
-/// Runs this part in a namespace, if the system allows it and has the tools.
-fn run_inside(report: &mut Report) -> Outcome<()> {
-    let tried = namespace().args(["nft", "list", "ruleset"]).output()?;
-    if !tried.status.success() {
-        let said = String::from_utf8_lossy(&tried.stderr);
-        eprintln!("loss: left out\n  why:  {}", said.trim());
-        eprintln!("  next: run as root, and install util-linux, iproute2 and nftables");
-        return Ok(());
-    }
-    let mut inner = namespace();
-    inner.arg(std::env::current_exe()?).args(std::env::args_os().skip(1)).arg("--inside");
-    if !inner.stdin(Stdio::null()).status()?.success() {
-        return Err("the bench inside the namespace failed, see above".into());
-    }
-    report.figures.extend(Report::read(INNER_DOCUMENT.as_ref())?.figures);
-    Ok(())
-}
-
-/// A command line that runs the rest of its words in a namespace of its own.
-fn namespace() -> Command {
-    let mut shell = Command::new("sh");
-    let users = if rustix::process::geteuid().is_root() { "" } else { "--user --map-root-user" };
-    let unshare = format!(
-        "unshare {users} --net --pid --mount --fork --kill-child --mount-proc \
-         sh -c 'ip link set lo up && exec \"$@\"' inside \"$@\""
-    );
-    shell.args(["-c", &unshare, "outside"]);
-    shell
 }
 
 /// Has the kernel drop a percentage of all datagrams, in this namespace.

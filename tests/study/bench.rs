@@ -27,7 +27,7 @@ mod report;
 mod table;
 
 use options::Options;
-use report::{MESSAGES_PER_SECOND, Report, Rounds};
+use report::{MEGABITS_PER_SECOND, MESSAGES_PER_SECOND, Report, Rounds};
 
 /// No answer takes this long.
 const PATIENCE: Duration = Duration::from_secs(20);
@@ -62,6 +62,7 @@ fn a_comparison_tells_changes_from_noise() {
         ("throughput/one/32", MESSAGES_PER_SECOND, &[4000.0, 4000.0], &[4000.0, 4000.0]),
         ("start-up/16", "s", &[0.1, 0.1], &[]),
         ("memory/16", "MB/node", &[0.5, 0.5], &[]),
+        ("paths/goodput/cubic", MEGABITS_PER_SECOND, &[10.0, 10.0], &[20.0, 20.0]),
     ]);
     let new = document(&[
         // Twice the time on a machine that is twice as slow: only the ratio counts.
@@ -70,6 +71,7 @@ fn a_comparison_tells_changes_from_noise() {
         ("throughput/one/32", MESSAGES_PER_SECOND, &[2800.0, 2800.0], &[4000.0, 4000.0]),
         ("start-up/16", "s", &[0.2, 0.2], &[]),
         ("simulate/16", "s", &[0.5, 0.5], &[]),
+        ("paths/goodput/cubic", MEGABITS_PER_SECOND, &[18.0, 18.0], &[20.0, 20.0]),
     ]);
     let told = compare::compare(&read("old", &old).unwrap(), &read("new", &new).unwrap());
     let expected = "\
@@ -78,6 +80,7 @@ compared with commit cafe:
   throughput/one/32: WORSE, 1.00 → 0.70 × bare (-30 %, noise ±20 %)
   start-up/16: WORSE, 0.10 → 0.20 s (+100 %, noise ±6 %)
   simulate/16: new
+  paths/goodput/cubic: better, 0.50 → 0.90 × bare (+80 %, noise ±6 %)
   1 within the noise, 1 not measured this time
 ";
     assert_eq!(told, expected);

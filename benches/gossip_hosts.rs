@@ -1,0 +1,253 @@
+//! One `run-node` process on each host of a testbed. Node N runs on host N, and node 1 sends.
+
+use std::fs::{self, File};
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
+
+use gossip::network::CONTROL_TIMEOUT;
+use gossip_node::control::payloads::PayloadClient;
+use gossip_node::control::{Request, Response, Token};
+use gossip_node::runtime::clock;
+use gossip_protocol::{Key, MessageId, MessageInfo, MessageQuery, PeerState, Status, Wall, Which};
+use gossip_sim::topology::{self, Kind};
+
+use crate::environment::{REST, Site};
+use crate::gossip_cluster::succeed;
+use crate::gossip_network;
+use crate::load::{SEED, TEXT};
+use crate::report::{Outcome, failure};
+use crate::system;
+use crate::testbed::{Testbed, address};
+
+const PORT: u16 = 7000;
+/// Times come from the nodes' own timestamps, so polling can be slow.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+const START_WITHIN: Duration = Duration::from_secs(60);
+/// A delivery that takes longer counts as unfinished.
+const DELIVER_WITHIN: Duration = Duration::from_secs(400);
+
+pub(crate) struct Nodes<'a> {
+    site: &'a Site,
+    testbed: &'a Testbed,
+    /// Holds the key, the payload, the logs and each host's state.
+    directory: PathBuf,
+    processes: Vec<Child>,
+    token: Token,
+    /// The `send-message` command, which runs for as long as node 1 holds it back.
+    sender: Option<Child>,
+    /// The longest that a node took to answer on its control port.
+    pub(crate) reply_max: Duration,
+}
+
+impl<'a> Nodes<'a> {
+    /// Starts the nodes with these further arguments, and waits until all links are up.
+    pub(crate) fn start(
+        site: &'a Site,
+        testbed: &'a Testbed,
+        kind: Kind,
+        arguments: &str,
+    ) -> Outcome<Self> {
+        let directory = site.state_home.join("paths");
+        if directory.exists() {
+            fs::remove_dir_all(&directory)?;
+        }
+        fs::create_dir(&directory)?;
+        let key = directory.join("key");
+        succeed(gossip_network::command(site, "new-key").arg(&key))?;
+        let token = Token::of(&read_key(&key)?);
+        let (processes, reply_max) = (Vec::new(), Duration::ZERO);
+        let mut nodes =
+            Self { site, testbed, directory, processes, token, sender: None, reply_max };
+        let (graph, _) = topology::build(kind, testbed.host_count().into(), SEED)?;
+        for host in nodes.hosts() {
+            let mut command = nodes.command(host, &format!("run-node {host} {arguments}"))?;
+            command.args(["--key-file", "key", "--listen", &format!("0.0.0.0:{PORT}")]);
+            for peer in topology::neighbours(&graph, host.into()) {
+                command.args(["--peer", &format!("{peer}@{}:{PORT}", address(peer.try_into()?))]);
+            }
+            let log = File::create(nodes.directory.join(format!("{host}.log")))?;
+            nodes.processes.push(command.stdout(Stdio::null()).stderr(log).spawn()?);
+        }
+        nodes.wait_for_links()?;
+        site.sleep(REST)?;
+        nodes.reply_max = Duration::ZERO;
+        Ok(nodes)
+    }
+
+    pub(crate) fn hosts(&self) -> std::ops::RangeInclusive<u8> {
+        1..=self.testbed.host_count()
+    }
+
+    /// Runs a `gossip` command that must succeed on a host.
+    pub(crate) fn run(&self, host: u8, line: &str) -> Outcome<()> {
+        succeed(&mut self.command(host, line)?).map(drop)
+    }
+
+    /// Starts sending `count` texts of `bytes` each, and returns the time.
+    pub(crate) fn send_texts(&mut self, count: u64, bytes: usize) -> Outcome<Wall> {
+        let path = self.directory.join("texts");
+        let lines = (0..count).map(|number| format!("{number:0>bytes$}\n"));
+        fs::write(&path, lines.collect::<String>())?;
+        let mut command = self.command(1, "send-message 1 - -q")?;
+        let start = clock::now().wall;
+        self.sender = Some(command.stdin(File::open(path)?).stdout(Stdio::null()).spawn()?);
+        Ok(start)
+    }
+
+    /// Sends `bytes` of binary data as one message, and returns node 1's timestamp of it.
+    pub(crate) fn send_file(&mut self, bytes: usize) -> Outcome<Wall> {
+        // The period is prime, so a chunk in the wrong place changes the content.
+        let byte = |at: usize| (((at % 65_521) * (at % 65_521)) >> 7) as u8;
+        fs::write(self.directory.join("payload"), (0..bytes).map(byte).collect::<Vec<_>>())?;
+        self.run(1, "send-message 1 --file payload")?;
+        Ok(self.messages(1, Some(1))?.first().ok_or("node 1 has no message")?.sent_at)
+    }
+
+    /// Fails unless a host's newest message equals the file that was sent.
+    pub(crate) fn verify_file(&self, host: u8) -> Outcome<()> {
+        let line = format!("get-messages {host} --id last --output -");
+        if succeed(&mut self.command(host, &line)?)? == fs::read(self.directory.join("payload"))? {
+            return Ok(());
+        }
+        Err(format!("host {host} delivered other bytes than were sent").into())
+    }
+
+    /// Sends one short text, without starting a process.
+    pub(crate) fn send_short(&mut self) -> Outcome<MessageId> {
+        match self.ask(1, Request::Send { texts: vec![TEXT.to_owned()], relays: 1 })? {
+            Response::Sent { ids, refused: None } if ids.len() == 1 => Ok(ids[0]),
+            other => Err(format!("node 1 answered {other:?}").into()),
+        }
+    }
+
+    /// Waits until each of `hosts` has delivered `count` messages. Returns the timestamp of the
+    /// last delivery, or `None` if that takes too long.
+    pub(crate) fn wait_for(
+        &mut self,
+        hosts: impl IntoIterator<Item = u8> + Clone,
+        count: u64,
+    ) -> Outcome<Option<Wall>> {
+        let deadline = clock::monotonic() + DELIVER_WITHIN;
+        for host in hosts.clone() {
+            while self.status(host)?.counters.delivered < count {
+                // Also shows whether the sending node stays responsive.
+                self.status(1)?;
+                if let Some(sender) = &mut self.sender
+                    && sender.try_wait()?.is_some_and(|status| !status.success())
+                {
+                    return Err("send-message failed, see above".into());
+                }
+                if clock::monotonic() > deadline {
+                    return Ok(None);
+                }
+                self.site.sleep(POLL_INTERVAL)?;
+            }
+        }
+        let mut last = None;
+        for host in hosts {
+            last = last.max(self.messages(host, Some(1))?.last().map(|it| it.received_at));
+        }
+        Ok(last)
+    }
+
+    /// A host's messages in order of arrival, or only the `last` few. Large payloads are cut.
+    pub(crate) fn messages(&self, host: u8, last: Option<u64>) -> Outcome<Vec<MessageInfo>> {
+        let (mut query, mut all) = (MessageQuery { which: Which::All, last, after: None }, vec![]);
+        let mut client = self.connect(host)?;
+        loop {
+            let Response::Messages(page) = client.ask(Request::Messages(query))?.response else {
+                return Err(format!("node {host} does not list its messages").into());
+            };
+            all.extend(page.messages);
+            query.after = page.next;
+            if query.after.is_none() {
+                return Ok(all);
+            }
+        }
+    }
+
+    pub(crate) fn status(&mut self, host: u8) -> Outcome<Status> {
+        match self.ask(host, Request::Status)? {
+            Response::Status(status) => Ok(*status),
+            other => Err(format!("node {host} answered {other:?}").into()),
+        }
+    }
+
+    /// How often any node declared a neighbour dead.
+    pub(crate) fn deaths(&mut self) -> Outcome<u64> {
+        self.hosts().map(|host| Ok(self.status(host)?.counters.peers_dead)).sum()
+    }
+
+    /// The fractions of all chunk bytes sent that were presumed lost, and that arrived twice.
+    pub(crate) fn chunk_notes(&self) -> Outcome<[(&'static str, f64); 2]> {
+        let (mut sent, mut lost, mut dropped) = (0.0, 0.0, 0.0);
+        for host in self.hosts() {
+            let counters = self.connect(host)?.transport_status()?.unwrap_or_default().counters;
+            sent += counters.chunk_bytes_sent as f64;
+            lost += counters.chunk_bytes_lost as f64;
+            dropped += counters.chunk_bytes_dropped as f64;
+        }
+        Ok([("chunks presumed lost", lost / sent), ("chunks duplicated", dropped / sent)])
+    }
+
+    /// The CPU time of all nodes' socket loops so far, in seconds.
+    pub(crate) fn processor_time(&self) -> f64 {
+        self.processes.iter().filter_map(|process| system::processor_time(process.id())).sum()
+    }
+
+    fn ask(&mut self, host: u8, request: Request) -> Outcome<Response> {
+        let start = clock::monotonic();
+        let response = self.connect(host)?.ask(request)?.response;
+        self.reply_max = self.reply_max.max(clock::monotonic().since(start));
+        Ok(response)
+    }
+
+    /// Opens a new connection, because a node closes idle ones.
+    fn connect(&self, host: u8) -> Outcome<PayloadClient> {
+        let (addr, token) = (SocketAddr::from(([127, 0, 0, 1], PORT)), self.token);
+        self.testbed.host(host).enter(|| PayloadClient::connect(addr, &token, CONTROL_TIMEOUT))
+    }
+
+    fn wait_for_links(&mut self) -> Outcome<()> {
+        let deadline = clock::monotonic() + START_WITHIN;
+        let is_linked = |status: Status| status.peers.iter().all(|it| it.state == PeerState::Alive);
+        for host in self.hosts() {
+            while !self.status(host).is_ok_and(is_linked) {
+                if clock::monotonic() > deadline {
+                    let why = format!("node {host} is down, or a neighbour does not answer it");
+                    let next = format!("see the logs in {}", self.directory.display());
+                    return Err(failure("the nodes did not start", &why, &next));
+                }
+                self.site.sleep(POLL_INTERVAL)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// A `gossip` command line on a host, with words split at spaces.
+    fn command(&self, host: u8, line: &str) -> Outcome<Command> {
+        let mut command = self.testbed.host(host).command(self.site.program.canonicalize()?);
+        command.args(line.split_whitespace()).current_dir(&self.directory);
+        command.env("XDG_STATE_HOME", self.directory.join(host.to_string()));
+        Ok(command)
+    }
+}
+
+impl Drop for Nodes<'_> {
+    fn drop(&mut self) {
+        for child in self.sender.iter_mut().chain(&mut self.processes) {
+            let _ = child.kill();
+            let _ = child.wait();
+        }
+    }
+}
+
+fn read_key(path: &Path) -> Outcome<Key> {
+    let (hex, mut key) = (fs::read_to_string(path)?, Key([0; 32]));
+    for (byte, digits) in key.0.iter_mut().zip(hex.as_bytes().chunks(2)) {
+        *byte = u8::from_str_radix(str::from_utf8(digits)?, 16)?;
+    }
+    Ok(key)
+}
