@@ -66,6 +66,12 @@ impl LinkRecord {
     pub(crate) fn is_retained_for(&self) -> bool {
         self.is_retained_for
     }
+
+    /// Returns whether the link is suspected, and the neighbour either has not started or is
+    /// reached by other nodes.
+    pub(crate) fn is_written_off(&self) -> bool {
+        !self.is_retained_for && self.link.state == LinkState::Suspected
+    }
 }
 
 impl Links {

@@ -1,7 +1,7 @@
 //! Sends the copies of one message: encodes it once, queues it for each link, and counts it.
 
-use crate::broadcast::links::Links;
 use crate::broadcast::links::copies::{Ack, Copies};
+use crate::broadcast::links::{LinkRecord, Links};
 use crate::broadcast::recovery::acks::Acks;
 use crate::broadcast::signals::Signals;
 use crate::broadcast::strategy::Act;
@@ -66,6 +66,15 @@ impl<'a> Copier<'a> {
             // Without acknowledgements there is no congestion control either.
             let is_awaited = repair && link.unwatched_node().is_none();
             let is_sent = self.try_send(fx, to, (is_first, is_bare, is_awaited));
+            // Every neighbour would send it the whole history. It fetches each message once instead.
+            let is_absent = LinkRecord::is_written_off;
+            if !is_sent && is_awaited && self.outlets.links.get(link).is_some_and(is_absent) {
+                on_link.sent_bare = on_link.sent_bare.saturating_add(1);
+                if is_first {
+                    on_link.ack = Ack::Settled;
+                }
+                continue;
+            }
             self.sent += 1;
             // A queued copy counts as bare until its payload is sent.
             on_link.sent_bare = on_link.sent_bare.saturating_add(u8::from(is_bare || !is_sent));
