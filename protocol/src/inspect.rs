@@ -46,11 +46,18 @@ pub fn has_frames(bytes: &[u8]) -> bool {
     parse(bytes).is_some_and(|(_, frames)| !frames.is_empty())
 }
 
-/// Returns whether a datagram contains an echo, an acknowledgement, or any part of a message.
+/// Returns whether a datagram contains an answer, an acknowledgement, or any part of a message.
 #[must_use]
 pub fn answers(bytes: &[u8]) -> bool {
     let answers = |frame: &Frame<'_>| {
-        matches!(frame, Frame::Echo(_) | Frame::Got(_) | Frame::Rumor(_) | Frame::Extension { .. })
+        matches!(
+            frame,
+            Frame::Answer { .. }
+                | Frame::Echo(_)
+                | Frame::Got(_)
+                | Frame::Rumor(_)
+                | Frame::Extension { .. }
+        )
     };
     parse(bytes).is_some_and(|(_, frames)| frames.iter().any(answers))
 }

@@ -121,6 +121,9 @@ impl Membership {
         let Some(peer) = self.peers.get_mut(node) else { return };
         (peer.unproven, peer.changes.unanswered) = (None, false);
         let was_awaited = std::mem::replace(&mut peer.awaited, true);
+        if matches!(peer.standing, Standing::Joining { .. }) {
+            self.due.at(fx.now + fx.config.timing.suspect_after);
+        }
         match peer.standing {
             Standing::Suspected { .. } => self.set_standing(fx, node, Standing::Alive),
             Standing::Lost { .. } => self.revive(fx, node),
@@ -220,8 +223,11 @@ impl Membership {
     /// it is waited for as a neighbour, but no sender waits for it any more.
     fn wait_no_longer_for(&mut self, fx: &Effects, node: NodeId) {
         let Some(peer) = self.peers.get_mut(node).filter(|peer| peer.original) else { return };
-        let Some(since) = peer.unproven.filter(|_| peer.awaited) else { return };
-        let until = since + fx.config.timing.suspect_after;
+        if !peer.awaited {
+            return;
+        }
+        // It may answer a probe and still never join, for example because it is leaving.
+        let until = peer.unproven.unwrap_or(peer.heard) + fx.config.timing.suspect_after;
         if until <= fx.now {
             peer.doubt_link(fx.now);
             self.tell_link(node);
