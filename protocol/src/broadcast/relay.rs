@@ -291,9 +291,9 @@ impl Broadcast {
             record.copies_sent += sent;
             record.bytes_sent += bytes;
             let kept = record.note_copy(counts, rumor.hops, rumor.path, fx.config.limits.paths_max);
-            (kept, acknowledged.then(|| record.in_flight_bytes()), since)
+            (kept, acknowledged.then(|| record.in_flight_bytes()), since, is_short)
         });
-        let Some((kept, acknowledged, since)) = outcome else { return };
+        let Some((kept, acknowledged, since, is_short)) = outcome else { return };
         fx.counters.limit_paths_dropped += u64::from(!kept);
         // Other strategies send copies at times of their own.
         if let Some(since) = since.filter(|_| self.recovery.acks.are_implicit) {
@@ -301,7 +301,10 @@ impl Broadcast {
         }
         if let Some(bytes) = acknowledged {
             self.recovery.probes.on_acked(&mut self.links, from, bytes);
-            self.links.on_progress(from, fx.now);
+            // The copy of a large message may have arrived long before its payload was complete.
+            if is_short {
+                self.links.on_progress(from, fx.now);
+            }
         }
         if !first.is_empty() {
             first.sort_unstable();
