@@ -299,7 +299,7 @@ impl Membership {
         let peer = self.peers.ensure(chosen, fx.now);
         peer.changes = Changes { is_random: true, ..Changes::default() };
         peer.original = false;
-        self.join(fx, chosen.node, fx.now + fx.config.timing.stand_in_timeout);
+        self.join(fx, chosen.node, self.link_request_deadline(fx));
         self.hurry(fx);
         true
     }

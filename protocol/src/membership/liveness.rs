@@ -61,7 +61,7 @@ impl Membership {
         // A stand-in is asked over two crossings more than those of its answer: it gets the time anew.
         match &mut peer.standing {
             Standing::Joining { until } if peer.incarnation == 0 && !peer.original => {
-                *until = fx.now + fx.config.timing.stand_in_timeout;
+                *until = (*until).max(fx.now + fx.config.timing.stand_in_timeout);
             }
             _ => {}
         }

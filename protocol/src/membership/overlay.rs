@@ -128,7 +128,7 @@ impl Membership {
         if self.peers.get(addr.node).is_some_and(|peer| peer.is_linked() || peer.is_lost()) {
             return;
         }
-        let until = fx.now + fx.config.timing.stand_in_timeout;
+        let until = self.link_request_deadline(fx);
         let peer = self.peers.ensure(addr, fx.now);
         peer.changes.stand_in_for = Some(lost);
         // A link in no node's stead joins two components.
@@ -141,6 +141,14 @@ impl Membership {
         if !was_silent {
             self.hurry(fx);
         }
+    }
+
+    /// When a request for a link times out. The peer's RTT is mostly unknown, so the longest known
+    /// one stands in for it: once for the handshake, and once for the request.
+    pub(super) fn link_request_deadline(&self, fx: &Effects) -> Monotonic {
+        let timing = &fx.config.timing;
+        let rtt = self.peers.iter().map(|peer| peer.delay.allowance(timing)).max();
+        fx.now + timing.stand_in_timeout + rtt.unwrap_or_default() * 2
     }
 
     /// Asks a peer for a link, and waits for the answer until then.
@@ -159,7 +167,7 @@ impl Membership {
 
     /// Asks for the links of the start that were spared.
     pub(super) fn take_spared_links_back(&mut self, fx: &mut Effects) {
-        let until = fx.now + fx.config.timing.stand_in_timeout;
+        let until = self.link_request_deadline(fx);
         let spared = |peer: &&Peer| peer.original && peer.standing == Standing::Contact;
         let spared = self.peers.iter().filter(spared).map(|peer| peer.addr.node);
         for node in spared.collect::<Vec<NodeId>>() {
