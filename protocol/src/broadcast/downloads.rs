@@ -407,7 +407,9 @@ impl Downloads {
             supplier.rate = Some(rate);
             (request.period_began, request.missing_before) = (fx.now, missing);
             request.supplied_before = supplier.supplied;
-            repeats |= rate == 0 && request.attempts == 0;
+            // With backoff, because the source may itself be waiting for an origin that is gone.
+            let is_due = quiet_for >= fx.now.since(download.progress_at) / 2;
+            repeats |= rate == 0 && request.attempts == 0 && is_due;
 
             let other = self.fastest_source(id, Some(node)).filter(|_| !ends_soon);
             if let Some(other) = other.filter(|other| self.rate(*other) / 2 >= rate) {
