@@ -121,7 +121,8 @@ impl Broadcast {
 
     /// Runs the timers that have expired. `membership_ticked` is whether membership's just did.
     pub(crate) fn tick(&mut self, fx: &mut Effects, membership_ticked: bool) {
-        let Self { store, links, recovery: Recovery { probes, repair, .. }, flow, .. } = self;
+        let Self { store, links, recovery, flow, transport, .. } = self;
+        let Recovery { probes, repair, replies, .. } = recovery;
         // An idle node also forgets a loss, after about 30 s of heartbeats.
         links.watched = links.watched.saturating_sub(membership_ticked.into());
         probes.discount_local_pause(fx, links);
@@ -132,7 +133,8 @@ impl Broadcast {
             flow.back_pressure.clear_timer();
         }
         if probes.take_timeout(fx.now) || is_due || membership_ticked {
-            probes.send_overdue(fx, store, links);
+            let is_congested = |node| transport.has_backlog(node) || replies.is_pending_for(node);
+            probes.send_overdue(fx, store, links, is_congested);
             flow.check_lag(fx, store, links);
         }
         if is_due {
@@ -175,10 +177,12 @@ impl Broadcast {
         repair.missing().saturating_add(unrequested.count() as u64)
     }
 
-    /// Returns how many more messages this node may originate now.
-    pub(crate) fn send_window(&mut self, fx: &Effects) -> usize {
+    /// Returns how many more messages of `bytes` this node may originate now.
+    pub(crate) fn send_window(&mut self, fx: &Effects, bytes: usize) -> usize {
+        let is_short = bytes <= fx.config.limits.short_text_bytes_max;
         let last_sent = MessageId { origin: fx.me(), sequence: self.sequence };
-        let available = self.flow.available(fx, &mut self.store, &self.links, last_sent);
+        let available =
+            self.flow.available(fx, &mut self.store, &self.links, (last_sent, is_short));
         let is_pressed = available * 4 <= self.flow.window.size(&fx.config.limits);
         self.recovery.probes.set_pressed(fx.now, &mut self.links, is_pressed);
         available

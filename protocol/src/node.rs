@@ -367,7 +367,7 @@ impl Node {
         self.fx.set_time(now);
         // A message that is never accepted is refused as such, not because the window is closed.
         self.check(payload, relays)?;
-        if self.broadcast.send_window(&self.fx) == 0 {
+        if self.broadcast.send_window(&self.fx, payload.len()) == 0 {
             if self.broadcast.flow.window.on_refused() {
                 self.count_held_up();
             }
@@ -420,8 +420,15 @@ impl Node {
     /// its initial size if neither this method nor `send` is called for one second.
     #[must_use]
     pub fn send_window(&mut self, now: Now) -> usize {
+        self.send_window_for(now, usize::MAX)
+    }
+
+    /// Like [`Node::send_window`], for messages of `bytes`. A short message does not wait for large
+    /// ones, so its window may be open while theirs is closed.
+    #[must_use]
+    pub fn send_window_for(&mut self, now: Now, bytes: usize) -> usize {
         self.fx.set_time(now);
-        self.broadcast.send_window(&self.fx)
+        self.broadcast.send_window(&self.fx, bytes)
     }
 
     /// Returns the current size of the send window in messages, including the part in use.

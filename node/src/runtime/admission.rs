@@ -1,7 +1,8 @@
 //! The queue of messages waiting for the send window.
 //!
 //! A node that accepted more than the network can carry would eventually lose messages. Requests
-//! are therefore admitted in FIFO order as the window opens. A client gets its reply only then,
+//! are therefore admitted in FIFO order as the window opens, except that short messages do not wait
+//! for large ones. A client gets its reply only then,
 //! which slows it down.
 
 use std::collections::VecDeque;
@@ -61,6 +62,12 @@ impl Texts {
         Self { is_holdable: true, ..self }
     }
 
+    /// The length of the first message.
+    fn first_bytes(&self) -> usize {
+        let upload = self.upload.as_ref().map(|upload| upload.payload.len());
+        self.texts.first().map(String::len).or(upload).unwrap_or(0)
+    }
+
     /// The response that holds this sender for a slow peer.
     ///
     /// Clients of release 577b404 fail unless a short message is accepted in time, so they still
@@ -117,8 +124,10 @@ impl Admission {
         node: &mut Node,
         replies: &mut Vec<(Sender<Response>, Response)>,
     ) {
-        while let Some(first) = self.0.front_mut() {
-            let window = node.send_window(now);
+        // The requests before this index are large ones that wait, which short ones may overtake.
+        let mut at = 0;
+        while let Some(first) = self.0.get_mut(at) {
+            let window = node.send_window_for(now, first.first_bytes());
             // Wait for room for a batch: fewer, larger replies are cheaper.
             let enough = first.texts.len().min(node.send_window_size() / 4).max(1);
             // A leaving node refuses immediately.
@@ -127,9 +136,13 @@ impl Admission {
                 if !std::mem::replace(&mut first.held_up, true) {
                     node.count_held_up();
                 }
-                return;
+                if window > 0 || node.send_window_for(now, 1) == 0 {
+                    return;
+                }
+                at += 1;
+                continue;
             }
-            if let Some(texts) = self.0.pop_front() {
+            if let Some(texts) = self.0.remove(at) {
                 let is_held = may_wait && window == 0 && node.transport_status().senders_held;
                 let held = texts.while_held().filter(|_| is_held);
                 let response = held.unwrap_or_else(|| texts.accept(now, node));

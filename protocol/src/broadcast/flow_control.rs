@@ -29,13 +29,14 @@ pub(crate) struct FlowControl {
 }
 
 impl FlowControl {
-    /// Returns how many more messages this node may originate now. `last_sent` is its latest one.
+    /// Returns how many more messages this node may originate now. `next` is its latest one, and
+    /// whether the next one is short.
     pub(super) fn available(
         &mut self,
         fx: &Effects,
         store: &mut Store,
         links: &Links,
-        last_sent: MessageId,
+        next: (MessageId, bool),
     ) -> usize {
         let limits = &fx.config.limits;
         self.window.on_poll(fx.now, window_max(limits));
@@ -44,7 +45,7 @@ impl FlowControl {
         if self.back_pressure.is_active(fx.now) || self.is_lagging(limits, store, backlog) {
             return 0;
         }
-        self.window.available(fx, store, links, backlog, last_sent)
+        self.window.available(fx, store, links, backlog, next)
     }
 
     /// Returns whether senders have to wait for a neighbour that lacks `backlog`.

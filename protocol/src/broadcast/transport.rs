@@ -27,6 +27,7 @@ use crate::time::Monotonic;
 use crate::time::timers::Due;
 
 mod congestion;
+mod delay;
 mod flight;
 mod policer;
 mod received;

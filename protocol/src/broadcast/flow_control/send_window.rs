@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use super::load::{Load, LoadMeter};
 use crate::broadcast::links::{LinkRecord, Links};
-use crate::broadcast::store::{Mark, Store};
+use crate::broadcast::store::{Mark, Store, in_flight_bytes};
 use crate::config::Limits;
 use crate::effects::Effects;
 use crate::ids::MessageId;
@@ -103,8 +103,9 @@ impl SendWindow {
     }
 
     /// Returns how many more messages fit the window.
-    fn left(&self, limits: &Limits) -> usize {
+    fn left(&self, limits: &Limits, is_short: bool) -> usize {
         let (most, Accepted { messages, bytes }) = (self.capacity(limits), self.accepted);
+        let bytes = counted_bytes(limits, is_short, messages, bytes);
         // A fully open window is bounded by what is in flight alone, and an unused one takes any
         // message, however large.
         match () {
@@ -121,11 +122,12 @@ impl SendWindow {
         store: &Store,
         links: &Links,
         backlog: Mark,
-        last_sent: MessageId,
+        (last_sent, is_short): (MessageId, bool),
     ) -> usize {
         let limits = &fx.config.limits;
         // Only polling renews the window: a node that sends nothing needs none.
-        let load = self.meter.get_or_insert_default().measure(fx.now, links);
+        let mut load = self.meter.get_or_insert_default().measure(fx.now, links);
+        load.bytes = counted_bytes(limits, is_short, load.messages, load.bytes);
         let timeout = IDLE_TIMEOUT.max(links.rtt.probe.smoothed().unwrap_or_default() * 4);
         self.renew(limits, fx.now, store, (load, timeout), backlog);
         // An empty link takes any message, however large.
@@ -140,7 +142,7 @@ impl SendWindow {
         } else {
             usize::from(self.is_starved(fx.now, store, links, last_sent))
         };
-        room.min(self.left(limits))
+        room.min(self.left(limits, is_short))
     }
 
     /// Returns whether relayed messages have kept a link full for too long, although all neighbours
@@ -197,6 +199,13 @@ impl SendWindow {
             self.reset(self.halved);
         }
     }
+}
+
+/// The part of the `bytes` of some `messages` that limits the next one. A short message does not wait
+/// for large ones.
+fn counted_bytes(limits: &Limits, is_short: bool, messages: usize, bytes: u64) -> u64 {
+    let if_all_were_short = messages as u64 * in_flight_bytes(limits.short_text_bytes_max);
+    if is_short { bytes.min(if_all_were_short) } else { bytes }
 }
 
 /// The most messages in a window: [`Limits::in_flight_max`], or less where few are retained.

@@ -44,7 +44,9 @@ pub(super) fn default_ping_after(timing: &Timing) -> Duration {
 pub(crate) struct LinkHealth {
     /// The messages that were probed for, by the time of their retry.
     retries: BTreeSet<(Monotonic, MessageId)>,
+    /// When the outstanding probe was sent, and when any was.
     probed_at: Monotonic,
+    pub(crate) last_probe: Monotonic,
     is_probe_outstanding: bool,
     /// The latest RTT sample from an echo.
     pub(super) latest_rtt: Option<Duration>,
@@ -82,6 +84,7 @@ impl LinkHealth {
         timeout: Duration,
         timing: &Timing,
     ) {
+        self.last_probe = now;
         let wait = back_off(timeout, self.retry_count);
         // If the RTT is known, silence means loss, and backing off further does not help.
         let wait = if self.latest_rtt.is_some() { wait.min(timeout * 3) } else { wait };

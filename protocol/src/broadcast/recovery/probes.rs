@@ -14,14 +14,17 @@ use crate::broadcast::store::{Record, Slot, Store};
 use crate::config::Timing;
 use crate::datagram::frame::Frame;
 use crate::effects::Effects;
-use crate::ids::MessageId;
 use crate::ids::link::{Link, LinkId, LinkState};
+use crate::ids::{MessageId, NodeId};
 use crate::time::Monotonic;
 use crate::time::timers::Due;
 
 /// Messages that time out within this interval share a probe.
 const GRANULARITY: Duration = Duration::from_micros(250);
 
+/// While copies wait for a link's congestion window, probes would only take bandwidth from them, and
+/// are this far apart.
+const CONGESTED_INTERVAL: Duration = Duration::from_millis(20);
 /// Each loss adds this many copies to [`Links::watched`].
 const WATCHED_AFTER_LOSS: u8 = 64;
 
@@ -126,6 +129,7 @@ impl Probes {
         fx: &mut Effects,
         store: &Store,
         links: &mut Links,
+        is_congested: impl Fn(NodeId) -> bool,
     ) {
         links.forget_evicted(|slot| store.at(slot).is_none());
         // On a lossy network, a joining neighbour may only have lost its first heartbeat.
@@ -137,10 +141,15 @@ impl Probes {
         let probed: Vec<Link> = links.iter().map(|record| record.link).filter(is_probed).collect();
         for link in probed {
             let first_sent = oldest_unprobed(store, links, link.id);
-            let ids = self.take_overdue(&fx.config.timing, fx.now, store, links, link);
-            if !ids.is_empty() {
+            let last = links.health_mut(link.id).map(|health| health.last_probe);
+            let pause = last.map(|last| last + CONGESTED_INTERVAL).filter(|until| *until > fx.now);
+            if let Some(until) = pause.filter(|_| is_congested(link.node)) {
+                self.timer.at(until);
+            } else if let ids @ [_, ..] =
+                &self.take_overdue(&fx.config.timing, fx.now, store, links, link)[..]
+            {
                 fx.counters.haves_sent += 1;
-                fx.send_timed(link.node, Frame::Have, ids);
+                fx.send_timed(link.node, Frame::Have, ids.to_vec());
             }
             self.check_health(fx, links, link, first_sent);
         }

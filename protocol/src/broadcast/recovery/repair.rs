@@ -317,8 +317,10 @@ impl Repair {
                     fx.now + back_off(wait, wanted.attempts).min(WANT_WAIT_MAX.max(wait));
                 ask.entry(wanted.asked).or_default().push(*id);
             }
-            // Requests whose time is over within one grain share a tick.
-            self.timer.at(wanted.until.max(fx.now + GRANULARITY));
+            // Requests whose time is over within one grain share a tick. The grain grows while they
+            // go unanswered, because retries take bandwidth from the replies.
+            let grain = (fx.now.since(wanted.since) / 16).clamp(GRANULARITY, WANT_WAIT_MAX);
+            self.timer.at(wanted.until.max(fx.now + grain));
         }
         // Messages given up must not keep the node catching up for ever.
         self.catching_up &= self.wanted.len() > given_up.len();

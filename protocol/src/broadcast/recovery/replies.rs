@@ -99,7 +99,7 @@ impl Replies {
     }
 
     /// Returns whether `node` has a queue.
-    fn is_pending_for(&self, node: NodeId) -> bool {
+    pub(in crate::broadcast) fn is_pending_for(&self, node: NodeId) -> bool {
         self.queues.iter().any(|(to, _)| *to == node)
     }
 

@@ -4,16 +4,13 @@
 //! fills queues, which delays heartbeats and short messages by seconds on a narrow path, and it
 //! nearly stops on a path that loses packets at any load. So there are two signals:
 //!
-//! - **Queueing delay**, the RTT above the lowest one seen, is kept near a target, as in LEDBAT
-//!   (RFC 6817).
+//! - **Queueing delay** is kept near a target, as in LEDBAT (RFC 6817); see `delay`.
 //! - **Loss** shrinks the window if it exceeds the path's usual loss, which is the loss that
 //!   remains after the window has shrunk.
-//!
-//! Delay that remains at the smallest window is not ours: it comes from a longer route or from
-//! other traffic, and becomes the new baseline.
 
 use std::time::Duration;
 
+use super::delay::Delay;
 use super::policer::Policer;
 use crate::time::Monotonic;
 use crate::time::round_trip::RoundTrip;
@@ -29,13 +26,8 @@ const WINDOW_INITIAL: usize = 4 * PACKET_BYTES;
 /// this.
 const WINDOW_LOOPBACK: usize = 32 << 10;
 const WINDOW_MAX: usize = 8 << 20;
-/// The queueing delay to aim for, and the most that jitter adds to it.
-const TARGET_DELAY: Duration = Duration::from_millis(12);
-const JITTER_ALLOWANCE_MAX: Duration = Duration::from_millis(40);
-/// With this much queueing delay, even a single loss counts.
-const QUEUE_NOTICED: Duration = Duration::from_millis(3);
-/// The delay is the lowest of this many samples, so that one late acknowledgement changes nothing.
-const DELAY_SAMPLES: usize = 4;
+/// From this fraction of the delay target on, loss is taken for congestion.
+const QUEUEING_FROM: f64 = 0.3;
 /// Loss is judged once per RTT, but not more often than this.
 const ROUND_MIN: Duration = Duration::from_millis(10);
 /// More loss than this is never taken as usual.
@@ -73,18 +65,6 @@ pub(super) struct Controller {
     budget_at: Monotonic,
 }
 
-/// The estimate of the queueing delay.
-#[derive(Debug, Default)]
-struct Delay {
-    base: Option<Duration>,
-    latest: Duration,
-    /// The smoothed difference between consecutive samples.
-    jitter: Duration,
-    /// The latest samples, and how many were taken since the last reduction.
-    recent: [Duration; DELAY_SAMPLES],
-    samples: usize,
-}
-
 /// The packets of the current round, and the fraction that the path loses at any load.
 #[derive(Debug, Default)]
 struct Loss {
@@ -93,21 +73,6 @@ struct Loss {
     round_began: Option<Monotonic>,
     follows_reduction: bool,
     usual: f64,
-}
-
-impl Delay {
-    fn queue(&self, rtt: Duration) -> Duration {
-        rtt.saturating_sub(self.base.unwrap_or(rtt))
-    }
-
-    fn target(&self) -> Duration {
-        TARGET_DELAY + (self.jitter * 2).min(JITTER_ALLOWANCE_MAX)
-    }
-
-    /// The filtered RTT, once there are enough samples.
-    fn current(&self) -> Option<Duration> {
-        self.recent.into_iter().min().filter(|_| self.samples >= DELAY_SAMPLES)
-    }
 }
 
 impl Controller {
@@ -122,7 +87,7 @@ impl Controller {
             is_slow_start: true,
             reduced_at: now,
             rtt: RoundTrip::default(),
-            delay: Delay::default(),
+            delay: Delay::new(is_loopback),
             loss: Loss::default(),
             policer: Policer::default(),
             budget: window.max(BURST_BYTES) as f64,
@@ -136,43 +101,35 @@ impl Controller {
 
     /// Takes an RTT sample from a packet that was sent at `sent_at`.
     pub(super) fn on_rtt(&mut self, now: Monotonic, sent_at: Monotonic) {
-        let (sample, delay) = (now.since(sent_at), &mut self.delay);
+        let sample = now.since(sent_at);
         self.rtt.measure_afresh(sample);
-        if delay.base.is_some() {
-            delay.jitter = (delay.jitter * 7 + sample.abs_diff(delay.latest)) / 8;
-        }
-        let base = delay.base.map_or(sample, |base| base.min(sample));
-        (delay.base, delay.latest) = (Some(base), sample);
-        if sent_at < self.reduced_at {
-            return;
-        }
-        delay.recent[delay.samples % DELAY_SAMPLES] = sample;
-        delay.samples += 1;
-        let Some(current) = delay.current().filter(|rtt| delay.queue(*rtt) > delay.target()) else {
+        self.delay.on_sample(now, sample, sent_at >= self.reduced_at);
+        let Some(rtt) = self.delay.current().filter(|rtt| self.delay.load(*rtt) > 1.0) else {
             return;
         };
         if self.window <= self.floor {
-            delay.base = Some(current);
+            self.delay.rebase(now, rtt);
         } else {
-            let factor = (base + delay.target() * 3 / 4).div_duration_f64(current);
-            self.reduce(now, factor, self.floor);
+            self.reduce(now, self.delay.rtt_at(0.75).div_duration_f64(rtt), self.floor);
         }
     }
 
-    /// Grows the window: quickly while the queue is short, by a packet per RTT near the target.
+    /// Grows the window: quickly while the queue is short, by a packet per RTT near the target or
+    /// in competition.
     pub(super) fn on_acked(&mut self, now: Monotonic, sent: Sent) {
         if !self.counts(now, sent, false) {
             return;
         }
-        let (queue, target) = (self.delay.queue(self.delay.latest), self.delay.target());
+        let load = self.delay.load(self.delay.latest());
         let linear = sent.bytes * PACKET_BYTES / self.window;
         // Growth is per round, so that it cannot outrun the response to loss.
         let per_round = |bytes: usize| {
-            (bytes as f64 * self.delay.latest.div_duration_f64(ROUND_MIN).min(1.0)).ceil() as usize
+            (bytes as f64 * self.delay.latest().div_duration_f64(ROUND_MIN).min(1.0)).ceil()
+                as usize
         };
         let growth = match () {
-            () if !sent.was_limited || queue > target || self.loss.follows_reduction => 0,
-            () if queue > target / 2 => per_round(linear),
+            () if !sent.was_limited || load > 1.0 || self.loss.follows_reduction => 0,
+            () if load > 0.5 || self.delay.is_competing() => per_round(linear),
             () if self.is_slow_start => sent.bytes,
             () => per_round(linear.max(sent.bytes / 4)),
         };
@@ -184,6 +141,7 @@ impl Controller {
     pub(super) fn on_lost(&mut self, now: Monotonic, sent: Sent) {
         if self.counts(now, sent, true) {
             self.loss.lost += 1;
+            self.delay.on_loss();
             self.end_round_if_due(now);
         }
     }
@@ -210,9 +168,8 @@ impl Controller {
         let Loss { acked, lost, follows_reduction, usual, .. } = std::mem::take(&mut self.loss);
         let (packets, lost) = (f64::from(acked + lost), f64::from(lost));
         let fraction = lost / packets;
-        let is_queueing = self.delay.current().is_some_and(|rtt| {
-            self.delay.queue(rtt) > QUEUE_NOTICED + self.delay.jitter.min(JITTER_ALLOWANCE_MAX)
-        });
+        let is_queueing =
+            self.delay.current().is_some_and(|rtt| self.delay.load(rtt) > QUEUEING_FROM);
         // The estimate rises only after a reduction has emptied the queue, or it would follow the
         // loss that we cause.
         let weight = match () {
@@ -223,7 +180,8 @@ impl Controller {
         self.loss.usual = (usual + (fraction - usual) * weight).min(USUAL_LOSS_MAX);
 
         let expected = packets * usual;
-        let slack = if is_queueing { 0.0 } else { 1.0 + packets / 50.0 };
+        let slack =
+            if is_queueing || self.delay.is_competing() { 0.0 } else { 1.0 + packets / 50.0 };
         // Two standard deviations above the usual loss.
         if lost > expected + 2.0 * expected.sqrt() + slack {
             self.reduce(now, (0.9 * (1.0 - fraction) / (1.0 - usual)).min(0.8), WINDOW_MIN);
@@ -234,7 +192,8 @@ impl Controller {
     /// Multiplies the window by `factor`, but at most halves it.
     fn reduce(&mut self, now: Monotonic, factor: f64, floor: usize) {
         self.window = ((self.window as f64 * factor.max(0.5)) as usize).max(floor);
-        (self.is_slow_start, self.reduced_at, self.delay.samples) = (false, now, 0);
+        (self.is_slow_start, self.reduced_at) = (false, now);
+        self.delay.on_reduction();
         self.loss = Loss { usual: self.loss.usual, ..Loss::default() };
     }
 

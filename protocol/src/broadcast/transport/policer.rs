@@ -8,7 +8,7 @@ use std::time::Duration;
 use crate::time::Monotonic;
 
 /// A sample has at least this many packets and lasts at least this long.
-const SAMPLE_PACKETS: u32 = 32;
+const SAMPLE_PACKETS: u32 = 64;
 const SAMPLE_TIME: Duration = Duration::from_millis(50);
 /// More loss than this is not random. A round trip with 50 % loss each way fails in 75 %.
 const LOSS_MIN: f64 = 0.85;

@@ -31,7 +31,7 @@ fn a_long_text_uses_a_small_window_up_until_a_second_is_over() {
     send(&mut lone, 5_000);
     let now = lone.table.now();
     for _ in 0..3 {
-        assert_eq!(lone.node().send(now, b"banana", 1), Err(Refused::Full));
+        assert_eq!(lone.node().send(now, &[7; 2_000], 1), Err(Refused::Full));
     }
     assert_eq!(lone.counters().limit_in_flight_held_up, 1);
     for (after, left) in [(1_000, 0), (1, 8)] {

@@ -36,8 +36,9 @@ fn any_datagram_clears_a_silent_neighbour() {
 #[test]
 fn a_neighbour_that_does_not_hear_is_cleared_only_by_proof_that_it_does() {
     let (mut lone, _) = silent_for(0);
-    assert_eq!(lone.hear(2, beat(false, Some(2_000))), [(2, PROBE)]);
-    assert_eq!(lone.counters().probes_sent, 1);
+    let indirect = Frame::ProbeFor { target: addr(2) };
+    assert_eq!(lone.hear(2, beat(false, Some(2_000))), [(2, PROBE), (4, indirect)]);
+    assert_eq!(lone.counters().probes_sent, 2);
     lone.wait(100);
     // It heard something from before the doubt.
     lone.hear(2, beat(false, Some(200)));
