@@ -46,8 +46,10 @@ impl Packing<'_> {
             }
             return;
         };
+        // The datagrams go to the session's address, which need not be the one that was named.
+        let addr = sessions.addr_of(to.node).unwrap_or(to.addr);
         while !items.is_empty() {
-            let (packed, later) = items.split_at(fitting(items, to.addr, config));
+            let (packed, later) = items.split_at(fitting(items, addr, config));
             items = later;
             let length = sessions.seal(session, config, out, |datagram| {
                 packed.iter().for_each(|item| datagram.extend_from_slice(bytes(item)));
@@ -189,15 +191,19 @@ mod tests {
             send(&mut outbox, 2, &Frame::Have(vec![IdRange::one(MessageId::new(1, 1, 1)); 2_000]));
             let (mut out, mut counters) = (Outputs::default(), Counters::default());
             let addr = SocketAddr::new(ip.parse().unwrap(), 7_000);
-            let mut sessions = Sessions::new(&config(), NOW);
+            let mut config = config();
+            config.neighbours[0].addr = addr;
+            let mut sessions = Sessions::new(&config, NOW);
+            // Only the address of the session counts.
+            let named = self::addr(NodeId(2));
             Packing {
-                config: &config(),
+                config: &config,
                 now: NOW,
                 sessions: &mut sessions,
                 out: &mut out,
                 counters: &mut counters,
             }
-            .pack(&mut outbox, |_| Some(addr));
+            .pack(&mut outbox, |_| Some(named));
             let mut lengths: Vec<usize> = out.datagrams().map(|(_, bytes)| bytes.len()).collect();
             let have = lengths.pop().unwrap();
             let longest = lengths.into_iter().max().unwrap();
