@@ -108,6 +108,10 @@ fn output_takes_exactly_one_message_and_spares_files_and_terminals() {
         lab.fails(&format!("get-messages 1 {line}"));
     }
     lab.fails("get-messages 1 --id 1.1 --output /dev/full");
+    let mut limited = lab.tool("bash");
+    limited.args(["-c", "ulimit -f 0; gossip get-messages 1 --id 1.1 --output kept"]);
+    finish(limited.env("PATH", path_to_program()).spawn().unwrap()).fails("no room");
+    assert_eq!(fs::read_dir(lab.directory()).unwrap().count(), 3, "state, sent and kept");
     lab.run("get-messages 1 --id 1.1 --output - --json").misuses("two results on stdout");
     let in_terminal = |id: &str| {
         let line = format!("gossip get-messages 1 --keep-unread --id {id} --output -");

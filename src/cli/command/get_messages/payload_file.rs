@@ -5,6 +5,8 @@ use std::io::{self, ErrorKind, IsTerminal, Write};
 use std::path::Path;
 use std::process;
 
+use nix::sys::signal::{SigSet, Signal};
+
 use crate::cli::render::escape;
 use crate::cli::{Error, output};
 
@@ -43,6 +45,8 @@ fn names_descriptor(path: &Path) -> bool {
 
 /// Writes a temporary file and renames it, so that `path` never holds part of a payload.
 fn replace(path: &Path, payload: &[u8], permissions: Option<fs::Permissions>) -> io::Result<()> {
+    // Exceeding `ulimit -f` should fail the write, so that the temporary file is removed.
+    let _ = SigSet::from(Signal::SIGXFSZ).thread_block();
     let temporary = path.with_file_name(format!(".gossip-{}.part", process::id()));
     let mut file = File::create_new(&temporary)?;
     let written = permissions
