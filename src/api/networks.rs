@@ -234,7 +234,7 @@ pub(crate) enum Health {
         /// The coverage of the latest message; null if there is none or it is unknown.
         last_message: Option<Reach>,
         /// The slow peers that senders are held for.
-        slow_peers: SlowPeerReport,
+        slow_peers: Box<SlowPeerReport>,
         /// The members that the command could see; absent unless the network is a cluster.
         #[serde(skip_serializing_if = "Option::is_none")]
         cluster: Option<ClusterView>,

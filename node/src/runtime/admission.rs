@@ -173,6 +173,8 @@ mod tests {
         let mut config =
             Config::new(NodeId(1), gossip_protocol::testing::start(1), Key([1; 32]), 1);
         config.limits_mut().in_flight_max = 4;
+        // A link that counts as slow takes a sixteenth of this.
+        config.limits_mut().messages_max = 64;
         change(config.limits_mut());
         let addr = ([127, 0, 0, 1], 7002).into();
         config.neighbours = vec![PeerAddr { node: NodeId(2), addr }];
@@ -181,7 +183,7 @@ mod tests {
         node
     }
 
-    /// The neighbour says hello, so that it counts.
+    /// The two exchange datagrams until the link is alive.
     fn hear_from_neighbour(node: &mut Node) {
         let mut config =
             Config::new(NodeId(2), gossip_protocol::testing::start(1), Key([1; 32]), 2);
@@ -189,11 +191,19 @@ mod tests {
         config.neighbours = vec![PeerAddr { node: NodeId(1), addr }];
         let mut neighbour = Node::new(&config, at(0));
         let mut out = Outputs::default();
-        neighbour.tick(at(0));
-        neighbour.flush(&mut out);
-        for (_, bytes) in out.datagrams() {
-            node.receive(at(1), ([127, 0, 0, 1], 7002).into(), bytes);
+        let mut pass = |from: &mut Node, port: u16, to: &mut Node| {
+            from.tick(at(0));
+            from.flush(&mut out);
+            for (_, bytes) in out.datagrams() {
+                to.receive(at(0), ([127, 0, 0, 1], port).into(), bytes);
+            }
+            out.clear();
+        };
+        for _ in 0..4 {
+            pass(&mut neighbour, 7002, node);
+            pass(node, 7001, &mut neighbour);
         }
+        assert_eq!(node.peers()[0].state, gossip_protocol::PeerState::Alive);
     }
 
     fn submit(
@@ -251,6 +261,23 @@ mod tests {
         open(&mut admission, &mut node, at(2_001));
         assert_eq!(accepted(&second), Some(1));
         assert_eq!(admission.deadline(), None);
+    }
+
+    #[test]
+    fn while_senders_are_held_only_a_short_text_of_an_older_client_gets_in() {
+        let (mut node, mut admission) = (node(), Admission::default());
+        for _ in 0..20 {
+            node.send_anyway(at(1), b"apple", 1).unwrap();
+        }
+        let [(reply, holdable), (other, large)] = [bounded(1), bounded(1)];
+        admission.put(texts_of(1, reply, at(1)).holdable(), &node);
+        let texts = vec!["x".repeat(EXCERPT_BYTES_MAX + 1)];
+        admission.put(Texts::new(texts, 1, other, at(1).monotonic), &node);
+        let short = submit(&mut admission, &node, 2, at(1));
+        open(&mut admission, &mut node, at(2_001));
+        let full = Response::Sent { ids: Vec::new(), refused: Some(Refused::Full) };
+        assert_eq!(holdable.try_recv().unwrap(), full);
+        assert_eq!((accepted(&large), accepted(&short)), (Some(0), Some(1)));
     }
 
     #[test]

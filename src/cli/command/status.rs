@@ -89,7 +89,7 @@ fn one(record: &Record, options: &SurveyOptions) -> (String, api::Health) {
         components,
         faults: faults::json(&record.faults),
         last_message: last.as_ref().map(|last| api::Reach::of(&last.trace)),
-        slow_peers: slow,
+        slow_peers: Box::new(slow),
         cluster: cluster::json(&cluster),
     };
     (text, document)
