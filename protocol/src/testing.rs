@@ -20,6 +20,8 @@ mod rules;
 mod seventh_strategy;
 #[cfg(test)]
 pub(crate) mod table;
+mod transfer_dice;
+mod transfer_peers;
 
 use crate::ids::{Incarnation, Start};
 pub use crate::inspect;

@@ -47,10 +47,11 @@ impl Dice<'_> {
     }
 
     pub(super) fn query(&mut self) -> Query {
-        match self.below(4) {
+        match self.below(5) {
             0 => Query::Members,
             1 => Query::Status,
             2 => Query::Numbered { node: self.peer().node, sequence: self.odd_number() },
+            3 => Query::Transport,
             _ => {
                 let payload_from = self.flag().then(|| self.peer().node);
                 Query::Message { id: self.message(), payload_from }
@@ -79,7 +80,12 @@ impl Dice<'_> {
             1 | 2 => Extension::Request(self.request(sender)),
             _ => Extension::Response(self.response(sender, surveys)),
         };
-        let (mut kind, mut body) = extension.encode();
+        let (kind, body) = extension.encode();
+        self.put_damaged(kind, body, to);
+    }
+
+    /// Appends an extension frame, sometimes with another kind or a shorter or longer body.
+    pub(super) fn put_damaged(&mut self, mut kind: u32, mut body: Vec<u8>, to: &mut Vec<u8>) {
         match self.byte() {
             0..8 => kind = self.odd_u32(),
             8..16 => body.truncate(self.byte().into()),

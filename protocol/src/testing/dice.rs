@@ -11,6 +11,7 @@ use crate::datagram::frame::{
 };
 use crate::datagram::header::Nonce;
 use crate::datagram::path;
+use crate::datagram::transfer::COPY_PATH_BYTES_MAX;
 use crate::ids::set::{Account, IdRange};
 use crate::ids::{Incarnation, MessageId, NodeId, PeerAddr};
 use crate::report::{Aggregate, AggregationId, AggregationTask, Mass, Mixing};
@@ -96,6 +97,35 @@ impl<'a> Dice<'a> {
         MessageId::new(node, u64::from(self.below(3)), sequence)
     }
 
+    /// A rumor without a payload. Its path, which is written to `nodes`, is usually valid.
+    pub(super) fn rumor<'p>(
+        &mut self,
+        id: MessageId,
+        sender: NodeId,
+        nodes: &'p mut Vec<u8>,
+    ) -> Rumor<'p> {
+        let between = match self.byte() {
+            // Around the limit for a copy frame.
+            254.. => vec![NodeId(7); COPY_PATH_BYTES_MAX - usize::from(self.below(4))],
+            _ => self.several(4, |dice| NodeId(u32::from(dice.below(NODES + 1)))),
+        };
+        if id.origin.node != sender || self.flag() {
+            path::push(nodes, id.origin.node);
+            between.iter().for_each(|node| path::push(nodes, *node));
+        }
+        path::push(nodes, sender);
+        let (hops, cut) = path::check(nodes).map_or((0, false), |shape| (shape.nodes, shape.cut));
+        Rumor {
+            id,
+            sent_at: Wall(self.odd_number()),
+            relays: self.below(18),
+            repaired: self.flag(),
+            hops: hops.saturating_add(if cut { self.odd_u32() } else { 0 }),
+            path: nodes,
+            payload: &[],
+        }
+    }
+
     pub(super) fn range(&mut self) -> IdRange {
         let first = self.message();
         IdRange { origin: first.origin, first: first.sequence, more: self.odd_number() }
@@ -173,9 +203,10 @@ impl<'a> Dice<'a> {
     }
 }
 
-/// Where a node is.
+/// Where a node is. Every third one is on another host.
 pub(super) fn addr(node: u8) -> SocketAddr {
-    ([127, 0, 0, 1], 7_000 + u16::from(node)).into()
+    let host = if node.is_multiple_of(3) { [192, 0, 2, node] } else { [127, 0, 0, 1] };
+    (host, 7_000 + u16::from(node)).into()
 }
 
 /// Appends a few frames.
@@ -191,7 +222,7 @@ fn ranges(dice: &mut Dice<'_>) -> Vec<IdRange> {
 
 /// Appends one frame, as the dice say.
 fn put_frame(dice: &mut Dice<'_>, sender: u32, to: &mut Vec<u8>) {
-    let frame = match dice.below(28) {
+    let frame = match dice.below(32) {
         1 => Frame::Have(ranges(dice)),
         2 => Frame::Got(ranges(dice)),
         3 => Frame::Want(ranges(dice)),
@@ -248,6 +279,10 @@ fn put_frame(dice: &mut Dice<'_>, sender: u32, to: &mut Vec<u8>) {
         15 => Frame::Shuffle { nodes: dice.several(6, Dice::peer), answer: dice.flag() },
         23..=25 => return dice.put_extension(NodeId(sender), &[], to),
         26 => dice.capability_frame(NodeId(sender)),
+        28.. => {
+            let id = dice.message();
+            return dice.put_any_transfer(NodeId(sender), id, to);
+        }
         _ => return put_rumor(dice, sender, to),
     };
     codec::encode_into(&frame, to);
@@ -255,27 +290,8 @@ fn put_frame(dice: &mut Dice<'_>, sender: u32, to: &mut Vec<u8>) {
 
 /// Appends a rumor whose path may be what it should be.
 fn put_rumor(dice: &mut Dice<'_>, sender: u32, to: &mut Vec<u8>) {
-    let mut id = dice.message();
-    let between = dice.several(4, |dice| NodeId(u32::from(dice.below(NODES + 1))));
-    let mut nodes = Vec::new();
-    if id.origin.node != NodeId(sender) || dice.flag() {
-        path::push(&mut nodes, id.origin.node);
-        between.iter().for_each(|node| path::push(&mut nodes, *node));
-    } else {
-        id.origin.node = NodeId(sender);
-    }
-    path::push(&mut nodes, NodeId(sender));
-    let shape = path::check(&nodes);
-    let (hops, cut) = shape.map_or((0, false), |shape| (shape.nodes, shape.cut));
+    let (id, mut path) = (dice.message(), Vec::new());
+    let rumor = dice.rumor(id, NodeId(sender), &mut path);
     let text = "y".repeat(usize::from(dice.byte()) * usize::from(dice.below(12)));
-    let rumor = Rumor {
-        id,
-        sent_at: Wall(dice.odd_number()),
-        relays: dice.below(18),
-        repaired: dice.flag(),
-        hops: hops.saturating_add(if cut { dice.odd_u32() } else { 0 }),
-        path: &nodes,
-        payload: text.as_bytes(),
-    };
-    codec::encode_into(&Frame::Rumor(rumor), to);
+    codec::encode_into(&Frame::Rumor(Rumor { payload: text.as_bytes(), ..rumor }), to);
 }

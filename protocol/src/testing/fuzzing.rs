@@ -5,9 +5,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
-use crate::config::{Config, Key, UDP_PAYLOAD_BYTES_MAX};
+use crate::broadcast::downloads::reassembly_bytes_max;
+use crate::config::{Config, Key, SlowPeers, UDP_PAYLOAD_BYTES_MAX, WHOLE_BYTES_MAX};
 use crate::datagram::codec;
 use crate::datagram::discovery::Discovery;
 use crate::datagram::extension::Extension;
@@ -15,6 +17,7 @@ use crate::datagram::faults::Faults;
 use crate::datagram::frame::Frame;
 use crate::datagram::header::{self, Header, Nonces, SessionId};
 use crate::datagram::outbox::Outputs;
+use crate::datagram::transfer::TransferFrame;
 use crate::ids::{Incarnation, MessageId, NodeId, Origin, PeerAddr, Start};
 use crate::inspect;
 use crate::node::Node;
@@ -22,9 +25,13 @@ use crate::report::survey::MemberState;
 use crate::report::{Event, MessageQuery, Which};
 use crate::testing::dice::{Dice, ME, NODES, addr, put_frames};
 use crate::testing::other_end::OtherEnd;
+use crate::testing::transfer_peers::TransferPeers;
 use crate::time::{Monotonic, Now, Wall};
 
 const KEY: Key = Key([7; 32]);
+/// The flood is the default, so it is drawn most often.
+const STRATEGIES: [&str; 8] =
+    ["flood", "flood", "flood", "tree", "mesh", "push", "mongering", "push-pull"];
 
 /// A datagram is refused or read; what is read is written and read again the same.
 pub fn datagram(data: &[u8]) {
@@ -34,13 +41,13 @@ pub fn datagram(data: &[u8]) {
         assert_eq!(Discovery::open(&discovery.seal(&KEY), &KEY), Ok(discovery));
     }
     if let [kind, body @ ..] = data {
-        extension(u32::from(kind % 4), body);
+        extension(NodeId(ME), u32::from(kind % 11), body);
     }
     let Some((read, frames)) = inspect::parse(&sealed) else { return };
     header::write(&read, &mut again);
     for frame in &frames {
         if let Frame::Extension { kind, body } = frame {
-            extension(*kind, body);
+            extension(read.sender(), *kind, body);
         }
         codec::encode_into(frame, &mut again);
     }
@@ -51,10 +58,16 @@ pub fn datagram(data: &[u8]) {
 }
 
 /// An extension is skipped or read; what is read is written and read again the same.
-fn extension(kind: u32, body: &[u8]) {
+fn extension(sender: NodeId, kind: u32, body: &[u8]) {
     if let Some(read) = Extension::decode(kind, body) {
         let (kind, again) = read.encode();
         assert_eq!(Extension::decode(kind, &again), Some(read));
+    }
+    if let Some(read) = TransferFrame::decode(sender, kind, body) {
+        let mut again = Vec::new();
+        assert_eq!(read.encode_into(&mut again), kind);
+        assert!(again.len() <= body.len(), "ours is the shortest encoding");
+        assert_eq!(TransferFrame::decode(sender, kind, &again), Some(read));
     }
 }
 
@@ -78,9 +91,12 @@ pub fn is_sound(bytes: &[u8]) -> bool {
 /// For each extension frame of a sound datagram, whether a node decodes it rather than skips it.
 #[must_use]
 pub fn extensions_decoded(bytes: &[u8]) -> Vec<bool> {
-    let frames = inspect::parse(bytes).map(|(_, frames)| frames).unwrap_or_default();
+    let Some((header, frames)) = inspect::parse(bytes) else { return Vec::new() };
     let is_decoded = |frame: &Frame<'_>| match frame {
-        Frame::Extension { kind, body } => Some(Extension::decode(*kind, body).is_some()),
+        Frame::Extension { kind, body } => Some(
+            Extension::decode(*kind, body).is_some()
+                || TransferFrame::decode(header.sender(), *kind, body).is_some(),
+        ),
         _ => None,
     };
     frames.iter().filter_map(is_decoded).collect()
@@ -121,8 +137,13 @@ pub fn some_datagram(data: &[u8]) -> Vec<u8> {
 
 /// Lets `data` decide what a node meets with: datagrams sound and unsound, commands, and the
 /// passing of time. It must not panic, grow beyond its limits, answer without measure, deliver
-/// anything twice, or ask to be woken without end. Says how many things it met with.
+/// anything twice or with a payload that nobody announced, or ask to be woken without end. Returns
+/// the number of steps.
 pub fn node(data: &[u8]) -> u64 {
+    run(data).0
+}
+
+fn run(data: &[u8]) -> (u64, Lab) {
     let mut dice = Dice(data);
     let mut lab = Lab::new(&mut dice);
     let mut met = 0;
@@ -131,7 +152,7 @@ pub fn node(data: &[u8]) -> u64 {
         lab.check();
         met += 1;
     }
-    met
+    (met, lab)
 }
 
 /// A node with narrow limits, and what was seen of it.
@@ -149,6 +170,7 @@ struct Lab {
     polls: Vec<[u8; 16]>,
     /// Its unfinished surveys by id, each with the time by which it must end.
     surveys: BTreeMap<u64, Monotonic>,
+    transfers: TransferPeers,
     /// Bytes that went in since the last look.
     fed: usize,
 }
@@ -162,9 +184,10 @@ impl Lab {
         config.neighbours = known(if dice.below(4) == 3 { 0..0 } else { 2..5 });
         config.sample = known(5..9);
         let limits = config.limits_mut();
-        limits.text_bytes_max = 2_000;
+        // The last pair admits messages that are too long for a peer without chunks.
+        let sizes = [(2_000, 32 << 10), (12_000, 32 << 10), (12_000, 256 << 10), (70_000, 280_000)];
+        (limits.text_bytes_max, limits.retained_bytes_max) = sizes[usize::from(dice.below(4))];
         limits.messages_max = 40;
-        limits.retained_bytes_max = 32 << 10;
         limits.id_ranges_max = 60;
         limits.path_nodes_max = 8;
         limits.paths_max = 3;
@@ -176,24 +199,42 @@ impl Lab {
         limits.contacts_max = 5;
         limits.delayed_datagrams_max = 50;
         limits.aggregations_max = 3;
+        let strategy = STRATEGIES[usize::from(dice.byte()) % STRATEGIES.len()];
+        Arc::make_mut(&mut config.spreading).strategy = strategy.parse().expect("a strategy");
         let now = Now { monotonic: Monotonic(dice.odd_number()), wall: Wall(dice.odd_number()) };
-        let node = if dice.flag() {
+        let mut node = if dice.flag() {
             Node::with_cluster(&config, &dice.cluster_options(), now)
         } else {
             Node::new(&config, now)
         };
+        node.tell_messages(true);
         let (out, delivered) = <(Outputs, BTreeSet<MessageId>)>::default();
         let faults = Faults::new(&config);
         let (others, recorded) = <(BTreeMap<_, _>, Vec<_>)>::default();
         let (polls, surveys) = <(Vec<_>, BTreeMap<_, _>)>::default();
-        Self { node, faults, now, out, delivered, others, recorded, polls, surveys, fed: 0 }
+        let transfers = TransferPeers::default();
+        Self {
+            node,
+            faults,
+            now,
+            out,
+            delivered,
+            others,
+            recorded,
+            polls,
+            surveys,
+            transfers,
+            fed: 0,
+        }
     }
 
     /// One thing happens.
     fn step(&mut self, dice: &mut Dice<'_>) {
         match dice.byte() {
             0..40 => self.wait(dice),
-            40..160 => self.frames(dice, put_frames),
+            40..125 => self.frames(dice, put_frames),
+            125..140 => self.transfer_frame(dice),
+            140..160 => self.answer(dice),
             160..180 => {
                 let surveys: Vec<u64> = self.surveys.keys().copied().collect();
                 self.frames(dice, |dice, sender, to| {
@@ -224,6 +265,7 @@ impl Lab {
 
     fn receive(&mut self, from: SocketAddr, bytes: &[u8]) {
         self.fed += bytes.len();
+        self.transfers.on_input(bytes);
         if bytes.len().is_multiple_of(2) {
             self.node.receive(self.now, from, bytes);
         } else {
@@ -303,6 +345,44 @@ impl Lab {
         self.record(bytes);
     }
 
+    /// A peer offers a large message, or sends any transfer frame.
+    fn transfer_frame(&mut self, dice: &mut Dice<'_>) {
+        let (peer, id) = (NodeId(dice.sender().0), self.transfers.message(dice));
+        let mut frame = Vec::new();
+        if dice.flag() {
+            dice.put_any_transfer(peer, id, &mut frame);
+        } else {
+            dice.put_offer(peer, id, &mut frame);
+        }
+        self.say(peer, &frame);
+    }
+
+    /// Peers answer some of the frames that the node sent.
+    fn answer(&mut self, dice: &mut Dice<'_>) {
+        for _ in 0..=dice.below(16) {
+            let Some((peer, datagrams)) = self.transfers.answer(dice) else { return };
+            datagrams.iter().for_each(|frames| self.say(peer, frames));
+            self.check();
+        }
+    }
+
+    /// Sends frames from a peer's latest incarnation, which the node does not drop as stale.
+    fn say(&mut self, peer: NodeId, frames: &[u8]) {
+        let latest = self.others.range((peer.0, 0)..=(peer.0, Incarnation::MAX)).next_back();
+        let sender = latest.map_or((peer.0, 1), |(sender, _)| *sender);
+        let from = addr(u8::try_from(peer.0).unwrap_or(0));
+        // The second attempt has a new session, in case the node has ended the earlier one.
+        for _ in 0..2 {
+            if let Some(bytes) = self.in_session(sender, frames) {
+                self.receive(from, &bytes);
+                if self.node.last_datagram_was_in_session() {
+                    return;
+                }
+            }
+            self.shake_hands(sender);
+        }
+    }
+
     fn record(&mut self, bytes: Vec<u8>) {
         self.recorded.push(bytes);
         if self.recorded.len() > 16 {
@@ -359,9 +439,24 @@ impl Lab {
     fn command(&mut self, dice: &mut Dice<'_>) {
         let peers = |dice: &mut Dice<'_>| dice.several(3, Dice::peer);
         match dice.byte() {
-            0..100 => {
+            0..60 => {
                 let text = "x".repeat(dice.odd_number().min(3_000) as usize);
                 let _ = self.node.send_anyway(self.now, text.as_bytes(), dice.below(18));
+            }
+            60..95 => {
+                let length = match dice.byte() {
+                    240.. => WHOLE_BYTES_MAX + 1 + 50 * usize::from(dice.byte()),
+                    byte => 1_000 + 47 * usize::from(byte),
+                };
+                let _ = self.node.send_anyway(self.now, &vec![dice.byte(); length], 1);
+            }
+            95..100 => {
+                self.node.set_slow_peers(if dice.flag() {
+                    SlowPeers::Skip
+                } else {
+                    SlowPeers::Wait
+                });
+                let _ = self.node.send(self.now, b"x", 1);
             }
             100..140 => {
                 let which = [Which::All, Which::Read, Which::Unread][usize::from(dice.below(3))];
@@ -408,6 +503,9 @@ impl Lab {
         self.node.flush(&mut self.out);
         self.take_surveys();
         self.note_discovery();
+        for (to, datagram) in self.out.datagrams() {
+            self.transfers.on_output(&self.node, to, datagram);
+        }
         let counts = self.faults.treat(self.now.monotonic, &mut self.out);
         self.node.count_faults(counts);
         let (mut datagrams, mut bytes) = (0, 0);
@@ -422,6 +520,9 @@ impl Lab {
         assert!(bytes < (256 << 10) + 64 * self.fed, "{bytes} bytes for {} received", self.fed);
         self.fed = 0;
         for event in self.out.events.drain(..) {
+            if let Event::Delivered { id, payload, .. } = &event {
+                self.transfers.on_delivered(*id, payload);
+            }
             if let Event::Delivered { id, .. } | Event::Accepted { id, .. } = event {
                 assert!(self.delivered.insert(id), "{id} was delivered twice");
             }
@@ -453,6 +554,14 @@ impl Node {
         let others = self.membership.peers.iter().count() - linked;
         assert!(linked <= limits.neighbours_max + COMMANDED_MAX, "{linked} neighbours");
         assert!(others <= limits.contacts_max + COMMANDED_MAX, "{others} other peers");
+        // The audit allows for no links made by command.
+        if linked <= limits.neighbours_max && others <= limits.contacts_max + limits.neighbours_max
+        {
+            self.audit().expect("the audit passes");
+        }
+        let reassembly = self.transport_status().reassembly_bytes;
+        let reassembly_max = reassembly_bytes_max(limits);
+        assert!(reassembly <= reassembly_max as u64, "{reassembly} bytes for reassembly");
         for peer in self.membership.peers.iter() {
             assert!(peer.neighbours.len() <= limits.neighbours_max, "a list of neighbours grows");
         }
@@ -472,3 +581,29 @@ impl Node {
 
 /// Links made by command are not held to the limit.
 const COMMANDED_MAX: usize = 12;
+
+#[cfg(test)]
+mod tests {
+    use rand::rngs::Xoshiro256PlusPlus;
+    use rand::{Rng, SeedableRng};
+
+    use super::*;
+
+    /// A fuzzer that never gets past the first frame of a transfer would pass without testing it.
+    #[test]
+    fn random_input_reaches_every_stage_of_a_transfer() {
+        let (mut totals, mut reassembled) = (BTreeMap::new(), 0);
+        for seed in 0..60 {
+            let mut data = vec![0; 10_000];
+            Xoshiro256PlusPlus::seed_from_u64(seed).fill_bytes(&mut data);
+            let (_, lab) = run(&data);
+            for (name, _, count) in lab.node.transport_status().counters.list() {
+                *totals.entry(name).or_insert(0) += count;
+            }
+            reassembled += lab.transfers.reassembled;
+        }
+        // The limits on pending transfers are far beyond short inputs; see `hostile_chunks`.
+        totals.remove("transfers_refused");
+        assert!(reassembled >= 20 && totals.values().all(|n| *n > 0), "{reassembled}, {totals:?}");
+    }
+}

@@ -165,7 +165,18 @@ fn extensions_are_marked_as_skipped_if_a_node_skips_them() {
     let lab = Lab::new();
     let has_extensions = |bytes: &Vec<u8>| !fuzzing::extensions_decoded(bytes).is_empty();
     let corpus: Vec<Vec<u8>> = corpus().into_iter().filter(has_extensions).collect();
-    let fields = ["gossip.capabilities", "gossip.request", "gossip.response"];
+    let fields = [
+        "gossip.capabilities",
+        "gossip.request",
+        "gossip.response",
+        "gossip.copy",
+        "gossip.announce",
+        "gossip.fetch",
+        "gossip.fetch_reply",
+        "gossip.chunk",
+        "gossip.ping",
+        "gossip.ack",
+    ];
     let rows = Pcap::of(&corpus).into_tshark(lab.directory()).fields("gossip", &fields);
     assert_eq!(rows.len(), corpus.len());
     let mut seen = std::collections::BTreeSet::new();
@@ -176,4 +187,7 @@ fn extensions_are_marked_as_skipped_if_a_node_skips_them() {
         seen.extend(expected);
     }
     assert_eq!(seen.len(), 2, "the corpus has both valid and skipped extensions");
+    for (column, field) in fields.iter().enumerate() {
+        assert!(rows.iter().any(|row| !row[column].is_empty()), "the corpus has no {field}");
+    }
 }

@@ -1,0 +1,116 @@
+//! Fuzzer input for large messages: payloads that follow from their id, and transfer frames.
+
+use crate::config::MESSAGE_BYTES_MAX;
+use crate::datagram::codec;
+use crate::datagram::frame::{Frame, Rumor};
+use crate::datagram::transfer::{
+    CHUNK_BYTES, Chunk, ChunkRange, FETCH_RANGES_MAX, Manifest, PacketAck, TransferFrame,
+};
+use crate::ids::{MessageId, NodeId};
+use crate::testing::dice::Dice;
+
+/// Payload lengths around the sizes of a chunk and a datagram. The last is too long for some nodes.
+const LENGTHS: [usize; 9] = [1, 1_024, 1_025, 1_201, 2_048, 3_000, 5_000, 9_000, 12_001];
+
+/// The payload that honest peers hold for this id. Its chunks all differ.
+pub(super) fn payload_of(id: MessageId) -> Vec<u8> {
+    let seed = (id.sequence as usize).wrapping_add(id.origin.node.0 as usize);
+    let mut payload = vec![0; LENGTHS[seed % LENGTHS.len()]];
+    for (index, chunk) in payload.chunks_mut(CHUNK_BYTES).enumerate() {
+        chunk.fill(seed.wrapping_add(index) as u8);
+    }
+    payload
+}
+
+/// Appends a transfer frame as an extension.
+pub(super) fn put_transfer(frame: &TransferFrame<'_>, to: &mut Vec<u8>) {
+    let mut body = Vec::new();
+    let kind = frame.encode_into(&mut body);
+    codec::encode_into(&Frame::Extension { kind, body: &body }, to);
+}
+
+impl Dice<'_> {
+    /// Appends a transfer frame of any kind about `id`. Its fields may contradict earlier frames,
+    /// and its encoding may be damaged.
+    pub(super) fn put_any_transfer(&mut self, sender: NodeId, id: MessageId, to: &mut Vec<u8>) {
+        let (mut path, bytes);
+        let frame = match self.below(9) {
+            0 | 1 => {
+                path = Vec::new();
+                let payload: &[u8] = if self.byte() >= 250 { b"y" } else { b"" };
+                let rumor = Rumor { payload, ..self.rumor(id, sender, &mut path) };
+                TransferFrame::Copy { rumor, manifest: self.manifest(id) }
+            }
+            2 => TransferFrame::Announce { id, manifest: self.manifest(id) },
+            3 => TransferFrame::Fetch { id, chunks: self.chunk_ranges() },
+            4 => TransferFrame::FetchReply { id, accepted: self.flag() },
+            5 | 6 => {
+                let index = if self.flag() { self.below(4).into() } else { self.odd_u32() };
+                bytes = self.chunk_bytes(id, index);
+                let (packet, ack_now) = (self.odd_number(), self.flag());
+                TransferFrame::Chunk(Chunk { packet, ack_now, id, index, bytes: &bytes })
+            }
+            7 => TransferFrame::Ping { packet: self.odd_number() },
+            _ => {
+                let largest = self.odd_number();
+                TransferFrame::Ack(PacketAck { largest, missing: self.bitmap() })
+            }
+        };
+        let mut body = Vec::new();
+        let kind = frame.encode_into(&mut body);
+        self.put_damaged(kind, body, to);
+    }
+
+    /// Appends a well-formed copy or announcement, usually with the right manifest.
+    pub(super) fn put_offer(&mut self, sender: NodeId, id: MessageId, to: &mut Vec<u8>) {
+        let (manifest, mut path) = (self.manifest(id), Vec::new());
+        if self.below(3) == 2 {
+            return put_transfer(&TransferFrame::Announce { id, manifest }, to);
+        }
+        let rumor = Rumor { relays: 1 + self.below(3), ..self.rumor(id, sender, &mut path) };
+        put_transfer(&TransferFrame::Copy { rumor, manifest }, to);
+    }
+
+    /// Up to 128 bits, usually few.
+    pub(super) fn bitmap(&mut self) -> u128 {
+        match self.below(8) {
+            0..4 => 0,
+            4 | 5 => self.byte().into(),
+            6 => u128::from(self.number()) << self.below(65),
+            _ => u128::MAX,
+        }
+    }
+
+    pub(super) fn chunk_ranges(&mut self) -> Vec<ChunkRange> {
+        if self.byte() >= 250 {
+            let ranges = (0..).step_by(2).map(|first| ChunkRange { first, count: 1 });
+            return ranges.take(FETCH_RANGES_MAX + usize::from(self.below(2))).collect();
+        }
+        self.several(3, |dice| ChunkRange { first: dice.odd_u32() / 4, count: dice.odd_u32() })
+    }
+
+    fn manifest(&mut self, id: MessageId) -> Manifest {
+        let honest = Manifest::of(&payload_of(id));
+        match self.byte() {
+            0..216 => honest,
+            // A second payload for the id, which dishonest chunks can complete.
+            216..232 => Manifest::of(&vec![0; honest.length as usize]),
+            232..240 => Manifest { hash: [self.byte(); 32], ..honest },
+            240..252 => Manifest { length: self.odd_u32(), ..honest },
+            _ => Manifest { length: MESSAGE_BYTES_MAX as u32 + u32::from(self.below(2)), ..honest },
+        }
+    }
+
+    fn chunk_bytes(&mut self, id: MessageId, index: u32) -> Vec<u8> {
+        let payload = payload_of(id);
+        let rest = payload.get((index as usize).saturating_mul(CHUNK_BYTES)..).unwrap_or(&payload);
+        let mut bytes = rest[..rest.len().min(CHUNK_BYTES << self.below(2))].to_vec();
+        match self.below(8) {
+            0 => bytes.fill(0),
+            1 => bytes.truncate(self.below(8).into()),
+            2 => bytes.push(self.byte()),
+            _ => {}
+        }
+        bytes
+    }
+}
