@@ -8,6 +8,8 @@ mod cluster_dice;
 mod dice;
 pub mod fuzzing;
 #[cfg(test)]
+mod hostile_chunks;
+#[cfg(test)]
 mod identities;
 pub(crate) mod other_end;
 #[cfg(test)]

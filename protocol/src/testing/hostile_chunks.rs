@@ -1,0 +1,348 @@
+//! A member sends thousands of incomplete, overlapping, oversized and contradictory frames.
+//!
+//! Node 1 is that member and node 2 its target. Honest messages start at node 3 and must reach the
+//! target, and node 4 behind it.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use rand::rngs::Xoshiro256PlusPlus;
+use rand::{Rng, RngExt, SeedableRng};
+
+use crate::broadcast::downloads::DOWNLOADS_MAX;
+use crate::config::{Limits, MESSAGE_BYTES_MAX};
+use crate::datagram::frame::{Frame, Rumor};
+use crate::datagram::transfer::{
+    CHUNK_BYTES, Chunk, ChunkRange, FETCH_RANGES_MAX, Manifest, PacketAck, TransferFrame,
+};
+use crate::ids::{MessageId, NodeId};
+use crate::report::Event;
+use crate::report::transport::TransportStatus;
+use crate::testing::table::Table;
+use crate::time::Wall;
+
+const HOSTILE: u32 = 1;
+const TARGET: u32 = 2;
+const HONEST: u32 = 3;
+const BEHIND: u32 = 4;
+
+const HONEST_BYTES: usize = 100_000;
+/// A transfer is abandoned after 30 s without progress. A relayed one may take as long again.
+const FORGOTTEN_AFTER: Duration = Duration::from_secs(65);
+
+struct Siege {
+    table: Table,
+    rng: Xoshiro256PlusPlus,
+    /// The honest messages. Nothing else may be delivered.
+    honest: BTreeMap<MessageId, Vec<u8>>,
+    frames: u64,
+}
+
+impl Siege {
+    fn new() -> Self {
+        let mut table =
+            Table::with_links(4, &[(HOSTILE, TARGET), (TARGET, HONEST), (TARGET, BEHIND)]);
+        // The real node 1 keeps its link alive, but must not answer for the test in a transfer.
+        table.passes = Box::new(|_, to, frames| {
+            to != HOSTILE || !frames.iter().any(|frame| matches!(frame, Frame::Extension { .. }))
+        });
+        table.run(Duration::from_secs(1));
+        let rng = Xoshiro256PlusPlus::seed_from_u64(35);
+        Self { table, rng, honest: BTreeMap::new(), frames: 0 }
+    }
+
+    /// Sends a frame to the target. A millisecond passes after every tenth.
+    fn send(&mut self, frame: &TransferFrame<'_>) {
+        let mut body = Vec::new();
+        let kind = frame.encode_into(&mut body);
+        self.table.feed(TARGET, HOSTILE, &[Frame::Extension { kind, body: &body }]);
+        self.frames += 1;
+        self.run(Duration::from_millis(self.frames.is_multiple_of(10).into()));
+    }
+
+    fn announce(&mut self, id: MessageId, manifest: Manifest) {
+        self.send(&TransferFrame::Announce { id, manifest });
+    }
+
+    fn copy(&mut self, id: MessageId, manifest: Manifest) {
+        let (path, sent_at) = ([id.origin.node.0 as u8, HOSTILE as u8], Wall(1));
+        let rumor =
+            Rumor { id, sent_at, relays: 1, repaired: false, hops: 2, path: &path, payload: &[] };
+        self.send(&TransferFrame::Copy { rumor, manifest });
+    }
+
+    fn chunk(&mut self, id: MessageId, index: u32, bytes: &[u8]) {
+        let (packet, ack_now) = (self.frames, self.rng.random());
+        self.send(&TransferFrame::Chunk(Chunk { packet, ack_now, id, index, bytes }));
+    }
+
+    fn random_bytes(&mut self, length: usize) -> Vec<u8> {
+        let mut bytes = vec![0; length];
+        self.rng.fill_bytes(&mut bytes);
+        bytes
+    }
+
+    /// A manifest that no payload matches.
+    fn false_manifest(&mut self, length: usize) -> Manifest {
+        Manifest { length: length as u32, hash: self.rng.random() }
+    }
+
+    /// Runs the network, then checks the limits and the deliveries of the honest nodes.
+    fn run(&mut self, time: Duration) {
+        self.table.run(time);
+        for node in [TARGET, HONEST, BEHIND] {
+            self.table.node(node).audit().unwrap();
+            let status = self.status(node);
+            assert!(status.reassembly_bytes <= Limits::default().retained_bytes_max as u64 / 2);
+            assert!(status.incomplete_messages <= DOWNLOADS_MAX as u64);
+        }
+        for (node, event) in self.table.events.drain(..) {
+            if let Event::Delivered { id, payload, .. } = event {
+                assert!(
+                    self.honest.get(&id) == Some(&payload),
+                    "node {node} delivered a false {id}"
+                );
+            }
+        }
+    }
+
+    fn status(&mut self, node: u32) -> TransportStatus {
+        self.table.node(node).transport_status()
+    }
+
+    /// The id that the next honest message will have.
+    fn next_honest_id(&self) -> MessageId {
+        MessageId::new(HONEST, 1, self.honest.len() as u64 + 1)
+    }
+
+    fn send_honest(&mut self, payload: Vec<u8>) -> MessageId {
+        let now = self.table.now();
+        let id = self.table.node(HONEST).send_anyway(now, &payload, 1).unwrap();
+        self.honest.insert(id, payload);
+        id
+    }
+
+    #[track_caller]
+    fn assert_arrives(&mut self, id: MessageId, within: Duration) {
+        self.run(within);
+        for node in [TARGET, BEHIND] {
+            let held = self.table.node(node).message(id);
+            let held = held.unwrap_or_else(|| panic!("node {node} lacks {id}"));
+            assert!(held.payload == self.honest[&id], "node {node} holds a false {id}");
+        }
+    }
+
+    #[track_caller]
+    fn assert_a_new_message_arrives(&mut self) {
+        let payload = self.random_bytes(HONEST_BYTES);
+        let id = self.send_honest(payload);
+        self.assert_arrives(id, Duration::from_secs(3));
+    }
+
+    /// The member falls silent but stays a neighbour. Its transfers must be forgotten.
+    #[track_caller]
+    fn assert_recovers(&mut self) {
+        self.run(FORGOTTEN_AFTER);
+        assert!(self.table.neighbours(TARGET).contains(&HOSTILE));
+        for node in [TARGET, HONEST, BEHIND] {
+            let TransportStatus { incomplete_messages, reassembly_bytes, .. } = self.status(node);
+            assert_eq!((incomplete_messages, reassembly_bytes), (0, 0), "node {node}");
+            assert_eq!(self.table.held(node), self.honest.len() as u64, "node {node}");
+        }
+        self.assert_a_new_message_arrives();
+    }
+
+    /// Offers 3,000 messages of this length, and sends one chunk of each.
+    fn flood_with_incomplete_messages(&mut self, length: usize) {
+        for sequence in 1..=3_000 {
+            let (id, manifest) = (invented(sequence), self.false_manifest(length));
+            if self.rng.random() {
+                self.copy(id, manifest);
+            } else {
+                self.announce(id, manifest);
+            }
+            self.chunk(id, 0, &[7; CHUNK_BYTES]);
+        }
+    }
+}
+
+/// A message of a node that does not exist. The gaps keep the ids from merging into one range.
+fn invented(number: u64) -> MessageId {
+    MessageId::new(9, 1, 2 * number)
+}
+
+#[test]
+fn incomplete_messages_stay_within_the_limits_and_are_forgotten() {
+    // Small ones reach the limit on their number, and large ones the limit on memory.
+    for length in [2 * CHUNK_BYTES, Limits::default().message_bytes_max()] {
+        let mut siege = Siege::new();
+        siege.flood_with_incomplete_messages(length);
+        let status = siege.status(TARGET);
+        assert!(status.reassembly_bytes > 0 && status.counters.transfers_refused > 0, "{status:?}");
+        siege.assert_a_new_message_arrives();
+        siege.assert_recovers();
+        assert!(siege.status(TARGET).counters.transfers_abandoned > 0);
+    }
+}
+
+#[test]
+fn a_message_does_not_wait_for_the_peer_that_announced_it_first() {
+    let mut siege = Siege::new();
+    for number in 1..=20 {
+        let manifest = siege.false_manifest(Limits::default().message_bytes_max());
+        siege.announce(invented(number), manifest);
+    }
+    let payload = siege.random_bytes(HONEST_BYTES);
+    siege.announce(siege.next_honest_id(), Manifest::of(&payload));
+    let id = siege.send_honest(payload);
+    siege.assert_arrives(id, Duration::from_secs(3));
+}
+
+#[test]
+fn oversized_messages_reserve_nothing() {
+    let mut siege = Siege::new();
+    let limit = Limits::default().message_bytes_max();
+    for length in [limit + 1, MESSAGE_BYTES_MAX, MESSAGE_BYTES_MAX + 1, u32::MAX as usize] {
+        for number in 1..=250 {
+            let (id, manifest) = (invented(number), siege.false_manifest(length));
+            siege.announce(id, manifest);
+            siege.copy(id, manifest);
+            siege.chunk(id, 0, &[7; CHUNK_BYTES]);
+            assert_eq!(siege.status(TARGET).incomplete_messages, 0);
+        }
+    }
+    let counters = siege.status(TARGET).counters;
+    assert_eq!(counters.chunk_bytes_dropped, 1_000 * CHUNK_BYTES as u64);
+    siege.assert_a_new_message_arrives();
+}
+
+#[test]
+fn overlapping_and_contradictory_chunks_deliver_nothing() {
+    let mut siege = Siege::new();
+    for round in 0..5_000 {
+        let id = invented(siege.rng.random_range(1..=20));
+        let length = siege.rng.random_range(1..=4) * CHUNK_BYTES - siege.rng.random_range(0..2);
+        match siege.rng.random_range(0..10) {
+            0 => {
+                let manifest = siege.false_manifest(length);
+                siege.copy(id, manifest);
+            }
+            1 => {
+                let manifest = siege.false_manifest(length);
+                siege.announce(id, manifest);
+            }
+            2 => siege.chunk(id, u32::MAX - round % 3, &[7; 60 * CHUNK_BYTES]),
+            _ => {
+                let (index, bytes) = (siege.rng.random_range(0..4), siege.random_bytes(length));
+                siege.chunk(id, index, &bytes);
+            }
+        }
+        if round == 2_500 {
+            siege.assert_a_new_message_arrives();
+        }
+    }
+    assert!(siege.status(TARGET).counters.hash_mismatches > 20);
+    siege.assert_recovers();
+}
+
+#[test]
+fn the_first_version_of_a_chunk_counts() {
+    let mut siege = Siege::new();
+    let (id, payload) = (invented(1), siege.random_bytes(3 * CHUNK_BYTES));
+    siege.honest.insert(id, payload.clone());
+    siege.copy(id, Manifest::of(&payload));
+    siege.chunk(id, 0, &payload[..CHUNK_BYTES]);
+    siege.chunk(id, 0, &[&[0; CHUNK_BYTES], &payload[CHUNK_BYTES..]].concat());
+    siege.assert_arrives(id, Duration::from_secs(1));
+}
+
+#[test]
+fn a_payload_that_was_only_announced_is_not_delivered() {
+    let mut siege = Siege::new();
+    let (id, forged) = (siege.next_honest_id(), siege.random_bytes(3 * CHUNK_BYTES));
+    siege.announce(id, Manifest::of(&forged));
+    siege.chunk(id, 0, &forged);
+    siege.run(Duration::from_secs(1));
+    assert_eq!(siege.status(TARGET).counters.chunk_bytes_dropped, 0);
+    siege.assert_a_new_message_arrives();
+    siege.assert_recovers();
+}
+
+#[test]
+fn unsolicited_chunks_do_not_disturb_a_transfer() {
+    let mut siege = Siege::new();
+    let payload = siege.random_bytes(1 << 20);
+    let id = siege.send_honest(payload);
+    siege.run(Duration::from_millis(2));
+    assert_eq!(siege.status(TARGET).incomplete_messages, 1);
+    for index in (0..1_024).rev().cycle().take(3_000) {
+        siege.chunk(id, index, &[7; CHUNK_BYTES]);
+    }
+    siege.assert_arrives(id, Duration::from_secs(1));
+    assert_eq!(siege.status(TARGET).counters.hash_mismatches, 0);
+}
+
+#[test]
+fn a_source_of_false_chunks_is_replaced() {
+    let mut siege = Siege::new();
+    let (id, payload) = (siege.next_honest_id(), siege.random_bytes(HONEST_BYTES));
+    siege.copy(id, Manifest::of(&payload));
+    siege.send_honest(payload);
+    for (index, bytes) in (0..).zip(siege.random_bytes(HONEST_BYTES).chunks(CHUNK_BYTES)) {
+        siege.chunk(id, index, bytes);
+    }
+    siege.assert_arrives(id, Duration::from_secs(5));
+    assert!(siege.status(TARGET).counters.hash_mismatches > 0);
+    siege.assert_recovers();
+}
+
+#[test]
+fn a_false_copy_delays_the_real_message_only_until_it_is_abandoned() {
+    let mut siege = Siege::new();
+    let (id, manifest) = (siege.next_honest_id(), siege.false_manifest(HONEST_BYTES));
+    siege.copy(id, manifest);
+    let payload = siege.random_bytes(HONEST_BYTES);
+    siege.send_honest(payload);
+    siege.assert_arrives(id, FORGOTTEN_AFTER);
+}
+
+#[test]
+fn fetches_and_false_acknowledgements_do_not_disturb_other_peers() {
+    let mut siege = Siege::new();
+    // More messages than one peer may fetch at a time.
+    let mut ids = Vec::new();
+    for _ in 0..300 {
+        let payload = siege.random_bytes(4 * CHUNK_BYTES);
+        ids.push(siege.send_honest(payload));
+    }
+    siege.assert_arrives(ids[299], Duration::from_secs(3));
+    let everything = vec![ChunkRange { first: 0, count: u32::MAX }; FETCH_RANGES_MAX];
+    let sent_before = siege.status(TARGET).counters.chunk_bytes_sent;
+    for &id in ids.iter().cycle().take(1_500) {
+        siege.send(&TransferFrame::Fetch { id, chunks: everything.clone() });
+        // These packets were never sent, so the window stays closed.
+        let largest = siege.rng.random_range(1 << 20..=u64::MAX);
+        siege.send(&TransferFrame::Ack(PacketAck { largest, missing: 0 }));
+    }
+    let status = siege.status(TARGET);
+    let link = status.links.iter().find(|link| link.node == NodeId(HOSTILE)).unwrap();
+    assert!(status.counters.chunk_bytes_sent - sent_before <= 2 * link.window_bytes, "{status:?}");
+    assert!(status.counters.transfers_refused > 0);
+    siege.assert_a_new_message_arrives();
+
+    for largest in 0..3_000 {
+        let rng = &mut siege.rng;
+        let id = if rng.random() { ids[rng.random_range(0..300)] } else { invented(largest + 1) };
+        let range =
+            ChunkRange { first: rng.random::<u32>() >> (largest % 32), count: rng.random() };
+        let frame = match rng.random_range(0..4) {
+            0 => TransferFrame::Fetch { id, chunks: vec![range; rng.random_range(0..3)] },
+            1 => TransferFrame::FetchReply { id, accepted: rng.random() },
+            2 => TransferFrame::Ping { packet: rng.random() },
+            _ => TransferFrame::Ack(PacketAck { largest: largest / 4, missing: rng.random() }),
+        };
+        siege.send(&frame);
+    }
+    siege.assert_a_new_message_arrives();
+    siege.assert_recovers();
+}
