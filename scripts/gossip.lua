@@ -552,7 +552,14 @@ local function route_text(route)
   return table.concat(names, " ➜ ")
 end
 
-local queries = { [0] = "members", [1] = "status", [2] = "a message", [3] = "message ids", [4] = "transport" }
+local queries = {
+  [0] = "members",
+  [1] = "status",
+  [2] = "a message",
+  [3] = "message ids",
+  [4] = "transport",
+  [5] = "a payload's length",
+}
 
 -- The outcomes of a query, by number.
 local outcomes = {

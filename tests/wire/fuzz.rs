@@ -56,6 +56,10 @@ fn any_bytes_are_survived_as_a_control_frame() {
         if dice.random_bool(0.3) {
             // A real request, with a byte changed.
             data = codec::encode(&Request::Send { texts: vec!["banana".into()], relays: 3 });
+            if dice.random() {
+                // The same request from a payload client, which wraps it in its first variant.
+                data.insert(0, 0);
+            }
             let at = dice.random_range(0..data.len());
             data[at] = dice.random();
         }

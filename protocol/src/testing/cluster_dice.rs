@@ -47,11 +47,12 @@ impl Dice<'_> {
     }
 
     pub(super) fn query(&mut self) -> Query {
-        match self.below(5) {
+        match self.below(6) {
             0 => Query::Members,
             1 => Query::Status,
             2 => Query::Numbered { node: self.peer().node, sequence: self.odd_number() },
             3 => Query::Transport,
+            4 => Query::PayloadBytes(self.message()),
             _ => {
                 let payload_from = self.flag().then(|| self.peer().node);
                 Query::Message { id: self.message(), payload_from }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use gossip_protocol::{Answer, Holding, MessageId, PeerState, Query, QueryResult, What};
+use gossip_protocol::{Answer, Holding, MessageId, PeerState, Query, QueryResult, SlowPeers, What};
 
 use super::examples_shown::{datagram, has};
 use super::*;
@@ -14,6 +14,7 @@ const MESSAGE: &str = "02 08 01 01 01 09";
 const HELD: &str = "02 00 08 01 01 06 62616e616e61 fd15cd853dfe9c9717 fd15cd853dfe9c9717 01 03 01 00 \
                     01 01 02 01 08 01 09 01 01 00 1a 01 01 0a 00 01 01";
 const NUMBERED: &str = "03 08 01";
+const PAYLOAD_BYTES: &str = "05 08 01 01";
 
 /// The fields of `Limits` and of `Counters`, in their order on the wire.
 const STATUS_FIELDS: &str = include_str!("status_fields.txt");
@@ -138,12 +139,14 @@ fn the_answer_of_the_document_is_understood_even_with_later_additions() {
 
 #[test]
 fn results_about_messages_keep_their_encoding() {
-    assert!(has(MESSAGE) && has(NUMBERED));
+    assert!(has(MESSAGE) && has(NUMBERED) && has(PAYLOAD_BYTES));
     for (query, result) in [
         (MESSAGE, HELD),
         ("02 08 01 01 00", &HELD.replace("06 62616e616e61", "00")),
         ("02 08 01 02 00", "02 02"),
         (NUMBERED, "03 01 08 01 01"),
+        (PAYLOAD_BYTES, "05 01 06"),
+        ("05 08 01 02", "05 00"),
     ] {
         let mut bench = responder();
         bench.feed(8, RUMOR);
@@ -175,4 +178,21 @@ fn a_status_keeps_the_order_of_its_fields() {
     for (index, field) in fields.iter().enumerate() {
         assert_eq!(json.pointer(field).unwrap(), index + 1, "{field}");
     }
+}
+
+#[test]
+fn a_transport_status_keeps_the_order_of_its_fields() {
+    let result =
+        hex("04 01 01 0c 00 7f000001 fb641b 01 02 03 04  01 0a 01 05 06 07 08  0102030405060708");
+    let result = decoded(Query::Transport, "04", &[member_info(), result].concat()).result;
+    let QueryResult::Transport(status) = result else { panic!("{result:?}") };
+    assert_eq!((status.slow_peers, status.senders_held), (SlowPeers::Skip, true));
+    assert_eq!(status.waiting_for, [PeerAddr { node: NodeId(12), addr: addr(12) }]);
+    let sizes = [status.message_bytes_max, status.incomplete_messages, status.reassembly_bytes];
+    assert_eq!(sizes, [2, 3, 4]);
+    let [link] = &status.links[..] else { panic!("{status:?}") };
+    assert_eq!((link.node, link.rtt_us), (NodeId(10), Some(5)));
+    assert_eq!([link.window_bytes, link.in_flight_bytes, link.queued_messages], [6, 7, 8]);
+    let counters: Vec<u64> = status.counters.list().iter().map(|(.., value)| *value).collect();
+    assert_eq!(counters, [1, 2, 3, 4, 5, 6, 7, 8]);
 }
