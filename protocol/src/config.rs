@@ -258,7 +258,7 @@ table! {
     ///
     /// Default: 8,192.
     packed_datagram_bytes_max = 8_192, at most UDP_PAYLOAD_BYTES_MAX;
-    /// Maximum unacknowledged messages to any unsuspected neighbour (the send window). At the
+    /// Maximum unacknowledged messages to any neighbour that keeps up (the send window). At the
     /// limit, senders wait.
     ///
     /// Higher values keep a fast network busy; lower values apply back-pressure sooner. Typically
@@ -321,20 +321,18 @@ table! {
     ///
     /// Default: 16.
     sample_max = 16;
-    /// Maximum missing messages requested from one peer at a time; fewer on a slow path.
+    /// Maximum missing messages requested from one peer at a time.
     ///
     /// Higher values fetch a history of short messages faster; lower values keep bursts short.
     /// Typically 16 to 1,024, the most that one frame requests.
     ///
     /// Default: 256.
     wanted_per_peer_max = 256;
-    /// Maximum bytes of requested messages sent per `repair_reply_interval`. A single message may
-    /// exceed it.
+    /// Maximum bytes of copies sent at once in response to a neighbour's strategy, such as a pull.
+    /// A single message may exceed it.
     ///
-    /// The rest follows in the next interval; copies requested by a neighbour's strategy are
-    /// instead left to repair and counted in `limit_repair_replies_cut`. Higher values let new
-    /// nodes catch up faster, but a burst larger than the socket buffer is lost. Typically 8 KiB to
-    /// 128 KiB.
+    /// The rest is left to repair and counted in `limit_repair_replies_cut`. Typically 8 KiB to 128
+    /// KiB.
     ///
     /// Default: 65,536.
     repair_reply_bytes_max = 64 << 10;
@@ -524,9 +522,7 @@ table! {
     ///
     /// Default: 1s.
     ack_retry_max = Duration::from_secs(1);
-    /// Interval between repair replies of up to `repair_reply_bytes_max` each.
-    ///
-    /// Together they cap the repair rate: 64 KiB every 5 ms is 13 MB/s. Typically 1 ms to 100 ms.
+    /// Deprecated and unused: congestion control paces repair.
     ///
     /// Default: 5ms.
     repair_reply_interval = Duration::from_millis(5);
@@ -537,7 +533,7 @@ table! {
     ///
     /// Default: 500ms.
     listing_timeout = Duration::from_millis(500);
-    /// Silence after which a neighbour is suspected and probed.
+    /// Silence after which a neighbour is suspected and probed. A long RTT is added to it.
     ///
     /// Shorter values detect failures sooner and probe live nodes more often. Keep it above
     /// `summary_interval_max`, or idle neighbours are always suspected. Typically up to 1 min.
@@ -546,8 +542,8 @@ table! {
     suspect_after = Duration::from_millis(2_000);
     /// Interval between probes of a suspected neighbour.
     ///
-    /// Multiplied by `probes`, it is the time until a suspect is declared dead. Keep it above the
-    /// RTT through a third node. Typically up to 1 s.
+    /// Multiplied by `probes`, it is the time until a suspect is declared dead. If the RTT is
+    /// longer than the interval, twice the RTT is added to that time. Typically up to 1 s.
     ///
     /// Default: 160ms.
     probe_interval = Duration::from_millis(160);

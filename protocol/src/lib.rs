@@ -81,8 +81,8 @@
 //!
 //! A node keeps each message until its neighbours have it, so it cannot accept messages faster than
 //! the network carries them. Like TCP, it has a *send window* that starts small and grows with
-//! acknowledgements. The window closes while any node lags far behind, and [`Node::send`] then
-//! returns [`Refused::Full`]. Keep the message and retry after each datagram and tick.
+//! acknowledgements. The window closes while any node is about to fall out of retention (see
+//! [`SlowPeers`]), and [`Node::send`] then returns [`Refused::Full`]. Keep the message and retry after each datagram and tick.
 //! [`Node::send_window`] returns how many messages would be accepted now.
 //!
 //! ```
@@ -100,6 +100,12 @@
 //!     Ok(())
 //! }
 //! ```
+//!
+//! # Large messages
+//!
+//! A payload may have up to [`Limits::message_bytes_max`] bytes. The node splits it into chunks and
+//! paces them with congestion control, so a driver only has to honour [`Node::deadline`]. Datagrams
+//! to other hosts have at most 1,200 bytes, except for peers of release 577b404.
 //!
 //! # Events
 //!

@@ -28,7 +28,7 @@ pub enum Refused {
     /// The payload is empty.
     #[error("the message is empty")]
     Empty,
-    /// The payload exceeds [`Limits::text_bytes_max`].
+    /// The payload exceeds [`Limits::message_bytes_max`].
     #[error("the message is {bytes} bytes long, but the limit is {bytes_max}")]
     TooLong {
         /// The payload's length in bytes.
@@ -364,7 +364,7 @@ counters! {
     limit_text_refused,
     /// Times a sender had to wait because of [`Limits::in_flight_max`].
     limit_in_flight_held_up,
-    /// Messages evicted before an unsuspected neighbour had acknowledged them.
+    /// Messages evicted before a neighbour had acknowledged them.
     limit_in_flight_evicted,
     /// Messages evicted by [`Limits::messages_max`].
     limit_messages_evicted,

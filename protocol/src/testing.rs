@@ -11,6 +11,8 @@ pub mod fuzzing;
 mod hostile_chunks;
 #[cfg(test)]
 mod identities;
+#[cfg(test)]
+mod old_peers;
 pub(crate) mod other_end;
 #[cfg(test)]
 mod recordings;

@@ -28,8 +28,9 @@ const WINDOW_LOOPBACK: usize = 32 << 10;
 const WINDOW_MAX: usize = 8 << 20;
 /// From this fraction of the delay target on, loss is taken for congestion.
 const QUEUEING_FROM: f64 = 0.3;
-/// Loss is judged once per RTT, but not more often than this.
+/// Loss is judged once per RTT, but over at least this time and this many packets.
 const ROUND_MIN: Duration = Duration::from_millis(10);
+const ROUND_PACKETS_MIN: u32 = 8;
 /// More loss than this is never taken as usual.
 const USUAL_LOSS_MAX: f64 = 0.75;
 /// The pacer allows a burst of this many bytes, or of this much time if that is more.
@@ -46,6 +47,8 @@ pub(super) struct Sent {
     /// Whether at least half of the window was in use. Otherwise its arrival does not show that a
     /// larger window is safe.
     pub(super) was_limited: bool,
+    /// The window at that time.
+    pub(super) window: usize,
 }
 
 #[derive(Debug)]
@@ -70,8 +73,12 @@ pub(super) struct Controller {
 struct Loss {
     acked: u32,
     lost: u32,
+    /// The sum of the windows under which they were sent.
+    windows: f64,
     round_began: Option<Monotonic>,
-    follows_reduction: bool,
+    /// In the round after a reduction for loss: if more than this fraction is lost, the reduction
+    /// has not helped.
+    unexplained_above: Option<f64>,
     usual: f64,
 }
 
@@ -128,21 +135,21 @@ impl Controller {
                 as usize
         };
         let growth = match () {
-            () if !sent.was_limited || load > 1.0 || self.loss.follows_reduction => 0,
+            () if !sent.was_limited || load > 1.0 || self.loss.unexplained_above.is_some() => 0,
             () if load > 0.5 || self.delay.is_competing() => per_round(linear),
             () if self.is_slow_start => sent.bytes,
             () => per_round(linear.max(sent.bytes / 4)),
         };
         self.window = (self.window + growth).min(WINDOW_MAX);
         self.loss.acked += 1;
-        self.end_round_if_due(now);
+        self.end_round_if_due(now, sent);
     }
 
     pub(super) fn on_lost(&mut self, now: Monotonic, sent: Sent) {
         if self.counts(now, sent, true) {
             self.loss.lost += 1;
             self.delay.on_loss();
-            self.end_round_if_due(now);
+            self.end_round_if_due(now, sent);
         }
     }
 
@@ -160,20 +167,25 @@ impl Controller {
         (self.window, self.is_slow_start) = (self.window.min(self.floor), true);
     }
 
-    fn end_round_if_due(&mut self, now: Monotonic) {
+    fn end_round_if_due(&mut self, now: Monotonic, sent: Sent) {
+        self.loss.windows += sent.window as f64;
         let began = *self.loss.round_began.get_or_insert(now);
-        if now.since(began) < self.rtt.smoothed().unwrap_or_default().max(ROUND_MIN) {
+        if self.loss.acked + self.loss.lost < ROUND_PACKETS_MIN
+            || now.since(began) < self.rtt.smoothed().unwrap_or_default().max(ROUND_MIN)
+        {
             return;
         }
-        let Loss { acked, lost, follows_reduction, usual, .. } = std::mem::take(&mut self.loss);
+        let Loss { acked, lost, windows, unexplained_above, usual, .. } =
+            std::mem::take(&mut self.loss);
         let (packets, lost) = (f64::from(acked + lost), f64::from(lost));
         let fraction = lost / packets;
         let is_queueing =
             self.delay.current().is_some_and(|rtt| self.delay.load(rtt) > QUEUEING_FROM);
-        // The estimate rises only after a reduction has emptied the queue, or it would follow the
-        // loss that we cause.
+        // The estimate rises only after a reduction has emptied the queue and not helped, or it would
+        // follow the loss that we cause.
+        let is_unexplained = unexplained_above.is_some_and(|least| fraction > least);
         let weight = match () {
-            () if follows_reduction && !is_queueing => (packets / 16.0).min(0.5),
+            () if is_unexplained && !is_queueing => (packets / 16.0).min(0.5),
             () if fraction < usual => (packets / 512.0).min(0.125),
             () => 0.0,
         };
@@ -184,8 +196,14 @@ impl Controller {
             if is_queueing || self.delay.is_competing() { 0.0 } else { 1.0 + packets / 50.0 };
         // Two standard deviations above the usual loss.
         if lost > expected + 2.0 * expected.sqrt() + slack {
+            // The window has grown since those packets were sent.
+            self.window = self.window.min((windows / packets) as usize);
+            let before = self.window as f64;
             self.reduce(now, (0.9 * (1.0 - fraction) / (1.0 - usual)).min(0.8), WINDOW_MIN);
-            self.loss.follows_reduction = true;
+            // With congestion, as much arrives as before. With random loss, the same fraction does.
+            let between = 1.0 - (1.0 - fraction) * (before / self.window as f64).sqrt();
+            let is_smallest = self.window == WINDOW_MIN;
+            self.loss.unexplained_above = Some(if is_smallest { 0.0 } else { between });
         }
     }
 
@@ -222,5 +240,70 @@ impl Controller {
         let rate = self.rate().filter(|_| budget <= 0.0)?;
         let wait = Duration::from_secs_f64((PACKET_BYTES as f64 - budget) / rate);
         Some(now + wait.max(PACING_INTERVAL_MIN))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MS: Duration = Duration::from_millis(1);
+
+    /// Sends a full window per round trip. `path` gives the RTT and the fraction lost for a window.
+    /// Returns the window in packets after each round.
+    fn windows(rounds: usize, mut path: impl FnMut(usize, usize) -> (Duration, f64)) -> Vec<usize> {
+        let (mut now, mut owed) = (Monotonic(1), 0.0);
+        let mut controller = Controller::new(now, false);
+        let round = |round| {
+            let packets = controller.window() / PACKET_BYTES;
+            let (rtt, loss) = path(round, packets);
+            let window = controller.window();
+            let sent = Sent { at: now, bytes: PACKET_BYTES, was_limited: true, window };
+            now = now + rtt;
+            for _ in 0..packets {
+                owed += loss;
+                if owed >= 1.0 {
+                    owed -= 1.0;
+                    controller.on_lost(now, sent);
+                } else {
+                    controller.on_rtt(now, sent.at);
+                    controller.on_acked(now, sent);
+                }
+            }
+            controller.window() / PACKET_BYTES
+        };
+        (0..rounds).map(round).collect()
+    }
+
+    /// A link of one packet per millisecond with a deep queue.
+    fn queueing(rtt_ms: usize, packets: usize) -> Duration {
+        MS * rtt_ms.max(packets) as u32
+    }
+
+    #[test]
+    fn it_fills_the_link_and_not_its_queue() {
+        let windows = windows(100, |_, packets| (queueing(50, packets), 0.0));
+        assert!(windows[20..].iter().all(|packets| (50..=70).contains(packets)), "{windows:?}");
+    }
+
+    #[test]
+    fn loss_at_any_load_does_not_keep_the_window_small() {
+        let windows = windows(300, |_, packets| (queueing(50, packets), 0.2));
+        assert!(windows[200..].iter().sum::<usize>() / 100 > 40, "{windows:?}");
+    }
+
+    #[test]
+    fn loss_that_the_window_causes_does_not_become_usual() {
+        let path = |_, packets: usize| (MS * 50, (1.0 - 50.0 / packets as f64).max(0.0));
+        let windows = windows(1_000, path);
+        let mean = windows[500..].iter().sum::<usize>() / 500;
+        assert!((40..=65).contains(&mean), "{mean}: {windows:?}");
+    }
+
+    #[test]
+    fn it_recovers_after_the_route_has_become_longer() {
+        let path = |round, packets| (queueing(if round < 50 { 20 } else { 100 }, packets), 0.0);
+        let windows = windows(400, path);
+        assert!(windows[300..].iter().all(|packets| (100..=130).contains(packets)), "{windows:?}");
     }
 }

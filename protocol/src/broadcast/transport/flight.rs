@@ -122,7 +122,8 @@ impl Flight {
     fn sent_now(&mut self, now: Monotonic, bytes: usize) -> Sent {
         self.active_at = now;
         self.silent_since.get_or_insert(now);
-        Sent { at: now, bytes, was_limited: self.bytes() * 2 >= self.controller.window() }
+        let window = self.controller.window();
+        Sent { at: now, bytes, was_limited: self.bytes() * 2 >= window, window }
     }
 
     /// Counts a copy of a short message, which is in the outbox.
