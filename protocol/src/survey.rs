@@ -57,7 +57,8 @@ impl Surveys {
             return Err(SurveyBusyError);
         }
         // From the clock, so that a restarted node does not reuse the id of a cached answer.
-        self.last_id = self.last_id.wrapping_add(1).max(fx.wall.0);
+        // The cap leaves room to count on from any clock, so ids never wrap around and repeat.
+        self.last_id = (self.last_id + 1).max(fx.wall.0.min(u64::MAX / 2));
         let mut crawl = Crawl::new(fx.now, self.last_id, query, timeout, own);
         crawl.advance(fx, &mut self.capabilities);
         self.crawls.push(crawl);
