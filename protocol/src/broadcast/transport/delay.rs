@@ -14,8 +14,11 @@ use crate::time::Monotonic;
 /// its own host, and gets the same fraction of the link as of that queue.
 const TARGET_MIN: Duration = Duration::from_micros(2_500);
 const TARGET_MAX: Duration = Duration::from_millis(12);
-/// The most that jitter, and competition, each add to the target.
-const ALLOWANCE_MAX: Duration = Duration::from_millis(40);
+/// The most that jitter adds to the target.
+const JITTER_ALLOWANCE_MAX: Duration = Duration::from_millis(40);
+/// In competition, three times the other flows' delay is added, up to this: their queue keeps
+/// growing until it overflows.
+const COMPETITION_ALLOWANCE_MAX: Duration = Duration::from_millis(150);
 /// This much of other flows' delay starts competition. It ends after a while, to see whether the
 /// queue is still theirs.
 const COMPETITION_FROM: Duration = Duration::from_millis(20);
@@ -114,6 +117,7 @@ impl Delay {
         let base = self.base.unwrap_or_default();
         let own = if self.is_loopback { TARGET_MAX } else { base.clamp(TARGET_MIN, TARGET_MAX) };
         let others = self.competition.as_ref().map(|it| base.saturating_sub(it.own_base));
-        own + (self.jitter * 2).min(ALLOWANCE_MAX) + others.unwrap_or_default().min(ALLOWANCE_MAX)
+        own + (self.jitter * 2).min(JITTER_ALLOWANCE_MAX)
+            + (others.unwrap_or_default() * 3).min(COMPETITION_ALLOWANCE_MAX)
     }
 }
