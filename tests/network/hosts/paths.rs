@@ -30,7 +30,7 @@ fn bytes_sent(hosts: &[Host<'_>]) -> u64 {
     hosts.iter().map(|host| host.traffic().1).sum()
 }
 
-/// Gives a node's UDP socket room for only a few datagrams, as a low `net.core.wmem_max` would.
+/// Gives a node's UDP socket the smallest send buffer, as a low `net.core.wmem_max` would.
 /// That setting is shared by all namespaces, and may allow a buffer that no test could fill.
 fn shrink_send_buffer(pid: u32) {
     let process = Pid::from_raw(pid.try_into().unwrap()).unwrap();
@@ -40,7 +40,7 @@ fn shrink_send_buffer(pid: u32) {
     let mut files =
         numbers.filter_map(|fd| pidfd_getfd(&process, fd, PidfdGetfdFlags::empty()).ok());
     let udp = files.find(|file| sockopt::socket_type(file) == Ok(SocketType::DGRAM));
-    sockopt::set_socket_send_buffer_size(udp.expect("access to the node's socket"), 4096).unwrap();
+    sockopt::set_socket_send_buffer_size(udp.expect("access to the node's socket"), 1).unwrap();
 }
 
 #[test]
@@ -105,7 +105,7 @@ fn a_narrow_interface_does_not_block_its_node() {
             assert!(!waits_for_buffer.iter().any(|it| function.contains(it)), "in {function}");
             hosts[1].traffic().0 >= 100_000
         });
-        hosts[0].json("check-node 1");
+        assert!(mesh.status(1).counters.send_errors > 0, "the send buffer never filled");
         mesh.until_texts(2);
         mesh.assert_nothing_given_up();
     });
@@ -116,13 +116,14 @@ fn a_long_lossy_path_loses_nothing_to_eviction() {
     with_hosts(|net| {
         let hosts = net.add_routed(2, MTU);
         lose_packets(net, 5);
-        let mut mesh = Mesh::start(net, &hosts, "--limit messages-max=80");
+        let mut mesh = Mesh::start(net, &hosts, "--limit messages-max=100");
         for host in &hosts {
             host.json("inject-faults --delay 1100ms");
         }
-        mesh.send_texts(120, 100);
+        // One packet each, so that some of those that must be evicted are lost on the way.
+        mesh.send_texts(130, 1_000);
         mesh.until_texts(2);
-        assert!(mesh.status(1).counters.limit_messages_evicted >= 40);
+        assert!(mesh.status(1).counters.limit_messages_evicted >= 30);
         mesh.assert_nothing_given_up();
     });
 }
@@ -161,6 +162,22 @@ fn status_names_the_slow_peer_that_senders_wait_for() {
         net.shell("tc qdisc change dev port3 root tbf rate 100mbit burst 30000 limit 1000000");
         (2..=3).for_each(|node| mesh.until_texts(node));
         mesh.assert_nothing_given_up();
+    });
+}
+
+#[test]
+fn a_short_message_overtakes_a_large_one() {
+    with_hosts(|net| {
+        let hosts = net.add_routed(2, MTU);
+        // The large one would take over two minutes.
+        shape_downlink(net, 2, "256kbit", 1_000_000);
+        let mut mesh = Mesh::start(net, &hosts, "");
+        fs::write(net.lab().directory().join("sent"), vec![0xff; 4 << 20]).unwrap();
+        hosts[0].json("send-message 1 --file sent");
+        mesh.until(2, "the first chunks", |status| status.counters.bytes_received > 10_000);
+        mesh.send_texts(1, 10);
+        mesh.until_texts(2);
+        assert_eq!(mesh.status(1).counters.limit_in_flight_held_up, 0);
     });
 }
 
