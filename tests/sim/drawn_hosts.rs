@@ -11,8 +11,8 @@ use super::plan::Plan;
 
 /// The headers, id and path that accompany a short payload, and its acknowledgement.
 const MESSAGE_OVERHEAD_BYTES: usize = 150;
-/// How often a message crosses one host's link: once per neighbour of a typical node.
-const CROSSINGS: usize = 5;
+/// The links that a node may gain during a plan.
+const LINKS_GAINED: usize = 2;
 /// The RTTs that handshakes, failure detection and new links take, apart from the hops.
 const SETTLING_RTTS: u32 = 20;
 
@@ -74,7 +74,9 @@ pub(super) fn allowance(plan: &Plan) -> Duration {
         Action::Feed { texts, .. } => *texts as usize * MESSAGE_OVERHEAD_BYTES,
         _ => 0,
     });
-    let bits = bytes.sum::<usize>() * CROSSINGS * 8;
+    // A host sends a message once to each neighbour.
+    let degree = plan.options.neighbours.iter().map(Vec::len).max().unwrap_or(0) + LINKS_GAINED;
+    let bits = bytes.sum::<usize>() * degree * 8;
     let shapers = all().flat_map(|host| [host.uplink, host.downlink]).flatten();
     let rate = shapers.map(|shaper| shaper.bits_per_second).min().unwrap_or(u64::MAX);
     let delay = all().map(|host| host.delay).max().unwrap_or_default();

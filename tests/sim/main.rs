@@ -42,11 +42,17 @@ const FOUND: [u64; 10] = [44, 131, 165, 364, 1288, 1705, 1995, 2556, 4827, 2_007
 /// The same with all hazards but the hosts: a helper that failed five times in a row (1350), a small closed ring that met nobody (106340), a
 /// node that forgot who had left (108959), others asked about a peer at an old address only (202931), two
 /// survivors whose heartbeats came in a hurry whenever they asked the dead for a link (307094), questions of a
-/// neighbour that hears nothing taken for a sign that its link works (1100051).
-const FOUND_WITH_HAZARDS: [u64; 12] = [
-    1_350, 106_340, 108_959, 202_931, 209_981, 213_385, 214_951, 306_506, 307_094, 308_123,
+/// neighbour that hears nothing taken for a sign that its link works (1100051), a neighbour
+/// that answered but never joined (11114).
+const FOUND_WITH_HAZARDS: [u64; 13] = [
+    1_350, 11_114, 106_340, 108_959, 202_931, 209_981, 213_385, 214_951, 306_506, 307_094, 308_123,
     607_166, 1_100_051,
 ];
+
+/// The same with hosts: an old copy taken as proof of a link (84), requests for chunks repeated
+/// without backoff (263), link requests that timed out before one RTT (281), frames that
+/// expired before their handshake ended (720).
+const FOUND_WITH_HOSTS: [u64; 4] = [84, 263, 281, 720];
 
 /// A seed from the environment, to replay a run.
 fn seed_asked_for() -> Option<u64> {
@@ -64,7 +70,7 @@ fn run(seed: u64, hazards: &[Hazard]) {
 #[test]
 fn random_faults() {
     let Some(seed) = seed_asked_for() else {
-        SEEDS.for_each(|seed| run(seed, &hazards::drawn()));
+        SEEDS.chain(FOUND_WITH_HOSTS).for_each(|seed| run(seed, &hazards::drawn()));
         FOUND_WITH_HAZARDS.into_iter().for_each(|seed| run(seed, &hazards::drawn_on_loopback()));
         FOUND.into_iter().for_each(|seed| run(seed, &[]));
         return;
