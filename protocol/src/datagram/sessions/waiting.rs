@@ -7,7 +7,8 @@ use crate::datagram::outbox::FRAME_BYTES_MAX;
 use crate::time::Monotonic;
 
 /// Frames that waited for longer were said again meanwhile, or are asked for.
-const TIME_MAX: Duration = Duration::from_secs(2);
+/// A handshake takes one RTT, and its nonces are good for at least this long.
+const TIME_MAX: Duration = Duration::from_secs(4);
 
 /// The frames to one peer.
 #[derive(Debug, Default)]
