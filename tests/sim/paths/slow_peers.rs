@@ -57,7 +57,7 @@ fn wait_holds_senders_near_retention_and_names_the_peer() {
     let mut was_held = false;
     let caught_up = time_until(&mut simulation, secs(60), |s| {
         was_held |= is_held(s);
-        delivered(s, 5) == 400
+        delivered(s, 5) == 400 && (1..=4).all(|node| s.node(node).unwrap().in_flight() == 0)
     });
     assert!(caught_up.is_some() && !was_held, "a fifth of retention holds nobody");
 
@@ -69,10 +69,10 @@ fn wait_holds_senders_near_retention_and_names_the_peer() {
         !named.is_empty() && transport(s, 1).senders_held
     };
     assert_within(time_until(&mut simulation, secs(10), names_it), secs(2));
-    let lag = simulation.sent() as u64 - delivered(&simulation, 5);
+    let accepted = simulation.sent() - 400;
     let took = simulation.run_until(secs(300), millis(100), |s| delivered(s, 5) == 3_400).unwrap();
-    println!("held at a lag of {lag}; the slow host had all {took:?} later");
-    assert!((400..2_000).contains(&lag));
+    println!("held after {accepted} messages; the slow host had all {took:?} later");
+    assert!((500..2_000).contains(&accepted), "from a quarter of retention");
     assert_within(took, secs(150));
     assert_eq!(simulation.counters().limit_in_flight_evicted, 0);
     assert_within(time_until(&mut simulation, secs(60), |s| !is_held(s)), secs(20));
