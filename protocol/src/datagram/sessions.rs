@@ -59,6 +59,8 @@ const LAUNCH_LASTS: Duration = Duration::from_secs(10);
 /// Of two sessions with a peer, the one not heard for this much longer than the other is over: what
 /// was sent in it was held back.
 const OVER_AFTER: Duration = Duration::from_secs(4);
+/// How long an unconfirmed session is preferred to a new one; less than its nonces are good.
+const OPENING_LASTS: Duration = Duration::from_secs(3);
 /// The most answers to handshakes between two flushes.
 const REPLIES_MAX: usize = 64;
 
@@ -163,6 +165,18 @@ impl Entry {
                 && same_place(session.addr, from)
                 && !session.is_unused()
                 && is_lately(session.heard)
+        })
+    }
+
+    /// Whether a session with this start of the peer was just opened. Answers to earlier hellos
+    /// keep arriving for one RTT. If they made further sessions, those would displace the one that
+    /// the peer is about to use.
+    fn is_opening(&self, peer: Origin, from: SocketAddr, now: Monotonic) -> bool {
+        self.newest.iter().chain(self.before.as_deref()).any(|session| {
+            session.is_unconfirmed()
+                && session.incarnation == peer.incarnation
+                && same_place(session.addr, from)
+                && now.since(session.made) < OPENING_LASTS
         })
     }
 

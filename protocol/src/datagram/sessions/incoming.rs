@@ -215,6 +215,11 @@ impl<'a> Incoming<'a, '_> {
             }
             return Ok(None);
         }
+        if let Ok(at) = self.sessions.place(sender.node)
+            && self.sessions.peers[at].is_opening(sender, from, now)
+        {
+            return Ok(None);
+        }
         let session = Session::new(secret, sender.incarnation, from, Some(nonces), now);
         self.make(sender, session)?;
         let (sender, incarnation) = (there, sender.incarnation);
