@@ -6,11 +6,13 @@ use rand::Rng;
 
 use super::{Life, Simulation};
 
+const TEXT: &str = "one of many";
+
 /// The messages that a node has yet to send.
 #[derive(Debug)]
 pub(super) struct Feed {
     texts: u32,
-    /// The length of each random payload; `None` for a fixed short text.
+    /// The length of each random payload; `None` for [`TEXT`].
     bytes: Option<usize>,
     /// Since when it has waited for its window.
     since: u64,
@@ -40,10 +42,16 @@ impl Simulation {
 
     /// The free space in a node's send window, in messages; 0 if the node is not up.
     pub fn send_window(&mut self, node: u32) -> usize {
+        self.send_window_for(node, usize::MAX)
+    }
+
+    /// Like [`Simulation::send_window`], for messages of `bytes`. A short message does not wait for
+    /// large ones.
+    pub fn send_window_for(&mut self, node: u32, bytes: usize) -> usize {
         let member = &mut self.members[node as usize - 1];
         let now = member.now(self.at);
         let node = member.node.as_mut().filter(|_| member.life == Life::Up);
-        node.map_or(0, |node| node.send_window(now))
+        node.map_or(0, |node| node.send_window_for(now, bytes))
     }
 
     /// The longest time that a node with queued messages was blocked by its send window.
@@ -58,9 +66,10 @@ impl Simulation {
         let Some(mut feed) = self.feeds.remove(&at) else { return };
         let node = self.members[at].id.0;
         self.held_up = self.held_up.max(Duration::from_nanos(self.at - feed.since));
-        while feed.texts > 0 && self.send_window(node) > 0 {
+        let length = feed.bytes.unwrap_or(TEXT.len());
+        while feed.texts > 0 && self.send_window_for(node, length) > 0 {
             let sent = match feed.bytes {
-                None => self.send(node, "one of many", 1),
+                None => self.send(node, TEXT, 1),
                 Some(bytes) => {
                     let mut payload = vec![0; bytes];
                     self.rng.fill_bytes(&mut payload);

@@ -86,8 +86,10 @@ fn five_times_the_retention_crosses_an_rtt_of_2200_ms_with_loss() {
 
 #[test]
 fn a_cluster_forms_at_an_rtt_of_2200_ms() {
-    for lost in [0.0, 0.05] {
-        let Setup { mut options, hosts } = Setup::new(Kind::Line, 8, millis(2_200)).loss(lost);
+    for seed in 1..=12 {
+        let lost = [0.0, 0.05][seed as usize % 2];
+        let Setup { mut options, hosts } =
+            Setup::seeded(Kind::Line, 8, millis(2_200), seed).loss(lost);
         options.neighbours.iter_mut().for_each(Vec::clear);
         let mut simulation = Simulation::on_hosts(options, hosts);
         simulation.set_seeds(&[1]);
@@ -100,6 +102,6 @@ fn a_cluster_forms_at_an_rtt_of_2200_ms() {
         println!("loss {lost}: formed in {took:?}, a message in {spread:?}, {dead} declared dead");
         assert_within(took, secs(45));
         assert_within(spread, secs(20));
-        assert_eq!((dead, simulation.apart()), (0, None));
+        assert_eq!((dead, simulation.apart()), (0, None), "seed {seed}");
     }
 }

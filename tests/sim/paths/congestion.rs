@@ -66,7 +66,7 @@ fn short_messages_overtake_a_transfer() {
             .is_none()
         {
             assert!(short.len() < 200, "the transfer takes more than 10 s");
-            assert!(simulation.send_window(1) > 0, "the transfer holds the sender up");
+            assert!(simulation.send_window_for(1, 100) > 0, "the transfer holds the sender up");
             short.push(send(&mut simulation, 1, 100));
         }
         simulation.run_for(secs(5)).unwrap();
