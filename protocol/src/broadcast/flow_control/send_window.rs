@@ -14,11 +14,12 @@
 //! would starve. For the same reason, a link that others keep full still takes one message a
 //! second.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use super::load::{Load, LoadMeter};
 use crate::broadcast::links::{LinkRecord, Links};
-use crate::broadcast::store::{Mark, Store, in_flight_bytes};
+use crate::broadcast::store::{Mark, Record, Slot, Store, in_flight_bytes};
 use crate::config::Limits;
 use crate::effects::Effects;
 use crate::ids::MessageId;
@@ -129,7 +130,7 @@ impl SendWindow {
         let mut load = self.meter.get_or_insert_default().measure(fx.now, links);
         load.bytes = counted_bytes(limits, is_short, load.messages, load.bytes);
         let timeout = IDLE_TIMEOUT.max(links.rtt.probe.smoothed().unwrap_or_default() * 4);
-        self.renew(limits, fx.now, store, (load, timeout), backlog);
+        self.renew(limits, fx.now, store, (load, timeout), (backlog, is_short));
         // An empty link takes any message, however large.
         let takes_bytes = load.bytes == 0 || load.bytes < bytes_max(limits);
         // On a long or narrow path, congestion control sets the pace and only retention is a limit.
@@ -181,7 +182,7 @@ impl SendWindow {
         now: Monotonic,
         store: &Store,
         (load, timeout): (Load, Duration),
-        backlog: Mark,
+        (backlog, is_short): (Mark, bool),
     ) {
         let (most, Accepted { messages, bytes }) = (self.capacity(limits), self.accepted);
         // Half of it, so that the other half is under way while this is acknowledged.
@@ -191,7 +192,11 @@ impl SendWindow {
         let Some((used, since)) = self.used else { return };
         // A few stragglers on a lossy link must not keep the window small.
         let few_are_left = load.messages * 4 <= most.messages && load.bytes * 4 <= most.bytes;
-        if used.end <= backlog.first || few_are_left {
+        let is_held = is_short && messages >= most.messages;
+        if used.end <= backlog.first
+            || few_are_left
+            || (is_held && only_large_are_left(limits, store, backlog.first..used.end, messages))
+        {
             // Half the threshold, since the other nodes may double their windows as well.
             let was_easy = !store.exceeds_fraction(limits, used, LAG_DIVISOR * 2);
             self.reset(self.halved.saturating_sub(u32::from(was_easy)));
@@ -199,6 +204,16 @@ impl SendWindow {
             self.reset(self.halved);
         }
     }
+}
+
+/// Whether a large message is the oldest in `backlog`, and the short ones among its `last` are all
+/// acknowledged. A transfer must not keep the window closed for short messages.
+fn only_large_are_left(limits: &Limits, store: &Store, backlog: Range<u64>, last: usize) -> bool {
+    let is_large = |record: &Record| record.payload().len() > limits.short_text_bytes_max;
+    let is_acked = |record: &Record| !record.copies.iter().any(|copies| copies.is_in_flight());
+    let oldest = store.at(Slot(backlog.start));
+    let mut latest = backlog.rev().take(last).filter_map(|at| store.at(Slot(at)));
+    oldest.is_some_and(is_large) && latest.all(|record| is_large(record) || is_acked(record))
 }
 
 /// The part of the `bytes` of some `messages` that limits the next one. A short message does not wait
