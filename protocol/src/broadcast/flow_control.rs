@@ -95,9 +95,10 @@ impl FlowControl {
         // An equal number is the same wave arriving by another path, and is ignored.
         if theirs.wave > self.back_pressure.wave() {
             self.start_wave(fx, links, theirs.wave, Some(from));
-        } else if theirs.wave < self.back_pressure.wave() {
+        } else if theirs.wave < self.back_pressure.wave() && !self.back_pressure.is_active(fx.now) {
             // The peer restarted, or two networks merged. Its waves would be ignored, so send it
-            // the current number.
+            // the current number. Not during a pause: on a long path, the reply would be outdated
+            // when it arrives and be answered in turn.
             self.back_pressure.send(fx, from);
         }
     }
