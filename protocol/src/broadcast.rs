@@ -30,7 +30,7 @@ use store::Store;
 use strategy::Strategy;
 use transport::Transport;
 
-use crate::config::Config;
+use crate::config::{Config, WHOLE_BYTES_MAX};
 use crate::datagram::frame::{BackPressure, Offer, Ranges, Summary};
 use crate::effects::Effects;
 use crate::ids::link::{LinkChange, LinkState, Sender};
@@ -177,8 +177,19 @@ impl Broadcast {
         repair.missing().saturating_add(unrequested.count() as u64)
     }
 
+    /// Returns whether a large message has to wait: after back-pressure, or while so many are arriving
+    /// that another could push one out of the store too early.
+    pub(crate) fn holds_large_messages(&self, fx: &Effects) -> bool {
+        let arriving = self.downloads.as_ref().map_or(0, |downloads| downloads.used.bytes);
+        self.flow.holds_large_messages(fx.now)
+            || arriving * 4 >= fx.config.limits.retained_bytes_max
+    }
+
     /// Returns how many more messages of `bytes` this node may originate now.
     pub(crate) fn send_window(&mut self, fx: &Effects, bytes: usize) -> usize {
+        if bytes > WHOLE_BYTES_MAX && self.holds_large_messages(fx) {
+            return 0;
+        }
         let is_short = bytes <= fx.config.limits.short_text_bytes_max;
         let last_sent = MessageId { origin: fx.me(), sequence: self.sequence };
         let available =

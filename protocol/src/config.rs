@@ -239,7 +239,7 @@ table! {
     ///
     /// A longer message is refused when submitted; from a peer it is dropped and counted in
     /// `dropped_oversize`. At most 16,777,216 (16 MiB). A message above 60,000 bytes must also fit
-    /// a quarter of `retained_bytes_max`.
+    /// a sixteenth of `retained_bytes_max`.
     ///
     /// Default: 4,194,304. Counter: `limit_text_refused`.
     text_bytes_max = 4 << 20, at most MESSAGE_BYTES_MAX;
@@ -292,10 +292,10 @@ table! {
     /// Maximum bytes retained for payloads, paths and counts. At the limit, the oldest messages are
     /// evicted.
     ///
-    /// The trade-off is that of `messages_max`. It must hold 16 messages of `text_bytes_max` or
-    /// 60,000 bytes, whichever is less, and three per node in the network, capped at the default.
-    /// Incomplete messages take up to half as much again. There is no maximum; typically 1 MiB to
-    /// 1 GiB.
+    /// The trade-off is that of `messages_max`. It must hold 16 messages of up to 60,000 bytes,
+    /// and three per node in the network, capped at the default. If `text_bytes_max` is above its
+    /// default, it must hold 16 of those. Incomplete messages take up to half as much again. There
+    /// is no maximum; typically 1 MiB to 1 GiB.
     ///
     /// Default: 67,108,864. Counter: `limit_bytes_evicted`.
     retained_bytes_max = 64 << 20, at most usize::MAX;
@@ -400,7 +400,7 @@ impl Limits {
     /// retained for that.
     #[must_use]
     pub fn message_bytes_max(&self) -> usize {
-        self.text_bytes_max.min((self.retained_bytes_max / 4).max(WHOLE_BYTES_MAX))
+        self.text_bytes_max.min((self.retained_bytes_max / TEXTS_MIN).max(WHOLE_BYTES_MAX))
     }
 
     /// The most messages to request at once: no more than a peer with the same limits would queue.
@@ -441,6 +441,9 @@ impl Limits {
         // The defaults are accepted at any size: in a very large network, all nodes rarely start
         // sending at once.
         let bytes = bytes.min(defaults.retained_bytes_max);
+        // Up to the default, low retention lowers the message limit instead.
+        let is_raised = self.text_bytes_max > defaults.text_bytes_max;
+        let bytes = if is_raised { self.text_bytes_max * TEXTS_MIN } else { bytes };
         let messages = messages.min(defaults.messages_max);
         let (lost, slow) = ("messages in flight could be lost", "repair could take minutes");
         for (limit, value, least, harm) in [

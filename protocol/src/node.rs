@@ -13,7 +13,7 @@ use report_once::ReportOnce;
 use crate::aggregation::Aggregation;
 use crate::broadcast::{self, Broadcast};
 use crate::capabilities;
-use crate::config::{Config, RELAYS_MAX, StrategyChoice};
+use crate::config::{Config, RELAYS_MAX, StrategyChoice, WHOLE_BYTES_MAX};
 use crate::datagram::discovery;
 use crate::datagram::frame::{Frame, Rumor};
 use crate::datagram::header::{Dropped, MAGIC};
@@ -414,17 +414,17 @@ impl Node {
         Ok(())
     }
 
-    /// Returns how many more messages [`Node::send`] accepts now.
+    /// Returns how many more messages of up to 60,000 bytes [`Node::send`] accepts now.
     ///
     /// Large messages close the window sooner, so check again after each one. The window shrinks to
     /// its initial size if neither this method nor `send` is called for one second.
     #[must_use]
     pub fn send_window(&mut self, now: Now) -> usize {
-        self.send_window_for(now, usize::MAX)
+        self.send_window_for(now, WHOLE_BYTES_MAX)
     }
 
-    /// Like [`Node::send_window`], for messages of `bytes`. A short message does not wait for large
-    /// ones, so its window may be open while theirs is closed.
+    /// Like [`Node::send_window`], for messages of `bytes`. The window may be open for short
+    /// messages while it is closed for large ones.
     #[must_use]
     pub fn send_window_for(&mut self, now: Now, bytes: usize) -> usize {
         self.fx.set_time(now);

@@ -46,7 +46,7 @@ const LIMITS: [&str; 18] = [
     "neighbours_max limit_neighbours_refused neighbours per node; further links are refused",
     "sample_max - size of the random sample of other nodes",
     "wanted_per_peer_max - missing messages requested from one peer at a time",
-    "repair_reply_bytes_max - bytes of missing messages sent per repair reply",
+    "repair_reply_bytes_max - bytes of copies sent at once in response to a strategy",
     "repair_replies_max limit_repair_replies_cut missing messages queued for repair replies",
     "contacts_max limit_contacts_dropped known peers that are not neighbours",
     "delayed_datagrams_max limit_delayed_dropped datagrams delayed by injected faults",

@@ -6,14 +6,14 @@ use serde_json::json;
 use crate::files::binary_file;
 use crate::harness::{Lab, Lines, finish, signal};
 
-/// A paused node is not suspected, and three files of 300 kB are a quarter of the retention.
+/// A paused node is not suspected, and five files of 180 kB are a quarter of the retention.
 const TIGHT: &str = "circular -n 2 --limit retained-bytes-max=3000000 --timing suspect-after=10min";
 
 #[test]
 fn senders_wait_for_a_slow_peer_that_status_names_and_it_misses_nothing() {
     let lab = Lab::new();
     lab.start(TIGHT);
-    binary_file(&lab, "sent", 300_000);
+    binary_file(&lab, "sent", 180_000);
     lab.ok("send-message 1 --file sent");
     lab.ok("wait-network --quiet --timeout 60s");
     lab.ok("pause-node 2");
@@ -56,9 +56,9 @@ fn skip_holds_nobody_and_applies_to_nodes_that_start_later() {
     let lab = Lab::new();
     let line = format!("start-network {TIGHT} --ports-origin {}", lab.ports_origin());
     finish(lab.command(&line).env("GOSSIP_SLOW_PEERS", "skip").spawn().unwrap()).ok(&line);
-    binary_file(&lab, "sent", 700_000);
+    binary_file(&lab, "sent", 180_000);
     lab.ok("pause-node 2");
-    for _ in 0..3 {
+    for _ in 0..5 {
         lab.ok("send-message 1 --file sent");
     }
     assert_eq!(lab.json("status")["networks"][0]["slow_peers"]["held"], json!([]));

@@ -53,9 +53,9 @@ impl FlowControl {
         self.slow_peers == SlowPeers::Wait && store.exceeds_fraction(limits, backlog, LAG_DIVISOR)
     }
 
-    /// Returns whether senders are held at any node's request.
-    pub(crate) fn is_paused(&self, now: Monotonic) -> bool {
-        self.back_pressure.is_active(now)
+    /// Returns whether any node has recently asked senders to pause.
+    pub(super) fn holds_large_messages(&self, now: Monotonic) -> bool {
+        self.back_pressure.holds_large_messages(now)
     }
 
     /// Returns the neighbours that senders have to wait for. Scans the backlog.

@@ -22,7 +22,7 @@ impl Node {
         let used = broadcast.downloads.as_ref().map(|downloads| downloads.used).unwrap_or_default();
         TransportStatus {
             slow_peers: broadcast.flow.slow_peers,
-            senders_held: !waiting_for.is_empty() || broadcast.flow.is_paused(fx.now),
+            senders_held: !waiting_for.is_empty() || broadcast.holds_large_messages(fx),
             waiting_for,
             message_bytes_max: fx.config.limits.message_bytes_max() as u64,
             incomplete_messages: used.messages as u64,

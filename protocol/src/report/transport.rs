@@ -15,7 +15,8 @@ pub struct TransportStatus {
     pub slow_peers: SlowPeers,
     /// The neighbours that are so far behind that this node holds all senders for them.
     pub waiting_for: Vec<PeerAddr>,
-    /// Whether senders at this node are held, for `waiting_for` or at another node's request.
+    /// Whether senders at this node are held: for `waiting_for`, at another node's request, or, for
+    /// large messages only, until those that are arriving are complete.
     pub senders_held: bool,
     /// The longest payload that the node accepts, in bytes.
     pub message_bytes_max: u64,

@@ -185,7 +185,8 @@ impl Lab {
         config.sample = known(5..9);
         let limits = config.limits_mut();
         // The last pair admits messages that are too long for a peer without chunks.
-        let sizes = [(2_000, 32 << 10), (12_000, 32 << 10), (12_000, 256 << 10), (70_000, 280_000)];
+        let sizes =
+            [(2_000, 32 << 10), (12_000, 32 << 10), (12_000, 256 << 10), (70_000, 1_120_000)];
         (limits.text_bytes_max, limits.retained_bytes_max) = sizes[usize::from(dice.below(4))];
         limits.messages_max = 40;
         limits.id_ranges_max = 60;

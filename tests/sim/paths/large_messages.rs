@@ -137,3 +137,20 @@ fn a_healthy_host_does_not_keep_fetching_through_a_slow_one() {
     // The payload alone takes 33 s.
     assert_within(slow, secs(50));
 }
+
+#[test]
+fn senders_of_more_than_the_retention_wait_for_each_other() {
+    let (nodes, bytes) = (24, 128 << 10);
+    let mut setup = Setup::line(nodes, millis(1)).uplinks(Shaper::new(20_000_000, 250_000));
+    std::sync::Arc::make_mut(&mut setup.options.limits).retained_bytes_max = 16 * bytes;
+    let mut simulation = setup.start();
+    for node in 1..=nodes {
+        simulation.feed_bytes(node, 2, bytes);
+        simulation.run_for(millis(2)).unwrap();
+    }
+    let has_all = |s: &Simulation| (1..=nodes).all(|node| delivered(s, node) == 48);
+    let took = simulation.run_until(secs(120), millis(50), has_all).unwrap();
+    let evicted = simulation.counters().limit_in_flight_evicted;
+    println!("{took:?}, {evicted} evicted in flight");
+    assert_within(took, secs(120));
+}

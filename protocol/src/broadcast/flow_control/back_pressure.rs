@@ -19,11 +19,17 @@ pub(super) const BACK_PRESSURE_FOR: Duration = Duration::from_millis(100);
 /// How long before its end a wave may be renewed. Renewing earlier would only add frames.
 const RENEWED_BEFORE: Duration = Duration::from_millis(75);
 
+/// How much longer a large message waits. A wave may be late or lost, and each such gap would let one
+/// in.
+const LARGE_MESSAGES_WAIT: Duration = Duration::from_millis(900);
+
 /// The back-pressure that this node is under.
 #[derive(Debug, Default)]
 pub(in crate::broadcast) struct BackPressureState {
     /// The send window is closed until this time.
     until: Monotonic,
+    /// When the last wave that this node started has to be renewed.
+    renew_at: Monotonic,
     /// The newest wave seen.
     wave: u64,
     /// Wakes the driver when the pause ends, because a sender may be waiting.
@@ -33,6 +39,10 @@ pub(in crate::broadcast) struct BackPressureState {
 impl BackPressureState {
     pub(super) fn is_active(&self, now: Monotonic) -> bool {
         now < self.until
+    }
+
+    pub(super) fn holds_large_messages(&self, now: Monotonic) -> bool {
+        self.until > Monotonic(0) && now < self.until + LARGE_MESSAGES_WAIT
     }
 
     pub(super) fn may_renew(&self, now: Monotonic) -> bool {
@@ -51,7 +61,8 @@ impl BackPressureState {
 
     /// Wakes the node that started a wave in time to renew it before it ends anywhere.
     pub(super) fn renew_in_time(&mut self, now: Monotonic) {
-        self.timer.at(now + BACK_PRESSURE_FOR / 2);
+        self.renew_at = now + BACK_PRESSURE_FOR / 2;
+        self.set_timer(now);
     }
 
     /// Adopts `wave` and sends it to all live neighbours except `from`.
@@ -94,10 +105,10 @@ impl BackPressureState {
         self.timer = Due::default();
     }
 
-    /// Sets the timer to the end of the pause, if there is one.
+    /// Sets the timer to the renewal or the end of the pause, if there is one.
     pub(in crate::broadcast) fn set_timer(&mut self, now: Monotonic) {
         if self.is_active(now) {
-            self.timer.at(self.until);
+            self.timer.at(if self.renew_at > now { self.renew_at } else { self.until });
         }
     }
 }

@@ -259,3 +259,14 @@ fn a_copy_that_comes_back_gives_the_link_more_time() {
     lone.wait(1_000);
     assert_eq!(lone.node().in_flight(), 1);
 }
+
+#[test]
+fn a_large_message_waits_through_gaps_in_back_pressure() {
+    let mut lone = Lone::new(&[2]);
+    lone.hear(2, Frame::BackPressure(crate::datagram::frame::BackPressure { wave: 1 }));
+    for (after, is_open) in [(0, [false, false]), (100, [true, false]), (900, [true, true])] {
+        lone.wait(after);
+        let now = lone.table.now();
+        assert_eq!([6, 60_001].map(|bytes| lone.node().send_window_for(now, bytes) > 0), is_open);
+    }
+}

@@ -7,7 +7,7 @@ use gossip_protocol::{Limits, MESSAGE_BYTES_MAX, NodeId};
 use crate::cli::Error;
 
 /// A large message must fit this many times into `retained_bytes_max`.
-const RETAINED_PER_BYTE: u64 = 4;
+const RETAINED_PER_BYTE: u64 = 16;
 
 /// What one node accepts.
 #[derive(Debug)]
@@ -83,9 +83,9 @@ mod tests {
             let limits = Limits { retained_bytes_max, ..Limits::default() };
             Limit { node: NodeId(1), limits, is_old: false }.refusal("it", bytes).to_string()
         };
-        assert!(advice(64 << 20, 5_000_000).ends_with("`--limit text-bytes-max=5000000`"));
-        assert!(advice(4 << 20, 2_000_000).ends_with("`--limit retained-bytes-max=8000000`"));
-        let both = "`--limit text-bytes-max=5000000 --limit retained-bytes-max=20000000`";
+        assert!(advice(128 << 20, 5_000_000).ends_with("`--limit text-bytes-max=5000000`"));
+        assert!(advice(4 << 20, 2_000_000).ends_with("`--limit retained-bytes-max=32000000`"));
+        let both = "`--limit text-bytes-max=5000000 --limit retained-bytes-max=80000000`";
         assert!(advice(4 << 20, 5_000_000).ends_with(both));
         assert!(!advice(64 << 20, 17 << 20).contains("start all nodes"));
     }
