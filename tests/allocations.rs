@@ -89,12 +89,13 @@ impl Table {
         while let Some((from, to, bytes)) = self.under_way.pop_front() {
             let node = &mut self.nodes[to as usize - 1];
             let out = &mut self.outputs[to as usize - 1];
+            let copies = node.rumors_received();
             let info = measure(|| {
                 node.receive_alone(now, addr(from), &bytes, out, &mut |_| ());
                 node.flush(out);
             });
             if to == WATCHED {
-                allocations.copies += 1;
+                allocations.copies += node.rumors_received() - copies;
                 *if is_new { &mut allocations.new } else { &mut allocations.duplicates } +=
                     info.count_total;
                 is_new = false;
@@ -117,7 +118,8 @@ fn now(nanos: u64) -> Now {
 }
 
 /// Once with few messages held, and once with many; `links` is how many neighbours each node has,
-/// `new_max` the most allocations for a thousand new messages.
+/// `new_max` the most allocations for a thousand new messages. The first thousand messages set up
+/// congestion control, whose timestamps and echoes count as duplicates.
 fn watch(links: u32, relays: u8, held: [u64; 2], new_max: u64) {
     let mut table = Table::new(links + 1, relays);
     for held in held {
@@ -138,19 +140,19 @@ fn watch(links: u32, relays: u8, held: [u64; 2], new_max: u64) {
 /// of the store.
 #[test]
 fn a_duplicate_allocates_nothing_and_a_new_message_hardly_ever() {
-    watch(3, 1, [16, 10_000], 100);
+    watch(3, 1, [1_000, 10_000], 100);
 }
 
 /// Either the paths do not fit into the record, or the counts of the links do not.
 #[test]
 fn more_relays_or_a_few_more_neighbours_take_one_allocation() {
-    watch(3, 3, [64, 4_000], 1_100);
-    watch(5, 1, [16, 4_000], 1_100);
+    watch(3, 3, [1_000, 4_000], 1_100);
+    watch(5, 1, [1_000, 4_000], 1_100);
 }
 
 /// The goal is two here as well. Paths and counts make two, and the store's growth comes on top: 2.03
 /// to 2.10 were seen.
 #[test]
 fn with_many_neighbours_the_growth_of_the_store_comes_on_top_of_two() {
-    watch(12, 1, [16, 2_000], 2_100);
+    watch(12, 1, [1_000, 2_000], 2_100);
 }

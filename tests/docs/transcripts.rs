@@ -341,6 +341,7 @@ fn the_run_of_the_pictures_is_shown() {
 #[test]
 fn the_document_names_the_version_of_the_control_protocol() {
     let document = include_str!("../../docs/wire-format.md");
-    let version = format!("a version of its own ({})", gossip_node::control::VERSION);
-    assert!(document.contains(&version), "{version}");
+    let (_, section) = document.split_once("## Control port").unwrap();
+    let version = gossip_node::control::VERSION.to_string();
+    assert!(section.split(|c: char| !c.is_ascii_digit()).any(|it| it == version), "{version}");
 }

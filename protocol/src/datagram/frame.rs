@@ -255,8 +255,8 @@ pub(crate) struct Page {
     pub(crate) end: Option<MessageId>,
 }
 
-/// The frames of one datagram.
-pub(crate) type Frames<'a> = SmallVec<[Frame<'a>; 1]>;
+/// The frames of one datagram. A copy and a timestamp need no allocation.
+pub(crate) type Frames<'a> = SmallVec<[Frame<'a>; 2]>;
 
 /// All frames of a datagram of this sender; `None` if any of them breaks the format.
 pub(crate) fn parse(sender: NodeId, bytes: &[u8]) -> Option<Frames<'_>> {
