@@ -121,10 +121,11 @@ impl Transport {
 
     /// Charges a copy of `bytes` to a peer's window. Returns `false` if it has to be queued.
     pub(super) fn try_send(&mut self, fx: &Effects, to: NodeId, bytes: usize) -> bool {
-        if self.light_bytes <= LIGHT_BYTES && self.place(to).is_err() {
-            return true;
-        }
-        let channel = self.channel(fx, to);
+        let channel = match self.place(to) {
+            Ok(at) => &mut self.channels[at],
+            Err(_) if self.light_bytes <= LIGHT_BYTES => return true,
+            Err(_) => self.channel(fx, to),
+        };
         let is_next = channel.queue.is_empty() && channel.may_send(fx.now);
         if is_next {
             channel.on_sent(fx.now, bytes);

@@ -24,7 +24,8 @@ const ANSWER_CREDIT: Duration = Duration::from_millis(100);
 const ANSWER_CREDIT_RTTS: u32 = 8;
 /// Retries are at least 1/16 of the unanswered or stalled time apart.
 const RETRY_DIVISOR: u32 = 16;
-/// Pings are 1/16 of `suspect_after` apart, so that eight are sent before the link times out.
+/// Pings are 1/16 of `suspect_after` apart, so that eight are sent before the link times out,
+/// but at least an RTT.
 const PING_DIVISOR: u32 = 16;
 
 /// An echo proves that the link worked when its timestamp was sent. Its age is capped at this
@@ -140,7 +141,9 @@ impl LinkHealth {
         let is_due = self.next_ping <= now;
         if is_due {
             let divisor = if self.timed_out { 2 } else { PING_DIVISOR };
-            self.next_ping = now + timing.suspect_after / divisor;
+            // More than one per RTT would add to the queue that delays the echoes.
+            self.next_ping =
+                now + (timing.suspect_after / divisor).max(self.latest_rtt.unwrap_or_default());
         }
         timer.at(self.next_ping);
         if !self.timed_out {

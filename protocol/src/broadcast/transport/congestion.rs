@@ -106,6 +106,12 @@ impl Controller {
         self.window
     }
 
+    /// The bytes of short messages per timestamp. On loopback, each echo costs as much processor
+    /// time as dozens of copies.
+    pub(super) fn batch_bytes(&self) -> usize {
+        self.window / if self.floor == WINDOW_LOOPBACK { 2 } else { 4 }
+    }
+
     /// Takes an RTT sample from a packet that was sent at `sent_at`.
     pub(super) fn on_rtt(&mut self, now: Monotonic, sent_at: Monotonic) {
         let sample = now.since(sent_at);
@@ -231,11 +237,18 @@ impl Controller {
 
     /// Charges the pacer.
     pub(super) fn on_sent(&mut self, now: Monotonic, bytes: usize) {
-        (self.budget, self.budget_at) = (self.budget(now) - bytes as f64, now);
+        // Hundreds of short copies are sent at the same instant.
+        if now != self.budget_at {
+            (self.budget, self.budget_at) = (self.budget(now), now);
+        }
+        self.budget -= bytes as f64;
     }
 
     /// Returns when the pacer allows the next packet, or `None` if it does now.
     pub(super) fn paced_until(&self, now: Monotonic) -> Option<Monotonic> {
+        if self.budget > 0.0 {
+            return None;
+        }
         let budget = self.budget(now);
         let rate = self.rate().filter(|_| budget <= 0.0)?;
         let wait = Duration::from_secs_f64((PACKET_BYTES as f64 - budget) / rate);

@@ -137,7 +137,7 @@ impl Flight {
 
     /// Ends the current batch if it is large enough, or if something waits for the window.
     pub(super) fn end_batch(&mut self, fx: &mut Effects, to: NodeId, is_blocked: bool) {
-        let enough = if is_blocked { 1 } else { (self.controller.window() / 4).max(LIGHT_BYTES) };
+        let enough = if is_blocked { 1 } else { self.controller.batch_bytes().max(LIGHT_BYTES) };
         if self.unmarked >= enough {
             self.mark(fx, to);
         }
