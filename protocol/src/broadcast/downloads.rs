@@ -31,8 +31,11 @@ mod download;
 /// announcements may take half of each, and half of the memory.
 pub(crate) const DOWNLOADS_MAX: usize = 1_024;
 const ACTIVE_MAX: usize = UPLOADS_MAX;
-/// A source is judged over this period, or over four answer timeouts if that is longer.
-const PERIOD_MIN: Duration = Duration::from_millis(250);
+/// A source is measured over this period, or over two answer timeouts if that is longer.
+const PERIOD_MIN: Duration = Duration::from_millis(125);
+/// The most sources that are asked for one message while chunks still arrive. Each change restarts
+/// congestion control, which takes several RTTs.
+const TRIALS_MAX: usize = 4;
 /// A confirmed request is repeated after this time without a chunk.
 const REFRESH_AFTER: Duration = Duration::from_secs(4);
 /// A download is abandoned after this time without a chunk from its source. It is abandoned sooner
@@ -219,6 +222,7 @@ impl Downloads {
             attempts: 0,
             sent_at: fx.now,
             period_began: fx.now,
+            last_rate: None,
             missing_before: body.missing.len(),
             supplied_before: self.peers.entry(node).or_default().supplied,
         });
@@ -399,11 +403,14 @@ impl Downloads {
             self.timer.at(retry_at(request, timeout).max(fx.now + GRANULARITY));
         }
         let period = fx.now.since(request.period_began);
-        if period >= PERIOD_MIN.max(timeout * 4) {
+        if period >= PERIOD_MIN.max(timeout * 2) {
             let supplier = self.peers.entry(node).or_default();
             let supplied = supplier.supplied.saturating_sub(request.supplied_before);
             let rate = (supplied as f64 / period.as_secs_f64()) as u64;
-            let ends_soon = request.missing_before >= 2 * missing;
+            let ends_soon = 2 * request.missing_before >= 3 * missing;
+            let is_rising =
+                request.last_rate.replace(rate).is_none_or(|last| rate > last + last / 4);
+            let trials = download.sources.iter().filter(|source| source.was_asked).count();
             supplier.rate = Some(rate);
             (request.period_began, request.missing_before) = (fx.now, missing);
             request.supplied_before = supplier.supplied;
@@ -411,7 +418,8 @@ impl Downloads {
             let is_due = quiet_for >= fx.now.since(download.progress_at) / 2;
             repeats |= rate == 0 && request.attempts == 0 && is_due;
 
-            let other = self.fastest_source(id, Some(node)).filter(|_| !ends_soon);
+            let may_change = !ends_soon && !is_rising && (trials < TRIALS_MAX || rate == 0);
+            let other = self.fastest_source(id, Some(node)).filter(|_| may_change);
             if let Some(other) = other.filter(|other| self.rate(*other) / 2 >= rate) {
                 return self.request(fx, links, id, other);
             }

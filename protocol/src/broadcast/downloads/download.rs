@@ -64,6 +64,8 @@ pub(super) struct Request {
     pub(super) period_began: Monotonic,
     pub(super) missing_before: u32,
     pub(super) supplied_before: u64,
+    /// The source's rate in the period before.
+    pub(super) last_rate: Option<u64>,
 }
 
 impl PendingCopy {
