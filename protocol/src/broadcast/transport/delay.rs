@@ -10,11 +10,11 @@ use std::time::Duration;
 
 use crate::time::Monotonic;
 
-/// The target is the baseline RTT, within these bounds. TCP puts only a few packets into a queue on
+/// The target is half the baseline RTT, within these bounds. TCP puts only a few packets into a queue on
 /// its own host, and gets the same fraction of the link as of that queue.
-const TARGET_MIN: Duration = Duration::from_micros(2_500);
+const TARGET_MIN: Duration = Duration::from_millis(1);
 const TARGET_MAX: Duration = Duration::from_millis(12);
-/// The most that jitter adds to the target.
+/// The most that jitter adds to the target. The first millisecond of it comes with any queue.
 const JITTER_ALLOWANCE_MAX: Duration = Duration::from_millis(40);
 /// In competition, three times the other flows' delay is added, up to this: their queue keeps
 /// growing until it overflows.
@@ -38,6 +38,7 @@ pub(super) struct Delay {
     recent: [Duration; SAMPLES],
     samples: usize,
     competition: Option<Competition>,
+    rebased_at: Option<Monotonic>,
 }
 
 #[derive(Debug)]
@@ -83,7 +84,11 @@ impl Delay {
 
     /// Accepts `rtt`, measured at the smallest window, as the baseline.
     pub(super) fn rebase(&mut self, now: Monotonic, rtt: Duration) {
-        let own_base = self.base.replace(rtt).unwrap_or(rtt);
+        let before = self.base.replace(rtt).unwrap_or(rtt);
+        // A baseline that keeps rising is the queue of a flow that was there first. The RTT without
+        // that queue is unknown.
+        let rose_lately = self.rebased_at.replace(now).is_some_and(|at| now < at + COMPETITION_FOR);
+        let own_base = if rose_lately { before / 2 } else { before };
         if !self.is_loopback && rtt >= own_base + COMPETITION_FROM {
             let until = now + COMPETITION_FOR;
             self.competition.get_or_insert(Competition { own_base, until, saw_loss: false });
@@ -115,9 +120,10 @@ impl Delay {
 
     fn target(&self) -> Duration {
         let base = self.base.unwrap_or_default();
-        let own = if self.is_loopback { TARGET_MAX } else { base.clamp(TARGET_MIN, TARGET_MAX) };
+        let own =
+            if self.is_loopback { TARGET_MAX } else { (base / 2).clamp(TARGET_MIN, TARGET_MAX) };
         let others = self.competition.as_ref().map(|it| base.saturating_sub(it.own_base));
-        own + (self.jitter * 2).min(JITTER_ALLOWANCE_MAX)
+        own + (self.jitter.saturating_sub(TARGET_MIN) * 2).min(JITTER_ALLOWANCE_MAX)
             + (others.unwrap_or_default() * 3).min(COMPETITION_ALLOWANCE_MAX)
     }
 }
