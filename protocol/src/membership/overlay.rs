@@ -122,7 +122,8 @@ impl Membership {
 
     /// Asks a node for a link in the stead of a lost one.
     pub(super) fn stand_in(&mut self, fx: &mut Effects, addr: PeerAddr, lost: NodeId) {
-        if !fx.config.spreading.healing || self.is_saturated() {
+        // A leaving node has said goodbye already, so a new neighbour would take it for dead.
+        if !fx.config.spreading.healing || self.is_saturated() || self.leaving.is_some() {
             return;
         }
         if self.peers.get(addr.node).is_some_and(|peer| peer.is_linked() || peer.is_lost()) {

@@ -162,3 +162,17 @@ fn a_link_from_the_sample_goes_when_the_neighbour_returns_that_it_was_made_for()
     lone.hear(3, ANSWER);
     assert_eq!(lone.table.neighbours(1), [2, 3, 5, 6]);
 }
+
+#[test]
+fn a_leaving_node_asks_for_no_link_when_a_neighbour_leaves_too() {
+    for is_leaving in [false, true] {
+        let mut lone = Lone::new(&[2]);
+        lone.hear(2, links(&[1, 3], false));
+        if is_leaving {
+            let now = lone.table.now();
+            lone.node().leave(now);
+        }
+        let asked = receivers!(lone.hear(2, Frame::Leave), Frame::Beat(_));
+        assert_eq!(asked.contains(&3), !is_leaving);
+    }
+}
