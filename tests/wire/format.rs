@@ -438,7 +438,9 @@ mod golden {
         let mut bench = Bench::new().joined();
         assert_eq!(bench.feed(8, BACK_PRESSURE), [(addr(10), hex(BACK_PRESSURE))]);
         assert_eq!(bench.feed(10, BACK_PRESSURE), []);
-        // A neighbour that has counted less is told the higher count.
+        // A neighbour that has counted less is told the higher count, but not during the pause.
+        assert_eq!(bench.feed(8, "11 04"), []);
+        bench.pass(100);
         assert_eq!(bench.feed(8, "11 04"), [(addr(8), hex(BACK_PRESSURE))]);
     }
 

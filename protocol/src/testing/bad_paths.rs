@@ -65,7 +65,10 @@ fn repair_sends_hardly_more_than_a_path_carries() {
         table.narrow.insert((1, 2), NarrowPath::new(bytes_per_ms, queue, 0.0));
         let (took, cost) = caught_up(table, bytes);
         let least = ms((texts * bytes) as u64 / u64::from(bytes_per_ms));
-        assert!(took < least * 3 / 2 + SECOND / 2 && cost < cost_max, "{bytes} bytes");
+        assert!(
+            took < least * 3 / 2 + SECOND / 2 && cost < cost_max,
+            "{bytes} bytes at {bytes_per_ms} B/ms: {took:?}, {cost:.2}"
+        );
     }
 }
 

@@ -14,7 +14,7 @@ use crate::time::Monotonic;
 /// its own host, and gets the same fraction of the link as of that queue.
 const TARGET_MIN: Duration = Duration::from_millis(1);
 const TARGET_MAX: Duration = Duration::from_millis(12);
-/// The most that jitter adds to the target. The first millisecond of it comes with any queue.
+/// The most that jitter adds to the target. On a link, its first millisecond comes with any queue.
 const JITTER_ALLOWANCE_MAX: Duration = Duration::from_millis(40);
 /// In competition, three times the other flows' delay is added, up to this: their queue keeps
 /// growing until it overflows.
@@ -123,7 +123,9 @@ impl Delay {
         let own =
             if self.is_loopback { TARGET_MAX } else { (base / 2).clamp(TARGET_MIN, TARGET_MAX) };
         let others = self.competition.as_ref().map(|it| base.saturating_sub(it.own_base));
-        own + (self.jitter.saturating_sub(TARGET_MIN) * 2).min(JITTER_ALLOWANCE_MAX)
+        let jitter =
+            if self.is_loopback { self.jitter } else { self.jitter.saturating_sub(TARGET_MIN) };
+        own + (jitter * 2).min(JITTER_ALLOWANCE_MAX)
             + (others.unwrap_or_default() * 3).min(COMPETITION_ALLOWANCE_MAX)
     }
 }
