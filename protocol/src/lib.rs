@@ -82,7 +82,8 @@
 //! A node keeps each message until its neighbours have it, so it cannot accept messages faster than
 //! the network carries them. Like TCP, it has a *send window* that starts small and grows with
 //! acknowledgements. The window closes while any node is about to fall out of retention (see
-//! [`SlowPeers`]), and [`Node::send`] then returns [`Refused::Full`]. Keep the message and retry after each datagram and tick.
+//! [`SlowPeers`]), and [`Node::send`] then returns [`Refused::Full`]. Keep the message and
+//! retry after each datagram and tick.
 //! [`Node::send_window`] returns how many messages would be accepted now.
 //!
 //! ```

@@ -2,8 +2,7 @@
 //!
 //! A node that accepted more than the network can carry would eventually lose messages. Requests
 //! are therefore admitted in FIFO order as the window opens, except that short messages do not wait
-//! for large ones. A client gets its reply only then,
-//! which slows it down.
+//! for large ones. A client gets its reply only then, which slows it down.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -156,8 +156,7 @@ mod tests {
     use super::*;
     use crate::Config;
     use crate::datagram::frame::Frame;
-    use crate::ids::link::LinkState;
-    use crate::ids::link::{Link, LinkChange};
+    use crate::ids::link::{Link, LinkChange, LinkState};
     use crate::testing::table::Table;
 
     const NODES: u32 = 8;

@@ -69,7 +69,7 @@ impl LinkRecord {
 
     /// Returns whether the link is suspected, and the neighbour either has not started or is
     /// reached by other nodes.
-    pub(crate) fn is_written_off(&self) -> bool {
+    pub(crate) fn is_unreachable(&self) -> bool {
         !self.is_retained_for && self.link.state == LinkState::Suspected
     }
 }

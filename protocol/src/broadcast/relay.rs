@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use copier::{Copier, Outlets};
+use copier::{Components, Copier};
 use smallvec::SmallVec;
 
 use super::Broadcast;
@@ -238,8 +238,8 @@ impl Broadcast {
             None => strategy.on_publish(turn),
             Some(from) => strategy.on_copy(turn, from, CopyKind::First),
         }
-        let outlets = Outlets { links, transport, signals, acks: &mut recovery.acks };
-        let mut copier = Copier::new(rumor, outlets);
+        let components = Components { links, transport, signals, acks: &mut recovery.acks };
+        let mut copier = Copier::new(rumor, components);
         copier.execute(fx, acts, &mut copies, |_| ());
         Passed { copies, sent: copier.sent, bytes: copier.bytes }
     }
@@ -274,8 +274,8 @@ impl Broadcast {
             // The payload, too, is that of the first copy. This one may have come without.
             let (Rumor { payload, .. }, copies) = record.first_copy_mut();
             let whole = Rumor { payload, ..*rumor };
-            let outlets = Outlets { links, transport, signals, acks: &mut recovery.acks };
-            let mut copier = Copier::new(&whole, outlets);
+            let components = Components { links, transport, signals, acks: &mut recovery.acks };
+            let mut copier = Copier::new(&whole, components);
             // Seldom any: a node that has just caught up passed nothing on before.
             copier.execute(fx, acts, copies, |link| first.push(link));
             let Copier { sent, bytes, .. } = copier;

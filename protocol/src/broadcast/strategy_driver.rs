@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::Broadcast;
-use super::relay::copier::{Copier, Outlets};
+use super::relay::copier::{Components, Copier};
 use super::store::{Found, Store};
 use super::strategy::{Act, Messages, Moment, Partners, Strategy};
 use crate::datagram::frame::{About, Signal};
@@ -107,8 +107,8 @@ impl Broadcast {
         let mut first = Vec::new();
         store.update_at(slot, |record| {
             let (rumor, on_links) = record.first_copy_mut();
-            let outlets = Outlets { links, transport, signals, acks: &mut recovery.acks };
-            let mut copier = Copier::new(&rumor, outlets);
+            let components = Components { links, transport, signals, acks: &mut recovery.acks };
+            let mut copier = Copier::new(&rumor, components);
             copier.execute(fx, copies, on_links, |link| first.push(link));
             let Copier { sent, bytes, .. } = copier;
             record.copies_sent = record.copies_sent.saturating_add(sent);

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use gossip_protocol::{Node, Now};
 use rand::Rng;
 
 use super::{Life, Simulation};
@@ -40,18 +41,22 @@ impl Simulation {
         }
     }
 
-    /// The free space in a node's send window, in messages; 0 if the node is not up.
+    /// The result of [`Node::send_window`] at a node; 0 if the node is not up.
     pub fn send_window(&mut self, node: u32) -> usize {
-        self.send_window_for(node, usize::MAX)
+        self.ask_window(node, Node::send_window)
     }
 
     /// Like [`Simulation::send_window`], for messages of `bytes`. A short message does not wait for
     /// large ones.
     pub fn send_window_for(&mut self, node: u32, bytes: usize) -> usize {
+        self.ask_window(node, |node, now| node.send_window_for(now, bytes))
+    }
+
+    fn ask_window(&mut self, node: u32, window: impl FnOnce(&mut Node, Now) -> usize) -> usize {
         let member = &mut self.members[node as usize - 1];
         let now = member.now(self.at);
         let node = member.node.as_mut().filter(|_| member.life == Life::Up);
-        node.map_or(0, |node| node.send_window_for(now, bytes))
+        node.map_or(0, |node| window(node, now))
     }
 
     /// The longest time that a node with queued messages was blocked by its send window.

@@ -56,6 +56,22 @@ fn a_line_of_eight_links_takes_little_longer_than_one() {
 }
 
 #[test]
+fn the_default_send_window_reopens_before_that_for_large_messages() {
+    let mut simulation = Setup::line(2, millis(20)).uplinks(link(millis(50))).start();
+    for _ in 0..5 {
+        send(&mut simulation, 1, 4 * MIB);
+    }
+    let mut only_large_waited = false;
+    for _ in 0..100 {
+        simulation.run_for(millis(100)).unwrap();
+        let window = simulation.send_window(2);
+        assert_eq!(window, simulation.send_window_for(2, 60_000));
+        only_large_waited |= window > 0 && simulation.send_window_for(2, 4 * MIB) == 0;
+    }
+    assert!(only_large_waited);
+}
+
+#[test]
 fn short_messages_overtake_a_transfer() {
     for (nodes, rtt, queue) in [(2, 1, 1_000), (2, 20, 50), (2, 100, 1_000), (9, 10, 1_000)] {
         let (rtt, queue) = (millis(rtt), millis(queue));

@@ -15,16 +15,16 @@ pub(super) struct Load {
 
 /// Times how long each link takes to acknowledge as many messages as it had in flight.
 #[derive(Debug, Default)]
-pub(super) struct LoadMeter(Vec<Lap>);
+pub(super) struct LoadMeter(Vec<Sample>);
 
 #[derive(Debug)]
-struct Lap {
+struct Sample {
     link: LinkId,
     began: Monotonic,
     /// The link's count of settled messages at the start, and the messages in flight then.
     settled: u32,
     messages: u32,
-    /// Whether the previous lap was slow.
+    /// Whether the previous sample was slow.
     was_slow: bool,
 }
 
@@ -32,7 +32,7 @@ impl LoadMeter {
     /// Returns the highest load among the links that keep up, or else the lowest of all.
     pub(super) fn measure(&mut self, now: Monotonic, links: &Links) -> Load {
         if self.0.len() > links.len() {
-            self.0.retain(|lap| links.get(lap.link).is_some());
+            self.0.retain(|sample| links.get(sample.link).is_some());
         }
         let (mut highest, mut lowest) = (None::<Load>, None::<Load>);
         for record in links.awaited() {
@@ -53,18 +53,18 @@ impl LoadMeter {
     fn is_slow(&mut self, now: Monotonic, record: &LinkRecord) -> bool {
         let (link, settled, messages) =
             (record.link.id, record.in_flight.settled, record.in_flight.messages);
-        let next = Lap { link, began: now, settled, messages, was_slow: false };
-        let lap = match self.0.binary_search_by_key(&link, |lap| lap.link) {
+        let next = Sample { link, began: now, settled, messages, was_slow: false };
+        let sample = match self.0.binary_search_by_key(&link, |sample| sample.link) {
             Ok(at) => &mut self.0[at],
             Err(at) => {
                 self.0.insert(at, next);
                 return false;
             }
         };
-        let is_late = lap.messages > 0 && now.since(lap.began) >= SLOW_AFTER;
-        if settled.wrapping_sub(lap.settled) >= lap.messages {
-            *lap = Lap { was_slow: is_late && messages > 0, ..next };
+        let is_late = sample.messages > 0 && now.since(sample.began) >= SLOW_AFTER;
+        if settled.wrapping_sub(sample.settled) >= sample.messages {
+            *sample = Sample { was_slow: is_late && messages > 0, ..next };
         }
-        is_late && messages > 0 || lap.was_slow
+        is_late && messages > 0 || sample.was_slow
     }
 }

@@ -13,7 +13,7 @@ use crate::ids::NodeId;
 use crate::ids::link::LinkId;
 
 /// The components that a strategy's actions go to.
-pub(in crate::broadcast) struct Outlets<'a> {
+pub(in crate::broadcast) struct Components<'a> {
     pub(in crate::broadcast) links: &'a Links,
     pub(in crate::broadcast) transport: &'a mut Transport,
     pub(in crate::broadcast) signals: &'a mut Signals,
@@ -27,7 +27,7 @@ pub(in crate::broadcast) struct Outlets<'a> {
 /// of large messages, are queued for `transmit`.
 pub(in crate::broadcast) struct Copier<'a> {
     rumor: &'a Rumor<'a>,
-    outlets: Outlets<'a>,
+    components: Components<'a>,
     /// The frames with and without the payload, encoded lazily: a duplicate is rarely relayed.
     whole: Option<Encoded>,
     bare: Option<Encoded>,
@@ -38,8 +38,8 @@ pub(in crate::broadcast) struct Copier<'a> {
 
 impl<'a> Copier<'a> {
     /// For a message as it came in; this node adds itself to the path.
-    pub(in crate::broadcast) fn new(rumor: &'a Rumor<'a>, outlets: Outlets<'a>) -> Self {
-        Self { rumor, outlets, whole: None, bare: None, sent: 0, bytes: 0 }
+    pub(in crate::broadcast) fn new(rumor: &'a Rumor<'a>, components: Components<'a>) -> Self {
+        Self { rumor, components, whole: None, bare: None, sent: 0, bytes: 0 }
     }
 
     /// Sends the copies and queues the signals. Calls `on_first` for each link on which the message
@@ -54,9 +54,9 @@ impl<'a> Copier<'a> {
         let (id, repair) = (self.rumor.id, fx.config.spreading.repair);
         for act in acts {
             let (Act::Copy(link) | Act::Tell(link, ..)) = act;
-            let Some(to) = self.outlets.links.node(link) else { continue };
+            let Some(to) = self.components.links.node(link) else { continue };
             if let Act::Tell(_, signal, value) = act {
-                self.outlets.signals.queue(to, signal, About { id, value });
+                self.components.signals.queue(to, signal, About { id, value });
                 continue;
             }
             let on_link = copies.on(link);
@@ -66,9 +66,11 @@ impl<'a> Copier<'a> {
             // Without acknowledgements there is no congestion control either.
             let is_awaited = repair && link.unwatched_node().is_none();
             let is_sent = self.try_send(fx, to, (is_first, is_bare, is_awaited));
-            // Every neighbour would send it the whole history. It fetches each message once instead.
-            let is_absent = LinkRecord::is_written_off;
-            if !is_sent && is_awaited && self.outlets.links.get(link).is_some_and(is_absent) {
+            // Nothing is queued for an unreachable peer, or every neighbour would later send it the
+            // whole history. It fetches each message once instead.
+            let is_unreachable =
+                || self.components.links.get(link).is_some_and(LinkRecord::is_unreachable);
+            if !is_sent && is_awaited && is_unreachable() {
                 on_link.sent_bare = on_link.sent_bare.saturating_add(1);
                 if is_first {
                     on_link.ack = Ack::Settled;
@@ -79,8 +81,10 @@ impl<'a> Copier<'a> {
             // A queued copy counts as bare until its payload is sent.
             on_link.sent_bare = on_link.sent_bare.saturating_add(u8::from(is_bare || !is_sent));
             if !is_sent {
+                let waits_for_window = is_bare || !fx.needs_chunks(to, self.rumor);
+                fx.transport_counters().copies_queued += u64::from(waits_for_window);
                 let copy = Queued { id, link, is_bare, since: fx.now };
-                self.outlets.transport.queue(fx, to, copy, is_first);
+                self.components.transport.queue(fx, to, copy, is_first);
             }
             if !is_awaited {
                 on_link.ack = Ack::Settled;
@@ -88,7 +92,7 @@ impl<'a> Copier<'a> {
                 on_link.ack = if is_sent { Ack::Open } else { Ack::Queued };
                 on_first(link);
             } else if is_bare && !is_sent {
-                self.outlets.acks.queue(to, id);
+                self.components.acks.queue(to, id);
             }
         }
     }
@@ -104,8 +108,7 @@ impl<'a> Copier<'a> {
             return false;
         }
         let frame = self.frame(fx, is_bare);
-        if is_awaited && !self.outlets.transport.try_send(fx, to, frame.len()) {
-            fx.transport_counters().copies_queued += 1;
+        if is_awaited && !self.components.transport.try_send(fx, to, frame.len()) {
             return false;
         }
         self.bytes += frame.len() as u64;
@@ -127,7 +130,7 @@ impl<'a> Copier<'a> {
         };
         *frame.get_or_insert_with(|| {
             let frame = fx.encode_onward(&Rumor { payload, ..*self.rumor });
-            self.outlets.transport.on_short_message(fx.now, frame.len());
+            self.components.transport.on_short_message(fx.now, frame.len());
             frame
         })
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::datagram::outbox::FRAME_BYTES_MAX;
 use crate::time::Monotonic;
 
-/// Frames that waited for longer were said again meanwhile, or are asked for.
+/// Older frames are dropped: they have been retransmitted meanwhile, or repair requests them.
 /// A handshake takes one RTT, and its nonces are good for at least this long.
 const TIME_MAX: Duration = Duration::from_secs(4);
 
