@@ -103,11 +103,19 @@ impl Membership {
     fn measure_paths(&mut self, fx: &mut Effects) {
         for peer in self.peers.iter_mut().filter(|peer| peer.is_linked() && peer.incarnation > 0) {
             let (node, is_loopback) = (peer.addr.node, is_near(peer.addr.addr));
-            if peer.delay.on_heartbeat(&fx.config.timing, is_loopback) {
+            if peer.delay.is_awaited(fx.now) {
+                continue;
+            }
+            let needs_rtt = peer.delay.on_heartbeat(&fx.config.timing, is_loopback);
+            let needs_features = !is_loopback && fx.sessions.supports(node, CHUNKS).is_none();
+            if needs_rtt {
                 fx.send_timestamp(node);
             }
-            if !is_loopback && fx.sessions.supports(node, CHUNKS).is_none() {
+            if needs_features {
                 fx.send(node, &fx.capability_probe());
+            }
+            if needs_rtt || needs_features {
+                peer.delay.on_measurement_sent(fx.now, &fx.config.timing);
             }
         }
     }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use crate::config::Timing;
+use crate::time::Monotonic;
 
 /// A longer sample comes from a peer that was suspended.
 const RTT_MAX: Duration = Duration::from_secs(10);
@@ -13,6 +14,8 @@ const HEARTBEATS_PER_SAMPLE: u8 = 8;
 pub(crate) struct PathDelay {
     latest_ms: Option<u16>,
     heartbeats_to_sample: u8,
+    /// Until then, the reply to the last measurement may still be on its way.
+    awaited_until: Monotonic,
 }
 
 impl PathDelay {
@@ -24,6 +27,18 @@ impl PathDelay {
         let has_jumped = self.latest_ms.is_none_or(|before| ms / 2 > before);
         self.heartbeats_to_sample = if has_jumped { 0 } else { HEARTBEATS_PER_SAMPLE };
         self.latest_ms = Some(ms);
+        self.awaited_until = Monotonic::default();
+    }
+
+    /// Whether a measurement was sent too recently to be repeated.
+    pub(crate) fn is_awaited(self, now: Monotonic) -> bool {
+        now < self.awaited_until
+    }
+
+    /// Heartbeats come quickly after a change of links, and on a long path each repeated
+    /// measurement would get a reply of its own. So it waits for a heartbeat at the idle rate.
+    pub(crate) fn on_measurement_sent(&mut self, now: Monotonic, timing: &Timing) {
+        self.awaited_until = now + self.allowance(timing).max(timing.summary_interval_max / 2);
     }
 
     /// The RTT if the configured timeouts are too short for it, and otherwise zero.
