@@ -476,6 +476,7 @@ impl Runtime {
                 // The client may have hung up.
                 Ok(Command::Member(reply)) => drop(reply.try_send(self.node.member_info())),
                 Ok(Command::Transport(reply)) => drop(reply.try_send(self.node.transport_status())),
+                Ok(Command::Traffic(reply)) => drop(reply.try_send(self.node.traffic())),
                 Ok(Command::Excerpt(request, reply)) => {
                     drop(reply.try_send(Excerpt::of(self.answer(request))));
                 }

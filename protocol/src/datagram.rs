@@ -9,5 +9,6 @@ pub(crate) mod frame;
 pub(crate) mod header;
 pub(crate) mod outbox;
 pub(crate) mod path;
+pub(crate) mod purpose;
 pub(crate) mod sessions;
 pub(crate) mod transfer;

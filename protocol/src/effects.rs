@@ -11,6 +11,7 @@ use crate::datagram::discovery::Discovery;
 use crate::datagram::extension::Extension;
 use crate::datagram::frame::{Frame, RUMOR_FIELDS_BYTES_MAX, Rumor};
 use crate::datagram::outbox::{Encoded, FRAME_BYTES_MAX, Outbox, Outputs, is_near};
+use crate::datagram::purpose::{MessageTraffic, Purpose};
 use crate::datagram::sessions::Sessions;
 use crate::datagram::sessions::packing::Packing;
 use crate::datagram::transfer::{Manifest, TransferFrame};
@@ -35,6 +36,7 @@ pub(crate) struct Effects {
     pub(crate) outbox: Outbox,
     pub(crate) sessions: Sessions,
     pub(crate) counters: Counters,
+    pub(crate) traffic: MessageTraffic,
     /// Allocated on first use, to keep simulated nodes small.
     pub(crate) transport_counters: Option<Box<TransportCounters>>,
     pub(crate) events: Vec<Event>,
@@ -59,6 +61,7 @@ impl Effects {
             outbox: Outbox::default(),
             sessions: Sessions::new(config, now.monotonic),
             counters: Counters::default(),
+            traffic: MessageTraffic::default(),
             transport_counters: None,
             events: Vec::new(),
         }
@@ -103,7 +106,7 @@ impl Effects {
     pub(crate) fn send_transfer(&mut self, to: NodeId, frame: &TransferFrame<'_>) {
         let mut body = Vec::new();
         let kind = frame.encode_into(&mut body);
-        self.send(to, &Frame::Extension { kind, body: &body });
+        self.send_for(Purpose::Signal, to, &Frame::Extension { kind, body: &body });
     }
 
     /// Encodes a rumor for relaying.
@@ -134,7 +137,7 @@ impl Effects {
         out: &mut Outputs,
     ) {
         out.events.append(&mut self.events);
-        let Self { config, now, outbox, sessions, counters, .. } = self;
+        let Self { config, now, outbox, sessions, counters, traffic, .. } = self;
         sessions.release(*now, outbox);
         // Most flushes find nothing to send.
         if !outbox.is_empty() {
@@ -143,7 +146,7 @@ impl Effects {
                 Some(config.directory[at].addr)
             };
             let addr_of = |node| addr_of(node).or_else(|| in_directory(node));
-            Packing { config, now: *now, sessions, out, counters }.pack(outbox, addr_of);
+            Packing { config, now: *now, sessions, out, counters, traffic }.pack(outbox, addr_of);
         }
         sessions.flush(out, counters);
     }
@@ -168,6 +171,11 @@ impl Effects {
     /// Sends a control frame to a peer.
     pub(crate) fn send(&mut self, to: NodeId, frame: &Frame<'_>) {
         self.outbox.send(to, None, frame, &mut self.counters);
+    }
+
+    /// Like [`Effects::send`], for a frame whose purpose depends on its context.
+    pub(crate) fn send_for(&mut self, purpose: Purpose, to: NodeId, frame: &Frame<'_>) {
+        self.outbox.send_for(purpose, to, None, frame, &mut self.counters);
     }
 
     /// Sends ids in as many control frames as it takes to fit each into one packet on any path.

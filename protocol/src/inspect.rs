@@ -137,6 +137,11 @@ impl Node {
         self.broadcast.store.knows(id)
     }
 
+    /// Returns whether any hop of a stored message's first copy was a repair.
+    pub fn was_repaired(&self, id: MessageId) -> bool {
+        self.broadcast.store.get(id).is_some_and(|record| record.repaired)
+    }
+
     /// Returns the node's current incarnation.
     pub fn incarnation(&self) -> Incarnation {
         self.fx.config.start.incarnation
@@ -174,9 +179,9 @@ impl Node {
         self.fx.counters.clone()
     }
 
-    /// Returns the number of datagrams sent that contained copies of messages.
-    pub fn rumor_datagrams_sent(&self) -> u64 {
-        self.fx.counters.rumor_datagrams_sent
+    /// Returns the number of received summaries that differed from this node's ids.
+    pub fn summaries_differing(&self) -> u64 {
+        self.fx.counters.summaries_differing
     }
 
     /// Returns the number of copies of messages received.

@@ -178,6 +178,7 @@ pub use node::Node;
 pub use report::survey::{
     Answer, Member, MemberInfo, MemberState, Query, QueryResult, Survey, SurveyBusyError, SurveyId,
 };
+pub use report::traffic::{TrafficCounters, Volume};
 pub use report::transport::{LinkStatus, TransportCounters, TransportStatus};
 pub use report::{
     Aggregate, AggregationId, AggregationInfo, AggregationTask, Counters, Event, Holding, Mass,

@@ -18,6 +18,7 @@ use crate::datagram::discovery;
 use crate::datagram::frame::{Frame, Rumor};
 use crate::datagram::header::{Dropped, MAGIC};
 use crate::datagram::outbox::Outputs;
+use crate::datagram::purpose::Purpose;
 use crate::datagram::transfer::TransferFrame;
 use crate::effects::{Buffers, Effects};
 use crate::ids::{Incarnation, MessageId, NodeId, PeerAddr};
@@ -185,7 +186,7 @@ impl Node {
             // One that was overtaken may have been held back, so it shows no life.
             let counts = |frame: &&Frame<'_>| datagram.is_newest || !frame.shows_life();
             for frame in datagram.frames.iter().filter(counts) {
-                self.on_frame(sender.node, frame);
+                self.on_frame(sender.node, frame, &datagram.frames);
                 self.sync_layers();
             }
         }
@@ -206,8 +207,8 @@ impl Node {
         self.broadcast.sequence = 0;
     }
 
-    /// Dispatches a frame to its handler.
-    fn on_frame(&mut self, from: NodeId, frame: &Frame<'_>) {
+    /// Dispatches one of a datagram's `frames` to its handler.
+    fn on_frame(&mut self, from: NodeId, frame: &Frame<'_>, frames: &[Frame<'_>]) {
         let Some(sender) = self.membership.sender(from) else { return };
         let Self { fx, membership, broadcast, .. } = self;
         if frame.is_repair() && !fx.config.spreading.repair {
@@ -219,7 +220,9 @@ impl Node {
             Frame::Got(ids) => broadcast.on_got(fx, sender, ids),
             Frame::Want(ids) => broadcast.on_want(fx, sender, ids),
             Frame::Lacks(ids) => broadcast.on_lacks(fx, sender, ids),
-            Frame::Timestamp(stamp) => fx.send(from, &Frame::Echo(*stamp)),
+            Frame::Timestamp(stamp) => {
+                fx.send_for(Purpose::of_echo(frames), from, &Frame::Echo(*stamp))
+            }
             Frame::Echo(stamp) => {
                 membership.on_echo(fx, from, *stamp);
                 broadcast.on_echo(fx, sender, *stamp);

@@ -13,6 +13,7 @@ mod aggregate;
 mod notice;
 mod sent;
 pub(crate) mod survey;
+pub(crate) mod traffic;
 pub(crate) mod transport;
 
 pub use aggregate::{

@@ -7,7 +7,9 @@
 //! A node holds at most four large payloads on their way in and four on their way out, however many
 //! clients it has. The other clients wait.
 
-use gossip_protocol::{Event, Holding, MessageId, Query, Refused, TransportStatus};
+use gossip_protocol::{
+    Event, Holding, MessageId, Query, Refused, TrafficCounters, TransportStatus,
+};
 use serde::{Deserialize, Serialize};
 
 use super::{Request, Response};
@@ -80,6 +82,8 @@ pub(super) enum PayloadRequest {
     Send { bytes: u64, relays: u8 },
     /// Answered with `Payload` or `NotRetained`.
     Get(MessageId),
+    /// Answered with `Traffic`.
+    Traffic,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -100,4 +104,5 @@ pub(super) enum PayloadResponse {
     Wait,
     /// The socket loop did not answer in time.
     Busy,
+    Traffic(TrafficCounters),
 }

@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, after, bounded};
 use gossip_protocol::{
-    Event, Holding, Limits, MemberInfo, MessageId, Query, Refused, Survey, TransportStatus,
+    Event, Holding, Limits, MemberInfo, MessageId, Query, Refused, Survey, TrafficCounters,
+    TransportStatus,
 };
 use rustix::net::{SendFlags, sendto};
 
@@ -50,6 +51,8 @@ pub(super) enum Command {
     CountTooLong(usize),
     /// Report on congestion control, large messages and slow peers.
     Transport(Sender<TransportStatus>),
+    /// Report the datagrams sent, by purpose.
+    Traffic(Sender<TrafficCounters>),
     /// Add a subscriber, which gets all events after the reply.
     Subscribe(Subscriber, Sender<Response>),
     /// Describe the node.
@@ -292,6 +295,10 @@ impl PayloadService for CommandQueue {
                 events.pause(PAUSE);
             }
         }
+    }
+
+    fn traffic(&self) -> Result<TrafficCounters, Unanswered> {
+        self.wait(&self.request(Command::Traffic)?, ANSWER_TIMEOUT)
     }
 
     fn transport(&self) -> Result<TransportStatus, Unanswered> {

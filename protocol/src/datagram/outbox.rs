@@ -12,6 +12,7 @@ use crate::datagram::codec;
 use crate::datagram::frame::{self, Frame, Rumor};
 use crate::datagram::header::{HEADER_BYTES_MAX, TAG_BYTES};
 use crate::datagram::path;
+use crate::datagram::purpose::Purpose;
 use crate::datagram::transfer::{COPY_PATH_BYTES_MAX, Manifest, TransferFrame};
 use crate::ids::{NodeId, PeerAddr};
 use crate::report::{Counters, Event};
@@ -70,9 +71,15 @@ pub(crate) struct Encoded {
     end: usize,
     pub(super) rumor: bool,
     pub(super) summary: bool,
+    pub(super) purpose: Purpose,
 }
 
 impl Encoded {
+    /// Overrides the purpose under which the frame is counted.
+    pub(crate) fn with_purpose(self, purpose: Purpose) -> Self {
+        Self { purpose, ..self }
+    }
+
     /// Its length.
     pub(crate) fn len(&self) -> usize {
         self.end - self.start
@@ -124,7 +131,7 @@ impl Outbox {
         codec::encode_into(frame, &mut self.bytes);
         let (rumor, summary) =
             (matches!(frame, Frame::Rumor(_)), matches!(frame, Frame::Summary(_)));
-        Encoded { start, end: self.bytes.len(), rumor, summary }
+        Encoded { start, end: self.bytes.len(), rumor, summary, purpose: Purpose::of(frame) }
     }
 
     /// Encodes a rumor as `node` passes it on: one hop further, with `node` at the end of its
@@ -168,7 +175,9 @@ impl Outbox {
         // The same bytes as `Frame::Extension`, whose body serde would write one by one.
         codec::encode_into(&(frame::EXTENSION, kind, self.scratch.len()), &mut self.bytes);
         self.bytes.extend_from_slice(&self.scratch);
-        Encoded { start, end: self.bytes.len(), rumor: true, summary: false }
+        let is_chunk = matches!(frame, TransferFrame::Chunk(_));
+        let purpose = if is_chunk { Purpose::Payload } else { Purpose::Signal };
+        Encoded { start, end: self.bytes.len(), rumor: true, summary: false, purpose }
     }
 
     /// Puts an encoded frame for one receiver.
@@ -182,10 +191,10 @@ impl Outbox {
     }
 
     /// Puts frames that waited for one receiver before all others, as they were encoded then.
-    pub(crate) fn put_ahead(&mut self, to: NodeId, frames: &[u8], rumor: bool) {
+    pub(crate) fn put_ahead(&mut self, to: NodeId, frames: &[u8], rumor: bool, purpose: Purpose) {
         let start = self.bytes.len();
         self.bytes.extend_from_slice(frames);
-        let frame = Encoded { start, end: self.bytes.len(), rumor, summary: false };
+        let frame = Encoded { start, end: self.bytes.len(), rumor, summary: false, purpose };
         self.items.insert(0, Item { to, named: None, frame, is_first: rumor });
     }
 
@@ -198,11 +207,23 @@ impl Outbox {
         frame: &Frame<'_>,
         counters: &mut Counters,
     ) {
+        self.send_for(Purpose::of(frame), to, named, frame, counters);
+    }
+
+    /// Like [`Outbox::send`], for a frame whose purpose depends on its context.
+    pub(crate) fn send_for(
+        &mut self,
+        purpose: Purpose,
+        to: NodeId,
+        named: Option<SocketAddr>,
+        frame: &Frame<'_>,
+        counters: &mut Counters,
+    ) {
         if self.control_bytes > CONTROL_BYTES_MAX {
             counters.limit_control_dropped += 1;
             return;
         }
-        let frame = self.encode(frame);
+        let frame = self.encode(frame).with_purpose(purpose);
         self.control_bytes += frame.len();
         self.items.push(Item { to, named, frame, is_first: false });
     }

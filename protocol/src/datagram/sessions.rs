@@ -351,7 +351,7 @@ impl Sessions {
             let Ok(at) = self.place(node) else { continue };
             let waited = std::mem::take(&mut self.peers[at].meeting().waiting);
             if waited.is_fresh(now) {
-                outbox.put_ahead(node, &waited.frames, waited.rumors);
+                outbox.put_ahead(node, &waited.frames, waited.rumors, waited.purpose);
             }
         }
     }
@@ -465,13 +465,12 @@ impl Sessions {
         &mut self,
         now: Monotonic,
         to: NodeId,
-        frame: &[u8],
-        is_rumor: bool,
+        frame: outbox::Encoded,
+        buffer: &[u8],
         counters: &mut Counters,
     ) {
-        let kept = self
-            .place(to)
-            .is_ok_and(|at| self.peers[at].meeting().waiting.put(frame, is_rumor, now));
+        let kept =
+            self.place(to).is_ok_and(|at| self.peers[at].meeting().waiting.put(frame, buffer, now));
         counters.limit_waiting_dropped += u64::from(!kept);
     }
 

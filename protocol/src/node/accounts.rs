@@ -6,6 +6,7 @@ use super::Node;
 use crate::broadcast::Broadcast;
 use crate::ids::{MessageId, NodeId};
 use crate::membership::peers::Peer;
+use crate::report::traffic::TrafficCounters;
 use crate::report::{Holding, MessageInfo, MessagePage, MessageQuery, PeerInfo, Status};
 
 impl Node {
@@ -80,6 +81,12 @@ impl Node {
     pub fn owes_copies(&self) -> bool {
         let Broadcast { recovery, strategy, transport, .. } = &self.broadcast;
         recovery.replies.is_pending() || strategy.is_spreading() || transport.is_sending()
+    }
+
+    /// Returns the datagrams sent since the node started, by purpose.
+    #[must_use]
+    pub fn traffic(&self) -> TrafficCounters {
+        self.fx.traffic.split(&self.fx.counters)
     }
 
     /// Returns a snapshot of the node's state, limits and counters.

@@ -5,7 +5,9 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use crossbeam_channel::after;
-use gossip_protocol::{Holding, MESSAGE_BYTES_MAX, MessageId, Refused, TransportStatus};
+use gossip_protocol::{
+    Holding, MESSAGE_BYTES_MAX, MessageId, Refused, TrafficCounters, TransportStatus,
+};
 
 use super::{EXCERPT_BYTES_MAX, Excerpt, PayloadRequest, PayloadResponse, VERSION};
 use crate::control::client::{Client, Error, Subscription, failed};
@@ -194,6 +196,22 @@ impl PayloadClient {
         }
         match self.exchange(&PayloadRequest::Transport)? {
             PayloadResponse::Transport(status) => Ok(Some(*status)),
+            _ => Err(self.rubbish()),
+        }
+    }
+
+    /// Returns the datagrams that the node has sent, by purpose, or `None` if it runs release
+    /// 577b404, which does not count them.
+    ///
+    /// # Errors
+    ///
+    /// The same as [`Client::ask`].
+    pub fn traffic(&mut self) -> Result<Option<TrafficCounters>, Error> {
+        if self.is_old {
+            return Ok(None);
+        }
+        match self.exchange(&PayloadRequest::Traffic)? {
+            PayloadResponse::Traffic(traffic) => Ok(Some(traffic)),
             _ => Err(self.rubbish()),
         }
     }

@@ -5,7 +5,7 @@ use std::net::TcpStream;
 use std::sync::Arc;
 use std::time::Duration;
 
-use gossip_protocol::{Holding, MessageId, Refused, TransportStatus};
+use gossip_protocol::{Holding, MessageId, Refused, TrafficCounters, TransportStatus};
 
 use super::{IDLE_TIMEOUT, SUBSCRIBER_TIMEOUT, Service};
 use crate::control::cluster::Unanswered;
@@ -51,6 +51,8 @@ pub(crate) trait PayloadService: Service {
     fn subscribe_to_excerpts(&self, send: &mut dyn FnMut(Vec<Excerpt>) -> io::Result<()>);
 
     fn transport(&self) -> Result<TransportStatus, Unanswered>;
+
+    fn traffic(&self) -> Result<TrafficCounters, Unanswered>;
 }
 
 /// Serves requests until the connection closes or sends an invalid frame.
@@ -62,6 +64,7 @@ pub(super) fn serve(stream: &mut TcpStream, service: &dyn PayloadService) -> io:
             PayloadRequest::Transport => {
                 service.transport().map(|status| PayloadResponse::Transport(Box::new(status)))
             }
+            PayloadRequest::Traffic => service.traffic().map(PayloadResponse::Traffic),
             PayloadRequest::Check { bytes } => Ok(service
                 .check(bytes)
                 .map_or_else(PayloadResponse::Refused, |()| PayloadResponse::Proceed)),

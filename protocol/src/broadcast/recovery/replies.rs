@@ -13,6 +13,7 @@ use crate::broadcast::transmit::{self, Form};
 use crate::broadcast::transport::Transport;
 use crate::datagram::frame::Frame;
 use crate::datagram::outbox::FRAME_BYTES_MAX;
+use crate::datagram::purpose::Purpose;
 use crate::effects::Effects;
 use crate::ids::link::{LinkId, Sender};
 use crate::ids::set::{self, IdRange};
@@ -143,7 +144,7 @@ impl Replies {
                         store.update_at(slot, |it| {
                             it.repairs_sent = it.repairs_sent.saturating_add(1)
                         });
-                        fx.outbox.put(*to, frame);
+                        fx.outbox.put(*to, frame.with_purpose(Purpose::Repair));
                         channel.on_sent(fx.now, frame.len());
                         fx.counters.repairs_sent += 1;
                         fx.counters.repair_bytes_sent += frame.len() as u64;

@@ -8,6 +8,7 @@ use super::Sessions;
 use crate::config::{Config, UDP_PAYLOAD_BYTES_MAX};
 use crate::datagram::header::{HEADER_BYTES_MAX, TAG_BYTES};
 use crate::datagram::outbox::{Item, Outbox, Outputs, REMOTE_BYTES_MAX, count, is_near};
+use crate::datagram::purpose::MessageTraffic;
 use crate::ids::{NodeId, PeerAddr};
 use crate::report::Counters;
 use crate::time::Monotonic;
@@ -20,6 +21,7 @@ pub(crate) struct Packing<'a> {
     /// Where datagrams are appended.
     pub(crate) out: &'a mut Outputs,
     pub(crate) counters: &'a mut Counters,
+    pub(crate) traffic: &'a mut MessageTraffic,
 }
 
 impl Packing<'_> {
@@ -34,14 +36,14 @@ impl Packing<'_> {
 
     /// Packs the frames for one receiver.
     fn pack_for(&mut self, to: PeerAddr, mut items: &[Item], buffer: &[u8]) {
-        let Self { config, now, sessions, out, counters } = self;
+        let Self { config, now, sessions, out, counters, traffic } = self;
         let bytes = |item: &Item| item.frame.bytes(buffer);
         let Some(session) = sessions.ready(config, *now, to, counters) else {
             for item in items {
                 if item.frame.summary {
                     sessions.owe_summary(to.node);
                 } else {
-                    sessions.wait(*now, to.node, bytes(item), item.frame.rumor, counters);
+                    sessions.wait(*now, to.node, item.frame, buffer, counters);
                 }
             }
             return;
@@ -55,6 +57,8 @@ impl Packing<'_> {
                 packed.iter().for_each(|item| datagram.extend_from_slice(bytes(item)));
             });
             count(packed.iter().any(|item| item.frame.rumor), length, counters);
+            let purpose = packed.iter().map(|item| item.frame.purpose).min();
+            traffic.count(purpose.unwrap_or_default(), length);
         }
     }
 }
@@ -110,6 +114,7 @@ mod tests {
             sessions: &mut sessions,
             out: &mut out,
             counters: &mut counters,
+            traffic: &mut MessageTraffic::default(),
         };
         packing.pack(outbox, |node| Some(addr(node)));
         let seen = |(to, range): &(PeerAddr, Range<usize>)| {
@@ -202,6 +207,7 @@ mod tests {
                 sessions: &mut sessions,
                 out: &mut out,
                 counters: &mut counters,
+                traffic: &mut MessageTraffic::default(),
             }
             .pack(&mut outbox, |_| Some(named));
             let mut lengths: Vec<usize> = out.datagrams().map(|(_, bytes)| bytes.len()).collect();

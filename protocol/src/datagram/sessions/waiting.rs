@@ -3,7 +3,8 @@
 
 use std::time::Duration;
 
-use crate::datagram::outbox::FRAME_BYTES_MAX;
+use crate::datagram::outbox::{Encoded, FRAME_BYTES_MAX};
+use crate::datagram::purpose::Purpose;
 use crate::time::Monotonic;
 
 /// Older frames are dropped: they have been retransmitted meanwhile, or repair requests them.
@@ -16,6 +17,8 @@ pub(super) struct Waiting {
     pub(super) frames: Vec<u8>,
     /// Whether a rumor is among them.
     pub(super) rumors: bool,
+    /// The purpose of the datagram that they will form.
+    pub(super) purpose: Purpose,
     /// Whether a summary was to go with them.
     pub(super) summary: bool,
     since: Monotonic,
@@ -23,15 +26,16 @@ pub(super) struct Waiting {
 
 impl Waiting {
     /// Has a frame wait. False if it is lost for want of room.
-    pub(super) fn put(&mut self, frame: &[u8], is_rumor: bool, now: Monotonic) -> bool {
+    pub(super) fn put(&mut self, frame: Encoded, buffer: &[u8], now: Monotonic) -> bool {
         if !self.is_fresh(now) {
             *self = Self { since: now, summary: self.summary, ..Self::default() };
         }
         // They leave as one datagram, which has to fit any path.
         let fits = self.frames.len() + frame.len() <= FRAME_BYTES_MAX;
         if fits {
-            self.frames.extend_from_slice(frame);
-            self.rumors |= is_rumor;
+            self.frames.extend_from_slice(frame.bytes(buffer));
+            self.rumors |= frame.rumor;
+            self.purpose = self.purpose.min(frame.purpose);
         }
         fits
     }

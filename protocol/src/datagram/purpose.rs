@@ -1,0 +1,79 @@
+//! Classifies outgoing frames by purpose, for [`TrafficCounters`].
+
+use crate::datagram::frame::{Frame, Signal};
+use crate::report::Counters;
+use crate::report::traffic::{TrafficCounters, Volume};
+
+/// Why a frame is sent. A datagram has the smallest purpose of its frames.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Purpose {
+    Payload,
+    Repair,
+    Signal,
+    #[default]
+    Idle,
+}
+
+impl Purpose {
+    /// Returns the usual purpose of a frame. Only the sender knows whether a copy is a repair, what
+    /// an echo answers, and what an extension contains, so it overrides the result for those.
+    pub(crate) fn of(frame: &Frame<'_>) -> Self {
+        match frame {
+            Frame::Rumor(rumor) if rumor.payload.is_empty() => Self::Signal,
+            Frame::Rumor(_) => Self::Payload,
+            Frame::Have(_)
+            | Frame::Want(_)
+            | Frame::Lacks(_)
+            | Frame::Ranges(_)
+            | Frame::Offer(_) => Self::Repair,
+            // A pull strategy calls and answers in every round, with or without messages.
+            Frame::Signal { signal: Signal::Call | Signal::Answer, .. } => Self::Idle,
+            // A mesh grafts and prunes on a timer.
+            Frame::Signal { about, .. } if about.is_empty() => Self::Idle,
+            Frame::Signal { .. } | Frame::Got(_) | Frame::BackPressure(_) => Self::Signal,
+            Frame::Summary(_)
+            | Frame::Beat(_)
+            | Frame::Neighbours(_)
+            | Frame::Unlink
+            | Frame::Leave
+            | Frame::Probe { .. }
+            | Frame::Answer { .. }
+            | Frame::ProbeFor { .. }
+            | Frame::Vouch { .. }
+            | Frame::Shuffle { .. }
+            | Frame::Component(_)
+            | Frame::Share(_)
+            | Frame::Timestamp(_)
+            | Frame::Echo(_)
+            | Frame::Extension { .. } => Self::Idle,
+        }
+    }
+
+    /// Returns the purpose of the echo of a timestamp that arrived among `frames`. Unless they are
+    /// idle traffic, the echo acknowledges them.
+    pub(crate) fn of_echo(frames: &[Frame<'_>]) -> Self {
+        let is_idle = frames.iter().all(|frame| Self::of(frame) == Self::Idle);
+        if is_idle { Self::Idle } else { Self::Signal }
+    }
+}
+
+/// The traffic of each purpose except [`Purpose::Idle`], which is the rest of a node's total.
+#[derive(Debug, Default)]
+pub(crate) struct MessageTraffic([Volume; Purpose::Idle as usize]);
+
+impl MessageTraffic {
+    /// Counts one datagram.
+    pub(crate) fn count(&mut self, purpose: Purpose, bytes: usize) {
+        if let Some(volume) = self.0.get_mut(purpose as usize) {
+            volume.datagrams += 1;
+            volume.bytes += bytes as u64;
+        }
+    }
+
+    /// Splits the total in `counters` by purpose.
+    pub(crate) fn split(&self, counters: &Counters) -> TrafficCounters {
+        let [payload, repair, signals] = self.0;
+        let total = Volume { datagrams: counters.datagrams_sent, bytes: counters.bytes_sent };
+        TrafficCounters { payload, repair, signals, idle: total - payload - repair - signals }
+    }
+}
