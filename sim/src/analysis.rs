@@ -3,7 +3,9 @@
 //! | Module | Contents |
 //! |---|---|
 //! | [`metrics`] | The definitions of coverage, latency, hop count, redundancy and cost |
-//! | [`summary`] | The named metrics of a whole run, as they appear in tables and files |
+//! | [`accounting`] | Traffic by purpose, and the rate of idle traffic |
+//! | [`summary`] | The basic named metrics of a whole run |
+//! | [`run_metrics`] | All named metrics, as they appear in tables and files, and their intervals |
 //! | [`trace`] | One message in detail, reconstructed from what each node reports |
 //! | [`curve`] | Coverage over time, averaged over messages and runs |
 //! | [`convergence`] | The error of aggregation estimates |
@@ -13,9 +15,11 @@
 //! [`summary`], [`trace`] and the simulator's [`Outcome`](crate::simulator::experiment::Outcome)
 //! are views of [`metrics`], so a metric means the same in each. Nothing here performs I/O.
 
+pub mod accounting;
 pub mod convergence;
 pub mod curve;
 pub mod metrics;
+pub mod run_metrics;
 pub mod statistics;
 pub mod summary;
 pub mod theory;

@@ -40,7 +40,8 @@
 //! | Choose a strategy or disable repair | [`Experiment::spreading`](simulator::experiment::Experiment::spreading) |
 //! | Crash nodes or partition the network | [`Incident`](simulator::experiment::Incident) |
 //! | Read an edge list, DOT, GML or GraphML | [`topology::file::read`] |
-//! | List the available metrics | [`FIGURES`](analysis::summary::FIGURES) |
+//! | List the available metrics | [`metrics`](analysis::run_metrics::metrics) |
+//! | Get costs per message, and intervals | [`RunMetrics`](analysis::run_metrics::RunMetrics), [`Summary`](analysis::run_metrics::Summary) |
 //! | Compare a result with a published model | [`analysis::theory::laws`] |
 //! | Show progress, stop early or capture packets | [`Running`](simulator::experiment::Running) |
 //! | Model an MTU, narrow links and their queues | [`Hosts`](simulator::Hosts) |

@@ -14,7 +14,8 @@ use std::time::Duration;
 
 use gossip_protocol::{
     self as protocol, Buffers, Config, Counters, FaultRule, Key, Limits, MessageId, Node, NodeId,
-    Now, Outputs, PartnerChoice, Refused, SlowPeers, Spreading, Start, Wall,
+    Now, Outputs, PartnerChoice, Refused, SlowPeers, Spreading, Start, TrafficCounters, Volume,
+    Wall,
 };
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{Rng, SeedableRng};
@@ -157,13 +158,17 @@ pub struct Simulation {
     trace: Option<Vec<String>>,
     rng: Xoshiro256PlusPlus,
     drain_after: u64,
-    /// When a node last sent copies of messages, and when one last received any.
-    last_copies_at: u64,
+    /// When a node last sent anything but idle traffic.
+    last_activity_at: u64,
+    /// When anti-entropy last found a difference between two nodes.
+    last_difference_at: Option<u64>,
+    /// When a node last received a copy of a message.
     last_arrival_at: Option<u64>,
     /// The fault rules that nodes apply to outgoing datagrams.
     node_faults: Vec<FaultRule>,
     /// The counters of nodes that have exited.
     past: Counters,
+    past_traffic: TrafficCounters,
     /// How many nodes run, paused or not.
     living: u64,
     /// The memory that all nodes use in turn, each until its next flush.
@@ -224,10 +229,12 @@ impl Simulation {
             trace: options.traced.then(Vec::new),
             rng,
             drain_after: nanos(options.drain_after),
-            last_copies_at: 0,
+            last_activity_at: 0,
+            last_difference_at: None,
             last_arrival_at: None,
             node_faults: Vec::new(),
             past: Counters::default(),
+            past_traffic: TrafficCounters::default(),
             living: 0,
             buffers: Buffers::default(),
             out: Outputs::default(),
@@ -338,29 +345,33 @@ impl Simulation {
         let now = member.now(self.at);
         self.checker.check_waits(self.at, member);
         let Some(node) = member.node.as_mut() else { return };
-        let (copies, received) = (node.rumor_datagrams_sent(), node.rumors_received());
+        let (sent, received) = (node.traffic().for_messages(), node.rumors_received());
+        let differing = node.summaries_differing();
         node.lend_buffers(std::mem::take(&mut self.buffers));
         act(node, now, &mut self.out);
         if node.rumors_received() > received {
             self.last_arrival_at = Some(self.at);
         }
+        if node.summaries_differing() > differing {
+            self.last_difference_at = Some(self.at);
+        }
         if node.deadline().is_some_and(|deadline| deadline <= now.monotonic) {
             node.tick(now);
         }
-        self.flush(at, now, copies);
+        self.flush(at, now, sent);
         if !self.feeds.is_empty() {
             self.offer(at);
         }
     }
 
-    /// Sends a node's output. `copies` is its count of rumor datagrams before this input.
-    fn flush(&mut self, at: usize, now: Now, copies: u64) {
+    /// Sends a node's output. `sent` is its traffic for messages before this input.
+    fn flush(&mut self, at: usize, now: Now, sent: Volume) {
         let Self { members, out, checker, trace, eavesdropper, at: time, buffers, .. } = self;
         let member = &mut members[at];
         let Some(node) = member.node.as_mut() else { return };
         node.flush(out);
-        if node.rumor_datagrams_sent() > copies {
-            self.last_copies_at = *time;
+        if node.traffic().for_messages() != sent {
+            self.last_activity_at = *time;
         }
         *buffers = node.take_buffers();
         let has_left = member.leaving && node.has_left(now);
@@ -401,6 +412,7 @@ impl Simulation {
     fn end(&mut self, at: usize, life: Life) {
         if let Some(node) = &self.members[at].node {
             self.past.add(&node.counters());
+            self.past_traffic = self.past_traffic + node.traffic();
             self.living -= 1;
             self.checker.ended(&self.members[at]);
         }
@@ -511,6 +523,13 @@ impl Simulation {
     #[must_use]
     pub fn traffic(&self) -> Traffic {
         self.network.traffic
+    }
+
+    /// The same traffic as [`Simulation::traffic`], split by purpose.
+    #[must_use]
+    pub fn traffic_by_purpose(&self) -> TrafficCounters {
+        let nodes = self.members.iter().filter_map(|member| member.node.as_ref());
+        nodes.fold(self.past_traffic, |sum, node| sum + node.traffic())
     }
 
     /// Returns the event log, which is empty unless [`Options::traced`] was set.

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use gossip_protocol::{Aggregate, Mass, Mixing, NodeId, NodeRanges};
-use gossip_sim::analysis::statistics::Estimate;
+use gossip_protocol::{Aggregate, Mass, Mixing, NodeId, NodeRanges, Volume};
+use gossip_sim::analysis::run_metrics::Summary;
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -72,7 +72,7 @@ pub(crate) struct Simulated {
     pub(crate) everywhere_after_us: Option<u64>,
     /// Why the run ended: `quiet`, `covered`, `time_limit` or `interrupted`.
     pub(crate) ended: &'static str,
-    /// Whether no copy was in flight at the end.
+    /// Whether no copy or acknowledgement was outstanding at the end.
     pub(crate) quiet: bool,
     /// When the last copy arrived; null if none did.
     pub(crate) last_copy_us: Option<u64>,
@@ -89,7 +89,7 @@ pub(crate) struct Simulated {
     /// m / (n - 1) - 1 for m copies with a payload and n nodes reached; null if nothing was
     /// delivered.
     pub(crate) relative_message_redundancy: Option<f64>,
-    /// The number of copies sent, including repairs.
+    /// The number of copies sent, including repairs and copies without a payload.
     pub(crate) copies: u64,
     /// The number of copies sent by repair.
     pub(crate) repairs: u64,
@@ -97,10 +97,35 @@ pub(crate) struct Simulated {
     pub(crate) with_text: u64,
     /// The size of all copies, as frames.
     pub(crate) bytes: u64,
-    /// The control traffic.
+    /// The datagrams without a copy. They include idle traffic, so they grow with `elapsed_us`.
     pub(crate) control: Traffic,
+    /// The fraction of deliveries with a repair on their path; null if nothing was delivered.
+    pub(crate) repaired_share: Option<f64>,
+    /// The datagrams that a message caused, without idle traffic; null unless `quiet`.
+    pub(crate) datagrams_per_message: Option<f64>,
+    /// Their size, without IP and UDP headers; null unless `quiet`.
+    pub(crate) bytes_per_message: Option<f64>,
+    /// All datagrams of the run.
+    pub(crate) traffic: RunTraffic,
     /// One entry per measured message.
     pub(crate) spreads: Vec<Spread>,
+}
+
+/// The datagrams of a simulated run, including lost ones. `total` is the sum of the other fields.
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct RunTraffic {
+    /// Everything that the nodes sent: the packets of `--capture`.
+    pub(crate) total: Volume,
+    /// What they sent during the warm-up. The other parts exclude it.
+    pub(crate) in_warm_up: Volume,
+    /// Datagrams with a payload that the strategy sent.
+    pub(crate) for_payload: Volume,
+    /// Acknowledgements, copies without a payload, and strategy signals about a message.
+    pub(crate) for_signals: Volume,
+    /// Probes, id listings, requests and the copies sent in reply.
+    pub(crate) for_repair: Volume,
+    /// Heartbeats, handshakes, overlay maintenance and the periodic calls of pull strategies.
+    pub(crate) idle: Volume,
 }
 
 /// The datagrams that carried no copy of a message.
@@ -234,8 +259,18 @@ pub(crate) struct Run {
 pub(crate) struct Mean {
     /// The arithmetic mean.
     pub(crate) mean: f64,
-    /// The half-width of the 95% confidence interval; null for a single run.
+    /// The lower end of the 95% confidence interval: Wilson's for a proportion, and otherwise
+    /// Student's t, cut to the metric's range. Null for a mean of a single run.
+    pub(crate) low_95: Option<f64>,
+    /// The upper end of that interval.
+    pub(crate) high_95: Option<f64>,
+    /// The half-width of the uncut t-interval, which may leave the metric's range; null for a
+    /// single run. Prefer `low_95` and `high_95`.
     pub(crate) margin_95: Option<f64>,
+    /// For a proportion, the number of trials that succeeded; otherwise null.
+    pub(crate) successes: Option<u64>,
+    /// For a proportion, the number of trials; otherwise null.
+    pub(crate) trials: Option<u64>,
     /// The number of runs that have this metric.
     pub(crate) run_count: usize,
     /// The value that a model predicts; null if none applies.
@@ -280,6 +315,8 @@ pub(crate) struct Comparison {
 pub(crate) struct Case {
     /// The value of each option that varies.
     pub(crate) values: BTreeMap<String, String>,
+    /// The strategy with all its parameters, and its switches.
+    pub(crate) spreading: Spreading,
     /// The number of completed runs.
     pub(crate) run_count: usize,
     /// Each metric's mean; null if no run has the metric.
@@ -417,7 +454,16 @@ pub(crate) enum World {
 }
 
 impl Mean {
-    pub(crate) fn of(Estimate { runs, mean, margin, .. }: Estimate) -> Self {
-        Self { mean, margin_95: margin, run_count: runs, theory: None }
+    pub(crate) fn of(Summary { estimate, interval, proportion, .. }: Summary) -> Self {
+        Self {
+            mean: estimate.mean,
+            low_95: interval.map(|interval| interval.low),
+            high_95: interval.map(|interval| interval.high),
+            margin_95: estimate.margin,
+            successes: proportion.map(|counts| counts.successes),
+            trials: proportion.map(|counts| counts.trials),
+            run_count: estimate.runs,
+            theory: None,
+        }
     }
 }

@@ -1,5 +1,6 @@
 //! Options, errors and output shared by the commands that run experiments.
 
+pub(crate) mod comparison_columns;
 pub(crate) mod comparison_page;
 pub(crate) mod comparison_table;
 pub(crate) mod error;

@@ -5,13 +5,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use gossip_protocol::MessageId;
-use gossip_sim::analysis::summary::Measured;
+use gossip_sim::analysis::run_metrics::RunMetrics;
 use gossip_sim::simulator::experiment::Experiment;
 
 use super::error::Error;
 use super::memory;
 use super::scenario::Scenario;
 use super::topology::BuiltTopology;
+
+/// The number of runs of each case that also measure the rate of idle traffic. That can take longer
+/// than the run itself, and the rate hardly varies with the seed.
+const IDLE_RUNS: u64 = 3;
 
 /// A scenario that is ready to run.
 #[derive(Debug)]
@@ -24,6 +28,9 @@ pub(crate) struct Case {
     pub(crate) backend: Backend,
     /// Hop times measured on processes, one list per message, for the simulator to sample.
     pub(crate) hop_times: Arc<[Vec<Duration>]>,
+    /// Whether links have the scenario's delay. On processes they have none by default.
+    pub(crate) is_delayed: bool,
+    first_seed: u64,
 }
 
 /// What executes a run. Flags and files call it the `world`.
@@ -64,7 +71,7 @@ impl PlannedRun {
 #[derive(Debug)]
 pub(crate) struct Run {
     pub(crate) planned: PlannedRun,
-    pub(crate) measured: Measured,
+    pub(crate) metrics: RunMetrics,
     /// The first failed delivery, if any. A results folder does not store it.
     pub(crate) shortfall: Option<Shortfall>,
     /// The duration of each hop of each message; empty for simulated runs.
@@ -104,13 +111,26 @@ impl Case {
     ) -> Result<Self, Error> {
         memory::check(&scenario, &topology)?;
         scenario.experiment(&topology, seed)?;
-        Ok(Self { values, scenario, topology, backend, hop_times: Arc::default() })
+        let is_delayed = backend == Backend::Simulator || scenario.timeline.has_delay();
+        let (hop_times, first_seed) = (Arc::default(), seed);
+        Ok(Self { values, scenario, topology, backend, hop_times, is_delayed, first_seed })
+    }
+
+    /// Gives processes the simulator's default delay, so that the two backends can be compared.
+    pub(crate) fn match_simulated_delay(&mut self) {
+        self.is_delayed = true;
+    }
+
+    /// Whether the run with this seed also measures the rate of idle traffic.
+    pub(crate) fn measures_idle(&self, seed: u64) -> bool {
+        seed.wrapping_sub(self.first_seed) < IDLE_RUNS
     }
 
     /// The parameters of the run with this seed.
     pub(crate) fn experiment(&self, seed: u64) -> Result<Experiment, Error> {
         let experiment = self.scenario.experiment(&self.topology, seed)?;
-        Ok(Experiment { hop_times: Arc::clone(&self.hop_times), ..experiment })
+        let latency = if self.is_delayed { experiment.latency } else { Duration::ZERO };
+        Ok(Experiment { latency, hop_times: Arc::clone(&self.hop_times), ..experiment })
     }
 }
 

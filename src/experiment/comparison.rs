@@ -1,7 +1,7 @@
 //! Runs grouped by case, and compared with theory.
 
-use gossip_sim::analysis::statistics::Estimate;
-use gossip_sim::analysis::summary::{FIGURES, Figure, Measured, estimate, place};
+use gossip_sim::analysis::run_metrics::{IDLE_RATES, RunMetrics, Summary};
+use gossip_sim::analysis::summary::Measured;
 use gossip_sim::analysis::theory::{Law, Shape, laws};
 use gossip_sim::topology::{Graph, Kind, measure};
 
@@ -15,7 +15,7 @@ pub(crate) struct Comparison<'a> {
     pub(crate) axes: &'a [String],
     pub(crate) cases: &'a [Case],
     /// The runs of each case.
-    groups: Vec<Vec<&'a Measured>>,
+    groups: Vec<Vec<&'a Run>>,
     /// The metrics that a model predicts.
     pub(crate) predictions: Vec<Prediction>,
 }
@@ -25,8 +25,7 @@ pub(crate) struct Comparison<'a> {
 pub(crate) struct Prediction {
     /// The index of the case.
     pub(crate) case: usize,
-    pub(crate) figure: Figure,
-    pub(crate) estimate: Estimate,
+    pub(crate) summary: Summary,
     pub(crate) law: Law,
 }
 
@@ -38,7 +37,7 @@ impl<'a> Comparison<'a> {
     ) -> Result<Self, Error> {
         let mut groups = vec![Vec::new(); cases.len()];
         for run in runs {
-            groups[run.planned.case].push(&run.measured);
+            groups[run.planned.case].push(run);
         }
         let mut comparison = Self { axes, cases, groups, predictions: Vec::new() };
         comparison.predictions = comparison.predictions()?;
@@ -50,9 +49,27 @@ impl<'a> Comparison<'a> {
         self.groups.iter().map(Vec::len).sum()
     }
 
-    /// The measurements of one case's runs.
-    pub(crate) fn measured(&self, case: usize) -> &[&'a Measured] {
-        &self.groups[case]
+    /// The basic metrics of one case's runs, with those of each message.
+    pub(crate) fn measured(&self, case: usize) -> Vec<&'a Measured> {
+        self.groups[case].iter().map(|run| &run.metrics.measured).collect()
+    }
+
+    /// The runs of one case that measure the named metric: all, or the first few for an idle rate.
+    pub(crate) fn runs(&self, case: usize, metric: &str) -> Vec<&'a RunMetrics> {
+        let measures = |run: &&&Run| {
+            !IDLE_RATES.contains(&metric) || self.cases[case].measures_idle(run.planned.seed)
+        };
+        self.groups[case].iter().filter(measures).map(|run| &run.metrics).collect()
+    }
+
+    /// The mean and confidence interval of a metric in one case; `None` if no run has it.
+    pub(crate) fn summary(&self, case: usize, metric: &str) -> Option<Summary> {
+        Summary::of(self.runs(case, metric), metric)
+    }
+
+    /// Like [`Self::summary`], but `None` unless every run has the metric.
+    pub(crate) fn summary_of_all(&self, case: usize, metric: &str) -> Option<Summary> {
+        self.summary(case, metric).filter(|summary| summary.missing == 0)
     }
 
     /// Pairs each model that applies to a case with the measurement.
@@ -75,15 +92,8 @@ impl<'a> Comparison<'a> {
                     && degree_min == degree_max,
             };
             for law in laws(&experiment, &shape) {
-                let figure = place(law.figure).map(|place| FIGURES[place]);
-                let estimate = estimate(self.measured(index).iter().copied(), law.figure);
-                let both = figure.zip(estimate);
-                predictions.extend(both.map(|(figure, estimate)| Prediction {
-                    case: index,
-                    figure,
-                    estimate,
-                    law,
-                }));
+                let summary = self.summary(index, law.figure);
+                predictions.extend(summary.map(|summary| Prediction { case: index, summary, law }));
             }
         }
         Ok(predictions)

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use gossip_sim::analysis::run_metrics::{RunMetrics, Summary, metric};
 use gossip_sim::analysis::statistics::{Estimate, student_errors};
 use gossip_sim::analysis::statistics::{Method, quantile};
-use gossip_sim::analysis::summary::{FIGURES, Figure, Measured, Unit, place};
+use gossip_sim::analysis::summary::{Figure, Unit};
 use serde::Deserialize;
 
 use super::case::Case;
@@ -96,7 +97,7 @@ pub(crate) struct Verdict {
     /// The statistic's value; `None` if too many runs lack the metric.
     pub(crate) measured: Option<f64>,
     /// The confidence interval, if the statistic is the mean.
-    pub(crate) margin: Option<Estimate>,
+    pub(crate) margin: Option<Summary>,
     pub(crate) at_least: Option<f64>,
     pub(crate) at_most: Option<f64>,
     /// The expected value, which `measured` must be `within` of.
@@ -111,7 +112,7 @@ pub(crate) struct Verdict {
 impl Expectation {
     /// Checks that the expectation is well-formed and applies to at least one of `cases`.
     pub(super) fn validate(&self, axes: &[String], cases: &[Case]) -> Result<(), ExpectationError> {
-        let figure = FIGURES[place(&self.figure).ok_or(ExpectationError::UnknownMetric)?];
+        let figure = metric(&self.figure).ok_or(ExpectationError::UnknownMetric)?;
         if let Some(of) = self.of.as_deref().filter(|of| statistic(of).is_none()) {
             return Err(ExpectationError::UnknownStatistic(of.into()));
         }
@@ -164,8 +165,8 @@ impl Expectation {
     }
 
     fn check_case(&self, comparison: &Comparison, case: usize, index: usize) -> Option<Verdict> {
-        let figure = FIGURES[place(&self.figure)?];
-        let runs = comparison.measured(case);
+        let figure = metric(&self.figure)?;
+        let runs = &comparison.runs(case, figure.name);
         let mut values: Vec<f64> = runs.iter().filter_map(|run| run.value(figure.name)).collect();
         values.sort_by(f64::total_cmp);
         let estimate = Estimate::of(&values);
@@ -202,7 +203,7 @@ impl Expectation {
                 && most.is_none_or(|most| measured <= most)
                 && is.is_none_or(|is| (measured - is).abs() <= within)
         });
-        let margin = estimate.filter(|_| of == "mean");
+        let margin = comparison.summary(case, figure.name).filter(|_| of == "mean");
         let (printed, runs) = (one(&self.printed), runs.len());
         Some(Verdict {
             case,
@@ -224,12 +225,12 @@ impl Expectation {
 /// A lower bound on the standard error of the mean, because a few runs may all agree by chance. A
 /// proportion has at least binomial variance, and so has the fractional part of an integer metric's
 /// mean. Other metrics may be exact.
-fn error_min(figure: &str, runs: &[&Measured], is: f64) -> f64 {
-    let messages = || runs.iter().flat_map(|run| &run.messages);
+fn error_min(figure: &str, runs: &[&RunMetrics], is: f64) -> f64 {
+    let messages = || runs.iter().flat_map(|run| &run.measured.messages);
     let (fraction, count) = match figure {
         "coverage" | "residue" => (is, messages().map(|message| message.nodes as f64).sum()),
         "atomic_share" => (is, messages().count() as f64),
-        "rounds" | "last_delivery_hop" | "load" => (is.fract(), runs.len() as f64),
+        "rounds" | "last_delivery_hop" | "load" | "payload_load" => (is.fract(), runs.len() as f64),
         _ => return 0.0,
     };
     (fraction * (1.0 - fraction) / count).max(0.0).sqrt()

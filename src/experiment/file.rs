@@ -114,7 +114,10 @@ impl ExperimentFile {
         };
         let seed = header.seed.unwrap_or(1);
         check_seeds(seed, seeds)?;
-        let (axes, cases) = (sweep.axes(), sweep.cases(seed, |error| locate((None, error)))?);
+        let (axes, mut cases) = (sweep.axes(), sweep.cases(seed, |error| locate((None, error)))?);
+        if sweep.backends.len() > 1 && measured.is_none() {
+            cases.iter_mut().for_each(Case::match_simulated_delay);
+        }
         let waits = |Case { scenario, .. }: &Case| {
             scenario.strategy.round().is_some() || scenario.timeline.has_pause()
         };

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use gossip_sim::analysis::metrics::Message;
-use gossip_sim::analysis::summary::{FIGURES, Measured};
+use gossip_sim::analysis::run_metrics::{RunMetrics, metric, metrics};
 use gossip_sim::simulator::experiment::STEPS;
 
 use super::case::{Case, PlannedRun, Run};
@@ -161,11 +161,13 @@ pub(super) fn read_runs(
         Err(error) => Err(Error::io("read", path.join(name), error)),
     };
     let (runs, messages) = (read(RUNS)?, read(MESSAGES)?);
-    let header = encode([run_header(axes)]);
-    if !runs.is_empty() && !runs.as_bytes().starts_with(&header) {
+    // Earlier releases wrote fewer metrics.
+    let header = csv::Reader::from_reader(runs.as_bytes()).headers().cloned().unwrap_or_default();
+    if !run_header(axes).iter().take(header.len()).eq(&header) {
         return Err(Error::folder(path, FolderError::OtherColumns));
     }
-    let mut runs: Vec<Run> = rows(&runs).filter_map(|row| parse_run(&row, planned)).collect();
+    let mut runs: Vec<Run> =
+        rows(&runs).filter_map(|row| parse_run(&header, &row, planned)).collect();
     runs.sort_by_key(|run| run.planned.number);
     runs.dedup_by_key(|run| run.planned.number);
     for row in rows(&messages) {
@@ -173,12 +175,12 @@ pub(super) fn read_runs(
         let at =
             number.map(|number: u64| runs.binary_search_by_key(&number, |run| run.planned.number));
         if let (Some(Ok(at)), Some(message)) = (at, parse_message(&row)) {
-            runs[at].measured.messages.push(message);
+            runs[at].metrics.measured.messages.push(message);
         }
     }
     // A run that sent messages has rows for them, unless a crash or a full disk lost those.
     runs.retain(|run| {
-        run.measured.value("coverage").is_none() || !run.measured.messages.is_empty()
+        run.metrics.value("coverage").is_none() || !run.metrics.measured.messages.is_empty()
     });
     Ok(runs)
 }
@@ -193,28 +195,36 @@ fn rows(text: &str) -> impl Iterator<Item = csv::StringRecord> {
 
 fn run_header(axes: &[String]) -> Vec<String> {
     let first = ["run", "seed"].map(String::from).into_iter();
-    first.chain(axes.iter().cloned()).chain(FIGURES.map(|figure| figure.name.to_owned())).collect()
+    first
+        .chain(axes.iter().cloned())
+        .chain(metrics().map(|figure| figure.name.to_owned()))
+        .collect()
 }
 
 fn run_row(case: &Case, run: &Run) -> Vec<String> {
     let first = [run.planned.number, run.planned.seed].map(|number| number.to_string()).into_iter();
     // `to_string` round-trips every `f64`.
-    let values =
-        run.measured.values.iter().map(|value| value.map_or(String::new(), |it| it.to_string()));
+    let values = run.metrics.values().map(|value| value.map_or(String::new(), |it| it.to_string()));
     first.chain(case.values.iter().cloned()).chain(values).collect()
 }
 
 /// Parses a row of `runs.csv`. Returns `None` if it is invalid or not in `planned`.
-fn parse_run(row: &csv::StringRecord, planned: &[PlannedRun]) -> Option<Run> {
+fn parse_run(
+    header: &csv::StringRecord,
+    row: &csv::StringRecord,
+    planned: &[PlannedRun],
+) -> Option<Run> {
     let number: u64 = row.get(0)?.parse().ok()?;
     let at = planned.binary_search_by_key(&number, |planned| planned.number).ok()?;
-    let first = row.len().checked_sub(FIGURES.len())?;
-    let mut values = [None; FIGURES.len()];
-    for (value, text) in values.iter_mut().zip(row.iter().skip(first)) {
-        *value = if text.is_empty() { None } else { Some(text.parse().ok()?) };
+    let is_valid = |name: &str, text: &str| {
+        metric(name).is_none() || text.is_empty() || text.parse::<f64>().is_ok()
+    };
+    if row.len() != header.len() || !header.iter().zip(row).all(|(name, it)| is_valid(name, it)) {
+        return None;
     }
-    let measured = Measured { values, messages: Vec::new() };
-    Some(Run { planned: planned[at], measured, shortfall: None, hop_times_us: Vec::new() })
+    let value = |name: &str| row.get(header.iter().position(|it| it == name)?)?.parse().ok();
+    let metrics = RunMetrics::from_values(value);
+    Some(Run { planned: planned[at], metrics, shortfall: None, hop_times_us: Vec::new() })
 }
 
 fn message_header() -> Vec<String> {
@@ -237,7 +247,7 @@ fn message_rows(run: &Run) -> impl Iterator<Item = Vec<String>> {
         let steps = message.reached_after.iter().map(|after| after.map_or(String::new(), micros));
         first.into_iter().chain(steps).collect()
     };
-    run.measured.messages.iter().map(row)
+    run.metrics.measured.messages.iter().map(row)
 }
 
 fn parse_message(row: &csv::StringRecord) -> Option<Message> {

@@ -1,8 +1,8 @@
 //! The process backend: each run starts its own network, performs the simulator's plan in real
 //! time, and stops the network.
 //!
-//! The nodes drop and delay their own datagrams, as with `inject-faults`. Unless the scenario sets
-//! a delay, none is added.
+//! The nodes drop and delay their own datagrams, as with `inject-faults`. No delay is added unless
+//! the scenario sets one or the case is compared with the simulator.
 
 use std::collections::BTreeMap;
 use std::env;
@@ -11,23 +11,29 @@ use std::time::Duration;
 
 use gossip_node::control::{Request, Response};
 use gossip_node::runtime::clock;
-use gossip_protocol::{
-    Counters, Effect, FaultRule, Incarnation, Limits, MessageId, Monotonic, NodeId, Status,
-};
-use gossip_sim::analysis::metrics::Message;
-use gossip_sim::analysis::metrics::{Delivery, Spread};
-use gossip_sim::analysis::summary::{Account, Measured};
+use gossip_protocol::{Effect, FaultRule, Limits, MessageId, Monotonic, NodeId};
+use gossip_sim::analysis::accounting::{Accounting, IdleRate, IdleWindow, anti_entropy_wait};
+use gossip_sim::analysis::metrics::{Cost, Delivery, Message, Spread};
+use gossip_sim::analysis::run_metrics::RunMetrics;
+use gossip_sim::analysis::statistics::Proportion;
+use gossip_sim::analysis::summary::Account;
 use gossip_sim::analysis::trace::Trace;
 use gossip_sim::simulator::Action;
-use gossip_sim::simulator::experiment::{Experiment, Plan, STEPS};
+use gossip_sim::simulator::experiment::{Experiment, Plan};
+use gossip_sim::topology::Graph;
+use gossip_sim::topology::file::Particulars;
+use gossip_sim::topology::file::link_traits::LinkTraits;
 use procfs::process::Process;
 use rustix::process::{WaitOptions, wait};
+use snapshot::Snapshot;
 
 use super::case::{Backend, Case, PlannedRun, Run, Shortfall};
 use super::error::Error;
 use super::observer::Observer;
 use super::topology::complement;
 use crate::network::{self, Fault, Record, Settings, StartSpec, StateDir, query, trace};
+
+mod snapshot;
 
 /// The port origins to try, `PORTS_STEP` apart.
 const PORTS: std::ops::Range<u16> = 21_000..31_000;
@@ -84,7 +90,6 @@ fn run_one(
 ) -> Result<Run, Error> {
     let experiment = case.experiment(planned.seed)?;
     let mut network = Network::start(case, &experiment, observer, ports_origin)?;
-    network.is_delayed = case.scenario.timeline.has_delay();
     network.set_links(experiment.latency, vec![everywhere(experiment.effect)])?;
     let plan = Plan::of(&experiment, case.topology.nodes());
     // As in the simulator, only strategies that learn need a warm-up.
@@ -97,22 +102,24 @@ fn run_one(
         network.wait_for(*after);
         network.act(action)?;
     }
-    network.wait_until_quiet(&experiment);
+    let is_quiet = network.wait_until_quiet(&experiment);
     let traces = network.traces()?;
-    let measured = Measured::of(network.account(&traces), &experiment.spreading);
+    let (account, mut accounting) = network.account(&traces);
+    accounting.is_complete &= is_quiet;
+    if is_quiet && case.measures_idle(planned.seed) {
+        accounting.idle = network.measure_idle(IdleWindow::of(experiment.spreading.strategy));
+    }
+    let metrics = RunMetrics::of(account, &accounting, &experiment.spreading);
     let hop_times_us = traces.iter().map(Trace::hop_times_us).collect();
-    let short = measured.messages.iter().find(|message| message.reached < message.nodes);
+    let short = metrics.measured.messages.iter().find(|message| message.reached < message.nodes);
     let shortfall = short.map(|it| Shortfall::Unreached {
         after: None,
         id: it.id,
         reached: it.reached,
         nodes: it.nodes,
     });
-    Ok(Run { planned, measured, shortfall, hop_times_us })
+    Ok(Run { planned, metrics, shortfall, hop_times_us })
 }
-
-/// The counters of each incarnation of each node.
-type Counts = BTreeMap<(NodeId, Incarnation), Counters>;
 
 /// A running network, which is stopped on drop.
 struct Network<'a> {
@@ -125,9 +132,9 @@ struct Network<'a> {
     latency: Duration,
     /// When measuring began, and the counters at that time.
     began: Monotonic,
-    before: Counts,
+    before: Snapshot,
     /// The last counters of nodes that were killed, removed or paused.
-    saved: Counts,
+    saved: Snapshot,
     partitions: Vec<Fault>,
     sent: Vec<(Duration, MessageId)>,
     /// The number of messages sent, including the warm-up.
@@ -152,12 +159,19 @@ impl<'a> Network<'a> {
     ) -> Result<Self, Error> {
         let state = StateDir::from_env()?;
         let name = format!("{NAME_PREFIX}{}", std::process::id());
+        let graph = case.topology.graph_for(experiment.seeds.graph)?;
+        let mut particulars = case.topology.particulars.clone();
+        // In the simulator, a link's own latency replaces the delay, but faults would add to it.
+        let has_latencies = particulars.links.iter().any(|(_, link)| link.latency.is_some());
+        if has_latencies && case.is_delayed {
+            set_missing_latencies(&mut particulars, &graph, experiment.latency);
+        }
         let spec = |ports_origin| -> Result<StartSpec, Error> {
             Ok(StartSpec {
                 name: name.clone(),
                 kind: case.topology.kind,
-                graph: case.topology.graph_for(experiment.seeds.graph)?,
-                particulars: case.topology.particulars.clone(),
+                graph: graph.clone(),
+                particulars: particulars.clone(),
                 ports_origin,
                 seed: experiment.seeds.noise,
                 program: program()?,
@@ -183,11 +197,11 @@ impl<'a> Network<'a> {
             name,
             record,
             observer,
-            is_delayed: false,
+            is_delayed: case.is_delayed && !has_latencies,
             latency: Duration::ZERO,
             began: clock::now().monotonic,
-            before: Counts::new(),
-            saved: Counts::new(),
+            before: Snapshot::default(),
+            saved: Snapshot::default(),
             partitions: Vec::new(),
             sent: Vec::new(),
             all_sent: 0,
@@ -210,7 +224,7 @@ impl<'a> Network<'a> {
 
     /// Starts measuring. Without a warm-up, costs count from the start, as in the simulator.
     fn begin(&mut self, from_start: bool) {
-        self.before = if from_start { Counts::new() } else { self.counters() };
+        self.before = if from_start { Snapshot::default() } else { Snapshot::of(&self.record) };
         self.sent.clear();
         self.began = clock::now().monotonic;
     }
@@ -282,44 +296,54 @@ impl<'a> Network<'a> {
         Ok(())
     }
 
-    /// The status of each node that responds.
-    fn statuses(&self) -> Vec<(NodeId, Status)> {
-        let asked = query::all(&self.record, query::status);
-        asked.into_iter().filter_map(|node| Some((node.record.node, node.answer?))).collect()
-    }
-
-    fn counters(&self) -> Counts {
-        let count =
-            |(node, status): (NodeId, Status)| ((node, status.incarnation), status.counters);
-        self.statuses().into_iter().map(count).collect()
-    }
-
     /// Saves the counters of a node that is about to stop or pause.
     fn save_counters(&mut self, node: NodeId) {
-        self.saved.extend(self.counters().into_iter().filter(|((other, _), _)| *other == node));
+        let nodes = Snapshot::of(&self.record).nodes.into_iter();
+        self.saved.nodes.extend(nodes.filter(|((other, _), _)| *other == node));
     }
 
-    /// Waits until no copy was sent for a while, none is pending and, with repair on, every node
-    /// has every message. Gives up at the time limit.
-    fn wait_until_quiet(&self, experiment: &Experiment) {
+    /// Waits until the messages have caused no traffic for a while, anti-entropy has settled, no
+    /// copy or acknowledgement is outstanding and, with repair on, every node has every message.
+    /// Gives up at the time limit. Returns whether the network was quiet in the end.
+    fn wait_until_quiet(&self, experiment: &Experiment) -> bool {
         let began = clock::now().monotonic;
-        let slowest = experiment.latency + experiment.effect.jitter + experiment.effect.delay;
+        let own = experiment.links.iter().filter_map(|(_, it)| Some(it.latency? + it.jitter));
+        let latency = own.fold(self.latency, Duration::max);
+        let slowest = latency + experiment.effect.jitter + experiment.effect.delay;
         let quiet_period = POLL_INTERVAL.max(slowest * 4);
-        let mut last = None;
-        while !self.observer.is_cancelled()
-            && clock::now().monotonic.since(began) < experiment.within
-        {
-            let statuses = self.statuses();
-            let copies: u64 = statuses.iter().map(|(_, status)| copies(&status.counters)).sum();
-            let is_everywhere = statuses.iter().all(|(_, status)| status.messages >= self.all_sent);
-            let owes = statuses.iter().any(|(_, status)| status.owes_copies);
-            let is_done = !owes && (is_everywhere || !experiment.spreading.repair);
-            if is_done && last == Some(copies) {
-                return;
+        let (mut last, mut differences, mut settles_at) = (None, 0, began);
+        loop {
+            let now = Snapshot::of(&self.record);
+            let sent = Some(now.traffic().for_messages());
+            let (time, found) = (clock::now().monotonic, now.counters().summaries_differing);
+            if found != differences {
+                (differences, settles_at) = (found, time + anti_entropy_wait());
             }
-            last = Some(copies);
+            let is_quiet = !now.is_busy() && last == sent && time >= settles_at;
+            let is_everywhere = now.nodes.values().all(|node| node.messages >= self.all_sent);
+            if (is_quiet && (is_everywhere || !experiment.spreading.repair))
+                || self.observer.is_cancelled()
+                || time.since(began) >= experiment.within
+            {
+                return is_quiet;
+            }
+            last = sent;
             self.observer.sleep(quiet_period);
         }
+    }
+
+    /// Keeps a quiet network running to measure its idle traffic. Returns `None` if a node does not
+    /// respond.
+    fn measure_idle(&self, window: IdleWindow) -> Option<IdleRate> {
+        let snapshot_after = |time| {
+            self.observer.sleep(time);
+            (clock::now().monotonic, Snapshot::of(&self.record))
+        };
+        let (began, before) = snapshot_after(window.settle);
+        let (ended, after) = snapshot_after(window.length);
+        let is_complete = before.is_complete && after.nodes.keys().eq(before.nodes.keys());
+        let sent = after.since(&before).traffic().idle;
+        IdleRate::of(sent, before.nodes.len(), ended.since(began)).filter(|_| is_complete)
     }
 
     /// The traces of the measured messages.
@@ -329,37 +353,49 @@ impl<'a> Network<'a> {
     }
 
     /// The deliveries of the measured messages, and their cost.
-    fn account(&self, traces: &[Trace]) -> Account {
-        let (mut counters, mut load) = (Counters::default(), 0);
+    fn account(&self, traces: &[Trace]) -> (Account, Accounting) {
+        let mut all = Snapshot::of(&self.record);
         // Current counters supersede saved ones.
-        let mut counts = self.saved.clone();
-        counts.extend(self.counters());
-        for (start, mut own) in counts {
-            if let Some(before) = self.before.get(&start) {
-                own.subtract(before);
-            }
-            load = load.max(copies(&own));
-            counters.add(&own);
-        }
+        all.nodes = self.saved.nodes.clone().into_iter().chain(all.nodes).collect();
+        let sent = all.since(&self.before);
+        let costs = || sent.nodes.values().map(|node| Cost::of(&node.counters));
         let spreads: Vec<Spread> = traces.iter().map(spread).collect();
         let sum = |of: fn(&Spread) -> u64| spreads.iter().map(of).sum();
-        let message = |((after, id), spread): (&(Duration, MessageId), &Spread)| Message {
-            id: *id,
-            sent_after: *after,
-            reached: spread.reached(),
-            nodes: spread.nodes,
-            last_delivery_hop: spread.last_delivery_hop(),
-            reached_after: STEPS.map(|share| spread.time_to(share)),
-        };
+        let message = |((after, id), spread)| Message::of(id, after, spread);
         let deliveries = traces.iter().flat_map(deliveries).collect();
-        Account {
+        let account = Account {
             nodes: self.record.nodes.len() as u32,
             spread: Spread::new(sum(|one| one.origins), sum(|one| one.nodes), deliveries),
-            messages: self.sent.iter().zip(&spreads).map(message).collect(),
-            counters,
-            load,
-        }
+            messages: self.sent.iter().copied().zip(&spreads).map(message).collect(),
+            counters: sent.counters(),
+            load: costs().map(|cost| cost.copies).max().unwrap_or(0),
+        };
+        let mut accounting = Accounting::default();
+        accounting.traffic = sent.traffic();
+        accounting.is_complete = sent.is_complete;
+        accounting.payload_load = costs().map(|cost| cost.payloads).max().unwrap_or(0);
+        accounting.repaired_share = repaired_share(traces);
+        (account, accounting)
     }
+}
+
+/// Gives `latency` to the links that have none of their own.
+fn set_missing_latencies(particulars: &mut Particulars, graph: &Graph, latency: Duration) {
+    let mut links: BTreeMap<(u32, u32), LinkTraits> = particulars.links.iter().copied().collect();
+    for edge in graph.raw_edges() {
+        let (a, b) = (graph[edge.source()], graph[edge.target()]);
+        links.entry((a.min(b), a.max(b))).or_default().latency.get_or_insert(latency);
+    }
+    particulars.links = links.into_iter().collect();
+}
+
+/// The fraction of deliveries with a repair on their path, of those that a node can still report.
+fn repaired_share(traces: &[Trace]) -> Option<f64> {
+    let nodes = traces.iter().flat_map(|trace| &trace.nodes);
+    // A restarted node reports its second delivery.
+    let receipts = nodes.filter(|node| node.passed_on.is_none()).flat_map(|node| &node.receipt);
+    let deliveries = receipts.filter(|receipt| receipt.hops > 0);
+    Some(Proportion::of(deliveries.map(|receipt| receipt.repaired))?.fraction())
 }
 
 fn deliveries(trace: &Trace) -> Vec<Delivery> {
@@ -375,10 +411,6 @@ fn deliveries(trace: &Trace) -> Vec<Delivery> {
 fn spread(trace: &Trace) -> Spread {
     let coverage = trace.figures.coverage;
     Spread::new(1, coverage.nodes + coverage.unknown, deliveries(trace))
-}
-
-fn copies(counters: &Counters) -> u64 {
-    counters.rumors_sent + counters.repairs_sent
 }
 
 fn everywhere(effect: Effect) -> FaultRule {

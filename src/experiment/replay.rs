@@ -13,6 +13,7 @@ use std::time::Duration;
 use gossip_protocol::{Counters, Effect, MessageId, PartnerChoice, Spreading, StrategyChoice};
 use gossip_sim::analysis::metrics::Message;
 use gossip_sim::analysis::metrics::{Delivery, Spread};
+use gossip_sim::analysis::run_metrics::RunMetrics;
 use gossip_sim::analysis::summary::{Account, Measured};
 use gossip_sim::simulator::experiment::{Experiment, STEPS, Seeds};
 use gossip_sim::topology::Graph;
@@ -80,7 +81,7 @@ pub(crate) struct Replay {
     pub(crate) loss: f64,
     pub(crate) real: Measured,
     /// One run for each consecutive seed.
-    pub(crate) simulated: Vec<Measured>,
+    pub(crate) simulated: Vec<RunMetrics>,
 }
 
 /// Replays the first message of the trace at `path`; `-` is stdin.
@@ -101,7 +102,7 @@ pub(crate) fn run(path: &Path, seed: u64, observer: &dyn Observer) -> Result<Rep
         if observer.is_cancelled() {
             return Err(Error::ReplayCancelled { done: run, total: RUNS });
         }
-        simulated.push(Measured::of(outcome.into(), &experiment.spreading));
+        simulated.push(Measured::of(outcome.into(), &experiment.spreading).into());
     }
     Ok(Replay {
         real: trace.measured(&experiment.spreading),

@@ -1,7 +1,11 @@
 //! The simulator backend.
 
-use gossip_sim::analysis::summary::Measured;
+use std::time::Duration;
+
+use gossip_sim::analysis::accounting::{IdleRate, IdleWindow};
+use gossip_sim::analysis::run_metrics::RunMetrics;
 use gossip_sim::simulator::experiment::{Ending, Outcome, Running};
+use gossip_sim::simulator::{Simulation, Violation};
 
 use super::case::{Case, PlannedRun, Run, Shortfall};
 use super::error::Error;
@@ -9,6 +13,8 @@ use super::observer::Observer;
 
 /// The progress of one complete run.
 pub(super) const PROGRESS_MAX: u64 = 1_000;
+/// The simulated time between checks for cancellation while the network idles.
+const IDLE_STEP: Duration = Duration::from_millis(1);
 
 /// Simulates one run, reporting progress up to [`PROGRESS_MAX`]. Returns `None` if cancelled.
 pub(super) fn run(
@@ -19,18 +25,40 @@ pub(super) fn run(
 ) -> Result<Option<Run>, Error> {
     let experiment = case.experiment(planned.seed)?;
     let graph = case.topology.graph_for(experiment.seeds.graph)?;
-    let outcome = drive(&mut experiment.begin(&graph), planned.seed, observer, |running| {
+    let mut running = experiment.begin(&graph);
+    let outcome = drive(&mut running, planned.seed, observer, |running| {
         let (done, total) = running.progress();
         on_progress(done * PROGRESS_MAX / total.max(1));
         Ok::<_, Error>(())
     })?;
+    let mut accounting = running.accounting();
+    if outcome.ending == Ending::Quiet && case.measures_idle(planned.seed) {
+        let window = IdleWindow::of(experiment.spreading.strategy);
+        accounting.idle = measure_idle(&mut running.into_simulation(), window, observer)
+            .map_err(|violation| Error::Violation { seed: planned.seed, violation })?;
+    }
     on_progress(PROGRESS_MAX);
-    if outcome.ending == Ending::Interrupted {
+    if observer.is_cancelled() {
         return Ok(None);
     }
     let shortfall = shortfall(&outcome);
-    let measured = Measured::of(outcome.into(), &experiment.spreading);
-    Ok(Some(Run { planned, measured, shortfall, hop_times_us: Vec::new() }))
+    let metrics = RunMetrics::of(outcome.into(), &accounting, &experiment.spreading);
+    Ok(Some(Run { planned, metrics, shortfall, hop_times_us: Vec::new() }))
+}
+
+/// Keeps a quiet network running to measure its idle traffic. Stops early if cancelled.
+fn measure_idle(
+    simulation: &mut Simulation,
+    window: IdleWindow,
+    observer: &dyn Observer,
+) -> Result<Option<IdleRate>, Violation> {
+    let mut idle_after = |time| {
+        simulation.run_until(time, IDLE_STEP, |_| observer.is_cancelled())?;
+        Ok(simulation.traffic_by_purpose().idle)
+    };
+    let before = idle_after(window.settle)?;
+    let sent = idle_after(window.length)? - before;
+    Ok(IdleRate::of(sent, simulation.living().len(), window.length))
 }
 
 /// Steps a simulation until it ends or is cancelled, calling `on_step` after each step. `seed`

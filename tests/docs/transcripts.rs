@@ -232,8 +232,13 @@ fn the_page_on_the_simulator_runs_as_written() {
 }
 
 #[test]
+fn the_page_on_comparisons_runs_as_written() {
+    runs_as_written("docs/comparison.md", 1);
+}
+
+#[test]
 fn the_page_on_experiments_runs_as_written() {
-    runs_as_written("docs/experiments.md", 6);
+    runs_as_written("docs/experiments.md", 5);
 }
 
 #[test]

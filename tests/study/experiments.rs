@@ -50,7 +50,7 @@ fn strategies_share_their_conditions_and_one_table() {
     assert!(page.contains("<svg") && page.contains("push-pull"));
     let text =
         lab.ok("compare-strategies random 4 -n 60 --runs 4 --seed 9 --strategies tree,flood");
-    let rows: Vec<&str> = text.lines().filter(|line| line.contains("100 %       100 %")).collect();
+    let rows: Vec<&str> = text.lines().filter(|line| line.contains("(4/4)")).collect();
     assert!(rows[0].starts_with("tree ") && rows[1].starts_with("flood "), "{text}");
 }
 

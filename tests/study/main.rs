@@ -7,6 +7,7 @@ mod harness;
 
 mod aggregate;
 mod bench;
+mod comparison;
 mod experiments;
 mod page;
 mod simulate;

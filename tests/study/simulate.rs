@@ -208,7 +208,7 @@ fn a_restarted_node_keeps_its_first_delivery_time() {
 }
 
 /// The datagrams in a little-endian capture, and whether each was lost.
-fn datagrams(capture: &[u8]) -> Vec<(&[u8], bool)> {
+pub(crate) fn datagrams(capture: &[u8]) -> Vec<(&[u8], bool)> {
     let mut rest = capture;
     let mut found = Vec::new();
     while !rest.is_empty() {

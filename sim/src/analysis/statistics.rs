@@ -1,5 +1,7 @@
 //! Quantiles, means and confidence intervals.
 
+use std::ops::RangeInclusive;
+
 use statrs::distribution::{ContinuousCDF, Normal, StudentsT};
 
 /// How [`quantile`] chooses a value that falls between two samples.
@@ -64,6 +66,63 @@ impl Estimate {
         let error = (squares / freedom.max(1) as f64 / runs).sqrt();
         let margin = (freedom > 0).then(|| critical_t(0.025, freedom) * error);
         Some(Self { runs: values.len(), mean, margin, error })
+    }
+
+    /// Returns the 95 % confidence interval, cut to the `possible` values. `None` for a single run.
+    #[must_use]
+    pub fn interval(&self, possible: RangeInclusive<f64>) -> Option<Interval> {
+        let cut = |value: f64| value.clamp(*possible.start(), *possible.end());
+        let margin = self.margin?;
+        Some(Interval { low: cut(self.mean - margin), high: cut(self.mean + margin) })
+    }
+}
+
+/// A 95 % confidence interval.
+#[derive(Clone, Copy, Debug, PartialEq)]
+#[non_exhaustive]
+pub struct Interval {
+    /// The lower end.
+    pub low: f64,
+    /// The upper end.
+    pub high: f64,
+}
+
+/// The number of successes in some trials.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Proportion {
+    /// The number of trials that succeeded.
+    pub successes: u64,
+    /// The number of trials, at least 1.
+    pub trials: u64,
+}
+
+impl Proportion {
+    /// Counts the outcomes of trials. Returns `None` if there are none.
+    #[must_use]
+    pub fn of(outcomes: impl IntoIterator<Item = bool>) -> Option<Self> {
+        let count = |(successes, trials), outcome| (successes + u64::from(outcome), trials + 1);
+        let (successes, trials) = outcomes.into_iter().fold((0, 0), count);
+        (trials > 0).then_some(Self { successes, trials })
+    }
+
+    /// Returns the fraction of trials that succeeded.
+    #[must_use]
+    pub fn fraction(&self) -> f64 {
+        self.successes as f64 / self.trials as f64
+    }
+
+    /// Returns the Wilson score interval, which assumes independent trials.
+    #[must_use]
+    pub fn interval(&self) -> Interval {
+        let (z, trials) = (Normal::standard().inverse_cdf(0.975), self.trials as f64);
+        let low = |successes: f64| {
+            let spread = z * (successes * (trials - successes) / trials + z * z / 4.0).sqrt();
+            // Exactly 0 without successes, whatever the rounding.
+            ((successes + z * z / 2.0 - spread) / (trials + z * z)).clamp(0.0, successes / trials)
+        };
+        let successes = self.successes as f64;
+        Interval { low: low(successes), high: 1.0 - low(trials - successes) }
     }
 }
 
@@ -138,6 +197,32 @@ mod tests {
                 assert!(widened >= errors, "{errors} for {runs} runs: {widened}");
             }
         }
+    }
+
+    #[test]
+    fn a_proportion_has_a_wilson_interval() {
+        assert_eq!(Proportion::of([]), None);
+        let interval = |successes, trials| Proportion { successes, trials }.interval();
+        for (successes, trials, low, high) in [
+            (5, 5, 0.5655, 1.0),
+            (4, 5, 0.3755, 0.9638),
+            (0, 20, 0.0, 0.1611),
+            (81, 263, 0.2553, 0.3662),
+        ] {
+            let found = interval(successes, trials);
+            assert!(
+                (found.low - low).abs() < 1e-4 && (found.high - high).abs() < 1e-4,
+                "{found:?}"
+            );
+        }
+        assert_eq!((interval(0, 7).low, interval(7, 7).high), (0.0, 1.0));
+    }
+
+    #[test]
+    fn an_interval_stays_in_the_possible_range() {
+        let interval = |values: &[f64]| Estimate::of(values).unwrap().interval(0.0..=1.0);
+        assert_eq!(interval(&[0.1, 0.9]), Some(Interval { low: 0.0, high: 1.0 }));
+        assert_eq!(interval(&[0.5]), None);
     }
 
     #[test]

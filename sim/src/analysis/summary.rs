@@ -1,8 +1,8 @@
-//! The named metrics of a run, as used in tables, results files and expectations.
+//! The basic named metrics of a run.
 //!
 //! A run produces an [`Account`], from a simulation's [`Outcome`] or from the reports of node
-//! processes. [`Measured`] holds the metrics derived from it. To add a metric, list it in
-//! [`FIGURES`] and compute it in [`Measured::of`].
+//! processes. [`Measured`] holds the metrics derived from it. [`run_metrics`](super::run_metrics)
+//! extends them with costs per message and confidence intervals.
 
 use std::time::Duration;
 
@@ -34,13 +34,17 @@ pub enum Unit {
     Number(u8),
 }
 
-const fn figure(name: &'static str, title: &'static str, unit: Unit) -> Figure {
+pub(super) const fn figure(name: &'static str, title: &'static str, unit: Unit) -> Figure {
     Figure { name, title, unit }
 }
 
-/// All metrics, in the column order of results files. With several messages, values are per
+/// The basic metrics, in the column order of results files. With several messages, values are per
 /// message, except `copies`, `repairs`, `with_text`, `bytes`, `control_datagrams` and
 /// `control_bytes`, which are totals.
+///
+/// Copies include those without a payload, such as the flood's acknowledgements, and control
+/// traffic grows with the length of the run. To compare costs, use
+/// [`run_metrics`](super::run_metrics).
 pub const FIGURES: [Figure; 22] = [
     figure("coverage", "coverage", Unit::Share),
     figure("residue", "residue", Unit::Share),
@@ -56,7 +60,7 @@ pub const FIGURES: [Figure; 22] = [
     figure("mean_delivery_hop", "mean delivery hop", Unit::Number(3)),
     figure("relative_message_redundancy", "relative message redundancy", Unit::Number(3)),
     figure("copies", "copies sent", Unit::Number(1)),
-    figure("copies_per_node", "copies per node", Unit::Number(2)),
+    figure("copies_per_node", "copies per node, empty ones included", Unit::Number(2)),
     figure("repairs", "  by repair", Unit::Number(1)),
     figure("with_text", "  with payload", Unit::Number(1)),
     figure("bytes", "bytes in copies", Unit::Number(0)),

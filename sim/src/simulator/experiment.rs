@@ -84,8 +84,8 @@ impl Seeds {
 /// The stop condition of an experiment, checked after the last incident.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Until {
-    /// Every live node has every message and no copies are in flight, so all costs are counted.
-    /// Without repair, it does not wait for nodes that were missed.
+    /// Every live node has every message and no copies or acknowledgements are outstanding, so all
+    /// costs are counted. Without repair, it does not wait for nodes that were missed.
     #[default]
     Quiet,
     /// Every live node has every message. Copies not yet sent are not counted, and the handshakes

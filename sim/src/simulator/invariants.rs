@@ -48,6 +48,8 @@ pub(super) struct Sent {
     pub(super) last_at: u64,
     /// How the message first got to each member, in the order of members.
     pub(super) receipts: Vec<Receipt>,
+    /// The number of those first deliveries that had a repair on their path.
+    pub(super) repaired: u64,
     /// Flood copies by sender, which of its starts that was, and receiver.
     copies: HashMap<(NodeId, u32, u32), u8>,
 }
@@ -160,7 +162,7 @@ impl Checker {
     ) {
         let receipts = vec![Receipt::default(); members];
         let (payload, copies) = (Payload::of(payload), HashMap::default());
-        let mut sent = Sent { at, payload, relays, last_at: at, receipts, copies };
+        let mut sent = Sent { at, payload, relays, last_at: at, receipts, repaired: 0, copies };
         sent.arrives(at, member, 0);
         self.held += 1;
         if self.sent.insert(id, sent).is_some() {
@@ -185,6 +187,10 @@ impl Checker {
             return self.violated(at, member.id, format!("delivered {id}, which nobody sent"));
         };
         let (altered, again) = (!sent.payload.matches(payload), sent.is_at(member));
+        if !sent.receipts[member.id.0 as usize - 1].came() {
+            let node = member.node.as_ref();
+            sent.repaired += u64::from(node.is_some_and(|node| node.was_repaired(*id)));
+        }
         sent.arrives(at, member, *hops);
         self.held += u64::from(!again);
         if altered {

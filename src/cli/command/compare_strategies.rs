@@ -29,14 +29,19 @@ Examples:
   gossip compare-strategies random 4 -n 64 --world both --runs 5
   gossip compare-strategies random 4 --loss 20% --messages 5 --csv compared.csv
 
-In each run, all strategies get the same graph, origins and seed for losses and delays. Means are
-shown with their 95% confidence interval.
+In each run, all strategies get the same graph, origins and seed for losses and delays. Strategies
+that learn routes, such as tree, get one unmeasured message first; see --warm-up.
 
-Strategies that learn routes, such as tree, get one unmeasured message first; see --warm-up.
+Each mean has its 95% confidence interval below it: Wilson's for 'all got it', which counts the
+messages that reached every node, and otherwise Student's t.
 
-A copy is one message on one link, with or without its payload. Redundancy is m / (n - 1) - 1 for m
-copies with a payload and n nodes reached. Control bytes are all other traffic. Load is the largest
-number of copies that any node sent.";
+'by repair' is the fraction of deliveries that needed repair on their path; use --repair off to
+measure a strategy alone. Payloads are copies of a message that carry its payload. Redundancy is
+payloads per delivery, minus 1, and 'max load' is the payloads of the busiest node.
+
+'datagrams' and 'bytes' are all that a message causes in the whole network: payloads, signals such
+as acknowledgements and announcements, and repair. Heartbeats and periodic calls are idle traffic,
+which is shown apart, per node and second.";
 
 #[derive(Debug, clap::Args)]
 #[command(mut_arg("warm_up", |arg| arg.default_value("1")))]
@@ -47,7 +52,7 @@ pub(crate) struct Args {
     #[arg(long, value_name = "NAME,NAME…", value_parser = strategies)]
     #[arg(default_value = "flood,push,mongering,push-pull,tree,mesh")]
     strategies: Strategies,
-    /// Run in the simulator, as processes on this machine, or both
+    /// Run in the simulator, as processes on this machine, or both with the same link delay
     #[arg(long, value_name = "WHERE", default_value_t, value_enum)]
     world: Worlds,
     /// Base port for runs on processes: node N uses port P+N [default: a free range]
@@ -157,6 +162,9 @@ fn cases(args: &Args, first: u64) -> Result<Vec<Case>, Error> {
             cases.push(Case::new(values, scenario.clone(), *backend, first)?);
         }
     }
+    if args.world == Worlds::Both {
+        cases.iter_mut().for_each(Case::match_simulated_delay);
+    }
     Ok(cases)
 }
 
@@ -193,7 +201,7 @@ fn show(
     axes.extend((args.world == Worlds::Both).then(|| "world".to_owned()));
     let comparison = Comparison::new(&axes, cases, runs)?;
     let setup = Setup::repeated(&cases[0], first, args.runs)?;
-    let headline = setup.common_headline();
+    let headline = setup.common_headline(cases);
     if let Some(file) = files.page {
         let mut parts = vec![Part::Text(headline.clone())];
         parts.extend(comparison.page());

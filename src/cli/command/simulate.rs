@@ -44,7 +44,8 @@ Examples:
 
 The simulator runs the real protocol on a virtual clock and network. It opens no sockets, and the
 same seed gives the same run on any machine. A run ends when every node has every message and no
-copy is in flight, or after --time-limit of simulated time. All traffic until then is counted.
+copy or acknowledgement is outstanding, or after --time-limit of simulated time. The cost per
+message is all traffic until then, except idle traffic such as heartbeats.
 With --until covered, it ends as soon as every node has every message, and a flood without faults
 skips the initial handshakes. Ctrl-C ends the run and prints the results so far.
 
@@ -185,17 +186,18 @@ fn run_once(
         let traces = trace::traces(running.simulation(), experiment.spreading, &outcome);
         args.pictures.write(&topology.scene(), &Default::default(), &traces)?;
     }
+    let sent = outcome::Sent::of(&running);
     // The process exits soon, which is faster than freeing each node.
     std::mem::forget(running);
     if !args.pictures.to_stdout() && !args.capture.as_deref().is_some_and(output::is_stdout) {
         let figures = Figures::of(&topology.graph);
         let document = Simulation {
             conditions: setup.json(),
-            run: outcome::json(&setup, seed, &outcome),
+            run: outcome::json(&setup, seed, &outcome, &sent),
             graph: graph::document(&figures),
             deprecated: compat::json::SimulationFields::new(&outcome.spread),
         };
-        let text = outcome::text(&setup, &outcome);
+        let text = outcome::text(&setup, &outcome, &sent);
         output::answer(global, &document, &graph::below_headline(&text, &figures))?;
     }
     if outcome.ending == Ending::Interrupted {

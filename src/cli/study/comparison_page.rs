@@ -3,6 +3,7 @@
 use gossip_sim::analysis::curve::{Scale, curve};
 use gossip_sim::analysis::summary::{Measured, Unit};
 
+use super::comparison_columns::{SECTIONS, Section};
 use super::metric_format;
 use crate::cli::render::time::micros;
 use crate::experiment::{Case, Comparison};
@@ -16,7 +17,13 @@ impl Comparison<'_> {
     pub(crate) fn page(&self) -> Vec<Part> {
         let mut parts = Vec::new();
         parts.extend((self.cases.len() <= CURVES_MAX).then(|| Part::Chart(self.curves())));
-        parts.push(Part::Table(self.table()));
+        for section in &SECTIONS {
+            parts.extend([Part::Heading(section.title.into()), Part::Table(self.table(section))]);
+            let meanings =
+                section.columns.iter().map(|it| format!("{}: {}", it.heading, it.meaning));
+            parts.push(Part::Text(meanings.collect::<Vec<_>>().join(" ")));
+        }
+        parts.extend(self.notes().into_iter().map(Part::Text));
         if !self.predictions.is_empty() {
             parts.push(Part::Heading("Comparison with theory".into()));
             let row = |prediction| {
@@ -38,24 +45,23 @@ impl Comparison<'_> {
 
     /// The coverage of each case over time.
     fn curves(&self) -> Chart {
-        curves(
-            (0..self.cases.len())
-                .map(|case| (self.name(case), self.measured(case).to_vec()))
-                .collect(),
-        )
+        curves((0..self.cases.len()).map(|case| (self.name(case), self.measured(case))).collect())
     }
 
     fn name(&self, case: usize) -> String {
         self.cases[case].values.join(", ")
     }
 
-    fn table(&self) -> Table {
+    fn table(&self, section: &Section) -> Table {
         let cell = |[text, aside]: [String; 2]| Cell { text, aside };
         let row = |(case, cells): (&Case, Vec<[String; 2]>)| {
             let values = case.values.iter().cloned().map(Cell::from);
             values.chain(cells.into_iter().map(cell)).collect()
         };
-        Table { headings: self.headings(), rows: self.rows().into_iter().map(row).collect() }
+        Table {
+            headings: self.headings(section),
+            rows: self.rows(section).into_iter().map(row).collect(),
+        }
     }
 }
 

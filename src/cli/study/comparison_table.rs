@@ -1,44 +1,42 @@
 //! A comparison as tables and as JSON: one row per case.
 
-use gossip_sim::analysis::statistics::Estimate;
-use gossip_sim::analysis::summary::{FIGURES, Figure, estimate, estimate_of_all, place};
+use gossip_protocol::StrategyChoice;
+use gossip_sim::analysis::run_metrics::{Summary, metrics};
+use gossip_sim::analysis::summary::Figure;
 
+use super::comparison_columns::{self, Column, SECTIONS, Section};
 use super::metric_format;
 use crate::api::{self, Mean};
+use crate::cli::args::strategy_options;
 use crate::cli::render::columns;
 use crate::experiment::comparison::Prediction;
 use crate::experiment::{Case, Comparison};
 
-/// The metrics in the table, with their column headings.
-const COLUMNS: [(&str, &str); 10] = [
-    ("coverage", "coverage"),
-    ("atomic_share", "all got it"),
-    ("time_to_50_us", "to 50 %"),
-    ("time_to_95_us", "to 95 %"),
-    ("time_to_100_us", "to 100 %"),
-    ("last_delivery_hop", "hops"),
-    ("copies_per_node", "copies/node"),
-    ("relative_message_redundancy", "redundancy"),
-    ("control_bytes_per_node", "control B/node"),
-    ("load", "load"),
-];
+/// How to read the cells of the tables.
+const LEGEND: &str =
+    "Means with 95 % confidence intervals (omitted if all runs agree); a dash is an unknown value.";
 
 /// A metric measured on both backends.
 #[derive(Debug)]
 pub(crate) struct BackendPair {
     /// The case's axis values, without the backend.
     pub(crate) case: String,
-    pub(crate) figure: Figure,
-    pub(crate) simulated: Estimate,
-    pub(crate) processes: Estimate,
+    pub(crate) simulated: Summary,
+    pub(crate) processes: Summary,
 }
 
 impl BackendPair {
     /// The relative difference of processes to the simulator, and whether it is significant.
     pub(crate) fn difference(&self) -> String {
-        let by = self.processes.mean - self.simulated.mean;
-        let share = if self.simulated.mean == 0.0 { by } else { by / self.simulated.mean };
-        let verdict = match (self.processes.margin, self.simulated.margin) {
+        let (simulated, processes) = (self.simulated.estimate.mean, self.processes.estimate.mean);
+        let by = processes - simulated;
+        let share = if simulated == 0.0 { by } else { by / simulated };
+        // How far an interval extends towards the other mean, which also suits Wilson intervals.
+        let reach = |summary: &Summary, is_lower: bool| {
+            let interval = summary.interval?;
+            Some(if is_lower { interval.high } else { interval.low } - summary.estimate.mean)
+        };
+        let verdict = match (reach(&self.processes, by < 0.0), reach(&self.simulated, by > 0.0)) {
             // A single run has no confidence interval.
             (None, _) | (_, None) => "",
             (Some(a), Some(b)) if by.abs() <= a.hypot(b).max(1e-9) => ", not significant",
@@ -60,111 +58,115 @@ impl Comparison<'_> {
         let mut pairs = Vec::new();
         // Each simulated case is followed by its twin on processes.
         for (pair, cases) in self.cases.chunks(2).enumerate() {
-            let [simulated, processes] = [0, 1].map(|world| self.measured(2 * pair + world));
             let mut values = cases[0].values.clone();
             values.remove(axis);
-            for (name, _) in COLUMNS {
-                let both = estimate_of_all(simulated.iter().copied(), name)
-                    .zip(estimate_of_all(processes.iter().copied(), name));
-                pairs.extend(both.zip(place(name)).map(|((simulated, processes), place)| {
-                    BackendPair {
-                        case: values.join(", "),
-                        figure: FIGURES[place],
-                        simulated,
-                        processes,
-                    }
-                }));
+            for Column { metric, .. } in comparison_columns::columns() {
+                let both = [0, 1].map(|world| self.summary_of_all(2 * pair + world, metric));
+                if let [Some(simulated), Some(processes)] = both {
+                    pairs.push(BackendPair { case: values.join(", "), simulated, processes });
+                }
             }
         }
         pairs
     }
 
-    /// For each case, the mean and the confidence interval of each column.
-    pub(crate) fn rows(&self) -> Vec<(&Case, Vec<[String; 2]>)> {
-        let row = |(at, case)| {
-            let runs = self.measured(at);
-            let cell = |(name, _): &(&str, &str)| {
-                let figure = FIGURES[place(name)?];
-                let estimate = estimate(runs.iter().copied(), name)?;
-                let value = metric_format::value(figure.unit, estimate.mean);
-                // If some runs lack the metric, show how many the mean is based on.
-                let aside = match estimate.runs < runs.len() {
-                    true => format!("{} of {}", estimate.runs, runs.len()),
-                    false => metric_format::margin(figure.unit, &estimate),
-                };
-                Some([value, aside])
+    /// For each case, the mean and the confidence interval of each column of a table.
+    pub(crate) fn rows(&self, section: &Section) -> Vec<(&Case, Vec<[String; 2]>)> {
+        let row = |(index, case)| {
+            let cell = |column: &Column| match self.summary(index, column.metric) {
+                Some(summary) => metric_format::cell(&summary),
+                None => ["-".to_owned(), String::new()],
             };
-            let none = || ["-".to_owned(), String::new()];
-            (case, COLUMNS.iter().map(|column| cell(column).unwrap_or_else(none)).collect())
+            (case, section.columns.iter().map(cell).collect())
         };
         self.cases.iter().enumerate().map(row).collect()
     }
 
-    /// The headings of the axes and the columns.
-    pub(crate) fn headings(&self) -> Vec<String> {
-        let columns = COLUMNS.iter().map(|(_, title)| (*title).to_owned());
+    /// The headings of the axes and of a table's columns.
+    pub(crate) fn headings(&self, section: &Section) -> Vec<String> {
+        let columns = section.columns.iter().map(|column| column.heading.to_owned());
         self.axes.iter().cloned().chain(columns).collect()
     }
 
-    /// The table for a terminal, followed by the predictions.
+    /// The tables for a terminal, followed by the predictions and the notes.
     pub(crate) fn text(&self) -> String {
-        let headings = self.headings();
-        let axes = self.axes.len();
-        let aligned = headings.iter().enumerate();
-        let aligned =
-            aligned.map(|(at, name)| if at < axes { name.clone() } else { format!(">{name}") });
-        let aligned: Vec<String> = aligned.collect();
+        let mut parts: Vec<String> = SECTIONS.iter().map(|it| self.section_text(it)).collect();
+        if !self.predictions.is_empty() {
+            let rows = self.predictions.iter().map(|it| self.prediction_row(it)).collect();
+            let headings = ["", "", ">measured", "", ">theory", ">ratio", "source"];
+            parts.push(columns::table(headings, rows));
+        }
+        let note = |note: String| columns::wrap(&note, columns::max_width(), 2) + "\n";
+        parts.push(self.notes().into_iter().map(note).collect());
+        parts.join("\n")
+    }
+
+    fn section_text(&self, section: &Section) -> String {
+        let metrics = section.columns.iter().map(|column| format!(">{}", column.heading));
+        let headings: Vec<String> = self.axes.iter().cloned().chain(metrics).collect();
+        let headings: Vec<&str> = headings.iter().map(String::as_str).collect();
         let mut lines = Vec::new();
-        for (case, cells) in self.rows() {
-            let side = |side: usize| cells.iter().map(move |cell| cell[side].clone());
-            lines.push(case.values.iter().cloned().chain(side(0)).collect());
-            if cells.iter().any(|[_, aside]| !["", "-"].contains(&aside.as_str())) {
-                lines.push(vec![String::new(); axes].into_iter().chain(side(1)).collect());
+        for (case, cells) in self.rows(section) {
+            let (means, intervals): (Vec<_>, Vec<_>) =
+                cells.into_iter().map(<(_, _)>::from).unzip();
+            lines.push([case.values.clone(), means].concat());
+            if intervals.iter().any(|interval| !interval.is_empty()) {
+                lines.push([vec![String::new(); self.axes.len()], intervals].concat());
             }
         }
-        let headings: Vec<&str> = aligned.iter().map(String::as_str).collect();
-        let table = columns::lines(&headings, lines);
-        if self.predictions.is_empty() {
-            return table;
+        let title = columns::wrap(section.title, columns::max_width(), 2);
+        format!("{title}\n{}", columns::lines(&headings, lines))
+    }
+
+    /// What a reader needs beside the tables: the legend, and the parameters of each strategy.
+    pub(crate) fn notes(&self) -> Vec<String> {
+        let mut strategies: Vec<StrategyChoice> = Vec::new();
+        for Case { scenario, .. } in self.cases {
+            if !strategies.contains(&scenario.strategy) {
+                strategies.push(scenario.strategy);
+            }
         }
-        let beside =
-            self.predictions.iter().map(|prediction| self.prediction_row(prediction)).collect();
-        let headings = ["", "", ">measured", "", ">theory", ">ratio", "source"];
-        format!("{table}\n{}", columns::table(headings, beside))
+        let parameters = strategies.iter().filter_map(|strategy| {
+            let text = strategy.to_string();
+            let (name, parameters) = text.split_once(':')?;
+            Some(format!("{name}: {}", parameters.replace(',', ", ")))
+        });
+        std::iter::once(LEGEND.to_owned()).chain(parameters).collect()
     }
 
     /// The cells of a prediction: case, metric, mean, interval, theory, ratio and source.
     pub(crate) fn prediction_row(&self, prediction: &Prediction) -> [String; 7] {
-        let Prediction { case, figure, estimate, law } = prediction;
+        let Prediction { case, summary, law } = prediction;
+        let [mean, interval] = metric_format::cell(summary);
         [
             self.cases[*case].values.join(", "),
-            figure.title.to_owned(),
-            metric_format::value(figure.unit, estimate.mean),
-            metric_format::margin(figure.unit, estimate),
-            metric_format::value(figure.unit, law.value),
-            format!("{:.3}", estimate.mean / law.value),
+            summary.figure.title.to_owned(),
+            mean,
+            interval,
+            metric_format::value(summary.figure.unit, law.value),
+            format!("{:.3}", summary.estimate.mean / law.value),
             law.source.to_owned(),
         ]
     }
 
     /// Every metric of every case.
     pub(crate) fn json(&self) -> Vec<api::Case> {
-        let case = |(at, case): (usize, &Case)| {
-            let runs = self.measured(at);
-            let figure = |figure: &Figure| {
-                let estimate = estimate(runs.iter().copied(), figure.name);
-                let law = self
-                    .predictions
-                    .iter()
-                    .find(|prediction| prediction.case == at && prediction.figure == *figure);
-                let theory = law.map(|prediction| prediction.law.value);
-                (figure.name, estimate.map(|estimate| Mean { theory, ..Mean::of(estimate) }))
+        let case = |(index, case): (usize, &Case)| {
+            let figure = |figure: Figure| {
+                let mut predictions = self.predictions.iter();
+                let predicted =
+                    predictions.find(|it| (it.case, it.summary.figure) == (index, figure));
+                let theory = predicted.map(|prediction| prediction.law.value);
+                let summary = self.summary(index, figure.name);
+                (figure.name, summary.map(|summary| Mean { theory, ..Mean::of(summary) }))
             };
-            let values = self.axes.iter().cloned().zip(case.values.iter().cloned());
+            let Case { scenario, topology, .. } = case;
+            let spreading = scenario.spreading.resolve(scenario.strategy, topology.partners);
             api::Case {
-                values: values.collect(),
-                run_count: runs.len(),
-                figures: FIGURES.iter().map(figure).collect(),
+                values: self.axes.iter().cloned().zip(case.values.iter().cloned()).collect(),
+                spreading: strategy_options::json(&spreading),
+                run_count: self.measured(index).len(),
+                figures: metrics().map(figure).collect(),
             }
         };
         self.cases.iter().enumerate().map(case).collect()

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use gossip_sim::analysis::summary::FIGURES;
+use gossip_sim::analysis::run_metrics::metrics;
 use gossip_sim::simulator::Violation;
 
 use crate::cli::Error;
@@ -179,7 +179,7 @@ fn expectation_error(metric: &str, error: ExpectationError) -> String {
     use ExpectationError as E;
     match error {
         E::UnknownMetric => {
-            let known = listing(&FIGURES.map(|figure| figure.name));
+            let known = listing(&metrics().map(|figure| figure.name).collect::<Vec<_>>());
             format!("unknown figure '{metric}'; the metrics are {known}")
         }
         E::UnknownStatistic(of) => {

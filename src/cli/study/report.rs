@@ -2,9 +2,10 @@
 
 use std::path::Path;
 
-use gossip_sim::analysis::statistics::Estimate;
-use gossip_sim::analysis::summary::{FIGURES, Figure, estimate_of_all, place};
+use gossip_sim::analysis::run_metrics::{Summary, metric};
+use gossip_sim::analysis::summary::Figure;
 
+use super::comparison_columns::{SECTIONS, Section};
 use super::comparison_table::BackendPair;
 use super::metric_format;
 use super::setup::Setup;
@@ -16,7 +17,7 @@ use crate::experiment::{Case, Comparison, ExperimentFile};
 use crate::picture::results_page::{Axis, Cell, Chart, Line, Mark, Part, Report, Table};
 
 /// The metrics that are charted over each numeric axis.
-const CHARTED: [&str; 3] = ["coverage", "time_to_100_us", "copies_per_node"];
+const CHARTED: [&str; 3] = ["coverage", "time_to_100_us", "payloads_per_node"];
 /// The most lines that can be distinguished in one chart.
 const LINES_MAX: usize = 8;
 /// With more cases than this, the table is left to the report files.
@@ -111,29 +112,36 @@ pub(crate) fn markdown(
     };
     let text =
         format!("## {}\n\n{about}{}.\n\n", escape::lines(&file.title), headline(file, comparison)?);
-    let (headings, rows): (Vec<String>, Vec<Vec<String>>) = if verdicts.is_empty() {
+    let tables: Vec<(String, Vec<String>, Vec<Vec<String>>)> = if verdicts.is_empty() {
         let cells = |cells: Vec<[String; 2]>| {
-            cells.into_iter().map(|[value, aside]| format!("{value} {aside}"))
+            cells.into_iter().map(|[value, aside]| format!("{value} {aside}").trim_end().to_owned())
         };
         let row =
             |(case, values): (&Case, _)| case.values.iter().cloned().chain(cells(values)).collect();
-        (comparison.headings(), comparison.rows().into_iter().map(row).collect())
+        let table = |section: &Section| {
+            let rows = comparison.rows(section).into_iter().map(row).collect();
+            (format!("### {}\n\n", section.title), comparison.headings(section), rows)
+        };
+        SECTIONS.iter().map(table).collect()
     } else {
         let headings =
             ["Case", "Figure", "Measured", "Expected", "Published", "Difference", "Runs", ""];
         let rows = verdicts.iter().map(|verdict| verdict_row(file, verdict).to_vec()).collect();
-        (headings.map(String::from).to_vec(), rows)
+        vec![(String::new(), headings.map(String::from).to_vec(), rows)]
     };
     let line = |cells: Vec<String>| {
         let cells: Vec<String> = cells.iter().map(|cell| cell.replace('|', "\\|")).collect();
         format!("| {} |\n", cells.join(" | ").replace('\n', " "))
     };
-    let rule = vec!["---".to_owned(); headings.len()];
-    let rows: String = rows.into_iter().map(line).collect();
+    let table = |(title, headings, rows): (String, Vec<String>, Vec<Vec<String>>)| {
+        let rule = vec!["---".to_owned(); headings.len()];
+        title + &[headings, rule].into_iter().chain(rows).map(line).collect::<String>()
+    };
+    let tables = tables.into_iter().map(table).collect::<Vec<_>>().join("\n");
     let mut sources: Vec<&str> = file.expectations.iter().map(|one| one.source.as_str()).collect();
     sources.dedup();
     let sources = sources.iter().filter(|it| !it.is_empty()).map(|it| format!("\n{it}\n"));
-    Ok(format!("{text}{}{}{rows}{}", line(headings), line(rule), sources.collect::<String>()))
+    Ok(format!("{text}{tables}{}", sources.collect::<String>()))
 }
 
 /// The cells of a verdict: case, metric, measured, expected, published, difference to the published
@@ -141,12 +149,12 @@ pub(crate) fn markdown(
 fn verdict_row(file: &ExperimentFile, verdict: &Verdict) -> [String; 8] {
     let value = |value: f64| metric_format::value(verdict.figure.unit, value);
     let of = if verdict.of == "mean" { String::new() } else { format!(", {}", verdict.of) };
-    let margin =
-        verdict.margin.map(|it| format!(" {}", metric_format::margin(verdict.figure.unit, &it)));
+    let mean = verdict.margin.filter(|_| verdict.measured.is_some());
+    let mean = mean.map(|mean| metric_format::cell(&mean).join(" ").trim_end().to_owned());
     [
         file.cases[verdict.case].values.join(", "),
         format!("{}{of}", verdict.figure.title.trim()),
-        verdict.measured.map_or("none".into(), value) + &margin.unwrap_or_default(),
+        mean.or(verdict.measured.map(value)).unwrap_or("none".into()),
         expected_text(verdict),
         verdict.printed.map_or(String::new(), value),
         verdict.measured.zip(verdict.printed.or(verdict.is)).map_or(String::new(), difference),
@@ -179,14 +187,13 @@ fn difference((measured, of): (f64, f64)) -> String {
 
 fn backend_table(pairs: &[BackendPair]) -> Table {
     let row = |pair: &BackendPair| {
-        let unit = pair.figure.unit;
-        let cell = |estimate: &Estimate| Cell {
-            text: metric_format::value(unit, estimate.mean),
-            aside: metric_format::margin(unit, estimate),
+        let cell = |summary: &Summary| Cell {
+            text: metric_format::mean(summary),
+            aside: metric_format::interval(summary),
         };
         vec![
             pair.case.clone().into(),
-            pair.figure.title.trim().to_owned().into(),
+            pair.simulated.figure.title.trim().to_owned().into(),
             cell(&pair.simulated),
             cell(&pair.processes),
             pair.difference().into(),
@@ -213,7 +220,7 @@ fn charts(file: &ExperimentFile, comparison: &Comparison, axis: usize) -> Vec<Pa
     };
     let line = |case: &Case| line_axis.map_or("all runs".to_owned(), |at| case.values[at].clone());
     let mut parts = Vec::new();
-    for figure in CHARTED.iter().filter_map(|name| Some(FIGURES[place(name)?])) {
+    for figure in CHARTED.iter().filter_map(|name| metric(name)) {
         for group_name in distinct(file.cases.iter().map(group)) {
             let cases: Vec<usize> =
                 (0..file.cases.len()).filter(|at| group(&file.cases[*at]) == group_name).collect();
@@ -257,8 +264,7 @@ fn charts(file: &ExperimentFile, comparison: &Comparison, axis: usize) -> Vec<Pa
 }
 
 fn mark(comparison: &Comparison, case: usize, figure: Figure, x: f64) -> Option<Mark> {
-    let runs = comparison.measured(case);
-    let estimate = estimate_of_all(runs.iter().copied(), figure.name)?;
+    let estimate = comparison.summary_of_all(case, figure.name)?.estimate;
     Some(Mark { x, y: estimate.mean, margin: estimate.margin.unwrap_or(0.0) })
 }
 

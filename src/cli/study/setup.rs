@@ -1,6 +1,6 @@
 //! Describes the setup of a run: the headline above its results, and the same as JSON.
 
-use std::time::Duration;
+use std::collections::BTreeSet;
 
 use gossip_protocol::StrategyChoice;
 use gossip_sim::simulator::experiment::{Experiment, Until};
@@ -22,6 +22,8 @@ pub(crate) struct Setup<'a> {
     pub(crate) seeds: String,
     pub(crate) experiment: Experiment,
     pub(crate) backend: Backend,
+    /// Whether to say that repair is on. Above a table of means, the reader may not know the default.
+    pub(crate) states_repair: bool,
 }
 
 impl<'a> Setup<'a> {
@@ -33,7 +35,10 @@ impl<'a> Setup<'a> {
     /// The setup of `runs` runs with consecutive seeds.
     pub(crate) fn repeated(case: &'a Case, first: u64, runs: u32) -> Result<Self, Error> {
         let last = first + (u64::from(runs) - 1);
-        Self::new(case, first, format!("seeds {first} to {last}"))
+        Ok(Self {
+            states_repair: true,
+            ..Self::new(case, first, format!("seeds {first} to {last}"))?
+        })
     }
 
     fn new(case: &'a Case, seed: u64, mut seeds: String) -> Result<Self, Error> {
@@ -41,12 +46,8 @@ impl<'a> Setup<'a> {
         for (name, fixed) in [("graph", scenario.graph_seed), ("noise", scenario.noise_seed)] {
             seeds.extend(fixed.map(|seed| format!(", {name} seed {seed}")));
         }
-        let mut experiment = case.experiment(seed)?;
-        // Processes add no delay by default.
-        if *backend == Backend::Processes && !scenario.timeline.has_delay() {
-            experiment.latency = Duration::ZERO;
-        }
-        Ok(Self { topology, seeds, experiment, backend: *backend })
+        let experiment = case.experiment(seed)?;
+        Ok(Self { topology, seeds, experiment, backend: *backend, states_repair: false })
     }
 
     /// The whole setup on one line.
@@ -57,26 +58,48 @@ impl<'a> Setup<'a> {
             // Other strategies ignore the limit.
             false => String::new(),
         };
-        let spreading = strategy_options::text(&experiment.spreading);
-        format!("{} by {spreading}{relays}, {seeds}", self.messages())
+        let (messages, strategy) = (self.messages(&self.hop()), experiment.spreading.strategy);
+        format!("{messages} by {strategy}{}{relays}, {seeds}", self.switches())
     }
 
-    /// The headline without the strategy, for a comparison of strategies.
-    pub(crate) fn common_headline(&self) -> String {
-        let switches = strategy_options::switches_text(&self.experiment.spreading);
-        format!("{}{switches}, {}", self.messages(), self.seeds)
+    /// The headline for `cases`, which differ from this setup only in strategy and backend.
+    pub(crate) fn common_headline(&self, cases: &[Case]) -> String {
+        let mut hop = self.hop();
+        if cases.iter().any(|case| case.backend != self.backend) {
+            hop += ", on processes added to the real hop time";
+        }
+        let rounds: BTreeSet<_> =
+            cases.iter().filter_map(|it| it.scenario.strategy.round()).collect();
+        let rounds: Vec<String> = rounds.into_iter().map(time::exact).collect();
+        let rounds = match rounds.as_slice() {
+            [] => String::new(),
+            rounds => format!(", rounds of {}", rounds.join(" or ")),
+        };
+        format!("{}{}{rounds}, {}", self.messages(&hop), self.switches(), self.seeds)
     }
 
-    /// The workload, the network and its links.
-    fn messages(&self) -> String {
-        let Self { topology, experiment, .. } = self;
+    /// Repair, and the other switches that are not at their defaults, each after a comma.
+    fn switches(&self) -> String {
+        let spreading = &self.experiment.spreading;
+        let repair = if self.states_repair && spreading.repair { ", repair on" } else { "" };
+        format!("{repair}{}", strategy_options::switches_text(spreading))
+    }
+
+    /// How long a hop takes.
+    fn hop(&self) -> String {
+        let experiment = &self.experiment;
         let latency = time::span(experiment.latency);
-        let hop = match self.backend {
+        match self.backend {
             Backend::Processes if experiment.latency.is_zero() => "processes".into(),
             Backend::Processes => format!("processes, {latency} added per hop"),
             Backend::Simulator if experiment.hop_times.is_empty() => format!("{latency} per hop"),
             Backend::Simulator => "measured hop times".into(),
-        };
+        }
+    }
+
+    /// The workload, the network and its links.
+    fn messages(&self, hop: &str) -> String {
+        let Self { topology, experiment, .. } = self;
         let effect = effect_text(&experiment.effect);
         let warm_up = match experiment.warm_up {
             0 if experiment.skips_greetings() => " without initial handshakes".into(),
@@ -89,7 +112,7 @@ impl<'a> Setup<'a> {
             count(experiment.messages, "message"),
             experiment.from.map_or(String::new(), |node| format!(" from node {node}")),
             count(topology.nodes(), "node"),
-            if effect.is_empty() { hop } else { format!("{hop}, {effect}") },
+            if effect.is_empty() { hop.to_owned() } else { format!("{hop}, {effect}") },
         )
     }
 

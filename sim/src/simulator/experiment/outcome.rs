@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use gossip_protocol::{Counters, MessageId};
+use gossip_protocol::{Counters, MessageId, TrafficCounters};
 
 use super::{Ending, Incident};
+use crate::analysis::accounting::Accounting;
 use crate::analysis::metrics::{CURVE_POINTS_MAX, Cost, Delivery, Message, STEPS, Spread};
 use crate::simulator::Simulation;
 use crate::simulator::invariants::Sent;
@@ -25,7 +26,8 @@ pub struct Outcome {
     pub everywhere_after: Option<Duration>,
     /// The arrival time of the last copy, if any.
     pub last_copy_after: Option<Duration>,
-    /// Whether no copies were in flight at the end, so that the counters include all costs.
+    /// Whether no copies or acknowledgements were outstanding at the end, so that the counters
+    /// include all costs.
     pub is_quiet: bool,
     /// The planned incidents, with random node choices resolved.
     pub incidents: Vec<(Duration, Incident)>,
@@ -46,8 +48,9 @@ pub struct Outcome {
 pub(super) struct Before {
     at: u64,
     counters: Counters,
-    /// The copies that each node had sent.
-    copies: Vec<u64>,
+    pub(super) traffic: TrafficCounters,
+    /// What each node had sent.
+    costs: Vec<Cost>,
 }
 
 impl Before {
@@ -58,17 +61,36 @@ impl Before {
             // Without a warm-up, the handshakes count towards the cost.
             return Self::default();
         }
-        Self { at, counters: simulation.counters(), copies: copies(simulation) }
+        let (counters, traffic) = (simulation.counters(), simulation.traffic_by_purpose());
+        Self { at, counters, traffic, costs: costs(simulation).collect() }
+    }
+
+    /// The most that one node has sent since this snapshot.
+    fn load(&self, simulation: &Simulation, count: fn(Cost) -> u64) -> u64 {
+        let before = |index: usize| self.costs.get(index).copied().map_or(0, count);
+        let since = |(index, cost)| count(cost).saturating_sub(before(index));
+        costs(simulation).enumerate().map(since).max().unwrap_or(0)
+    }
+
+    /// The traffic and the repairs since this snapshot.
+    pub(super) fn accounting(&self, simulation: &Simulation) -> Accounting {
+        let sent = || simulation.checker.sent.values().filter(|sent| sent.at >= self.at);
+        let deliveries = sent().flat_map(|sent| &sent.receipts).filter(|it| it.hops > 0).count();
+        let repaired: u64 = sent().map(|sent| sent.repaired).sum();
+        Accounting {
+            traffic: simulation.traffic_by_purpose() - self.traffic,
+            is_complete: simulation.is_quiet(),
+            payload_load: self.load(simulation, |cost| cost.payloads),
+            repaired_share: (deliveries > 0).then(|| repaired as f64 / deliveries as f64),
+            idle: None,
+        }
     }
 }
 
-/// The copies that each node has sent since it last started.
-fn copies(simulation: &Simulation) -> Vec<u64> {
-    let copies = |node| {
-        let counters = simulation.node_at_last(node).map(|node| node.counters());
-        counters.map_or(0, |counters| Cost::of(&counters).copies)
-    };
-    (1..=simulation.nodes()).map(copies).collect()
+/// What each node has sent since it last started.
+fn costs(simulation: &Simulation) -> impl Iterator<Item = Cost> {
+    let nodes = (1..=simulation.nodes()).map(|node| simulation.node_at_last(node));
+    nodes.map(|node| node.map(|node| Cost::of(&node.counters())).unwrap_or_default())
 }
 
 /// The metrics of one simulated message: those of [`Message`], plus its coverage curve.
@@ -119,10 +141,6 @@ impl Outcome {
         let unsent = messages - u32::try_from(sent.len()).unwrap_or(messages);
         let mut counters = simulation.counters();
         counters.subtract(&before.counters);
-        let loads = copies(simulation).into_iter().enumerate();
-        let load = loads.map(|(at, all)| {
-            all.saturating_sub(before.copies.get(at).copied().unwrap_or_default())
-        });
         let is_everywhere = unsent == 0 && simulation.is_everywhere();
         Self {
             nodes: simulation.nodes(),
@@ -137,7 +155,7 @@ impl Outcome {
             warm_up: Duration::from_nanos(before.at),
             elapsed: since(simulation.at),
             counters,
-            load: load.max().unwrap_or(0),
+            load: before.load(simulation, |cost| cost.copies),
         }
     }
 }

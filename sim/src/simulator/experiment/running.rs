@@ -1,9 +1,12 @@
 //! Incremental execution of an experiment, with progress reporting and cancellation.
 
+use gossip_protocol::Volume;
+
 use super::incidents::Plan;
 use super::outcome::Before;
 use super::{Experiment, Outcome, Until};
-use crate::simulator::member::Member;
+use crate::analysis::accounting::{Accounting, anti_entropy_wait};
+use crate::simulator::member::{Life, Member};
 use crate::simulator::{Action, Simulation, Violation, nanos};
 
 /// The interval between checks of the stop condition, in nanoseconds.
@@ -17,7 +20,7 @@ const SETTLED_AFTER: u64 = 100_000_000;
 /// Why an experiment ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ending {
-    /// No copies were in flight, so the counters include all costs.
+    /// No copies or acknowledgements were outstanding, so the counters include all costs.
     Quiet,
     /// Every live node had every message, under [`Until::Covered`].
     Covered,
@@ -167,6 +170,19 @@ impl Running {
         Outcome::of(&self.simulation, self.messages, &before, &self.plan.incidents, ending)
     }
 
+    /// Returns the traffic and the repairs since the warm-up. The idle rate is not measured.
+    #[must_use]
+    pub fn accounting(&self) -> Accounting {
+        self.before.as_ref().map(|before| before.accounting(&self.simulation)).unwrap_or_default()
+    }
+
+    /// Returns the traffic of the warm-up, which [`Running::accounting`] excludes.
+    #[must_use]
+    pub fn warm_up_traffic(&self) -> Volume {
+        let so_far = || self.simulation.traffic_by_purpose();
+        self.before.as_ref().map_or_else(so_far, |before| before.traffic).total()
+    }
+
     /// The underlying simulation.
     #[must_use]
     pub fn simulation(&self) -> &Simulation {
@@ -206,9 +222,15 @@ impl Simulation {
         self.to_do == 0 && self.checker.held == self.sent() as u64 * self.living
     }
 
-    /// Whether no copy was sent within the longest RTT and no node has one pending.
+    /// Whether the messages cause no more traffic: there was none within the longest RTT,
+    /// anti-entropy has settled, and no node has a copy to send or awaits an acknowledgement.
     pub(super) fn is_quiet(&self) -> bool {
-        let owes = |member: &Member| member.node.as_ref().is_some_and(|node| node.owes_copies());
-        self.at > self.last_copies_at + 2 * nanos(self.network.slowest) && !self.alive().any(owes)
+        let is_busy = |member: &Member| {
+            let Some(node) = &member.node else { return false };
+            node.owes_copies() || (member.life == Life::Up && node.in_flight() > 0)
+        };
+        self.at > self.last_activity_at + 2 * nanos(self.network.slowest)
+            && self.last_difference_at.is_none_or(|at| self.at > at + nanos(anti_entropy_wait()))
+            && !self.alive().any(is_busy)
     }
 }

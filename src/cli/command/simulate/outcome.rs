@@ -2,14 +2,18 @@
 
 use std::time::Duration;
 
-use gossip_protocol::Counters;
-use gossip_sim::simulator::experiment::{Course, Ending, Outcome, REACHED};
+use gossip_protocol::{TrafficCounters, Volume};
+use gossip_sim::analysis::accounting::Accounting;
+use gossip_sim::analysis::metrics::Cost;
+use gossip_sim::analysis::summary::Unit;
+use gossip_sim::simulator::experiment::{Course, Ending, Outcome, REACHED, Running};
 
 use super::incidents;
 use crate::api;
 use crate::cli::render::columns::{self, table};
 use crate::cli::render::time::{self, micros};
 use crate::cli::render::{count, percent};
+use crate::cli::study::metric_format;
 use crate::cli::study::setup::Setup;
 
 /// The most curve points, or messages, that the text shows.
@@ -19,25 +23,65 @@ const BAR: f64 = 40.0;
 /// The latency percentiles that are reported.
 const PERCENTILES: [(&str, f64); 4] = [("p50", 0.5), ("p90", 0.9), ("p99", 0.99), ("max", 1.0)];
 
+/// The traffic and the repairs of a run.
+#[derive(Debug)]
+pub(super) struct Sent {
+    accounting: Accounting,
+    warm_up: Volume,
+}
+
+impl Sent {
+    pub(super) fn of(running: &Running) -> Self {
+        Self { accounting: running.accounting(), warm_up: running.warm_up_traffic() }
+    }
+
+    fn total(&self) -> Volume {
+        self.warm_up + self.accounting.traffic.total()
+    }
+
+    /// The datagrams and bytes that each message caused, if known.
+    fn per_message(&self, outcome: &Outcome) -> [Option<f64>; 2] {
+        let Volume { datagrams, bytes, .. } = self.accounting.traffic.for_messages();
+        [datagrams, bytes].map(|total| self.accounting.per_message(total, outcome.messages.len()))
+    }
+
+    /// A table of all traffic, by purpose.
+    fn text(&self, setup: &Setup, outcome: &Outcome) -> String {
+        let TrafficCounters { payload, signals, repair, idle, .. } = self.accounting.traffic;
+        let startup = if setup.experiment.skips_greetings() { ", excluding startup" } else { "" };
+        let parts = [
+            ("payload".to_owned(), payload),
+            ("signals, acknowledgements".to_owned(), signals),
+            ("repair".to_owned(), repair),
+            (format!("idle{startup}"), idle),
+        ];
+        let warm_up = (self.warm_up.datagrams > 0).then(|| ("warm-up".to_owned(), self.warm_up));
+        let volumes = parts.into_iter().chain(warm_up).chain([("total".to_owned(), self.total())]);
+        let row =
+            |(name, it): (String, Volume)| [name, it.datagrams.to_string(), it.bytes.to_string()];
+        let [datagrams, bytes] =
+            self.per_message(outcome).map(|mean| mean.map_or("-".into(), |it| format!("{it:.0}")));
+        let rows = volumes.map(row).chain([["per message, without idle".into(), datagrams, bytes]]);
+        table(["traffic", ">datagrams", ">bytes"], rows.collect())
+    }
+}
+
 /// The run as text.
-pub(super) fn text(setup: &Setup, outcome: &Outcome) -> String {
-    let Outcome { spread, counters, .. } = outcome;
+pub(super) fn text(setup: &Setup, outcome: &Outcome, sent: &Sent) -> String {
+    let (spread, cost) = (&outcome.spread, Cost::of(&outcome.counters));
     let latency = PERCENTILES.map(|(name, fraction)| {
         format!("{name} {}", spread.latency(fraction).map_or("-".into(), time::span))
     });
-    let redundancy = spread.relative_message_redundancy(payloads(counters));
-    let datagrams = count(counters.control_datagrams_sent, "datagram");
-    let (repairs, bytes) = (counters.repairs_sent, copy_bytes(counters));
-    let start = if setup.experiment.skips_greetings() { ", excluding startup" } else { "" };
+    let redundancy = spread.relative_message_redundancy(cost.payloads);
+    let repaired = sent.accounting.repaired_share.map(|it| metric_format::value(Unit::Share, it));
     let rows = [
         ("coverage", coverage(outcome).map_or("-".into(), percent)),
         ("latency", latency.join(", ")),
         ("last delivery hop", spread.last_delivery_hop().to_string()),
         ("relative message redundancy", redundancy.map_or("-".into(), |it| format!("{it:.3}"))),
-        ("copies sent", format!("{}, {repairs} of them by repair", copies(counters))),
-        ("  with payload", payloads(counters).to_string()),
-        ("bytes in copies", bytes.to_string()),
-        ("control traffic", format!("{datagrams}, {} bytes{start}", counters.control_bytes_sent)),
+        ("copies sent", format!("{}, {} of them by repair", cost.copies, cost.repairs)),
+        ("  with payload", cost.payloads.to_string()),
+        ("delivered by repair", repaired.unwrap_or("-".into())),
     ];
     let rows: String = rows.map(|(name, value)| format!("{name:<27}  {value}\n")).concat();
     let unsent = match outcome.unsent {
@@ -49,12 +93,15 @@ pub(super) fn text(setup: &Setup, outcome: &Outcome) -> String {
     };
     let (curves, ending) = (curves(outcome), ending(outcome));
     let events = incidents::text(&outcome.incidents);
-    format!("{}\n{events}\n{curves}{unsent}\n{rows}{ending}\n", setup.headline())
+    let traffic = sent.text(setup, outcome);
+    format!("{}\n{events}\n{curves}{unsent}\n{rows}\n{traffic}\n{ending}\n", setup.headline())
 }
 
 /// The run as JSON: the totals, and the coverage curve of each message.
-pub(super) fn json(setup: &Setup, seed: u64, outcome: &Outcome) -> api::Simulated {
+pub(super) fn json(setup: &Setup, seed: u64, outcome: &Outcome, sent: &Sent) -> api::Simulated {
     let Outcome { spread, counters, .. } = outcome;
+    let (cost, traffic) = (Cost::of(counters), sent.accounting.traffic);
+    let [datagrams_per_message, bytes_per_message] = sent.per_message(outcome);
     let latency =
         PERCENTILES.map(|(name, fraction)| (name.to_owned(), spread.latency(fraction).map(micros)));
     api::Simulated {
@@ -76,14 +123,25 @@ pub(super) fn json(setup: &Setup, seed: u64, outcome: &Outcome) -> api::Simulate
         coverage: coverage(outcome),
         latency_percentiles_us: latency.into(),
         last_delivery_hop: spread.last_delivery_hop(),
-        relative_message_redundancy: spread.relative_message_redundancy(payloads(counters)),
-        copies: copies(counters),
-        repairs: counters.repairs_sent,
-        with_text: payloads(counters),
-        bytes: copy_bytes(counters),
+        relative_message_redundancy: spread.relative_message_redundancy(cost.payloads),
+        copies: cost.copies,
+        repairs: cost.repairs,
+        with_text: cost.payloads,
+        bytes: cost.bytes,
         control: api::Traffic {
             datagrams: counters.control_datagrams_sent,
             bytes: counters.control_bytes_sent,
+        },
+        repaired_share: sent.accounting.repaired_share,
+        datagrams_per_message,
+        bytes_per_message,
+        traffic: api::RunTraffic {
+            total: sent.total(),
+            in_warm_up: sent.warm_up,
+            for_payload: traffic.payload,
+            for_signals: traffic.signals,
+            for_repair: traffic.repair,
+            idle: traffic.idle,
         },
         spreads: outcome.messages.iter().map(message_json).collect(),
     }
@@ -178,21 +236,6 @@ fn coverage(outcome: &Outcome) -> Option<f64> {
     (!outcome.messages.is_empty()).then(|| outcome.spread.coverage())
 }
 
-/// The copies with a payload. The others went to nodes known to have the message.
-fn payloads(counters: &Counters) -> u64 {
-    counters.rumor_payloads_sent + counters.repairs_sent
-}
-
-/// The copies sent, by the strategy and by repair.
-fn copies(counters: &Counters) -> u64 {
-    counters.rumors_sent + counters.repairs_sent
-}
-
-/// The size of all copies, as frames.
-fn copy_bytes(counters: &Counters) -> u64 {
-    counters.rumor_bytes_sent + counters.repair_bytes_sent
-}
-
 #[cfg(test)]
 mod tests {
     use gossip_protocol::{Effect, PartnerChoice, Spreading};
@@ -208,7 +251,9 @@ mod tests {
     fn run(experiment: &Experiment, nodes: u32) -> (String, Value) {
         let kind = Kind::Random { degree: Some(3) };
         let (graph, _) = topology::build(kind, nodes, 1).unwrap();
-        let outcome = experiment.run(&graph).unwrap();
+        let mut running = experiment.begin(&graph);
+        let ending = std::iter::repeat_with(|| running.go_on().unwrap()).flatten().next().unwrap();
+        let (outcome, sent) = (running.outcome(ending), Sent::of(&running));
         let topology = &BuiltTopology {
             kind,
             graph,
@@ -222,13 +267,14 @@ mod tests {
             seeds: "seed 1".into(),
             experiment: experiment.clone(),
             backend: Backend::Simulator,
+            states_repair: false,
         };
-        (text(&setup, &outcome), json(&setup, 1, &outcome))
+        (text(&setup, &outcome, &sent), json(&setup, 1, &outcome, &sent))
     }
 
     /// The setup and the run, merged as in the real document.
-    fn json(setup: &Setup, seed: u64, outcome: &Outcome) -> Value {
-        let parts = [json!(setup.json()), json!(super::json(setup, seed, outcome))];
+    fn json(setup: &Setup, seed: u64, outcome: &Outcome, sent: &Sent) -> Value {
+        let parts = [json!(setup.json()), json!(super::json(setup, seed, outcome, sent))];
         parts.iter().flat_map(|part| part.as_object().unwrap().clone()).collect()
     }
 

@@ -1,6 +1,6 @@
 //! The output of `simulate --replay`: a real message beside its simulated runs.
 
-use gossip_sim::analysis::summary::{FIGURES, estimate_of_all, place};
+use gossip_sim::analysis::run_metrics::Summary;
 
 use crate::api;
 use crate::cli::render::columns::table;
@@ -26,16 +26,21 @@ fn headline(replay: &Replay, seed: u64) -> String {
     )
 }
 
+/// A metric over the simulated runs, if all of them have it.
+fn simulated(replay: &Replay, name: &str) -> Option<Summary> {
+    Summary::of(&replay.simulated, name).filter(|summary| summary.missing == 0)
+}
+
 pub(super) fn text(replay: &Replay, seed: u64) -> String {
     let row = |name: &&str| {
-        let figure = FIGURES[place(name)?];
-        let simulated = estimate_of_all(&replay.simulated, name)?;
+        let simulated = simulated(replay, name)?;
+        let figure = simulated.figure;
         let text = |value| metric_format::value(figure.unit, value);
         Some([
             figure.title.to_owned(),
             replay.real.value(name).map_or("-".into(), text),
-            text(simulated.mean),
-            metric_format::margin(figure.unit, &simulated),
+            metric_format::mean(&simulated),
+            metric_format::interval(&simulated),
         ])
     };
     let rows = COMPARED.iter().filter_map(row).collect();
@@ -44,7 +49,7 @@ pub(super) fn text(replay: &Replay, seed: u64) -> String {
 
 pub(super) fn json(replay: &Replay, seed: u64) -> api::Replay {
     let figure = |name: &'static str| {
-        let simulated = estimate_of_all(&replay.simulated, name).map(api::Mean::of);
+        let simulated = simulated(replay, name).map(api::Mean::of);
         (name, api::Replayed { measured: replay.real.value(name), simulated })
     };
     api::Replay {
@@ -58,8 +63,8 @@ pub(super) fn json(replay: &Replay, seed: u64) -> api::Replay {
 
 /// A page with both coverage curves.
 pub(super) fn page(replay: &Replay, seed: u64) -> Report {
-    let groups =
-        [("measured", vec![&replay.real]), ("simulated", replay.simulated.iter().collect())];
+    let simulated = replay.simulated.iter().map(|run| &run.measured).collect();
+    let groups = [("measured", vec![&replay.real]), ("simulated", simulated)];
     let chart = curves(groups.map(|(name, runs)| (name.to_owned(), runs)).into());
     Report {
         title: "Measured and simulated".into(),

@@ -1,7 +1,7 @@
 //! The output of `simulate --seeds K`: the mean of each metric over all runs.
 
-use gossip_sim::analysis::statistics::Estimate;
-use gossip_sim::analysis::summary::{FIGURES, Figure, estimate, place};
+use gossip_sim::analysis::run_metrics::{Summary, metrics};
+use gossip_sim::analysis::summary::Figure;
 use serde_json::Number;
 
 use super::incidents;
@@ -12,45 +12,54 @@ use crate::cli::study::metric_format;
 use crate::cli::study::setup::Setup;
 use crate::experiment::Run;
 
-/// The metrics that are reported.
-const SHOWN: [&str; 13] = [
-    "coverage",
-    "time_to_50_us",
-    "time_to_90_us",
-    "time_to_99_us",
-    "time_to_100_us",
-    "last_delivery_hop",
-    "relative_message_redundancy",
-    "copies",
-    "repairs",
-    "with_text",
-    "bytes",
-    "control_datagrams",
-    "control_bytes",
+/// The metrics in the text, each with whether it is part of a preceding total. JSON has all.
+const SHOWN: [(&str, bool); 20] = [
+    ("coverage", false),
+    ("atomic_share", false),
+    ("repaired_share", false),
+    ("time_to_50_us", false),
+    ("time_to_90_us", false),
+    ("time_to_99_us", false),
+    ("time_to_100_us", false),
+    ("last_delivery_hop", false),
+    ("relative_message_redundancy", false),
+    ("payloads_per_node", false),
+    ("datagrams_per_message", false),
+    ("payload_datagrams_per_message", true),
+    ("signal_datagrams_per_message", true),
+    ("repair_datagrams_per_message", true),
+    ("bytes_per_message", false),
+    ("payload_bytes_per_message", true),
+    ("signal_bytes_per_message", true),
+    ("repair_bytes_per_message", true),
+    ("idle_datagrams_per_node_second", false),
+    ("idle_bytes_per_node_second", false),
 ];
 
-fn shown() -> impl Iterator<Item = &'static Figure> {
-    SHOWN.iter().filter_map(|name| Some(&FIGURES[place(name)?]))
-}
-
-fn estimated(runs: &[Run], figure: &Figure) -> Option<Estimate> {
-    estimate(runs.iter().map(|run| &run.measured), figure.name)
+fn summary(runs: &[Run], name: &str) -> Option<Summary> {
+    Summary::of(runs.iter().map(|run| &run.metrics), name)
 }
 
 /// A table of the means with their confidence intervals.
 pub(super) fn text(setup: &Setup, runs: &[Run]) -> String {
-    let row = |figure: &Figure| {
-        let estimate = estimated(runs, figure)?;
-        let value = metric_format::value(figure.unit, estimate.mean);
-        let margin = metric_format::margin(figure.unit, &estimate);
-        Some([figure.title.into(), value, margin, estimate.runs.to_string()])
+    let row = |(name, is_part)| {
+        let summary = summary(runs, name)?;
+        Some([
+            format!("{}{}", if is_part { "  " } else { "" }, summary.figure.title),
+            metric_format::mean(&summary),
+            metric_format::interval(&summary),
+            summary.estimate.runs.to_string(),
+        ])
     };
     let everywhere = runs.iter().filter(|run| run.shortfall.is_none()).count();
     format!(
         "{}\n{}\n{}\nevery node had every message in {everywhere} of {}\n",
         setup.headline(),
         incidents::text(&setup.experiment.incidents),
-        table(["", ">mean", ">95 % interval", ">runs"], shown().filter_map(row).collect()),
+        table(
+            ["", ">mean", ">95 % interval", ">runs"],
+            SHOWN.into_iter().filter_map(row).collect()
+        ),
         count(runs.len() as u64, "run"),
     )
 }
@@ -63,16 +72,15 @@ fn number(value: f64) -> Option<Number> {
 /// The setup, each metric over all runs, and each run.
 pub(super) fn json(setup: &Setup, runs: &[Run]) -> api::Simulations {
     let run = |run: &Run| {
-        let value =
-            |figure: &Figure| (figure.name, run.measured.value(figure.name).and_then(number));
-        api::Run { seed: run.planned.seed, values: shown().map(value).collect() }
+        let value = |figure: Figure| (figure.name, run.metrics.value(figure.name).and_then(number));
+        api::Run { seed: run.planned.seed, values: metrics().map(value).collect() }
     };
     api::Simulations {
         conditions: setup.json(),
         incidents: incidents::json(&setup.experiment.incidents),
         everywhere: runs.iter().filter(|run| run.shortfall.is_none()).count(),
-        figures: shown()
-            .map(|figure| (figure.name, estimated(runs, figure).map(Mean::of)))
+        figures: metrics()
+            .map(|figure| (figure.name, summary(runs, figure.name).map(Mean::of)))
             .collect(),
         runs: runs.iter().map(run).collect(),
     }

@@ -1,0 +1,89 @@
+//! What a run sent and how much repair contributed, counted by the same rules on any backend.
+//!
+//! Traffic that messages cause is a cost per message. [Idle traffic](TrafficCounters::idle) grows
+//! with the length of a run instead, so it is measured apart, as a rate over an [`IdleWindow`].
+
+use std::time::Duration;
+
+use gossip_protocol::{StrategyChoice, Timing, TrafficCounters, Volume};
+
+/// The observations of a run that an [`Account`](super::summary::Account) lacks. The default is
+/// that nothing is known.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+#[non_exhaustive]
+pub struct Accounting {
+    /// The traffic of all nodes since the warm-up.
+    pub traffic: TrafficCounters,
+    /// Whether `traffic` covers all nodes, and the messages will cause no more. If not, costs per
+    /// message are unknown.
+    pub is_complete: bool,
+    /// The largest number of payloads sent by one node.
+    pub payload_load: u64,
+    /// The fraction of deliveries with a repair on their path; `None` if there are no deliveries.
+    pub repaired_share: Option<f64>,
+    /// The rate of idle traffic, if it was measured.
+    pub idle: Option<IdleRate>,
+}
+
+impl Accounting {
+    /// Divides a total among `messages`. Returns `None` if there are none, or if it is incomplete.
+    #[must_use]
+    pub fn per_message(&self, total: u64, messages: usize) -> Option<f64> {
+        (self.is_complete && messages > 0).then(|| total as f64 / messages as f64)
+    }
+}
+
+/// Returns how long a run must go on after anti-entropy last found a difference, for its cost to be
+/// complete. Nodes that got a message at different times may still compare their ids at their next
+/// heartbeat.
+#[must_use]
+pub fn anti_entropy_wait() -> Duration {
+    Timing::default().summary_interval_max
+}
+
+/// The idle traffic that an average node sends per second.
+#[derive(Clone, Copy, Debug, PartialEq)]
+#[non_exhaustive]
+pub struct IdleRate {
+    /// Datagrams per node and second.
+    pub datagrams: f64,
+    /// Bytes per node and second.
+    pub bytes: f64,
+}
+
+impl IdleRate {
+    /// The rate of `nodes` nodes that sent `volume` in `time`; `None` without nodes or time.
+    #[must_use]
+    pub fn of(volume: Volume, nodes: usize, time: Duration) -> Option<Self> {
+        let node_seconds = nodes as f64 * time.as_secs_f64();
+        (node_seconds > 0.0).then(|| Self {
+            datagrams: volume.datagrams as f64 / node_seconds,
+            bytes: volume.bytes as f64 / node_seconds,
+        })
+    }
+}
+
+/// When to measure the [`IdleRate`], after the messages of a run have finished spreading.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct IdleWindow {
+    /// The wait before measuring. Heartbeats are faster after startup and after a repair, and back
+    /// off within this time.
+    pub settle: Duration,
+    /// The time to measure for: one heartbeat interval, rounded up to whole rounds.
+    pub length: Duration,
+}
+
+impl IdleWindow {
+    /// The window for nodes with this strategy and the default timing.
+    #[must_use]
+    pub fn of(strategy: StrategyChoice) -> Self {
+        let Timing { summary_interval_min: min, summary_interval_max: max, .. } = Timing::default();
+        let intervals = std::iter::successors(Some(min), |interval| Some(*interval * 2));
+        let round = strategy.round().filter(|_| strategy.calls_at_rest()).unwrap_or(max);
+        Self {
+            settle: intervals.take_while(|interval| *interval < max).sum(),
+            length: round * max.div_duration_f64(round).ceil() as u32,
+        }
+    }
+}

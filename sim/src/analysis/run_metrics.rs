@@ -1,0 +1,170 @@
+//! All named metrics of a run, and their means over runs with confidence intervals.
+//!
+//! [`FIGURES`] and [`Measured`] have a fixed size, which is part of their API. [`metrics`] and
+//! [`RunMetrics`] include them and can grow: to add a metric, append it to `ADDED`.
+
+use gossip_protocol::{Spreading, TrafficCounters, Volume};
+
+use super::accounting::Accounting;
+use super::metrics::Cost;
+use super::statistics::{Estimate, Interval, Proportion};
+use super::summary::{Account, FIGURES, Figure, Measured, Unit, figure, place};
+
+/// Computes a metric; `None` if it is unknown or undefined.
+type Formula = fn(&Account, &Accounting) -> Option<f64>;
+
+/// The metrics that follow [`FIGURES`] in results files.
+const ADDED: [(Figure, Formula); 13] = [
+    (figure("repaired_share", "delivered by repair", Unit::Share), |_, it| it.repaired_share),
+    (figure("payloads_per_node", "payloads per node", Unit::Number(2)), |run, it| {
+        Some(
+            it.per_message(Cost::of(&run.counters).payloads, run.messages.len())?
+                / f64::from(run.nodes),
+        )
+    }),
+    (figure("payload_load", "maximum payload load", Unit::Number(1)), |run, it| {
+        it.per_message(it.payload_load, run.messages.len())
+    }),
+    (figure("datagrams_per_message", "datagrams per message", Unit::Number(0)), |run, it| {
+        datagrams(run, it, TrafficCounters::for_messages)
+    }),
+    (figure("payload_datagrams_per_message", "payload datagrams", Unit::Number(0)), |run, it| {
+        datagrams(run, it, |traffic| traffic.payload)
+    }),
+    (figure("signal_datagrams_per_message", "signal datagrams", Unit::Number(0)), |run, it| {
+        datagrams(run, it, |traffic| traffic.signals)
+    }),
+    (figure("repair_datagrams_per_message", "repair datagrams", Unit::Number(0)), |run, it| {
+        datagrams(run, it, |traffic| traffic.repair)
+    }),
+    (figure("bytes_per_message", "bytes per message", Unit::Number(0)), |run, it| {
+        bytes(run, it, TrafficCounters::for_messages)
+    }),
+    (figure("payload_bytes_per_message", "payload bytes", Unit::Number(0)), |run, it| {
+        bytes(run, it, |traffic| traffic.payload)
+    }),
+    (figure("signal_bytes_per_message", "signal bytes", Unit::Number(0)), |run, it| {
+        bytes(run, it, |traffic| traffic.signals)
+    }),
+    (figure("repair_bytes_per_message", "repair bytes", Unit::Number(0)), |run, it| {
+        bytes(run, it, |traffic| traffic.repair)
+    }),
+    (figure(IDLE_RATES[0], "idle datagrams per node per second", Unit::Number(1)), |_, it| {
+        Some(it.idle?.datagrams)
+    }),
+    (figure(IDLE_RATES[1], "idle bytes per node per second", Unit::Number(0)), |_, it| {
+        Some(it.idle?.bytes)
+    }),
+];
+
+/// The names of the metrics that come from [`Accounting::idle`].
+pub const IDLE_RATES: &[&str] = &["idle_datagrams_per_node_second", "idle_bytes_per_node_second"];
+
+/// Selects a part of the traffic.
+type Part = fn(&TrafficCounters) -> Volume;
+
+fn datagrams(run: &Account, accounting: &Accounting, part: Part) -> Option<f64> {
+    accounting.per_message(part(&accounting.traffic).datagrams, run.messages.len())
+}
+
+fn bytes(run: &Account, accounting: &Accounting, part: Part) -> Option<f64> {
+    accounting.per_message(part(&accounting.traffic).bytes, run.messages.len())
+}
+
+/// Returns all metrics, in the column order of results files.
+pub fn metrics() -> impl Iterator<Item = Figure> {
+    FIGURES.into_iter().chain(ADDED.iter().map(|(figure, _)| *figure))
+}
+
+/// Returns the metric with this name.
+#[must_use]
+pub fn metric(name: &str) -> Option<Figure> {
+    metrics().find(|figure| figure.name == name)
+}
+
+/// The value of each of the [`metrics`] in one run.
+#[derive(Clone, Debug, PartialEq)]
+pub struct RunMetrics {
+    /// The metrics in [`FIGURES`], and those of each message.
+    pub measured: Measured,
+    added: [Option<f64>; ADDED.len()],
+}
+
+impl RunMetrics {
+    /// Computes the metrics of a run.
+    #[must_use]
+    pub fn of(account: Account, accounting: &Accounting, spreading: &Spreading) -> Self {
+        let added = ADDED.map(|(_, formula)| formula(&account, accounting));
+        Self { measured: Measured::of(account, spreading), added }
+    }
+
+    /// Restores stored metrics, without messages. `value` is called with the name of each.
+    #[must_use]
+    pub fn from_values(mut value: impl FnMut(&str) -> Option<f64>) -> Self {
+        let values = FIGURES.map(|figure| value(figure.name));
+        let added = ADDED.map(|(figure, _)| value(figure.name));
+        Self { measured: Measured { values, messages: Vec::new() }, added }
+    }
+
+    /// Returns the named metric, or `None` if it is unknown or undefined for this run.
+    #[must_use]
+    pub fn value(&self, name: &str) -> Option<f64> {
+        match place(name) {
+            Some(index) => self.measured.values[index],
+            None => self.added[ADDED.iter().position(|(figure, _)| figure.name == name)?],
+        }
+    }
+
+    /// Returns all values, in the order of [`metrics`].
+    pub fn values(&self) -> impl Iterator<Item = Option<f64>> {
+        self.measured.values.into_iter().chain(self.added)
+    }
+}
+
+impl From<Measured> for RunMetrics {
+    /// Leaves the metrics that are not in [`FIGURES`] unknown.
+    fn from(measured: Measured) -> Self {
+        Self { measured, added: [None; ADDED.len()] }
+    }
+}
+
+/// One metric over several runs.
+#[derive(Clone, Copy, Debug, PartialEq)]
+#[non_exhaustive]
+pub struct Summary {
+    /// The metric.
+    pub figure: Figure,
+    /// Its mean over the runs that have it.
+    pub estimate: Estimate,
+    /// The 95 % confidence interval: Wilson's for a proportion, and otherwise Student's t, cut to
+    /// the metric's range. `None` for a mean of one run.
+    pub interval: Option<Interval>,
+    /// The counts, if the metric is a proportion of trials. Only `atomic_share` is: coverage is a
+    /// mean over runs, because the nodes of one run do not succeed or fail independently.
+    pub proportion: Option<Proportion>,
+    /// The number of runs that lack the metric. If there are any, the mean is conditional: a run
+    /// that misses a node has no time to 100 %.
+    pub missing: usize,
+}
+
+impl Summary {
+    /// Summarizes the named metric. Returns `None` if no run has it.
+    #[must_use]
+    pub fn of<'a>(runs: impl IntoIterator<Item = &'a RunMetrics>, name: &str) -> Option<Self> {
+        let figure = metric(name)?;
+        let runs: Vec<&RunMetrics> = runs.into_iter().collect();
+        let values: Vec<f64> = runs.iter().filter_map(|run| run.value(name)).collect();
+        let estimate = Estimate::of(&values)?;
+        let proportion = (name == "atomic_share").then(|| {
+            let messages = runs.iter().flat_map(|run| &run.measured.messages);
+            Proportion::of(messages.map(|message| message.reached == message.nodes))
+        });
+        let proportion = proportion.flatten();
+        let max = if figure.unit == Unit::Share { 1.0 } else { f64::INFINITY };
+        let interval = proportion.map(|it| it.interval()).or_else(|| estimate.interval(0.0..=max));
+        // Runs may have sent different numbers of messages.
+        let mean = proportion.map_or(estimate.mean, |it| it.fraction());
+        let (estimate, missing) = (Estimate { mean, ..estimate }, runs.len() - values.len());
+        Some(Self { figure, estimate, interval, proportion, missing })
+    }
+}

@@ -1,0 +1,94 @@
+//! The columns of a comparison, grouped into tables that each fit a terminal.
+
+/// One table of a comparison.
+#[derive(Debug)]
+pub(crate) struct Section {
+    pub(crate) title: &'static str,
+    pub(crate) columns: &'static [Column],
+}
+
+/// One metric in a table.
+#[derive(Debug)]
+pub(crate) struct Column {
+    /// The metric's name in JSON and CSV.
+    pub(crate) metric: &'static str,
+    pub(crate) heading: &'static str,
+    /// The definition, as one sentence.
+    pub(crate) meaning: &'static str,
+}
+
+const fn column(metric: &'static str, heading: &'static str, meaning: &'static str) -> Column {
+    Column { metric, heading, meaning }
+}
+
+/// The tables, in reading order.
+pub(crate) const SECTIONS: [Section; 3] = [
+    Section { title: "Delivery", columns: DELIVERY },
+    Section { title: "Cost per message, and idle traffic per node", columns: COST },
+    Section { title: "Datagrams and bytes per message, by purpose", columns: PURPOSES },
+];
+
+const DELIVERY: &[Column] = &[
+    column("coverage", "coverage", "The fraction of nodes that received a message."),
+    column("atomic_share", "all got it", "The fraction of messages that reached every node."),
+    column("repaired_share", "by repair", "The fraction of deliveries with a repair on the path."),
+    column("time_to_50_us", "to 50 %", "The time from sending until half of the nodes have it."),
+    column("time_to_95_us", "to 95 %", "The time until 95 % of the nodes have it."),
+    column("time_to_100_us", "to 100 %", "The time until all nodes have it."),
+    column("last_delivery_hop", "hops", "The most links that a first copy crossed."),
+];
+
+const COST: &[Column] = &[
+    column("payloads_per_node", "payloads/node", "Copies with the payload that a node sends."),
+    column("relative_message_redundancy", "redundancy", "Payloads sent per delivery, minus 1."),
+    column("payload_load", "max load", "The payloads that the busiest node sends."),
+    column("datagrams_per_message", "datagrams", "All datagrams that a message causes."),
+    column("bytes_per_message", "bytes", "Their size, without IP and UDP headers."),
+    column(
+        "idle_datagrams_per_node_second",
+        "idle datagrams/s",
+        "The datagrams that a node sends per second while no message spreads.",
+    ),
+    column("idle_bytes_per_node_second", "idle B/s", "The same in bytes."),
+];
+
+const PURPOSES: &[Column] = &[
+    column("payload_datagrams_per_message", "payload", "Datagrams with a strategy's payload."),
+    column(
+        "signal_datagrams_per_message",
+        "signals",
+        "Datagrams with acknowledgements, empty copies, announcements and other signals.",
+    ),
+    column(
+        "repair_datagrams_per_message",
+        "repair",
+        "Datagrams that find, request or resend a missing message.",
+    ),
+    column("payload_bytes_per_message", "payload B", "The bytes of the payload datagrams."),
+    column("signal_bytes_per_message", "signals B", "The bytes of the signal datagrams."),
+    column("repair_bytes_per_message", "repair B", "The bytes of the repair datagrams."),
+];
+
+/// The columns of all tables.
+pub(crate) fn columns() -> impl Iterator<Item = &'static Column> {
+    SECTIONS.iter().flat_map(|section| section.columns)
+}
+
+#[cfg(test)]
+mod tests {
+    use gossip_sim::analysis::run_metrics::metric;
+
+    use super::*;
+
+    #[test]
+    fn every_column_is_a_metric_and_is_documented() {
+        let docs = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/comparison.md");
+        let docs = std::fs::read_to_string(docs).unwrap();
+        for column in columns() {
+            assert!(metric(column.metric).is_some(), "{column:?}");
+            let defines =
+                |line: &str| line.contains(column.metric) && line.contains(column.heading);
+            assert!(docs.lines().any(defines), "{column:?}");
+        }
+    }
+}

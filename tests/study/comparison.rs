@@ -1,0 +1,186 @@
+//! The comparison table: costs per message, the part of repair, and confidence intervals.
+
+use std::fs;
+
+use crate::harness::Lab;
+use crate::simulate::datagrams;
+use serde_json::Value;
+
+const SIX: &str = "compare-strategies random 6 -n 100 --runs 5 --seed 1";
+
+fn cases(json: &Value) -> &[Value] {
+    json["cases"].as_array().unwrap()
+}
+
+fn case<'a>(json: &'a Value, strategy: &str) -> &'a Value {
+    cases(json).iter().find(|case| case["values"]["strategy"] == strategy).unwrap()
+}
+
+#[track_caller]
+fn mean(case: &Value, metric: &str) -> f64 {
+    case["figures"][metric]["mean"].as_f64().unwrap_or_else(|| panic!("no {metric} in {case}"))
+}
+
+#[track_caller]
+fn assert_close(found: f64, expected: f64, tolerance: f64, what: &str) {
+    assert!((found - expected).abs() <= expected * tolerance, "{what}: {found}, not {expected}");
+}
+
+#[test]
+fn prolonging_a_run_changes_no_cost() {
+    let lab = Lab::new();
+    let pulls = "mongering:mode=pull,mongering:mode=push-pull,digest=yes";
+    let line = format!(
+        "compare-strategies random 6 -n 50 --runs 3 --seed 1 \
+         --strategies flood,push,mongering,push-pull,tree,mesh,{pulls}"
+    );
+    // Each event changes nothing but the end of the run.
+    for (conditions, event) in
+        [("", "--heal"), ("--loss 20% --warm-up 0", "--loss 20%"), ("--kill 10%", "--heal")]
+    {
+        let short = lab.json(&format!("{line} {conditions}"));
+        let long = lab.json(&format!("{line} {conditions} {event} --at 10s"));
+        for (short, long) in cases(&short).iter().zip(cases(&long)) {
+            let names = short["figures"].as_object().unwrap().keys();
+            let costs =
+                names.filter(|it| it.ends_with("_per_message") || it.starts_with("payload"));
+            for name in costs {
+                let what = format!("{name} of {} with '{conditions}'", short["values"]);
+                assert_close(mean(long, name), mean(short, name), 0.05, &what);
+            }
+            assert!(mean(long, "control_bytes") > mean(short, "control_bytes"), "it was longer");
+        }
+    }
+}
+
+#[test]
+fn costs_are_split_by_purpose_and_acknowledgements_are_no_payloads() {
+    let json = Lab::new().json(SIX);
+    // On 300 links, a flood sends 2·E − (n − 1) payloads and acknowledges 99 deliveries. A tree
+    // announces the message in both directions on the 201 links that it does not use.
+    for (strategy, payloads, signals) in
+        [("flood", 501.0, 99.0), ("mesh", 501.0, 501.0), ("tree", 99.0, 99.0 + 402.0)]
+    {
+        let case = case(&json, strategy);
+        assert_close(mean(case, "payloads_per_node"), payloads / 100.0, 1e-9, strategy);
+        assert_eq!(mean(case, "payload_datagrams_per_message"), payloads, "{strategy}");
+        assert_eq!(mean(case, "signal_datagrams_per_message"), signals, "{strategy}");
+        assert_eq!(mean(case, "datagrams_per_message"), payloads + signals, "{strategy}");
+    }
+    for case in cases(&json) {
+        for unit in ["datagrams", "bytes"] {
+            let parts = ["payload", "signal", "repair"];
+            let sum = parts.map(|part| mean(case, &format!("{part}_{unit}_per_message")));
+            let total = mean(case, &format!("{unit}_per_message"));
+            assert_close(sum.iter().sum(), total, 1e-9, unit);
+        }
+        // A heartbeat on each of 6 links in 1.25 s, and a call and an answer in each round.
+        let calls = if case["values"]["strategy"] == "push-pull" { 20.0 } else { 0.0 };
+        let idle = mean(case, "idle_datagrams_per_node_second");
+        assert_close(idle, 4.8 + calls, 0.1, &case["values"].to_string());
+    }
+}
+
+#[test]
+fn the_traffic_of_a_run_is_that_of_its_capture() {
+    let lab = Lab::new();
+    for strategy in ["flood", "push", "mongering", "push-pull", "tree", "mesh"] {
+        for conditions in ["", "--warm-up 1 -m 3 --loss 10% --kill 3 --at 5ms --start 3 --at 1s"] {
+            let json = lab.json(&format!(
+                "simulate -n 20 --from 1 --seed 1 --strategy {strategy} {conditions} \
+                 --capture all.pcapng"
+            ));
+            let capture = fs::read(lab.directory().join("all.pcapng")).unwrap();
+            let packets = datagrams(&capture);
+            let bytes = packets.iter().map(|(packet, _)| packet.len()).sum();
+            for (unit, captured) in [("datagrams", packets.len()), ("bytes", bytes)] {
+                let part = |name: &str| json["traffic"][name][unit].as_f64().unwrap();
+                assert_eq!(part("total"), captured as f64, "{strategy} {conditions}");
+                let messages = json["message_count"].as_f64().unwrap();
+                let cost = json[format!("{unit}_per_message")].as_f64().unwrap() * messages;
+                assert_close(cost + part("idle") + part("in_warm_up"), captured as f64, 1e-9, unit);
+            }
+        }
+    }
+}
+
+#[test]
+fn the_cost_of_a_run_that_is_cut_short_is_unknown() {
+    let json = Lab::new().json(&format!("{SIX} --strategies push-pull --until covered"));
+    let figures = &cases(&json)[0]["figures"];
+    assert_eq!(figures["coverage"]["mean"], 1.0);
+    for name in ["datagrams_per_message", "payloads_per_node", "idle_bytes_per_node_second"] {
+        assert_eq!(figures.get(name), Some(&Value::Null), "{name}");
+    }
+}
+
+#[test]
+fn repair_is_credited_with_what_the_strategy_does_not_reach() {
+    let lab = Lab::new();
+    let line = format!("{SIX} --strategies flood,push,mongering");
+    let (repaired, alone) = (lab.json(&line), lab.json(&format!("{line} --repair off")));
+    for (repaired, alone) in cases(&repaired).iter().zip(cases(&alone)) {
+        let (by_repair, missed) = (mean(repaired, "repaired_share"), mean(alone, "residue"));
+        assert!((by_repair - missed).abs() < 0.1, "{by_repair} and {missed}: {repaired}");
+        assert_eq!(mean(alone, "repaired_share"), 0.0);
+        assert_eq!(mean(alone, "repair_datagrams_per_message"), 0.0);
+    }
+    // The hub pushes to 3 of its 10 leaves, and repair reaches the rest.
+    let star = lab.json("simulate star -n 11 --from 1 --strategy push:fanout=3 --seed 1");
+    assert_eq!(star["repaired_share"], 0.7);
+    let text = lab.ok(&format!("{SIX} --strategies flood,mongering:round=20ms"));
+    let heading = text.lines().next().unwrap();
+    assert!(heading.contains("repair on") && heading.contains("20ms"), "{heading}");
+}
+
+#[test]
+fn proportions_have_wilson_intervals_and_no_interval_leaves_its_range() {
+    let lab = Lab::new();
+    let line = format!("{SIX} --strategies flood,push:fanout=1,mongering --repair off");
+    let json = lab.json(&line);
+    for (strategy, successes, low, high) in
+        [("flood", 5, 0.5655, 1.0), ("mongering", 0, 0.0, 0.4345)]
+    {
+        let all = &case(&json, strategy)["figures"]["atomic_share"];
+        assert_eq!((&all["successes"], &all["trials"]), (&successes.into(), &5.into()));
+        assert_close(all["low_95"].as_f64().unwrap(), low, 1e-3, strategy);
+        assert_close(all["high_95"].as_f64().unwrap(), high, 1e-3, strategy);
+    }
+    assert!(lab.ok(&line).contains("57–100 %"));
+    // Two runs give wide intervals.
+    let json = lab.json(&line.replace("--runs 5", "--runs 2"));
+    let mut cut = 0;
+    for (name, figure) in cases(&json).iter().flat_map(|it| it["figures"].as_object().unwrap()) {
+        let numbers = ["low_95", "mean", "high_95", "margin_95"].map(|key| figure[key].as_f64());
+        let [Some(low), Some(mean), Some(high), Some(margin)] = numbers else { continue };
+        let is_fraction = name.ends_with("_share") || ["coverage", "residue"].contains(&&**name);
+        let max = if is_fraction { 1.0 } else { f64::INFINITY };
+        assert!([0.0, low, mean, high, max].is_sorted(), "{name}: {figure}");
+        if name != "atomic_share" {
+            assert_close(low, (mean - margin).max(0.0), 1e-9, name);
+            assert_close(high, (mean + margin).min(max), 1e-9, name);
+            cut += usize::from(margin > mean);
+        }
+    }
+    assert!(cut > 0, "no interval had to be cut");
+}
+
+#[test]
+fn both_worlds_have_the_same_delay_and_accounting() {
+    let lab = Lab::new();
+    let json = lab.json(&format!(
+        "compare-strategies circular -n 12 --world both --strategies flood --repair off --runs 1 \
+         --seed 1 --ports-origin {}",
+        lab.ports_origin()
+    ));
+    assert_eq!(cases(&json).len(), 2);
+    for case in cases(&json) {
+        assert!(mean(case, "time_to_100_us") >= 6.0 * json["delay_us"].as_f64().unwrap(), "{case}");
+        // One copy in each direction of each link, whichever of them cross.
+        assert_eq!(mean(case, "datagrams_per_message"), 24.0, "{case}");
+        assert!((11.0..=13.0).contains(&mean(case, "payload_datagrams_per_message")), "{case}");
+        assert!(mean(case, "idle_datagrams_per_node_second") > 0.0, "{case}");
+    }
+    assert_eq!(json["delay_us"], 1_000);
+    lab.until_empty();
+}
