@@ -107,7 +107,7 @@ fn run_one(
     let (account, mut accounting) = network.account(&traces);
     accounting.is_complete &= is_quiet;
     if is_quiet && case.measures_idle(planned.seed) {
-        accounting.idle = network.measure_idle(IdleWindow::of(experiment.spreading.strategy));
+        accounting.idle = network.measure_idle(IdleWindow::of(&experiment));
     }
     let metrics = RunMetrics::of(account, &accounting, &experiment.spreading);
     let hop_times_us = traces.iter().map(Trace::hop_times_us).collect();

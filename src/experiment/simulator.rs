@@ -33,7 +33,7 @@ pub(super) fn run(
     })?;
     let mut accounting = running.accounting();
     if outcome.ending == Ending::Quiet && case.measures_idle(planned.seed) {
-        let window = IdleWindow::of(experiment.spreading.strategy);
+        let window = IdleWindow::of(&experiment);
         accounting.idle = measure_idle(&mut running.into_simulation(), window, observer)
             .map_err(|violation| Error::Violation { seed: planned.seed, violation })?;
     }

@@ -82,6 +82,17 @@ fn costs_are_split_by_purpose_and_acknowledgements_are_no_payloads() {
 }
 
 #[test]
+fn the_idle_rate_is_that_of_a_settled_network_and_can_be_expected() {
+    let lab = Lab::new();
+    let text = "topology = \"random 6\"\nnum-nodes = 60\nseeds = 5\nkill = \"10%\"\n[[expect]]\n\
+                figure = \"idle_datagrams_per_node_second\"\nat-least = 4\nat-most = 8\n";
+    fs::write(lab.directory().join("idle.toml"), text).unwrap();
+    // While neighbours probe the crashed nodes, the rate is about 20.
+    let json = lab.json("run-experiment idle.toml");
+    assert_eq!(json["expectations"][0]["holds"], true, "{json}");
+}
+
+#[test]
 fn the_traffic_of_a_run_is_that_of_its_capture() {
     let lab = Lab::new();
     for strategy in ["flood", "push", "mongering", "push-pull", "tree", "mesh"] {
@@ -182,5 +193,24 @@ fn both_worlds_have_the_same_delay_and_accounting() {
         assert!(mean(case, "idle_datagrams_per_node_second") > 0.0, "{case}");
     }
     assert_eq!(json["delay_us"], 1_000);
+    lab.until_empty();
+}
+
+#[test]
+fn processes_report_repairs_and_get_the_delay_in_an_experiment_file() {
+    let lab = Lab::new();
+    let text = "topology = \"star\"\nnum-nodes = 5\nfrom = 1\nstrategy = \"push:fanout=1\"\n\
+                seeds = 1\nworld = \"both\"\n";
+    fs::write(lab.directory().join("both.toml"), text).unwrap();
+    let json = lab.json(&format!("run-experiment both.toml --ports-origin {}", lab.ports_origin()));
+    for case in cases(&json) {
+        // The hub pushes to one of its four leaves.
+        assert_eq!(mean(case, "repaired_share"), 0.75, "{case}");
+        assert!(mean(case, "repair_datagrams_per_message") >= 6.0, "{case}");
+    }
+    let messages = fs::read_to_string(lab.directory().join("both-results/messages.csv")).unwrap();
+    let mut rows = messages.lines().map(|line| line.split(',').collect::<Vec<_>>());
+    let second_node = rows.next().unwrap().iter().position(|it| *it == "time_to_30_us").unwrap();
+    assert!(rows.all(|row| row[second_node].parse::<f64>().unwrap() >= 1_000.0), "{messages}");
     lab.until_empty();
 }

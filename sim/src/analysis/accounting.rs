@@ -5,7 +5,9 @@
 
 use std::time::Duration;
 
-use gossip_protocol::{StrategyChoice, Timing, TrafficCounters, Volume};
+use gossip_protocol::{Timing, TrafficCounters, Volume};
+
+use crate::simulator::experiment::{Experiment, Incident};
 
 /// The observations of a run that an [`Account`](super::summary::Account) lacks. The default is
 /// that nothing is known.
@@ -68,22 +70,33 @@ impl IdleRate {
 #[non_exhaustive]
 pub struct IdleWindow {
     /// The wait before measuring. Heartbeats are faster after startup and after a repair, and back
-    /// off within this time.
+    /// off within this time. If nodes failed, it also lets their neighbours replace them.
     pub settle: Duration,
     /// The time to measure for: one heartbeat interval, rounded up to whole rounds.
     pub length: Duration,
 }
 
 impl IdleWindow {
-    /// The window for nodes with this strategy and the default timing.
+    /// The window for a run of this experiment.
     #[must_use]
-    pub fn of(strategy: StrategyChoice) -> Self {
-        let Timing { summary_interval_min: min, summary_interval_max: max, .. } = Timing::default();
+    pub fn of(experiment: &Experiment) -> Self {
+        let timing = Timing::default();
+        let (min, max) = (timing.summary_interval_min, timing.summary_interval_max);
         let intervals = std::iter::successors(Some(min), |interval| Some(*interval * 2));
-        let round = strategy.round().filter(|_| strategy.calls_at_rest()).unwrap_or(max);
-        Self {
-            settle: intervals.take_while(|interval| *interval < max).sum(),
-            length: round * max.div_duration_f64(round).ceil() as u32,
+        let back_off: Duration = intervals.take_while(|interval| *interval < max).sum();
+        let (mut strategy, mut detection) = (experiment.spreading.strategy, Duration::ZERO);
+        for (_, incident) in &experiment.incidents {
+            match incident {
+                Incident::SetStrategy(later) => strategy = *later,
+                // A silent neighbour is suspected, and then probed for about as long again.
+                Incident::Kill(_) | Incident::Pause(_) | Incident::Partition(_) => {
+                    detection = 2 * timing.suspect_after;
+                }
+                _ => {}
+            }
         }
+        let round = strategy.round().filter(|_| strategy.calls_at_rest()).unwrap_or(max);
+        let length = round * max.div_duration_f64(round).ceil() as u32;
+        Self { settle: detection + back_off, length }
     }
 }
