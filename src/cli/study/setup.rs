@@ -22,7 +22,7 @@ pub(crate) struct Setup<'a> {
     pub(crate) seeds: String,
     pub(crate) experiment: Experiment,
     pub(crate) backend: Backend,
-    /// Whether to say that repair is on. Above a table of means, the reader may not know the default.
+    /// Whether to say that repair is on, which the reader of a table may not expect.
     pub(crate) states_repair: bool,
 }
 
