@@ -4,9 +4,12 @@ use std::path::{Path, PathBuf};
 
 use super::case::{Backend, Case, PlannedRun, Run};
 use super::error::{Error, FolderError};
-use super::file::ExperimentFile;
-use super::folder::{self, ResultsFolder};
+use super::file::{EXPERIMENT, ExperimentFile};
+use super::folder::{self, ResultsFolder, Stored};
+use super::inputs::{self, Inputs};
+use super::notice::Notice;
 use super::runner::Runner;
+use super::shard::Shard;
 
 /// An experiment with its results folder and the runs completed so far.
 #[derive(Debug)]
@@ -15,17 +18,19 @@ pub(crate) struct Batch {
     pub(crate) folder: ResultsFolder,
     /// Sorted by number.
     pub(crate) runs: Vec<Run>,
+    /// Remarks on the folders that were read.
+    pub(crate) notices: Vec<Notice>,
 }
 
 impl Batch {
     /// Opens or creates the results folder `out`, and reads the runs that it already holds.
-    pub(crate) fn open(file: ExperimentFile, out: &Path) -> Result<Self, Error> {
-        let (folder, runs) = ResultsFolder::open(out, &file.text, &file.axes, &file.plan())?;
-        Ok(Self { file, folder, runs })
+    pub(crate) fn open(mut file: ExperimentFile, out: &Path) -> Result<Self, Error> {
+        let (folder, Stored { runs, notices, .. }) = ResultsFolder::open(out, &mut file)?;
+        Ok(Self { file, folder, runs, notices })
     }
 
     /// Opens the folder `out` and adds the runs of `shards`, which must all come from the same
-    /// experiment file. `shards` is not empty. [`Self::save`] writes the result.
+    /// experiment file and inputs. `shards` is not empty. [`Self::save`] writes the result.
     pub(crate) fn merge(shards: &[PathBuf], out: &Path) -> Result<Self, Error> {
         let first = &shards[0];
         let text = folder::read_experiment(first)?;
@@ -36,14 +41,28 @@ impl Batch {
             }
         }
         let name = out.file_name().unwrap_or_default().to_string_lossy();
-        let file = ExperimentFile::parse(text, &first.join(folder::EXPERIMENT), &name)?;
-        let plan = file.plan();
-        let mut batch = Self::open(file, out)?;
+        // Folders of release 577b404 have no copies of their inputs.
+        let has_inputs = |shard: &&PathBuf| shard.join(inputs::MANIFEST).exists();
+        let source = shards.iter().find(has_inputs).unwrap_or(first);
+        let path = source.join(EXPERIMENT);
+        let mut file = ExperimentFile::parse(text, &path, &name, Inputs::stored_in(source)?)?;
+        file.check_memory(Shard::ALL)?;
+        // All shards are read first, so that an unusable one leaves `out` untouched.
+        let (mut runs, mut notices) = (Vec::new(), file.take_notices());
+        let mut is_taken = vec![false; file.run_count()];
+        let mut is_new =
+            |run: &Run| !std::mem::replace(&mut is_taken[run.planned.number as usize], true);
         for shard in shards {
-            batch.runs.extend(folder::read_runs(shard, &batch.file.axes, &plan)?);
+            let stored = Stored::read(shard, &file)?;
+            runs.extend(stored.runs.into_iter().filter(&mut is_new));
+            notices.extend(stored.notices);
         }
-        batch.runs.sort_by_key(|run| run.planned.number);
-        batch.runs.dedup_by_key(|run| run.planned.number);
+        let mut batch = Self::open(file, out)?;
+        runs.extend(batch.runs.drain(..).filter(is_new));
+        runs.sort_unstable_by_key(|run| run.planned.number);
+        batch.folder.write_hop_times(&batch.file, &runs, shards)?;
+        batch.runs = runs;
+        batch.notices.extend(notices);
         Ok(batch)
     }
 
@@ -54,7 +73,8 @@ impl Batch {
 
     /// Rewrites the folder's CSV files in run order, dropping any truncated row.
     pub(crate) fn save(&self) -> Result<(), Error> {
-        self.folder.write_all(&self.file.cases, &self.runs)
+        self.folder.write_hop_times(&self.file, &self.runs, &[])?;
+        self.folder.write_all(&self.file, &self.runs)
     }
 
     /// Executes those of `runs` that have no result yet, and appends each to the folder as it
@@ -72,7 +92,7 @@ impl Batch {
             true => self.record_with_measured_hops(&pending, runner),
             false => self.record(&pending, runner),
         };
-        self.runs.sort_by_key(|run| run.planned.number);
+        self.runs.sort_unstable_by_key(|run| run.planned.number);
         result
     }
 
@@ -97,10 +117,18 @@ impl Batch {
         if runner.observer.is_cancelled() {
             return Ok(());
         }
-        let mut times = self.folder.hop_times()?;
+        let mut times = self.folder.hop_times(&self.file)?;
         // Each simulated case is followed by its twin on processes.
         for (index, case) in self.file.cases.iter_mut().enumerate().step_by(2) {
             case.hop_times = times.remove(&(index + 1)).unwrap_or_default().into();
+        }
+        let lacks_times = |run: &Run| {
+            let twin = run.planned.case.checked_sub(1).filter(|twin| twin % 2 == 0);
+            let has_hops = run.metrics.value("last_delivery_hop").is_some_and(|hops| hops > 0.0);
+            has_hops && twin.is_some_and(|twin| self.file.cases[twin].hop_times.is_empty())
+        };
+        if !simulated.is_empty() && self.runs.iter().any(lacks_times) {
+            return Err(Error::folder(self.folder.path(), FolderError::NoHopTimes));
         }
         self.record(&simulated, runner)
     }

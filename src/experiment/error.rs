@@ -20,12 +20,20 @@ pub(crate) enum Error {
     File { path: PathBuf, line: Option<usize>, error: Box<FileError> },
     /// A results folder cannot be used.
     Folder { path: PathBuf, error: FolderError },
+    /// A table in a results folder is damaged or ambiguous. `line` counts from 1.
+    Table { path: PathBuf, line: Option<usize>, error: TableError },
+    /// A file is neither at `path` in the working directory nor `beside` the experiment file.
+    InputNotFound { path: PathBuf, beside: PathBuf },
+    /// With the file at `path`, the experiment's inputs exceed their limit.
+    InputsTooLarge { path: PathBuf, bytes_max: u64 },
     /// A file cannot be read or written. `action` is a verb phrase that the path completes.
     Io { action: &'static str, path: PathBuf, error: io::Error },
     /// The last of `count` consecutive seeds would overflow.
     SeedOverflow { first: u64, count: u32 },
     /// One simulated run needs more memory than is available.
     OutOfMemory { nodes: u32, messages: u64, needed_bytes: u64 },
+    /// The results of all runs need more memory than is available.
+    ResultsOutOfMemory { runs: u64, messages: u64, needed_bytes: u64 },
     /// The job scheduler's variables describe no valid shard. `index` counts from 0.
     ShardEnvironment { index: u64, count: Option<u64> },
     /// Measured hop times need all process runs, so the experiment cannot be sharded.
@@ -85,6 +93,10 @@ pub(crate) enum ScenarioError {
 /// A mistake in an experiment file.
 #[derive(Debug)]
 pub(crate) enum FileError {
+    /// The file has more than `max` bytes.
+    TooLarge { max: u64 },
+    /// The file is neither UTF-8 nor UTF-16.
+    Encoding,
     /// The TOML parser rejected the text, with this message.
     Toml(String),
     /// The key is none of the `known` ones.
@@ -101,8 +113,8 @@ pub(crate) enum FileError {
     InvalidEvent,
     /// `seeds` is not between 1 and `max`.
     SeedCount { max: u32 },
-    /// The lists have more than `max` combinations.
-    TooManyCases { cases: usize, max: usize },
+    /// The experiment exceeds a limit.
+    Limit { limit: Limit, found: u64 },
     /// Values that are valid separately conflict in the case with these axis `values`.
     Conflict { values: Vec<String>, reason: String },
     /// `hop-times = "measured"` is set without `world = "both"`.
@@ -111,6 +123,21 @@ pub(crate) enum FileError {
     MeasuredHopsWithWaits,
     /// The `[[expect]]` table for `metric` is invalid.
     Expectation { metric: String, error: ExpectationError },
+}
+
+/// A quantity that is limited.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Limit {
+    /// Combinations of the lists, on each backend.
+    Cases,
+    /// Cases times seeds.
+    Runs,
+    /// The length of the keys and values of all cases together. Each case has its own copy.
+    SettingBytes,
+    /// The nodes of all distinct generated topologies, which are built before the first run.
+    Nodes,
+    /// Expectations times cases.
+    Checks,
 }
 
 /// A mistake in an `[[expect]]` table.
@@ -145,10 +172,65 @@ pub(crate) enum FolderError {
     Locked,
     /// It holds no copy of an experiment file.
     NoResults,
-    /// Its `runs.csv` has other columns than this version writes.
-    OtherColumns,
+    /// Its copy of the experiment file was edited in a way that affects the runs.
+    SettingsChanged,
+    /// The input at `path` differs from the one that its runs used, which is kept as `copy`.
+    InputChanged { path: PathBuf, copy: PathBuf },
+    /// Its `copy` of the input `original` is missing or was changed.
+    CopyChanged { copy: PathBuf, original: String },
+    /// Its runs have `stored` nodes, but the topology `file` now has `nodes`.
+    NodeCount { file: String, nodes: u64, stored: u64 },
+    /// It has runs on processes, but not their hop times, which the simulated runs need.
+    NoHopTimes,
+    /// Its `inputs.json` cannot be parsed.
+    InvalidManifest(serde_json::Error),
+    /// Its `inputs.json` has this format version, which is not supported.
+    ManifestVersion(u32),
     /// Its experiment differs from that of the `first` folder of a merge.
     MergeMismatch { first: PathBuf },
+}
+
+/// Why a CSV file in a results folder cannot be read.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum TableError {
+    /// No row at the top names the column `key`, which identifies the rows.
+    NoHeader { key: &'static str },
+    /// Several columns have this name.
+    RepeatedColumn { name: String },
+    /// A row has too few or too many cells.
+    CellCount { cells: usize, columns: usize },
+    /// A cell is invalid.
+    Cell { column: String, value: String, error: CellError },
+}
+
+/// Why the value of a cell is invalid.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum CellError {
+    NotANumber,
+    /// Its separator may mark decimals or thousands, and no other number in the file settles it.
+    AmbiguousNumber,
+    /// Other numbers in the file have the decimal separator `expected`.
+    OtherDecimalMark {
+        expected: char,
+    },
+    /// The column cannot have this value.
+    OutOfRange,
+    /// It is not the number of one of the experiment's `runs`.
+    UnknownRun {
+        runs: usize,
+    },
+    /// An earlier row has other values for the same run.
+    RepeatedRun,
+    /// The run has another seed.
+    Seed {
+        expected: u64,
+    },
+    /// It is not a message id.
+    MessageId,
+    /// An earlier row of the same run has this message id.
+    RepeatedMessage,
+    /// It is not a run's number and a message's index.
+    HopMessage,
 }
 
 /// Why a trace cannot be replayed.

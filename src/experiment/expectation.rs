@@ -150,7 +150,7 @@ impl Expectation {
                 let index = axes.iter().position(|axis| axis == key);
                 index.is_some_and(|index| match value {
                     Value::Text(text) => case.values[index] == *text,
-                    Value::Number(number) => case.values[index] == number.to_string(),
+                    Value::Number(number) => case.values[index].parse() == Ok(*number),
                 })
             })
         };
@@ -172,6 +172,10 @@ impl Expectation {
         let estimate = Estimate::of(&values);
         let of = self.of.clone().unwrap_or_else(|| "mean".into());
         let measured = match statistic(&of)? {
+            // A missing fraction is unknown, so the runs cannot be ranked.
+            Statistic::Quantile(_) if figure.unit == Unit::Share && values.len() < runs.len() => {
+                None
+            }
             // A run that lacks the metric, such as a time to 100% that was never reached, ranks
             // above all others.
             Statistic::Quantile(fraction) => {
@@ -185,8 +189,11 @@ impl Expectation {
         };
         let number = |value: &Option<Value>| value.as_ref().and_then(|value| value.number().ok());
         let one = |values: &Option<Values>| {
-            let values = values.as_ref()?.all().ok()?;
-            values.get(index).or(values.first()).copied()
+            let value = match values.as_ref()? {
+                Values::One(value) => value,
+                Values::Each(values) => values.get(index).or(values.first())?,
+            };
+            value.number().ok()
         };
         if self.is.is_some() && self.within.is_none() && runs.len() < RUNS_MIN {
             return None;
@@ -226,7 +233,8 @@ impl Expectation {
 /// proportion has at least binomial variance, and so has the fractional part of an integer metric's
 /// mean. Other metrics may be exact.
 fn error_min(figure: &str, runs: &[&RunMetrics], is: f64) -> f64 {
-    let messages = || runs.iter().flat_map(|run| &run.measured.messages);
+    let messages =
+        || runs.iter().flat_map(|run| &run.measured.messages).filter(|it| it.has_counts());
     let (fraction, count) = match figure {
         "coverage" | "residue" => (is, messages().map(|message| message.nodes as f64).sum()),
         "atomic_share" => (is, messages().count() as f64),

@@ -2,7 +2,7 @@
 //! makes a sweep, plus seeds, events and expectations.
 
 use std::borrow::Cow;
-use std::fs;
+use std::io::ErrorKind;
 use std::path::Path;
 
 use serde::Deserialize;
@@ -10,12 +10,21 @@ use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
 use super::case::{Backend, Case, PlannedRun, check_seeds};
-use super::error::{Error, FileError};
+use super::error::{Error, FileError, Limit};
 use super::expectation::Expectation;
+use super::inputs::{self, Inputs};
+use super::notice::Notice;
 use super::shard::Shard;
 use super::sweep::{Parameter, Sweep};
-use super::{scenario, timeline, value};
+use super::text::{Text, line_at};
+use super::{memory, scenario, timeline, value};
 
+/// The name of the copy in a results folder.
+pub(crate) const EXPERIMENT: &str = "experiment.toml";
+/// The largest experiment file.
+const BYTES_MAX: u64 = 1 << 20;
+/// The largest copy in a results folder, which may have gained a line for `seeds`.
+pub(super) const STORED_BYTES_MAX: u64 = BYTES_MAX + 64;
 /// The number of runs per case unless the file says otherwise.
 const SEEDS_DEFAULT: u32 = 10;
 /// The most runs per case.
@@ -29,6 +38,10 @@ const HEADER_KEYS: [&str; 8] =
 pub(crate) struct ExperimentFile {
     /// The TOML source, which a results folder keeps a copy of.
     pub(super) text: String,
+    /// The files that it names, until a results folder takes them.
+    pub(super) inputs: Inputs,
+    /// A hash of the keys that affect the runs.
+    pub(super) settings_hash: String,
     /// The file's `title`, or else its name. Not escaped, like `about`.
     pub(crate) title: String,
     pub(crate) about: String,
@@ -80,13 +93,27 @@ fn toml_mistake(error: &toml::de::Error) -> Mistake {
 impl ExperimentFile {
     /// Reads the file at `path`. `seeds` overrides its number of runs per case.
     pub(crate) fn read(path: &Path, seeds: Option<u32>) -> Result<Self, Error> {
-        let text = fs::read_to_string(path)
-            .map_err(|error| Error::io("read the experiment", path, error))?;
+        let invalid = |line, error| Error::File { path: path.into(), line, error: Box::new(error) };
+        let directory = path.parent().unwrap_or(Path::new(""));
+        let is_copy = path.ends_with(EXPERIMENT);
+        let bytes_max = if is_copy { STORED_BYTES_MAX } else { BYTES_MAX };
+        let inputs = match is_copy && directory.join(inputs::DIRECTORY).is_dir() {
+            true => Inputs::stored_in(directory)?,
+            false => Inputs::beside(directory),
+        };
+        let Text { content: text, is_lossy, .. } =
+            Text::read(path, bytes_max).map_err(|error| match error.kind() {
+                ErrorKind::FileTooLarge => invalid(None, FileError::TooLarge { max: BYTES_MAX }),
+                _ => Error::io("read the experiment", path, error),
+            })?;
+        if let Some(offset) = text.find(['\0', '\u{fffd}']).filter(|_| is_lossy) {
+            return Err(invalid(Some(line_at(&text, offset)), FileError::Encoding));
+        }
         let name = path.file_stem().unwrap_or_default().to_string_lossy();
-        let Some(seeds) = seeds else { return Self::parse(text, path, &name) };
+        let Some(seeds) = seeds else { return Self::parse(text, path, &name, inputs) };
         let changed = with_seeds(&text, seeds);
-        let added_lines = changed.lines().count() - text.lines().count();
-        Self::parse(changed, path, &name).map_err(|mut error| {
+        let added_lines = changed.lines().count().saturating_sub(text.lines().count());
+        Self::parse(changed, path, &name, inputs).map_err(|mut error| {
             // Report the line in the user's file, not in the edited copy.
             if let Error::File { line: Some(line), .. } = &mut error {
                 *line = line.saturating_sub(added_lines).max(1);
@@ -96,10 +123,15 @@ impl ExperimentFile {
     }
 
     /// Parses `text`. `path` identifies it in errors, and `name` is the default title.
-    pub(super) fn parse(text: String, path: &Path, name: &str) -> Result<Self, Error> {
+    pub(super) fn parse(
+        text: String,
+        path: &Path,
+        name: &str,
+        mut inputs: Inputs,
+    ) -> Result<Self, Error> {
         let locate = |(offset, error): Mistake| {
-            let line = |offset| text.bytes().take(offset).filter(|byte| *byte == b'\n').count() + 1;
-            Error::File { path: path.into(), line: offset.map(line), error: Box::new(error) }
+            let line = offset.map(|offset| line_at(&text, offset));
+            Error::File { path: path.into(), line, error: Box::new(error) }
         };
         let header: Header = toml::from_str(&text).map_err(|error| locate(toml_mistake(&error)))?;
         let sweep = sweep(&text).map_err(locate)?;
@@ -114,7 +146,11 @@ impl ExperimentFile {
         };
         let seed = header.seed.unwrap_or(1);
         check_seeds(seed, seeds)?;
-        let (axes, mut cases) = (sweep.axes(), sweep.cases(seed, |error| locate((None, error)))?);
+        let in_file = |error| locate((None, error));
+        let case_count = sweep.case_count() as u64;
+        Limit::Runs.check(case_count * u64::from(seeds)).map_err(in_file)?;
+        Limit::Checks.check(case_count * header.expect.len() as u64).map_err(in_file)?;
+        let (axes, mut cases) = (sweep.axes(), sweep.cases(seed, &mut inputs, in_file)?);
         if sweep.backends.len() > 1 && measured.is_none() {
             cases.iter_mut().for_each(Case::match_simulated_delay);
         }
@@ -132,7 +168,12 @@ impl ExperimentFile {
         }
         Ok(Self {
             text,
-            title: header.title.unwrap_or_else(|| name.into()),
+            inputs,
+            settings_hash: sweep.hash(seed, seeds, measured.is_some()),
+            title: header
+                .title
+                .filter(|title| !title.trim().is_empty())
+                .unwrap_or_else(|| name.into()),
             about: header.about.unwrap_or_default().trim().into(),
             seeds,
             seed,
@@ -148,35 +189,64 @@ impl ExperimentFile {
         self.cases.len() * self.seeds as usize
     }
 
-    /// All runs, case by case.
-    pub(super) fn plan(&self) -> Vec<PlannedRun> {
-        let runs = |case| (0..u64::from(self.seeds)).map(move |run| (case, self.seed + run));
-        PlannedRun::numbered((0..self.cases.len()).flat_map(runs))
+    /// The most messages that all runs together measure.
+    pub(super) fn message_count(&self) -> u64 {
+        let messages = self.cases.iter().map(|case| u64::from(case.scenario.messages));
+        messages.sum::<u64>() * u64::from(self.seeds)
     }
 
-    /// The runs of one shard.
+    /// The run with this number, if there is one. Runs are numbered case by case.
+    pub(super) fn planned(&self, number: u64) -> Option<PlannedRun> {
+        let seeds = u64::from(self.seeds);
+        let case = usize::try_from(number / seeds).ok().filter(|case| *case < self.cases.len())?;
+        Some(PlannedRun { number, case, seed: self.seed + number % seeds })
+    }
+
+    /// The runs of one shard. Fails if their results would not fit in memory.
     pub(crate) fn plan_shard(&self, shard: Shard) -> Result<Vec<PlannedRun>, Error> {
         if self.measures_hop_times && shard != Shard::ALL {
             return Err(Error::ShardWithMeasuredHops);
         }
-        Ok(self.plan().into_iter().filter(|run| shard.contains(run)).collect())
+        self.check_memory(shard)?;
+        Ok(shard.numbers().map_while(|number| self.planned(number)).collect())
+    }
+
+    /// Fails if the results of a shard would not fit in memory.
+    pub(super) fn check_memory(&self, shard: Shard) -> Result<(), Error> {
+        let runs = (self.run_count() as u64).div_ceil(shard.count);
+        memory::check_results(runs, self.message_count().div_ceil(shard.count))
+    }
+
+    /// Takes the remarks on the files that the experiment names.
+    pub(crate) fn take_notices(&mut self) -> Vec<Notice> {
+        std::mem::take(&mut self.inputs.notices)
     }
 }
 
 /// Sets `seeds` in the text itself, so that the copy in the results folder reproduces the results.
 fn with_seeds(text: &str, seeds: u32) -> String {
-    let is_key = |line: &&str| line.split('=').next().is_some_and(|key| key.trim() == "seeds");
-    let line = format!("seeds = {seeds}");
-    match text.lines().find(is_key) {
-        Some(old) => text.replacen(old, &line, 1),
+    // Syntax errors are reported when the result is parsed.
+    let Ok(document) = DeTable::parse(text) else { return text.into() };
+    let Some((key, value)) = document.get_ref().iter().find(|(key, _)| key.get_ref() == "seeds")
+    else {
         // It must precede the first table.
-        None => format!("{line}\n{text}"),
-    }
+        return format!("seeds = {seeds}\n{text}");
+    };
+    let start = text[..key.span().start].rfind('\n').map_or(0, |newline| newline + 1);
+    let after = &text[value.span().end.max(key.span().end)..];
+    format!(
+        "{}seeds = {seeds}{}",
+        &text[..start],
+        &after[after.find('\n').unwrap_or(after.len())..]
+    )
 }
 
 /// Collects the scenario keys and events in file order.
 fn sweep(text: &str) -> Result<Sweep, Mistake> {
     let document = DeTable::parse(text).map_err(|error| toml_mistake(&error))?;
+    let check_cases = |count| Limit::Cases.check(count).map_err(|error| (None, error));
+    // Counted first, because validating every value of an oversized list takes long.
+    check_cases(combinations(document.get_ref()))?;
     let mut sweep = Sweep { parameters: Vec::new(), backends: vec![Backend::Simulator] };
     for (key, value) in document.get_ref() {
         match key.get_ref().as_ref() {
@@ -186,7 +256,22 @@ fn sweep(text: &str) -> Result<Sweep, Mistake> {
             _ => sweep.parameters.push(parameter(key, value, None)?),
         }
     }
+    check_cases(sweep.case_count() as u64)?;
     Ok(sweep)
+}
+
+/// The product of the lengths of the lists in a table and in its events.
+fn combinations(table: &DeTable) -> u64 {
+    let of_event = |event: &Spanned<DeValue>| event.get_ref().as_table().map_or(1, combinations);
+    let lengths =
+        table.iter().map(|(key, value)| match (key.get_ref().as_ref(), value.get_ref()) {
+            ("events", DeValue::Array(all)) => {
+                all.iter().map(of_event).fold(1, u64::saturating_mul)
+            }
+            (key, DeValue::Array(list)) if key != "expect" => list.len().max(1) as u64,
+            _ => 1,
+        });
+    lengths.fold(1, u64::saturating_mul)
 }
 
 fn backends(world: &Spanned<DeValue>) -> Result<Vec<Backend>, Mistake> {
@@ -270,13 +355,17 @@ mod tests {
     use super::*;
 
     fn parse(text: &str) -> Result<ExperimentFile, Error> {
-        ExperimentFile::parse(format!("num-nodes = 8\n{text}"), Path::new("a.toml"), "a")
+        let text = format!("num-nodes = 8\n{text}");
+        ExperimentFile::parse(text, Path::new("a.toml"), "a", Inputs::default())
     }
 
     #[test]
     fn the_number_of_seeds_can_be_overridden() {
         let text = "title = \"a\"\nseeds = 500 # many\nloss = \"0%\"\n";
         assert_eq!(with_seeds(text, 3), "title = \"a\"\nseeds = 3\nloss = \"0%\"\n");
+        let about = "about = '''\nseeds = many\n'''\n";
+        assert_eq!(with_seeds(&format!("{about}'seeds' = 9"), 3), format!("{about}seeds = 3"));
+        assert_eq!(with_seeds(about, 3), format!("seeds = 3\n{about}"));
     }
 
     #[test]

@@ -1,10 +1,12 @@
-//! Estimates of the memory that a simulated run needs.
+//! Estimates of the memory that a simulated run needs, and that results need.
 
 use gossip_protocol::{PartnerChoice, StrategyChoice};
+use gossip_sim::analysis::metrics::Message;
+use gossip_sim::analysis::run_metrics::RunMetrics;
 use procfs::{Current, Meminfo};
 
 use super::error::Error;
-use super::scenario::Scenario;
+use super::scenario::{NODES_DEFAULT, Scenario};
 use super::topology::BuiltTopology;
 
 /// Approximate sizes of a node, of one end of a link, and of one message at one node.
@@ -14,18 +16,55 @@ const MESSAGE_BYTES: u64 = 550;
 /// Approximate sizes of a session with a peer, and of one message's copy count in it.
 const SESSION_BYTES: u64 = 400;
 const COPIES_BYTES: u64 = 8;
+/// The approximate memory of a CSV row and of the bookkeeping for it.
+const ROW_BYTES: u64 = 300;
+/// Smaller amounts are assumed to fit, which saves reading `/proc` for each of many cases.
+const NEGLIGIBLE_BYTES: u64 = 4 << 20;
 
 /// Rejects a run that does not fit in memory, which the kernel would kill without a message.
 pub(super) fn check(scenario: &Scenario, topology: &BuiltTopology) -> Result<(), Error> {
-    let needed_bytes = needed_bytes(scenario, topology);
-    // A trial allocation also hits limits such as `ulimit -v`. `black_box` keeps the compiler
-    // from removing it.
-    let reserved = std::hint::black_box(Vec::<u8>::new())
-        .try_reserve_exact(usize::try_from(needed_bytes).unwrap_or(usize::MAX));
-    if needed_bytes <= available_bytes() && reserved.is_ok() {
+    check_run(scenario, topology.nodes(), needed_bytes(scenario, topology))
+}
+
+/// Like [`check`], but before the topology is built, and therefore without its links.
+pub(super) fn check_nodes(scenario: &Scenario) -> Result<(), Error> {
+    if scenario.topology.is_file() {
         return Ok(());
     }
-    Err(Error::OutOfMemory { nodes: topology.nodes(), messages: messages(scenario), needed_bytes })
+    let nodes = scenario.num_nodes.unwrap_or(NODES_DEFAULT);
+    check_run(scenario, nodes, u64::from(nodes) * node_bytes(scenario))
+}
+
+fn check_run(scenario: &Scenario, nodes: u32, needed_bytes: u64) -> Result<(), Error> {
+    match fits(needed_bytes) {
+        true => Ok(()),
+        false => Err(Error::OutOfMemory { nodes, messages: messages(scenario), needed_bytes }),
+    }
+}
+
+/// Rejects results that do not fit in memory. `messages` is the sum over all runs.
+pub(super) fn check_results(runs: u64, messages: u64) -> Result<(), Error> {
+    // A growing list reserves up to twice its length.
+    let needed_bytes = runs * (2 * (size_of::<RunMetrics>() as u64 + ROW_BYTES))
+        + messages * (size_of::<Message>() as u64 + ROW_BYTES);
+    match fits(needed_bytes) {
+        true => Ok(()),
+        false => Err(Error::ResultsOutOfMemory { runs, messages, needed_bytes }),
+    }
+}
+
+fn fits(bytes: u64) -> bool {
+    // A trial allocation also hits limits such as `ulimit -v`. `black_box` keeps the compiler
+    // from removing it.
+    let reserve = || {
+        std::hint::black_box(Vec::<u8>::new())
+            .try_reserve_exact(usize::try_from(bytes).unwrap_or(usize::MAX))
+    };
+    reserve().is_ok() && (bytes <= NEGLIGIBLE_BYTES || bytes <= available_bytes())
+}
+
+fn node_bytes(scenario: &Scenario) -> u64 {
+    NODE_BYTES + messages(scenario) * MESSAGE_BYTES
 }
 
 /// The approximate memory of one run.
@@ -37,7 +76,7 @@ pub(super) fn needed_bytes(scenario: &Scenario, topology: &BuiltTopology) -> u64
         false => 0,
     };
     sessions
-        + nodes * (NODE_BYTES + messages * MESSAGE_BYTES)
+        + nodes * node_bytes(scenario)
         + 2 * topology.graph.edge_count() as u64 * LINK_END_BYTES
 }
 

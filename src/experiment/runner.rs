@@ -34,6 +34,8 @@ impl Runner<'_> {
     /// Executes `runs` and returns them sorted by number. Cancellation is not an error: the runs
     /// that completed are returned.
     pub(crate) fn collect(self, cases: &[Case], runs: &[PlannedRun]) -> Result<Vec<Run>, Error> {
+        let messages = runs.iter().map(|run| u64::from(cases[run.case].scenario.messages));
+        memory::check_results(runs.len() as u64, messages.sum())?;
         let mut completed = Vec::new();
         self.for_each(cases, runs, |run| {
             completed.push(run);

@@ -9,6 +9,7 @@ use gossip_sim::simulator::experiment::{Experiment, Incident, Seeds, Until};
 use serde::Deserialize;
 
 use super::error::{Error, ScenarioError};
+use super::inputs::Input;
 use super::spreading::SpreadingSpec;
 use super::timeline::{Schedule, Timeline};
 use super::topology::{BuiltTopology, TopologySpec};
@@ -140,9 +141,20 @@ impl Scenario {
 
     /// Builds or reads the topology of the run with this seed.
     pub(super) fn build_topology(&self, seed: u64) -> Result<BuiltTopology, Error> {
-        let graph_seed = self.seeds(seed).graph;
-        let topology =
-            self.topology.build(self.num_nodes, NODES_DEFAULT, &self.spreading, graph_seed)?;
+        self.build_topology_from(None, seed)
+    }
+
+    /// Like [`Self::build_topology`], with the topology file if it has already been read.
+    pub(super) fn build_topology_from(
+        &self,
+        file: Option<&Input>,
+        seed: u64,
+    ) -> Result<BuiltTopology, Error> {
+        let Self { topology, num_nodes, spreading, .. } = self;
+        let topology = match file {
+            Some(Input { path, bytes, .. }) => topology.parse(path, bytes, *num_nodes, spreading),
+            None => topology.build(*num_nodes, NODES_DEFAULT, spreading, self.seeds(seed).graph),
+        }?;
         let nodes = topology.nodes();
         match self.from {
             Some(node) if node > nodes => Err(ScenarioError::UnknownOrigin { node, nodes }.into()),

@@ -2,7 +2,6 @@
 
 use std::str::FromStr;
 
-use super::case::PlannedRun;
 use super::error::Error;
 
 /// Every `count`-th run, starting with the one at `index`.
@@ -65,8 +64,9 @@ impl Shard {
         }
     }
 
-    pub(super) fn contains(self, run: &PlannedRun) -> bool {
-        run.number % self.count == self.index
+    /// The numbers of its runs, without regard to where the experiment ends.
+    pub(super) fn numbers(self) -> impl Iterator<Item = u64> {
+        std::iter::successors(Some(self.index), move |number| number.checked_add(self.count))
     }
 }
 

@@ -1,5 +1,7 @@
 //! Parameter sweeps: lists of values expand to one case per combination.
 
+mod flags;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -7,13 +9,12 @@ use serde::Deserialize;
 use serde::de::value::{Error as DeError, MapDeserializer};
 
 use super::case::{Backend, Case};
-use super::error::{Error, FileError};
-use super::scenario::{self, Scenario};
-use super::timeline;
+use super::error::{Error, FileError, Limit};
+use super::inputs::{self, Inputs};
+use super::memory;
+use super::scenario::{NODES_DEFAULT, Scenario};
 use super::topology::BuiltTopology;
 
-/// The most cases in one experiment.
-const CASES_MAX: usize = 10_000;
 /// The keys that [`Scenario::build_topology`] depends on.
 const TOPOLOGY_KEYS: [&str; 8] = [
     "topology",
@@ -52,7 +53,7 @@ impl Parameter {
     /// The entries of a scenario's map that set this parameter to `value`.
     fn entries(&self, value: &str) -> Vec<(String, String)> {
         let mut entries = match (self.key.as_str(), value) {
-            ("topology", _) => topology_entries(value),
+            ("topology", _) => flags::entries(value),
             // `false` leaves any key unset, so that a list can compare with and without it.
             (_, "false") => return Vec::new(),
             (key, _) => vec![(key.into(), value.into())],
@@ -74,38 +75,6 @@ impl Parameter {
     }
 }
 
-/// A topology may be followed by flags of `simulate`, as in `file:a.gml --undirected` or
-/// `random 3 -n 50`, so that they can differ between the topologies of one list.
-fn topology_entries(value: &str) -> Vec<(String, String)> {
-    let (mut entries, mut topology) = (Vec::new(), Vec::new());
-    let mut words = value.split_whitespace();
-    while let Some(word) = words.next() {
-        match flag(word) {
-            None => topology.push(word),
-            Some((key, Some(value))) => entries.push((key.into(), value.into())),
-            Some((key @ ("undirected" | "largest-piece" | "heal"), None)) => {
-                entries.push((key.into(), "true".into()));
-            }
-            Some((key, None)) => entries.push((key.into(), words.next().unwrap_or("").into())),
-        }
-    }
-    entries.push(("topology".into(), topology.join(" ")));
-    entries
-}
-
-/// The scenario key that a flag sets, and the value if it is part of the same word.
-fn flag(word: &str) -> Option<(&str, Option<&str>)> {
-    let Some(long) = word.strip_prefix("--") else {
-        let short = [("-n", "num-nodes"), ("-m", "messages"), ("-r", "relays")];
-        let (flag, key) = short.into_iter().find(|(flag, _)| word.starts_with(flag))?;
-        let value = word[flag.len()..].trim_start_matches('=');
-        return Some((key, Some(value).filter(|value| !value.is_empty())));
-    };
-    let (key, value) = long.split_once('=').map_or((long, None), |(key, value)| (key, Some(value)));
-    let mut known = scenario::KEYS.into_iter().chain(timeline::fault_keys()).chain(["at"]);
-    known.any(|known| known == key).then_some((key, value))
-}
-
 fn scenario(entries: Vec<(String, String)>) -> Result<Scenario, DeError> {
     Scenario::deserialize(MapDeserializer::new(entries.into_iter()))
 }
@@ -124,38 +93,56 @@ impl Sweep {
         axes.chain((self.backends.len() > 1).then(|| "world".into())).collect()
     }
 
+    /// The number of cases. The file's reader has checked that it does not overflow.
+    pub(super) fn case_count(&self) -> usize {
+        self.combination_count() * self.backends.len()
+    }
+
+    fn combination_count(&self) -> usize {
+        self.parameters.iter().map(|parameter| parameter.values.len()).product()
+    }
+
+    /// A hash of everything in the experiment file that affects its runs. Results folders store
+    /// it, so it must not change between releases.
+    pub(super) fn hash(&self, seed: u64, seeds: u32, measures_hop_times: bool) -> String {
+        let parameters: Vec<_> =
+            self.parameters.iter().map(|it| (&it.key, &it.values, &it.at)).collect();
+        let backends: Vec<String> = self.backends.iter().map(Backend::to_string).collect();
+        let settings = serde_json::json!([parameters, backends, seed, seeds, measures_hop_times]);
+        inputs::hash(settings.to_string().as_bytes())
+    }
+
     /// Builds every case. The first parameter varies slowest, and the backend fastest. `locate`
     /// attributes a mistake to the file that the sweep came from.
     pub(super) fn cases(
         &self,
         seed: u64,
+        inputs: &mut Inputs,
         locate: impl Fn(FileError) -> Error,
     ) -> Result<Vec<Case>, Error> {
-        let lengths = self.parameters.iter().map(|parameter| parameter.values.len());
-        let combinations = lengths.fold(1, usize::saturating_mul);
-        let case_count = combinations.saturating_mul(self.backends.len());
-        if case_count > CASES_MAX {
-            return Err(locate(FileError::TooManyCases { cases: case_count, max: CASES_MAX }));
+        Limit::SettingBytes.check(self.setting_bytes()).map_err(&locate)?;
+        let combinations = (0..self.combination_count()).map(|number| self.combination(number));
+        let combinations = combinations.collect::<Result<Vec<_>, _>>().map_err(&locate)?;
+        let mut generated = BTreeMap::new();
+        for Combination { scenario, topology_key, .. } in &combinations {
+            if !scenario.topology.is_file() {
+                let nodes = scenario.num_nodes.unwrap_or(NODES_DEFAULT);
+                generated.insert(topology_key, u64::from(nodes));
+            }
         }
+        Limit::Nodes.check(generated.values().sum()).map_err(&locate)?;
+        combinations.iter().try_for_each(|it| memory::check_nodes(&it.scenario))?;
+
         let mut cases = Vec::new();
         // Thousands of cases may share one topology.
         let mut topologies: BTreeMap<Vec<&str>, Arc<BuiltTopology>> = BTreeMap::new();
-        for number in 0..combinations {
-            let (mut entries, mut values, mut topology_key) = (Vec::new(), Vec::new(), Vec::new());
-            let mut stride = combinations;
-            for parameter in &self.parameters {
-                stride /= parameter.values.len();
-                let value = &parameter.values[number / stride % parameter.values.len()];
-                entries.extend(parameter.entries(value));
-                values.extend(parameter.is_axis().then(|| value.clone()));
-                topology_key.extend(TOPOLOGY_KEYS.contains(&&*parameter.key).then_some(&**value));
-            }
-            let scenario = scenario(entries).map_err(|error| {
-                locate(FileError::Conflict { values: values.clone(), reason: error.to_string() })
-            })?;
+        for Combination { scenario, values, topology_key } in combinations {
             let topology = match topologies.get(&topology_key) {
                 Some(topology) => Arc::clone(topology),
-                None => Arc::new(scenario.build_topology(seed)?),
+                None => {
+                    let input = scenario.topology.file().map(|name| inputs.load(name));
+                    Arc::new(scenario.build_topology_from(input.transpose()?, seed)?)
+                }
             };
             topologies.insert(topology_key, Arc::clone(&topology));
             for backend in &self.backends {
@@ -167,22 +154,40 @@ impl Sweep {
         }
         Ok(cases)
     }
+
+    /// The length of the keys and values of all cases together.
+    fn setting_bytes(&self) -> u64 {
+        let cases = self.case_count();
+        let of = |Parameter { key, values, at }: &Parameter| {
+            let shared = key.len() + at.as_ref().map_or(0, String::len);
+            let once: usize = values.iter().map(|value| shared + value.len()).sum();
+            once as u64 * (cases / values.len()) as u64
+        };
+        self.parameters.iter().map(of).sum()
+    }
+
+    fn combination(&self, number: usize) -> Result<Combination<'_>, FileError> {
+        let (mut entries, mut values, mut topology_key) = (Vec::new(), Vec::new(), Vec::new());
+        let mut stride = self.combination_count();
+        for parameter in &self.parameters {
+            stride /= parameter.values.len();
+            let value = &parameter.values[number / stride % parameter.values.len()];
+            entries.extend(parameter.entries(value));
+            values.extend(parameter.is_axis().then(|| value.clone()));
+            topology_key.extend(TOPOLOGY_KEYS.contains(&&*parameter.key).then_some(&**value));
+        }
+        match scenario(entries) {
+            Ok(scenario) => Ok(Combination { scenario, values, topology_key }),
+            Err(error) => Err(FileError::Conflict { values, reason: error.to_string() }),
+        }
+    }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_topology_may_be_followed_by_flags() {
-        let expected = scenario(vec![
-            ("topology".into(), "random 3".into()),
-            ("num-nodes".into(), "50".into()),
-        ]);
-        for text in ["random 3 -n 50", "random 3 -n50", "--num-nodes=50 random 3"] {
-            assert_eq!(scenario(topology_entries(text)), expected, "{text}");
-        }
-        assert!(expected.is_ok());
-        assert!(scenario(topology_entries("random 3 --bananas 2")).is_err());
-    }
+/// One value of each parameter.
+struct Combination<'a> {
+    scenario: Scenario,
+    /// The values of the axes.
+    values: Vec<String>,
+    /// The values that the topology depends on.
+    topology_key: Vec<&'a str>,
 }

@@ -39,6 +39,10 @@ pub(crate) struct TopologySpec {
 deserializers! {
     boolean -> bool = value::boolean;
     words -> Vec<String> = |text| {
+        // A path may contain spaces.
+        if text.starts_with(FILE_PREFIX) {
+            return Ok(vec![text.into()]);
+        }
         let words: Vec<String> = text.split_whitespace().map(String::from).collect();
         let is_valid = words.len() <= 2 && !words.iter().any(|word| word.starts_with('-'));
         is_valid.then_some(words).ok_or(ValueError::Topology)
@@ -81,6 +85,11 @@ impl TopologySpec {
         self.words.first().is_some_and(|word| word.starts_with(FILE_PREFIX))
     }
 
+    /// The path of the topology file as given, if there is one.
+    pub(super) fn file(&self) -> Option<&str> {
+        self.words.first()?.strip_prefix(FILE_PREFIX)
+    }
+
     /// Parses the words.
     pub(crate) fn kind(&self) -> Result<Kind, TopologyError> {
         let text = match &self.words[..] {
@@ -108,7 +117,7 @@ impl TopologySpec {
         let kind = self.kind()?;
         if let (Kind::FromFile, [word]) = (kind, &self.words[..]) {
             let path = Path::new(&word[FILE_PREFIX.len()..]);
-            return self.read(path, nodes, spreading.partners(kind, 0));
+            return self.parse(path, &read_bytes(path)?, nodes, spreading);
         }
         let nodes = nodes.unwrap_or(default_nodes);
         let partners = spreading.partners(kind, nodes);
@@ -123,16 +132,16 @@ impl TopologySpec {
         Ok(BuiltTopology { kind, graph, particulars, partners, watched, notes })
     }
 
-    fn read(
+    /// Builds the topology from the contents of the file at `path`.
+    pub(super) fn parse(
         &self,
         path: &Path,
+        bytes: &[u8],
         nodes: Option<u32>,
-        partners: PartnerChoice,
+        spreading: &SpreadingSpec,
     ) -> Result<BuiltTopology, TopologyError> {
-        let is_stdin = path == Path::new("-");
-        let file = if is_stdin { "stdin".into() } else { path.display().to_string() };
-        let text = read_text(path, is_stdin)
-            .map_err(|error| TopologyError::Io { file: file.clone(), error })?;
+        let (file, partners) = (file_name(path), spreading.partners(Kind::FromFile, 0));
+        let text = String::from_utf8_lossy(bytes);
         let options = Leave { undirected: self.undirected, largest_piece: self.largest_piece };
         let name = path.file_name().map_or(file.clone(), |name| name.to_string_lossy().into());
         let network = file::read(&text, &name, options)
@@ -179,20 +188,24 @@ fn watched(kind: Kind, nodes: u32, partners: PartnerChoice, healing: bool) -> Ki
     }
 }
 
-/// Reads a file or stdin. Invalid UTF-8 can only be in node names, and is replaced.
-fn read_text(path: &Path, is_stdin: bool) -> io::Result<String> {
-    let mut bytes = Vec::new();
-    let source: &mut dyn Read =
-        if is_stdin { &mut io::stdin().lock() } else { &mut File::open(path)? };
-    source.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)?;
-    if bytes.len() as u64 > FILE_BYTES_MAX {
-        let why = format!("the file is larger than {} MiB", FILE_BYTES_MAX >> 20);
-        return Err(io::Error::new(io::ErrorKind::FileTooLarge, why));
-    }
-    Ok(match String::from_utf8(bytes) {
-        Ok(text) => text,
-        Err(error) => String::from_utf8_lossy(error.as_bytes()).into_owned(),
-    })
+fn file_name(path: &Path) -> String {
+    if path == Path::new("-") { "stdin".into() } else { path.display().to_string() }
+}
+
+/// Reads a topology file, or stdin for `-`.
+pub(super) fn read_bytes(path: &Path) -> Result<Vec<u8>, TopologyError> {
+    let read = || {
+        let mut bytes = Vec::new();
+        let source: &mut dyn Read =
+            if path == Path::new("-") { &mut io::stdin().lock() } else { &mut File::open(path)? };
+        source.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)?;
+        if bytes.len() as u64 > FILE_BYTES_MAX {
+            let why = format!("the file is larger than {} MiB", FILE_BYTES_MAX >> 20);
+            return Err(io::Error::new(io::ErrorKind::FileTooLarge, why));
+        }
+        Ok(bytes)
+    };
+    read().map_err(|error| TopologyError::Io { file: file_name(path), error })
 }
 
 /// The nodes from 1 to `count` that are not in the ascending ranges `nodes`.

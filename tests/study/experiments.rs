@@ -1,5 +1,9 @@
 //! `compare-strategies`, `run-experiment` and `merge-results`.
 
+mod inputs;
+mod limits;
+mod tables;
+
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
@@ -17,8 +21,28 @@ repair = "off"
 seeds = 5
 "#;
 
-fn write(lab: &Lab, name: &str, text: &str) {
-    fs::write(lab.directory().join(name), text).unwrap();
+fn write(lab: &Lab, name: &str, text: &(impl AsRef<[u8]> + ?Sized)) {
+    let path = lab.directory().join(name);
+    fs::create_dir_all(path.parent().unwrap()).unwrap();
+    fs::write(path, text).unwrap();
+}
+
+fn read(lab: &Lab, name: &str) -> String {
+    fs::read_to_string(lab.directory().join(name)).unwrap()
+}
+
+/// The cells of one column of a CSV file.
+fn column(lab: &Lab, file: &str, name: &str) -> Vec<String> {
+    let mut reader = csv::Reader::from_path(lab.directory().join(file)).unwrap();
+    let index = reader.headers().unwrap().iter().position(|it| it == name).unwrap();
+    reader.records().map(|row| row.unwrap()[index].to_owned()).collect()
+}
+
+#[track_caller]
+fn assert_mentions(text: &str, parts: &[&str]) {
+    for part in parts {
+        assert!(text.contains(part), "no {part:?} in {text}");
+    }
 }
 
 /// The files derived from the runs.

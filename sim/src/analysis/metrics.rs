@@ -145,6 +145,15 @@ pub struct Message {
 }
 
 impl Message {
+    /// The value of `reached` or `nodes` in a stored message that lacks it.
+    pub const UNKNOWN_COUNT: u64 = u64::MAX;
+
+    /// Whether `reached` and `nodes` are both known.
+    #[must_use]
+    pub fn has_counts(&self) -> bool {
+        self.reached != Self::UNKNOWN_COUNT && self.nodes != Self::UNKNOWN_COUNT
+    }
+
     /// Summarizes the deliveries of one message.
     #[must_use]
     pub fn of(id: MessageId, sent_after: Duration, spread: &Spread) -> Self {

@@ -157,6 +157,7 @@ impl Summary {
         let estimate = Estimate::of(&values)?;
         let proportion = (name == "atomic_share").then(|| {
             let messages = runs.iter().flat_map(|run| &run.measured.messages);
+            let messages = messages.filter(|message| message.has_counts());
             Proportion::of(messages.map(|message| message.reached == message.nodes))
         });
         let proportion = proportion.flatten();

@@ -3,7 +3,8 @@
 use std::path::PathBuf;
 
 use crate::cli::render::count;
-use crate::cli::study::results;
+use crate::cli::study::folder_error::resume_command;
+use crate::cli::study::{notices, results};
 use crate::cli::{Error, Global};
 use crate::experiment::batch::Batch;
 
@@ -12,7 +13,7 @@ Examples:
   gossip merge-results part-1 part-2 part-3 --out links
 
 Combines the folders that `gossip run-experiment --shard` wrote, checks the expectations and writes
-the reports. All folders must come from the same experiment file.
+the reports. All folders must come from the same experiment file and topology files.
 
 Exits with code 1 if runs are missing or an expectation does not hold.";
 
@@ -28,14 +29,15 @@ pub(crate) struct Args {
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let batch = Batch::merge(&args.folders, &args.out)?;
+    notices::print(&batch.notices);
     let published = results::publish(global, &batch);
     if batch.missing() == 0 {
         return published;
     }
-    let (total, out) = (count(batch.file.run_count() as u64, "run"), args.out.display());
+    let total = count(batch.file.run_count() as u64, "run");
     Err(Error::failed(
         format!("{} of {total} are missing", batch.missing()),
         "none of the folders contains them",
-        format!("`gossip run-experiment '{out}/experiment.toml' --out '{out}'` runs the rest"),
+        format!("`{}` runs the rest", resume_command(&args.out)),
     ))
 }

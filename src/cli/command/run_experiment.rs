@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use crate::api;
 use crate::cli::args::topology_choice::print_notes;
 use crate::cli::render::{count, escape, time};
-use crate::cli::study::results;
+use crate::cli::study::{notices, results};
 use crate::cli::{Error, Global, interrupt, output};
 use crate::experiment::batch::Batch;
 use crate::experiment::{ExperimentFile, PlannedRun, Runner, SEEDS_MAX, Shard, value};
@@ -19,10 +19,10 @@ Examples:
 
 `gossip help experiments` describes the file format.
 
-The results folder holds experiment.toml, runs.csv (one row per run), messages.csv, results.json,
-report.md, and report.html, a self-contained page of charts and tables. In the simulator, the same
-file gives the same runs.csv on any machine. After Ctrl-C or a crash, run the same command to
-resume.
+The results folder holds copies of the experiment and its topology files, runs.csv (one row per
+run), messages.csv, results.json, report.md, and report.html, a self-contained page of charts and
+tables. In the simulator, the same files give the same runs.csv on any machine. After Ctrl-C or a
+crash, run the same command to resume.
 
 Exits with code 1 if an expectation does not hold or the experiment is interrupted.";
 
@@ -46,7 +46,10 @@ values, and several lists make one case per combination:
   [[expect]]                  # exit code 1 if it does not hold
   figure = \"coverage\"         # any metric in runs.csv
   at-least = \"90%\"
-  where = { loss = \"0%\" }";
+  where = { loss = \"0%\" }
+
+With topology = \"file:my graph.csv\", the file is looked for in the working directory, and then
+beside the experiment file.";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
@@ -72,7 +75,8 @@ pub(crate) struct Args {
 }
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
-    let file = ExperimentFile::read(&args.file, args.seeds)?;
+    let mut file = ExperimentFile::read(&args.file, args.seeds)?;
+    notices::print(&file.take_notices());
     print_notes(&file.cases);
     let shard = args.shard.map_or_else(Shard::from_env, Ok)?;
     let runs = file.plan_shard(shard)?;
@@ -84,6 +88,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let name = args.file.file_stem().unwrap_or_default().to_string_lossy();
     let out = args.out.clone().unwrap_or_else(|| format!("{name}-results").into());
     let mut batch = Batch::open(file, &out)?;
+    notices::print(&batch.notices);
     batch.save()?;
     let executed = batch.execute(&runs, runner);
     // The completed runs are published before a failure or an interruption is reported.

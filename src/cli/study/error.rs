@@ -1,17 +1,14 @@
 //! Words the experiment engine's errors, and the failures of runs.
 
-use std::path::Path;
-
 use gossip_sim::analysis::run_metrics::metrics;
 use gossip_sim::simulator::Violation;
 
+use super::folder_error::{folder_error, table_error};
 use crate::cli::Error;
 use crate::cli::args::topology_choice::topology_error;
 use crate::cli::render::time::{exact, span};
 use crate::cli::render::{count, listing};
-use crate::experiment::error::{
-    ExpectationError, FileError, FolderError, ReplayError, ScenarioError,
-};
+use crate::experiment::error::{ExpectationError, FileError, Limit, ReplayError, ScenarioError};
 use crate::experiment::{self, Shortfall};
 
 impl From<experiment::Error> for Error {
@@ -26,6 +23,29 @@ impl From<experiment::Error> for Error {
                 Self::usage(format!("invalid experiment file {}{line}", path.display()), why, next)
             }
             E::Folder { path, error } => folder_error(&path, &error),
+            E::Table { path, line, error } => table_error(&path, line, &error),
+            E::InputNotFound { path, beside } => Self::failed(
+                format!("cannot read a topology from {}", path.display()),
+                format!("no such file in the working directory, nor at {}", beside.display()),
+                "put the file beside the experiment file, or correct its path",
+            ),
+            E::InputsTooLarge { path, bytes_max } => Self::usage(
+                format!("cannot read a topology from {}", path.display()),
+                format!("the experiment's files exceed the limit of {} MiB", bytes_max >> 20),
+                "split the experiment",
+            ),
+            E::ResultsOutOfMemory { runs, messages, needed_bytes } => Self::failed(
+                format!(
+                    "cannot hold the results of {} with {} in total",
+                    count(runs, "run"),
+                    count(messages, "message")
+                ),
+                format!(
+                    "they need about {} MB of memory, more than is available",
+                    needed_bytes >> 20
+                ),
+                "use fewer runs or messages, or a machine with more memory",
+            ),
             E::Io { action, path, error } => Self::file(action, &path, &error),
             E::SeedOverflow { first, count } => Self::usage(
                 format!("cannot use {count} seeds starting at {first}"),
@@ -134,6 +154,14 @@ impl From<ScenarioError> for Error {
 fn file_error(error: FileError) -> (String, &'static str) {
     let mut next = "fix the file; `gossip help experiments` describes the format";
     let why = match error {
+        FileError::TooLarge { max } => {
+            next = "check that it is the right file, or split the experiment";
+            format!("it is larger than the limit of {} MiB", max >> 20)
+        }
+        FileError::Encoding => {
+            next = "save the file as UTF-8";
+            "the text is not valid UTF-8 or UTF-16".into()
+        }
         FileError::Toml(message) => message,
         FileError::UnknownKey { key, known } => {
             format!("unknown key '{key}'; the keys are {}", listing(&known))
@@ -152,9 +180,11 @@ fn file_error(error: FileError) -> (String, &'static str) {
         FileError::SeedCount { max } => {
             format!("seeds is the number of runs per case, and must be from 1 to {max}")
         }
-        FileError::TooManyCases { cases, max } => {
-            next = "shorten the lists, or split the experiment";
-            format!("its lists make {cases} cases, and the limit is {max}")
+        FileError::Limit { limit, found } => {
+            let (what, advice) = limit_text(limit);
+            next = advice;
+            let at_least = if found == u64::MAX { "at least " } else { "" };
+            format!("it has {at_least}{found} {what}, and the limit is {}", limit.max())
         }
         FileError::Conflict { values, reason } => {
             next = "set that key only once";
@@ -173,6 +203,20 @@ fn file_error(error: FileError) -> (String, &'static str) {
         FileError::Expectation { metric, error } => expectation_error(&metric, error),
     };
     (why, next)
+}
+
+/// What a limit counts, and how to get below it.
+fn limit_text(limit: Limit) -> (&'static str, &'static str) {
+    let shorten = "shorten the lists, or split the experiment";
+    match limit {
+        Limit::Cases => ("cases", shorten),
+        Limit::Runs => ("runs (cases times seeds)", "use fewer seeds, or split the experiment"),
+        Limit::SettingBytes => ("bytes of keys and values in all cases together", shorten),
+        Limit::Nodes => ("nodes in all its topologies together", shorten),
+        Limit::Checks => {
+            ("checks (cases times expectations)", "use fewer expectations, or split the experiment")
+        }
+    }
 }
 
 fn expectation_error(metric: &str, error: ExpectationError) -> String {
@@ -207,46 +251,6 @@ fn expectation_error(metric: &str, error: ExpectationError) -> String {
         }
         E::NoCondition => format!("the expectation for {metric} needs at-least, at-most or is"),
     }
-}
-
-fn folder_error(path: &Path, error: &FolderError) -> Error {
-    let path = path.display();
-    let (write, read) =
-        (format!("cannot write results to {path}"), format!("cannot read results from {path}"));
-    let (what, why, next) = match error {
-        FolderError::OtherExperiment => (
-            write,
-            "it holds another experiment, or the file or --seeds has changed since; compare its \
-             experiment.toml",
-            "choose another folder with --out, or remove this one",
-        ),
-        FolderError::NotEmpty => (
-            write,
-            "it is not empty, and not a results folder",
-            "choose a new or empty folder with --out",
-        ),
-        FolderError::Locked => (
-            write,
-            "another process is writing to it",
-            "wait for that process, or choose another folder with --out",
-        ),
-        FolderError::NoResults => (
-            read,
-            "it has no experiment.toml, so it is not a results folder",
-            "pass the folders that `gossip run-experiment` wrote",
-        ),
-        FolderError::OtherColumns => (
-            read,
-            "its runs.csv has other columns: another version of gossip wrote it",
-            "run the experiment again with another --out",
-        ),
-        FolderError::MergeMismatch { first } => (
-            format!("cannot merge {path} with {}", first.display()),
-            "they hold results of different experiments",
-            "merge only shards of the same experiment file",
-        ),
-    };
-    Error::failed(what, why, next)
 }
 
 /// The simulator caught the protocol breaking an invariant.

@@ -11,7 +11,7 @@ use crate::experiment::{Comparison, ExperimentFile};
 /// Writes the reports into the results folder and prints the results. If all runs are complete,
 /// also checks the expectations, and fails if one does not hold.
 pub(crate) fn publish(global: &Global, batch: &Batch) -> Result<(), Error> {
-    let Batch { file, folder, runs } = batch;
+    let Batch { file, folder, runs, .. } = batch;
     batch.save()?;
     let comparison = Comparison::new(&file.axes, &file.cases, runs)?;
     let expectations = file.expectations.iter().filter(|_| batch.missing() == 0);

@@ -1,0 +1,50 @@
+//! Prints the remarks on an experiment's files.
+
+use crate::cli::output;
+use crate::cli::render::{count, listing};
+use crate::experiment::notice::Notice;
+
+/// Writes each distinct notice to stderr.
+pub(crate) fn print(notices: &[Notice]) {
+    let mut printed = std::collections::BTreeSet::new();
+    for text in notices.iter().map(text) {
+        if printed.insert(text.clone()) {
+            output::warn(&text);
+        }
+    }
+}
+
+fn text(notice: &Notice) -> String {
+    match notice {
+        Notice::Shadowed { used, ignored } => format!(
+            "using {} from the working directory, not the different file {}",
+            used.display(),
+            ignored.display()
+        ),
+        Notice::Unverified { folder, files } => format!(
+            "{} has no record of its inputs; assuming that its runs used the current {}",
+            folder.display(),
+            listing(&files.iter().map(|file| file.display()).collect::<Vec<_>>())
+        ),
+        Notice::UndelayedRuns { folder } => format!(
+            "{} is from an earlier release, whose runs on processes had no link delay; new runs \
+             have the simulator's, so use a new folder to compare them",
+            folder.display()
+        ),
+        Notice::MissingColumns { path, columns } => format!(
+            "{} has no column for {}; the values are unknown for its runs",
+            path.display(),
+            listing(columns)
+        ),
+        Notice::IncompleteRuns { folder, runs } => format!(
+            "{}: ignoring {} with a truncated row or with rows missing from messages.csv",
+            folder.display(),
+            count(*runs as u64, "run")
+        ),
+        Notice::Preserved { path, copy } => format!(
+            "{} is rewritten without its added columns and titles; the edited file is kept as {}",
+            path.display(),
+            copy.display()
+        ),
+    }
+}

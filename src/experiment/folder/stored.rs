@@ -1,0 +1,87 @@
+//! Reads the runs in a results folder, after checking that they belong to the experiment.
+
+use std::path::Path;
+
+use gossip_sim::analysis::run_metrics::RunMetrics;
+
+use super::{Stored, messages, runs};
+use crate::experiment::case::{Backend, Run};
+use crate::experiment::error::{Error, FolderError};
+use crate::experiment::file::ExperimentFile;
+use crate::experiment::inputs::Manifest;
+use crate::experiment::notice::Notice;
+
+impl Stored {
+    /// Reads the folder without changing it.
+    pub(in crate::experiment) fn read(folder: &Path, file: &ExperimentFile) -> Result<Self, Error> {
+        let manifest = Manifest::read(folder)?;
+        if let Some(manifest) = &manifest {
+            if manifest.settings_blake3 != file.settings_hash {
+                return Err(Error::folder(folder, FolderError::SettingsChanged));
+            }
+            file.inputs.verify(folder, manifest)?;
+        }
+        let mut stored = Self::default();
+        runs::read(folder, file, &mut stored)?;
+        messages::read(folder, file, &mut stored)?;
+        stored.drop_incomplete(folder);
+        let files = file.inputs.paths();
+        if manifest.is_none() && !files.is_empty() && !stored.runs.is_empty() {
+            check_node_counts(folder, file, &stored.runs)?;
+            stored.notices.push(Notice::Unverified { folder: folder.into(), files });
+        }
+        let lacked_delay = |run: &Run| {
+            let case = &file.cases[run.planned.case];
+            case.backend == Backend::Processes
+                && case.is_delayed
+                && !case.scenario.timeline.has_delay()
+        };
+        if manifest.is_none() && stored.runs.iter().any(lacked_delay) {
+            stored.notices.push(Notice::UndelayedRuns { folder: folder.into() });
+        }
+        Ok(stored)
+    }
+
+    /// Drops the runs that lost rows to a crash, a full disk or an edit.
+    fn drop_incomplete(&mut self, folder: &Path) {
+        let listed = self.runs.len() + usize::from(self.has_truncated_run);
+        self.runs.retain(|Run { planned, metrics, .. }| {
+            !lacks_messages(metrics) && !self.truncated.contains(&planned.number)
+        });
+        if self.runs.len() < listed {
+            let runs = listed - self.runs.len();
+            self.notices.push(Notice::IncompleteRuns { folder: folder.into(), runs });
+        }
+    }
+}
+
+/// Whether a run's row tells of other messages than those that were read for it.
+fn lacks_messages(run: &RunMetrics) -> bool {
+    let messages = &run.measured.messages;
+    if messages.is_empty() {
+        return run.value("coverage").is_some();
+    }
+    let delivered = messages.iter().filter(|message| message.reached == message.nodes).count();
+    // A spreadsheet may have rounded the fraction.
+    let differs = |stored: f64| (stored - delivered as f64 / messages.len() as f64).abs() > 0.01;
+    messages.iter().all(|it| it.has_counts()) && run.value("atomic_share").is_some_and(differs)
+}
+
+/// Without hashes, the number of nodes is the only trace that a topology file leaves in the
+/// results. It is constant in runs without events.
+fn check_node_counts(folder: &Path, file: &ExperimentFile, runs: &[Run]) -> Result<(), Error> {
+    for runs in runs.chunk_by(|a, b| a.planned.case == b.planned.case) {
+        let case = &file.cases[runs[0].planned.case];
+        let Some(name) = case.scenario.topology.file() else { continue };
+        if !case.experiment(file.seed)?.incidents.is_empty() {
+            continue;
+        }
+        let nodes = u64::from(case.topology.nodes());
+        let mut messages = runs.iter().flat_map(|run| &run.metrics.measured.messages);
+        if let Some(other) = messages.find(|it| it.has_counts() && it.nodes != nodes) {
+            let error = FolderError::NodeCount { file: name.into(), nodes, stored: other.nodes };
+            return Err(Error::folder(folder, error));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,21 @@
+//! What the user should know about an experiment's files, although it does not stop the work.
+
+use std::path::PathBuf;
+
+/// A remark on an input or a results folder. It carries data only: the caller words it.
+#[derive(Debug)]
+pub(crate) enum Notice {
+    /// A relative path names one file in the working directory, which is `used`, and a different
+    /// one beside the experiment file.
+    Shadowed { used: PathBuf, ignored: PathBuf },
+    /// The folder has runs but no record of their inputs, so the current `files` are assumed.
+    Unverified { folder: PathBuf, files: Vec<PathBuf> },
+    /// The folder's runs on processes predate the rule that they get the simulator's delay.
+    UndelayedRuns { folder: PathBuf },
+    /// A table lacks these columns, so their values are unknown.
+    MissingColumns { path: PathBuf, columns: Vec<String> },
+    /// Some runs in the folder have a truncated row or lack messages, and count as not done.
+    IncompleteRuns { folder: PathBuf, runs: usize },
+    /// A table held more than results, so it was copied before it was rewritten.
+    Preserved { path: PathBuf, copy: PathBuf },
+}

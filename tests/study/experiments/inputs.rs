@@ -1,0 +1,168 @@
+//! The files that an experiment names: where they are found, and their copies in the results.
+
+use std::fs;
+use std::path::Path;
+
+use super::{LINKS, assert_mentions, column, read, results, write};
+use crate::harness::{Lab, finish};
+
+const NET: &str = "topology = \"file:net.txt\"\nseeds = 4\n";
+const TRIANGLE: &str = "1 2\n2 3\n3 1\n";
+const HEXAGON: &str = "1 2\n2 3\n3 4\n4 5\n5 6\n6 1\n";
+
+fn lab_with_triangle() -> Lab {
+    let lab = Lab::new();
+    write(&lab, "net.toml", NET);
+    write(&lab, "net.txt", TRIANGLE);
+    lab
+}
+
+#[test]
+fn results_of_different_topologies_are_never_combined() {
+    let lab = lab_with_triangle();
+    lab.ok("run-experiment net.toml --shard 1/2 --out one");
+    let before = read(&lab, "one/runs.csv");
+    // The second has as many nodes and bytes as the triangle.
+    for changed in [HEXAGON, "1 2\n2 3\n3 2\n"] {
+        write(&lab, "net.txt", changed);
+        let error = lab.fails("run-experiment net.toml --out one");
+        assert_mentions(&error, &["net.txt", "changed", "one/experiment.toml"]);
+    }
+    lab.ok("run-experiment net.toml --shard 2/2 --out two");
+    for order in ["one two", "two one"] {
+        assert_mentions(&lab.fails(&format!("merge-results {order} --out all")), &["changed"]);
+    }
+    assert!(!lab.directory().join("all").exists());
+    assert_eq!(read(&lab, "one/runs.csv"), before);
+    // The advice works: the folder continues with its own copy.
+    lab.ok("run-experiment one/experiment.toml --out one");
+    assert_eq!(column(&lab, "one/messages.csv", "nodes"), ["3"; 4]);
+}
+
+#[test]
+fn a_results_folder_needs_no_other_file() {
+    let lab = lab_with_triangle();
+    let bytes = b"# caf\xe9\r\n1 2\r\n2 3\r\n3 1";
+    write(&lab, "net.txt", bytes);
+    for options in ["--out whole", "--shard 1/2 --out one", "--shard 2/2 --out two"] {
+        lab.ok(&format!("run-experiment net.toml {options}"));
+    }
+    fs::remove_file(lab.directory().join("net.txt")).unwrap();
+    lab.ok("merge-results one two --out merged");
+    lab.ok("run-experiment merged/experiment.toml --out again");
+    for folder in ["merged", "again"] {
+        assert_eq!(results(&lab, folder)[..2], results(&lab, "whole")[..2]);
+        assert_eq!(fs::read(lab.directory().join(folder).join("inputs/1/net.txt")).unwrap(), bytes);
+    }
+}
+
+#[test]
+fn edits_to_a_folders_copies_are_detected() {
+    let lab = lab_with_triangle();
+    lab.ok("run-experiment net.toml --out out");
+    let resume = "run-experiment out/experiment.toml --out out";
+    write(&lab, "out/inputs/1/net.txt", HEXAGON);
+    for line in [resume, "run-experiment net.toml --out out", "merge-results out --out all"] {
+        assert_mentions(&lab.fails(line), &["out/inputs/1/net.txt", "changed"]);
+    }
+    write(&lab, "out/inputs/1/net.txt", TRIANGLE);
+    write(&lab, "out/experiment.toml", &format!("{NET}loss = \"50%\"\n"));
+    assert_mentions(&lab.fails(resume), &["experiment.toml", "changed"]);
+    // A title does not affect the runs.
+    write(&lab, "out/experiment.toml", &format!("{NET}title = \"Renamed\"\n"));
+    assert_eq!(lab.json(resume)["title"], "Renamed");
+    let manifest = read(&lab, "out/inputs.json");
+    write(&lab, "out/inputs.json", &manifest.replace("\"version\": 1", "\"version\": 2"));
+    assert_mentions(&lab.fails(resume), &["inputs.json", "version 2"]);
+}
+
+#[test]
+fn paths_may_have_spaces_and_be_beside_the_experiment_file() {
+    let lab = Lab::new();
+    let text = "topology = [\"file:my  data/a net.txt -m 2\", \"file:a net.txt\"]\nseeds = 1\n";
+    write(&lab, "my study/a study.toml", text);
+    write(&lab, "my study/my  data/a net.txt", TRIANGLE);
+    let run = |out: &str| lab.run_words(["run-experiment", "my study/a study.toml", "--out", out]);
+    assert_mentions(&run("none").fails("no file"), &["my study/a net.txt"]);
+    write(&lab, "my study/a net.txt", HEXAGON);
+    run("the results").ok("beside the file");
+    assert_eq!(column(&lab, "the results/messages.csv", "nodes"), ["3", "3", "6"]);
+    assert_eq!(read(&lab, "the results/inputs/2/a net.txt"), HEXAGON);
+    // The working directory takes precedence, but not silently.
+    write(&lab, "a net.txt", TRIANGLE);
+    assert_mentions(&run("shadowed").stderr, &["warning", "my study/a net.txt"]);
+    assert_eq!(column(&lab, "shadowed/messages.csv", "nodes"), ["3"; 3]);
+}
+
+#[test]
+fn stdin_is_read_once_and_kept() {
+    let lab = lab_with_triangle();
+    write(&lab, "pipe.toml", "topology = \"file:-\"\nfrom = [1, 2]\nseeds = 1\n");
+    let mut command = lab.command("run-experiment pipe.toml --out out");
+    command.stdin(fs::File::open(lab.directory().join("net.txt")).unwrap());
+    finish(command.spawn().unwrap()).ok("from stdin");
+    lab.ok("run-experiment out/experiment.toml --out again");
+    assert_eq!(column(&lab, "again/messages.csv", "nodes"), ["3"; 2]);
+}
+
+#[test]
+fn an_experiment_file_saved_on_windows_is_the_same_experiment() {
+    let lab = Lab::new();
+    write(&lab, "links.toml", LINKS);
+    let expected = lab.json("run-experiment links.toml --seeds 1");
+    let windows = format!("\u{feff}{}", LINKS.replace('\n', "\r\n"));
+    let utf16 = windows.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    for bytes in [windows.into_bytes(), utf16] {
+        write(&lab, "links.toml", &bytes);
+        assert_eq!(lab.json("run-experiment links.toml --seeds 1"), expected);
+    }
+    write(&lab, "latin.toml", b"seeds = 1\ntitle = \"caf\xe9\"\n");
+    assert_mentions(&lab.run("run-experiment latin.toml").misuses("Latin-1"), &["line 2", "UTF-8"]);
+}
+
+/// Copies the two shards that release 577b404 wrote from `study.toml` and `ring.txt`.
+fn lab_with_released_shards() -> Lab {
+    let lab = Lab::new();
+    let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/study/experiments/577b404/.");
+    finish(lab.tool("cp").arg("-r").arg(fixtures).arg(".").spawn().unwrap()).ok("cp");
+    lab
+}
+
+#[test]
+fn folders_of_release_577b404_merge_and_resume_with_every_value() {
+    let lab = lab_with_released_shards();
+    let rows = |file: &str| read(&lab, file).lines().map(String::from).collect::<Vec<_>>();
+    let assert_kept = |old: &[String], file: &str| {
+        let new = rows(file);
+        for row in old {
+            let is_same = |new: &String| new == row || new.starts_with(&format!("{row},"));
+            assert!(new.iter().any(is_same), "{file} lacks {row}");
+        }
+    };
+    let run = lab.run("merge-results part-1 part-2 --out merged");
+    assert_mentions(&run.stderr, &["no record of its inputs", "datagrams_per_message"]);
+    run.ok("merging");
+    let tables = ["runs.csv", "messages.csv"];
+    let old = tables.map(|table| [1, 2].map(|part| rows(&format!("part-{part}/{table}"))));
+    lab.ok("run-experiment study.toml --out part-1");
+    for (table, [first, second]) in tables.into_iter().zip(old) {
+        assert_kept(&first, &format!("part-1/{table}"));
+        assert_kept(&[first, second].concat(), &format!("merged/{table}"));
+    }
+    // The release did not measure this, so only the new runs have it.
+    let costs = column(&lab, "part-1/runs.csv", "datagrams_per_message");
+    assert_eq!(costs.iter().map(String::is_empty).collect::<Vec<_>>(), [true, false, true, false]);
+    assert_eq!(read(&lab, "part-1/inputs/1/ring.txt"), read(&lab, "ring.txt"));
+    lab.ok("merge-results part-2 part-1 --out mixed");
+}
+
+#[test]
+fn a_folder_without_hashes_still_notices_another_number_of_nodes() {
+    let lab = lab_with_released_shards();
+    write(&lab, "ring.txt", TRIANGLE);
+    for line in ["run-experiment study.toml --out part-1", "merge-results part-1 part-2 --out all"]
+    {
+        assert_mentions(&lab.fails(line), &["6 nodes", "ring.txt"]);
+    }
+    assert!(!lab.directory().join("part-1/inputs.json").exists());
+}

@@ -1,0 +1,86 @@
+//! Oversized experiments are rejected before they use much memory or time.
+
+use std::fs::File;
+
+use super::{assert_mentions, write};
+use crate::harness::{Lab, Run, finish};
+
+/// Runs a command with 2 GB of address space and 2 s of CPU time.
+fn run_limited(lab: &Lab, line: &str) -> Run {
+    let mut shell = lab.tool("sh");
+    shell.args(["-c", "ulimit -v 2000000 && ulimit -t 2 && exec \"$@\"", "sh"]);
+    shell.arg(env!("CARGO_BIN_EXE_gossip")).args(line.split(' '));
+    finish(shell.spawn().unwrap())
+}
+
+fn list(key: &str, count: u32) -> String {
+    format!("{key} = {:?}\n", (1..=count).collect::<Vec<u32>>())
+}
+
+#[test]
+fn oversized_experiments_are_rejected() {
+    let lab = Lab::new();
+    let cases = list("noise-seed", 10_000);
+    let many_lists = format!("[[events]]\n{}", list("kill", 100)).repeat(100);
+    let expectations = "[[expect]]\nfigure = \"coverage\"\nis = 1\n".repeat(101);
+    for (text, mentioned) in [
+        (list("noise-seed", 1_000) + "seeds = 100000", "100000000 runs"),
+        (list("noise-seed", 10_001), "10001 cases"),
+        (cases.clone() + "world = \"both\"", "20000 cases"),
+        (many_lists, "cases"),
+        (list("graph-seed", 1_000) + "num-nodes = 100000", "100000000 nodes"),
+        (cases.clone() + &"[[events]]\nkill = 1\n".repeat(1_000), "bytes"),
+        (format!("{cases}kill = \"{}1\"", "1,".repeat(5_000)), "bytes"),
+        (cases.clone() + &expectations, "1010000 checks"),
+        ("#".repeat((1 << 20) + 1), "1 MiB"),
+        (format!("loss = {}", "[".repeat(100_000)), "line 1"),
+    ] {
+        write(&lab, "large.toml", &text);
+        let error = run_limited(&lab, "run-experiment large.toml --out out").misuses(mentioned);
+        assert_mentions(&error, &[mentioned]);
+    }
+    assert_mentions(&run_limited(&lab, "run-experiment /dev/zero").misuses("endless"), &["1 MiB"]);
+    assert!(!lab.directory().join("out").exists());
+}
+
+#[test]
+fn runs_and_results_that_exceed_the_memory_are_rejected() {
+    let lab = Lab::new();
+    write(&lab, "runs.toml", &(list("noise-seed", 100) + "num-nodes = 4\nseeds = 100000"));
+    write(&lab, "messages.toml", "num-nodes = 4\nmessages = 10000\nseeds = 10000");
+    write(&lab, "nodes.toml", "num-nodes = [4, 1000000]\nmessages = 5");
+    for line in [
+        "run-experiment runs.toml --out out",
+        "run-experiment runs.toml --check",
+        "run-experiment messages.toml --out out",
+        "run-experiment nodes.toml --out out",
+        "compare-strategies -n 4 --messages 1000 --runs 100000",
+    ] {
+        assert_mentions(&run_limited(&lab, line).fails(line), &["memory"]);
+    }
+    assert!(!lab.directory().join("out").exists());
+    // A shard holds only its own runs, but a merge holds all.
+    run_limited(&lab, "run-experiment runs.toml --shard 7/5000000 --out part").ok("a shard");
+    assert_mentions(&run_limited(&lab, "merge-results part --out out").fails("merge"), &["memory"]);
+}
+
+#[test]
+fn oversized_and_endless_files_in_a_results_folder_are_rejected() {
+    let lab = Lab::new();
+    write(&lab, "small.toml", "num-nodes = 4\nseeds = 1");
+    lab.ok("run-experiment small.toml --out out");
+    for name in ["experiment.toml", "inputs.json", "runs.csv", "messages.csv"] {
+        let path = lab.directory().join("out").join(name);
+        let original = std::fs::read(&path).unwrap();
+        let assert_rejected = || {
+            let error = run_limited(&lab, "merge-results out --out merged").fails(name);
+            assert_mentions(&error, &["limit"]);
+            std::fs::remove_file(&path).unwrap();
+        };
+        File::create(&path).unwrap().set_len(4 << 30).unwrap();
+        assert_rejected();
+        std::os::unix::fs::symlink("/dev/zero", &path).unwrap();
+        assert_rejected();
+        std::fs::write(&path, original).unwrap();
+    }
+}

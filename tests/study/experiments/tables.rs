@@ -1,0 +1,157 @@
+//! The CSV files of a results folder, after a spreadsheet has saved them.
+
+use super::{assert_mentions, column, read, results, write};
+use crate::harness::Lab;
+
+const STUDY: &str = "title = \"Losses\"\ntopology = \"random 3\"\nnum-nodes = 16\nmessages = 2\n\
+                     loss = [\"0%\", \"30%\"]\njitter = \"1ms\"\nrepair = \"off\"\nseeds = 3\n\
+                     seed = 1234567890123456789\n";
+const RESUME: &str = "run-experiment study.toml --out out";
+const TABLES: [&str; 2] = ["out/runs.csv", "out/messages.csv"];
+
+type Rows = Vec<Vec<String>>;
+
+fn lab_with_results() -> Lab {
+    let lab = Lab::new();
+    write(&lab, "study.toml", STUDY);
+    lab.ok(RESUME);
+    lab
+}
+
+/// Edits a table in the standard dialect, and saves it with this delimiter, CRLF and a BOM.
+fn edit(lab: &Lab, file: &str, delimiter: u8, change: impl FnOnce(&mut Rows)) {
+    let cells = |line: &str| line.split(',').map(String::from).collect();
+    let mut rows: Rows = read(lab, file).lines().map(cells).collect();
+    change(&mut rows);
+    let mut builder = csv::WriterBuilder::new();
+    builder.delimiter(delimiter).terminator(csv::Terminator::CRLF);
+    let mut writer = builder.from_writer("\u{feff}".as_bytes().to_vec());
+    rows.iter().for_each(|row| writer.write_record(row).unwrap());
+    write(lab, file, &writer.into_inner().unwrap());
+}
+
+fn index(rows: &Rows, name: &str) -> usize {
+    rows[0].iter().position(|it| it == name).unwrap()
+}
+
+fn delete(rows: &mut Rows, name: &str) {
+    let index = index(rows, name);
+    rows.iter_mut().for_each(|row| drop(row.remove(index)));
+}
+
+#[test]
+fn a_spreadsheets_dialect_and_order_change_no_result() {
+    let lab = lab_with_results();
+    let expected = results(&lab, "out");
+    for delimiter in [b';', b',', b'\t'] {
+        for table in TABLES {
+            edit(&lab, table, delimiter, |rows| {
+                rows[1..].reverse();
+                rows.iter_mut().for_each(|row| row.reverse());
+                rows.iter_mut().flatten().for_each(|cell| *cell = cell.replace('.', ","));
+            });
+        }
+        // A merge cannot repeat runs, so it shows that all were read.
+        lab.ok(&format!("merge-results out --out merged-{delimiter}"));
+        assert_eq!(results(&lab, &format!("merged-{delimiter}")), expected);
+        lab.ok(RESUME);
+        assert_eq!(results(&lab, "out"), expected);
+    }
+}
+
+#[test]
+fn added_columns_are_ignored_but_not_lost() {
+    let lab = lab_with_results();
+    let expected = results(&lab, "out");
+    for copy in ["out/runs.edited-1.csv", "out/runs.edited-2.csv"] {
+        edit(&lab, TABLES[0], b',', |rows| {
+            rows.iter_mut().for_each(|it| it.insert(2, copy.into()))
+        });
+        let edited = read(&lab, TABLES[0]);
+        assert_mentions(&lab.run(RESUME).stderr, &[copy]);
+        assert_eq!((results(&lab, "out"), read(&lab, copy)), (expected.clone(), edited));
+    }
+}
+
+#[test]
+fn a_missing_column_is_unknown() {
+    let lab = lab_with_results();
+    let before = lab.json(RESUME);
+    edit(&lab, TABLES[0], b',', |rows| {
+        ["copies", "seed", "loss"].into_iter().for_each(|it| delete(rows, it))
+    });
+    edit(&lab, TABLES[1], b',', |rows| {
+        ["message", "reached", "nodes"].into_iter().for_each(|it| delete(rows, it))
+    });
+    assert_mentions(&lab.run(RESUME).stderr, &["copies", "reached", "unknown"]);
+    let after = lab.json(RESUME);
+    let [before, after] = [&before, &after].map(|json| &json["cases"][1]["figures"]);
+    assert!(after["copies"].is_null() && !before["copies"].is_null(), "{after}");
+    for name in ["coverage", "atomic_share"] {
+        assert_eq!(after[name]["mean"], before[name]["mean"], "{name}");
+    }
+    assert_eq!(column(&lab, TABLES[1], "nodes"), [""; 12]);
+    assert_eq!(column(&lab, TABLES[0], "seed")[1], "1234567890123456790");
+}
+
+#[test]
+fn damaged_values_are_rejected_by_line_and_value() {
+    let lab = lab_with_results();
+    for (table, name, value) in [
+        (TABLES[0], "seed", "1.2E+18"),
+        (TABLES[0], "seed", "1234567890123450000"),
+        (TABLES[0], "run", "Average"),
+        (TABLES[0], "run", "6"),
+        (TABLES[0], "coverage", "99.05"),
+        (TABLES[0], "copies_per_node", "25. Jan"),
+        (TABLES[0], "mean_delivery_hop", "2.28571E+16"),
+        (TABLES[0], "load", "2,5"),
+        (TABLES[1], "message", "3-Jan"),
+        (TABLES[1], "reached", "17"),
+    ] {
+        let original = read(&lab, table);
+        edit(&lab, table, b';', |rows| {
+            let index = index(rows, name);
+            rows[3][index] = value.into();
+        });
+        let damaged = read(&lab, table);
+        for line in [RESUME, "merge-results out --out merged"] {
+            assert_mentions(&lab.fails(line), &[table, "line 4", name, value]);
+        }
+        assert_eq!(read(&lab, table), damaged, "the file is left as it is");
+        write(&lab, table, &original);
+    }
+}
+
+#[test]
+fn formulas_in_values_stay_text() {
+    let lab = Lab::new();
+    write(&lab, "a.toml", "topology = [\"-n 4 circular\", \"circular -n 5\"]\nseeds = 1\n");
+    lab.ok("run-experiment a.toml --out out");
+    assert_eq!(column(&lab, TABLES[0], "topology"), ["'-n 4 circular", "circular -n 5"]);
+    let json = lab.json("merge-results out --out merged");
+    assert_eq!(json["cases"][0]["values"]["topology"], "-n 4 circular");
+}
+
+#[test]
+fn measured_hop_times_survive_a_spreadsheet() {
+    let lab = Lab::new();
+    let text = "topology = \"circular\"\nnum-nodes = 4\nseeds = 1\nworld = \"both\"\n\
+                hop-times = \"measured\"\n";
+    write(&lab, "study.toml", text);
+    let resume = format!("{RESUME} --ports-origin {}", lab.ports_origin());
+    let expected = lab.json(&resume);
+    edit(&lab, "out/hop_times.csv", b';', |rows| {
+        rows.iter_mut().flatten().for_each(|cell| *cell = cell.replace('.', ","));
+    });
+    // The simulated run is repeated from the stored times.
+    edit(&lab, TABLES[0], b',', |rows| drop(rows.remove(1)));
+    assert_eq!(lab.run("merge-results out --out merged").code, Some(1), "a run is missing");
+    assert_eq!(
+        lab.json("run-experiment study.toml --out merged")["cases"][0],
+        expected["cases"][0]
+    );
+    write(&lab, "out/hop_times.csv", "");
+    assert_mentions(&lab.run(&resume).stderr, &["error", "hop_times.csv"]);
+    lab.until_empty();
+}
