@@ -18,6 +18,8 @@ pub(crate) struct Comparison<'a> {
     groups: Vec<Vec<&'a Run>>,
     /// The metrics that a model predicts.
     pub(crate) predictions: Vec<Prediction>,
+    /// The shape of each case's graph, unless it varies with the seed.
+    pub(crate) shapes: Vec<Option<Shape>>,
 }
 
 /// A measured metric beside the value that a model predicts.
@@ -39,7 +41,8 @@ impl<'a> Comparison<'a> {
         for run in runs {
             groups[run.planned.case].push(run);
         }
-        let mut comparison = Self { axes, cases, groups, predictions: Vec::new() };
+        let shapes = cases.iter().map(shape).collect::<Result<_, _>>()?;
+        let mut comparison = Self { axes, cases, groups, predictions: Vec::new(), shapes };
         comparison.predictions = comparison.predictions()?;
         Ok(comparison)
     }
@@ -76,21 +79,8 @@ impl<'a> Comparison<'a> {
     fn predictions(&self) -> Result<Vec<Prediction>, Error> {
         let mut predictions = Vec::new();
         for (index, case) in self.cases.iter().enumerate() {
+            let Some(shape) = self.shapes[index] else { continue };
             let experiment = case.scenario.experiment(&case.topology, 0)?;
-            let of = |graph: &Graph| (graph.edge_count(), measure::degrees(graph));
-            let (links, (degree_min, degree_max)) = of(&case.topology.graph);
-            // No model applies if the links or degrees vary with the seed.
-            let other_graph = case.topology.graph_for(experiment.seeds.graph)?;
-            if of(&other_graph) != (links, (degree_min, degree_max)) {
-                continue;
-            }
-            let shape = Shape {
-                nodes: case.topology.nodes(),
-                links,
-                degree_min,
-                is_random_regular: matches!(case.topology.kind, Kind::Random { .. })
-                    && degree_min == degree_max,
-            };
             for law in laws(&experiment, &shape) {
                 let summary = self.summary(index, law.figure);
                 predictions.extend(summary.map(|summary| Prediction { case: index, summary, law }));
@@ -98,4 +88,18 @@ impl<'a> Comparison<'a> {
         }
         Ok(predictions)
     }
+}
+
+/// The shape of a case's graph. No model applies if the links or degrees vary with the seed.
+fn shape(case: &Case) -> Result<Option<Shape>, Error> {
+    let of = |graph: &Graph| (graph.edge_count(), measure::degrees(graph));
+    let (links, (degree_min, degree_max)) = of(&case.topology.graph);
+    let other_graph = case.topology.graph_for(case.experiment(0)?.seeds.graph)?;
+    Ok((of(&other_graph) == (links, (degree_min, degree_max))).then(|| Shape {
+        nodes: case.topology.nodes(),
+        links,
+        degree_min,
+        is_random_regular: matches!(case.topology.kind, Kind::Random { .. })
+            && degree_min == degree_max,
+    }))
 }

@@ -4,11 +4,17 @@ use super::dot::html_escaped;
 use super::page::filled;
 
 mod chart;
+mod labels;
+mod plot;
 
-pub use chart::{Axis, Chart, Line, Mark};
+pub use chart::{Chart, Line, Mark};
+pub use plot::Axis;
+pub(crate) use plot::{Plot, Point, Series, Style, Value};
 
 const DOCUMENT: &str = include_str!("results_page/results.html");
 const STYLE: &str = include_str!("results_page/results.css");
+/// A cell with more characters is prose or a long name, and may wrap.
+const NUMBER_CHARACTERS_MAX: usize = 22;
 
 /// A results page.
 #[derive(Clone, Debug, Default)]
@@ -56,12 +62,43 @@ impl From<String> for Cell {
     }
 }
 
+/// A results page of [`Block`]s, which can hold more than the [`Part`]s of a [`Report`].
+#[derive(Clone, Debug)]
+pub(crate) struct Page {
+    pub(crate) title: String,
+    pub(crate) blocks: Vec<Block>,
+}
+
+/// One block of a [`Page`].
+#[derive(Clone, Debug)]
+pub(crate) enum Block {
+    Heading(String),
+    Text(String),
+    Table(Table),
+    /// Terms and their meanings, such as the columns of the preceding table.
+    Definitions(Vec<(String, String)>),
+    Plot(Plot),
+}
+
 impl Report {
     /// Renders the page. All text is escaped.
     #[must_use]
     pub fn html(&self) -> String {
-        let parts: String = self.parts.iter().map(Part::html).collect();
-        let style = format!("{STYLE}{}", chart::style());
+        let block = |part: &Part| match part {
+            Part::Heading(text) => Block::Heading(text.clone()),
+            Part::Text(text) => Block::Text(text.clone()),
+            Part::Table(table) => Block::Table(table.clone()),
+            Part::Chart(chart) => Block::Plot(chart.into()),
+        };
+        Page { title: self.title.clone(), blocks: self.parts.iter().map(block).collect() }.html()
+    }
+}
+
+impl Page {
+    /// Renders the page. All text is escaped.
+    pub(crate) fn html(&self) -> String {
+        let parts: String = self.blocks.iter().map(Block::html).collect();
+        let style = format!("{STYLE}{}", plot::style());
         let title = html_escaped(&self.title);
         let placeholders = [
             ("{{title}}", title.as_str()),
@@ -73,29 +110,42 @@ impl Report {
     }
 }
 
-impl Part {
+impl Block {
     fn html(&self) -> String {
         match self {
             Self::Heading(text) => format!("<h2>{}</h2>\n", html_escaped(text)),
             Self::Text(text) => format!("<p>{}</p>\n", html_escaped(text)),
             Self::Table(table) => table.html(),
-            Self::Chart(chart) => chart.html(),
+            Self::Definitions(terms) => {
+                let definition = |(term, meaning): &(String, String)| {
+                    format!("<dt>{}</dt><dd>{}</dd>\n", html_escaped(term), html_escaped(meaning))
+                };
+                format!("<dl>\n{}</dl>\n", terms.iter().map(definition).collect::<String>())
+            }
+            Self::Plot(plot) => plot.html(),
         }
     }
 }
 
 impl Table {
     fn html(&self) -> String {
-        let heading = |text: &String| format!("<th scope=\"col\">{}</th>", html_escaped(text));
+        let is_long = |cell: &Cell| cell.text.chars().count() > NUMBER_CHARACTERS_MAX;
+        let wraps = |column| self.rows.iter().any(|row| row.get(column).is_some_and(is_long));
+        let columns = self.rows.iter().map(Vec::len).fold(self.headings.len(), usize::max);
+        let classes: Vec<&str> =
+            (0..columns).map(|it| if wraps(it) { " class=\"long\"" } else { "" }).collect();
+        let heading = |(text, class): (&String, &&str)| {
+            format!("<th scope=\"col\"{class}>{}</th>", html_escaped(text))
+        };
         let cell = |(column, Cell { text, aside }): (usize, &Cell)| {
             let aside = match aside.as_str() {
                 "" => String::new(),
                 aside => format!("<small>{}</small>", html_escaped(aside)),
             };
-            let text = html_escaped(text);
+            let (text, class) = (html_escaped(text), classes[column]);
             match column {
-                0 => format!("<th scope=\"row\">{text}{aside}</th>"),
-                _ => format!("<td>{text}{aside}</td>"),
+                0 => format!("<th scope=\"row\"{class}>{text}{aside}</th>"),
+                _ => format!("<td{class}>{text}{aside}</td>"),
             }
         };
         let row = |row: &Vec<Cell>| {
@@ -103,7 +153,7 @@ impl Table {
         };
         format!(
             "<div class=\"wide\" tabindex=\"0\"><table>\n<thead><tr>{}</tr></thead>\n<tbody>\n{}</tbody>\n</table></div>\n",
-            self.headings.iter().map(heading).collect::<String>(),
+            self.headings.iter().zip(&classes).map(heading).collect::<String>(),
             self.rows.iter().map(row).collect::<String>()
         )
     }

@@ -2,6 +2,7 @@
 
 mod inputs;
 mod limits;
+mod reports;
 mod tables;
 
 use std::collections::BTreeSet;

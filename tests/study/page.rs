@@ -332,6 +332,25 @@ fn the_legend_switches_on_and_off_what_else_was_sent() {
     assert_quiet(&browser, &file);
 }
 
+/// The outline colours of the drawn nodes that no node in the legend has.
+const UNEXPLAINED_OUTLINES: &str = "
+    const outlines = (where) => new Set([...document.querySelectorAll(`${where} .disc`)].map((disc) => getComputedStyle(disc).stroke));
+    const explained = outlines('#legend').add(getComputedStyle(document.querySelector('#legend .tree')).stroke);
+    return [...outlines('#graph')].filter((colour) => !explained.has(colour)).length;
+";
+
+#[test]
+fn nodes_have_their_terminal_colours_only_if_the_legend_switches_them_on() {
+    let directory = make_directory();
+    let file = directory.join("spread.html");
+    fs::write(&file, made_up(16).1).unwrap();
+    let browser = Browser::start(&directory);
+    browser.open_at(&file, "#60");
+    assert_eq!(browser.eval(UNEXPLAINED_OUTLINES), 0);
+    browser.click("show-outlines");
+    assert_eq!(browser.eval(UNEXPLAINED_OUTLINES), 16);
+}
+
 /// With the focus in the drawing, arrow keys go from node to node, and details follow.
 fn walk_through_nodes(browser: &Browser) {
     let tab = "\u{e004}";

@@ -1,13 +1,19 @@
 //! Coverage as a function of time since sending, averaged over messages and runs.
+//!
+//! Coverage is a step function. Only the times of the levels in [`STEPS`] are known, so a curve
+//! stays at one level until the next is reached. It is never above the true coverage.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::metrics::{Message, STEPS, coverage};
-use super::statistics::Estimate;
+use super::statistics::{Estimate, rank};
 use super::summary::Measured;
 
-/// The number of points in a curve, excluding the first.
-const POINTS: u32 = 100;
+/// The number of intervals that the time axis is divided into. Each has at most one step.
+const INTERVALS: u32 = 200;
+/// The axis extends beyond the last step by this fraction of its length, to show the final level.
+const TAIL: f64 = 0.04;
 /// If the durations of two curves differ by more than this factor, a linear axis hides the shorter
 /// one.
 const LINEAR_RATIO_MAX: f64 = 20.0;
@@ -18,9 +24,10 @@ pub type Point = (Duration, Estimate);
 /// A time axis shared by several curves.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Scale {
-    /// The sample times, in ascending order.
+    /// The sample times, in ascending order: the ends of the axis, and times at which a curve
+    /// rises.
     pub moments: Vec<Duration>,
-    /// Whether the times are spaced logarithmically.
+    /// Whether the axis is logarithmic.
     pub is_log: bool,
 }
 
@@ -28,21 +35,34 @@ impl Scale {
     /// Chooses an axis that shows every curve. Each group of runs is one curve.
     #[must_use]
     pub fn of(groups: &[Vec<&Measured>]) -> Self {
-        let ends: Vec<f64> = groups.iter().map(|runs| end(runs).as_secs_f64()).collect();
-        let end = ends.iter().copied().fold(0.0, f64::max);
-        let shortest = ends.iter().copied().filter(|end| *end > 0.0).fold(end, f64::min);
-        let is_log = end > shortest * LINEAR_RATIO_MAX;
-        // The first delivery is much earlier than the last.
-        let first = shortest / LINEAR_RATIO_MAX;
-        let moment = |point: u32| {
-            let share = f64::from(point) / f64::from(POINTS);
+        let rises = |runs: &Vec<&Measured>| -> Vec<Duration> {
+            let times = runs.iter().flat_map(|run| rises(run)).filter(|time| !time.is_zero());
+            times.collect::<BTreeSet<_>>().into_iter().collect()
+        };
+        let rises: Vec<Vec<Duration>> = groups.iter().map(rises).collect();
+        let ends = || rises.iter().filter_map(|times| times.last()).map(Duration::as_secs_f64);
+        let end = ends().fold(0.0, f64::max);
+        let is_log = end > ends().fold(end, f64::min) * LINEAR_RATIO_MAX;
+        let firsts = || rises.iter().filter_map(|times| times.first().copied());
+        let start = if is_log { firsts().min().unwrap_or_default() / 2 } else { Duration::ZERO };
+        let at = |fraction: f64| {
+            let start = start.as_secs_f64().max(1e-9);
             Duration::from_secs_f64(if is_log {
-                first * (end / first).powf(share)
+                start * (end / start).powf(fraction)
             } else {
-                end * share
+                end * fraction
             })
         };
-        Self { moments: (0..=POINTS).map(moment).collect(), is_log }
+        let mut moments: BTreeSet<Duration> = firsts().chain([start, at(1.0 + TAIL)]).collect();
+        let mut all: Vec<Duration> = rises.concat();
+        all.sort_unstable();
+        moments.extend(all.last());
+        // Sampling at the last rise in each interval puts the steps where they happened.
+        for interval in 1..INTERVALS {
+            let until = at(f64::from(interval) / f64::from(INTERVALS));
+            moments.extend(all[..all.partition_point(|time| *time <= until)].last());
+        }
+        Self { moments: moments.into_iter().collect(), is_log }
     }
 }
 
@@ -51,8 +71,12 @@ impl Scale {
 pub fn curve(runs: &[&Measured], moments: &[Duration]) -> Vec<Point> {
     let at = |after: &Duration| {
         let mean = |run: &&Measured| {
-            let shares = run.messages.iter().map(|message| interpolated_coverage(message, *after));
-            shares.sum::<f64>() / run.messages.len().max(1) as f64
+            let is_over = last_delivery(run).is_some_and(|last| last <= *after);
+            let of = |message: &Message| match is_over {
+                true => coverage(message.reached, message.nodes),
+                false => level_at(message, *after),
+            };
+            run.messages.iter().map(of).sum::<f64>() / run.messages.len().max(1) as f64
         };
         let runs: Vec<f64> = runs.iter().map(mean).collect();
         Some((*after, Estimate::of(&runs)?))
@@ -60,52 +84,56 @@ pub fn curve(runs: &[&Measured], moments: &[Duration]) -> Vec<Point> {
     moments.iter().filter_map(at).collect()
 }
 
-/// The latest time at which any message reached a level in [`STEPS`].
-fn end(runs: &[&Measured]) -> Duration {
-    let messages = runs.iter().flat_map(|run| &run.messages);
-    let last = messages.filter_map(|message| message.reached_after.iter().flatten().max());
-    last.copied().max().unwrap_or_default()
+/// The times at which the curve of a run rises, in no order.
+fn rises(run: &Measured) -> impl Iterator<Item = Duration> {
+    let levels = run.messages.iter().flat_map(|message| message.reached_after.iter().flatten());
+    levels.copied().chain(last_delivery(run))
 }
 
-/// The coverage at a time, interpolated linearly between the levels in [`STEPS`].
-fn interpolated_coverage(message: &Message, after: Duration) -> f64 {
-    let last = coverage(message.reached, message.nodes);
-    let mut before = (Duration::ZERO, coverage(1, message.nodes.max(1)));
-    for (share, time) in STEPS.iter().zip(message.reached_after) {
-        let Some(time) = time else { return last };
-        if time > after {
-            let (from, low) = before;
-            let passed = (after - from).as_secs_f64() / (time - from).as_secs_f64();
-            return low + (share - low).max(0.0) * passed;
-        }
-        before = (time, share.max(before.1));
-    }
-    last
+/// The time by which every message of a run has its final coverage.
+fn last_delivery(run: &Measured) -> Option<Duration> {
+    run.value("last_delivery_us").map(|micros| Duration::from_nanos((micros * 1e3).round() as u64))
+}
+
+/// The coverage that a message is known to have at a time. At first, only its origin has it.
+fn level_at(message: &Message, after: Duration) -> f64 {
+    let level = message.reached_after.iter().rposition(|time| time.is_some_and(|it| it <= after));
+    let have = level.map_or(1, |level| rank(message.nodes, STEPS[level]));
+    coverage(have.min(message.reached), message.nodes)
 }
 
 #[cfg(test)]
 mod tests {
-    use gossip_protocol::Spreading;
+    use gossip_protocol::{Effect, Spreading};
 
     use super::*;
     use crate::simulator::experiment::Experiment;
     use crate::topology::{self, Kind};
 
     #[test]
-    fn a_curve_rises_from_one_node_to_all() {
-        let (graph, _) = topology::build(Kind::Circular, 100, 1).unwrap();
-        let outcome = Experiment::default().run(&graph).unwrap();
-        let run = Measured::of(outcome.into(), &Spreading::default());
-        let scale = Scale::of(&[vec![&run]]);
-        let end = Duration::from_millis(50);
-        assert_eq!((scale.is_log, scale.moments.last()), (false, Some(&end)));
-        let curve = curve(&[&run], &scale.moments);
-        assert_eq!((curve[0].1.mean, curve[POINTS as usize].1.mean), (0.01, 1.0));
-        assert!(curve.windows(2).all(|pair| pair[0].1.mean <= pair[1].1.mean));
-        // A ring is covered at the same speed all the time.
-        for (after, estimate) in curve {
-            let expected = after.as_secs_f64() / end.as_secs_f64();
-            assert!((estimate.mean - expected).abs() < 0.03, "{after:?}: {}", estimate.mean);
+    fn a_curve_follows_the_true_coverage_from_below() {
+        let lossy = Experiment {
+            effect: Effect { loss: 0.3, jitter: Duration::from_millis(1), ..Effect::default() },
+            spreading: Spreading { repair: false, ..Spreading::default() },
+            ..Experiment::default()
+        };
+        for (kind, experiment) in
+            [(Kind::Circular, Experiment::default()), (Kind::Random { degree: Some(4) }, lossy)]
+        {
+            let (graph, _) = topology::build(kind, 150, 1).unwrap();
+            let outcome = experiment.run(&graph).unwrap();
+            let spread = outcome.spread.clone();
+            let run = Measured::of(outcome.into(), &experiment.spreading);
+            let before_first_hop = experiment.latency - Duration::from_nanos(1);
+            assert_eq!(curve(&[&run], &[before_first_hop])[0].1.mean, 1.0 / 150.0);
+            let scale = Scale::of(&[vec![&run]]);
+            assert!(!scale.is_log);
+            let curve = curve(&[&run], &scale.moments);
+            for (after, estimate) in &curve {
+                let too_low = spread.coverage_after(*after) - estimate.mean;
+                assert!((0.0..0.05).contains(&too_low), "{kind}, {after:?}: {too_low}");
+            }
+            assert_eq!(curve.last().unwrap().1.mean, spread.coverage());
         }
     }
 

@@ -1,6 +1,8 @@
 //! Theoretical predictions, each with its source. A model is omitted if its assumptions do not
 //! hold.
 
+use std::time::Duration;
+
 use gossip_protocol::{PartnerChoice, RoundPhase};
 
 use crate::simulator::experiment::{Experiment, Until};
@@ -66,6 +68,76 @@ pub fn laws(experiment: &Experiment, shape: &Shape) -> Vec<Law> {
     }
 }
 
+/// The two outcomes of a message in a model that lets it die out near its origin. The predicted
+/// coverage is their mean, `(1 − probability) · coverage`.
+#[derive(Clone, Copy, Debug, PartialEq)]
+#[non_exhaustive]
+pub struct DieOut {
+    /// The probability that a message dies out early.
+    pub probability: f64,
+    /// The coverage of a message that does not.
+    pub coverage: f64,
+}
+
+/// Splits the coverage that [`laws`] predicts into early die-outs and the other messages. Returns
+/// `None` if no such model applies.
+#[must_use]
+pub fn die_out(experiment: &Experiment, shape: &Shape) -> Option<DieOut> {
+    laws(experiment, shape).into_iter().find(|law| law.figure == "coverage")?;
+    let (text, loss) = (experiment.spreading.strategy.to_string(), experiment.effect.loss);
+    match text.split(':').next()? {
+        "flood" => Some(DieOut::of_flood(shape.degree_min as f64, loss)),
+        "push" => Some(DieOut::of_push(number(&text, "fanout")?, loss)),
+        _ => None,
+    }
+}
+
+impl DieOut {
+    /// By symmetry, a flood is as likely to die out as to miss a given node.
+    fn of_flood(degree: f64, loss: f64) -> Self {
+        let coverage = covered_by_flood(degree, loss);
+        Self { probability: 1.0 - coverage, coverage }
+    }
+
+    fn of_push(fanout: f64, loss: f64) -> Self {
+        let coverage = final_size(fanout * (1.0 - loss));
+        Self { probability: extinction_probability(fanout, loss), coverage }
+    }
+
+    fn mean_coverage(self) -> f64 {
+        (1.0 - self.probability) * self.coverage
+    }
+}
+
+/// Returns the highest coverage that any strategy can have from each time on, starting at time 0.
+///
+/// If every node has d links, at most 1 + d + d(d − 1) + … nodes are within k hops of the origin
+/// (the Moore bound). Returns `None` unless copies follow the links of a regular graph, all of
+/// which have the same delay, and no event changes them.
+#[must_use]
+pub fn coverage_bound(experiment: &Experiment, shape: &Shape) -> Option<Vec<(Duration, f64)>> {
+    let (nodes, degree) = (u64::from(shape.nodes), shape.degree_min as u64);
+    let applies = degree >= 2
+        && nodes * degree == 2 * shape.links as u64
+        && experiment.spreading.partners == PartnerChoice::Neighbours
+        && experiment.incidents.is_empty()
+        && experiment.links.is_empty()
+        && experiment.hop_times.is_empty()
+        // Heavy loss makes neighbours look dead, and healing then changes the links.
+        && (!experiment.spreading.healing || experiment.effect.loss + experiment.effect.corrupt == 0.0);
+    if !applies {
+        return None;
+    }
+    let (mut reached, mut frontier) = (1, degree);
+    let mut bound = vec![(Duration::ZERO, 1.0 / nodes as f64)];
+    while reached < nodes {
+        reached = nodes.min(reached + frontier);
+        frontier = nodes.min(frontier * (degree - 1));
+        bound.push((experiment.latency * bound.len() as u32, reached as f64 / nodes as f64));
+    }
+    Some(bound)
+}
+
 fn law(figure: &'static str, value: f64, source: &'static str) -> Law {
     Law { figure, value, source }
 }
@@ -103,12 +175,9 @@ fn of_flood(experiment: &Experiment, shape: &Shape) -> Vec<Law> {
         && !experiment.spreading.repair
         && experiment.relays == 1
     {
-        let coverage = covered_by_flood(shape.degree_min as f64, loss);
-        // The flood may die out near the origin. By symmetry that is as likely as missing a given
-        // node, hence the square.
         laws.push(law(
             "coverage",
-            coverage * coverage,
+            DieOut::of_flood(shape.degree_min as f64, loss).mean_coverage(),
             "z², h = (p+(1−p)h)^(d−1): Galton, Watson 1875",
         ));
     }
@@ -121,7 +190,7 @@ fn of_push(experiment: &Experiment, shape: &Shape, text: &str) -> Vec<Law> {
         return Vec::new();
     };
     let loss = experiment.effect.loss;
-    let coverage = final_size(fanout * (1.0 - loss)) * (1.0 - extinction_probability(fanout, loss));
+    let coverage = DieOut::of_push(fanout, loss).mean_coverage();
     let source = "z = 1 − e^(−f(1−p)z): Kermack and McKendrick 1927";
     let copies = law("copies_per_node", fanout * coverage, "f copies per node reached (exact)");
     vec![law("coverage", coverage, source), copies]
@@ -243,6 +312,36 @@ mod tests {
         assert_near(&of("mongering", aligned), &[]);
         assert_near(&of("mongering:mode=pull", |_| {}), &[]);
         assert_near(&of("tree", |_| {}), &[]);
+    }
+
+    #[test]
+    fn predicted_coverage_includes_early_die_outs() {
+        let spreading = Spreading { repair: false, ..Spreading::default() };
+        let effect = Effect { loss: 0.2, ..Effect::default() };
+        let mut experiment = Experiment { spreading, effect, ..Experiment::default() };
+        // h = 1/16, so all three links of the origin fail with probability (0.2 + 0.8 h)³ = 1/64.
+        let DieOut { probability, coverage } = die_out(&experiment, &RANDOM_3).unwrap();
+        assert!((probability - 1.0 / 64.0).abs() < 1e-9 && (coverage - 63.0 / 64.0).abs() < 1e-9);
+        experiment.spreading.repair = true;
+        assert_eq!(die_out(&experiment, &RANDOM_3), None);
+    }
+
+    #[test]
+    fn a_flood_stays_below_the_coverage_bound_and_meets_it_on_a_ring() {
+        use crate::topology::{Kind, build};
+        for (kind, degree) in [(Kind::Circular, 2), (Kind::Random { degree: Some(4) }, 4)] {
+            let (graph, _) = build(kind, 60, 1).unwrap();
+            let shape = Shape { nodes: 60, links: 30 * degree, degree_min: degree, ..RANDOM_3 };
+            let spread = Experiment::default().run(&graph).unwrap().spread;
+            for (time, bound) in coverage_bound(&Experiment::default(), &shape).unwrap() {
+                let coverage = spread.coverage_after(time);
+                assert!(coverage == bound || degree > 2 && coverage < bound, "{kind}, {time:?}");
+            }
+        }
+        assert_eq!(
+            coverage_bound(&Experiment::default(), &Shape { links: 1_501, ..RANDOM_3 }),
+            None
+        );
     }
 
     #[test]

@@ -16,7 +16,7 @@ use crate::experiment::folder::runs_csv;
 use crate::experiment::{
     Backend, Case, Comparison, PlannedRun, Run, Runner, SEEDS_MAX, check_seeds, value,
 };
-use crate::picture::results_page::{Part, Report};
+use crate::picture::results_page::{Block, Page};
 
 pub(crate) const USAGE: &str = "gossip compare-strategies [TOPOLOGY] [OPTIONS]";
 
@@ -203,9 +203,9 @@ fn show(
     let setup = Setup::repeated(&cases[0], first, args.runs)?;
     let headline = setup.common_headline(cases);
     if let Some(file) = files.page {
-        let mut parts = vec![Part::Text(headline.clone())];
-        parts.extend(comparison.page());
-        let report = Report { title: "Strategies compared".into(), parts };
+        let mut blocks = vec![Block::Text(headline.clone())];
+        blocks.extend(comparison.page());
+        let report = Page { title: "Strategies compared".into(), blocks };
         file.write(report.html().as_bytes())?;
     }
     if let Some(file) = files.csv {

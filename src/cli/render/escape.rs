@@ -45,12 +45,14 @@ pub(crate) fn excerpt(whole: &str) -> String {
 /// Escapes text that quotes user input. Newlines and backslashes are kept.
 pub(crate) fn lines(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
-    for c in text.chars() {
-        if c != '\n' && acts(c) {
+    let (mut before, mut characters) = (Before::Other, text.chars().peekable());
+    while let Some(c) = characters.next() {
+        if c != '\n' && acts(c) && !before.allows(c, characters.peek().copied()) {
             push_code(&mut escaped, c);
         } else {
             escaped.push(c);
         }
+        before = before.then(c);
     }
     escaped
 }
@@ -168,7 +170,7 @@ mod tests {
         for plain in
             ["banana", "Übung macht", "日本語", "שלום", "🍌", "👩‍👩‍👧", "❤️‍🔥", "1️⃣", "👍🏽", "می‌خواهم"]
         {
-            assert_eq!(text(plain), plain);
+            assert_eq!([text(plain), lines(plain)], [plain; 2]);
         }
     }
 

@@ -1,87 +1,87 @@
-//! A comparison as an HTML page: coverage curves, a table, and theory.
+//! A comparison as an HTML page: plots, tables with their columns explained, and theory.
 
-use gossip_sim::analysis::curve::{Scale, curve};
-use gossip_sim::analysis::summary::{Measured, Unit};
+use std::time::Duration;
+
+use gossip_sim::analysis::theory;
 
 use super::comparison_columns::{SECTIONS, Section};
-use super::metric_format;
-use crate::cli::render::time::micros;
-use crate::experiment::{Case, Comparison};
-use crate::picture::results_page::{Axis, Cell, Chart, Line, Mark, Part, Table};
+use super::cost_plot;
+use super::coverage_plot::{self, Group};
+use crate::experiment::{Backend, Case, Comparison};
+use crate::picture::results_page::{Block, Cell, Plot, Table};
 
-/// The most curves that can be distinguished in one chart.
+/// The most curves that can be distinguished in one plot.
 const CURVES_MAX: usize = 8;
 
 impl Comparison<'_> {
-    /// The parts of the page, in reading order.
-    pub(crate) fn page(&self) -> Vec<Part> {
-        let mut parts = Vec::new();
-        parts.extend((self.cases.len() <= CURVES_MAX).then(|| Part::Chart(self.curves())));
+    /// The blocks of the page, in reading order.
+    pub(crate) fn page(&self) -> Vec<Block> {
+        let curves = (self.cases.len() <= CURVES_MAX).then(|| self.curves());
+        let plots = curves.into_iter().chain(cost_plot::plots(self));
+        let mut blocks: Vec<Block> = plots.map(Block::Plot).collect();
         for section in &SECTIONS {
-            parts.extend([Part::Heading(section.title.into()), Part::Table(self.table(section))]);
-            let meanings =
-                section.columns.iter().map(|it| format!("{}: {}", it.heading, it.meaning));
-            parts.push(Part::Text(meanings.collect::<Vec<_>>().join(" ")));
+            let meanings = section.columns.iter().map(|it| (it.heading.into(), it.meaning.into()));
+            blocks.push(Block::Heading(section.title.into()));
+            blocks.push(Block::Table(self.table(section)));
+            blocks.push(Block::Definitions(meanings.collect()));
         }
-        parts.extend(self.notes().into_iter().map(Part::Text));
+        blocks.extend(self.notes().into_iter().map(Block::Text));
         if !self.predictions.is_empty() {
-            parts.push(Part::Heading("Comparison with theory".into()));
-            let row = |prediction| {
-                let [case, figure, value, margin, law, ratio, source] =
-                    self.prediction_row(prediction);
-                let measured = Cell { text: value, aside: margin };
-                let [figure, law, ratio, source] = [figure, law, ratio, source].map(Cell::from);
-                vec![case.into(), figure, measured, law, ratio, source]
-            };
-            let headings = ["", "figure", "measured", "theory", "ratio", "source"];
-            let headings = headings.map(String::from).to_vec();
-            parts.push(Part::Table(Table {
-                headings,
-                rows: self.predictions.iter().map(row).collect(),
-            }));
+            blocks.push(Block::Heading("Comparison with theory".into()));
+            blocks.push(Block::Table(self.theory_table()));
+            blocks.extend(self.theory_notes().into_iter().map(Block::Text));
         }
-        parts
+        blocks
     }
 
-    /// The coverage of each case over time.
-    fn curves(&self) -> Chart {
-        curves((0..self.cases.len()).map(|case| (self.name(case), self.measured(case))).collect())
+    /// One row per prediction.
+    pub(super) fn theory_table(&self) -> Table {
+        let row = |prediction| {
+            let [case, metric, text, aside, theory, ratio, source] =
+                self.prediction_row(prediction);
+            let [case, metric, theory, ratio, source] =
+                [case, metric, theory, ratio, source].map(Cell::from);
+            vec![case, metric, Cell { text, aside }, theory, ratio, source]
+        };
+        let headings = ["case", "metric", "measured", "theory", "measured / theory", "source"];
+        Table {
+            headings: headings.map(String::from).into(),
+            rows: self.predictions.iter().map(row).collect(),
+        }
     }
 
-    fn name(&self, case: usize) -> String {
-        self.cases[case].values.join(", ")
-    }
-
-    fn table(&self, section: &Section) -> Table {
+    /// One row per case.
+    pub(super) fn table(&self, section: &Section) -> Table {
         let cell = |[text, aside]: [String; 2]| Cell { text, aside };
         let row = |(case, cells): (&Case, Vec<[String; 2]>)| {
             let values = case.values.iter().cloned().map(Cell::from);
             values.chain(cells.into_iter().map(cell)).collect()
         };
-        Table {
-            headings: self.headings(section),
-            rows: self.rows(section).into_iter().map(row).collect(),
-        }
+        let rows = self.rows(section).into_iter().map(row).collect();
+        Table { headings: self.headings(section), rows }
     }
-}
 
-/// The coverage of several groups of runs over time.
-pub(crate) fn curves(groups: Vec<(String, Vec<&Measured>)>) -> Chart {
-    let (names, groups): (Vec<String>, Vec<Vec<&Measured>>) = groups.into_iter().unzip();
-    let scale = Scale::of(&groups);
-    let line = |(name, runs): (String, &Vec<&Measured>)| {
-        let points = curve(runs, &scale.moments).into_iter().map(|(after, estimate)| Mark {
-            x: micros(after) as f64,
-            y: estimate.mean,
-            margin: estimate.margin.unwrap_or(0.0),
-        });
-        Line { name, points: points.collect() }
-    };
-    let (time, fraction) = (metric_format::axis(Unit::Time), metric_format::axis(Unit::Share));
-    Chart {
-        title: "Coverage over time since sending".into(),
-        x: Axis { name: "time".into(), write: time, is_log: scale.is_log },
-        y: Axis { name: "coverage".into(), write: fraction, is_log: false },
-        lines: names.into_iter().zip(&groups).map(line).collect(),
+    fn curves(&self) -> Plot {
+        let group = |(index, case): (usize, &Case)| {
+            let mut predictions = self.predictions.iter();
+            let coverage = predictions.find(|it| it.case == index && it.law.figure == "coverage");
+            let name =
+                if case.values.is_empty() { "measured".into() } else { case.values.join(", ") };
+            Group { name, runs: self.measured(index), theory: coverage.map(|it| it.law.value) }
+        };
+        let groups = self.cases.iter().enumerate().map(group).collect();
+        coverage_plot::plot(groups, &self.common_bound().unwrap_or_default())
+    }
+
+    /// The upper bound on coverage over time, if all cases have the same.
+    fn common_bound(&self) -> Option<Vec<(Duration, f64)>> {
+        let bound = |(case, shape): (&Case, &Option<theory::Shape>)| {
+            let experiment =
+                case.experiment(0).ok().filter(|_| case.backend == Backend::Simulator)?;
+            theory::coverage_bound(&experiment, shape.as_ref()?)
+        };
+        let mut bounds = self.cases.iter().zip(&self.shapes).map(bound);
+        let first = bounds.next()??;
+        bounds.all(|other| other.as_ref() == Some(&first)).then_some(first)
     }
 }

@@ -97,7 +97,7 @@ impl Comparison<'_> {
             parts.push(columns::table(headings, rows));
         }
         let note = |note: String| columns::wrap(&note, columns::max_width(), 2) + "\n";
-        parts.push(self.notes().into_iter().map(note).collect());
+        parts.push(self.theory_notes().into_iter().chain(self.notes()).map(note).collect());
         parts.join("\n")
     }
 

@@ -2,24 +2,19 @@
 
 use std::path::Path;
 
-use gossip_sim::analysis::run_metrics::{Summary, metric};
-use gossip_sim::analysis::summary::Figure;
+use gossip_sim::analysis::run_metrics::Summary;
 
-use super::comparison_columns::{SECTIONS, Section};
+use super::comparison_columns::SECTIONS;
 use super::comparison_table::BackendPair;
-use super::metric_format;
 use super::setup::Setup;
+use super::{markdown, metric_format, sweep_plots};
 use crate::cli::Error;
 use crate::cli::render::columns::table;
 use crate::cli::render::{count, escape, listing};
 use crate::experiment::expectation::Verdict;
-use crate::experiment::{Case, Comparison, ExperimentFile};
-use crate::picture::results_page::{Axis, Cell, Chart, Line, Mark, Part, Report, Table};
+use crate::experiment::{Comparison, ExperimentFile};
+use crate::picture::results_page::{Block, Cell, Page, Table};
 
-/// The metrics that are charted over each numeric axis.
-const CHARTED: [&str; 3] = ["coverage", "time_to_100_us", "payloads_per_node"];
-/// The most lines that can be distinguished in one chart.
-const LINES_MAX: usize = 8;
 /// With more cases than this, the table is left to the report files.
 const SHOWN_MAX: usize = 40;
 
@@ -45,7 +40,7 @@ pub(crate) fn text(
     verdicts: &[Verdict],
     out: &Path,
 ) -> Result<String, Error> {
-    let mut text = format!("{}\n{}\n\n", escape::lines(&file.title), headline(file, comparison)?);
+    let mut text = format!("{}\n{}\n\n", file.title, headline(file, comparison)?);
     if file.cases.len() <= SHOWN_MAX {
         text += &comparison.text();
     }
@@ -57,10 +52,11 @@ pub(crate) fn text(
         let rows = verdicts.iter().map(row).collect();
         text += &format!("\n{}", table(["", "", ">measured", "expected", ""], rows));
     }
-    Ok(format!(
+    // File names and titles are the user's text.
+    Ok(escape::lines(&format!(
         "{text}\nsee {} for the charts, and runs.csv next to it for every run\n",
         out.join("report.html").display()
-    ))
+    )))
 }
 
 /// The report as an HTML page.
@@ -68,80 +64,64 @@ pub(crate) fn page(
     file: &ExperimentFile,
     comparison: &Comparison,
     verdicts: &[Verdict],
-) -> Result<Report, Error> {
-    let mut parts =
-        vec![Part::Text(escape::lines(&file.about)), Part::Text(headline(file, comparison)?)];
-    for axis in 0..file.axes.len() {
-        parts.extend(charts(file, comparison, axis));
-    }
-    parts.push(Part::Heading("All cases".into()));
-    parts.extend(comparison.page());
+) -> Result<Page, Error> {
+    let introduction = [file.about.clone(), headline(file, comparison)?];
+    let mut blocks = Vec::from(introduction.map(Block::Text));
+    blocks.extend(sweep_plots::blocks(comparison));
+    blocks.extend(comparison.page());
     let pairs = comparison.backend_pairs();
     if !pairs.is_empty() {
-        parts.push(Part::Heading("Simulator and processes".into()));
-        parts.push(Part::Table(backend_table(&pairs)));
+        blocks.push(Block::Heading("Simulator and processes".into()));
+        blocks.push(Block::Table(backend_table(&pairs)));
     }
     if !verdicts.is_empty() {
-        parts.push(Part::Heading("Expectations".into()));
-        let rows =
-            verdicts.iter().map(|verdict| verdict_row(file, verdict).map(Cell::from).to_vec());
-        let headings =
-            ["", "figure", "measured", "expected", "published", "difference", "runs", ""];
-        let headings = headings.map(String::from).to_vec();
-        parts.push(Part::Table(Table { headings, rows: rows.collect() }));
-        let mut sources: Vec<&str> =
-            file.expectations.iter().map(|one| one.source.as_str()).collect();
-        sources.dedup();
-        parts.extend(
-            sources.into_iter().filter(|it| !it.is_empty()).map(|it| Part::Text(it.into())),
-        );
+        blocks.push(Block::Heading("Expectations".into()));
+        blocks.push(Block::Table(verdict_table(file, verdicts)));
+        blocks.extend(sources(file).into_iter().map(|it| Block::Text(it.into())));
     }
-    Ok(Report { title: escape::lines(&file.title), parts })
+    Ok(Page { title: file.title.clone(), blocks })
 }
 
-/// The report as Markdown: the expectations, or all cases if there are none.
+/// The report as Markdown: the expectations, or all cases and theory if there are none.
 pub(crate) fn markdown(
     file: &ExperimentFile,
     comparison: &Comparison,
     verdicts: &[Verdict],
 ) -> Result<String, Error> {
-    let about = if file.about.is_empty() {
-        String::new()
+    let mut blocks = vec![markdown::heading(2, &file.title), markdown::paragraphs(&file.about)];
+    blocks.push(markdown::paragraphs(&format!("{}.", headline(file, comparison)?)));
+    if verdicts.is_empty() {
+        for section in &SECTIONS {
+            blocks.push(markdown::heading(3, section.title));
+            blocks.push(markdown::table(&comparison.table(section)));
+        }
+        blocks.extend(comparison.notes().iter().map(|note| markdown::paragraphs(note)));
+        if !comparison.predictions.is_empty() {
+            blocks.push(markdown::heading(3, "Comparison with theory"));
+            blocks.push(markdown::table(&comparison.theory_table()));
+            blocks.extend(comparison.theory_notes().iter().map(|note| markdown::paragraphs(note)));
+        }
     } else {
-        format!("{}\n\n", escape::lines(&file.about))
-    };
-    let text =
-        format!("## {}\n\n{about}{}.\n\n", escape::lines(&file.title), headline(file, comparison)?);
-    let tables: Vec<(String, Vec<String>, Vec<Vec<String>>)> = if verdicts.is_empty() {
-        let cells = |cells: Vec<[String; 2]>| {
-            cells.into_iter().map(|[value, aside]| format!("{value} {aside}").trim_end().to_owned())
-        };
-        let row =
-            |(case, values): (&Case, _)| case.values.iter().cloned().chain(cells(values)).collect();
-        let table = |section: &Section| {
-            let rows = comparison.rows(section).into_iter().map(row).collect();
-            (format!("### {}\n\n", section.title), comparison.headings(section), rows)
-        };
-        SECTIONS.iter().map(table).collect()
-    } else {
-        let headings =
-            ["Case", "Figure", "Measured", "Expected", "Published", "Difference", "Runs", ""];
-        let rows = verdicts.iter().map(|verdict| verdict_row(file, verdict).to_vec()).collect();
-        vec![(String::new(), headings.map(String::from).to_vec(), rows)]
-    };
-    let line = |cells: Vec<String>| {
-        let cells: Vec<String> = cells.iter().map(|cell| cell.replace('|', "\\|")).collect();
-        format!("| {} |\n", cells.join(" | ").replace('\n', " "))
-    };
-    let table = |(title, headings, rows): (String, Vec<String>, Vec<Vec<String>>)| {
-        let rule = vec!["---".to_owned(); headings.len()];
-        title + &[headings, rule].into_iter().chain(rows).map(line).collect::<String>()
-    };
-    let tables = tables.into_iter().map(table).collect::<Vec<_>>().join("\n");
-    let mut sources: Vec<&str> = file.expectations.iter().map(|one| one.source.as_str()).collect();
+        blocks.push(markdown::table(&verdict_table(file, verdicts)));
+    }
+    blocks.extend(sources(file).into_iter().map(markdown::paragraphs));
+    blocks.retain(|block| !block.is_empty());
+    Ok(blocks.join("\n"))
+}
+
+/// The citations of the expectations.
+fn sources(file: &ExperimentFile) -> Vec<&str> {
+    let mut sources: Vec<&str> = file.expectations.iter().map(|it| it.source.as_str()).collect();
+    sources.retain(|source| !source.is_empty());
     sources.dedup();
-    let sources = sources.iter().filter(|it| !it.is_empty()).map(|it| format!("\n{it}\n"));
-    Ok(format!("{text}{tables}{}", sources.collect::<String>()))
+    sources
+}
+
+fn verdict_table(file: &ExperimentFile, verdicts: &[Verdict]) -> Table {
+    let headings =
+        ["Case", "Figure", "Measured", "Expected", "Published", "Difference", "Runs", ""];
+    let rows = verdicts.iter().map(|verdict| verdict_row(file, verdict).map(Cell::from).into());
+    Table { headings: headings.map(String::from).into(), rows: rows.collect() }
 }
 
 /// The cells of a verdict: case, metric, measured, expected, published, difference to the published
@@ -201,118 +181,4 @@ fn backend_table(pairs: &[BackendPair]) -> Table {
     };
     let headings = ["", "figure", "simulated", "processes", "difference"];
     Table { headings: headings.map(String::from).to_vec(), rows: pairs.iter().map(row).collect() }
-}
-
-/// Charts over a numeric axis: one line per value of a second axis, and one chart per combination
-/// of the remaining axes.
-fn charts(file: &ExperimentFile, comparison: &Comparison, axis: usize) -> Vec<Part> {
-    let numbers: Option<Vec<(String, f64)>> =
-        file.cases.iter().map(|case| number_in(&case.values[axis])).collect();
-    let Some(numbers) = numbers.filter(|numbers| is_scale(numbers)) else { return Vec::new() };
-    let others: Vec<usize> = (0..file.axes.len()).filter(|other| *other != axis).collect();
-    let values = |at: usize| distinct(file.cases.iter().map(|case| &case.values[at])).len();
-    // The lines go to the axis with the most values, up to `LINES_MAX`.
-    let lines = others.iter().copied().filter(|at| values(*at) <= LINES_MAX);
-    let line_axis = lines.max_by_key(|at| values(*at));
-    let rest: Vec<usize> = others.into_iter().filter(|at| Some(*at) != line_axis).collect();
-    let group = |case: &Case| -> Vec<String> {
-        rest.iter().map(|at| format!("{} {}", file.axes[*at], case.values[*at])).collect()
-    };
-    let line = |case: &Case| line_axis.map_or("all runs".to_owned(), |at| case.values[at].clone());
-    let mut parts = Vec::new();
-    for figure in CHARTED.iter().filter_map(|name| metric(name)) {
-        for group_name in distinct(file.cases.iter().map(group)) {
-            let cases: Vec<usize> =
-                (0..file.cases.len()).filter(|at| group(&file.cases[*at]) == group_name).collect();
-            let names = distinct(cases.iter().map(|at| line(&file.cases[*at])));
-            let line_of = |name: &String| Line {
-                name: name.clone(),
-                points: cases
-                    .iter()
-                    .filter(|at| line(&file.cases[**at]) == *name)
-                    .filter_map(|at| mark(comparison, *at, figure, numbers[*at].1))
-                    .collect(),
-            };
-            let lines: Vec<Line> = names.iter().map(line_of).collect();
-            let heights = lines.iter().flat_map(|line| &line.points).map(|mark| mark.y);
-            // A constant metric needs no chart.
-            if distinct(heights.map(f64::to_bits)).len() < 2 {
-                continue;
-            }
-            let with = if group_name.is_empty() {
-                String::new()
-            } else {
-                format!(", {}", group_name.join(", "))
-            };
-            let by =
-                line_axis.map_or(String::new(), |at| format!(", one line per {}", file.axes[at]));
-            let title = format!("{} by {}{with}{by}", capital(figure.title), file.axes[axis]);
-            let x = Axis {
-                name: format!("{} ({})", file.axes[axis], numbers[0].0),
-                write: metric_format::plain,
-                is_log: false,
-            };
-            let y = Axis {
-                name: figure.title.into(),
-                write: metric_format::axis(figure.unit),
-                is_log: false,
-            };
-            parts.push(Part::Chart(Chart { title, x, y, lines }));
-        }
-    }
-    parts
-}
-
-fn mark(comparison: &Comparison, case: usize, figure: Figure, x: f64) -> Option<Mark> {
-    let estimate = comparison.summary_of_all(case, figure.name)?.estimate;
-    Some(Mark { x, y: estimate.mean, margin: estimate.margin.unwrap_or(0.0) })
-}
-
-fn capital(text: &str) -> String {
-    let mut letters = text.chars();
-    letters.next().map_or(String::new(), |first| first.to_uppercase().chain(letters).collect())
-}
-
-/// Splits a value into its pattern and its first number: `random 3` gives `random …` and 3.
-fn number_in(text: &str) -> Option<(String, f64)> {
-    let first = text.find(|c: char| c.is_ascii_digit())?;
-    let rest = &text[first..];
-    let end = rest.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(rest.len());
-    Some((format!("{}…{}", &text[..first], &rest[end..]), rest[..end].parse().ok()?))
-}
-
-/// Whether the values share one pattern and have at least three distinct numbers.
-fn is_scale(numbers: &[(String, f64)]) -> bool {
-    distinct(numbers.iter().map(|(text, _)| text)).len() == 1
-        && distinct(numbers.iter().map(|(_, number)| number.to_bits())).len() >= 3
-}
-
-/// The distinct values, in order of first appearance.
-fn distinct<T: PartialEq>(values: impl Iterator<Item = T>) -> Vec<T> {
-    let mut distinct = Vec::new();
-    for value in values {
-        if !distinct.contains(&value) {
-            distinct.push(value);
-        }
-    }
-    distinct
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn values_that_differ_in_one_number_are_a_scale() {
-        let scale = |texts: &[&str]| {
-            let numbers: Option<Vec<_>> = texts.iter().map(|text| number_in(text)).collect();
-            numbers.is_some_and(|numbers| is_scale(&numbers))
-        };
-        assert!(scale(&["0%", "10%", "20%"]));
-        assert!(scale(&["random 3", "random 4", "random 10"]));
-        assert!(scale(&["push:fanout=3", "push:fanout=4", "push:fanout=5"]));
-        assert!(!scale(&["random 3", "random 4"]));
-        assert!(!scale(&["random 3", "grid", "full"]));
-        assert!(!scale(&["1ms", "1s", "2s"]));
-    }
 }

@@ -18,7 +18,9 @@ pub(crate) fn publish(global: &Global, batch: &Batch) -> Result<(), Error> {
     let verdicts: Vec<Verdict> = expectations.flat_map(|it| it.check(&comparison)).collect();
     let document = document(file, &comparison, &verdicts);
     folder.write("results.json", format!("{:#}\n", document.written()).as_bytes())?;
-    folder.write("report.html", report::page(file, &comparison, &verdicts)?.html().as_bytes())?;
+    // The page escapes markup, but not invisible characters such as direction overrides.
+    let page = escape::lines(&report::page(file, &comparison, &verdicts)?.html());
+    folder.write("report.html", page.as_bytes())?;
     folder.write("report.md", report::markdown(file, &comparison, &verdicts)?.as_bytes())?;
     output::answer(global, &document, &report::text(file, &comparison, &verdicts, folder.path())?)?;
     match verdicts.iter().filter(|verdict| !verdict.holds).count() {

@@ -212,6 +212,8 @@ function showLegend() {
     if (classes.startsWith("node")) {
       make("circle", { class: "rim", r: 0.62 }, group);
       make("circle", { class: "disc", r: 0.5 }, group);
+    } else if (classes.startsWith("copy")) {
+      make("circle", { r: 0.35 }, group);
     } else {
       make("line", { class: classes, x1: -0.7, x2: 0.7, y1: 0, y2: 0 }, group);
     }
@@ -219,7 +221,9 @@ function showLegend() {
     box.append(span);
   };
   entry("node origin", "origin");
+  entry("node", "not yet reached");
   entry("tree on", "first copy");
+  if (!still.matches) entry("copy on", "in flight");
   entry("link", "link, as of now");
   if (message.receipts.some((receipt) => receipt && !receipt.told)) entry("node passed has", "relayed, no report");
   const isAway = (index) => holds(message.away[index], spread.end);
@@ -231,12 +235,23 @@ function showLegend() {
   if (away.size) entry("node off", `${[...away].join(", ")} at this time`);
   if (message.links.some(([, , was]) => !was)) entry("link out", "no longer in use");
   if (message.links.some(([, , , cut]) => cut.some(during))) entry("link cut", "cut at this time");
-  box.append(...graph.marks.switches());
+  box.append(...graph.marks.switches(), outlineSwitch());
   if (!message.sent_known && message.figures.all_told) box.append("Some transmissions are no longer on record.");
   if (!message.past_known) box.append("Faults and pauses at that time are no longer on record.");
   const estimate = curve.estimate.length ? "; dotted: estimate from the median hop latency" : "";
   const scale = curve.log ? ", on a logarithmic time axis" : "";
   element("curve-caption").textContent = `Coverage over time${scale}${estimate}`;
+}
+
+/** A checkbox that outlines each node in the colour that its number has in the terminal. */
+function outlineSwitch() {
+  const { classList } = element("graph");
+  const box = document.createElement("input");
+  Object.assign(box, { type: "checkbox", id: "show-outlines", checked: classList.contains("own-colours") });
+  box.addEventListener("change", () => classList.toggle("own-colours", box.checked));
+  const label = document.createElement("label");
+  label.append(box, "outlines in terminal colours");
+  return label;
 }
 
 /** Nobody reads 60 KB on a slide. */

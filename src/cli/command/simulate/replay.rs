@@ -5,10 +5,10 @@ use gossip_sim::analysis::run_metrics::Summary;
 use crate::api;
 use crate::cli::render::columns::table;
 use crate::cli::render::{count, percent};
-use crate::cli::study::comparison_page::curves;
+use crate::cli::study::coverage_plot::{self, Group};
 use crate::cli::study::metric_format;
 use crate::experiment::replay::Replay;
-use crate::picture::results_page::{Part, Report};
+use crate::picture::results_page::{Block, Page};
 
 /// The metrics that are compared.
 const COMPARED: [&str; 6] =
@@ -62,12 +62,13 @@ pub(super) fn json(replay: &Replay, seed: u64) -> api::Replay {
 }
 
 /// A page with both coverage curves.
-pub(super) fn page(replay: &Replay, seed: u64) -> Report {
+pub(super) fn page(replay: &Replay, seed: u64) -> Page {
     let simulated = replay.simulated.iter().map(|run| &run.measured).collect();
     let groups = [("measured", vec![&replay.real]), ("simulated", simulated)];
-    let chart = curves(groups.map(|(name, runs)| (name.to_owned(), runs)).into());
-    Report {
+    let groups = groups.map(|(name, runs)| Group { name: name.into(), runs, theory: None });
+    let plot = coverage_plot::plot(groups.into(), &[]);
+    Page {
         title: "Measured and simulated".into(),
-        parts: vec![Part::Text(headline(replay, seed)), Part::Chart(chart)],
+        blocks: vec![Block::Text(headline(replay, seed)), Block::Plot(plot)],
     }
 }

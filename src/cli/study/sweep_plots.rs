@@ -1,0 +1,185 @@
+//! The plots of an experiment's metrics over each of its numeric axes.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use gossip_sim::analysis::run_metrics::metric;
+use gossip_sim::analysis::summary::Figure;
+
+use super::{cost_plot, metric_format};
+use crate::experiment::Comparison;
+use crate::picture::results_page::{Axis, Block, Plot, Point, Series, Style};
+
+/// The metrics that are plotted, besides those that a model predicts.
+const PLOTTED: [&str; 3] = ["coverage", "time_to_100_us", "payloads_per_node"];
+/// The most lines that can be distinguished in one plot.
+const LINES_MAX: usize = 8;
+/// The most plots in one report.
+const PLOTS_MAX: usize = 60;
+
+/// The predicted values, by case index and metric.
+type Theory = BTreeMap<(usize, &'static str), f64>;
+
+/// The plots for all axes.
+pub(super) fn blocks(comparison: &Comparison) -> Vec<Block> {
+    let predictions = || comparison.predictions.iter();
+    let theory: Theory = predictions().map(|it| ((it.case, it.law.figure), it.law.value)).collect();
+    let names = PLOTTED.into_iter().chain(predictions().map(|it| it.law.figure));
+    let figures: Vec<Figure> =
+        grouped(names, |name| *name).into_iter().filter_map(|(name, _)| metric(name)).collect();
+    let layouts: Vec<Layout> =
+        (0..comparison.axes.len()).filter_map(|axis| Layout::of(comparison, axis)).collect();
+    let (theory, figures) = (&theory, &figures);
+    let mut plots = layouts.iter().flat_map(|layout| {
+        figures.iter().flat_map(move |figure| {
+            layout.panels.iter().filter_map(move |panel| layout.plot(panel, *figure, theory))
+        })
+    });
+    let mut blocks: Vec<Block> = plots.by_ref().take(PLOTS_MAX).map(Block::Plot).collect();
+    if plots.next().is_some() {
+        blocks.push(Block::Text(format!("Only the first {PLOTS_MAX} charts are shown.")));
+    }
+    blocks
+}
+
+/// The plots over one axis: a line per value of a second axis, and a panel per combination of the
+/// remaining axes.
+struct Layout<'a> {
+    comparison: &'a Comparison<'a>,
+    axis: usize,
+    /// The axis values with their number left out, such as `random …`.
+    pattern: String,
+    /// The number in each case's axis value.
+    numbers: Vec<f64>,
+    line_axis: Option<usize>,
+    panels: Vec<Panel>,
+}
+
+/// The values of the remaining axes as text, and the indices of the cases that have them.
+type Panel = (String, Vec<usize>);
+
+impl<'a> Layout<'a> {
+    /// Returns `None` unless the axis is numeric.
+    fn of(comparison: &'a Comparison, axis: usize) -> Option<Self> {
+        let Comparison { axes, cases, .. } = comparison;
+        let (pattern, numbers) = scale(cases.iter().map(|case| case.values[axis].as_str()))?;
+        let others = || (0..axes.len()).filter(|other| *other != axis);
+        let value_count =
+            |at: &usize| cases.iter().map(|case| &case.values[*at]).collect::<BTreeSet<_>>().len();
+        let line_axis = others().filter(|at| value_count(at) <= LINES_MAX).max_by_key(value_count);
+        let panels = grouped(0..cases.len(), |case| {
+            let rest = others().filter(|at| Some(*at) != line_axis);
+            rest.map(|at| format!(", {} {}", axes[at], cases[*case].values[at])).collect::<String>()
+        });
+        Some(Self { comparison, axis, pattern, numbers, line_axis, panels })
+    }
+
+    /// Returns `None` if the metric is constant, or is here for a model that gives no line.
+    fn plot(&self, (with, members): &Panel, figure: Figure, theory: &Theory) -> Option<Plot> {
+        let Comparison { axes, cases, .. } = self.comparison;
+        let name = |case: &usize| self.line_axis.map_or("measured", |at| &cases[*case].values[at]);
+        let (mut measured, mut predicted) = (Vec::new(), Vec::new());
+        for (colour, (name, mut line)) in
+            grouped(members.iter().copied(), name).into_iter().enumerate()
+        {
+            line.sort_by(|a, b| self.numbers[*a].total_cmp(&self.numbers[*b]));
+            let points = line.iter().filter_map(|case| {
+                let summary = self.comparison.summary_of_all(*case, figure.name)?;
+                Some(Point::new(self.numbers[*case], cost_plot::value(&summary)))
+            });
+            measured.push(Series {
+                name: name.into(),
+                style: Style::Line,
+                colour,
+                points: points.collect(),
+            });
+            let point = |case: &usize| {
+                Some(Point::new(self.numbers[*case], *theory.get(&(*case, figure.name))?))
+            };
+            let points: Vec<Point> = line.iter().filter_map(point).collect();
+            if !points.is_empty() {
+                predicted.push(Series {
+                    name: "theory".into(),
+                    style: Style::Theory,
+                    colour,
+                    points,
+                });
+            }
+        }
+        if !PLOTTED.contains(&figure.name) && predicted.iter().all(|it| it.points.len() < 2) {
+            return None;
+        }
+        let mut heights = measured.iter().flat_map(|line| &line.points).map(|point| point.y.mean);
+        let first = heights.next()?;
+        heights.find(|height| *height != first)?;
+        let by = self.line_axis.map_or(String::new(), |at| format!(", one line per {}", axes[at]));
+        let x_name = match self.pattern.trim_start_matches('…') {
+            "" => axes[self.axis].clone(),
+            unit => format!("{} ({unit})", axes[self.axis]),
+        };
+        Some(Plot {
+            title: format!("{} by {}{with}{by}", capitalized(figure.title), axes[self.axis]),
+            note: "Bands are 95 % confidence intervals. A case is left out if some of its runs \
+                   lack the value."
+                .into(),
+            x: Axis { name: x_name, write: metric_format::plain, is_log: false },
+            y: Axis {
+                name: figure.title.into(),
+                write: metric_format::axis(figure.unit),
+                is_log: false,
+            },
+            series: measured.into_iter().chain(predicted).collect(),
+        })
+    }
+}
+
+fn capitalized(text: &str) -> String {
+    let mut letters = text.chars();
+    letters.next().map_or(String::new(), |first| first.to_uppercase().chain(letters).collect())
+}
+
+/// If the values differ only in their first number, and have at least three, returns their common
+/// pattern and each one's number.
+fn scale<'a>(values: impl Iterator<Item = &'a str>) -> Option<(String, Vec<f64>)> {
+    let split = |text: &str| {
+        let (before, rest) = text.split_at(text.find(|c: char| c.is_ascii_digit())?);
+        let end = rest.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(rest.len());
+        Some((format!("{before}…{}", &rest[end..]), rest[..end].parse::<f64>().ok()?))
+    };
+    let (mut patterns, numbers): (BTreeSet<String>, Vec<f64>) =
+        values.map(split).collect::<Option<_>>()?;
+    let distinct: BTreeSet<u64> = numbers.iter().map(|number| number.to_bits()).collect();
+    let pattern = patterns.pop_first().filter(|_| patterns.is_empty() && distinct.len() >= 3)?;
+    Some((pattern, numbers))
+}
+
+/// Groups items by key, in order of first appearance.
+fn grouped<T, K: Ord + Clone>(
+    items: impl Iterator<Item = T>,
+    key: impl Fn(&T) -> K,
+) -> Vec<(K, Vec<T>)> {
+    let (mut groups, mut indices) = (Vec::<(K, Vec<T>)>::new(), BTreeMap::new());
+    for item in items {
+        let index = *indices.entry(key(&item)).or_insert_with_key(|key| {
+            groups.push((key.clone(), Vec::new()));
+            groups.len() - 1
+        });
+        groups[index].1.push(item);
+    }
+    groups
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn values_that_differ_in_one_number_are_a_scale() {
+        let is_scale = |texts: &[&str]| scale(texts.iter().copied()).is_some();
+        assert!(is_scale(&["0%", "10%", "20%"]));
+        assert!(is_scale(&["random 3", "random 4", "random 10"]));
+        assert!(is_scale(&["push:fanout=3", "push:fanout=4", "push:fanout=5"]));
+        assert!(!is_scale(&["random 3", "random 4"]));
+        assert!(!is_scale(&["random 3", "grid", "full"]));
+        assert!(!is_scale(&["1ms", "1s", "2s"]));
+    }
+}

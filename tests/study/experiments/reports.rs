@@ -1,0 +1,45 @@
+//! The text of an experiment's reports.
+
+use super::{assert_mentions, read, write};
+use crate::harness::Lab;
+
+#[test]
+fn the_users_text_cannot_add_markup_or_control_characters() {
+    let lab = Lab::new();
+    // As TOML writes it.
+    let hostile = r"<img src=x onerror=y> [a](b) *c* | \u001b[2J \u202e";
+    write(&lab, "<img src=x onerror=y> [a](b) *c* | \u{1b}[2J \u{202e}", "1 2\n2 3\n3 1\n");
+    let text = format!(
+        "title = \"{hostile}\\n# two\"\nabout = \"{hostile}\\n# two\\n- three\"\n\
+         topology = [\"file:{hostile}\", \"circular -n 4\"]\nseeds = 2\n"
+    );
+    let expect =
+        format!("[[expect]]\nfigure = \"coverage\"\nat-least = 0\nsource = \"{hostile}\"\n");
+    for (out, text) in [("plain", text.clone()), ("expecting", text + &expect)] {
+        write(&lab, "a.toml", &text);
+        let terminal = lab.ok(&format!("run-experiment a.toml --out {out}"));
+        let [markdown, page] = ["md", "html"].map(|it| read(&lab, &format!("{out}/report.{it}")));
+        for text in [&terminal, &markdown, &page] {
+            assert!(text.contains("onerror") && !text.contains(['\u{1b}', '\u{202e}']), "{text}");
+        }
+        assert!(!page.contains("<img"), "{page}");
+        for markup in ["<", "[a]", " *c", "* | ", "\n# ", "\n- "] {
+            assert!(!markdown.contains(markup), "{markup:?} in {markdown}");
+        }
+    }
+}
+
+#[test]
+fn theory_that_includes_early_die_outs_says_so_in_every_report() {
+    let lab = Lab::new();
+    let text =
+        "topology = \"random 3\"\nnum-nodes = 200\nloss = \"20%\"\nrepair = \"off\"\nseeds = 2\n";
+    write(&lab, "a.toml", text);
+    let terminal = lab.ok("run-experiment a.toml --out out");
+    for text in [terminal, read(&lab, "out/report.md"), read(&lab, "out/report.html")] {
+        // 1 in 64 messages dies out, and the others reach 63 of 64 nodes.
+        assert_mentions(&text, &["96.90 %", "die-outs", "1.56 %", "98.44 %"]);
+    }
+    write(&lab, "b.toml", &text.replace("20%", "0%"));
+    assert!(!lab.ok("run-experiment b.toml").contains("die-outs"));
+}
