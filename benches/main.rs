@@ -22,6 +22,7 @@ mod testbed;
 mod parts {
     pub(super) mod cluster;
     pub(super) mod costs;
+    pub(super) mod import;
     pub(super) mod latency;
     pub(super) mod lossy;
     pub(super) mod paths;
@@ -36,7 +37,7 @@ use std::process::ExitCode;
 use clap::Parser;
 use environment::Site;
 use options::Options;
-use parts::{cluster, costs, latency, lossy, paths, throughput};
+use parts::{cluster, costs, import, latency, lossy, paths, throughput};
 use report::{Outcome, Report};
 
 fn main() -> ExitCode {
@@ -83,6 +84,7 @@ fn measure(site: &Site, report: &mut Report) -> Outcome<()> {
     costs::start_up(site, report)?;
     costs::command(site, report)?;
     costs::simulate(site, report)?;
+    import::measure(site, report)?;
     cluster::join(site, report)?;
     cluster::queries(site, report)?;
     cluster::idle(site, report)?;

@@ -5,13 +5,14 @@ use std::path::PathBuf;
 use clap::Parser;
 
 /// The first component of each benchmark's name.
-const PARTS: [&str; 9] = [
+const PARTS: [&str; 10] = [
     "latency",
     "throughput",
     "memory",
     "start-up",
     "command",
     "simulate",
+    "import",
     "cluster",
     "loss",
     "paths",

@@ -39,7 +39,7 @@
 //! |---|---|
 //! | Choose a strategy or disable repair | [`Experiment::spreading`](simulator::experiment::Experiment::spreading) |
 //! | Crash nodes or partition the network | [`Incident`](simulator::experiment::Incident) |
-//! | Read an edge list, DOT, GML or GraphML | [`topology::file::read`] |
+//! | Read a graph from a file | [`topology::file::import`] |
 //! | List the available metrics | [`metrics`](analysis::run_metrics::metrics) |
 //! | Get costs per message, and intervals | [`RunMetrics`](analysis::run_metrics::RunMetrics), [`Summary`](analysis::run_metrics::Summary) |
 //! | Compare a result with a published model | [`analysis::theory::laws`] |

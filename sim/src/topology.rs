@@ -155,7 +155,7 @@ pub enum Error {
         /// The reason.
         why: NoBounds,
     },
-    /// [`Kind::FromFile`] cannot be generated; use [`file::read`].
+    /// [`Kind::FromFile`] cannot be generated; use [`file::import`].
     #[error("a file topology must be read, not generated")]
     IsRead,
     /// The graph would exceed [`LINKS_MAX`].

@@ -65,9 +65,13 @@ Examples:
   gossip simulate random 5 -n 10000";
 
 /// Options that only `--help` shows, so that `-h` fits on a screen.
-const RARE: [&str; 16] = [
+const RARE: [&str; 20] = [
     "undirected",
     "largest_piece",
+    "separator",
+    "columns",
+    "header",
+    "encoding",
     "limits",
     "timing",
     "repair",

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use gossip_sim::simulator::Violation;
-use gossip_sim::topology::{self, file::Unread, kind::KindError};
+use gossip_sim::topology::{self, file::ImportError, kind::KindError};
 
 use crate::network::{self, query::QueryError, trace::TraceError};
 
@@ -66,7 +66,7 @@ pub(crate) enum TopologyError {
     /// The file cannot be read.
     Io { file: String, error: io::Error },
     /// The file describes no usable graph.
-    Parse { file: String, error: Unread },
+    Parse { file: String, error: ImportError },
     /// The requested number of nodes differs from the file's.
     NodeCount { file: String, requested: u32, found: u32 },
 }

@@ -25,11 +25,15 @@ pub(crate) const MESSAGES: RangeInclusive<u32> = 1..=100_000;
 pub(crate) const WARM_UP: RangeInclusive<u32> = 0..=100_000;
 
 /// The keys of a scenario, apart from those of its [`Timeline`].
-pub(crate) const KEYS: [&str; 18] = [
+pub(crate) const KEYS: [&str; 22] = [
     "strategy",
     "topology",
     "undirected",
     "largest-piece",
+    "separator",
+    "columns",
+    "header",
+    "encoding",
     "num-nodes",
     "messages",
     "warm-up",

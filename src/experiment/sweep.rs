@@ -16,11 +16,15 @@ use super::scenario::{NODES_DEFAULT, Scenario};
 use super::topology::BuiltTopology;
 
 /// The keys that [`Scenario::build_topology`] depends on.
-const TOPOLOGY_KEYS: [&str; 8] = [
+const TOPOLOGY_KEYS: [&str; 12] = [
     "topology",
     "num-nodes",
     "undirected",
     "largest-piece",
+    "separator",
+    "columns",
+    "header",
+    "encoding",
     "partners",
     "overlay",
     "graph-seed",
@@ -55,7 +59,8 @@ impl Parameter {
         let mut entries = match (self.key.as_str(), value) {
             ("topology", _) => flags::entries(value),
             // `false` leaves any key unset, so that a list can compare with and without it.
-            (_, "false") => return Vec::new(),
+            // An unset `header` would be detected instead.
+            (key, "false") if key != "header" => return Vec::new(),
             (key, _) => vec![(key.into(), value.into())],
         };
         entries.extend(self.at.iter().map(|at| ("at".into(), at.clone())));

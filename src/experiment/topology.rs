@@ -2,10 +2,14 @@
 
 use std::fs::File;
 use std::io::{self, Read};
+use std::os::fd::AsFd;
 use std::path::Path;
 
 use gossip_protocol::{NodeRanges, PartnerChoice};
-use gossip_sim::topology::file::{self, Format, Leave, Particulars, Told};
+use gossip_sim::topology::file::{
+    self, Columns, Dialect, Encoding, ImportOptions, Imported, Limit, Particulars, Separator, Told,
+    Warning,
+};
 use gossip_sim::topology::{self, Adapted, Graph, Kind};
 use serde::Deserialize;
 
@@ -15,8 +19,6 @@ use super::value::{self, ValueError, deserializers};
 
 /// The prefix of a topology that is read from a file.
 pub(crate) const FILE_PREFIX: &str = "file:";
-/// The largest topology file that is read.
-const FILE_BYTES_MAX: u64 = 1 << 30;
 /// The number of nodes that each node of a full topology monitors if partners are global.
 const WATCHED: u32 = 8;
 
@@ -34,10 +36,26 @@ pub(crate) struct TopologySpec {
     /// Whether to keep only the largest connected component of a file's graph.
     #[serde(deserialize_with = "boolean")]
     pub(crate) largest_piece: bool,
+    /// What separates the columns of an edge list. `None` detects it, as for the following fields.
+    #[serde(deserialize_with = "separator")]
+    pub(crate) separator: Option<Separator>,
+    /// The columns of an edge list that hold the nodes.
+    #[serde(deserialize_with = "columns")]
+    pub(crate) columns: Option<Columns>,
+    /// Whether an edge list has a header.
+    #[serde(deserialize_with = "header")]
+    pub(crate) header: Option<bool>,
+    /// The text encoding of a file.
+    #[serde(deserialize_with = "encoding")]
+    pub(crate) encoding: Option<Encoding>,
 }
 
 deserializers! {
     boolean -> bool = value::boolean;
+    separator -> Option<Separator> = |text| text.parse().map(Some);
+    columns -> Option<Columns> = |text| text.parse().map(Some);
+    header -> Option<bool> = |text| yes_or_no(text).map(Some);
+    encoding -> Option<Encoding> = |text| text.parse().map(Some);
     words -> Vec<String> = |text| {
         // A path may contain spaces.
         if text.starts_with(FILE_PREFIX) {
@@ -47,6 +65,11 @@ deserializers! {
         let is_valid = words.len() <= 2 && !words.iter().any(|word| word.starts_with('-'));
         is_valid.then_some(words).ok_or(ValueError::Topology)
     };
+}
+
+/// Parses the value of `header`.
+pub(crate) fn yes_or_no(text: &str) -> Result<bool, ValueError> {
+    value::boolean(text).or_else(|_| value::keyword(text, &[("yes", true), ("no", false)]))
 }
 
 /// A topology that was built or read.
@@ -73,10 +96,12 @@ pub(crate) enum Note {
     Adapted(Adapted),
     /// The graph holds only the `degree` nodes that each node monitors.
     Sparse { degree: u32 },
-    /// A file was read in this format.
-    Read { file: String, format: Format },
+    /// A file was read in this way.
+    Read { file: String, dialect: Dialect },
     /// Parts of a file were changed or dropped.
     Changed { file: String, change: Told },
+    /// A file may not mean what was read from it.
+    Warning { file: String, warning: Warning },
 }
 
 impl TopologySpec {
@@ -141,15 +166,16 @@ impl TopologySpec {
         spreading: &SpreadingSpec,
     ) -> Result<BuiltTopology, TopologyError> {
         let (file, partners) = (file_name(path), spreading.partners(Kind::FromFile, 0));
-        let text = String::from_utf8_lossy(bytes);
-        let options = Leave { undirected: self.undirected, largest_piece: self.largest_piece };
         let name = path.file_name().map_or(file.clone(), |name| name.to_string_lossy().into());
-        let network = file::read(&text, &name, options)
-            .map_err(|error| TopologyError::Parse { file: file.clone(), error })?;
-        let mut notes = vec![Note::Read { file: file.clone(), format: network.format }];
+        let Imported { graph, particulars, dialect, changes, warnings, .. } =
+            file::import(bytes, &name, &self.import_options())
+                .map_err(|error| TopologyError::Parse { file: file.clone(), error })?;
+        let mut notes = vec![Note::Read { file: file.clone(), dialect }];
         let changed = |change| Note::Changed { file: file.clone(), change };
-        notes.extend(network.told.into_iter().map(changed));
-        let (kind, graph, particulars) = (Kind::FromFile, network.graph, network.particulars);
+        notes.extend(changes.into_iter().map(changed));
+        let warned = |warning| Note::Warning { file: file.clone(), warning };
+        notes.extend(warnings.into_iter().map(warned));
+        let kind = Kind::FromFile;
         let topology = BuiltTopology { kind, graph, particulars, partners, watched: kind, notes };
         let found = topology.nodes();
         match nodes {
@@ -158,6 +184,14 @@ impl TopologySpec {
             }
             _ => Ok(topology),
         }
+    }
+
+    fn import_options(&self) -> ImportOptions {
+        let mut options = ImportOptions::default();
+        (options.undirected, options.largest_piece) = (self.undirected, self.largest_piece);
+        (options.separator, options.columns) = (self.separator, self.columns.clone());
+        (options.header, options.encoding) = (self.header, self.encoding);
+        options
     }
 }
 
@@ -195,17 +229,29 @@ fn file_name(path: &Path) -> String {
 /// Reads a topology file, or stdin for `-`.
 pub(super) fn read_bytes(path: &Path) -> Result<Vec<u8>, TopologyError> {
     let read = || {
-        let mut bytes = Vec::new();
-        let source: &mut dyn Read =
-            if path == Path::new("-") { &mut io::stdin().lock() } else { &mut File::open(path)? };
-        source.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)?;
-        if bytes.len() as u64 > FILE_BYTES_MAX {
-            let why = format!("the file is larger than {} MiB", FILE_BYTES_MAX >> 20);
-            return Err(io::Error::new(io::ErrorKind::FileTooLarge, why));
-        }
-        Ok(bytes)
+        let source = if path == Path::new("-") {
+            File::from(io::stdin().as_fd().try_clone_to_owned()?)
+        } else {
+            File::open(path)?
+        };
+        read_within_limit(source)
     };
-    read().map_err(|error| TopologyError::Io { file: file_name(path), error })
+    read()
+        .map_err(|error| TopologyError::Io { file: file_name(path), error })?
+        .map_err(|limit| TopologyError::Parse { file: file_name(path), error: limit.into() })
+}
+
+/// Refuses a large file without reading it. A pipe has no size, so it has a lower limit.
+fn read_within_limit(mut source: File) -> io::Result<Result<Vec<u8>, Limit>> {
+    let size = source.metadata()?.len();
+    if size > file::BYTES_MAX as u64 {
+        return Ok(Err(Limit::Bytes));
+    }
+    let mut bytes = Vec::new();
+    bytes.try_reserve_exact(size as usize)?;
+    source.by_ref().take(size.max(file::STREAM_BYTES_MAX as u64)).read_to_end(&mut bytes)?;
+    let is_complete = bytes.len() < file::STREAM_BYTES_MAX || source.read(&mut [0])? == 0;
+    Ok(if is_complete { Ok(bytes) } else { Err(Limit::StreamBytes) })
 }
 
 /// The nodes from 1 to `count` that are not in the ascending ranges `nodes`.

@@ -1,4 +1,10 @@
 //! Topologies: generated shapes and files.
 
+mod dialects;
+mod file_limits;
+mod file_options;
 mod files;
+mod formats;
+mod imported;
+mod round_trip;
 mod shapes;

@@ -1,8 +1,10 @@
 //! The arguments that select a topology, and the notes and errors about it.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use gossip_sim::topology::Kind;
+use gossip_sim::topology::file::{Columns, Encoding, Separator, Told, Warning};
 use gossip_sim::topology::kind::{ALL, Entry, Parameter};
 
 use super::strategy_options::Switches;
@@ -11,7 +13,7 @@ use crate::cli::render::{count, topology_json, topology_text};
 use crate::cli::{Error, output};
 use crate::experiment::Case;
 use crate::experiment::error::TopologyError;
-use crate::experiment::topology::{BuiltTopology, FILE_PREFIX, Note, TopologySpec};
+use crate::experiment::topology::{BuiltTopology, FILE_PREFIX, Note, TopologySpec, yes_or_no};
 use crate::picture::{self, Picture, Scene};
 
 /// The topology argument, and the options for reading a topology file.
@@ -27,6 +29,20 @@ pub(crate) struct TopologyWords {
     /// Use only the largest connected component of a topology file
     #[arg(long)]
     largest_piece: bool,
+    /// Column separator of an edge list: comma, semicolon, tab, pipe, space, arrow or mixed
+    /// [default: detected]
+    #[arg(long, value_name = "NAME")]
+    separator: Option<Separator>,
+    /// Read the topology file as an edge list with the nodes in these two columns, given by name
+    /// or by number from 1 [default: detected]
+    #[arg(long, value_name = "A,B")]
+    columns: Option<Columns>,
+    /// Whether an edge list has a header row [default: detected]
+    #[arg(long, value_name = "yes|no", value_parser = yes_or_no)]
+    header: Option<bool>,
+    /// Text encoding of a topology file, such as windows-1251 [default: UTF-8 or UTF-16]
+    #[arg(long, value_name = "NAME")]
+    encoding: Option<Encoding>,
 }
 
 impl TopologyWords {
@@ -42,8 +58,17 @@ impl TopologyWords {
 
     /// These arguments as the experiment engine takes them.
     pub(crate) fn spec(&self) -> TopologySpec {
-        let Self { topology, undirected, largest_piece } = self.clone();
-        TopologySpec { words: topology, undirected, largest_piece }
+        let Self { topology, undirected, largest_piece, separator, columns, header, encoding } =
+            self.clone();
+        TopologySpec {
+            words: topology,
+            undirected,
+            largest_piece,
+            separator,
+            columns,
+            header,
+            encoding,
+        }
     }
 
     /// The kind of topology. `verb` names the action in errors.
@@ -68,10 +93,9 @@ impl TopologyWords {
 
 /// Prints each distinct note on the topologies of these cases once.
 pub(crate) fn print_notes(cases: &[Case]) {
-    let mut all: Vec<String> = cases.iter().flat_map(|case| notes(&case.topology)).collect();
-    all.sort_unstable();
-    all.dedup();
-    all.iter().for_each(|note| output::note(note));
+    let mut printed = BTreeSet::new();
+    let all = cases.iter().flat_map(|case| notes(&case.topology));
+    all.filter(|note| printed.insert(note.clone())).for_each(|note| output::note(&note));
 }
 
 fn notes(topology: &BuiltTopology) -> impl Iterator<Item = String> {
@@ -80,11 +104,27 @@ fn notes(topology: &BuiltTopology) -> impl Iterator<Item = String> {
         Note::Sparse { degree } => format!(
             "copies go to any node; the links shown are the {degree} nodes that each one monitors"
         ),
-        Note::Read { file, format } => {
+        Note::Read { file, dialect } => {
             let links = count(topology.graph.edge_count() as u64, "link");
-            format!("{file}: {format}, {}, {links}", count(topology.nodes(), "node"))
+            let read =
+                format!("{file}: {}, {}, {links}", dialect.format, count(topology.nodes(), "node"));
+            let details = dialect.details();
+            if details.is_empty() { read } else { format!("{read} ({})", details.join(", ")) }
+        }
+        Note::Changed { file, change: change @ Told::NotApplied { .. } } => {
+            format!("warning: {file}: {change}")
         }
         Note::Changed { file, change } => format!("{file}: {change}"),
+        Note::Warning { file, warning: groups @ Warning::Groups(_) } => format!("{file}: {groups}"),
+        Note::Warning { file, warning } => {
+            let advice = match warning {
+                Warning::Direction(_) => "; --undirected confirms this",
+                Warning::CountsRow(_) => "; --header yes skips it, and --header no confirms it",
+                Warning::GuessedEncoding => "; --encoding selects another",
+                _ => "",
+            };
+            format!("warning: {file}: {warning}{advice}")
+        }
     })
 }
 
@@ -151,6 +191,6 @@ pub(crate) fn listing() -> String {
     let entries: String = ALL.iter().map(entry).collect();
     format!(
         "Topologies. Parameters in brackets are optional:\n{entries}  file:PATH\n      \
-         an edge list, DOT, GML or GraphML file; - reads stdin\n"
+         an edge list, DOT, GML, GraphML, GEXF, XGMML or node-link JSON; - reads stdin\n"
     )
 }

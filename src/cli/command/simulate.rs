@@ -67,10 +67,14 @@ Exits with code 1 if a node lacks a message although repair is on, or if the run
 const DRAWN_MAX: u32 = 10_000;
 
 /// The options that conflict with `--replay`, because the trace determines them.
-const REPLAYED: [&str; 34] = [
+const REPLAYED: [&str; 38] = [
     "topology",
     "undirected",
     "largest_piece",
+    "separator",
+    "columns",
+    "header",
+    "encoding",
     "num_nodes",
     "messages",
     "warm_up",

@@ -2,7 +2,7 @@
 //! from the command line.
 
 use gossip_sim::topology::Error as E;
-use gossip_sim::topology::file::Unread;
+use gossip_sim::topology::file::{Ambiguity, FileFormat, ImportError, Limit, Unread};
 use gossip_sim::topology::kind::{ALL, KindError};
 use gossip_sim::topology::{self, Bounds, DEGREE_DEFAULT, NoBounds};
 
@@ -51,18 +51,77 @@ fn likely(word: &str) -> Option<&'static str> {
 
 impl Error {
     /// A topology file is invalid.
-    pub(in crate::cli) fn invalid_topology_file(name: &str, error: &Unread) -> Self {
-        let next = match error {
-            Unread::Syntax { .. } => {
-                "fix that line; the format (edge list, DOT, GML or GraphML) is detected from the content"
-            }
-            Unread::Empty => "use a file with at least one link",
-            Unread::Directed(_) => "add --undirected to treat the links as bidirectional",
-            Unread::Pieces(_) => "add --largest-piece to use the largest connected component",
-            Unread::TooManyLinks => "use a smaller graph",
-        };
-        Self::usage(format!("cannot read a topology from {name}"), error.to_string(), next)
+    pub(in crate::cli) fn invalid_topology_file(name: &str, error: &ImportError) -> Self {
+        let what = format!("cannot read a topology from {name}");
+        Self::usage(what, error.to_string(), file_advice(error))
     }
+}
+
+const CONVERT: &str = "convert it to an edge list, DOT, GML, GraphML or node-link JSON";
+
+fn file_advice(error: &ImportError) -> String {
+    match error {
+        ImportError::Graph(Unread::Empty) => "use a file with at least one link".into(),
+        ImportError::Graph(Unread::Directed(_)) => {
+            "add --undirected to treat the links as bidirectional".into()
+        }
+        ImportError::Graph(Unread::Pieces(_)) => {
+            "add --largest-piece to use the largest connected component".into()
+        }
+        ImportError::Limit(Limit::StreamBytes) => {
+            "use a smaller graph, or save it uncompressed as a UTF-8 file".into()
+        }
+        ImportError::Limit(Limit::RowBytes) => {
+            format!("check the file for an unclosed quote, or {CONVERT}")
+        }
+        ImportError::Limit(Limit::Depth | Limit::Subgraphs | Limit::Keys) => {
+            "simplify the file, or export just its links".into()
+        }
+        ImportError::Limit(_) | ImportError::Graph(Unread::TooManyLinks) => {
+            "use a smaller graph".into()
+        }
+        ImportError::Syntax { format: FileFormat::EdgeList, .. } => {
+            "fix that line, or set the dialect with --separator, --columns or --header".into()
+        }
+        ImportError::Syntax { .. } => {
+            format!("fix that line; if the file is an edge list, add {}", option("columns", "1,2"))
+        }
+        ImportError::Ambiguous { cause, .. } => ambiguity_advice(cause),
+        ImportError::NoColumn { .. } => "correct --columns, or set --separator".into(),
+        ImportError::Encoding { .. } => format!(
+            "save the file as UTF-8, or name its encoding, such as {}",
+            option("encoding", "windows-1251")
+        ),
+        ImportError::Gzip(_) => "download or compress the file again".into(),
+        _ => CONVERT.into(),
+    }
+}
+
+fn ambiguity_advice(cause: &Ambiguity) -> String {
+    let first_two = option("columns", "1,2");
+    match cause {
+        Ambiguity::Separator(one, other) => {
+            format!("add --separator {other} or {}", option("separator", one.name()))
+        }
+        Ambiguity::Header(_) => format!("add --header no or {}", option("header", "yes")),
+        Ambiguity::RowNumbers => {
+            format!("add --columns 1,2 for nodes, or {} for row numbers", option("columns", "2,3"))
+        }
+        Ambiguity::Resembles(_) => {
+            format!("{CONVERT}; if each row is one link, name its columns, such as {first_two}")
+        }
+        Ambiguity::ExtraColumns(_) => {
+            format!(
+                "put such values in double quotes, or name the node columns, such as {first_two}"
+            )
+        }
+        _ => format!("name them or give their numbers, such as {first_two}"),
+    }
+}
+
+/// An option as a flag and as the key of an experiment file.
+fn option(name: &str, value: &str) -> String {
+    format!("--{name} {value} (in an experiment: {name} = \"{value}\")")
 }
 
 impl From<E> for Error {

@@ -1,5 +1,5 @@
-//! Topologies from files, as they are found in the wild: what was read is told, and a message reaches all, on
-//! processes and simulated. The files in `tests/topologies` are written by hand.
+//! Topology files on processes and in the simulator: what was read is reported, and a message
+//! reaches every node. The samples are in `tests/topologies`.
 
 use std::path::Path;
 

@@ -1,325 +1,338 @@
-//! DOT, Graphviz' language, as far as it says which nodes are linked: ours is read back, and that of others.
+//! The Graphviz DOT language (<https://graphviz.org/doc/info/lang.html>), plus the node lists that
+//! Graphviz accepts beyond that grammar, as in `a -- b, c`.
 //!
-//! petgraph's own parser is under a licence that this program cannot take over.
+//! petgraph's DOT parser has a licence that this project cannot use.
 
-use super::{Found, Traits, Wrong, without_entities};
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::rc::Rc;
 
-/// Groups within groups.
-const DEPTH_MAX: usize = 32;
+use indexmap::IndexSet;
 
-/// Reads a text.
-pub(super) fn read(text: &str, found: &mut Found) -> Result<(), Wrong> {
-    let mut reader = Reader { text, at: 0, next: Token::End, next_at: 0, found };
-    reader.go_on()?;
-    // `strict`, `graph` or `digraph`, and a name.
-    while reader.name().is_some() {
-        reader.go_on()?;
+use super::attribute::{Direction, LinkAttributes, Meaning};
+use super::builder::Builder;
+use super::error::ReadError;
+use super::label::without_entities;
+use super::limits::{DEPTH_MAX, Limit, SUBGRAPH_ENTRIES_MAX, SUBGRAPHS_MAX};
+use super::link_traits::Properties;
+use super::notice::Warning;
+
+mod lexer;
+
+use lexer::{Lexer, Token};
+
+/// The most tokens before the opening brace. The grammar needs three, but names such as `my-net`
+/// are often left unquoted.
+const HEADER_TOKENS_MAX: usize = 8;
+
+/// Whether `text` starts like a DOT graph.
+pub(super) fn is_dot(text: &str) -> bool {
+    let Ok(mut lexer) = Lexer::new(text) else { return false };
+    if !["strict", "graph", "digraph"].iter().any(|keyword| lexer.is_keyword(keyword)) {
+        return false;
     }
-    reader.expect('{')?;
-    reader.statements(Traits::default(), 0)?;
-    reader.expect('}')
+    if skip_header(&mut lexer).is_err() || lexer.token != Token::Symbol('{') {
+        return text.lines().next().is_some_and(|line| line.trim_end().ends_with('{'));
+    }
+    // `graph theory {'weight': 1}` and `graph theory {}` are rows of a networkx edge list.
+    let rest = lexer.rest();
+    !rest.starts_with('\'') && rest.strip_prefix('}').is_none_or(|rest| rest.trim().is_empty())
 }
 
-#[derive(Clone, Debug, PartialEq)]
-enum Token<'a> {
-    /// A name or a number as it stands, which may be a word of the language.
-    Bare(&'a str),
-    /// What stood in quotes.
-    Quoted(String),
-    /// HTML.
-    Html,
-    /// `--`, or `->` where it has a direction.
-    Link {
-        is_directed: bool,
-    },
-    Sign(char),
-    End,
+/// Reads the first graph in `text`.
+pub(super) fn read(text: &str, builder: &mut Builder) -> Result<(), ReadError> {
+    let mut lexer = Lexer::new(text)?;
+    skip_header(&mut lexer)?;
+    lexer.expect('{')?;
+    let mut parser = Parser { lexer, builder, pending: 0, entries: 0, subgraphs: 0 };
+    parser.statements(&mut Scope::default(), Style::default(), 0)?;
+    if parser.lexer.token != Token::Symbol('}') {
+        return Err(parser.lexer.error("expected `}`"));
+    }
+    let is_last = |rest| Lexer::new(rest).is_ok_and(|lexer| lexer.token == Token::End);
+    if !is_last(parser.lexer.rest().trim_start_matches(';')) {
+        builder.warn(Warning::MoreGraphs);
+    }
+    Ok(())
 }
 
-/// What stands at an end of a link.
-enum End {
-    Node(String),
-    /// All nodes of a group.
-    Group(Vec<u32>),
+fn skip_header(lexer: &mut Lexer<'_>) -> Result<(), ReadError> {
+    (0..HEADER_TOKENS_MAX).try_for_each(|_| lexer.id().map(drop))
 }
 
-struct Reader<'a, 'f> {
-    text: &'a str,
-    at: usize,
-    /// The token that comes next, and where it stands.
-    next: Token<'a>,
-    next_at: usize,
-    found: &'f mut Found,
+/// The graph or a subgraph. A subgraph continues where its name appears again in the same parent.
+#[derive(Default)]
+struct Scope<'a> {
+    /// The nodes of a subgraph. Shared with the edge statement that has it as an operand.
+    members: Rc<IndexSet<u32>>,
+    /// What its own `edge [...]` statements have set.
+    defaults: Style,
+    subgraphs: BTreeMap<Cow<'a, str>, Box<Scope<'a>>>,
 }
 
-impl Reader<'_, '_> {
-    /// Reads up to the end of a group. Says which nodes were named there.
-    fn statements(&mut self, mut traits: Traits, depth: usize) -> Result<Vec<u32>, Wrong> {
-        let mut named = Vec::new();
-        while !matches!(self.next, Token::Sign('}') | Token::End) {
-            let word = if let Token::Bare(word) = self.next {
-                word.to_ascii_lowercase()
-            } else {
-                String::new()
-            };
-            match word.as_str() {
-                "graph" | "node" | "edge" => {
-                    self.go_on()?;
-                    let attributes = self.attributes()?;
-                    if word == "edge" {
-                        attributes.iter().for_each(|(name, value)| traits.note(name, value));
-                    }
-                }
-                _ if self.next == Token::Sign(';') => self.go_on()?,
-                _ => named.append(&mut self.links(traits, depth)?),
-            }
-        }
-        Ok(named)
-    }
+/// The edge attributes that matter here.
+#[derive(Clone, Copy, Default)]
+struct Style {
+    properties: Properties,
+    /// Whether `dir` gives the edge one arrowhead, if it is set.
+    is_one_way: Option<bool>,
+}
 
-    /// A node, or a chain of links, with what is said of them; or a setting such as `rankdir=LR`.
-    fn links(&mut self, mut traits: Traits, depth: usize) -> Result<Vec<u32>, Wrong> {
-        let first = self.end(traits, depth)?;
-        if self.next == Token::Sign('=') {
-            self.go_on()?;
-            self.go_on()?;
-            return Ok(Vec::new());
-        }
-        let is_single = matches!(first, End::Node(_));
-        let mut ends = vec![self.places(first)];
-        let mut directed = Vec::new();
-        while let Token::Link { is_directed } = self.next {
-            self.go_on()?;
-            directed.push(is_directed);
-            let end = self.end(traits, depth)?;
-            ends.push(self.places(end));
-        }
-        let attributes = self.attributes()?;
-        attributes.iter().for_each(|(name, value)| traits.note(name, value));
-        for (pair, is_directed) in ends.windows(2).zip(&directed) {
-            for a in &pair[0] {
-                for b in &pair[1] {
-                    // Groups may name more links than there can be.
-                    if self.found.too_many {
-                        return Ok(Vec::new());
-                    }
-                    self.found.link((*a, *b), *is_directed, traits);
-                }
-            }
-        }
-        let label = attributes.iter().find(|(name, _)| name == "label" || name == "xlabel");
-        if let (Some((_, label)), true, []) = (label, is_single, &directed[..]) {
-            self.found.label(ends[0][0], &without_entities(label));
-        }
-        Ok(ends.concat())
+impl Style {
+    fn or(mut self, defaults: Self) -> Self {
+        self.properties.fill(&defaults.properties);
+        Self { is_one_way: self.is_one_way.or(defaults.is_one_way), ..self }
     }
+}
 
-    fn end(&mut self, traits: Traits, depth: usize) -> Result<End, Wrong> {
-        if matches!(self.next, Token::Bare(word) if word.eq_ignore_ascii_case("subgraph")) {
-            self.go_on()?;
-            if self.name().is_some() {
-                self.go_on()?;
-            }
-        }
-        if self.next == Token::Sign('{') {
-            if depth >= DEPTH_MAX {
-                return Err(self.wrong("subgraphs are nested too deeply"));
-            }
-            self.go_on()?;
-            let named = self.statements(traits, depth + 1)?;
-            self.expect('}')?;
-            return Ok(End::Group(named));
-        }
-        let name = self.name().ok_or_else(|| self.wrong("expected a node"))?;
-        self.go_on()?;
-        // Where a link begins at its node is of no account: `a:north`, `a:field:north`.
-        while self.next == Token::Sign(':') {
-            self.go_on()?;
-            self.go_on()?;
-        }
-        Ok(End::Node(name))
-    }
+/// What stands at one end of an edge operator.
+enum Operand {
+    Node(u32),
+    List(Vec<u32>),
+    Subgraph(Rc<IndexSet<u32>>),
+}
 
-    fn places(&mut self, end: End) -> Vec<u32> {
-        match end {
-            End::Node(name) => vec![self.found.node(&name)],
-            End::Group(places) => places,
+impl Operand {
+    fn len(&self) -> usize {
+        match self {
+            Self::Node(_) => 1,
+            Self::List(nodes) => nodes.len(),
+            Self::Subgraph(nodes) => nodes.len(),
         }
     }
 
-    /// `[color=red, penwidth=2][label="a"]`, or nothing.
-    fn attributes(&mut self) -> Result<Vec<(String, String)>, Wrong> {
-        let mut attributes = Vec::new();
-        while self.next == Token::Sign('[') {
-            self.go_on()?;
-            while self.next != Token::Sign(']') {
-                let name = self.name().ok_or_else(|| self.wrong("expected an attribute"))?;
-                self.go_on()?;
-                if self.next == Token::Sign('=') {
-                    self.go_on()?;
-                    attributes.extend(self.name().map(|value| (name, value)));
-                    self.go_on()?;
-                }
-                if matches!(self.next, Token::Sign(',' | ';')) {
-                    self.go_on()?;
-                }
+    fn nodes(&self) -> impl Iterator<Item = u32> {
+        (0..self.len()).map(|index| match self {
+            Self::Node(node) => *node,
+            Self::List(nodes) => nodes[index],
+            Self::Subgraph(nodes) => nodes[index],
+        })
+    }
+}
+
+struct Parser<'a, 'b> {
+    lexer: Lexer<'a>,
+    builder: &'b mut Builder,
+    /// The number of links that wait for the attributes at the end of their statement.
+    pending: u64,
+    /// The total size of all subgraphs and node lists so far.
+    entries: usize,
+    /// The number of named subgraphs.
+    subgraphs: usize,
+}
+
+impl<'a> Parser<'a, '_> {
+    /// Reads up to the closing brace. `inherited` holds the edge defaults of the outer scopes.
+    fn statements(
+        &mut self,
+        scope: &mut Scope<'a>,
+        inherited: Style,
+        depth: usize,
+    ) -> Result<(), ReadError> {
+        while !matches!(self.lexer.token, Token::Symbol('}') | Token::End) {
+            if self.lexer.is_keyword("edge") {
+                self.lexer.advance()?;
+                scope.defaults = self.edge_attributes()?.or(scope.defaults);
+            } else if let Some(owner) =
+                ["node", "graph"].into_iter().find(|keyword| self.lexer.is_keyword(keyword))
+            {
+                self.lexer.advance()?;
+                self.attributes(|builder, name, _| builder.foreign_attribute(owner, name))?;
+            } else if !self.lexer.eat(';')? {
+                self.statement(scope, scope.defaults.or(inherited), depth)?;
             }
-            self.go_on()?;
         }
-        Ok(attributes)
-    }
-
-    /// What comes next, if it is a name.
-    fn name(&self) -> Option<String> {
-        match &self.next {
-            Token::Bare(name) => Some((*name).to_owned()),
-            Token::Quoted(name) => Some(name.clone()),
-            _ => None,
-        }
-    }
-
-    fn expect(&mut self, sign: char) -> Result<(), Wrong> {
-        if self.next == Token::Sign(sign) {
-            self.go_on()
-        } else {
-            Err(self.wrong(&format!("expected `{sign}`")))
-        }
-    }
-
-    fn wrong(&self, what: &str) -> Wrong {
-        Wrong::new(self.next_at, what)
-    }
-
-    /// Goes on to the next token.
-    fn go_on(&mut self) -> Result<(), Wrong> {
-        self.skip();
-        self.next_at = self.at;
-        let rest = &self.text[self.at..];
-        let is_part = |c: char| c.is_alphanumeric() || c == '_' || c == '.' || !c.is_ascii();
-        let (token, length) = match rest.chars().next() {
-            None => (Token::End, 0),
-            Some('"') => {
-                let (text, length) =
-                    quoted(rest).ok_or_else(|| self.wrong("unterminated string"))?;
-                (Token::Quoted(text), length)
-            }
-            Some('<') => {
-                let length = html(rest).ok_or_else(|| self.wrong("unterminated HTML string"))?;
-                (Token::Html, length)
-            }
-            Some('-') if rest.starts_with("--") => (Token::Link { is_directed: false }, 2),
-            Some('-') if rest.starts_with("->") => (Token::Link { is_directed: true }, 2),
-            Some(first) if is_part(first) || first == '-' => {
-                let end = rest[first.len_utf8()..].find(|c: char| !is_part(c));
-                let length = end.map_or(rest.len(), |end| end + first.len_utf8());
-                (Token::Bare(&rest[..length]), length)
-            }
-            Some(sign) => (Token::Sign(sign), sign.len_utf8()),
-        };
-        self.at += length;
-        self.next = token;
         Ok(())
     }
 
-    /// Passes over spaces and comments.
-    fn skip(&mut self) {
-        loop {
-            let rest = self.text[self.at..].trim_start();
-            self.at = self.text.len() - rest.len();
-            let end = match rest {
-                _ if rest.starts_with("//") || rest.starts_with('#') => "\n",
-                _ if rest.starts_with("/*") => "*/",
-                _ => return,
-            };
-            self.at += rest.find(end).map_or(rest.len(), |at| at + end.len());
-        }
-    }
-}
-
-/// A text in quotes at the beginning, and how long it is with them.
-fn quoted(text: &str) -> Option<(String, usize)> {
-    let mut plain = String::new();
-    let mut signs = text.char_indices().skip(1);
-    while let Some((at, sign)) = signs.next() {
-        match sign {
-            '"' => return Some((plain, at + 1)),
-            '\\' => match signs.next()?.1 {
-                // Line ends: in the middle, to the left, to the right; the last is none.
-                'n' | 'l' | 'r' => plain.push(' '),
-                '\n' => {}
-                sign @ ('"' | '\\') => plain.push(sign),
-                sign => plain.extend(['\\', sign]),
-            },
-            sign => plain.push(sign),
-        }
-    }
-    None
-}
-
-/// How long HTML at the beginning is, with the brackets around it.
-fn html(text: &str) -> Option<usize> {
-    let mut open = 0;
-    let end = text.bytes().position(|byte| {
-        open += i64::from(byte == b'<') - i64::from(byte == b'>');
-        open == 0
-    });
-    end.map(|end| end + 1)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn found(text: &str) -> Found {
-        let mut found = Found::default();
-        read(text, &mut found).unwrap();
-        found
-    }
-
-    fn links(text: &str) -> String {
-        let found = found(text);
-        let name = |place: u32| found.nodes[place as usize].0.clone();
-        let link = |((a, b), _): &((u32, u32), Traits)| format!("{}-{}", name(*a), name(*b));
-        found.links.iter().map(link).collect::<Vec<_>>().join(" ")
-    }
-
-    #[test]
-    fn links_are_found_however_they_are_written() {
-        assert_eq!(links("graph { 1 -- 2; 2--3 }"), "1-2 2-3");
-        assert_eq!(links("strict graph \"x y\" {\r\n a -- b -- c [color=red]\r\n}"), "a-b b-c");
-        assert_eq!(
-            links("graph { rankdir=LR; node [shape=box]; a:n:w -- \"b \\\"c\\\"\" }"),
-            "a-b \"c\""
-        );
-        assert_eq!(links("graph { {a b} -- subgraph s { c; d } }"), "a-c a-d b-c b-d");
-        assert_eq!(links("/* x */ graph { // y\n# z\n a -- b }"), "a-b");
-        assert_eq!(links("graph { label=<<B>x</B> -- y>; a -- -1.5 }"), "a--1.5");
-    }
-
-    #[test]
-    fn labels_directions_and_traits_are_found() {
-        let text = "digraph { edge [latency=\"5 ms\"]; a [label=\"K&ouml;ln \\n1\"]; a -> b; b -> a [packet_loss=0.5] }";
-        let found = found(text);
-        assert_eq!(found.directed, 2);
-        assert_eq!(found.nodes[0].1.as_deref(), Some("K&ouml;ln 1"), "an entity that nobody needs");
-        let second = found.links[1].1.applied().unwrap();
-        assert_eq!((second.latency.unwrap().as_millis(), second.loss), (5, 0.5));
-    }
-
-    #[test]
-    fn what_is_wrong_is_said_with_its_place() {
-        let wrong = |text: &str| {
-            let Wrong { at, what } = read(text, &mut Found::default()).unwrap_err();
-            (at, what)
+    /// Reads a node statement, an edge statement, a subgraph or an assignment.
+    fn statement(
+        &mut self,
+        scope: &mut Scope<'a>,
+        defaults: Style,
+        depth: usize,
+    ) -> Result<(), ReadError> {
+        let mut left = if self.is_at_subgraph() {
+            self.subgraph(scope, defaults, depth)?
+        } else {
+            let id = self.lexer.expect_id("a node")?;
+            if self.lexer.eat('=')? {
+                self.builder.foreign_attribute("graph", &id);
+                return self.lexer.expect_id("a value").map(drop);
+            }
+            self.node_list(&id, scope, depth)?
         };
-        assert_eq!(wrong("graph { a -- }"), (13, "expected a node".into()));
-        assert_eq!(wrong("graph { a -- b"), (14, "expected `}`".into()));
-        assert_eq!(wrong("graph { a [=] }"), (11, "expected an attribute".into()));
-        assert_eq!(wrong("graph { \"a }"), (8, "unterminated string".into()));
-        assert_eq!(wrong("graph a -- b"), (8, "expected `{`".into()));
-        assert_eq!(
-            wrong(&format!("graph {}", "{".repeat(100_000))).1,
-            "subgraphs are nested too deeply"
-        );
+        if !matches!(self.lexer.token, Token::Edge { .. }) {
+            return self.node_attributes(&left);
+        }
+        let mut links = Vec::new();
+        while let Token::Edge { is_directed } = self.lexer.token {
+            self.lexer.advance()?;
+            let right = if self.is_at_subgraph() {
+                self.subgraph(scope, defaults, depth)?
+            } else {
+                let id = self.lexer.expect_id("a node")?;
+                self.node_list(&id, scope, depth)?
+            };
+            self.pending += left.len() as u64 * right.len() as u64;
+            self.builder.check_room(self.pending)?;
+            if right.len() > 0 {
+                for a in left.nodes() {
+                    links.extend(right.nodes().map(|b| ((a, b), is_directed)));
+                }
+            }
+            left = right;
+        }
+        let Style { properties, is_one_way } = self.edge_attributes()?.or(defaults);
+        self.pending -= links.len() as u64;
+        for (ends, is_directed) in links {
+            let direction = match (is_directed, is_one_way) {
+                (true, None | Some(true)) => Direction::Declared,
+                (false, Some(true)) => Direction::Marked,
+                (_, Some(false)) | (false, None) => Direction::Undirected,
+            };
+            self.builder.link(ends, &LinkAttributes { properties, direction })?;
+        }
+        Ok(())
+    }
+
+    fn is_at_subgraph(&self) -> bool {
+        matches!(self.lexer.token, Token::Symbol('{')) || self.lexer.is_keyword("subgraph")
+    }
+
+    fn subgraph(
+        &mut self,
+        parent: &mut Scope<'a>,
+        inherited: Style,
+        depth: usize,
+    ) -> Result<Operand, ReadError> {
+        if depth == DEPTH_MAX {
+            return Err(Limit::Depth.into());
+        }
+        let mut name = None;
+        if self.lexer.is_keyword("subgraph") {
+            self.lexer.advance()?;
+            name = self.lexer.id()?;
+        }
+        let known = name.as_ref().and_then(|name| parent.subgraphs.remove(name));
+        self.subgraphs += usize::from(name.is_some() && known.is_none());
+        if self.subgraphs > SUBGRAPHS_MAX {
+            return Err(Limit::Subgraphs.into());
+        }
+        // Older versions of the grammar refer to an earlier subgraph by its name alone.
+        let has_body = known.is_none() || self.lexer.token == Token::Symbol('{');
+        let mut scope = known.unwrap_or_default();
+        let before = scope.members.len();
+        if has_body {
+            self.lexer.expect('{')?;
+            self.statements(&mut scope, inherited, depth + 1)?;
+            self.lexer.expect('}')?;
+        }
+        for node in &scope.members[before..] {
+            self.add_member(parent, *node, depth)?;
+        }
+        let members = Rc::clone(&scope.members);
+        parent.subgraphs.extend(name.map(|name| (name, scope)));
+        Ok(Operand::Subgraph(members))
+    }
+
+    /// Reads the rest of a list of nodes whose first id is consumed.
+    fn node_list(
+        &mut self,
+        first: &str,
+        scope: &mut Scope<'a>,
+        depth: usize,
+    ) -> Result<Operand, ReadError> {
+        let first = self.node(first, scope, depth)?;
+        if !matches!(self.lexer.token, Token::Symbol(',')) {
+            return Ok(Operand::Node(first));
+        }
+        let mut nodes = vec![first];
+        while self.lexer.eat(',')? {
+            self.count_entry()?;
+            let id = self.lexer.expect_id("a node")?;
+            nodes.push(self.node(&id, scope, depth)?);
+        }
+        Ok(Operand::List(nodes))
+    }
+
+    /// Adds a node and skips its port, as in `a:field:north`.
+    fn node(&mut self, id: &str, scope: &mut Scope<'a>, depth: usize) -> Result<u32, ReadError> {
+        while self.lexer.eat(':')? {
+            self.lexer.expect_id("a port")?;
+        }
+        let node = self.builder.node(id)?;
+        self.add_member(scope, node, depth)?;
+        Ok(node)
+    }
+
+    fn add_member(&mut self, scope: &mut Scope<'a>, node: u32, depth: usize) -> Result<(), Limit> {
+        if depth > 0 && !scope.members.contains(&node) {
+            self.count_entry()?;
+            Rc::make_mut(&mut scope.members).insert(node);
+        }
+        Ok(())
+    }
+
+    fn count_entry(&mut self) -> Result<(), Limit> {
+        self.entries += 1;
+        if self.entries > SUBGRAPH_ENTRIES_MAX { Err(Limit::Subgraphs) } else { Ok(()) }
+    }
+
+    fn node_attributes(&mut self, operand: &Operand) -> Result<(), ReadError> {
+        let mut label = None;
+        self.attributes(|builder, name, value| match (name, value) {
+            // `\N` is the default label, the node's id.
+            ("label" | "xlabel", Token::Quoted(text)) if text != "\\N" => {
+                label.get_or_insert_with(|| without_entities(text));
+            }
+            ("label" | "xlabel", Token::Bare(text)) => {
+                label.get_or_insert_with(|| (*text).to_owned());
+            }
+            _ => builder.foreign_attribute("node", name),
+        })?;
+        if let (Some(label), Operand::Node(_) | Operand::List(_)) = (label, operand) {
+            let label = super::label::label(&label);
+            operand.nodes().for_each(|node| self.builder.label(node, &label));
+        }
+        Ok(())
+    }
+
+    fn edge_attributes(&mut self) -> Result<Style, ReadError> {
+        let (mut link, mut is_one_way) = (LinkAttributes::default(), None);
+        self.attributes(|builder, name, value| {
+            let value = match value {
+                Token::Bare(text) | Token::Html(text) => *text,
+                Token::Quoted(text) => text,
+                _ => "",
+            };
+            if name == "dir" {
+                is_one_way = Some(!matches!(value, "none" | "both"));
+            } else {
+                builder.attribute(&mut link, &Meaning::of(name), value);
+            }
+        })?;
+        let is_one_way = is_one_way.or((link.direction == Direction::Marked).then_some(true));
+        Ok(Style { properties: link.properties, is_one_way })
+    }
+
+    /// Reads any number of attribute lists, and passes each name and value to `on_attribute`.
+    fn attributes(
+        &mut self,
+        mut on_attribute: impl FnMut(&mut Builder, &str, &Token<'a>),
+    ) -> Result<(), ReadError> {
+        while self.lexer.eat('[')? {
+            while !self.lexer.eat(']')? {
+                let name = self.lexer.expect_id("an attribute")?;
+                if self.lexer.eat('=')? {
+                    on_attribute(self.builder, &name, &self.lexer.token);
+                    self.lexer.expect_id("a value")?;
+                }
+                if !self.lexer.eat(',')? {
+                    self.lexer.eat(';')?;
+                }
+            }
+        }
+        Ok(())
     }
 }

@@ -1,96 +1,310 @@
-//! Edge lists: two nodes a line, with spaces, tabs, commas, semicolons or bars between them.
+//! Edge lists: tables with one link per row, as data sets, libraries and spreadsheets write them.
 //!
-//! Lines that begin with `#`, `%` or `//` are comments; one of SNAP's says whether links have a direction. What
-//! stands behind the two nodes is a trait of the link (`latency=10ms`), or passed over, as weights and dates are.
+//! The dialect is decided once, from the first rows: [`separator`] finds what separates the
+//! columns, and [`layout`] finds the titles, the header and the node columns. Every row is then
+//! read in that dialect, and one that does not fit is an error.
 
-use super::{Found, Traits, Wrong};
+use std::borrow::Cow;
 
-/// What a table of links may call its first two columns.
-const HEADINGS: [(&str, &str); 5] = [
-    ("source", "target"),
-    ("from", "to"),
-    ("src", "dst"),
-    ("node1", "node2"),
-    ("fromnodeid", "tonodeid"),
-];
+use super::attribute::{Direction, LinkAttributes, Meaning, is_missing};
+use super::builder::Builder;
+use super::error::{Ambiguity, ReadError, Unread};
+use super::format::Table;
+use super::label::excerpt;
+use super::link_traits::is_quantity;
+use super::notice::Warning;
+use super::options::{ImportOptions, Separator};
+use crate::topology::LINKS_MAX;
 
-/// Reads a text.
-pub(super) fn read(text: &str, found: &mut Found) -> Result<(), Wrong> {
-    let mut at = 0;
-    let mut is_directed = false;
-    let mut is_first = true;
-    for whole in text.split_inclusive('\n') {
-        let start = at;
-        at += whole.len();
-        let line = whole.trim();
-        if let Some(comment) = line.strip_prefix(['#', '%']) {
-            is_directed |= comment.trim_start().to_lowercase().starts_with("directed graph");
-            continue;
+mod banner;
+mod layout;
+mod line;
+mod lookalike;
+mod names;
+mod rows;
+mod sample;
+mod separator;
+
+use banner::Banner;
+use layout::Layout;
+use line::is_number;
+use rows::{Row, Rows};
+use sample::{PREAMBLE_ROWS_MAX, Sample};
+
+/// Reads an edge list and returns its layout, unless it has no rows.
+pub(super) fn read(
+    text: &str,
+    options: &ImportOptions,
+    builder: &mut Builder,
+) -> Result<Option<Table>, ReadError> {
+    check_row_count(text)?;
+    let declared = separator::declared(text);
+    let start = declared.map_or(0, |(_, start)| start);
+    let separator = match options.separator.or(declared.map(|(separator, _)| separator)) {
+        Some(separator) => separator,
+        None => separator::detect(text).map_err(|cause| ReadError::Ambiguous { at: 0, cause })?,
+    };
+    let sample = Sample::take(Rows::new(text, start, separator))?;
+    if sample.rows.is_empty() {
+        return Ok(None);
+    }
+    let layout = Layout::detect(&sample, separator, options)?;
+    let mut reader = Reader::new(&layout, &sample.rows[layout.skipped..], options, builder);
+    let (mut rows, mut row, mut index) = (Rows::new(text, start, separator), Row::default(), 0);
+    while rows.next(&mut row)? {
+        reader.banner.on_comments(&row);
+        if index >= layout.skipped && !(index == 0 && reader.banner.has_size_row) {
+            reader.on_row(&row)?;
         }
-        if line.is_empty() || line.starts_with("//") {
-            continue;
-        }
-        let words = words(line);
-        let (from, to, others) = match &words[..] {
-            [from, to, others @ ..] if !from.is_empty() && !to.is_empty() => (from, to, others),
-            _ => return Err(Wrong::new(start, format!("expected two nodes, found `{line}`"))),
-        };
-        let heading = (from.to_lowercase(), to.to_lowercase());
-        if std::mem::take(&mut is_first) && HEADINGS.contains(&(&heading.0, &heading.1)) {
-            continue;
-        }
-        let mut traits = Traits::default();
-        for (name, value) in others.iter().filter_map(|word| word.split_once('=')) {
-            traits.note(name, value);
-        }
-        let ends = (found.node(from), found.node(to));
-        found.link(ends, is_directed, traits);
+        index += 1;
+    }
+    reader.has_comments |= row.comments().next().is_some();
+    reader.finish(&sample.rows)?;
+    Ok(Some(reader.table(separator)))
+}
+
+/// Refuses too many rows before any is parsed.
+fn check_row_count(text: &str) -> Result<(), Unread> {
+    const SHORTEST_ROW: &str = "1 2\n";
+    let rows_max = LINKS_MAX as usize + PREAMBLE_ROWS_MAX + 1;
+    let starts_row =
+        |pair: &[u8]| pair[0] == b'\n' && !matches!(pair[1], b'\n' | b'\r' | b'#' | b'%');
+    if text.len() > rows_max * SHORTEST_ROW.len()
+        && text.as_bytes().windows(2).filter(|pair| starts_row(pair)).nth(rows_max).is_some()
+    {
+        return Err(Unread::TooManyLinks);
     }
     Ok(())
 }
 
-/// The columns of a line: names may hold spaces where something else stands between them.
-fn words(line: &str) -> Vec<&str> {
-    match ['\t', ',', ';', '|'].into_iter().find(|sign| line.contains(*sign)) {
-        Some(sign) => line.split(sign).map(|word| word.trim().trim_matches('"')).collect(),
-        None => line.split_whitespace().collect(),
+/// Turns rows into links.
+struct Reader<'r> {
+    layout: &'r Layout,
+    options: &'r ImportOptions,
+    builder: &'r mut Builder,
+    banner: Banner,
+    /// The meaning of each named column.
+    meanings: Vec<Meaning>,
+    /// The most cells that a row may have before it is suspect.
+    width: usize,
+    /// Whether nodes are spelled both as `1` and as `1.0`.
+    has_float_ids: bool,
+    /// Whether there are comments between the links.
+    has_comments: bool,
+}
+
+impl<'r> Reader<'r> {
+    fn new(
+        layout: &'r Layout,
+        sample: &[Row<'_>],
+        options: &'r ImportOptions,
+        builder: &'r mut Builder,
+    ) -> Self {
+        let ids = || sample.iter().flat_map(|row| layout.ends.map(|column| row.cell(column)));
+        let has_float_ids = ids().any(|id| id.parse::<u64>().is_ok())
+            && ids().any(|id| float_as_integer(id).is_some())
+            && ids().all(|id| id.parse::<u64>().is_ok() || float_as_integer(id).is_some());
+        let meanings: Vec<Meaning> = layout.names.iter().map(|name| Meaning::of(name)).collect();
+        // A last column may lack a name, unless its cells could be the decimals of a property.
+        let has_unnamed = sample.iter().all(|row| row.width() > meanings.len())
+            && !meanings.iter().any(Meaning::is_property_like);
+        let width = match meanings.len() {
+            0 => usize::MAX,
+            _ if options.columns.is_some() => usize::MAX,
+            named => named + usize::from(has_unnamed),
+        };
+        let banner = Banner::default();
+        Self {
+            layout,
+            options,
+            builder,
+            banner,
+            meanings,
+            width,
+            has_float_ids,
+            has_comments: false,
+        }
+    }
+
+    fn on_row(&mut self, row: &Row<'_>) -> Result<(), ReadError> {
+        let Layout { names, ends, arrow, .. } = self.layout;
+        let [source, target] = ends.map(|column| row.cell(column));
+        // Files that were joined repeat their header.
+        if !is_number_like(source)
+            && ends.iter().all(|at| names.get(*at).is_some_and(|it| it == row.cell(*at)))
+        {
+            return Ok(());
+        }
+        let is_absent = |id: &str, other| {
+            id.is_empty() || line::is_spreadsheet_error(id) || is_missing(id) && is_number(other)
+        };
+        if is_absent(source, target) || is_absent(target, source) {
+            let what = format!("expected two nodes, found `{}`", excerpt(row.line));
+            return Err(ReadError::syntax(row.at, what));
+        }
+        if [source, target].iter().any(|id| id.contains('\n') && id.contains(line::DELIMITERS)) {
+            return Err(ReadError::syntax(row.at, "a quote is not closed on its line"));
+        }
+        self.has_comments |= self.builder.links().len() > 0 && row.comments().next().is_some();
+        let mut link = LinkAttributes::with_direction(self.banner.direction);
+        if arrow.is_some_and(|column| line::arrow_direction(row.cell(column)) == Some(true)) {
+            link.direction = Direction::Declared;
+        }
+        for (column, cell) in row.cells().enumerate() {
+            if !ends.contains(&column) && Some(column) != *arrow {
+                self.on_cell(row, column, cell, &mut link)?;
+            }
+        }
+        self.on_attributes(row.tail.unwrap_or_default(), &mut link);
+        let (source, target) = (self.id(source, "left"), self.id(target, "right"));
+        let ends = (self.builder.node(&source)?, self.builder.node(&target)?);
+        Ok(self.builder.link(ends, &link)?)
+    }
+
+    /// Reads a cell other than the two nodes.
+    fn on_cell(
+        &mut self,
+        row: &Row<'_>,
+        column: usize,
+        cell: &str,
+        link: &mut LinkAttributes,
+    ) -> Result<(), ReadError> {
+        let is_extra = || {
+            let is_harmless = self.layout.ends == [0, 1]
+                && row.cells().all(is_number)
+                && !self.meanings.iter().any(Meaning::is_property_like);
+            column >= self.width && !is_harmless
+        };
+        let is_second_arrow = self.layout.arrow.is_some() && line::arrow_direction(cell).is_some();
+        match self.meanings.get(column) {
+            Some(meaning) if *meaning != Meaning::Other => {
+                self.builder.attribute(link, meaning, cell)
+            }
+            _ if line::has_attributes(cell) => self.on_attributes(cell, link),
+            _ if is_second_arrow => return Err(ReadError::syntax(row.at, "expected one link")),
+            _ if is_extra() => {
+                let cause = Ambiguity::ExtraColumns(excerpt(row.line));
+                return Err(ReadError::Ambiguous { at: row.at, cause });
+            }
+            _ if is_number_like(cell) && is_quantity(cell) => {
+                self.builder.unapplied(|| format!("column {}", self.layout.column(column)));
+            }
+            _ => link.set(&Meaning::Type, cell),
+        }
+        Ok(())
+    }
+
+    fn on_attributes(&mut self, cell: &str, link: &mut LinkAttributes) {
+        for (name, value) in line::attributes(cell) {
+            self.builder.attribute(link, &Meaning::of(name), value);
+        }
+    }
+
+    /// The id of the node in a cell, on the given `side` of a bipartite graph.
+    fn id<'c>(&self, cell: &'c str, side: &str) -> Cow<'c, str> {
+        match () {
+            () if self.banner.is_bipartite => format!("{side} {cell}").into(),
+            () if self.has_float_ids => {
+                float_as_integer(cell).map_or(cell.into(), |id| id.to_string().into())
+            }
+            () => cell.into(),
+        }
+    }
+
+    /// Checks what only the whole file can show. `sample` holds its first rows.
+    fn finish(&mut self, sample: &[Row<'_>]) -> Result<(), ReadError> {
+        if self.has_comments && self.builder.ids().any(|id| id.starts_with(['#', '%'])) {
+            self.builder.warn(Warning::CommentLikeNames);
+        }
+        if self.banner.has_size_row {
+            let size = |column| sample[0].cell(column).parse::<usize>().unwrap_or(0);
+            let nodes = size(0).saturating_add(if self.banner.is_bipartite { size(1) } else { 0 });
+            let unlinked = nodes.saturating_sub(self.builder.ids().len());
+            if unlinked > 0 {
+                self.builder.warn(Warning::Unlinked(unlinked));
+            }
+            return Ok(());
+        }
+        let first = &sample[self.layout.titles];
+        if self.options.header.is_some() {
+            return Ok(());
+        }
+        if self.is_header_a_link() || self.is_first_link_a_header(first) {
+            let cause = Ambiguity::Header(excerpt(first.line));
+            return Err(ReadError::Ambiguous { at: first.at, cause });
+        }
+        if self.is_first_link_a_count(first) {
+            self.builder.warn(Warning::CountsRow(excerpt(first.line)));
+        }
+        Ok(())
+    }
+
+    /// Whether a name in the header is also a node, further down than the sample reaches.
+    fn is_header_a_link(&self) -> bool {
+        let Layout { skipped, titles, names, ends, .. } = self.layout;
+        let is_node = |name: &String| !is_number(name) && self.builder.contains(name);
+        skipped > titles
+            && self.options.columns.is_none()
+            && ends.iter().filter_map(|column| names.get(*column)).any(is_node)
+    }
+
+    /// Whether the first link joins two words that occur nowhere else.
+    fn is_first_link_a_header(&self, first: &Row<'_>) -> bool {
+        let is_words = self.layout.ends.iter().all(|column| !is_number_like(first.cell(*column)));
+        is_words && !self.options.largest_piece && self.nodes_only_in_first_link() == Some(2)
+    }
+
+    /// Whether the first link equals the numbers of nodes and links in the rest of the file.
+    fn is_first_link_a_count(&self, first: &Row<'_>) -> bool {
+        let other_nodes = || Some(self.builder.ids().len() - self.nodes_only_in_first_link()?);
+        let other_links = self.builder.links().len().saturating_sub(1);
+        first.width() == 2
+            && other_links > 2
+            && first.cell(1).parse() == Ok(other_links)
+            && other_nodes().is_some_and(|nodes| first.cell(0).parse() == Ok(nodes))
+    }
+
+    /// `None` if the file has a header, has no second link, or starts with a self-loop.
+    fn nodes_only_in_first_link(&self) -> Option<usize> {
+        let (source, target) = self.builder.links().next()?;
+        let others = || self.builder.links().skip(1);
+        let is_alone = |node: &u32| !others().any(|(a, b)| a == *node || b == *node);
+        let applies = self.layout.names.is_empty() && !self.banner.is_bipartite;
+        (applies && others().len() > 0 && source != target)
+            .then(|| [source, target].into_iter().filter(is_alone).count())
+    }
+
+    fn table(&self, separator: Separator) -> Table {
+        let layout = self.layout;
+        let property = |(column, meaning): (usize, &Meaning)| match meaning {
+            Meaning::Property(property, _) if !layout.ends.contains(&column) => {
+                Some((property.name(), layout.column(column)))
+            }
+            _ => None,
+        };
+        Table {
+            separator,
+            titles: layout.titles,
+            has_header: !layout.names.is_empty(),
+            ends: layout.ends.map(|column| layout.column(column)),
+            properties: self.meanings.iter().enumerate().filter_map(property).take(8).collect(),
+        }
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+fn is_number_like(cell: &str) -> bool {
+    cell.starts_with(|c: char| c.is_ascii_digit())
+}
 
-    fn links(text: &str) -> Vec<(String, String)> {
-        let mut found = Found::default();
-        read(text, &mut found).unwrap();
-        let name = |place: u32| found.nodes[place as usize].0.clone();
-        found.links.iter().map(|((a, b), _)| (name(*a), name(*b))).collect()
-    }
-
-    #[test]
-    fn columns_are_set_apart_in_many_ways() {
-        for line in ["a b", " a\t b \r", "a,b,3", "\"a\";\"b\"", "a|b|-1", "a  b  {'weight': 3}"] {
-            assert_eq!(links(line), [("a".to_owned(), "b".to_owned())], "{line:?}");
+/// The value of `1.0`, `1,00` or `1E+00`. pandas and spreadsheets write some integers like that.
+/// `1.000` is not one of them, since it may be a thousand.
+fn float_as_integer(id: &str) -> Option<u32> {
+    match id.split_once(['.', ',']) {
+        Some((whole, "0" | "00")) => whole.parse().ok(),
+        _ if id.contains("e+") || id.contains("E+") => {
+            let value: f64 = id.replace(',', ".").parse().ok()?;
+            (f64::from(value as u32) == value).then_some(value as u32)
         }
-        let text = "# c\n% c\n\n// c\nFromNodeId\tToNodeId\nNew York, Rio\nsource target\n";
-        assert_eq!(links(text).len(), 2, "only the first line may be a heading");
-        assert_eq!(links(text)[0].0, "New York");
-    }
-
-    #[test]
-    fn a_comment_says_that_links_have_a_direction() {
-        for (comment, directed) in [("Directed graph: x", 2), ("Undirected graph: x", 0)] {
-            let mut found = Found::default();
-            read(&format!("# {comment}\n1 2\n2 3\n"), &mut found).unwrap();
-            assert_eq!(found.directed, directed, "{comment}");
-        }
-    }
-
-    #[test]
-    fn a_line_that_names_one_node_is_refused_where_it_stands() {
-        let text = "1 2\n3\n";
-        let Wrong { at, what } = read(text, &mut Found::default()).unwrap_err();
-        assert_eq!((at, what.as_str()), (4, "expected two nodes, found `3`"));
+        _ => None,
     }
 }

@@ -1,4 +1,4 @@
-//! GML, the Graph Modelling Language: keys, each with a number, a text in quotes, or a list of keys.
+//! GML, the Graph Modelling Language: keys whose values are numbers, strings or lists of keys.
 //!
 //! ```text
 //! graph [
@@ -7,174 +7,220 @@
 //!   edge [ source 0 target 1 latency "4 ms" ]
 //! ]
 //! ```
+//!
+//! Keys may come in any order, so the graph is scanned twice: for nodes, then for edges.
 
-use super::{Found, Traits, Wrong, without_entities};
+use super::attribute::{Direction, LinkAttributes, Meaning};
+use super::builder::Builder;
+use super::error::ReadError;
+use super::label::without_entities;
+use super::limits::{DEPTH_MAX, Limit};
+use super::notice::Warning;
 
-/// Lists within lists; a graph needs three, and its pictures some more.
-const DEPTH_MAX: usize = 32;
+/// The most keys, such as `Creator` and `Version`, that detection skips before `graph`.
+const PREAMBLE_KEYS_MAX: usize = 64;
 
-/// A key and its value, and where the key stands.
-type Entry<'a> = (usize, &'a str, Value<'a>);
-
-#[derive(Debug)]
-enum Value<'a> {
-    Text(&'a str),
-    List(Vec<Entry<'a>>),
+/// Whether `text` has a `graph [` among its first keys.
+pub(super) fn is_gml(text: &str) -> bool {
+    let mut parser = Parser { text, position: 0, depth: 0 };
+    for _ in 0..PREAMBLE_KEYS_MAX {
+        match parser.entry() {
+            Ok(Some(entry)) if entry.is_list("graph") => return true,
+            Ok(Some(entry)) if parser.skip(&entry).is_ok() => {}
+            _ => break,
+        }
+    }
+    false
 }
 
-/// Reads a text.
-pub(super) fn read(text: &str, found: &mut Found) -> Result<(), Wrong> {
-    let entries = Reader { text, at: 0 }.list(0)?;
-    let graph = entries.iter().find_map(|(_, key, value)| match value {
-        Value::List(entries) if key.eq_ignore_ascii_case("graph") => Some(entries),
-        _ => None,
-    });
-    let graph = graph.ok_or_else(|| Wrong::new(0, "missing `graph [ … ]`"))?;
-    let is_directed = value(graph, "directed") == Some("1");
-    // Nodes may stand behind the links that name them, and have a place by their own order.
-    for (at, entries) in lists(graph, "node") {
-        let id = value(entries, "id").ok_or_else(|| Wrong::new(at, "the node has no id"))?;
-        let node = found.node(id);
-        let label = value(entries, "label").or_else(|| value(entries, "name"));
-        found.label(node, &without_entities(label.unwrap_or_default()));
-    }
-    for (at, entries) in lists(graph, "edge") {
-        let end = |key| {
-            value(entries, key).ok_or_else(|| Wrong::new(at, format!("the link has no {key}")))
-        };
-        let ends = (found.node(end("source")?), found.node(end("target")?));
-        let mut traits = Traits::default();
-        for (_, key, value) in entries {
-            if let Value::Text(value) = value {
-                traits.note(key, value);
-            }
+/// Reads the first graph in `text`.
+pub(super) fn read(text: &str, builder: &mut Builder) -> Result<(), ReadError> {
+    let mut parser = Parser { text, position: 0, depth: 0 };
+    let mut has_graph = false;
+    while let Some(entry) = parser.entry()? {
+        if entry.is_list("graph") && !std::mem::replace(&mut has_graph, true) {
+            let direction = nodes(&mut parser.clone(), builder)?;
+            edges(&mut parser, direction, builder)?;
+            continue;
         }
-        found.link(ends, is_directed, traits);
+        if entry.is_list("graph") {
+            builder.warn(Warning::MoreGraphs);
+        }
+        parser.skip(&entry)?;
+    }
+    if has_graph { Ok(()) } else { Err(ReadError::syntax(0, "missing `graph [ … ]`")) }
+}
+
+/// Reads the nodes of a graph, and returns the direction of its edges.
+fn nodes(parser: &mut Parser<'_>, builder: &mut Builder) -> Result<Direction, ReadError> {
+    let mut direction = Direction::Undirected;
+    while let Some(entry) = parser.entry()? {
+        if entry.is_list("node") {
+            node(parser, entry.at, builder)?;
+            continue;
+        }
+        match entry.value {
+            Some(value) if entry.is("directed") && is_true(value) => {
+                direction = Direction::Declared
+            }
+            Some(_) => builder.foreign_attribute("graph", entry.key),
+            None => parser.skip(&entry)?,
+        }
+    }
+    Ok(direction)
+}
+
+fn node(parser: &mut Parser<'_>, at: usize, builder: &mut Builder) -> Result<(), ReadError> {
+    let (mut id, mut label, mut name, mut is_group) = (None, None, None, false);
+    while let Some(entry) = parser.entry()? {
+        match entry.value {
+            None => parser.skip(&entry)?,
+            value if entry.is("id") => id = id.or(value),
+            value if entry.is("label") => label = label.or(value),
+            value if entry.is("name") => name = name.or(value),
+            // An extension of the yEd editor.
+            Some(value) if entry.is("isGroup") => is_group = is_true(value),
+            Some(_) => builder.foreign_attribute("node", entry.key),
+        }
+    }
+    let node = builder.declare(id.ok_or_else(|| ReadError::syntax(at, "the node has no id"))?)?;
+    builder.label(node, &without_entities(label.or(name).unwrap_or_default()));
+    if is_group {
+        builder.group(node);
     }
     Ok(())
 }
 
-fn value<'a>(entries: &[Entry<'a>], wanted: &str) -> Option<&'a str> {
-    entries.iter().find_map(|(_, key, value)| match value {
-        Value::Text(text) if key.eq_ignore_ascii_case(wanted) => Some(*text),
-        _ => None,
-    })
-}
-
-fn lists<'e, 'a>(
-    entries: &'e [Entry<'a>],
-    wanted: &'e str,
-) -> impl Iterator<Item = (usize, &'e [Entry<'a>])> {
-    entries.iter().filter_map(move |(at, key, value)| match value {
-        Value::List(entries) if key.eq_ignore_ascii_case(wanted) => Some((*at, &entries[..])),
-        _ => None,
-    })
-}
-
-struct Reader<'a> {
-    text: &'a str,
-    at: usize,
-}
-
-impl<'a> Reader<'a> {
-    /// Reads keys and values up to the end of the list, or of the text where there is no list around them.
-    fn list(&mut self, depth: usize) -> Result<Vec<Entry<'a>>, Wrong> {
-        let mut entries = Vec::new();
-        loop {
-            let start = self.skip();
-            let key = self.word();
-            match (key, self.text.as_bytes().get(self.at)) {
-                ("", Some(b']')) if depth > 0 => {
-                    self.at += 1;
-                    return Ok(entries);
+fn edges(
+    parser: &mut Parser<'_>,
+    direction: Direction,
+    builder: &mut Builder,
+) -> Result<(), ReadError> {
+    while let Some(edge) = parser.entry()? {
+        if !edge.is_list("edge") {
+            parser.skip(&edge)?;
+            continue;
+        }
+        let (mut source, mut target) = (None, None);
+        let mut link = LinkAttributes::with_direction(direction);
+        while let Some(entry) = parser.entry()? {
+            match entry.value {
+                value @ Some(_) if entry.is("source") => source = source.or(value),
+                value @ Some(_) if entry.is("target") => target = target.or(value),
+                Some(value) => builder.attribute(&mut link, &Meaning::of(entry.key), value),
+                None => {
+                    builder.foreign_attribute("list", entry.key);
+                    parser.skip(&entry)?;
                 }
-                ("", None) if depth == 0 => return Ok(entries),
-                ("", None) => return Err(Wrong::new(start, "unterminated list")),
-                ("", Some(_)) => return Err(Wrong::new(start, "expected a key")),
-                _ => {}
             }
-            self.skip();
-            let value = self.value(depth)?;
-            entries.push((start, key, value));
+        }
+        let missing = |end| ReadError::syntax(edge.at, format!("the link has no {end}"));
+        let source = builder.node(source.ok_or_else(|| missing("source"))?)?;
+        let target = builder.node(target.ok_or_else(|| missing("target"))?)?;
+        builder.link((source, target), &link)?;
+    }
+    Ok(())
+}
+
+fn is_true(value: &str) -> bool {
+    value == "1" || value.eq_ignore_ascii_case("true")
+}
+
+/// A key and its value.
+struct Entry<'a> {
+    at: usize,
+    key: &'a str,
+    /// `None` for a list, which the parser has entered.
+    value: Option<&'a str>,
+}
+
+impl Entry<'_> {
+    fn is(&self, key: &str) -> bool {
+        self.key.eq_ignore_ascii_case(key)
+    }
+
+    fn is_list(&self, key: &str) -> bool {
+        self.value.is_none() && self.is(key)
+    }
+}
+
+/// A pull parser. It stores nothing, so memory does not grow with what is skipped.
+#[derive(Clone)]
+struct Parser<'a> {
+    text: &'a str,
+    position: usize,
+    /// The number of open lists.
+    depth: usize,
+}
+
+impl<'a> Parser<'a> {
+    /// Returns the next entry of the innermost open list, or leaves that list and returns `None`.
+    fn entry(&mut self) -> Result<Option<Entry<'a>>, ReadError> {
+        let at = self.skip_blanks();
+        let key = self.word();
+        match (key, self.text.as_bytes().get(at)) {
+            ("", Some(b']')) if self.depth > 0 => {
+                self.position += 1;
+                self.depth -= 1;
+                Ok(None)
+            }
+            ("", None) if self.depth == 0 => Ok(None),
+            ("", None) => Err(ReadError::syntax(at, "unterminated list")),
+            ("", Some(_)) => Err(ReadError::syntax(at, "expected a key")),
+            _ => Ok(Some(Entry { at, key, value: self.value()? })),
         }
     }
 
-    fn value(&mut self, depth: usize) -> Result<Value<'a>, Wrong> {
-        let start = self.at;
-        match self.text.as_bytes().get(start) {
-            Some(b'[') if depth >= DEPTH_MAX => {
-                Err(Wrong::new(start, "lists are nested too deeply"))
-            }
+    /// Skips the contents of the entry just returned, if it is a list.
+    fn skip(&mut self, entry: &Entry<'_>) -> Result<(), ReadError> {
+        let depth = self.depth;
+        while entry.value.is_none() && self.depth >= depth {
+            self.entry()?;
+        }
+        Ok(())
+    }
+
+    fn value(&mut self) -> Result<Option<&'a str>, ReadError> {
+        let at = self.skip_blanks();
+        match self.text.as_bytes().get(at) {
+            Some(b'[') if self.depth == DEPTH_MAX => Err(Limit::Depth.into()),
             Some(b'[') => {
-                self.at += 1;
-                Ok(Value::List(self.list(depth + 1)?))
+                self.position += 1;
+                self.depth += 1;
+                Ok(None)
             }
             Some(b'"') => {
-                let inner = &self.text[start + 1..];
-                let end =
-                    inner.find('"').ok_or_else(|| Wrong::new(start, "unterminated string"))?;
-                self.at = start + end + 2;
-                Ok(Value::Text(&inner[..end]))
+                let (string, _) = self.text[at + 1..]
+                    .split_once('"')
+                    .ok_or_else(|| ReadError::syntax(at, "unterminated string"))?;
+                self.position += string.len() + 2;
+                Ok(Some(string))
             }
             _ => match self.word() {
-                "" => Err(Wrong::new(start, "expected a value")),
-                word => Ok(Value::Text(word)),
+                "" => Err(ReadError::syntax(at, "expected a value")),
+                word => Ok(Some(word)),
             },
         }
     }
 
-    /// A key or a number: whatever stands without a space.
+    /// Consumes a key or a number.
     fn word(&mut self) -> &'a str {
-        let rest = &self.text[self.at..];
-        let end = rest.find(|c: char| c.is_whitespace() || "[]\"".contains(c));
+        let rest = &self.text[self.position..];
+        let end = rest.find(|c: char| c.is_whitespace() || matches!(c, '[' | ']' | '"'));
         let word = &rest[..end.unwrap_or(rest.len())];
-        self.at += word.len();
+        self.position += word.len();
         word
     }
 
-    /// Goes on to what is neither space nor comment, and says where that is.
-    fn skip(&mut self) -> usize {
+    /// Skips whitespace and comments, and returns the new position.
+    fn skip_blanks(&mut self) -> usize {
         loop {
-            let rest = self.text[self.at..].trim_start();
-            self.at = self.text.len() - rest.len();
+            let rest = self.text[self.position..].trim_start();
+            self.position = self.text.len() - rest.len();
             if !rest.starts_with('#') {
-                return self.at;
+                return self.position;
             }
-            self.at += rest.find('\n').unwrap_or(rest.len());
+            self.position += rest.find('\n').unwrap_or(rest.len());
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn wrong(text: &str) -> (usize, String) {
-        let Wrong { at, what } = read(text, &mut Found::default()).unwrap_err();
-        (at, what)
-    }
-
-    #[test]
-    fn nodes_links_and_traits_are_found() {
-        let text = "Creator \"x [\"\r\n# a comment ]\r\nGraph\r\n[ directed 0\r\n\
-                    node [ id 7 label \"M&#252;nchen\" graphics [ x 1.5e3 ] ] node [ id 3 ]\r\n\
-                    edge [ source 3 target 7 packet_loss 0.5 ] ]\r\n";
-        let mut found = Found::default();
-        read(text, &mut found).unwrap();
-        assert_eq!(found.nodes, [("7".into(), Some("München".into())), ("3".into(), None)]);
-        assert_eq!((found.links.len(), found.links[0].0, found.directed), (1, (1, 0), 0));
-        assert_eq!(found.links[0].1.applied().unwrap().loss, 0.5);
-    }
-
-    #[test]
-    fn what_is_wrong_is_said_with_its_place() {
-        assert_eq!(wrong("graph [ node [ label \"a\" ] ]"), (8, "the node has no id".into()));
-        assert_eq!(wrong("graph [ edge [ source 1 ] ]"), (8, "the link has no target".into()));
-        assert_eq!(wrong("graph [ node [ id 1 ]").1, "unterminated list");
-        assert_eq!(wrong("graph [ node [ id \"1 ] ]"), (18, "unterminated string".into()));
-        assert_eq!(wrong("graph [ node ] ]"), (13, "expected a value".into()));
-        assert_eq!(wrong("graph [ ] ]"), (10, "expected a key".into()));
-        assert_eq!(wrong("graph 1").1, "missing `graph [ … ]`");
-        assert_eq!(wrong(&"a [ ".repeat(100_000)).1, "lists are nested too deeply");
     }
 }

@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Count, Told};
+use super::notice::{Count, Told};
 
-/// The longest latency or jitter: nobody waits for an answer longer.
+/// The maximum latency or jitter. No request waits longer for its response.
 const LINK_TIME_MAX: Duration = Duration::from_secs(60);
 
-/// The least bandwidth, in bits a second: heartbeats and probes alone would fill a narrower link.
+/// The minimum bandwidth in bits per second. Heartbeats and probes alone would fill a slower link.
 const BANDWIDTH_MIN: u64 = 10_000;
 
 /// The properties of a link, which apply in both directions.
@@ -27,91 +27,173 @@ pub struct LinkTraits {
     pub bandwidth: Option<NonZeroU64>,
 }
 
-/// One trait as a file gives it.
-#[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(super) enum Trait<T> {
-    /// It is not there.
-    #[default]
-    Absent,
-    /// It makes no sense.
-    Wrong,
-    Given(T),
+/// A link property that a file can set.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Property {
+    Latency,
+    Jitter,
+    Loss,
+    Bandwidth,
 }
 
-/// All traits of a link as a file gives them.
-#[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(super) struct Traits {
-    latency: Trait<Duration>,
-    jitter: Trait<Duration>,
-    loss: Trait<f64>,
-    bandwidth: Trait<NonZeroU64>,
-}
+impl Property {
+    pub(super) const ALL: [Self; 4] = [Self::Latency, Self::Jitter, Self::Loss, Self::Bandwidth];
 
-impl Traits {
-    /// Notes an attribute of a link, if it is a trait.
-    pub(super) fn note(&mut self, name: &str, value: &str) {
-        match name.to_ascii_lowercase().as_str() {
-            "latency" => self.latency = given(time(value)),
-            "jitter" => self.jitter = given(time(value)),
-            "packet_loss" => self.loss = given(share(value)),
-            "bandwidth" => self.bandwidth = given(bandwidth(value)),
-            _ => {}
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Self::Latency => "latency",
+            Self::Jitter => "jitter",
+            Self::Loss => "packet_loss",
+            Self::Bandwidth => "bandwidth",
         }
     }
 
-    /// What becomes of datagrams; `None` where nothing does.
+    /// Whether values of this property can have the unit.
+    pub(super) fn has_unit(self, unit: &str) -> bool {
+        match self {
+            Self::Latency | Self::Jitter => seconds_per(unit).is_some(),
+            Self::Loss => matches!(&*unit.to_ascii_lowercase(), "%" | "pct" | "percent"),
+            Self::Bandwidth => bits_per(unit).is_some(),
+        }
+    }
+
+    fn expected(self) -> &'static str {
+        match self {
+            Self::Latency | Self::Jitter => {
+                "expected a duration of at most 1 minute, such as 10 ms"
+            }
+            Self::Loss => "expected a number from 0 to 1",
+            Self::Bandwidth => "expected a bandwidth of at least 10 kbit, such as 10 Mbit",
+        }
+    }
+}
+
+/// The value of one property in a file.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+enum Value<T> {
+    #[default]
+    Absent,
+    Invalid,
+    Valid(T),
+}
+
+impl<T: Copy + PartialEq> Value<T> {
+    fn new(parsed: Option<T>) -> Self {
+        parsed.map_or(Self::Invalid, Self::Valid)
+    }
+
+    fn get(self) -> Option<T> {
+        if let Self::Valid(value) = self { Some(value) } else { None }
+    }
+
+    /// Takes `other` if absent. Returns whether both are present and differ.
+    fn fill(&mut self, other: Self) -> bool {
+        if *self == Self::Absent {
+            *self = other;
+        }
+        other != Self::Absent && other != *self
+    }
+}
+
+/// The properties of a link as a file gives them, valid or not.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub(super) struct Properties {
+    latency: Value<Duration>,
+    jitter: Value<Duration>,
+    loss: Value<f64>,
+    bandwidth: Value<NonZeroU64>,
+}
+
+impl Properties {
+    /// Sets a property. `default_unit` applies if `text` is a bare number.
+    pub(super) fn set(&mut self, property: Property, text: &str, default_unit: &str) {
+        let quantity = quantity(text)
+            .map(|(number, unit)| (number, if unit.is_empty() { default_unit } else { unit }));
+        match property {
+            Property::Latency => self.latency = Value::new(quantity.and_then(duration)),
+            Property::Jitter => self.jitter = Value::new(quantity.and_then(duration)),
+            Property::Loss => self.loss = Value::new(quantity.and_then(fraction)),
+            Property::Bandwidth => self.bandwidth = Value::new(quantity.and_then(bandwidth)),
+        }
+    }
+
+    /// Takes the absent properties from `other`. Returns whether the two disagree about any.
+    pub(super) fn fill(&mut self, other: &Self) -> bool {
+        self.latency.fill(other.latency)
+            | self.jitter.fill(other.jitter)
+            | self.loss.fill(other.loss)
+            | self.bandwidth.fill(other.bandwidth)
+    }
+
+    /// The valid properties, or `None` if they have no effect.
     pub(super) fn applied(&self) -> Option<LinkTraits> {
         let traits = LinkTraits {
-            latency: self.latency.value(),
-            jitter: self.jitter.value().unwrap_or_default(),
-            loss: self.loss.value().unwrap_or_default(),
-            bandwidth: self.bandwidth.value(),
+            latency: self.latency.get(),
+            jitter: self.jitter.get().unwrap_or_default(),
+            loss: self.loss.get().unwrap_or_default(),
+            bandwidth: self.bandwidth.get(),
         };
         (traits != LinkTraits::default()).then_some(traits)
     }
-}
 
-impl<T: Copy> Trait<T> {
-    fn value(self) -> Option<T> {
-        if let Self::Given(value) = self { Some(value) } else { None }
+    fn is_invalid(&self, property: Property) -> bool {
+        match property {
+            Property::Latency => self.latency == Value::Invalid,
+            Property::Jitter => self.jitter == Value::Invalid,
+            Property::Loss => self.loss == Value::Invalid,
+            Property::Bandwidth => self.bandwidth == Value::Invalid,
+        }
     }
 }
 
-fn given<T>(value: Option<T>) -> Trait<T> {
-    value.map_or(Trait::Wrong, Trait::Given)
-}
-
-/// The traits that are not applied, and why.
-pub(super) fn not_applied<'a>(links: impl Iterator<Item = &'a Traits> + Clone) -> Vec<Told> {
-    let told = |name, why, is: fn(&&Traits) -> bool| {
-        let links = Count(links.clone().filter(is).count());
+/// One notice for each property that is invalid on any of the links.
+pub(super) fn not_applied<'a>(links: impl Iterator<Item = &'a Properties> + Clone) -> Vec<Told> {
+    let notice = |property: Property| {
+        let links = Count(links.clone().filter(|link| link.is_invalid(property)).count());
+        let (name, why) = (property.name(), property.expected());
         (links.0 > 0).then_some(Told::NotApplied { name, links, why })
     };
-    let no_time = "expected a duration of at most 1 minute, such as 10 ms";
-    let no_bandwidth = "expected a bandwidth of at least 10 kbit, such as 10 Mbit";
-    [
-        told("latency", no_time, |link| link.latency == Trait::Wrong),
-        told("jitter", no_time, |link| link.jitter == Trait::Wrong),
-        told("packet_loss", "expected a number from 0 to 1", |link| link.loss == Trait::Wrong),
-        told("bandwidth", no_bandwidth, |link| link.bandwidth == Trait::Wrong),
-    ]
-    .into_iter()
-    .flatten()
-    .collect()
+    Property::ALL.into_iter().filter_map(notice).collect()
 }
 
-/// `10 ms` as 10 and `ms`.
-fn number_and_unit(text: &str) -> Option<(f64, &str)> {
+/// Whether `text` is a number with the unit of a link property, such as `10 ms`.
+pub(super) fn is_quantity(text: &str) -> bool {
+    quantity(text).is_some_and(|(_, unit)| is_unit(unit))
+}
+
+/// Whether `word` is a unit of time or bandwidth.
+pub(super) fn is_unit(word: &str) -> bool {
+    Property::Latency.has_unit(word) || Property::Bandwidth.has_unit(word)
+}
+
+/// Splits `10 ms` into 10 and `ms`. A decimal comma is accepted unless it could separate thousands.
+fn quantity(text: &str) -> Option<(f64, &str)> {
     let text = text.trim();
-    let (number, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit() && c != '.')?);
-    Some((number.parse().ok()?, unit.trim()))
+    let (number, unit) = text.split_at(text.rfind(|c: char| c.is_ascii_digit() || c == '.')? + 1);
+    let number = match number.split_once(',') {
+        Some((whole, decimals)) if decimals.len() == 3 && whole != "0" => return None,
+        Some((whole, decimals)) => format!("{whole}.{decimals}").parse(),
+        None => number.parse(),
+    };
+    Some((number.ok()?, unit.trim()))
 }
 
-/// `10 Mbit`, `1.5Gbit/s`, `64 kbps`, in bits a second.
-fn bandwidth(text: &str) -> Option<NonZeroU64> {
-    let (number, unit) = number_and_unit(text)?;
-    let prefix = ["bit", "bits", "bit/s", "bps"].iter().find_map(|bits| unit.strip_suffix(bits))?;
-    let bits = match prefix.to_ascii_lowercase().as_str() {
+fn seconds_per(unit: &str) -> Option<f64> {
+    let unit = unit.to_ascii_lowercase();
+    match unit.strip_suffix('s').unwrap_or(&unit) {
+        "n" | "nanosecond" => Some(1e-9),
+        "u" | "µ" | "μ" | "usec" | "microsecond" => Some(1e-6),
+        "m" | "msec" | "millisecond" => Some(1e-3),
+        "sec" | "second" => Some(1.0),
+        _ => (unit == "s").then_some(1.0),
+    }
+}
+
+/// The bits per second in one `Mbit`, `Gbit/s` or `kbps`.
+fn bits_per(unit: &str) -> Option<f64> {
+    let suffixes = ["bit", "bits", "bit/s", "bps", "b/s"];
+    let prefix = suffixes.iter().find_map(|suffix| unit.strip_suffix(suffix))?;
+    Some(match prefix.to_ascii_lowercase().as_str() {
         "" => 1.0,
         "k" | "kilo" => 1e3,
         "m" | "mega" => 1e6,
@@ -121,32 +203,25 @@ fn bandwidth(text: &str) -> Option<NonZeroU64> {
         "mi" => 1024.0 * 1024.0,
         "gi" => 1024.0 * 1024.0 * 1024.0,
         _ => return None,
-    };
-    NonZeroU64::new((number * bits) as u64).filter(|bits| bits.get() >= BANDWIDTH_MIN)
+    })
 }
 
-/// `10 ms`, `0.5s`, `200 microseconds`.
-fn time(text: &str) -> Option<Duration> {
-    let (number, unit) = number_and_unit(text)?;
-    let seconds = match unit.trim_end_matches('s') {
-        "n" | "nanosecond" => 1e-9,
-        "u" | "µ" | "μ" | "microsecond" => 1e-6,
-        "m" | "millisecond" => 1e-3,
-        "" | "sec" | "second" => 1.0,
+fn duration((number, unit): (f64, &str)) -> Option<Duration> {
+    let duration = Duration::try_from_secs_f64(number * seconds_per(unit)?).ok()?;
+    (duration <= LINK_TIME_MAX).then_some(duration)
+}
+
+fn bandwidth((number, unit): (f64, &str)) -> Option<NonZeroU64> {
+    NonZeroU64::new((number * bits_per(unit)?) as u64).filter(|bits| bits.get() >= BANDWIDTH_MIN)
+}
+
+fn fraction((number, unit): (f64, &str)) -> Option<f64> {
+    let fraction = match unit {
+        "" => number,
+        _ if Property::Loss.has_unit(unit) => number / 100.0,
         _ => return None,
     };
-    let time = Duration::try_from_secs_f64(number * seconds).ok()?;
-    (time <= LINK_TIME_MAX).then_some(time)
-}
-
-/// `0.01`, or `1%`.
-fn share(text: &str) -> Option<f64> {
-    let text = text.trim();
-    let share = match text.strip_suffix('%') {
-        Some(percent) => percent.trim_end().parse::<f64>().ok()? / 100.0,
-        None => text.parse().ok()?,
-    };
-    (0.0..=1.0).contains(&share).then_some(share)
+    (0.0..=1.0).contains(&fraction).then_some(fraction)
 }
 
 #[cfg(test)]
@@ -154,44 +229,49 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_have_units() {
-        let ms = |ms| Some(Duration::from_micros(ms));
-        assert_eq!(time("10 ms"), ms(10_000));
-        assert_eq!(time("0.5s"), ms(500_000));
-        assert_eq!(time("200 us"), ms(200));
-        assert_eq!(time("3 microseconds"), ms(3));
-        assert_eq!(time("0 ms"), ms(0));
-        for text in ["10", "", "ms", "-1 ms", "10 km", "61 s", "1.2.3 ms"] {
-            assert_eq!(time(text), None, "{text:?}");
+    fn durations_need_a_unit() {
+        let parse = |text| quantity(text).and_then(duration);
+        for (text, micros) in [
+            ("10 ms", 10_000),
+            ("0.5s", 500_000),
+            ("200 us", 200),
+            ("3 microseconds", 3),
+            ("0 ms", 0),
+            ("1,5 ms", 1_500),
+            ("0,125 s", 125_000),
+            ("2e-3 s", 2_000),
+        ] {
+            assert_eq!(parse(text), Some(Duration::from_micros(micros)), "{text}");
+        }
+        for text in ["10", "", "ms", "-1 ms", "10 km", "61 s", "1.2.3 ms", "1,500 ms"] {
+            assert_eq!(parse(text), None, "{text:?}");
         }
     }
 
     #[test]
-    fn traits_that_make_no_sense_are_told() {
-        let mut link = Traits::default();
+    fn invalid_properties_are_reported_and_the_others_applied() {
+        let mut link = Properties::default();
         assert_eq!(link.applied(), None);
-        link.note("latency", "10");
-        link.note("packet_loss", "0.25");
-        link.note("bandwidth", "1 GB");
-        link.note("colour", "red");
+        link.set(Property::Latency, "10", "");
+        link.set(Property::Loss, "25", "%");
+        link.set(Property::Bandwidth, "1 GB", "");
         assert_eq!(link.applied(), Some(LinkTraits { loss: 0.25, ..LinkTraits::default() }));
-        let told: Vec<String> =
-            not_applied([&link, &link].into_iter()).iter().map(ToString::to_string).collect();
-        assert_eq!(
-            told,
+        assert!(matches!(
+            not_applied([&link, &link].into_iter())[..],
             [
-                "the latency of 2 links was ignored: expected a duration of at most 1 minute, such as 10 ms",
-                "the bandwidth of 2 links was ignored: expected a bandwidth of at least 10 kbit, such as 10 Mbit",
+                Told::NotApplied { name: "latency", links: Count(2), .. },
+                Told::NotApplied { name: "bandwidth", links: Count(2), .. }
             ]
-        );
+        ));
     }
 
     #[test]
     fn bandwidths_are_in_bits() {
-        let read = ["10 Mbit", "1.5Gbit/s", "64 kbps", "10 Kibit"].map(bandwidth);
-        assert_eq!(read, [10_000_000, 1_500_000_000, 64_000, 10_240].map(NonZeroU64::new));
+        let parse = |text| quantity(text).and_then(bandwidth);
+        let parsed = ["10 Mbit", "1.5Gbit/s", "64 kbps", "10 Kibit"].map(parse);
+        assert_eq!(parsed, [10_000_000, 1_500_000_000, 64_000, 10_240].map(NonZeroU64::new));
         for text in ["100000", "10 MBps", "0 Mbit", "9 kbit", "-1 Mbit", "Mbit"] {
-            assert_eq!(bandwidth(text), None, "{text:?}");
+            assert_eq!(parse(text), None, "{text:?}");
         }
     }
 }

@@ -1,0 +1,160 @@
+//! What the attributes of a link mean, in any format.
+
+use super::link_traits::{Properties, Property};
+
+/// No attribute with a longer name has a meaning.
+const NAME_BYTES_MAX: usize = 64;
+
+/// Parts of names that suggest a link property, in lower case and without punctuation.
+const RELATED: [&str; 8] =
+    ["latency", "jitter", "packetloss", "bandwidth", "delay", "linkspeed", "throughput", "bitrate"];
+/// Words that do so at the start of a name.
+const RELATED_WORDS: [&str; 7] = ["rtt", "ping", "bw", "loss", "capacity", "speed", "datarate"];
+
+/// How a file gives the direction of a link.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Direction {
+    #[default]
+    Undirected,
+    /// The syntax of the format makes it directed. The file is refused.
+    Declared,
+    /// An attribute or comment marks it as directed, often just by a program's default. The file is
+    /// read with a warning.
+    Marked,
+}
+
+/// The meaning of an attribute's name.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Meaning {
+    /// A link property, with the unit in its name if any, as in `latency_ms` or `Latency (ms)`.
+    Property(Property, String),
+    /// `directed`, `direction` or `dir`.
+    Direction,
+    /// `type`, which Gephi uses for the direction and others for anything.
+    Type,
+    /// It resembles a link property but is not one, such as `delay`. Holds the name.
+    Related(String),
+    Other,
+}
+
+impl Meaning {
+    pub(super) fn of(name: &str) -> Self {
+        if name.len() > NAME_BYTES_MAX {
+            return Self::Other;
+        }
+        let letters = name.chars().filter(char::is_ascii_alphanumeric);
+        let plain: String = letters.map(|c| c.to_ascii_lowercase()).collect();
+        let property = |property: Property| {
+            let unit = strip_name(name, property.name())?;
+            (unit.is_empty() || property.has_unit(unit))
+                .then(|| Self::Property(property, unit.into()))
+        };
+        let first_word = name.split(|c: char| !c.is_ascii_alphabetic()).next().unwrap_or_default();
+        let is_related = || {
+            RELATED.iter().any(|part| plain.contains(part))
+                || RELATED_WORDS.iter().any(|word| first_word.eq_ignore_ascii_case(word))
+        };
+        match plain.as_str() {
+            "directed" | "isdirected" | "direction" | "dir" => Self::Direction,
+            "type" | "edgetype" => Self::Type,
+            _ if is_related() => {
+                Property::ALL.into_iter().find_map(property).unwrap_or(Self::Related(name.into()))
+            }
+            _ => Self::Other,
+        }
+    }
+
+    /// Whether it is or resembles a link property.
+    pub(super) fn is_property_like(&self) -> bool {
+        matches!(self, Self::Property(..) | Self::Related(_))
+    }
+}
+
+/// What follows `prefix` in `name`, without brackets. Case and word separators are ignored.
+fn strip_name<'a>(name: &'a str, prefix: &str) -> Option<&'a str> {
+    let is_punctuation = |c: char| " _-.()[]".contains(c);
+    let mut rest = name;
+    for word in prefix.split('_') {
+        let (start, after) =
+            rest.trim_start_matches(is_punctuation).split_at_checked(word.len())?;
+        rest = start.eq_ignore_ascii_case(word).then_some(after)?;
+    }
+    Some(rest.trim_matches(is_punctuation))
+}
+
+/// Whether `value` is how a spreadsheet, R, Python or a database writes a missing value.
+pub(super) fn is_missing(value: &str) -> bool {
+    matches!(
+        value,
+        "" | "NA" | "N/A" | "n/a" | "#N/A" | "<NA>" | "NaN" | "nan" | "None" | "null" | "NULL"
+    )
+}
+
+/// Everything that a file says about a link, apart from its ends.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub(super) struct LinkAttributes {
+    pub(super) properties: Properties,
+    pub(super) direction: Direction,
+}
+
+impl LinkAttributes {
+    pub(super) fn with_direction(direction: Direction) -> Self {
+        Self { direction, ..Self::default() }
+    }
+
+    /// Applies an attribute if it is a property or a direction.
+    pub(super) fn set(&mut self, meaning: &Meaning, value: &str) {
+        let is_any = |words: &[&str]| words.iter().any(|word| value.eq_ignore_ascii_case(word));
+        let is_directed = match meaning {
+            _ if is_missing(value) => false,
+            Meaning::Property(property, unit) => {
+                self.properties.set(*property, value, unit);
+                false
+            }
+            Meaning::Direction => !is_any(&[
+                "0",
+                "false",
+                "no",
+                "none",
+                "both",
+                "undirected",
+                "mutual",
+                "bidirectional",
+            ]),
+            Meaning::Type => is_any(&["directed"]),
+            Meaning::Related(_) | Meaning::Other => false,
+        };
+        if is_directed && self.direction == Direction::Undirected {
+            self.direction = Direction::Marked;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_may_carry_a_unit() {
+        for (name, property, unit) in [
+            ("LATENCY", Property::Latency, ""),
+            ("latency_ms", Property::Latency, "ms"),
+            ("Jitter (µs)", Property::Jitter, "µs"),
+            ("packetLoss", Property::Loss, ""),
+            ("Packet loss [%]", Property::Loss, "%"),
+            ("bandwidthMbps", Property::Bandwidth, "Mbps"),
+        ] {
+            assert_eq!(Meaning::of(name), Meaning::Property(property, unit.into()), "{name}");
+        }
+    }
+
+    #[test]
+    fn related_names_are_recognised() {
+        for name in ["delay", "rtt_ms", "host_bandwidth_up", "latency_p99", "LinkSpeedRaw"] {
+            assert_eq!(Meaning::of(name), Meaning::Related(name.into()));
+        }
+        for name in ["weight", "glossary", "mapping", "Latitude"] {
+            assert_eq!(Meaning::of(name), Meaning::Other, "{name}");
+        }
+    }
+}

@@ -1,0 +1,292 @@
+//! Collects the nodes and links that a reader finds, and makes a network of them.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use petgraph::unionfind::UnionFind;
+
+use super::attribute::{Direction, LinkAttributes, Meaning, is_missing};
+use super::error::{ImportError, Unread};
+use super::ids::Ids;
+use super::label::{Labels, excerpt, label};
+use super::limits::{LINKS_WITH_PROPERTIES_MAX, Limit};
+use super::link_traits::{self, LinkTraits, Properties};
+use super::notice::{Count, Told, Warning};
+use super::options::ImportOptions;
+use super::spelling;
+use crate::topology::{Graph, LINKS_MAX, Link, graph, ordered};
+
+/// The most names that a warning lists.
+const EXAMPLES_MAX: usize = 5;
+/// The value of [`Entry::properties`] for a link that has none.
+const NO_PROPERTIES: u32 = u32::MAX;
+
+/// A graph under construction. A node is known by its index, in order of first appearance.
+#[derive(Debug, Default)]
+pub(super) struct Builder {
+    ids: Ids,
+    labels: BTreeMap<u32, String>,
+    /// Nodes that contain other nodes.
+    groups: BTreeSet<u32>,
+    /// The number of nodes that were declared rather than just named by a link.
+    declared: usize,
+    duplicate_id: Option<u32>,
+    links: Vec<Entry>,
+    /// Kept apart from `links` because they are large, and most links have none.
+    properties: Vec<Properties>,
+    declared_directed: usize,
+    marked_directed: usize,
+    unapplied: BTreeSet<String>,
+    changes: Vec<Told>,
+    warnings: Vec<Warning>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Entry {
+    ends: Link,
+    /// An index into [`Builder::properties`].
+    properties: u32,
+}
+
+/// A finished network.
+pub(super) struct Built {
+    pub(super) graph: Graph,
+    pub(super) labels: Labels,
+    pub(super) links: Vec<((u32, u32), LinkTraits)>,
+    pub(super) changes: Vec<Told>,
+    pub(super) warnings: Vec<Warning>,
+}
+
+impl Builder {
+    /// Returns the index of a node, and adds it if it is new.
+    pub(super) fn node(&mut self, id: &str) -> Result<u32, Limit> {
+        self.ids.insert(id)
+    }
+
+    /// Like [`node`](Self::node), for formats that list their nodes. Must precede all links.
+    pub(super) fn declare(&mut self, id: &str) -> Result<u32, Limit> {
+        let index = self.node(id)?;
+        if self.ids.len() == self.declared {
+            self.duplicate_id.get_or_insert(index);
+        }
+        self.declared = self.ids.len();
+        Ok(index)
+    }
+
+    /// Sets a node's label, unless `text` is blank.
+    pub(super) fn label(&mut self, node: u32, text: &str) {
+        let label = label(text);
+        if !label.is_empty() {
+            self.labels.insert(node, label);
+        }
+    }
+
+    /// Marks a node as a container of others. It is left out unless it has a link.
+    pub(super) fn group(&mut self, node: u32) {
+        self.groups.insert(node);
+    }
+
+    /// Applies an attribute to `link`, or records that it cannot be applied.
+    pub(super) fn attribute(&mut self, link: &mut LinkAttributes, meaning: &Meaning, value: &str) {
+        let value = value.trim();
+        link.set(meaning, value);
+        if let (Meaning::Related(name), false) = (meaning, is_missing(value)) {
+            self.unapplied(|| format!("`{}`", excerpt(name)));
+        }
+    }
+
+    /// Records an attribute of a node or graph if it looks like a link property.
+    pub(super) fn foreign_attribute(&mut self, owner: &str, name: &str) {
+        if Meaning::of(name).is_property_like() {
+            self.unapplied(|| format!("`{}` of a {owner}", excerpt(name)));
+        }
+    }
+
+    /// Records something that looks like a link property but is not applied.
+    pub(super) fn unapplied(&mut self, description: impl FnOnce() -> String) {
+        if self.unapplied.len() < EXAMPLES_MAX {
+            self.unapplied.insert(description());
+        }
+    }
+
+    pub(super) fn warn(&mut self, warning: Warning) {
+        if !self.warnings.contains(&warning) {
+            self.warnings.push(warning);
+        }
+    }
+
+    /// Checks that `more` links would be within the limit.
+    pub(super) fn check_room(&self, more: u64) -> Result<(), Unread> {
+        if self.links.len() as u64 + more > LINKS_MAX { Err(Unread::TooManyLinks) } else { Ok(()) }
+    }
+
+    pub(super) fn link(&mut self, ends: Link, link: &LinkAttributes) -> Result<(), ImportError> {
+        self.check_room(1)?;
+        let mut properties = NO_PROPERTIES;
+        if link.properties != Properties::default() {
+            if self.properties.len() == LINKS_WITH_PROPERTIES_MAX {
+                return Err(Limit::LinksWithProperties.into());
+            }
+            properties = self.properties.len() as u32;
+            self.properties.push(link.properties);
+        }
+        self.declared_directed += usize::from(link.direction == Direction::Declared);
+        self.marked_directed += usize::from(link.direction == Direction::Marked);
+        self.links.push(Entry { ends, properties });
+        Ok(())
+    }
+
+    /// The node ids so far, by index.
+    pub(super) fn ids(&self) -> impl ExactSizeIterator<Item = &str> {
+        self.ids.iter()
+    }
+
+    pub(super) fn contains(&self, id: &str) -> bool {
+        self.ids.find(id).is_some()
+    }
+
+    /// The links so far, in file order.
+    pub(super) fn links(&self) -> impl ExactSizeIterator<Item = Link> {
+        self.links.iter().map(|link| link.ends)
+    }
+
+    /// Simplifies the graph, checks that it is a usable network, and numbers its nodes.
+    pub(super) fn finish(mut self, options: &ImportOptions) -> Result<Built, Unread> {
+        self.check_direction(options.undirected)?;
+        self.warn_of_declarations();
+        let components = self.components();
+        self.simplify();
+        let kept = self.largest_component(&components, options.largest_piece)?;
+        if self.declared == 0 {
+            self.warnings.extend(spelling::likely_mistake(&self.ids));
+        }
+        let order = self.order(kept);
+        let mut numbers = vec![None; self.ids.len()];
+        for (number, index) in (0..).zip(&order) {
+            numbers[*index as usize] = Some(number);
+        }
+        self.links.retain_mut(|Entry { ends, .. }| {
+            let renumbered = numbers[ends.0 as usize].zip(numbers[ends.1 as usize]);
+            *ends = renumbered.map_or(*ends, ordered);
+            renumbered.is_some()
+        });
+        let links = self.link_properties();
+        let labels = self.labels(&order);
+        let graph = graph(order.len() as u32, self.links.into_iter().map(|it| it.ends).collect());
+        Ok(Built { graph, labels, links, changes: self.changes, warnings: self.warnings })
+    }
+
+    fn check_direction(&mut self, is_allowed: bool) -> Result<(), Unread> {
+        match Count(self.declared_directed + self.marked_directed) {
+            Count(0) => {}
+            links if is_allowed => self.changes.push(Told::Directed(links)),
+            links if self.declared_directed == 0 => self.warn(Warning::Direction(links)),
+            links => return Err(Unread::Directed(links)),
+        }
+        Ok(())
+    }
+
+    fn warn_of_declarations(&mut self) {
+        if let Some(index) = self.duplicate_id {
+            self.warn(Warning::DuplicateId(excerpt(self.ids.get(index))));
+        }
+        let count = self.ids.len() - self.declared;
+        if self.declared > 0 && count > 0 {
+            let ids = self.ids().skip(self.declared).take(EXAMPLES_MAX).map(excerpt).collect();
+            self.warn(Warning::Undeclared { ids, count });
+        }
+        if !self.unapplied.is_empty() {
+            self.warn(Warning::Unapplied(self.unapplied.iter().cloned().collect()));
+        }
+    }
+
+    /// The representative of each node's component.
+    fn components(&self) -> Vec<u32> {
+        let mut components = UnionFind::new(self.ids.len());
+        for (a, b) in self.links() {
+            components.union(a, b);
+        }
+        components.into_labeling()
+    }
+
+    /// Drops self-loops and merges duplicates. For each property, the first value wins.
+    fn simplify(&mut self) {
+        let count = |number: usize| (number > 0).then_some(Count(number));
+        let before = self.links.len();
+        self.links.retain(|link| link.ends.0 != link.ends.1);
+        self.changes.extend(count(before - self.links.len()).map(Told::Loops));
+        let (before, mut conflicts) = (self.links.len(), 0);
+        // Property indices follow file order, and links without properties sort last.
+        self.links.sort_unstable_by_key(|link| (ordered(link.ends), link.properties));
+        self.links.dedup_by(|later, first| {
+            let is_duplicate = ordered(later.ends) == ordered(first.ends);
+            if is_duplicate && let Some(&other) = self.properties.get(later.properties as usize) {
+                conflicts += usize::from(self.properties[first.properties as usize].fill(&other));
+            }
+            is_duplicate
+        });
+        self.changes.extend(count(before - self.links.len()).map(Told::Parallel));
+        self.warnings.extend(count(conflicts).map(Warning::ConflictingDuplicates));
+    }
+
+    /// The indices of the nodes to keep.
+    fn largest_component(
+        &mut self,
+        components: &[u32],
+        may_drop: bool,
+    ) -> Result<Vec<u32>, Unread> {
+        let mut sizes = vec![0usize; components.len()];
+        components.iter().for_each(|component| sizes[*component as usize] += 1);
+        // A group without links is a component by itself.
+        let mut groups = 0;
+        for group in self.groups.iter().map(|group| *group as usize) {
+            if sizes[group] == 1 {
+                (sizes[group], groups) = (0, groups + 1);
+            }
+        }
+        self.warnings.extend((groups > 0).then_some(Warning::Groups(groups)));
+        let nodes = components.len() - groups;
+        let largest = (0u32..).zip(&sizes).min_by_key(|(_, size)| Reverse(**size));
+        let Some((largest, &taken)) = largest.filter(|_| nodes > 0) else {
+            return Err(Unread::Empty);
+        };
+        if taken < nodes {
+            sizes.retain(|size| *size > 0);
+            sizes.sort_unstable_by_key(|size| Reverse(*size));
+            if !may_drop {
+                return Err(Unread::Pieces(sizes));
+            }
+            self.changes.push(Told::Piece { pieces: sizes.len(), taken, nodes });
+        }
+        Ok((0..).zip(components).filter(|(_, it)| **it == largest).map(|it| it.0).collect())
+    }
+
+    /// Sorts nodes by id if all ids are integers. Otherwise they stay in file order.
+    fn order(&self, mut nodes: Vec<u32>) -> Vec<u32> {
+        if let Some(values) = self.ids().map(|id| id.parse().ok()).collect::<Option<Vec<u64>>>() {
+            nodes.sort_by_key(|node| values[*node as usize]);
+        }
+        nodes
+    }
+
+    fn link_properties(&mut self) -> Vec<((u32, u32), LinkTraits)> {
+        let given = self.links.iter().filter_map(|Entry { ends: (a, b), properties }| {
+            Some(((a + 1, b + 1), self.properties.get(*properties as usize)?))
+        });
+        self.changes.extend(link_traits::not_applied(given.clone().map(|link| link.1)));
+        let mut links: Vec<_> =
+            given.filter_map(|(ends, it)| Some((ends, it.applied()?))).collect();
+        links.sort_unstable_by_key(|link| link.0);
+        self.changes.extend((!links.is_empty()).then_some(Told::Traits(Count(links.len()))));
+        links
+    }
+
+    /// The labels of `nodes`, or none if they would only repeat the node numbers.
+    fn labels(&mut self, nodes: &[u32]) -> Labels {
+        let of =
+            |node: &u32| self.labels.remove(node).unwrap_or_else(|| label(self.ids.get(*node)));
+        let labels: Vec<String> = nodes.iter().map(of).collect();
+        let is_plain = (1u32..).zip(&labels).all(|(number, label)| *label == number.to_string());
+        Labels(if is_plain { Vec::new() } else { labels })
+    }
+}

@@ -1,0 +1,247 @@
+//! Turns the bytes of a file into UTF-8 text: decompression, encodings and line ends.
+
+use std::borrow::Cow;
+
+use encoding_rs::{DecoderResult, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
+use flate2::{Decompress, FlushDecompress, Status};
+
+use super::error::{ImportError, line_at};
+use super::limits::{BYTES_MAX, Limit, STREAM_BYTES_MAX};
+use super::notice::Warning;
+use super::options::Encoding;
+
+/// How much of a file is examined to recognise binary data and UTF-16 without a byte order mark.
+const PREFIX_BYTES: usize = 1024;
+/// How much is decompressed or converted between checks of the size limit.
+const CHUNK_BYTES: usize = 1 << 16;
+
+/// The offset and magic bytes of binary formats.
+const SIGNATURES: [(usize, &[u8], &str); 20] = [
+    (0, b"PK\x03\x04", "a ZIP archive or an Excel or OpenDocument workbook"),
+    (0, b"\xd0\xcf\x11\xe0", "an Excel workbook"),
+    (0, b"\x1f\x8b", "compressed with gzip twice"),
+    (4, b"1AY&SY", "compressed with bzip2"),
+    (0, b"\xfd7zXZ", "compressed with xz"),
+    (0, b"\x28\xb5\x2f\xfd", "compressed with Zstandard"),
+    (0, b"7z\xbc\xaf", "a 7-Zip archive"),
+    (257, b"ustar\0", "a tar archive"),
+    (257, b"ustar  \0", "a tar archive"),
+    (0, b"PAR1\x15", "Parquet"),
+    (0, b"ARROW1\0", "Feather (Arrow)"),
+    (0, b"\x89HDF", "HDF5"),
+    (0, b"\x93NUMPY", "a NumPy array"),
+    (0, b"SQLite format 3\0", "an SQLite database"),
+    (0, b"r\x02\x01\0", "a Stata data set"),
+    (0, b"<stata_dta>", "a Stata data set"),
+    (0, b"X\n\0\0", "R data"),
+    (0, b"RDX3\n", "R data"),
+    (0, b"\x89PNG", "a PNG image"),
+    (0, b"%PDF-", "a PDF document"),
+];
+
+/// The text of a file.
+pub(super) struct Decoded<'a> {
+    text: Cow<'a, str>,
+    pub(super) is_gzip: bool,
+    /// The name of the encoding, unless it is UTF-8.
+    pub(super) encoding: Option<&'static str>,
+    /// If the encoding was guessed, the first line that is not UTF-8.
+    guessed_at: Option<usize>,
+}
+
+/// Decodes a file. Lines of the result end in `\n` or `\r\n`.
+pub(super) fn decode(bytes: &[u8], given: Option<Encoding>) -> Result<Decoded<'_>, ImportError> {
+    if bytes.len() > BYTES_MAX {
+        return Err(Limit::Bytes.into());
+    }
+    let is_gzip = bytes.starts_with(b"\x1f\x8b");
+    let bytes = if is_gzip { Cow::Owned(decompress(bytes)?) } else { Cow::Borrowed(bytes) };
+    if let Some(format) = binary_format(&bytes) {
+        return Err(ImportError::Unsupported(format.into()));
+    }
+    let known = encoding_rs::Encoding::for_bom(&bytes).map(|(encoding, _)| encoding);
+    let known = known.or(given.map(|given| given.0)).or_else(|| unmarked_utf16(&bytes));
+    let is_utf16 = known.is_some_and(|known| known == UTF_16LE || known == UTF_16BE);
+    // Some programs pad a file with zeros, so only those before the end count.
+    let content = bytes.iter().rposition(|byte| *byte != 0).map_or(bytes.len(), |last| last + 1);
+    if !is_utf16 && bytes[..content.min(PREFIX_BYTES)].contains(&0) {
+        return Err(ImportError::Unsupported("binary data".into()));
+    }
+    let (text, encoding, guessed_at) = match known.filter(|known| *known != UTF_8) {
+        Some(known) => (transcode(&bytes, known)?.into(), known, None),
+        None => match utf8(bytes) {
+            Ok(text) => (text, UTF_8, None),
+            Err((bytes, offset)) => {
+                let line = line_at(&bytes, offset);
+                match declared_in_xml(&bytes) {
+                    _ if given == Some(Encoding(UTF_8)) => {
+                        return Err(ImportError::Encoding { encoding: UTF_8.name(), line });
+                    }
+                    Some(declared) => (transcode(&bytes, declared)?.into(), declared, None),
+                    None => (repair(&bytes)?.into(), WINDOWS_1252, Some(line)),
+                }
+            }
+        },
+    };
+    let encoding = (encoding != UTF_8).then(|| encoding.name());
+    Ok(Decoded { text: with_line_feeds(text)?, is_gzip, encoding, guessed_at })
+}
+
+impl Decoded<'_> {
+    /// The text without byte order mark, padding and the end-of-file character of DOS.
+    pub(super) fn text(&self) -> &str {
+        self.text.trim_start_matches('\u{feff}').trim_end_matches(['\0', '\u{1a}'])
+    }
+
+    /// Checks a guessed encoding against the node ids that resulted. Western names have occasional
+    /// accents, whereas other scripts turn into runs of them.
+    pub(super) fn check_guess<'i>(
+        &self,
+        mut ids: impl Iterator<Item = &'i str>,
+    ) -> Result<Option<Warning>, ImportError> {
+        let Some(line) = self.guessed_at else { return Ok(None) };
+        let is_garbled = |id: &str| {
+            let is_high = |c: char| ('\u{80}'..='\u{ff}').contains(&c);
+            let longest = id.split(|c| !is_high(c)).map(|run| run.chars().count()).max();
+            longest > Some(2)
+                || longest > Some(0) && !id.contains(|c: char| c.is_ascii_alphabetic())
+        };
+        if ids.any(is_garbled) {
+            return Err(ImportError::Encoding { encoding: UTF_8.name(), line });
+        }
+        Ok(Some(Warning::GuessedEncoding))
+    }
+}
+
+/// Decompresses all members of a gzip file.
+fn decompress(mut bytes: &[u8]) -> Result<Vec<u8>, ImportError> {
+    const WINDOW_BITS: u8 = 15;
+    let (mut plain, mut chunk) = (Vec::new(), vec![0; CHUNK_BYTES]);
+    let mut member = Decompress::new_gzip(WINDOW_BITS);
+    loop {
+        let before = (member.total_in(), member.total_out());
+        let status = member.decompress(bytes, &mut chunk, FlushDecompress::None);
+        let status = status.map_err(|error| ImportError::Gzip(error.to_string()))?;
+        let read = (member.total_in() - before.0) as usize;
+        let written = (member.total_out() - before.1) as usize;
+        if plain.len() + written > STREAM_BYTES_MAX {
+            return Err(Limit::StreamBytes.into());
+        }
+        plain.extend_from_slice(&chunk[..written]);
+        bytes = &bytes[read..];
+        match status {
+            Status::StreamEnd if bytes.iter().all(|padding| *padding == 0) => return Ok(plain),
+            Status::StreamEnd => member = Decompress::new_gzip(WINDOW_BITS),
+            _ if read + written == 0 => return Err(ImportError::Gzip("it is truncated".into())),
+            _ => {}
+        }
+    }
+}
+
+fn binary_format(bytes: &[u8]) -> Option<&'static str> {
+    let matches = |(offset, magic, _): &(usize, &[u8], _)| {
+        bytes.get(*offset..).is_some_and(|rest| rest.starts_with(magic))
+    };
+    match bytes {
+        [0x80, 2..=5, ..] => Some("a Python pickle"),
+        [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => Some("UTF-32 text"),
+        _ => SIGNATURES.into_iter().find(matches).map(|(_, _, name)| name),
+    }
+}
+
+/// Recognises UTF-16 by the zero bytes of its ASCII characters, which share a parity.
+fn unmarked_utf16(bytes: &[u8]) -> Option<&'static encoding_rs::Encoding> {
+    let units = || bytes[..bytes.len().min(PREFIX_BYTES)].chunks_exact(2);
+    let is_text = |byte: u8| byte.is_ascii_graphic() || byte.is_ascii_whitespace();
+    let fits = |low: usize| {
+        let ascii = units().filter(|unit| is_text(unit[low]) && unit[1 - low] == 0).count();
+        let has_controls = units().any(|unit| unit[1 - low] == 0 && unit[low] < b'\t');
+        ascii * 8 > units().count() && !has_controls
+    };
+    [UTF_16LE, UTF_16BE].into_iter().enumerate().find(|(low, _)| fits(*low)).map(|found| found.1)
+}
+
+/// The encoding in `<?xml … encoding="…"?>`, unless it is one that the bytes have ruled out.
+fn declared_in_xml(bytes: &[u8]) -> Option<&'static encoding_rs::Encoding> {
+    let declaration = bytes.strip_prefix(b"<?xml")?.utf8_chunks().next()?.valid();
+    let (_, rest) = declaration.split_once("?>")?.0.split_once("encoding")?;
+    let Encoding(encoding) = rest.split(['"', '\'']).nth(1)?.parse().ok()?;
+    (encoding.output_encoding() != UTF_8).then_some(encoding)
+}
+
+/// Validates UTF-8 without copying. An error holds the bytes and the first invalid offset.
+fn utf8(bytes: Cow<'_, [u8]>) -> Result<Cow<'_, str>, (Cow<'_, [u8]>, usize)> {
+    match bytes {
+        Cow::Borrowed(slice) => {
+            str::from_utf8(slice).map(Cow::Borrowed).map_err(|error| (bytes, error.valid_up_to()))
+        }
+        Cow::Owned(vector) => String::from_utf8(vector).map(Cow::Owned).map_err(|error| {
+            let offset = error.utf8_error().valid_up_to();
+            (error.into_bytes().into(), offset)
+        }),
+    }
+}
+
+fn transcode(
+    mut bytes: &[u8],
+    encoding: &'static encoding_rs::Encoding,
+) -> Result<String, ImportError> {
+    let mut decoder = encoding.new_decoder_with_bom_removal();
+    let (mut text, mut chunk) = (String::new(), String::with_capacity(CHUNK_BYTES));
+    loop {
+        chunk.clear();
+        let (result, read) = decoder.decode_to_string_without_replacement(bytes, &mut chunk, true);
+        bytes = &bytes[read..];
+        append(&mut text, &chunk)?;
+        match result {
+            DecoderResult::InputEmpty => return Ok(text),
+            DecoderResult::OutputFull => {}
+            DecoderResult::Malformed(..) => {
+                let line = line_at(text.as_bytes(), text.len());
+                return Err(ImportError::Encoding { encoding: encoding.name(), line });
+            }
+        }
+    }
+}
+
+/// Keeps valid UTF-8 and reads all other bytes as windows-1252. Unlike replacement characters, this
+/// keeps different names different.
+fn repair(bytes: &[u8]) -> Result<String, Limit> {
+    if bytes.len() > STREAM_BYTES_MAX {
+        return Err(Limit::StreamBytes);
+    }
+    let all: Vec<u8> = (0..=u8::MAX).collect();
+    let table: Vec<char> = WINDOWS_1252.decode_without_bom_handling(&all).0.chars().collect();
+    let mut text = String::new();
+    for chunk in bytes.utf8_chunks() {
+        append(&mut text, chunk.valid())?;
+        text.extend(chunk.invalid().iter().map(|byte| table[usize::from(*byte)]));
+    }
+    Ok(text)
+}
+
+fn append(text: &mut String, more: &str) -> Result<(), Limit> {
+    if text.len() + more.len() > STREAM_BYTES_MAX {
+        return Err(Limit::StreamBytes);
+    }
+    text.push_str(more);
+    Ok(())
+}
+
+/// Replaces carriage returns that end a line by themselves.
+fn with_line_feeds(text: Cow<'_, str>) -> Result<Cow<'_, str>, Limit> {
+    let is_alone = |bytes: &[u8], at: usize| bytes.get(at + 1).is_some_and(|next| *next != b'\n');
+    if !text.match_indices('\r').any(|(at, _)| is_alone(text.as_bytes(), at)) {
+        return Ok(text);
+    }
+    if text.len() > STREAM_BYTES_MAX {
+        return Err(Limit::StreamBytes);
+    }
+    let mut bytes = text.into_owned().into_bytes();
+    for at in 0..bytes.len() {
+        if bytes[at] == b'\r' && is_alone(&bytes, at) {
+            bytes[at] = b'\n';
+        }
+    }
+    Ok(String::from_utf8(bytes).expect("ASCII was replaced with ASCII").into())
+}

@@ -1,0 +1,302 @@
+//! Finds the titles, the header and the node columns of an edge list.
+
+use std::collections::BTreeSet;
+
+use super::line::{arrow_direction, has_attributes, is_number};
+use super::rows::{Row, Rows};
+use super::sample::{PREAMBLE_ROWS_MAX, Sample, counts_rows, share_values, used_columns, values};
+use super::{lookalike, names};
+use crate::topology::file::attribute::is_missing;
+use crate::topology::file::error::{Ambiguity, ImportError, ReadError};
+use crate::topology::file::label::excerpt;
+use crate::topology::file::options::{Column, ImportOptions, Separator};
+
+/// The most column names that an error lists.
+const LISTED_COLUMNS_MAX: usize = 8;
+
+pub(super) struct Layout {
+    /// The number of rows above the first link, including the header unless it is a comment.
+    pub(super) skipped: usize,
+    /// The number of those rows that are not the header.
+    pub(super) titles: usize,
+    /// The column names. Empty without a header.
+    pub(super) names: Vec<String>,
+    pub(super) ends: [usize; 2],
+    /// The column between the nodes that holds an arrow.
+    pub(super) arrow: Option<usize>,
+}
+
+impl Layout {
+    /// Decides the layout of a sample that has at least one row.
+    pub(super) fn detect(
+        sample: &Sample<'_>,
+        separator: Separator,
+        options: &ImportOptions,
+    ) -> Result<Self, ReadError> {
+        let rows = &sample.rows[..];
+        let ambiguous = |row: usize, cause| ReadError::Ambiguous { at: rows[row].at, cause };
+        let (titles, header) = preamble(rows, separator, options);
+        let skipped = titles + usize::from(header.is_some());
+        let body = &rows[skipped..];
+        let commented = || commented_header(body, separator, options);
+        let is_commented = header.is_none();
+        let mut names: Vec<String> = match header {
+            Some(header) if separator == Separator::Arrow => arrow_header(header),
+            Some(header) => header.cells().map(String::from).collect(),
+            None => commented().unwrap_or_default(),
+        };
+        if header.is_some_and(|header| has_row_names(header, body)) {
+            names.insert(0, String::new());
+        }
+        let is_arrow = |row: &Row<'_>| arrow_direction(row.cell(1)).is_some();
+        let has_arrows = body.first().is_some_and(is_arrow)
+            && body.iter().all(|row| is_arrow(row) || row.width() < 2);
+        let arrow = (has_arrows || separator == Separator::Arrow).then_some(1);
+        let named = names::ends(names.iter().map(String::as_str));
+        // `V1`, `V2` and the like also head the columns of a matrix.
+        let is_matrix = |source: &str| {
+            lookalike::is_labelled_matrix(&names, body)
+                || names::could_be_nodes(source)
+                    && lookalike::is_matrix(body, 0, sample.is_complete)
+        };
+        let ends = match (&options.columns, named) {
+            (Some(columns), _) => {
+                let find = |column| position(column, &names, &rows[titles..]);
+                [find(&columns.0[0])?, find(&columns.0[1])?]
+            }
+            _ if arrow.is_some() => [0, 2],
+            (_, Some(ends)) if !is_matrix(&names[ends[0]]) => {
+                // Nodes are numbered as they appear in the rows, whatever a comment calls them.
+                if is_commented { [ends[0].min(ends[1]), ends[0].max(ends[1])] } else { ends }
+            }
+            _ => {
+                if let Some(format) = lookalike::format(sample, skipped) {
+                    return Err(ambiguous(0, Ambiguity::Resembles(format)));
+                }
+                unnamed_ends(&names, body, separator).map_err(|(row, cause)| {
+                    ambiguous(row.map_or(titles, |it| skipped + it), cause)
+                })?
+            }
+        };
+        Ok(Self { skipped, titles, names, ends, arrow })
+    }
+
+    /// How a user would refer to a column.
+    pub(super) fn column(&self, index: usize) -> Column {
+        match self.names.get(index).filter(|name| !name.is_empty()) {
+            Some(name) => Column::Name(excerpt(name)),
+            None => Column::Number(index + 1),
+        }
+    }
+}
+
+/// The number of title rows, and the header if the next row is one.
+fn preamble<'r, 'a>(
+    rows: &'r [Row<'a>],
+    separator: Separator,
+    options: &ImportOptions,
+) -> (usize, Option<&'r Row<'a>>) {
+    let candidates = rows.len().min(PREAMBLE_ROWS_MAX + 1);
+    let is_header = |at: &usize| {
+        is_named_header(&rows[*at], &rows[at + 1..], separator, options)
+            && !rows[..*at].iter().any(|title| is_link_of(title, &rows[at + 1..]))
+    };
+    let named = (0..candidates).rev().find(is_header).filter(|_| options.header != Some(false));
+    if let Some(at) = named {
+        return (at, Some(&rows[at]));
+    }
+    let is_above = |at: &usize| {
+        let (row, below) = (&rows[*at], &rows[at + 1..]);
+        row.filled().count() < 2 && !is_link_of(row, below)
+            || options.header != Some(false) && is_heading(row, below)
+    };
+    let above = (0..candidates.min(rows.len() - 1)).take_while(is_above).count();
+    let is_header = |header: &Row<'_>| {
+        // R leaves out the name of its first column. The words of a title are not column names.
+        let width = rows[above..].iter().map(Row::width).max().unwrap_or(0);
+        let is_too_wide = header.width() > width && separator.delimiter().is_none();
+        header.filled().count() >= 2 && header.width() + 1 >= width && !is_too_wide
+    };
+    match rows[..above].last().filter(|last| is_header(last)) {
+        Some(header) => (above - 1, Some(header)),
+        None if options.header == Some(true) && above == 0 => (0, Some(&rows[0])),
+        None if options.header == Some(true) && rows[above - 1].filled().count() < 2 => {
+            (above, Some(&rows[above]))
+        }
+        None => (above, None),
+    }
+}
+
+/// Whether `row` has the names that the options ask for, or else well-known ones.
+fn is_named_header(
+    row: &Row<'_>,
+    below: &[Row<'_>],
+    separator: Separator,
+    options: &ImportOptions,
+) -> bool {
+    if let Some(has_names) = has_requested_names(row, options) {
+        return has_names;
+    }
+    let Some(ends) = names::ends(row.cells()) else { return false };
+    let [source, target] = ends.map(|column| row.cell(column));
+    let could_be_nodes = names::could_be_nodes(source);
+    // Files that were joined repeat their header.
+    let links = || below.iter().filter(|other| !other.cells().eq(row.cells()));
+    let mut nodes = links().flat_map(|link| ends.map(|column| link.cell(column)));
+    let stem = source.trim_end_matches(|c: char| c.is_ascii_digit());
+    let is_numbered_alike = |node: &str| {
+        stem != source && node.strip_prefix(stem).is_some_and(|it| it.parse::<u64>().is_ok())
+    };
+    let is_sentence = separator.delimiter().is_none()
+        && ends != [0, 1]
+        && !names::are_all_known(row.cells())
+        && below.iter().all(|link| link.width() < row.width());
+    (!could_be_nodes || links().next().is_some())
+        && !is_sentence
+        && !nodes.any(|node| node == source || node == target || is_numbered_alike(node))
+}
+
+/// Whether `row` has all the column names in the options. `None` if they have none.
+fn has_requested_names(row: &Row<'_>, options: &ImportOptions) -> Option<bool> {
+    let names = options.columns.iter().flat_map(|columns| &columns.0);
+    let found = names.filter_map(|column| match column {
+        Column::Name(name) => Some(row.cells().any(|cell| cell.to_lowercase() == *name)),
+        Column::Number(_) => None,
+    });
+    found.reduce(|one, other| one && other)
+}
+
+/// Whether a row above `links` looks like one of them, so that it must not be skipped.
+fn is_link_of(row: &Row<'_>, links: &[Row<'_>]) -> bool {
+    let recurs = |name| links.iter().any(|link| link.cells().take(3).any(|cell| cell == name));
+    let mut cells = row.filled();
+    match (cells.next(), cells.next()) {
+        (Some(one), Some(other)) if is_number(one) && is_number(other) => true,
+        (Some(one), Some(other)) if !is_number(other) => {
+            recurs(one) || row.width() == 2 && recurs(other)
+        }
+        (Some(one), _) => recurs(one),
+        (None, _) => false,
+    }
+}
+
+/// Whether `row` is a title or a header, because it has words where the rows below have numbers.
+fn is_heading(row: &Row<'_>, below: &[Row<'_>]) -> bool {
+    let starts_with_digit = |cell: &str| cell.starts_with(|c: char| c.is_ascii_digit());
+    let is_word = |cell: &str| !starts_with_digit(cell) && !is_number(cell) && !is_missing(cell);
+    let is_numeric = |column: usize| {
+        let numbers = below.iter().filter(|row| starts_with_digit(row.cell(column)));
+        2 * numbers.count() >= below.len()
+    };
+    // pandas and R leave the name of the index column empty.
+    if row.cell(0).is_empty() && below.iter().all(|row| !row.cell(0).is_empty()) {
+        return true;
+    }
+    let words = row.filled().filter(|cell| is_word(cell) && !has_attributes(cell));
+    let is_text = words.count() >= 2 && row.filled().next().is_some_and(is_word);
+    let is_name = |(column, cell): (usize, &str)| {
+        is_word(cell) && !has_attributes(cell) && is_numeric(column)
+            || column >= 2 && names::is_attribute(cell) && !values(below, column).contains(cell)
+    };
+    is_text
+        && row.tail.is_none()
+        && row.cells().take(64).enumerate().any(is_name)
+        && !is_link_of(row, below)
+}
+
+/// The names in the comment above the first link, as SNAP and NumPy write them.
+fn commented_header(
+    body: &[Row<'_>],
+    separator: Separator,
+    options: &ImportOptions,
+) -> Option<Vec<String>> {
+    let first = body.first().filter(|_| options.header != Some(false))?;
+    let mut header = Row::default();
+    Rows::new(first.comments().next_back()?, 0, separator).next(&mut header).ok()?;
+    let is_named = has_requested_names(&header, options);
+    let fits = is_named.unwrap_or_else(|| match names::ends(header.cells()) {
+        // The words of a sentence could be taken for other columns.
+        Some(ends) if ends != [0, 1] && separator.delimiter().is_none() => {
+            names::are_all_known(header.cells())
+        }
+        ends => ends.is_some(),
+    });
+    (fits && header.width() == first.width()).then(|| header.cells().map(String::from).collect())
+}
+
+/// The names of `source -> target`, or of a header without an arrow.
+fn arrow_header(header: &Row<'_>) -> Vec<String> {
+    header
+        .cells()
+        .map(|name| if arrow_direction(name).is_some() { "" } else { name }.into())
+        .collect()
+}
+
+/// Whether the rows start with a name that the header has no cell for, as R's `write.table` and
+/// pandas' `to_string` write them.
+fn has_row_names(header: &Row<'_>, body: &[Row<'_>]) -> bool {
+    let is_wider = |row: &Row<'_>| row.width() == header.width() + 1;
+    let starts_alike = |row: &Row<'_>| row.line.starts_with('"') == header.line.starts_with('"');
+    let is_r = header.line.starts_with('"') && body.iter().all(starts_alike);
+    let is_pandas = header.line.starts_with(' ');
+    !body.is_empty()
+        && body.iter().all(is_wider)
+        && values(body, 0).len() == body.len()
+        && (is_r || is_pandas || lookalike::has_row_numbers(body, [0, 1, 2]))
+}
+
+/// The index of a column that the options select. `rows` starts with the header, if any.
+fn position(column: &Column, names: &[String], rows: &[Row<'_>]) -> Result<usize, ImportError> {
+    let found = match column {
+        Column::Number(number) => rows.iter().any(|row| row.width() >= *number).then(|| number - 1),
+        Column::Name(name) => names.iter().position(|other| other.to_lowercase() == *name),
+    };
+    found.ok_or_else(|| ImportError::NoColumn {
+        column: column.clone(),
+        found: listed(rows[0].cells()),
+    })
+}
+
+fn listed<'n>(names: impl Iterator<Item = &'n str>) -> Vec<String> {
+    names.take(LISTED_COLUMNS_MAX).map(|name| format!("`{}`", excerpt(name))).collect()
+}
+
+/// The node columns of a table whose header, if any, does not name them. An error may hold the row
+/// of `body` that shows the problem.
+fn unnamed_ends(
+    names: &[String],
+    body: &[Row<'_>],
+    separator: Separator,
+) -> Result<[usize; 2], (Option<usize>, Ambiguity)> {
+    let mut columns = used_columns(body);
+    if names.is_empty() {
+        if separator.delimiter().is_none()
+            && let Some(row) = lookalike::name_with_spaces(body)
+        {
+            return Err((Some(row), Ambiguity::ExtraColumns(excerpt(body[row].line))));
+        }
+        return match columns[..] {
+            [a, b, c, ..] if lookalike::has_row_numbers(body, [a, b, c]) => {
+                Err((None, Ambiguity::RowNumbers))
+            }
+            [source, target, ..] => Ok([source, target]),
+            _ => Ok([0, 1]),
+        };
+    }
+    let name = |column: usize| names.get(column).map_or("?", String::as_str);
+    let exclusions: [fn(&str) -> bool; 2] = [names::is_attribute, names::is_row_number];
+    for is_excluded in exclusions {
+        if columns.iter().filter(|column| !is_excluded(name(**column))).count() >= 2 {
+            columns.retain(|column| !is_excluded(name(*column)));
+        }
+    }
+    let [source, target, ref others @ ..] = columns[..] else { return Ok([0, 1]) };
+    let ends: BTreeSet<&str> = &values(body, source) | &values(body, target);
+    let could_be_nodes = |column: &usize| values(body, *column).iter().any(|it| ends.contains(it));
+    let is_clear = others.is_empty()
+        || share_values(body, source, target)
+            && !counts_rows(body, source)
+            && !others.iter().any(could_be_nodes);
+    let unclear = || (None, Ambiguity::Columns(listed(names.iter().map(String::as_str))));
+    if is_clear { Ok([source, target]) } else { Err(unclear()) }
+}

@@ -1,0 +1,198 @@
+//! The parts of one line of an edge list, apart from CSV cells.
+
+use crate::topology::file::link_traits::is_unit;
+
+/// The characters that separate columns in CSV dialects.
+pub(super) const DELIMITERS: [char; 4] = ['\t', ';', ',', '|'];
+
+/// Longer arrows come before their parts.
+const ARROWS: [&str; 13] =
+    ["<-->", "<->", "-->", "<--", "---", "--", "->", "<-", "=>", "→", "←", "↔", "-"];
+
+/// Splits off the first line, without its line end.
+pub(super) fn first_line(text: &str) -> (&str, &str) {
+    let (line, rest) = text.split_once('\n').unwrap_or((text, ""));
+    (line.strip_suffix('\r').unwrap_or(line), rest)
+}
+
+/// Whether a line is neither a comment nor a row of empty cells.
+pub(super) fn has_content(line: &str) -> bool {
+    let line = line.trim_start();
+    let is_comment =
+        line.starts_with(['#', '%']) && !is_spreadsheet_error(line) || line.starts_with("//");
+    !is_comment && !line.chars().all(|c| is_any_separator(c) || c == '"')
+}
+
+/// Whether `text` starts with the result of a failed formula.
+pub(super) fn is_spreadsheet_error(text: &str) -> bool {
+    const ERRORS: [&str; 7] = ["N/A", "REF!", "VALUE!", "DIV/0!", "NAME?", "NUM!", "NULL!"];
+    text.strip_prefix('#').is_some_and(|rest| ERRORS.iter().any(|error| rest.starts_with(error)))
+}
+
+pub(super) fn is_any_separator(c: char) -> bool {
+    c.is_whitespace() || DELIMITERS.contains(&c)
+}
+
+/// Splits a line into its cells and the attributes after them, and drops a final `# comment`. The
+/// attributes are a Python dictionary or a DOT attribute list, and may contain any separator.
+pub(super) fn split_tail(line: &str) -> (&str, Option<&str>) {
+    if !line.bytes().any(|byte| matches!(byte, b'#' | b'{' | b'[')) {
+        return (line, None);
+    }
+    let (mut is_quoted, mut cells, mut previous) = (false, 0, ' ');
+    let trimmed = line.trim_end().trim_end_matches(';');
+    let last_equals = line.rfind('=');
+    for (at, c) in line.char_indices() {
+        if !is_quoted && is_any_separator(previous) && !is_any_separator(c) {
+            let rest = &line[at + c.len_utf8()..];
+            let is_attributes = match c {
+                '{' => rest.starts_with(['\'', '"', '}']),
+                '[' => trimmed.ends_with(']') && last_equals > Some(at),
+                _ => false,
+            };
+            if cells >= 2 && is_attributes {
+                return (&line[..at - previous.len_utf8()], Some(&line[at..]));
+            }
+            // `Room # 5` is a name.
+            let is_comment = c == '#'
+                && previous.is_whitespace()
+                && rest.strip_prefix(' ').is_some_and(|it| !it.starts_with(char::is_numeric));
+            if cells >= 2 && is_comment {
+                return (line[..at].trim_end(), None);
+            }
+            cells += 1;
+        }
+        is_quoted ^= c == '"';
+        previous = c;
+    }
+    (line, None)
+}
+
+/// Splits a line at runs of separators. Quotes and parentheses, as in the tuple `(0, 1)`, keep a
+/// word together, and a value keeps its unit.
+pub(super) fn words(line: &str, is_separator: fn(char) -> bool) -> impl Iterator<Item = &str> {
+    let (mut rest, mut count) = (line, 0);
+    // An unclosed bracket must not be searched for again at every later word.
+    let mut may_group = true;
+    std::iter::from_fn(move || {
+        rest = rest.trim_start_matches(is_separator);
+        if rest.is_empty() || count >= 2 && rest.starts_with('#') {
+            return None;
+        }
+        count += 1;
+        let word_end =
+            |from: usize| rest[from..].find(is_separator).map_or(rest.len(), |it| from + it);
+        let mut end = word_end(0);
+        let opening = rest[..end].find('"').or(rest.starts_with('(').then_some(0));
+        if let Some(opening) = opening.filter(|at| may_group && (*at == 0 || count > 2)) {
+            let closing = if rest[opening..].starts_with('"') { '"' } else { ')' };
+            let length = rest[opening + 1..].find(closing);
+            may_group = length.is_some();
+            end = length.map_or(end, |length| word_end(opening + 1 + length));
+        }
+        if count > 2 {
+            let next_at = rest.len() - rest[end..].trim_start_matches(' ').len();
+            let next = &rest[next_at..word_end(next_at)];
+            let unit = next.trim_matches(['(', ')', '[', ']']);
+            let is_after_number = rest[..end].ends_with(|c: char| c.is_ascii_digit());
+            if (is_after_number || unit != next) && (is_unit(unit) || unit == "%") {
+                end = next_at + next.len();
+            }
+        }
+        let word;
+        (word, rest) = rest.split_at(end);
+        Some(unquote(word))
+    })
+}
+
+/// Removes the double quotes around `text`, if any.
+pub(super) fn unquote(text: &str) -> &str {
+    text.strip_prefix('"').and_then(|text| text.strip_suffix('"')).unwrap_or(text)
+}
+
+/// Whether a cell is an arrow, and if so, whether it has a direction.
+pub(super) fn arrow_direction(cell: &str) -> Option<bool> {
+    let is_directed = || cell.contains(['<', '←']) != cell.contains(['>', '→']);
+    ARROWS.contains(&cell).then(is_directed)
+}
+
+/// Splits `a -> b` at its first arrow. Without spaces, as in `a->b`, a hyphen is part of a name.
+pub(super) fn split_at_arrow(line: &str) -> Option<[&str; 3]> {
+    let line = line.trim().trim_end_matches(';');
+    let spaced = |is_hyphen: bool| {
+        let mut words = words(line, char::is_whitespace).skip(1);
+        let arrow = words.find(|word| ARROWS.contains(word) && (*word == "-") == is_hyphen)?;
+        Some((arrow.as_ptr().addr() - line.as_ptr().addr(), arrow))
+    };
+    let unspaced = || {
+        let arrows = ARROWS.iter().filter(|arrow| **arrow != "-");
+        let found = arrows.filter_map(|arrow| Some((line.find(arrow)?, *arrow)));
+        found.min_by_key(|(at, _)| *at).filter(|_| !line.contains(char::is_whitespace))
+    };
+    let (at, arrow) = spaced(false).or_else(|| spaced(true)).or_else(unspaced)?;
+    Some([line[..at].trim(), arrow, line[at + arrow.len()..].trim()])
+}
+
+/// Whether a cell is a decimal number, with a point or a comma.
+pub(super) fn is_number(cell: &str) -> bool {
+    cell.starts_with(|c: char| c.is_ascii_digit() || "+-.".contains(c))
+        && cell.replacen(',', ".", 1).parse::<f64>().is_ok()
+}
+
+/// Whether a cell holds named attributes.
+pub(super) fn has_attributes(cell: &str) -> bool {
+    cell.starts_with('{') || cell.contains('=')
+}
+
+/// The names and values in `name=value`, `[name=value, …]` or `{'name': value, …}`.
+pub(super) fn attributes(cell: &str) -> impl Iterator<Item = (&str, &str)> {
+    let is_list = cell.starts_with(['{', '[']);
+    let is_dictionary = cell.starts_with('{');
+    let (mut quote, mut depth, mut is_escaped, mut previous) = (None, 0usize, false, ' ');
+    let is_boundary = move |c: char| {
+        let is_outside = quote.is_none() && depth <= 1;
+        let was_value = previous != '=';
+        previous = if c == ' ' { previous } else { c };
+        match c {
+            _ if std::mem::take(&mut is_escaped) => {}
+            '\\' => is_escaped = true,
+            _ if quote == Some(c) => quote = None,
+            _ if quote.is_some() => {}
+            '\'' | '"' => quote = Some(c),
+            '{' | '[' | '(' => depth += 1,
+            '}' | ']' | ')' => depth = depth.saturating_sub(1),
+            _ => {}
+        }
+        let is_space = c == ' ' && !is_dictionary && was_value;
+        is_list && is_outside && (is_space || matches!(c, ',' | ';' | '}' | ']'))
+    };
+    cell.split(is_boundary).filter_map(move |entry| {
+        let (name, value) = entry.split_once(if is_dictionary { ':' } else { '=' })?;
+        let is_padding = |c: char| " '\"{[".contains(c);
+        Some((name.trim_matches(is_padding), value.trim_matches(is_padding)))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn quotes_tuples_and_units_stay_together() {
+        let split = |line| words(line, char::is_whitespace).collect::<Vec<_>>();
+        assert_eq!(split(" \"New York\"\t(0, 1) 4 ms #x y"), ["New York", "(0, 1)", "4 ms"]);
+        assert_eq!(split("5 s latency=\"1 s\" x"), ["5", "s", "latency=\"1 s\"", "x"]);
+        assert_eq!(split("(a \"b"), ["(a", "\"b"]);
+    }
+
+    #[test]
+    fn attributes_are_found_at_the_top_level_only() {
+        let found = |cell| attributes(cell).collect::<Vec<_>>();
+        assert_eq!(
+            found("{'note': \"it's, 'a': 1\", 'pos': (1, 2), 'latency': '4 ms'}")[1..],
+            [("pos", "(1, 2)"), ("latency", "4 ms")]
+        );
+        assert_eq!(found("[a=1 b=\"x y\", c= 3];"), [("a", "1"), ("b", "x y"), ("c", "3")]);
+        assert_eq!(found("latency=1,5 ms"), [("latency", "1,5 ms")]);
+    }
+}

@@ -1,0 +1,219 @@
+//! Recognises files that consist of rows of words but are not edge lists, or not plain ones.
+//!
+//! Reading one of these as an edge list would give another graph without any error. Each test asks
+//! for structure that an edge list is unlikely to have by chance.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::line::{has_attributes, is_number};
+use super::rows::Row;
+use super::sample::{Sample, counts_rows, share_values, values};
+
+/// A row with this many numbers is not a link with a few attributes.
+const MATRIX_WIDTH: usize = 16;
+
+/// Relations that Cytoscape's documentation and exports use in SIF.
+const SIF_RELATIONS: [&str; 9] = ["pp", "pd", "pr", "rc", "cr", "gl", "pm", "mp", "interacts with"];
+
+/// Names the format that the sample looks like. Its first `skipped` rows are titles or a header.
+pub(super) fn format(sample: &Sample<'_>, skipped: usize) -> Option<&'static str> {
+    let (all, body) = (&sample.rows[..], &sample.rows[skipped..]);
+    let has_matrix = |rows: &[Row<'_>]| {
+        (0..2).any(|label_columns| is_matrix(rows, label_columns, sample.is_complete))
+    };
+    let first_row: Vec<String> = all[0].cells().map(String::from).collect();
+    Some(match () {
+        () if is_lgl(all) => "LGL",
+        () if is_tgf(all) => "Trivial Graph Format",
+        () if sample.is_complete && is_metis(all) => "METIS",
+        () if is_adjacency_list(body) => "an adjacency list",
+        () if has_matrix(body) || is_labelled_matrix(&first_row, &all[1..]) => {
+            "an adjacency matrix"
+        }
+        () if skipped == 0 && is_sif(body) => "Cytoscape SIF",
+        () => return None,
+    })
+}
+
+/// The cells that are not `name=value`.
+fn plain_cells<'r>(row: &'r Row<'_>) -> impl Iterator<Item = &'r str> {
+    row.filled().filter(|cell| !has_attributes(cell))
+}
+
+/// Whether the rows are a matrix of numbers, after `labels` columns of row labels.
+pub(super) fn is_matrix(rows: &[Row<'_>], labels: usize, is_complete: bool) -> bool {
+    let width = rows.iter().map(Row::width).max().unwrap_or(0).saturating_sub(labels);
+    let entries = || rows.iter().flat_map(|row| row.cells().skip(labels));
+    let value = |cell: &str| match cell {
+        "" | "-" | "." | "False" | "FALSE" => Some(0.0),
+        "True" | "TRUE" => Some(1.0),
+        _ => cell.replace(',', ".").parse::<f64>().ok(),
+    };
+    if width < 3 || rows.len() < 3 || !entries().all(|cell| value(cell).is_some()) {
+        return false;
+    }
+    let entry = |row: usize, column: usize| value(rows[row].cell(labels + column));
+    let size = rows.len().min(width);
+    let is_binary = entries().all(|cell| matches!(value(cell), Some(0.0 | 1.0)));
+    let has_zero_diagonal = (0..size).all(|at| entry(at, at) == Some(0.0));
+    let is_symmetric = || (0..size).all(|a| (0..a).all(|b| entry(a, b) == entry(b, a)));
+    let is_square = if is_complete { rows.len() == width } else { width >= MATRIX_WIDTH };
+    is_binary && labels == 0 || is_square && (has_zero_diagonal || width > 3 && is_symmetric())
+}
+
+/// Whether the rows start with the names of the columns, in the same order.
+pub(super) fn is_labelled_matrix(names: &[String], rows: &[Row<'_>]) -> bool {
+    let is_entry = |cell: &str| cell.is_empty() || is_number(cell);
+    let matches = |names: &[String]| {
+        let is_square = rows.len() == names.len() || names.len() >= MATRIX_WIDTH;
+        is_square
+            && rows.len() >= 2
+            && names.iter().zip(rows).all(|(name, row)| row.cell(0) == name)
+    };
+    // The corner above the row labels may be empty, have a name, or be left out.
+    let has_corner = names.first().is_some_and(|corner| !is_number(corner));
+    let is_wider = rows.iter().all(|row| row.width() == names.len() + 1);
+    (has_corner && matches(&names[1..]) || is_wider && matches(names))
+        && rows.iter().all(|row| row.cells().skip(1).all(is_entry))
+}
+
+/// LGL has a line `# source` for each node, then its neighbours with optional weights.
+fn is_lgl(rows: &[Row<'_>]) -> bool {
+    let is_neighbour =
+        |row: &Row<'_>| row.width() == 1 || row.width() == 2 && is_number(row.cell(1));
+    let headings = || rows.iter().flat_map(Row::comments).map(str::trim);
+    let neighbours = values(rows, 0);
+    let is_node = |heading: &str| {
+        neighbours.contains(heading) || heading.parse().is_ok_and(|id: usize| id <= rows.len() + 1)
+    };
+    rows[0].above.starts_with("# ")
+        && rows.iter().all(is_neighbour)
+        && headings().all(|heading| !heading.is_empty() && !heading.contains(char::is_whitespace))
+        && (headings().any(is_node) || !neighbours.iter().any(|name| is_number(name)))
+}
+
+/// TGF lists the nodes with their labels, then a line with just `#`, then the links.
+fn is_tgf(rows: &[Row<'_>]) -> bool {
+    let Some(at) = rows.iter().skip(1).position(|row| row.above.trim() == "#") else {
+        return false;
+    };
+    let (nodes, links) = rows.split_at(at + 1);
+    let ids = values(nodes, 0);
+    let is_link = |row: &Row<'_>| ids.contains(row.cell(0)) && ids.contains(row.cell(1));
+    ids.len() == nodes.len() && links.iter().all(is_link) && !nodes.iter().all(is_link)
+}
+
+/// METIS starts with the numbers of nodes and links, then has a row of neighbours for each node.
+fn is_metis(rows: &[Row<'_>]) -> bool {
+    let ends: usize = rows[1..].iter().map(Row::width).sum();
+    let neighbours: Vec<BTreeSet<usize>> =
+        rows.iter().map(|row| row.cells().filter_map(|cell| cell.parse().ok()).collect()).collect();
+    let is_mutual = |node: usize| {
+        let lists_node =
+            |other: &usize| neighbours.get(*other).is_some_and(|it| it.contains(&node));
+        !neighbours[node].contains(&node) && neighbours[node].iter().all(lists_node)
+    };
+    rows[0].cell(0).parse() == Ok(rows.len() - 1)
+        && rows[0].cell(1).parse() == Ok(ends / 2)
+        && (1..rows.len()).all(is_mutual)
+}
+
+/// An adjacency list has one row for each node, with all its neighbours.
+fn is_adjacency_list(rows: &[Row<'_>]) -> bool {
+    let Some(first) = rows.first() else { return false };
+    // An IPv6 prefix ends in two colons.
+    let is_key = |word: &str| word.ends_with(':') && !word.ends_with("::");
+    // networkx starts both its kinds of adjacency list with the time.
+    if first.comments().take(3).any(|comment| comment.starts_with(" GMT "))
+        || rows.iter().all(|row| row.cell(0).split(' ').next().is_some_and(is_key))
+    {
+        return true;
+    }
+    let widths: BTreeSet<usize> = rows.iter().map(|row| plain_cells(row).count()).collect();
+    if widths.last() <= Some(&2) || rows.iter().any(|row| row.tail.is_some()) {
+        return false;
+    }
+    let lists: BTreeMap<&str, BTreeSet<&str>> =
+        rows.iter().map(|row| (row.cell(0), plain_cells(row).skip(1).collect())).collect();
+    let nodes = &values(rows, 0) | &values(rows, 1);
+    let is_mutual = |(node, others): (&&str, &BTreeSet<&str>)| {
+        let lists_node = |other| lists.get(other).is_some_and(|list| list.contains(node));
+        !others.contains(node) && others.iter().all(lists_node)
+    };
+    let extras = || rows.iter().flat_map(|row| plain_cells(row).skip(2));
+    let is_id = |cell: &str| nodes.contains(cell) || cell.parse::<u64>().is_ok();
+    let has_only_nodes = match widths.len() {
+        1 => false,
+        2 => extras().all(|cell| nodes.contains(cell) && is_number(cell)),
+        _ => extras().all(is_id),
+    };
+    let has_repeats =
+        |row: &Row<'_>| plain_cells(row).collect::<BTreeSet<_>>().len() < plain_cells(row).count();
+    rows.len() > 1
+        && lists.len() == rows.len()
+        && !rows.iter().any(has_repeats)
+        && (has_only_nodes || lists.iter().all(is_mutual))
+}
+
+/// SIF has a relation between the nodes: `a pp b`.
+fn is_sif(rows: &[Row<'_>]) -> bool {
+    let relations = values(rows, 1);
+    let is_triple = |row: &Row<'_>| row.width() == 1 || plain_cells(row).count() >= 3;
+    let is_known = relations.iter().all(|relation| SIF_RELATIONS.contains(relation));
+    !relations.is_empty()
+        && rows.iter().all(is_triple)
+        && !relations.iter().any(|relation| is_number(relation))
+        && !share_values(rows, 0, 1)
+        && (is_known || share_values(rows, 0, 2) && values(rows, 2).len() > 1)
+}
+
+/// Whether the first of three columns counts the rows, and the other two look like links.
+pub(super) fn has_row_numbers(rows: &[Row<'_>], [index, source, target]: [usize; 3]) -> bool {
+    if rows.len() < 3 || !counts_rows(rows, index) {
+        return false;
+    }
+    let number = |row: &Row<'_>, column| row.cell(column).parse::<u32>().ok().map(u64::from);
+    let is_chain = |from: usize, to: usize| {
+        rows[..rows.len() - 1]
+            .iter()
+            .all(|row| number(row, from).is_some_and(|from| Some(from + 1) == number(row, to)))
+    };
+    // A weighted ring or path also counts up in its first column.
+    let is_ring = rows[rows.len() - 1].cell(source) == rows[0].cell(index);
+    if is_chain(index, source) && (is_ring || !is_chain(source, target)) {
+        return false;
+    }
+    let (sources, targets) = (values(rows, source), values(rows, target));
+    let is_link =
+        |row: &Row<'_>| !row.cell(target).is_empty() && row.cell(source) != row.cell(target);
+    let is_named =
+        !sources.iter().chain(&targets).any(|cell| is_number(cell) || has_attributes(cell));
+    let shared = sources.intersection(&targets).count();
+    let has_loops = rows.iter().any(|row| row.cell(index) == row.cell(source));
+    rows.iter().all(is_link)
+        && 2 * targets.len() >= sources.len()
+        && targets.len() > 1
+        && (is_named
+            || 3 * shared >= targets.len()
+            || has_loops && targets.iter().all(|it| it.parse::<u64>().is_ok()))
+}
+
+/// In a space-separated file without a header, finds a row in which a name seems to have spaces.
+pub(super) fn name_with_spaces(rows: &[Row<'_>]) -> Option<usize> {
+    let is_word = |cell: &str| cell.starts_with(char::is_alphabetic);
+    let nodes = &values(rows, 0) | &values(rows, 1);
+
+    // With names of two words, the first two columns repeat as a pair and never mix.
+    let pairs: BTreeSet<_> = rows.iter().map(|row| (row.cell(0), row.cell(1))).collect();
+    let has_two_words = pairs.len() < rows.len()
+        && pairs.len() == values(rows, 0).len()
+        && !share_values(rows, 0, 1)
+        && rows.iter().all(|row| is_word(row.cell(1)));
+    rows.iter().position(|row| {
+        let mut extras = plain_cells(row).skip(2).peekable();
+        // networkx writes exactly two nodes before its dictionary.
+        let has_dictionary = row.tail.is_some_and(|tail| tail.starts_with('{'));
+        extras.peek().is_some_and(|extra| has_dictionary || has_two_words && is_word(extra))
+            || extras.any(|extra| is_word(extra) && nodes.contains(extra))
+    })
+}

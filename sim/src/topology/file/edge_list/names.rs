@@ -1,0 +1,152 @@
+//! The column names that programs and people use.
+
+use crate::topology::file::attribute::Meaning;
+
+/// Pairs of names for the source and the target, most specific first. They count in any column.
+const ENDS: [(&[&str], &[&str]); 4] = [
+    (&["source", "src"], &["target", "tgt", "dst", "dest", "destination", "sink"]),
+    (&["from"], &["to"]),
+    (&["origin", "orig"], &["destination", "dest", "target"]),
+    (&["sender"], &["receiver", "recipient"]),
+];
+
+/// Pairs that also have other meanings. They count as the first two columns, or with a word of
+/// [`NODE_WORDS`], as in `node_1`.
+const WEAK_ENDS: [[&str; 2]; 12] = [
+    ["1", "2"],
+    ["0", "1"],
+    ["a", "b"],
+    ["a", "z"],
+    ["u", "v"],
+    ["i", "j"],
+    ["v1", "v2"],
+    ["x1", "x2"],
+    ["start", "end"],
+    ["tail", "head"],
+    ["parent", "child"],
+    ["left", "right"],
+];
+
+/// Words that may surround those names, as in `FromNodeId`.
+const NODE_WORDS: [&str; 14] = [
+    "node", "vertex", "id", "name", "label", "index", "host", "peer", "router", "site", "user",
+    "endpoint", "ip", "city",
+];
+
+/// Columns that number the rows, in lower case and without punctuation.
+const ROW_NUMBERS: [&str; 14] = [
+    "", "unnamed0", "id", "index", "idx", "no", "nr", "row", "edge", "edgeid", "eid", "link",
+    "linkid", "key",
+];
+
+/// Columns that describe a link.
+const ATTRIBUTES: [&str; 16] = [
+    "weight",
+    "value",
+    "count",
+    "cost",
+    "distance",
+    "length",
+    "label",
+    "color",
+    "colour",
+    "time",
+    "timestamp",
+    "date",
+    "year",
+    "comment",
+    "note",
+    "interaction",
+];
+
+/// No column with a longer name is recognised.
+const NAME_BYTES_MAX: usize = 64;
+
+/// The columns that a header names as source and target.
+pub(super) fn ends<'n>(names: impl Iterator<Item = &'n str>) -> Option<[usize; 2]> {
+    let plain: Vec<String> = names.take(1024).map(plain).collect();
+    let cores: Vec<&str> = plain.iter().map(|name| core(name)).collect();
+    // `source` is preferred to `source_label`.
+    let find = |wanted: &[&str]| {
+        let matching = (0..cores.len()).filter(|column| wanted.contains(&cores[*column]));
+        matching.min_by_key(|column| plain[*column].len())
+    };
+    let strong = ENDS.iter().find_map(|(source, target)| Some([find(source)?, find(target)?]));
+    let first = plain.iter().position(|name| !ROW_NUMBERS.contains(&name.as_str())).unwrap_or(0);
+    let weak = |[source, target]: &[&str; 2]| {
+        let ends = [find(&[source])?, find(&[target])?];
+        let affixes =
+            [(ends[0], source), (ends[1], target)].map(|(at, it)| plain[at].replacen(it, "", 1));
+        let is_qualified = !affixes[0].is_empty() && affixes[0] == affixes[1];
+        // Single characters are as likely to be nodes, unless a later column has a known name.
+        let is_plausible = source.len() > 1
+            || !source.starts_with(char::is_numeric)
+                && (first > 0 || plain.iter().skip(2).any(|name| is_attribute(name)));
+        (is_qualified || ends == [first, first + 1] && is_plausible).then_some(ends)
+    };
+    strong.or_else(|| WEAK_ENDS.iter().find_map(weak))
+}
+
+/// Whether every name has a meaning, unlike the words of a title that has `from` and `to` in it.
+pub(super) fn are_all_known<'n>(names: impl Iterator<Item = &'n str> + Clone) -> bool {
+    let Some(ends) = ends(names.clone()) else { return false };
+    let is_known = |name| is_row_number(name) || is_attribute(name);
+    names.enumerate().all(|(column, name)| ends.contains(&column) || is_known(name))
+}
+
+/// Whether a header's source and target are names that nodes could have as well, such as `node1`.
+pub(super) fn could_be_nodes(source: &str) -> bool {
+    let plain = plain(source);
+    !ENDS.iter().any(|(names, _)| names.contains(&core(&plain)))
+}
+
+pub(super) fn is_row_number(name: &str) -> bool {
+    let plain = plain(name);
+    ROW_NUMBERS.contains(&plain.as_str()) && (!plain.is_empty() || name.is_ascii())
+}
+
+pub(super) fn is_attribute(name: &str) -> bool {
+    let is_value = name.contains(['=', '{']);
+    !is_value && (ATTRIBUTES.contains(&plain(name).as_str()) || Meaning::of(name) != Meaning::Other)
+}
+
+/// A name in lower case and without punctuation.
+fn plain(name: &str) -> String {
+    let characters = name.chars().take(NAME_BYTES_MAX).filter(|c| c.is_alphanumeric());
+    characters.flat_map(char::to_lowercase).collect()
+}
+
+/// A plain name without the words of [`NODE_WORDS`] around it.
+fn core(mut name: &str) -> &str {
+    loop {
+        let strip = |word: &&str| name.strip_prefix(word).or(name.strip_suffix(word));
+        match NODE_WORDS.iter().find_map(strip) {
+            Some(rest) if !rest.is_empty() => name = rest,
+            _ => return name,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ends_are_found_by_name() {
+        for (header, expected) in [
+            ("FromNodeId,ToNodeId", Some([0, 1])),
+            ("Id,Source Label,Target,Source", Some([3, 2])),
+            ("start,end,src,dst", Some([2, 3])),
+            ("weight,node_1,node_2", Some([1, 2])),
+            (":START_ID,since,:END_ID", Some([0, 2])),
+            (",u,v", Some([1, 2])),
+            ("a,b,latency", Some([0, 1])),
+            ("a,b,latency=1ms", None),
+            ("a,b", None),
+            ("1,2,weight", None),
+            ("who,whom,start,end", None),
+        ] {
+            assert_eq!(ends(header.split(',')), expected, "{header}");
+        }
+    }
+}

@@ -1,0 +1,59 @@
+//! The first rows of an edge list, from which its dialect is decided.
+
+use std::collections::BTreeSet;
+
+use super::rows::{Row, Rows};
+use crate::topology::file::error::ReadError;
+
+/// The most rows and bytes in a sample.
+pub(super) const SAMPLE_ROWS: usize = 1000;
+pub(super) const SAMPLE_BYTES: usize = 256 << 10;
+/// The most rows above the first link: titles and the header.
+pub(super) const PREAMBLE_ROWS_MAX: usize = 20;
+/// The most columns that are compared with each other.
+pub(super) const COMPARED_COLUMNS_MAX: usize = 32;
+
+pub(super) struct Sample<'a> {
+    pub(super) rows: Vec<Row<'a>>,
+    /// Whether the file has no more rows.
+    pub(super) is_complete: bool,
+}
+
+impl<'a> Sample<'a> {
+    pub(super) fn take(mut source: Rows<'a>) -> Result<Self, ReadError> {
+        let (mut rows, mut row, mut bytes) = (Vec::new(), Row::default(), 0);
+        while source.next(&mut row)? {
+            if rows.len() == SAMPLE_ROWS || bytes > SAMPLE_BYTES && rows.len() > 3 {
+                return Ok(Self { rows, is_complete: false });
+            }
+            bytes += row.width() + row.cells().map(str::len).sum::<usize>();
+            rows.push(row.clone());
+        }
+        Ok(Self { rows, is_complete: true })
+    }
+}
+
+/// The distinct values of a column.
+pub(super) fn values<'r>(rows: &'r [Row<'_>], column: usize) -> BTreeSet<&'r str> {
+    rows.iter().map(|row| row.cell(column)).filter(|cell| !cell.is_empty()).collect()
+}
+
+/// Whether two columns have a value in common, as the two ends of links do.
+pub(super) fn share_values(rows: &[Row<'_>], one: usize, other: usize) -> bool {
+    !values(rows, one).is_disjoint(&values(rows, other))
+}
+
+/// Whether a column counts the rows, from 0 or 1.
+pub(super) fn counts_rows(rows: &[Row<'_>], column: usize) -> bool {
+    let counts_from = |first: usize| {
+        (first..).zip(rows).all(|(number, row)| row.cell(column).parse() == Ok(number))
+    };
+    counts_from(0) || counts_from(1)
+}
+
+/// The columns that are not empty in all rows.
+pub(super) fn used_columns(rows: &[Row<'_>]) -> Vec<usize> {
+    let width = rows.iter().map(Row::width).max().unwrap_or(0);
+    let is_used = |column: &usize| rows.iter().any(|row| !row.cell(*column).is_empty());
+    (0..width.min(SAMPLE_ROWS)).filter(is_used).take(COMPARED_COLUMNS_MAX).collect()
+}

@@ -1,0 +1,209 @@
+//! Decides, once per file, what separates the columns.
+
+use std::collections::BTreeSet;
+
+use super::line::{self, DELIMITERS, first_line, has_content, is_any_separator, is_number};
+use super::names;
+use super::sample::{PREAMBLE_ROWS_MAX, SAMPLE_BYTES, SAMPLE_ROWS};
+use crate::topology::file::error::Ambiguity;
+use crate::topology::file::limits::ROW_BYTES_MAX;
+use crate::topology::file::options::Separator;
+
+const CSV_SEPARATORS: [Separator; 4] =
+    [Separator::Tab, Separator::Semicolon, Separator::Comma, Separator::Pipe];
+
+/// The separator that Excel's first line `sep=;` declares, and the offset of the next line.
+pub(super) fn declared(text: &str) -> Option<(Separator, usize)> {
+    let (line, rest) = first_line(text);
+    let separator = line::unquote(line).strip_prefix("sep=")?.get(..1)?.parse().ok()?;
+    Some((separator, text.len() - rest.len()))
+}
+
+/// Detects the separator from the first lines of `text`.
+pub(super) fn detect(text: &str) -> Result<Separator, Ambiguity> {
+    let lines = masked_lines(text);
+    let is_arrow_row = |line: &String| {
+        let parts = line::split_at_arrow(line);
+        parts.is_some_and(|[source, _, rest]| {
+            let target = rest.split(' ').next().unwrap_or_default();
+            let is_tabular = rest.contains(DELIMITERS) && !is_number(target);
+            !source.contains(DELIMITERS) && !is_tabular && !target.is_empty()
+        })
+    };
+    let first_arrow = lines.iter().take(PREAMBLE_ROWS_MAX).position(is_arrow_row);
+    if first_arrow.is_some_and(|at| 2 * at <= lines.len() && lines[at..].iter().all(is_arrow_row)) {
+        return Ok(Separator::Arrow);
+    }
+    let spaces = Split::new(&lines, Separator::Space);
+    let mut fitting: Vec<Split<'_>> =
+        CSV_SEPARATORS.iter().filter_map(|separator| Split::new(&lines, *separator)).collect();
+    if let Some(split) = fitting.iter().chain(&spaces).find(|split| split.has_header) {
+        return Ok(split.separator);
+    }
+    fitting.retain(|split| !spaces.as_ref().is_some_and(|spaces| split.is_inside_words(spaces)));
+    if fitting.is_empty() {
+        return Ok(without_delimiter(&lines, spaces));
+    }
+    // Each test narrows the choice, unless no candidate passes it.
+    let tests: [fn(&Split<'_>) -> bool; 3] = [
+        |split| split.has_clean_ends(),
+        |split| split.has_shared_nodes(),
+        |split| split.separator == Separator::Tab,
+    ];
+    for test in tests {
+        if fitting.iter().any(test) {
+            fitting.retain(test);
+        }
+    }
+    let rival = spaces.filter(|spaces| spaces.has_clean_ends() && spaces.has_shared_nodes());
+    match (&fitting[0], fitting.get(1)) {
+        (one, Some(other)) => Err(Ambiguity::Separator(one.separator, other.separator)),
+        (one, None) if rival.is_some() && !one.has_shared_nodes() => {
+            Err(Ambiguity::Separator(one.separator, Separator::Space))
+        }
+        (one, None) => Ok(one.separator),
+    }
+}
+
+/// The separator of a file that no CSV dialect fits.
+fn without_delimiter(lines: &[String], spaces: Option<Split<'_>>) -> Separator {
+    if spaces.is_some_and(|spaces| spaces.has_clean_ends()) {
+        return Separator::Space;
+    }
+    if Split::new(lines, Separator::Mixed).is_some_and(|mixed| mixed.is_rectangular()) {
+        return Separator::Mixed;
+    }
+    // Some row is broken. With the separator that fits most rows, the error names that row.
+    let fits_most = |separator: &Separator| {
+        2 * lines.iter().filter(|line| cells(line, *separator).len() >= 2).count() >= lines.len()
+    };
+    CSV_SEPARATORS.into_iter().find(fits_most).unwrap_or(Separator::Space)
+}
+
+/// The sample as one separator splits it.
+struct Split<'l> {
+    separator: Separator,
+    /// The lines below any titles, and their non-empty cells.
+    lines: &'l [String],
+    rows: Vec<Vec<&'l str>>,
+    has_header: bool,
+}
+
+impl<'l> Split<'l> {
+    /// Returns `None` unless every line below the titles has two cells.
+    fn new(lines: &'l [String], separator: Separator) -> Option<Self> {
+        let mut rows: Vec<Vec<&str>> = lines.iter().map(|line| cells(line, separator)).collect();
+        let titles = rows.iter().rposition(|row| row.len() < 2).map_or(0, |last| last + 1);
+        if titles > PREAMBLE_ROWS_MAX || titles == rows.len() {
+            return None;
+        }
+        rows.drain(..titles);
+        let names: BTreeSet<&str> = rows.iter().flatten().copied().collect();
+        let is_link = |line: &String| match cells(line, Separator::Mixed)[..] {
+            [one, other, ..] if is_number(one) && is_number(other) => true,
+            [one, other] if names.contains(other) && !is_number(other) => !one.is_empty(),
+            [one, _, ..] => names.contains(one) && names::ends(rows[0].iter().copied()).is_none(),
+            _ => false,
+        };
+        let is_header = |row: &Vec<&str>| match separator {
+            Separator::Space => {
+                !row.iter().any(|it| it.contains(DELIMITERS))
+                    && names::are_all_known(row.iter().copied())
+            }
+            _ => names::ends(row.iter().copied()).is_some(),
+        };
+        let has_header = rows.iter().take(PREAMBLE_ROWS_MAX).any(is_header);
+        let fits = !lines[..titles].iter().any(is_link);
+        fits.then(|| Self { separator, lines: &lines[titles..], rows, has_header })
+    }
+
+    /// The first two cells of each row. The first row is left out, since it may be a title.
+    fn ends(&self) -> impl Iterator<Item = [&'l str; 2]> {
+        self.rows.iter().skip(usize::from(self.rows.len() > 2)).map(|row| [row[0], row[1]])
+    }
+
+    /// Whether no node name contains another delimiter.
+    fn has_clean_ends(&self) -> bool {
+        !self.ends().flatten().any(|name| name.contains(DELIMITERS))
+    }
+
+    /// Whether some name is both a source and a target, as in most connected graphs.
+    fn has_shared_nodes(&self) -> bool {
+        let sources: BTreeSet<&str> = self.rows.iter().map(|row| row[0]).collect();
+        self.rows.iter().any(|row| sources.contains(row[1]))
+    }
+
+    fn is_rectangular(&self) -> bool {
+        self.rows.iter().all(|row| row.len() == self.rows[0].len())
+    }
+
+    /// Whether the delimiter only occurs after two space-separated nodes, as in `a b 1,5`.
+    fn is_inside_words(&self, spaces: &Self) -> bool {
+        let is_value = |word: &&str| {
+            !word.contains(DELIMITERS)
+                || line::has_attributes(word)
+                || is_number(word.trim_end_matches(char::is_alphabetic))
+        };
+        let has_only_values = |line: &String| {
+            line.split(' ').filter(|word| !word.is_empty()).skip(2).all(|it| is_value(&it))
+        };
+        spaces.has_clean_ends()
+            && self.ends().any(|ends| ends.iter().any(|name| name.contains(' ')))
+            && (spaces.ends().flatten().all(is_number)
+                || self.separator != Separator::Tab && self.lines.iter().all(has_only_values))
+    }
+}
+
+/// The non-empty cells of a masked line.
+fn cells(line: &str, separator: Separator) -> Vec<&str> {
+    let is_separator = |c: char| match separator {
+        Separator::Space => c.is_whitespace(),
+        Separator::Mixed => is_any_separator(c),
+        _ => Some(c) == separator.delimiter(),
+    };
+    line.split(is_separator).map(str::trim).filter(|cell| !cell.is_empty()).take(1024).collect()
+}
+
+/// The first rows of `text`, without their attribute lists, and with the separators inside quotes
+/// and parentheses replaced. A row that spans several lines is represented by its first.
+fn masked_lines(mut text: &str) -> Vec<String> {
+    let (mut lines, mut bytes, mut is_quoted) = (Vec::new(), 0, false);
+    while !text.is_empty() && lines.len() < SAMPLE_ROWS && bytes < SAMPLE_BYTES {
+        let line;
+        (line, text) = first_line(text.trim_start_matches(['\r', '\n']));
+        if line.len() > ROW_BYTES_MAX {
+            break;
+        } else if is_quoted {
+            bytes += line.len();
+            is_quoted = line.matches('"').count() % 2 == 0;
+        } else if has_content(line) {
+            bytes += line.len();
+            let masked;
+            (masked, is_quoted) = mask(line::split_tail(line).0);
+            if !is_quoted || masked.contains(is_any_separator) {
+                lines.push(masked);
+            }
+        }
+    }
+    lines
+}
+
+/// Masks one line, and returns whether it ends inside quotes.
+fn mask(line: &str) -> (String, bool) {
+    let last_parenthesis = line.rfind(')');
+    let (mut closing, mut previous) = (None, ' ');
+    let masked = line.char_indices().map(|(at, c)| {
+        let starts_cell = is_any_separator(previous) || previous == '"' || previous == '=';
+        previous = c;
+        match c {
+            _ if closing == Some(c) => closing = None,
+            _ if closing.is_some() && (is_any_separator(c) || "-<>".contains(c)) => return '_',
+            _ if closing.is_some() || !starts_cell => {}
+            '"' => closing = Some('"'),
+            '(' if last_parenthesis > Some(at) => closing = Some(')'),
+            _ => {}
+        }
+        c
+    });
+    (masked.collect(), closing == Some('"'))
+}

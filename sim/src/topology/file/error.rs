@@ -1,0 +1,173 @@
+//! Why a file is refused.
+
+use super::format::{FileFormat, Format};
+use super::limits::Limit;
+use super::notice::Count;
+use super::options::{Column, Separator};
+use crate::topology::LINKS_MAX;
+
+/// An error from [`import`](super::import). Lines are counted from 1.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum ImportError {
+    /// The graph is empty, directed or disconnected, or has too many links.
+    #[error(transparent)]
+    Graph(#[from] Unread),
+    /// The file exceeds a limit.
+    #[error(transparent)]
+    Limit(#[from] Limit),
+    /// The file has a syntax error.
+    #[error("invalid {format} at line {line}: {what}")]
+    Syntax {
+        /// The detected format.
+        format: FileFormat,
+        /// The line number.
+        line: usize,
+        /// What is wrong.
+        what: String,
+    },
+    /// The file is in an unsupported format, or uses an unsupported feature of its format.
+    #[error("the file is {0}, which is not supported")]
+    Unsupported(String),
+    /// The file can be read as an edge list in several ways, or resembles another format.
+    #[error("{cause} (line {line})")]
+    Ambiguous {
+        /// The line number.
+        line: usize,
+        /// What is unclear.
+        cause: Ambiguity,
+    },
+    /// A column that the options select does not exist.
+    #[error("there is no column {column}; the first row has {}", .found.join(", "))]
+    NoColumn {
+        /// The missing column.
+        column: Column,
+        /// The first cells of the first row.
+        found: Vec<String>,
+    },
+    /// The text is not in the encoding that was given or assumed.
+    #[error("line {line} is not valid {encoding}")]
+    Encoding {
+        /// The name of the encoding.
+        encoding: &'static str,
+        /// The line number.
+        line: usize,
+    },
+    /// The file cannot be decompressed, for this reason.
+    #[error("the gzip data is damaged: {0}")]
+    Gzip(String),
+}
+
+/// Why an edge list cannot be read without an option.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum Ambiguity {
+    /// Two separators fit. Set [`separator`](super::ImportOptions::separator).
+    #[error("the separator could be {0} or {1}")]
+    Separator(Separator, Separator),
+    /// This row could be a header or a link. Set [`header`](super::ImportOptions::header).
+    #[error("`{0}` could be a header or a link")]
+    Header(String),
+    /// The header has these names. Set [`columns`](super::ImportOptions::columns), as for all the
+    /// following variants.
+    #[error("it is unclear which two columns hold the nodes: {}", .0.join(", "))]
+    Columns(Vec<String>),
+    /// The first column counts the rows, and the next two also look like nodes.
+    #[error("the first column could be nodes or row numbers")]
+    RowNumbers,
+    /// The file looks like this unsupported format.
+    #[error("the file looks like {0}, which is not supported")]
+    Resembles(&'static str),
+    /// Node names seem to contain the separator, without quotes.
+    #[error("`{0}` has more columns than expected, so a name or number may contain the separator")]
+    ExtraColumns(String),
+}
+
+/// An error from [`read`](super::read), or the reason that a graph is not a usable network.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Unread {
+    /// The file has a syntax error.
+    #[error("invalid {format} at line {line}: {what}")]
+    Syntax {
+        /// The detected format.
+        format: Format,
+        /// The line number.
+        line: usize,
+        /// What is wrong.
+        what: String,
+    },
+    /// The file has no nodes.
+    #[error("the file contains no nodes")]
+    Empty,
+    /// The file has directed links, and the option `undirected` is not set.
+    #[error("the graph is directed ({0}), but network links are bidirectional")]
+    Directed(Count),
+    /// The graph is disconnected. Holds the size of each component.
+    #[error("the graph is disconnected: {} components of {} nodes", .0.len(), sizes(.0))]
+    Pieces(Vec<usize>),
+    /// More links than [`LINKS_MAX`].
+    #[error("the graph has more than the limit of {LINKS_MAX} links")]
+    TooManyLinks,
+}
+
+/// `34, 2, 1 and 1`, or only the largest of many.
+fn sizes(components: &[usize]) -> String {
+    const SHOWN: usize = 5;
+    let mut shown: Vec<String> = components.iter().take(SHOWN).map(usize::to_string).collect();
+    if components.len() > SHOWN {
+        shown.push("fewer".into());
+    }
+    let last = shown.pop().unwrap_or_default();
+    format!("{} and {last}", shown.join(", "))
+}
+
+impl From<ImportError> for Unread {
+    fn from(error: ImportError) -> Self {
+        let (format, line, what) = match error {
+            ImportError::Graph(error) => return error,
+            ImportError::Syntax { format, line, what } => (format.closest(), line, what),
+            ImportError::Ambiguous { line, cause } => (Format::EdgeList, line, cause.to_string()),
+            error => (Format::EdgeList, 1, error.to_string()),
+        };
+        Self::Syntax { format, line, what }
+    }
+}
+
+/// An error inside a reader, which knows byte offsets but not line numbers.
+#[derive(Debug, PartialEq)]
+pub(super) enum ReadError {
+    Syntax { at: usize, what: String },
+    Ambiguous { at: usize, cause: Ambiguity },
+    Other(ImportError),
+}
+
+impl ReadError {
+    pub(super) fn syntax(at: usize, what: impl Into<String>) -> Self {
+        Self::Syntax { at, what: what.into() }
+    }
+
+    pub(super) fn unsupported(what: impl Into<String>) -> Self {
+        Self::Other(ImportError::Unsupported(what.into()))
+    }
+
+    /// Converts the offset into a line of `text`.
+    pub(super) fn locate(self, text: &str, format: FileFormat) -> ImportError {
+        let line = |at| line_at(text.as_bytes(), at);
+        match self {
+            Self::Syntax { at, what } => ImportError::Syntax { format, line: line(at), what },
+            Self::Ambiguous { at, cause } => ImportError::Ambiguous { line: line(at), cause },
+            Self::Other(error) => error,
+        }
+    }
+}
+
+impl<E: Into<ImportError>> From<E> for ReadError {
+    fn from(error: E) -> Self {
+        Self::Other(error.into())
+    }
+}
+
+/// The number of the line that contains the byte at `offset`.
+pub(super) fn line_at(bytes: &[u8], offset: usize) -> usize {
+    bytes[..offset.min(bytes.len())].iter().filter(|byte| **byte == b'\n').count() + 1
+}

@@ -1,0 +1,100 @@
+//! The node ids of a file, indexed in order of first appearance.
+
+use std::borrow::Cow;
+
+use indexmap::IndexMap;
+use unicode_normalization::{UnicodeNormalization, is_nfc};
+
+use super::limits::{Limit, NODES_MAX};
+
+/// Integer ids with at most this many digits are looked up in an array, of at most 40 MB. Large
+/// files nearly always have such ids, and hashing them would be most of the work.
+const INDEXED_DIGITS_MAX: usize = 7;
+const UNUSED: u32 = u32::MAX;
+/// Longer ids are not normalised.
+const NORMALISED_BYTES_MAX: usize = 1024;
+
+#[derive(Debug, Default)]
+pub(super) struct Ids {
+    /// All ids, one after the other, and where each ends.
+    text: String,
+    ends: Vec<usize>,
+    by_number: Vec<u32>,
+    by_name: IndexMap<Box<str>, u32>,
+}
+
+impl Ids {
+    pub(super) fn len(&self) -> usize {
+        self.ends.len()
+    }
+
+    pub(super) fn get(&self, index: u32) -> &str {
+        let start = (index as usize).checked_sub(1).map_or(0, |previous| self.ends[previous]);
+        &self.text[start..self.ends[index as usize]]
+    }
+
+    pub(super) fn iter(&self) -> impl ExactSizeIterator<Item = &str> {
+        (0..self.len() as u32).map(|index| self.get(index))
+    }
+
+    pub(super) fn find(&self, id: &str) -> Option<u32> {
+        match small_number(id) {
+            Some(number) => self.by_number.get(number).copied().filter(|index| *index != UNUSED),
+            None => self.by_name.get(&*normalised(id)).copied(),
+        }
+    }
+
+    /// Returns the index of `id`, and adds it if it is new.
+    pub(super) fn insert(&mut self, id: &str) -> Result<u32, Limit> {
+        if let Some(index) = self.find(id) {
+            return Ok(index);
+        }
+        if self.len() == NODES_MAX {
+            return Err(Limit::Nodes);
+        }
+        let (index, id) = (self.len() as u32, normalised(id));
+        self.text.push_str(&id);
+        self.ends.push(self.text.len());
+        if let Some(number) = small_number(&id) {
+            self.by_number.resize(self.by_number.len().max(number + 1), UNUSED);
+            self.by_number[number] = index;
+        } else {
+            self.by_name.insert(id.into(), index);
+        }
+        Ok(index)
+    }
+}
+
+/// The value of a short decimal number without leading zeros.
+fn small_number(id: &str) -> Option<usize> {
+    match id.as_bytes() {
+        [b'0'] => Some(0),
+        [b'1'..=b'9', ..] if id.len() <= INDEXED_DIGITS_MAX => id.parse().ok(),
+        _ => None,
+    }
+}
+
+/// Composes accents (NFC), since systems encode the same name differently.
+fn normalised(id: &str) -> Cow<'_, str> {
+    if id.is_ascii() || id.len() > NORMALISED_BYTES_MAX || is_nfc(id) {
+        id.into()
+    } else {
+        id.nfc().collect::<String>().into()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_spelling_has_one_index() {
+        let mut ids = Ids::default();
+        let all = ["7", "07", "x", "0", "", "12345678", "7x"];
+        for _ in 0..2 {
+            assert_eq!(all.map(|id| ids.insert(id).unwrap()), [0, 1, 2, 3, 4, 5, 6]);
+        }
+        assert!(ids.iter().eq(all));
+        assert_eq!((ids.find("3"), ids.find("8")), (None, None));
+    }
+}

@@ -1,0 +1,201 @@
+//! Node-link JSON, as written by networkx and used by D3.
+//!
+//! ```text
+//! {"nodes": [{"id": "a"}, {"id": "b"}], "links": [{"source": "a", "target": "b"}]}
+//! ```
+//!
+//! `links` may be called `edges`. If nodes have no `id`, links refer to them by name or position.
+//! Keys may come in any order, so the document is scanned twice and never held as a tree.
+
+use std::borrow::Cow;
+
+use serde::de::DeserializeSeed;
+
+use super::attribute::{Direction, LinkAttributes, Meaning};
+use super::builder::Builder;
+use super::error::ReadError;
+use super::limits::{Limit, NODES_MAX};
+
+mod events;
+
+use events::{Event, Events};
+
+/// Reads the graph in `text`.
+pub(super) fn read(text: &str, builder: &mut Builder) -> Result<(), ReadError> {
+    if text.trim_start().starts_with('[') {
+        return Err(not_node_link("a JSON array"));
+    }
+    let mut reader = Reader { builder, document: Document::default(), item: Item::default() };
+    scan(text, |path, event| reader.on_first_pass(path, event))?;
+    if !reader.document.has_links {
+        return Err(not_node_link(reader.document.layout.unwrap_or("JSON")));
+    }
+    scan(text, |path, event| reader.on_second_pass(path, event))
+}
+
+fn not_node_link(what: &str) -> ReadError {
+    ReadError::unsupported(format!("{what} without the lists `nodes` and `links`"))
+}
+
+/// Passes each event to `on_event`, with the keys of the enclosing objects. An element of a list
+/// has the key `[]`. The offsets of syntax errors from `on_event` are filled in.
+fn scan<'a>(
+    text: &'a str,
+    mut on_event: impl FnMut(&[Cow<'a, str>], Event<'a>) -> Result<(), ReadError>,
+) -> Result<(), ReadError> {
+    let mut deserializer = serde_json::Deserializer::from_str(text);
+    let mut events = Events { path: Vec::new(), on_event: &mut on_event, error: None };
+    let Err(error) = (&mut events).deserialize(&mut deserializer) else {
+        return deserializer.end().map_err(|_| not_node_link("JSON Lines"));
+    };
+    let at = text.split_inclusive('\n').take(error.line().saturating_sub(1)).map(str::len).sum();
+    Err(match events.error {
+        Some(ReadError::Syntax { what, .. }) => ReadError::syntax(at, what),
+        Some(other) => other,
+        None => ReadError::syntax(at, error.to_string().split(" at line").next().unwrap_or("")),
+    })
+}
+
+/// What the first pass learns about the document.
+#[derive(Default)]
+struct Document {
+    has_links: bool,
+    direction: Direction,
+    /// The name of another layout that a key suggests.
+    layout: Option<&'static str>,
+    /// The nodes by position, unless one has an `id`.
+    positions: Vec<u32>,
+    has_ids: bool,
+}
+
+/// The node or link that is being read.
+#[derive(Default)]
+struct Item<'a> {
+    /// A node's `id`, `label` and `name`, or a link's `source` and `target`.
+    fields: [Option<Cow<'a, str>>; 3],
+    /// Whether each field is a JSON number.
+    is_number: [bool; 3],
+    link: LinkAttributes,
+}
+
+impl<'a> Item<'a> {
+    /// Sets a field. networkx writes tuples as lists, whose elements are joined.
+    fn set(&mut self, field: usize, path: &[Cow<'a, str>], value: Cow<'a, str>, is_number: bool) {
+        match (&mut self.fields[field], path) {
+            (slot, []) => (*slot, self.is_number[field]) = (Some(value), is_number),
+            (slot @ None, [key, ..]) if key == "[]" => *slot = Some(value),
+            (Some(start), [key, ..]) if key == "[]" => start.to_mut().extend([", ", &value]),
+            _ => {}
+        }
+    }
+}
+
+struct Reader<'a, 'b> {
+    builder: &'b mut Builder,
+    document: Document,
+    item: Item<'a>,
+}
+
+impl<'a> Reader<'a, '_> {
+    /// Reads everything but the links.
+    fn on_first_pass(&mut self, path: &[Cow<'a, str>], event: Event<'a>) -> Result<(), ReadError> {
+        let Some((key, inner)) = path.split_first() else { return Ok(()) };
+        match (key.as_ref(), inner, event) {
+            ("links" | "edges", [], Event::EndOfList) => self.document.has_links = true,
+            ("adjacency", [], _) => self.document.layout = Some("adjacency JSON"),
+            ("elements", [], _) => self.document.layout = Some("Cytoscape JSON"),
+            ("children", [], _) => self.document.layout = Some("tree JSON"),
+            ("directed", [], Event::Value { text, .. }) if text == "true" || text == "1" => {
+                self.document.direction = Direction::Declared;
+            }
+            ("graph", [name], _) => self.builder.foreign_attribute("graph", name),
+            ("nodes", [list], Event::Value { text, .. }) if list == "[]" => {
+                self.item.fields[0] = Some(text);
+                self.end_node()?;
+            }
+            ("nodes", [list], Event::EndOfObject) if list == "[]" => self.end_node()?,
+            ("nodes", [list, name, rest @ ..], Event::Value { text, is_number })
+                if list == "[]" =>
+            {
+                match ["id", "label", "name"].iter().position(|field| name == field) {
+                    Some(field) => self.item.set(field, rest, text, is_number),
+                    None => self.builder.foreign_attribute("node", rest.last().unwrap_or(name)),
+                }
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn end_node(&mut self) -> Result<(), ReadError> {
+        let [id, label, name] = std::mem::take(&mut self.item).fields;
+        let Document { positions, has_ids, .. } = &mut self.document;
+        if positions.len() == NODES_MAX {
+            return Err(Limit::Nodes.into());
+        }
+        *has_ids |= id.is_some();
+        if *has_ids && (id.is_none() || !positions.is_empty()) {
+            return Err(ReadError::syntax(0, "some nodes have an `id` and others do not"));
+        }
+        let position = || positions.len().to_string().into();
+        let node = self.builder.declare(&id.or(name.clone()).unwrap_or_else(position))?;
+        if !*has_ids {
+            positions.push(node);
+        }
+        self.builder.label(node, &label.or(name).unwrap_or_default());
+        Ok(())
+    }
+
+    /// Reads the links.
+    fn on_second_pass(&mut self, path: &[Cow<'a, str>], event: Event<'a>) -> Result<(), ReadError> {
+        let [key, list, inner @ ..] = path else { return Ok(()) };
+        if !matches!(key.as_ref(), "links" | "edges") || list != "[]" {
+            return Ok(());
+        }
+        match (inner, event) {
+            ([], Event::EndOfObject) => self.end_link()?,
+            ([], _) => return Err(ReadError::syntax(0, "expected a link with source and target")),
+            ([name, rest @ ..], Event::Value { text, is_number }) => {
+                match ["source", "target"].iter().position(|field| name == field) {
+                    Some(field) => self.item.set(field, rest, text, is_number),
+                    // Some libraries nest attributes under a key such as `data`.
+                    None => match (Meaning::of(name), rest.last()) {
+                        (meaning, None) => {
+                            self.builder.attribute(&mut self.item.link, &meaning, &text);
+                        }
+                        (Meaning::Other, Some(last)) => {
+                            self.builder.attribute(&mut self.item.link, &Meaning::of(last), &text);
+                        }
+                        (_, Some(_)) => self.builder.foreign_attribute("list or object", name),
+                    },
+                }
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn end_link(&mut self) -> Result<(), ReadError> {
+        let ends = (self.end(0, "source")?, self.end(1, "target")?);
+        let mut link = std::mem::take(&mut self.item).link;
+        if self.document.direction == Direction::Declared {
+            link.direction = Direction::Declared;
+        }
+        Ok(self.builder.link(ends, &link)?)
+    }
+
+    fn end(&mut self, field: usize, name: &str) -> Result<u32, ReadError> {
+        let error = |what| ReadError::syntax(0, format!("the link has {what} {name}"));
+        let id = self.item.fields[field].as_deref().ok_or_else(|| error("no"))?;
+        let positions = &self.document.positions;
+        let node = match id {
+            _ if positions.is_empty() => Some(self.builder.node(id)?),
+            _ if self.item.is_number[field] => {
+                id.parse().ok().and_then(|position: usize| positions.get(position).copied())
+            }
+            _ if self.builder.contains(id) => Some(self.builder.node(id)?),
+            _ => None,
+        };
+        node.ok_or_else(|| error("an unknown"))
+    }
+}

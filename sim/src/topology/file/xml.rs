@@ -1,0 +1,307 @@
+//! The XML formats GraphML (<http://graphml.graphdrawing.org/>), GEXF and XGMML.
+//!
+//! All three have `node` and `edge` elements inside a `graph`, and differ in their attributes:
+//!
+//! | Format | Declaration | Value |
+//! |---|---|---|
+//! | GraphML | `<key id attr.name for>` | `<data key>text</data>` |
+//! | GEXF | `<attributes class><attribute id title>` | `<attvalue for value>` |
+//! | XGMML | none | `<att name value>` |
+//!
+//! An edge may precede its nodes, so the document is scanned twice.
+
+use std::collections::BTreeMap;
+
+use super::attribute::{Direction, LinkAttributes, Meaning};
+use super::builder::Builder;
+use super::error::{ImportError, ReadError};
+use super::format::FileFormat;
+use super::label::{excerpt, label};
+use super::limits::{KEYS_MAX, Limit};
+use super::notice::Warning;
+
+mod parser;
+
+use parser::{Element, Parser};
+
+/// Detects the format from the root element.
+pub(super) fn format(text: &str) -> Result<FileFormat, ImportError> {
+    // Reading reports a syntax error, with its line.
+    let Ok(Some(root)) = Parser::new(text).child() else { return Ok(FileFormat::GraphMl) };
+    let name = match root.name().to_ascii_lowercase().as_str() {
+        "graphml" => return Ok(FileFormat::GraphMl),
+        "gexf" => return Ok(FileFormat::Gexf),
+        "graph" if matches!(root.attribute("edgedefault"), Ok(Some(_))) => {
+            return Ok(FileFormat::GraphMl);
+        }
+        "graph" => return Ok(FileFormat::Xgmml),
+        "svg" => "an SVG image".into(),
+        "html" | "table" => "HTML".into(),
+        "gxl" => "GXL".into(),
+        "rdf" => "RDF".into(),
+        "workbook" => "an Excel workbook".into(),
+        _ => format!("XML with the root element `{}`", excerpt(root.name())),
+    };
+    Err(ImportError::Unsupported(name))
+}
+
+/// Reads the first graph in `text`, with the graphs nested in it.
+pub(super) fn read(text: &str, format: FileFormat, builder: &mut Builder) -> Result<(), ReadError> {
+    let mut reader = Reader {
+        parser: Parser::new(text),
+        format,
+        pass: Pass::Nodes,
+        node_keys: BTreeMap::new(),
+        edge_keys: BTreeMap::new(),
+        edge_defaults: LinkAttributes::default(),
+        builder,
+    };
+    reader.document()?;
+    (reader.parser, reader.pass) = (Parser::new(text), Pass::Edges);
+    reader.document()
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Pass {
+    /// Reads nodes and attribute declarations.
+    Nodes,
+    Edges,
+}
+
+struct Reader<'a, 'b> {
+    parser: Parser<'a>,
+    format: FileFormat,
+    pass: Pass,
+    /// The names of the attributes of nodes and graphs, by id.
+    node_keys: BTreeMap<String, String>,
+    edge_keys: BTreeMap<String, Meaning>,
+    /// The declared default values.
+    edge_defaults: LinkAttributes,
+    builder: &'b mut Builder,
+}
+
+/// The candidates for a node's label, best first: `label`, `name`, and the caption drawn by yEd.
+type NodeLabels = [Option<String>; 3];
+
+impl Reader<'_, '_> {
+    fn document(&mut self) -> Result<(), ReadError> {
+        let missing = || ReadError::syntax(0, "missing `graph` element");
+        let root = self.parser.child()?.ok_or_else(missing)?;
+        let mut graphs = 0;
+        if root.name() == "graph" {
+            graphs += 1;
+            self.graph(&root, Direction::Undirected)?;
+        } else {
+            while let Some(child) = self.parser.child()? {
+                graphs += usize::from(child.name() == "graph");
+                match child.name() {
+                    "graph" if graphs == 1 => self.graph(&child, Direction::Undirected)?,
+                    "key" if self.pass == Pass::Nodes => {
+                        self.key(&child, &child.attribute("for")?.unwrap_or("all".into()))?;
+                    }
+                    _ => self.parser.skip()?,
+                }
+            }
+        }
+        if graphs > 1 || self.parser.child()?.is_some() {
+            self.builder.warn(Warning::MoreGraphs);
+        }
+        if graphs == 0 { Err(missing()) } else { Ok(()) }
+    }
+
+    /// Reads the declaration of an attribute of the elements that `domain` names.
+    fn key(&mut self, key: &Element<'_>, domain: &str) -> Result<(), ReadError> {
+        if self.node_keys.len().max(self.edge_keys.len()) == KEYS_MAX {
+            return Err(Limit::Keys.into());
+        }
+        let id = key.attribute("id")?.unwrap_or_default();
+        let name = key.attribute("attr.name")?.or(key.attribute("title")?);
+        let name = name.as_deref().unwrap_or(&id);
+        let meaning = matches!(domain, "edge" | "all").then(|| Meaning::of(name));
+        while let Some(child) = self.parser.child()? {
+            let value = self.parser.text()?;
+            match (child.name(), &meaning) {
+                ("default", Some(meaning)) => {
+                    self.builder.attribute(&mut self.edge_defaults, meaning, &value);
+                }
+                ("default", None) => self.builder.foreign_attribute(&label(domain), name),
+                _ => {}
+            }
+        }
+        if domain != "edge" {
+            self.node_keys.insert(id.to_string(), label(name));
+        }
+        self.edge_keys.extend(meaning.map(|meaning| (id.to_string(), meaning)));
+        Ok(())
+    }
+
+    fn graph(&mut self, graph: &Element<'_>, inherited: Direction) -> Result<(), ReadError> {
+        let direction = self.direction(graph, ["edgedefault", "defaultedgetype", "directed"])?;
+        self.contents(direction.unwrap_or(inherited))
+    }
+
+    /// The direction in the first of these XML attributes that `element` has.
+    fn direction<const N: usize>(
+        &self,
+        element: &Element<'_>,
+        names: [&str; N],
+    ) -> Result<Option<Direction>, ReadError> {
+        let is_graphml = self.format == FileFormat::GraphMl;
+        for name in names {
+            match element.attribute(name)?.as_deref().map(str::trim) {
+                Some("directed" | "true" | "1") if is_graphml => {
+                    return Ok(Some(Direction::Declared));
+                }
+                Some("directed" | "true" | "1") => return Ok(Some(Direction::Marked)),
+                Some("undirected" | "mutual" | "false" | "0") => {
+                    return Ok(Some(Direction::Undirected));
+                }
+                _ => {}
+            }
+        }
+        Ok(None)
+    }
+
+    /// Reads the children of a graph, or of a wrapper such as GEXF's `nodes`.
+    fn contents(&mut self, direction: Direction) -> Result<(), ReadError> {
+        while let Some(child) = self.parser.child()? {
+            match child.name() {
+                "node" => self.node(&child, direction)?,
+                "edge" => self.edge(&child, direction)?,
+                "graph" => self.graph(&child, direction)?,
+                "hyperedge" => return Err(ReadError::unsupported("GraphML with hyperedges")),
+                "locator" => return Err(ReadError::unsupported("GraphML with external graphs")),
+                "attributes" if self.pass == Pass::Nodes => {
+                    let class = child.attribute("class")?.unwrap_or_default();
+                    while let Some(key) = self.parser.child()? {
+                        self.key(&key, &class)?;
+                    }
+                }
+                "data" => {
+                    let name = self.node_key(&child)?;
+                    self.builder.foreign_attribute("graph", &name);
+                    self.parser.skip()?;
+                }
+                _ => self.contents(direction)?,
+            }
+        }
+        Ok(())
+    }
+
+    fn node(&mut self, element: &Element<'_>, direction: Direction) -> Result<(), ReadError> {
+        let node = match self.pass {
+            Pass::Nodes => Some(self.builder.declare(&element.required("id")?)?),
+            Pass::Edges => None,
+        };
+        let mut labels = [element.attribute("label")?.map(String::from), None, None];
+        let has_graph = self.node_contents(&mut labels, direction)?;
+        if let Some(node) = node {
+            self.builder.label(node, &labels.into_iter().flatten().next().unwrap_or_default());
+            if has_graph || element.attribute("yfiles.foldertype")?.is_some() {
+                self.builder.group(node);
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads the children of a node. Returns whether it contains a graph.
+    fn node_contents(
+        &mut self,
+        labels: &mut NodeLabels,
+        direction: Direction,
+    ) -> Result<bool, ReadError> {
+        let mut has_graph = false;
+        while let Some(child) = self.parser.child()? {
+            match child.name() {
+                "graph" | "nodes" | "edges" => {
+                    has_graph = true;
+                    self.graph(&child, direction)?;
+                }
+                "locator" => return Err(ReadError::unsupported("GraphML with external graphs")),
+                "NodeLabel" => labels[2] = labels[2].take().or(Some(self.parser.text()?)),
+                "data" | "attvalue" | "att" => {
+                    let name = self.node_key(&child)?;
+                    let is_name = |wanted: &&str| name.eq_ignore_ascii_case(wanted);
+                    if let Some(rank) = ["label", "name"].iter().position(is_name) {
+                        labels[rank] = labels[rank].take().or(Some(self.value(&child)?));
+                    } else {
+                        self.builder.foreign_attribute("node", &name);
+                        has_graph |= self.node_contents(labels, direction)?;
+                    }
+                }
+                _ => has_graph |= self.node_contents(labels, direction)?,
+            }
+        }
+        Ok(has_graph)
+    }
+
+    fn edge(&mut self, edge: &Element<'_>, inherited: Direction) -> Result<(), ReadError> {
+        let direction = self.direction(edge, ["directed", "type"])?.unwrap_or(inherited);
+        let mut link = LinkAttributes { direction, ..self.edge_defaults };
+        let mut mark = self.edge_defaults.direction;
+        if self.pass == Pass::Nodes {
+            return self.edge_contents(&mut link, &mut mark, inherited);
+        }
+        let source = self.builder.node(&edge.required("source")?)?;
+        let target = self.builder.node(&edge.required("target")?)?;
+        for attribute in edge.attributes() {
+            let (name, value) = attribute?;
+            if !matches!(name, "source" | "target" | "id") {
+                self.builder.attribute(&mut link, &Meaning::of(name), &value);
+            }
+        }
+        self.edge_contents(&mut link, &mut mark, inherited)?;
+        if link.direction == Direction::Undirected {
+            link.direction = mark;
+        }
+        Ok(self.builder.link((source, target), &link)?)
+    }
+
+    /// Reads the children of an edge. `mark` is cleared if they override a default direction.
+    fn edge_contents(
+        &mut self,
+        link: &mut LinkAttributes,
+        mark: &mut Direction,
+        direction: Direction,
+    ) -> Result<(), ReadError> {
+        while let Some(child) = self.parser.child()? {
+            match child.name() {
+                "graph" => self.graph(&child, direction)?,
+                "attvalues" => self.edge_contents(link, mark, direction)?,
+                "data" | "attvalue" | "att" if self.pass == Pass::Edges => {
+                    let (id, value) = (key_id(&child)?, self.value(&child)?);
+                    let meaning = self.edge_keys.get(&id).cloned();
+                    let meaning = meaning.unwrap_or_else(|| Meaning::of(&id));
+                    if matches!(meaning, Meaning::Direction | Meaning::Type) {
+                        *mark = Direction::Undirected;
+                    }
+                    self.builder.attribute(link, &meaning, &value);
+                }
+                _ => self.parser.skip()?,
+            }
+        }
+        Ok(())
+    }
+
+    /// The name of the node or graph attribute that `data` sets.
+    fn node_key(&self, data: &Element<'_>) -> Result<String, ReadError> {
+        let id = key_id(data)?;
+        Ok(self.node_keys.get(&id).cloned().unwrap_or(id))
+    }
+
+    /// Leaves `data`, and returns the value that it sets.
+    fn value(&mut self, data: &Element<'_>) -> Result<String, ReadError> {
+        let text = self.parser.text()?;
+        Ok(data.attribute("value")?.map_or(text, String::from))
+    }
+}
+
+/// The id of the attribute that `data` sets. An id without a declaration serves as the name.
+fn key_id(data: &Element<'_>) -> Result<String, ReadError> {
+    for name in ["key", "for", "name", "id"] {
+        if let Some(id) = data.attribute(name)? {
+            return Ok(id.into());
+        }
+    }
+    Ok(String::new())
+}

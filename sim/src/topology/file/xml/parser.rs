@@ -1,0 +1,132 @@
+//! A pull parser for XML elements, on top of `quick-xml`.
+//!
+//! A DOCTYPE is skipped: nothing is fetched, and the entities that it defines are not expanded.
+
+use std::borrow::Cow;
+
+use quick_xml::events::{BytesStart, Event};
+use quick_xml::{Reader, XmlVersion};
+
+use crate::topology::file::error::ReadError;
+use crate::topology::file::label::{entity, excerpt};
+use crate::topology::file::limits::{DEPTH_MAX, Limit};
+
+/// The start tag of an element.
+pub(super) struct Element<'a> {
+    at: usize,
+    tag: BytesStart<'a>,
+}
+
+impl Element<'_> {
+    /// The name without its namespace prefix.
+    pub(super) fn name(&self) -> &str {
+        self.tag.local_name().into_inner()
+    }
+
+    pub(super) fn attribute(&self, name: &str) -> Result<Option<Cow<'_, str>>, ReadError> {
+        self.attributes()
+            .find(|it| it.as_ref().map_or(true, |it| it.0 == name))
+            .transpose()
+            .map(|found| found.map(|(_, value)| value))
+    }
+
+    pub(super) fn required(&self, name: &str) -> Result<Cow<'_, str>, ReadError> {
+        let missing = || ReadError::syntax(self.at, format!("the {} has no {name}", self.name()));
+        self.attribute(name)?.ok_or_else(missing)
+    }
+
+    /// The name and value of each attribute.
+    pub(super) fn attributes(
+        &self,
+    ) -> impl Iterator<Item = Result<(&str, Cow<'_, str>), ReadError>> {
+        let mut attributes = self.tag.attributes();
+        // The check for duplicates would be repeated at every lookup.
+        attributes.with_checks(false);
+        attributes.map(|attribute| {
+            let attribute = attribute.map_err(|error| invalid(self.at, &error))?;
+            let value = attribute.normalized_value(XmlVersion::Implicit1_0);
+            Ok((attribute.key.into_inner(), value.map_err(|error| invalid(self.at, &error))?))
+        })
+    }
+}
+
+fn invalid(at: usize, error: &dyn std::error::Error) -> ReadError {
+    // The message may quote a name of any length.
+    ReadError::syntax(at, error.to_string().chars().take(200).collect::<String>())
+}
+
+pub(super) struct Parser<'a> {
+    reader: Reader<&'a [u8]>,
+    /// The number of open elements.
+    depth: usize,
+}
+
+impl<'a> Parser<'a> {
+    pub(super) fn new(text: &'a str) -> Self {
+        let mut reader = Reader::from_str(text);
+        reader.config_mut().expand_empty_elements = true;
+        Self { reader, depth: 0 }
+    }
+
+    /// Enters the next child of the innermost open element, or leaves that element and returns
+    /// `None`.
+    pub(super) fn child(&mut self) -> Result<Option<Element<'a>>, ReadError> {
+        self.next(None)
+    }
+
+    /// Like [`child`](Self::child), and appends the text up to that point to `text`.
+    pub(super) fn child_after(
+        &mut self,
+        text: &mut String,
+    ) -> Result<Option<Element<'a>>, ReadError> {
+        self.next(Some(text))
+    }
+
+    /// Leaves the innermost open element.
+    pub(super) fn skip(&mut self) -> Result<(), ReadError> {
+        let depth = self.depth;
+        while self.depth >= depth.max(1) {
+            self.child()?;
+        }
+        Ok(())
+    }
+
+    /// Leaves the innermost open element, and returns its text without that of its children.
+    pub(super) fn text(&mut self) -> Result<String, ReadError> {
+        let mut text = String::new();
+        while self.child_after(&mut text)?.is_some() {
+            self.skip()?;
+        }
+        Ok(text)
+    }
+
+    fn next(&mut self, mut text: Option<&mut String>) -> Result<Option<Element<'a>>, ReadError> {
+        loop {
+            let at = self.reader.buffer_position() as usize;
+            let event = self.reader.read_event();
+            let event =
+                event.map_err(|error| invalid(self.reader.error_position() as usize, &error))?;
+            match (event, &mut text) {
+                (Event::Start(_), _) if self.depth == DEPTH_MAX => return Err(Limit::Depth.into()),
+                (Event::Start(tag), _) => {
+                    self.depth += 1;
+                    return Ok(Some(Element { at, tag }));
+                }
+                (Event::End(_), _) => {
+                    self.depth = self.depth.saturating_sub(1);
+                    return Ok(None);
+                }
+                (Event::Eof, _) if self.depth == 0 => return Ok(None),
+                (Event::Eof, _) => return Err(ReadError::syntax(at, "unterminated element")),
+                (Event::Text(part), Some(text)) => text.push_str(&part),
+                (Event::CData(part), Some(text)) => text.push_str(&part),
+                (Event::GeneralRef(name), text) => {
+                    let what = || format!("unsupported entity `&{};`", excerpt(&name));
+                    let character = entity(&name).ok_or_else(|| ReadError::syntax(at, what()))?;
+                    text.iter_mut().for_each(|text| text.push(character));
+                }
+                _ => {}
+            }
+        }
+    }
+}

@@ -1,0 +1,257 @@
+//! Edge lists as libraries, data sets, spreadsheets and people write them.
+
+use gossip_sim::topology::file::{Ambiguity, Count, ImportError, Unread, Warning};
+
+use super::imported::{gzip, latencies, links, read, refused, utf16};
+
+/// A triangle with a tail.
+const KITE: &str = "5-6 5-7 6-7 7-9";
+
+#[track_caller]
+fn assert_read(files: &[impl AsRef<[u8]>], expected: &str) {
+    for file in files {
+        let (imported, text) = (read(file), String::from_utf8_lossy(file.as_ref()));
+        assert_eq!(links(&imported), expected, "{text}");
+        assert_eq!((imported.changes, imported.warnings), (vec![], vec![]), "{text}");
+    }
+}
+
+#[test]
+fn the_separator_is_decided_once_per_file() {
+    assert_read(
+        &[
+            "5 6\n 6\t7 \n7   5\n7 9",
+            "5, 6\n6 ,7\n7,5,\n\"7\",\"9\"\n",
+            "5|6|x\n6|7|y\n7|5|x\n7|9|z\n",
+            "from;to;cost\n5;6;0,25\n6;7;3\n7;5;12,5\n7;9;0,1\n",
+            "5;6;0,25\n6;7;3,5\n7;5;12,5\n7;9;0,1\n",
+            "5 6 0,25\n6 7 3,5\n7 5 12,5\n7 9 0,1\n",
+            "5,6,a;b\n6,7,c;d\n7,5,e;f\n7,9,g;h\n",
+            "5 6\t0.5\n6 7\t0.5\n7 5\t0.5\n7 9\t0.5\n",
+            "sep=;\n5;6\n6;7\n7;5\n7;9\n",
+            "5 6\n6,7\n7;5\n7\t9\n",
+            "5 -- 6\n6 -- 7;\n7 <-> 5 [color=red, penwidth=2]\n7 - 9\n",
+            "5--6\n6--7\n7--5\n7--9\n",
+            "5\t--\t6\n6\t--\t7\n7\t--\t5\n7\t--\t9\n",
+        ],
+        KITE,
+    );
+}
+
+#[test]
+fn names_may_contain_other_separators_or_be_quoted() {
+    assert_read(
+        &[
+            "from,to\n\"Bern, BE\",\"Zug, ZG\"\n\"Zug, ZG\",Chur\n",
+            "\"Bern, BE\", \"Zug, ZG\"\n\"Zug, ZG\", Chur\n",
+            "Bern, BE;Zug, ZG\nZug, ZG;Chur\n",
+            "Bern, BE\tZug, ZG\nZug, ZG\tChur\n",
+            "\"Bern, BE\" \"Zug, ZG\"\n\"Zug, ZG\" Chur\n",
+            "from,to,note\n\"Bern, BE\",\"Zug, ZG\",\"two\n# \"\"lines\"\"\"\n\"Zug, ZG\",Chur,\n",
+        ],
+        "Bern, BE-Zug, ZG Zug, ZG-Chur",
+    );
+    assert_read(&["(0, 0) (0, 1) {}\n", "(0, 0),(0, 1)\n"], "(0, 0)-(0, 1)");
+    assert_read(&["St Gallen -- La Paz\nLa Paz -- Rio\n"], "St Gallen-La Paz La Paz-Rio");
+}
+
+#[test]
+fn columns_are_found_by_name() {
+    assert_read(
+        &[
+            ",source,target\n0,5,6\n1,6,7\n2,7,5\n3,7,9\n",
+            "Unnamed: 0,who,whom\n0,5,6\n1,6,7\n2,7,5\n3,7,9\n",
+            ",0,1\n0,5,6\n1,6,7\n2,7,5\n3,7,9\n",
+            "LinkId,Weight,Target,Source\n10,1,6,5\n11,1,7,6\n12,1,5,7\n13,1,9,7\n",
+            "node_1,node_2\n5,6\n6,7\n7,5\n7,9\n",
+            "Von;Nach\n5;6\n6;7\n7;5\n7;9\n",
+            "\"\",\"V1\",\"V2\"\n\"1\",5,6\n\"2\",6,7\n\"3\",7,5\n\"4\",7,9\n",
+            "\"from\" \"to\"\n\"1\" 5 6\n\"2\" 6 7\n\"3\" 7 5\n\"4\" 7 9\n",
+            "   source  target\n0  5  6\n1  6  7\n2  7  5\n3  7  9\n",
+            "source,target\n5,6\n6,7E+00\n7,5\n7,9\n",
+            "# id source target\n1 5 6\n2 6 7\n3 7 5\n4 7 9\n",
+            "source,target\n5,6.0\n6,7.0\n7,5.0\n7,9.0\n",
+        ],
+        KITE,
+    );
+}
+
+#[test]
+fn titles_comments_and_empty_rows_are_skipped() {
+    assert_read(
+        &[
+            "Backbone, 2nd draft;;\n;;\nsource;target;\n5;6;\n6;7;\n;;\n7;5;\n7;9;\n",
+            "Backbone\n\n5,6\n6,7\n7,5\n7,9\n",
+            "Links from Bern to Chur\n5 6\n6 7\n7 5\n7 9\n",
+            ",,\n,5,6\n,6,7\n,7,5\n,7,9\n",
+            "# it's \"open\n% a,b\n5,6 # first, \"best\n// c\n\n6,7\n7,5\n7,9\n",
+            "src,dst\n5,6\n6,7\nsrc,dst\n7,5\n7,9\n",
+        ],
+        KITE,
+    );
+}
+
+#[test]
+fn nodes_may_be_named_like_keywords_and_headers() {
+    assert_read(&["comment reply\nreply paragraph\n"], "comment-reply reply-paragraph");
+    assert_read(&["graph theory {}\ntheory proof {}\n"], "graph-theory theory-proof");
+    assert_read(&["node1,node2\nnode2,node3\n"], "node1-node2 node2-node3");
+    assert_read(&["source target\ntarget drain\n"], "source-target target-drain");
+    assert_read(&["fe80:: fe81::\n"], "fe80::-fe81::");
+    assert_read(&["# 2024\n1 2\n"], "1-2");
+    assert_read(&["[::1]:1 [::2]:1\n"], "[::1]:1-[::2]:1");
+}
+
+#[test]
+fn weights_are_not_mistaken_for_nodes() {
+    assert_read(&["1 2 1\n2 3 2\n3 4 3\n4 1 4\n", "1 2\n2 3 0.5\n3 4\n4 1 7\n"], "1-2 1-4 2-3 3-4");
+    assert_read(&["1 2 3\n2 3 1\n3 1 8\n"], "1-2 1-3 2-3");
+}
+
+#[test]
+fn line_ends_encodings_and_gzip_change_nothing() {
+    let text = "Genève\tZürich\nZürich\tБерн\n";
+    let marked = format!("\u{feff}{}", text.replace('\n', "\r\n"));
+    let (first, second) = text.as_bytes().split_at(9);
+    let files = [
+        text.replace('\n', "\r").into_bytes(),
+        utf16(&marked, u16::to_le_bytes),
+        utf16(&marked, u16::to_be_bytes),
+        utf16(text, u16::to_le_bytes),
+        gzip(&utf16(text, u16::to_be_bytes)),
+        [gzip(first), gzip(second)].concat(),
+        marked.into_bytes(),
+    ];
+    assert_read(&files, "Genève-Zürich Zürich-Берн");
+    assert!(matches!(refused(&gzip(text.as_bytes())[..20]), ImportError::Gzip(_)));
+}
+
+#[test]
+fn western_names_survive_a_legacy_encoding_with_a_warning() {
+    let imported = read(b"B\xe4r,B\xf6r\nB\xf6r,Zug\n");
+    assert_eq!(links(&imported), "Bär-Bör Bör-Zug");
+    assert_eq!(imported.warnings, [Warning::GuessedEncoding]);
+}
+
+#[test]
+fn properties_are_read_from_columns_and_attributes() {
+    for file in [
+        "source,target,latency\na,b,2.5 ms\nb,c,\n",
+        "Latency (ms);From;To\n2,5;a;b\nNA;b;c\n",
+        "FROM,TO,LATENCY_MS\na,b,2.5\nb,c\n",
+        "# u v latency_us\na b 2500\nb c nan\n",
+        "from to latency\na b 2.5 ms\nb c\n",
+        "a b latency=2.5 ms\nb c\n",
+        "a b {'color': 'x, y', 'latency': '2.5 ms'}\nb c {}\n",
+        "a,b,{'weight': 1, 'latency': '2.5 ms'}\nb,c,{'weight': 1, 'color': 'red'}\n",
+        "a -- b [latency=\"2.5 ms\"]\nb -- c\n",
+        "a b\nb c\nb a latency=2.5ms\n",
+    ] {
+        let imported = read(file);
+        assert_eq!((&*links(&imported), latencies(&imported)), ("a-b b-c", vec![2_500]), "{file}");
+        assert_eq!(imported.warnings, [], "{file}");
+    }
+}
+
+#[test]
+fn properties_that_are_not_applied_cause_a_warning() {
+    for file in ["source,target,delay\na,b,3\n", "a,b,3 ms\n", "a b {'rtt': 3}\n"] {
+        assert!(matches!(read(file).warnings[..], [Warning::Unapplied(_)]), "{file}");
+    }
+    let imported = read("a b latency=1ms\nb a latency=2ms\n");
+    assert_eq!(latencies(&imported), [1_000]);
+    assert_eq!(imported.warnings, [Warning::ConflictingDuplicates(Count(1))]);
+}
+
+#[test]
+fn likely_typing_mistakes_cause_a_warning() {
+    for (file, warning) in [
+        ("Bern,Zug\nZug,bern.\n", Warning::SimilarIds("bern.".into(), "Bern".into())),
+        ("1 2\n2 １\n", Warning::SimilarIds("１".into(), "1".into())),
+        ("1 2\n2 3\n3 4\n4 5\n5 l\n", Warning::OddId("l".into())),
+        ("4 3\n1 2\n1 3\n2 4\n", Warning::CountsRow("4 3".into())),
+    ] {
+        assert_eq!(read(file).warnings, [warning], "{file}");
+    }
+    assert_read(&["Köln,Bonn\nKo\u{308}ln,Ulm\n"], "Köln-Bonn Köln-Ulm");
+}
+
+#[test]
+fn a_direction_is_never_dropped_silently() {
+    for file in [
+        "Source,Target,Type\n5,6,Directed\n6,7,Undirected\n7,9,Directed\n",
+        "from,to,directed\n5,6,TRUE\n6,7,FALSE\n7,9,TRUE\n",
+        "% asym unweighted\n5 6\n6 7\n",
+        "%%MatrixMarket matrix coordinate pattern general\n3 3 2\n1 2\n2 3\n",
+    ] {
+        assert_eq!(read(file).warnings, [Warning::Direction(Count(2))], "{file}");
+    }
+    for file in ["5 -> 6\n7 <- 6\n7 -- 9\n", "# Directed graph: x\n5 6\n6 7\n"] {
+        assert_eq!(refused(file), Unread::Directed(Count(2)).into(), "{file}");
+    }
+}
+
+#[test]
+fn the_sides_of_a_bipartite_graph_are_numbered_separately() {
+    assert_read(
+        &[
+            "% bip unweighted\n% 2 2 1\n1 1\n2 1\n",
+            "%%MatrixMarket matrix coordinate pattern general\n2 1 2\n1 1\n2 1\n",
+        ],
+        "left 1-right 1 right 1-left 2",
+    );
+}
+
+#[test]
+fn rows_of_other_formats_are_refused_by_name() {
+    for (file, name) in [
+        ("0 1 1 0\n1 0 1 0\n1 1 0 1\n0 0 1 0\n", "matrix"),
+        ("0.0,2.5,4.0\n2.5,0.0,0.0\n4.0,0.0,0.0\n", "matrix"),
+        (",a,b,c\na,0,1,1\nb,1,0,0\nc,1,0,0\n", "matrix"),
+        (",0,1,2\n0,0.0,1.0,1.0\n1,1.0,0.0,0.0\n2,1.0,0.0,0.0\n", "matrix"),
+        ("V1 V2 V3\n0 1 1\n1 0 0\n1 0 0\n", "matrix"),
+        ("5\tpd\t6\n5\tpp\t7\n", "SIF"),
+        ("a binds b\nb blocks c\n", "SIF"),
+        ("1 2 3 4\n2 3\n3\n4\n", "adjacency list"),
+        ("1 2 4\n2 1 3\n3 2 4\n4 1 3\n", "adjacency list"),
+        ("a: b, c\nb: c\n", "adjacency list"),
+        ("#x.py\n# GMT Mon\n# \n1 1\n2 {}\n2 0\n", "adjacency list"),
+        ("# a\nb 1.5\nc 2\n# b\nc 1\n", "LGL"),
+        ("1 Bern\n2 Zug\n#\n1 2\n", "Trivial Graph Format"),
+        ("4 4\n2 3\n1 3\n1 2 4\n3\n", "METIS"),
+    ] {
+        let error = refused(file);
+        let ImportError::Ambiguous { cause, .. } = &error else { panic!("{file}: {error}") };
+        assert!(matches!(cause, Ambiguity::Resembles(it) if it.contains(name)), "{file}: {error}");
+    }
+}
+
+#[test]
+fn names_with_an_unquoted_separator_are_refused() {
+    for file in [
+        "San Jose Reno {}\nReno Elko {}\n",
+        "Reno Elko\nSan Jose Reno\n",
+        "from,to\nReno,Elko\nElko,Ely, NV\n",
+        "from,to,latency_ms\n5,6,2,5\n6,7,3,5\n",
+    ] {
+        let error = refused(file);
+        let is_named =
+            matches!(error, ImportError::Ambiguous { cause: Ambiguity::ExtraColumns(_), .. });
+        assert!(is_named, "{file}: {error}");
+    }
+}
+
+#[test]
+fn a_broken_row_is_refused_with_its_line() {
+    for file in [
+        "5 6\n\n7\n7 9\n",
+        "5,6\r6,7\r7,\r7,9\r",
+        "from,to\n5,6\n6,NA\n",
+        "from,to\n5,6\n#REF!,7\n",
+        "5,6\n6,7\n7,\"5\n7,9\n",
+        "5,6\n6,7\n7,\"5\n7,\"9\n",
+        "5 -- 6\n6 -- 7\n7 -- 8 -- 9\n",
+    ] {
+        assert!(matches!(refused(file), ImportError::Syntax { line: 3, .. }), "{file}");
+    }
+}

@@ -1,0 +1,75 @@
+//! Topology files that are too large, too deep, or made to be slow.
+
+use std::fs::{self, File};
+use std::io::Write;
+use std::process::Stdio;
+
+use gossip_sim::topology::file::{BYTES_MAX, ImportError, Limit, STREAM_BYTES_MAX, Unread};
+
+use super::imported::{gzip, read, refused, try_read};
+use crate::harness::{Lab, finish};
+
+#[test]
+fn a_product_of_subgraphs_is_refused_before_it_is_allocated() {
+    let side = |name: char| (0..6_000).map(|node| format!("{name}{node} ")).collect::<String>();
+    let file = format!("graph {{ {{{}}} -- {{{}}} }}", side('x'), side('y'));
+    let allocated = allocation_counter::measure(|| {
+        assert_eq!(try_read(&file).unwrap_err(), Unread::TooManyLinks.into());
+    });
+    assert!(allocated.bytes_total < 10 << 20, "{allocated:?}");
+}
+
+#[test]
+fn nesting_is_limited_in_every_format() {
+    for (start, level) in
+        [("graph ", "{"), ("graph [", " a ["), ("<graphml><graph>", "<a>"), ("{\"a\":", "[")]
+    {
+        let file = start.to_owned() + &level.repeat(100_000);
+        assert_eq!(refused(file), Limit::Depth.into(), "{start}");
+    }
+}
+
+#[test]
+fn a_gzip_bomb_is_refused() {
+    let file = gzip(&[b' '; 1 << 20]).repeat(4 * (STREAM_BYTES_MAX >> 20));
+    assert_eq!(try_read(file).unwrap_err(), Limit::StreamBytes.into());
+}
+
+#[test]
+fn a_row_is_limited_even_across_lines() {
+    for file in ["x".repeat(2 << 20), format!("a,b\nb,c\nc,\"{}", "x\n".repeat(1 << 20))] {
+        assert_eq!(try_read(file).unwrap_err(), Limit::RowBytes.into());
+    }
+}
+
+/// Each of these would take minutes if a search restarted at every repetition.
+#[test]
+fn repeated_special_characters_are_read_in_linear_time() {
+    let ampersands = "&".repeat(2_000_000);
+    for file in [
+        format!("graph [ node [ id 1 label \"{ampersands}\" ] ]"),
+        format!("graph {{ 1 [label=\"{ampersands}\"] }}"),
+    ] {
+        assert_eq!(read(file).particulars.labels.0, ["&".repeat(40)]);
+    }
+    for part in ["( ", "(,", " \",", "[ ", "{ "] {
+        let result = try_read(format!("1 2 {}", part.repeat(300_000)));
+        assert!(!matches!(result, Err(ImportError::Limit(_))), "{part}");
+    }
+}
+
+#[test]
+fn a_large_file_and_an_endless_pipe_are_refused() {
+    let lab = Lab::new();
+    let path = lab.directory().join("sparse");
+    File::create(&path).unwrap().set_len(BYTES_MAX as u64 + 1).unwrap();
+    let error = lab.run("simulate file:sparse").misuses("a large file");
+    fs::remove_file(path).unwrap();
+    assert!(error.contains("1024 MiB"), "{error}");
+
+    let mut child = lab.command("simulate file:-").stdin(Stdio::piped()).spawn().unwrap();
+    let (mut stdin, block) = (child.stdin.take().unwrap(), "1 2\n".repeat(1 << 18));
+    let blocks = (0..BYTES_MAX >> 20).take_while(|_| stdin.write_all(block.as_bytes()).is_ok());
+    assert_eq!(blocks.count(), STREAM_BYTES_MAX >> 20);
+    assert!(finish(child).misuses("an endless pipe").contains("256 MiB"));
+}

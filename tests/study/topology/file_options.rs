@@ -1,0 +1,69 @@
+//! What the program says about a topology file, and the options that settle an ambiguous one.
+
+use std::fs;
+
+use super::imported::gzip;
+use crate::harness::Lab;
+
+/// An ambiguous file, the option and value that settle it, and the resulting number of nodes.
+const AMBIGUOUS: [(&[u8], &str, &str, u64); 7] = [
+    (b"a,b;c,d\ne,f;g,h\n", "separator", "semicolon", 2),
+    (b"Person,Friend\nAda,Bo\nBo,Cy\n", "header", "yes", 3),
+    (b"0,5,6\n1,6,7\n2,7,5\n3,7,9\n", "columns", "2,3", 4),
+    (b"season,home,away\n1999,5,6\n1999,6,7\n", "columns", "home,away", 3),
+    (b"5 pp 6\n6 pp 7\n", "columns", "1,3", 3),
+    (b"\xd3\xf4\xe0;\xca\xe5\xec\xfc\n", "encoding", "windows-1251", 2),
+    (b"0 1 1\n1 0 1\n1 1 0\n", "columns", "1,2", 2),
+];
+
+#[test]
+fn an_ambiguous_file_names_the_option_that_settles_it() {
+    let lab = Lab::new();
+    for (index, (file, option, value, nodes)) in AMBIGUOUS.into_iter().enumerate() {
+        fs::write(lab.directory().join("links"), file).unwrap();
+        let error = lab.run("simulate file:links").misuses(option);
+        assert!(error.contains(&format!("--{option}")), "{index}: {error}");
+        let line = format!("simulate file:links --{option} {value} --largest-piece");
+        assert_eq!(lab.json(&line)["node_count"], nodes, "{index}");
+    }
+}
+
+#[test]
+fn experiments_have_the_same_options() {
+    let lab = Lab::new();
+    fs::write(lab.directory().join("links"), b"\xd3\xf4\xe0:x|b|c\n\xca\xe5\xec\xfc:y|c|d\n")
+        .unwrap();
+    let keys = "topology = 'file:links'\nseeds = 1\nseparator = '|'\ncolumns = '2,3'\n\
+                encoding = 'windows-1251'\nheader = [false, 'yes']\n";
+    fs::write(lab.directory().join("a.toml"), keys).unwrap();
+    let run = lab.run("run-experiment a.toml");
+    for size in ["3 nodes, 2 links", "2 nodes, 1 link"] {
+        assert!(run.stderr.contains(size), "{run:?}");
+    }
+    run.ok("run-experiment");
+}
+
+#[test]
+fn the_format_and_columns_are_reported_and_properties_take_effect() {
+    let lab = Lab::new();
+    let table = "Survey;;;\nNo;Latency (ms);From;To\n1;12,5;Bern;Zug\n";
+    fs::write(lab.directory().join("links.csv.gz"), gzip(table.as_bytes())).unwrap();
+    let run = lab.run("simulate file:links.csv.gz --json");
+    for part in ["edge list", "gzip", "semicolon", "1 title", "`From` and `To`", "`Latency (ms)`"] {
+        assert!(run.stderr.contains(part), "{part}: {run:?}");
+    }
+    let result: serde_json::Value = serde_json::from_str(&run.ok("simulate")).unwrap();
+    assert_eq!(result["everywhere_after_us"], 12_500);
+}
+
+#[test]
+fn a_marked_direction_is_a_warning_until_it_is_confirmed() {
+    let lab = Lab::new();
+    fs::write(lab.directory().join("links"), "Source,Target,Type\nx,y,Directed\n").unwrap();
+    for (option, warns) in [("", true), ("--undirected", false)] {
+        let run = lab.run(&format!("simulate file:links {option}"));
+        assert!(run.stderr.contains("direct"), "{run:?}");
+        assert_eq!(run.stderr.contains("warning"), warns, "{run:?}");
+        run.ok(option);
+    }
+}
