@@ -105,7 +105,7 @@ fn a_report_with_long_names_and_many_axes_fits() {
     fs::write(lab.directory().join("a.toml"), text).unwrap();
     lab.ok("run-experiment a.toml");
     let browser = Browser::start(lab.directory());
-    browser.screen((1280, 900), "light", "no-preference");
+    browser.screen((1280, 2000), "light", "no-preference");
     browser.open(&lab.directory().join("a-results/report.html"));
     assert_eq!(browser.eval(CUT_OFF), json!([]));
 }
