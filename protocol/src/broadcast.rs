@@ -224,7 +224,7 @@ impl Broadcast {
     }
 
     pub(crate) fn on_want(&mut self, fx: &mut Effects, from: Sender, ids: &[IdRange]) {
-        self.recovery.on_want(fx, &mut self.store, &mut self.links, from, ids);
+        self.recovery.on_want(fx, &mut self.store, &mut self.links, &self.transport, from, ids);
     }
 
     pub(crate) fn on_lacks(&mut self, fx: &mut Effects, from: Sender, ids: &[IdRange]) {

@@ -11,7 +11,7 @@ use acks::Acks;
 use passed_over::PassedOver;
 use probes::Probes;
 use repair::Repair;
-use replies::{Failure, Replies};
+use replies::{Failure, Replies, Spread};
 
 use super::flow_control::FlowControl;
 use super::links::Links;
@@ -138,11 +138,13 @@ impl Recovery {
         fx: &mut Effects,
         store: &mut Store,
         links: &mut Links,
+        transport: &Transport,
         from: Sender,
         ranges: &[IdRange],
     ) {
         probes::on_answer(store, links, from.link);
-        let lost = self.replies.on_want(fx, store, links, self.acks.are_implicit, from, ranges);
+        let spread = Spread { store, links, transport, is_flooding: self.acks.are_implicit };
+        let lost = self.replies.on_want(fx, &spread, from, ranges);
         self.probes.on_losses(links, fx.now, lost);
     }
 

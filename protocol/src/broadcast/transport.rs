@@ -146,6 +146,12 @@ impl Transport {
         self.place(node).is_ok_and(|at| !self.channels[at].queue.is_empty())
     }
 
+    /// Whether other peers are fetching a message, and `node` is not.
+    pub(super) fn is_uploading_to_others(&self, id: MessageId, node: NodeId) -> bool {
+        let mut fetching = self.channels.iter().filter(|it| it.uploads.contains(id)).peekable();
+        fetching.peek().is_some() && fetching.all(|channel| channel.node != node)
+    }
+
     pub(super) fn channels_mut(&mut self) -> impl Iterator<Item = &mut Channel> {
         self.channels.iter_mut()
     }

@@ -139,6 +139,19 @@ fn a_healthy_host_does_not_keep_fetching_through_a_slow_one() {
 }
 
 #[test]
+fn a_slow_origin_uploads_only_to_its_neighbours() {
+    let (nodes, bytes) = (24, MIB / 2);
+    let mut simulation = Setup::new(Kind::Circular, nodes, millis(2)).behind(1, SLOW).start();
+    let id = send(&mut simulation, 1, bytes);
+    let took = simulation.run_until(secs(120), millis(100), |s| s.reached(id) == nodes as usize);
+    let uploaded = transport(&simulation, 1).counters.chunk_bytes_sent as f64 / bytes as f64;
+    println!("{took:?}, and the origin sent {uploaded:.2} × the payload");
+    // One copy for each of its two neighbours takes 33 s, in which most nodes meet it in a shuffle.
+    assert_within(took.unwrap(), secs(45));
+    assert!(uploaded <= 2.3);
+}
+
+#[test]
 fn senders_of_more_than_the_retention_wait_for_each_other() {
     let (nodes, bytes) = (24, 128 << 10);
     let mut setup = Setup::line(nodes, millis(1)).uplinks(Shaper::new(20_000_000, 250_000));

@@ -46,18 +46,25 @@ pub(super) enum Failure {
     Stuck,
 }
 
+/// What a node knows about how far its messages have spread.
+pub(super) struct Spread<'a> {
+    pub(super) store: &'a Store,
+    pub(super) links: &'a Links,
+    pub(super) transport: &'a Transport,
+    pub(super) is_flooding: bool,
+}
+
 impl Replies {
     /// Queues the requested messages, and answers [`Frame::Lacks`] for those that it will not send.
     /// Returns how many earlier copies the request shows to be lost.
     pub(super) fn on_want(
         &mut self,
         fx: &mut Effects,
-        store: &Store,
-        links: &Links,
-        is_flooding: bool,
+        spread: &Spread<'_>,
         from: Sender,
         ranges: &[IdRange],
     ) -> u64 {
+        let Spread { store, links, .. } = spread;
         // Evicted messages cannot be sent, so only ids held count.
         let held = store.held();
         let lacks = ranges.iter().flat_map(|range| held.missing_in(*range));
@@ -71,8 +78,7 @@ impl Replies {
             lost += u64::from(is_lost == Some(true));
             is_lost != Some(false)
         };
-        let is_early =
-            |id: &MessageId| may_arrive_otherwise(fx, store, links, is_flooding, from, *id);
+        let is_early = |id: &MessageId| may_arrive_otherwise(fx, spread, from, *id);
         let (early, ids): (Vec<MessageId>, Vec<MessageId>) =
             ids.filter(is_needed).partition(is_early);
         fx.send_ids(from.node, Frame::Lacks, set::to_ranges(early));
@@ -189,21 +195,21 @@ fn is_lost(
 
 /// Returns whether a message is recent enough to reach `peer` by another path. This applies to a
 /// non-neighbour met in a shuffle, many hops away, and to a neighbour that the strategy skipped.
-fn may_arrive_otherwise(
-    fx: &Effects,
-    store: &Store,
-    links: &Links,
-    is_flooding: bool,
-    peer: Sender,
-    id: MessageId,
-) -> bool {
+fn may_arrive_otherwise(fx: &Effects, spread: &Spread<'_>, peer: Sender, id: MessageId) -> bool {
+    let Spread { store, links, transport, is_flooding } = spread;
     let Some(record) = store.get(id) else { return false };
     if record.copies.get(links.way_to(peer)).is_some() {
         return false;
     }
+    let is_stranger = links.get(peer.link).is_none();
+    // A large message is in transit for as long as it is fetched. Otherwise every node that met its
+    // origin would fetch from there too, and slow down the transfers that all others depend on.
+    if is_stranger && transport.is_uploading_to_others(id, peer.node) {
+        return true;
+    }
     let RttEstimates { probe, ack } = links.rtt;
     let rtt = probe.smoothed().or(ack.smoothed()).unwrap_or_default();
-    let transit_time = if links.get(peer.link).is_none() {
+    let transit_time = if is_stranger {
         (rtt * ROUND_TRIPS_TO_STRANGER).max(fx.config.timing.recent_window)
     } else if !is_flooding {
         rtt * ROUND_TRIPS_TO_NEIGHBOUR

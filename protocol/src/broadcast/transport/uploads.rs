@@ -49,6 +49,10 @@ impl Uploads {
         self.0.is_empty()
     }
 
+    pub(super) fn contains(&self, id: MessageId) -> bool {
+        self.0.iter().any(|upload| upload.id == id)
+    }
+
     /// Records a request. Returns whether it is new, or `None` if there are too many.
     pub(super) fn request(&mut self, now: Monotonic, id: MessageId, set: ChunkSet) -> Option<bool> {
         if let Some(upload) = self.0.iter_mut().find(|upload| upload.id == id) {
