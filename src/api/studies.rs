@@ -392,6 +392,8 @@ pub(crate) struct Aggregation {
     pub(crate) figure: Aggregate,
     /// The result; null unless the nodes agree.
     pub(crate) answer: Option<f64>,
+    /// What some nodes agree on while the others have no estimate; otherwise null.
+    pub(crate) partial_answer: Option<f64>,
     /// The true aggregate of the initial values; null unless all are known.
     pub(crate) exact: Option<f64>,
     /// The lowest final estimate; null if there is none.

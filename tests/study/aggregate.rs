@@ -68,6 +68,26 @@ fn mass_lost_in_a_crash_is_reported() {
 }
 
 #[test]
+fn one_side_of_a_partition_agrees_on_a_partial_result() {
+    let lab = Lab::new();
+    // On `full`, every node hears of the aggregation before the partition begins.
+    for topology in ["full", "line"] {
+        let line = format!(
+            "aggregate-network count --simulated {topology} -n 8 --partition 5-8 --rounds 300 --seed 1"
+        );
+        let run = lab.run(&line);
+        assert_eq!(run.code, Some(1), "{run:?}");
+        assert!(run.stdout.contains("4 of 8 nodes agree on 4 "), "{run:?}");
+        assert!(run.stdout.contains("exact is 8\n"), "{run:?}");
+        let run = lab.run(&format!("{line} --json"));
+        let mut documents = serde_json::Deserializer::from_str(&run.stdout).into_iter();
+        let json: serde_json::Value = documents.next().unwrap().unwrap();
+        let results = ["answer", "partial_answer", "exact"].map(|key| json[key].as_f64());
+        assert_eq!(results, [None, Some(4.0), Some(8.0)], "{json}");
+    }
+}
+
+#[test]
 fn ctrl_c_prints_partial_results() {
     let lab = Lab::new();
     lab.start("full -n 8");

@@ -18,6 +18,8 @@ use crate::cli::render::{count, nodes_text, word};
 const TOLERANCE: f64 = 1e-5;
 /// The significant digits of an agreed result.
 const DIGITS: i32 = 5;
+/// A partial result is reported once it has not changed for this many rounds.
+const SETTLED_ROUNDS: usize = 5;
 /// The fewest nodes for which the models are accurate to a few percent.
 const MODEL_NODES_MIN: usize = 32;
 /// The approximate limit on rounds shown, and the limit on nodes listed.
@@ -34,7 +36,7 @@ pub(super) struct Convergence {
     /// The nodes that stopped responding, and those that the aggregation never reached.
     silent: Vec<NodeId>,
     left_out: Vec<NodeId>,
-    /// The true aggregate of the initial values, if all are known.
+    /// The true aggregate over all nodes, reached or not, if their values are known.
     exact: Option<f64>,
     /// The initial mass, and the part of it that no responding node holds.
     whole: Mass,
@@ -55,9 +57,11 @@ impl Convergence {
         end: bool,
     ) -> Self {
         let mut answers = nodes.poll(id, end);
-        let (mut own, mut reports) = (Vec::new(), Vec::new());
+        let (mut all, mut own, mut reports) = (Vec::new(), Vec::new(), Vec::new());
         let (mut silent, mut left_out) = (Vec::new(), Vec::new());
         for (at, (node, value)) in nodes.values().iter().enumerate() {
+            let mass = task.aggregate.mass(*value, at == 0);
+            all.push(mass);
             match answers.remove(node) {
                 Some(Some(progress)) => reports.push(progress),
                 Some(None) => {
@@ -66,23 +70,16 @@ impl Convergence {
                 }
                 None => silent.push(*node),
             }
-            own.push(task.aggregate.mass(*value, at == 0));
+            own.push(mass);
         }
         let (whole, held) = (sum(own.iter()), sum(reports.iter().map(|one| &one.holds)));
-        let values = || own.iter().map(|mass| mass.value);
-        let (exact, within) = match task.aggregate {
-            Aggregate::Min => (values().fold(f64::INFINITY, f64::min), 0.0),
-            Aggregate::Max => (values().fold(f64::NEG_INFINITY, f64::max), 0.0),
-            Aggregate::Average | Aggregate::Sum | Aggregate::Count => {
-                let size = values().map(f64::abs).sum::<f64>() / whole.weight;
-                // Smaller differences are floating-point rounding.
-                (whole.value / whole.weight, size * f64::EPSILON)
-            }
-        };
         let setup = nodes.setup();
-        let exact = Some(exact).filter(|_| setup.is_complete);
-        // Without the exact value, any node's final estimate is the reference.
-        let right = exact.or_else(|| reports.first()?.holds.estimate()).unwrap_or_default();
+        let exact = setup.is_complete.then(|| aggregate(task.aggregate, &all).0);
+        // Estimates converge to the aggregate of the participants. If that is unknown, any node's
+        // final estimate is the reference.
+        let (limit, within) = aggregate(task.aggregate, &own);
+        let limit = Some(limit).filter(|_| setup.is_complete);
+        let right = limit.or_else(|| reports.first()?.holds.estimate()).unwrap_or_default();
         let estimates = |of: &dyn Fn(&AggregationInfo) -> Mass| {
             let held = reports.iter().map(of).map(|mass| (mass.value, mass.weight));
             Estimates::of(&held.collect::<Vec<Held>>(), right)
@@ -126,10 +123,31 @@ impl Convergence {
         self.reports.iter().any(|one| one.under_way > 0)
     }
 
-    /// The result, if the nodes agree.
+    /// The result, if all nodes agree.
     fn answer(&self) -> Option<f64> {
         let estimate = self.reports.first()?.holds.estimate().filter(|_| self.agrees())?;
-        Some(if self.task.aggregate == Aggregate::Count { estimate.round() } else { estimate })
+        Some(self.rounded(estimate))
+    }
+
+    fn rounded(&self, estimate: f64) -> f64 {
+        if self.task.aggregate == Aggregate::Count { estimate.round() } else { estimate }
+    }
+
+    /// The result of the nodes that have an estimate, if they have settled on one and the others
+    /// have none, as in a partition.
+    fn partial_answer(&self) -> Option<f64> {
+        let earlier = self.rounds[self.rounds.len().checked_sub(SETTLED_ROUNDS)?].lowest?;
+        let estimates = self.reports.iter().filter_map(|one| one.holds.estimate());
+        let held: Vec<Held> = estimates.chain([earlier]).map(|it| (it, 1.0)).collect();
+        let has_settled = self.are_close(&Estimates::of(&held, earlier));
+        self.now.lowest.filter(|_| has_settled && !self.agrees()).map(|it| self.rounded(it))
+    }
+
+    /// The nodes that have an estimate, as a part of all.
+    fn with_estimate(&self) -> String {
+        let some = self.reports.iter().filter(|one| one.holds.estimate().is_some()).count();
+        let all = self.reports.len() + self.silent.len() + self.left_out.len();
+        format!("{some} of {all} nodes")
     }
 
     /// The number of rounds until agreement, or all rounds if there is none.
@@ -171,16 +189,21 @@ impl Convergence {
         let Self { task, silent, left_out, whole, missing, now, .. } = self;
         let figure = word(&task.aggregate);
         let nodes = count(self.reports.len() as u64, "node");
-        let (headline, do_agree) = match self.answer() {
-            Some(answer) => (format!("{figure} {}", digits(answer, DIGITS)), "agree"),
-            None => (
+        let results = [self.answer(), self.partial_answer()];
+        let (headline, agreement) = match results.map(|it| it.map(|it| digits(it, DIGITS))) {
+            [Some(answer), _] => (format!("{figure} {answer}"), format!("{nodes} agree")),
+            [None, Some(partial)] => {
+                let nodes = self.with_estimate();
+                (format!("{figure} {partial} among {nodes}"), format!("{nodes} agree on {partial}"))
+            }
+            [None, None] => (
                 format!("{figure} between {} and {}", shown(now.lowest), shown(now.highest)),
-                "do not agree",
+                format!("{nodes} do not agree"),
             ),
         };
         let (rounds, length) = (count(self.rounds_taken() as u64, "round"), exact(task.round()));
         let mut text = format!(
-            "{headline}\n{}\n{nodes} {do_agree} after {rounds} of {length} ({}){}\n",
+            "{headline}\n{}\n{agreement} after {rounds} of {length} ({}){}\n",
             self.setup.text,
             word(&task.mixing),
             self.exact.map_or(String::new(), |exact| format!("; exact is {}", digits(exact, 6))),
@@ -234,6 +257,7 @@ impl Convergence {
         api::Aggregation {
             figure: self.task.aggregate,
             answer: self.answer(),
+            partial_answer: self.partial_answer(),
             exact: self.exact,
             lowest: self.now.lowest,
             highest: self.now.highest,
@@ -259,18 +283,36 @@ impl Convergence {
         if was_interrupted {
             return Err(interrupted(&format!("after {rounds}")));
         }
-        let (why, next) = if self.left_out.is_empty() {
+        let partial = self.partial_answer().map(|it| digits(it, DIGITS));
+        let check_faults = "`gossip list-faults` shows whether a fault cuts them off";
+        let (why, next) = if !self.left_out.is_empty() {
+            (format!("the aggregation never reached {}", named(&self.left_out)), check_faults)
+        } else if partial.is_some() {
+            (format!("after {rounds} the other nodes still have no estimate"), check_faults)
+        } else {
             (
                 format!("after {rounds} their estimates still differ"),
                 "raise --rounds; better connected networks need fewer",
             )
-        } else {
-            (
-                format!("the aggregation never reached {}", named(&self.left_out)),
-                "`gossip list-faults` shows whether a fault cuts them off",
-            )
         };
-        Err(Error::failed("the nodes do not agree", why, next))
+        let what = partial.map_or("the nodes do not agree".into(), |partial| {
+            format!("only {} agree on {partial}", self.with_estimate())
+        });
+        Err(Error::failed(what, why, next))
+    }
+}
+
+/// The aggregate of these initial masses, and the size of floating-point rounding errors in it.
+fn aggregate(aggregate: Aggregate, masses: &[Mass]) -> (f64, f64) {
+    let values = || masses.iter().map(|mass| mass.value);
+    match aggregate {
+        Aggregate::Min => (values().fold(f64::INFINITY, f64::min), 0.0),
+        Aggregate::Max => (values().fold(f64::NEG_INFINITY, f64::max), 0.0),
+        Aggregate::Average | Aggregate::Sum | Aggregate::Count => {
+            let whole = sum(masses.iter());
+            let size = values().map(f64::abs).sum::<f64>() / whole.weight;
+            (whole.value / whole.weight, size * f64::EPSILON)
+        }
     }
 }
 
