@@ -1,11 +1,13 @@
 //! Strategies on whole nodes: with repair everything arrives, without it what the strategy says and no more.
 
-use gossip_protocol::{PartnerChoice, RoundPhase, Spreading};
+use gossip_protocol::{Effect, PartnerChoice, RoundPhase, Spreading};
 use gossip_sim::simulator::experiment::{Experiment, Seeds};
 use gossip_sim::simulator::{Checks, Simulation};
 use gossip_sim::topology::Kind;
 
-use super::harness::{all_have, arrive, graph, loss, millis, secs, send_paced, started_with};
+use super::harness::{
+    all_have, arrive, everywhere, graph, loss, millis, secs, send_paced, started_with,
+};
 
 const RANDOM_8: Kind = Kind::Random { degree: Some(8) };
 
@@ -153,4 +155,34 @@ fn senders_at_the_same_time_disturb_each_other_on_a_shared_tree_only() {
     };
     assert_eq!(copies_in_the_fifth_round("tree:roots=per-source"), 10 * 63);
     assert!(copies_in_the_fifth_round("tree") > 15 * 63);
+}
+
+/// The copies of 20 messages from changing senders at 100 ms per hop, once the tree has formed.
+fn copies_on_a_slow_tree(strategy: &str, repair: bool, is_slow_from_the_start: bool) -> u64 {
+    let delay = everywhere(Effect { delay: millis(100), ..Effect::default() });
+    let mut simulation = network(strategy, repair, 100, 1);
+    if !is_slow_from_the_start {
+        send_paced(&mut simulation, 1, secs(1));
+    }
+    simulation.set_faults(delay);
+    send_paced(&mut simulation, if is_slow_from_the_start { 1 } else { 60 }, secs(3));
+    let before = simulation.counters().rumors_sent;
+    let ids = send_paced(&mut simulation, 20, secs(1));
+    arrive(&mut simulation, &ids, secs(30));
+    simulation.counters().rumors_sent - before
+}
+
+#[test]
+fn a_tree_settles_on_slow_links_with_changing_senders() {
+    for repair in [false, true] {
+        assert_eq!(copies_on_a_slow_tree("tree", repair, true), 20 * 99, "repair {repair}");
+    }
+    assert!(copies_on_a_slow_tree("tree:graft-timeout=100ms", false, true) > 2 * 20 * 99);
+}
+
+#[test]
+fn a_tree_adapts_when_its_links_slow_down() {
+    // The estimates rise gradually, so some needless grafts remain.
+    let redundancy = copies_on_a_slow_tree("tree", false, false) as f64 / (20.0 * 99.0) - 1.0;
+    assert!(redundancy < 0.1, "{redundancy}");
 }

@@ -111,6 +111,13 @@ pub(crate) fn strategy(text: &str) -> Result<StrategyChoice, String> {
     text.parse().map_err(|error: StrategyError| error.to_string())
 }
 
+/// Warns if a strategy runs with other values than the given ones, and returns it as it runs.
+pub(crate) fn as_run(text: &str) -> String {
+    let Some(corrected) = StrategyChoice::corrected(text) else { return text.into() };
+    output::warn(&format!("{text} has conflicting values and runs as {corrected}"));
+    corrected
+}
+
 impl Choice {
     /// The protocol's settings for these flags and partners.
     pub(crate) fn given(&self, partners: PartnerChoice) -> Spreading {

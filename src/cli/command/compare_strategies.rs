@@ -152,6 +152,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
 fn cases(args: &Args, first: u64) -> Result<Vec<Case>, Error> {
     let mut cases = Vec::new();
     for (name, strategy) in &args.strategies.0 {
+        let name = strategy_options::as_run(name);
         let mut scenario = args.scenario.scenario(*strategy);
         if args.world != Worlds::Simulated && !scenario.topology.is_file() {
             scenario.num_nodes.get_or_insert(PROCESSES_DEFAULT);

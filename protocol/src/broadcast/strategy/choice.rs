@@ -12,6 +12,8 @@ use crate::time::duration::parse_duration;
 pub(super) struct Entry {
     pub(super) name: &'static str,
     pub(super) parameters: &'static [Parameter],
+    /// Changes values that contradict each other to those that the strategy runs with.
+    pub(super) reconcile: Option<fn(&mut [u32])>,
     /// Creates the strategy from its parameter values.
     pub(super) make: fn(&[u32], RoundPhase) -> Box<dyn Strategy>,
 }
@@ -30,12 +32,17 @@ impl Parameter {
     }
 }
 
+/// The stored value of a duration that the strategy chooses itself.
+pub(super) const AUTO: u32 = 0;
+
 /// The values that a parameter accepts. All are stored as `u32`.
 pub(super) enum Values {
     /// An integer in this inclusive range.
     Numbers(u32, u32),
     /// A duration in this inclusive range of whole milliseconds.
     Times(u32, u32),
+    /// The same, or `auto`, which is stored as [`AUTO`].
+    TimesOrAuto(u32, u32),
     /// One of these names, stored as its index.
     Names(&'static [&'static str]),
 }
@@ -51,7 +58,8 @@ impl Values {
             Self::Names(names) => {
                 names.iter().position(|name| *name == text).and_then(|at| at.try_into().ok())
             }
-            Self::Times(min, max) => {
+            Self::TimesOrAuto(..) if text == "auto" => Some(AUTO),
+            Self::Times(min, max) | Self::TimesOrAuto(min, max) => {
                 let duration = parse_duration(text).ok()?;
                 let value = u32::try_from(duration.as_millis()).ok()?;
                 within(value, min, max).filter(|value| millis(*value) == duration)
@@ -63,8 +71,11 @@ impl Values {
     fn text(&self, value: u32) -> String {
         match self {
             Self::Numbers(..) => value.to_string(),
-            Self::Times(..) if value.is_multiple_of(1_000) => format!("{}s", value / 1_000),
-            Self::Times(..) => format!("{value}ms"),
+            Self::TimesOrAuto(..) if value == AUTO => "auto".into(),
+            Self::Times(..) | Self::TimesOrAuto(..) => match value.is_multiple_of(1_000) {
+                true => format!("{}s", value / 1_000),
+                false => format!("{value}ms"),
+            },
             Self::Names(names) => names.get(value as usize).copied().unwrap_or_default().into(),
         }
     }
@@ -75,6 +86,7 @@ impl Values {
             Self::Numbers(min, max) | Self::Times(min, max) => {
                 format!("from {} to {}", self.text(min), self.text(max))
             }
+            Self::TimesOrAuto(min, max) => format!("{} or auto", Self::Times(min, max).described()),
             Self::Names(names) => names.join(" or "),
         }
     }
@@ -86,6 +98,9 @@ impl Values {
             Self::Numbers(..) => format!("expected an integer {values}"),
             Self::Times(..) => {
                 format!("expected a duration {values} in whole milliseconds, such as 250ms or 1.5s")
+            }
+            Self::TimesOrAuto(min, max) => {
+                format!("{}, or auto", Self::Times(*min, *max).expected())
             }
             Self::Names(_) => format!("expected {values}"),
         }
@@ -153,6 +168,23 @@ impl StrategyChoice {
         self.entry().parameters.iter().map(Parameter::described).collect()
     }
 
+    /// Returns a specification with the values that it runs with, if they differ from the given
+    /// ones: `mesh:low=10` runs as `mesh:low=6`, because `low` cannot exceed `degree`.
+    #[must_use]
+    pub fn corrected(text: &str) -> Option<String> {
+        let choice: Self = text.parse().ok()?;
+        let (name, parameters) = text.split_once(':')?;
+        let correct = |given: &str| {
+            let (key, value) = given.split_once('=')?;
+            let mut all = choice.entry().parameters.iter().zip(choice.values);
+            let (Parameter { values, .. }, used) = all.find(|(it, _)| it.name == key)?;
+            (values.read(value) != Some(used)).then(|| format!("{key}={}", values.text(used)))
+        };
+        let parts = parameters.split(',').map(|given| correct(given).unwrap_or(given.into()));
+        let corrected = format!("{name}:{}", parts.collect::<Vec<_>>().join(","));
+        (corrected != text).then_some(corrected)
+    }
+
     fn entry(&self) -> &'static Entry {
         ALL[usize::from(self.strategy)]
     }
@@ -196,16 +228,23 @@ impl FromStr for StrategyChoice {
             };
             choice.values[at] = values.read(value).ok_or_else(refused)?;
         }
+        if let Some(reconcile) = entry.reconcile {
+            reconcile(&mut choice.values[..entry.parameters.len()]);
+        }
         Ok(choice)
     }
 }
 
 impl fmt::Display for StrategyChoice {
-    /// Writes the specification with every parameter, in a form that parses back.
+    /// Writes the specification in a form that parses back. It has every parameter except those
+    /// that are `auto`, a value that nodes of release 577b404 would reject.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.entry().name)?;
-        for (at, (parameter, value)) in self.entry().parameters.iter().zip(self.values).enumerate()
-        {
+        let all = self.entry().parameters.iter().zip(self.values);
+        let fixed = all.filter(|(parameter, value)| {
+            !matches!((&parameter.values, *value), (Values::TimesOrAuto(..), AUTO))
+        });
+        for (at, (parameter, value)) in fixed.enumerate() {
             let value = parameter.values.text(value);
             write!(f, "{}{}={value}", if at == 0 { ':' } else { ',' }, parameter.name)?;
         }
@@ -271,12 +310,28 @@ mod tests {
             ("push:", "push:fanout=3"),
             ("push:fanout=8", "push:fanout=8"),
             ("mongering:k=2,mode=pull,round=2000ms", &mongering),
+            ("tree:graft-timeout=auto", "tree:prune-after=1,optimisation=0,roots=shared"),
+            (
+                "tree:graft-retry=1s",
+                "tree:prune-after=1,graft-retry=1s,optimisation=0,roots=shared",
+            ),
+            ("mesh:low=10,high=3", "mesh:degree=6,low=6,high=6,lazy=6,heartbeat=1s"),
+            ("mesh:degree=2", "mesh:degree=2,low=2,high=12,lazy=6,heartbeat=1s"),
         ] {
             let choice: StrategyChoice = text.parse().unwrap();
             assert_eq!(choice.to_string(), whole);
             assert_eq!(whole.parse(), Ok(choice));
         }
         assert_eq!(StrategyChoice::default().to_string(), "flood");
+    }
+
+    #[test]
+    fn only_values_that_are_not_used_are_corrected() {
+        let corrected = StrategyChoice::corrected("mesh:low=10,heartbeat=1000ms,high=3");
+        assert_eq!(corrected.as_deref(), Some("mesh:low=6,heartbeat=1000ms,high=6"));
+        for text in ["mesh", "mesh:", "mesh:degree=2", "mesh:low=10,degree=10", "ring:low=10"] {
+            assert_eq!(StrategyChoice::corrected(text), None, "{text}");
+        }
     }
 
     #[test]

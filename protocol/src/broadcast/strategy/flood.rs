@@ -10,7 +10,7 @@ use crate::ids::MessageId;
 use crate::ids::link::LinkId;
 
 pub(super) const ENTRY: Entry =
-    Entry { name: "flood", parameters: &[], make: |_, _| Box::new(Flood) };
+    Entry { name: "flood", parameters: &[], reconcile: None, make: |_, _| Box::new(Flood) };
 
 #[derive(Debug)]
 struct Flood;

@@ -6,9 +6,8 @@
 //! - `lazy`: how many other neighbours get an announcement of the last three heartbeats' messages.
 //! - `heartbeat`: the interval between heartbeats.
 //!
-//! A node requests announced messages that it lacks. There is no peer scoring, and a node's own
-//! messages take the same route as all others. IDONTWANT (1.2) is not needed, because a large
-//! payload is fetched once under every strategy.
+//! A node requests announced messages that it lacks. Coverage is probabilistic; docs/strategies.md
+//! lists the differences from the specification.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -34,14 +33,17 @@ pub(super) const ENTRY: Entry = Entry {
         Parameter { name: "lazy", default: 6, values: Values::Numbers(0, 1_000) },
         Parameter { name: "heartbeat", default: 1_000, values: Values::Times(10, 60_000) },
     ],
+    // Unless low <= degree <= high, heartbeats would graft and prune in turn.
+    reconcile: Some(|values| {
+        let [degree, low, high, ..] = values else { unreachable!("as declared") };
+        (*low, *high) = ((*low).min(*degree), (*high).max(*degree));
+    }),
     make: |values, phase| {
         let &[degree, low, high, lazy, heartbeat] = values else { unreachable!("as declared") };
-        let degree = degree as usize;
         Box::new(Mesh {
-            // Any other order would graft and prune in turn.
-            low: degree.min(low as usize),
-            high: degree.max(high as usize),
-            degree,
+            degree: degree as usize,
+            low: low as usize,
+            high: high as usize,
             lazy: lazy as usize,
             heartbeats: Rounds::new(millis(heartbeat), phase, true),
             heartbeat: millis(heartbeat),
@@ -230,6 +232,20 @@ mod tests {
             println!("{} copies", course.copies);
             assert!((200 * 3..=200 * 11 + 1).contains(&course.copies), "{}", course.copies);
         }
+    }
+
+    /// Gossipsub 1.1, "Adaptive Gossip Dissemination": three rounds of announcements to a quarter
+    /// of the peers reach each with probability 1 - (3/4)^3.
+    #[test]
+    fn a_hub_reaches_the_fraction_that_the_specification_predicts() {
+        const LEAVES: u32 = 199;
+        let hub = (1..=LEAVES).collect();
+        let star: Vec<Vec<u32>> = [hub].into_iter().chain((0..LEAVES).map(|_| vec![0])).collect();
+        let mut network = Ideal::new("mesh", &star, 1);
+        let reached: usize = (0..40).map(|_| network.spread(0, 1).reached - 1).sum();
+        let coverage = reached as f64 / 40.0 / f64::from(LEAVES);
+        // The 6 to 12 leaves in the mesh get every message.
+        assert!((0.57..0.62).contains(&coverage), "{coverage}");
     }
 
     #[test]

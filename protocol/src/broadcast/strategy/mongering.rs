@@ -46,6 +46,7 @@ pub(super) const ENTRY: Entry = Entry {
         Parameter { name: "k", default: 1, values: Values::Numbers(1, 1_000) },
         Parameter { name: "round", default: 100, values: Values::Times(1, 60_000) },
     ],
+    reconcile: None,
     make: |values, phase| {
         let &[mode, stop, feedback, digest, k, round] = values else { unreachable!("as declared") };
         Box::new(Mongering {

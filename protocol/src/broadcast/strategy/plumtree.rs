@@ -8,7 +8,7 @@
 //! - `prune-after`: consecutive duplicates that prune a link. Higher values form the tree more
 //!   slowly but keep it stable if links have similar latency.
 //! - `graft-timeout`: the wait for an announced message before grafting. Keep it above the latency
-//!   along the tree.
+//!   along the tree. By default it follows the RTT, as does `graft-retry`.
 //! - `graft-retry`: the wait before trying the next link that announced the message.
 //! - `optimisation`: switch to a lazy link if its announcement saves this many hops; 0 disables it.
 //! - `roots`: `shared` uses one tree. `per-source` sends a node's first message on the shared tree
@@ -19,8 +19,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use smallvec::SmallVec;
+use timeouts::GraftTimeouts;
 
-use super::choice::{Entry, Parameter, Values, millis};
+use super::choice::{AUTO, Entry, Parameter, Values};
 use super::{Act, CopyKind, Moment, Strategy, Turn};
 use crate::datagram::frame::{About, Signal};
 use crate::ids::link::LinkId;
@@ -28,14 +29,15 @@ use crate::ids::{MessageId, NodeId};
 use crate::time::timers::Due;
 use crate::time::{Monotonic, Now};
 
-/// The paper prunes with the first needless copy, and leaves the times to whoever runs it: these
-/// suit links of some milliseconds.
+mod timeouts;
+
+/// The paper prunes on the first duplicate, and leaves the timeouts to the deployment.
 pub(super) const ENTRY: Entry = Entry {
     name: "tree",
     parameters: &[
         Parameter { name: "prune-after", default: 1, values: Values::Numbers(1, 100) },
-        Parameter { name: "graft-timeout", default: 100, values: Values::Times(1, 60_000) },
-        Parameter { name: "graft-retry", default: 50, values: Values::Times(1, 60_000) },
+        Parameter { name: "graft-timeout", default: AUTO, values: Values::TimesOrAuto(1, 60_000) },
+        Parameter { name: "graft-retry", default: AUTO, values: Values::TimesOrAuto(1, 60_000) },
         Parameter { name: "optimisation", default: 0, values: Values::Numbers(0, 1_000) },
         Parameter {
             name: "roots",
@@ -43,11 +45,11 @@ pub(super) const ENTRY: Entry = Entry {
             values: Values::Names(&["shared", "per-source", "separate"]),
         },
     ],
+    reconcile: None,
     make: |values, _| {
         Box::new(PlumTree {
             prune_after: values[0],
-            graft_timeout: millis(values[1]),
-            graft_retry: millis(values[2]),
+            timeouts: GraftTimeouts::new(values[1], values[2]),
             optimisation: values[3],
             roots: [Roots::Shared, Roots::PerSource, Roots::Separate][values[4] as usize],
             shared: Branches::default(),
@@ -64,14 +66,11 @@ const TREES_MAX: usize = 1_024;
 /// The most messages that were announced and did not come; announcements of others are passed over.
 /// Repair finds those.
 const ANNOUNCED_MAX: usize = 10_000;
-/// Grafts go one after the other along a branch that broke.
-const GRAFTS_FORESEEN: u32 = 5;
 
 #[derive(Debug)]
 struct PlumTree {
     prune_after: u32,
-    graft_timeout: Duration,
-    graft_retry: Duration,
+    timeouts: GraftTimeouts,
     optimisation: u32,
     roots: Roots,
     shared: Branches,
@@ -131,6 +130,7 @@ impl PlumTree {
     /// Sends copies along the tree, and announcements elsewhere. Nothing goes back to where the
     /// message came from.
     fn pass_on(&mut self, turn: &mut Turn<'_>, from: Option<LinkId>) {
+        self.timeouts.on_relayed(turn.id, turn.now.monotonic);
         let (branches, hops) = (self.branches(turn.id), turn.hops);
         let others = turn.links.filter(|link| Some(*link) != from);
         turn.acts.extend(others.map(|link| {
@@ -162,7 +162,7 @@ impl PlumTree {
     }
 
     fn on_announcement(&mut self, now: Now, from: LinkId, about: &About) {
-        let due = now.monotonic + self.graft_timeout;
+        let due = now.monotonic + self.timeouts.first();
         if let Some(announced) = self.announced.get_mut(&about.id) {
             if announced.by.iter().all(|(link, _)| *link != from) {
                 announced.by.push((from, about.value));
@@ -181,6 +181,7 @@ impl Strategy for PlumTree {
     }
 
     fn on_copy(&mut self, mut turn: Turn<'_>, from: LinkId, kind: CopyKind) {
+        self.timeouts.on_copy(turn.id, from, turn.now.monotonic);
         if kind == CopyKind::First {
             let branches = self.branches(turn.id);
             branches.lazy.remove(&from);
@@ -207,12 +208,14 @@ impl Strategy for PlumTree {
         for about in about {
             match signal {
                 Signal::Prune => {
+                    self.timeouts.on_prune(about.id, moment.now.monotonic);
                     self.branches(about.id).lazy.insert(from);
                 }
                 Signal::Graft => {
                     self.branches(about.id).lazy.remove(&from);
                     // With 1, the message is asked for as well.
                     if about.value == 1 {
+                        self.timeouts.on_relayed_late(about.id);
                         moment.acts.push((about.id, Act::Copy(from)));
                     }
                 }
@@ -244,7 +247,8 @@ impl Strategy for PlumTree {
             let (link, _) = announced.by.remove(0);
             self.branches(*id).lazy.remove(&link);
             moment.acts.push((*id, Act::Tell(link, Signal::Graft, 1)));
-            announced.due = now + self.graft_retry;
+            self.timeouts.on_graft_sent(*id, link, now);
+            announced.due = now + self.timeouts.retry();
             self.due.at(announced.due);
             true
         });
@@ -274,7 +278,7 @@ impl Strategy for PlumTree {
     }
 
     fn pauses(&self) -> Duration {
-        self.graft_timeout * GRAFTS_FORESEEN
+        self.timeouts.recovery_time()
     }
 }
 

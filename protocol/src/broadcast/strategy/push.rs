@@ -14,6 +14,7 @@ use crate::time::timers::below;
 pub(super) const ENTRY: Entry = Entry {
     name: "push",
     parameters: &[Parameter { name: "fanout", default: 3, values: Values::Numbers(1, 1_000) }],
+    reconcile: None,
     make: |values, _| Box::new(Push { fanout: values[0] as usize }),
 };
 

@@ -31,6 +31,7 @@ pub(super) const ENTRY: Entry = Entry {
         Parameter { name: "counter", default: 3, values: Values::Numbers(1, 100) },
         Parameter { name: "round", default: 100, values: Values::Times(1, 60_000) },
     ],
+    reconcile: None,
     make: |values, phase| {
         Box::new(PushPull {
             highest: values[0],

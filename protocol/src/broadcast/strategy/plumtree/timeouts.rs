@@ -1,0 +1,174 @@
+//! Plumtree's graft timeouts, and the RTT estimate that they follow by default.
+//!
+//! The strategy times its own exchanges, which costs no traffic and works with repair off: a copy
+//! until the prune that it causes, and a graft until the copy that it requests. Only lazy links
+//! carry announcements, and a link becomes lazy when two copies cross on it. So a node normally has
+//! a sample before it needs a timeout.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use crate::broadcast::strategy::choice::{AUTO, millis};
+use crate::ids::MessageId;
+use crate::ids::link::LinkId;
+use crate::time::Monotonic;
+use crate::time::round_trip::RoundTrip;
+
+/// An announcement can precede its copy by the diameter of the tree. This allows for 20 hops.
+const FIRST_RTTS: u32 = 10;
+/// A graft is answered in one RTT; the second one is a margin for jitter.
+const RETRY_RTTS: u32 = 2;
+/// On fast links, scheduling delays matter more than the RTT.
+const FIRST_MIN: Duration = Duration::from_millis(100);
+const RETRY_MIN: Duration = Duration::from_millis(50);
+/// Bounds the recovery time after a misleading sample.
+const FIRST_MAX: Duration = Duration::from_secs(10);
+/// A longer sample comes from a peer that was suspended.
+const SAMPLE_MAX: Duration = Duration::from_secs(4);
+/// The minimum time between two timed messages, which bounds their number in a stream.
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
+/// How many more grafts may follow the first along a broken branch.
+const FURTHER_GRAFTS: u32 = 4;
+
+#[derive(Debug)]
+pub(super) struct GraftTimeouts {
+    fixed_first: Option<Duration>,
+    fixed_retry: Option<Duration>,
+    rtt: RoundTrip,
+    /// Some recent messages, and when they were relayed.
+    relayed: VecDeque<(MessageId, Monotonic)>,
+    /// The graft that is being timed.
+    graft: Option<(MessageId, LinkId, Monotonic)>,
+}
+
+impl GraftTimeouts {
+    /// Takes the stored values of `graft-timeout` and `graft-retry`.
+    pub(super) fn new(first: u32, retry: u32) -> Self {
+        let fixed = |value| (value != AUTO).then(|| millis(value));
+        Self {
+            fixed_first: fixed(first),
+            fixed_retry: fixed(retry),
+            rtt: RoundTrip::default(),
+            relayed: VecDeque::new(),
+            graft: None,
+        }
+    }
+
+    /// The time from the first announcement of a missing message to the first graft.
+    pub(super) fn first(&self) -> Duration {
+        self.fixed_first.unwrap_or_else(|| self.rtts(FIRST_RTTS).clamp(FIRST_MIN, FIRST_MAX))
+    }
+
+    /// The time from one graft to the next.
+    pub(super) fn retry(&self) -> Duration {
+        self.fixed_retry.unwrap_or_else(|| self.rtts(RETRY_RTTS).max(RETRY_MIN))
+    }
+
+    /// How long repair leaves a missing message to the strategy. Only the first graft scales with
+    /// the RTT, or repair would wait minutes on long paths.
+    pub(super) fn recovery_time(&self) -> Duration {
+        self.first() + self.fixed_first.unwrap_or(FIRST_MIN) * FURTHER_GRAFTS
+    }
+
+    pub(super) fn on_relayed(&mut self, id: MessageId, now: Monotonic) {
+        if self.relayed.back().is_some_and(|(_, at)| now.since(*at) < SAMPLE_INTERVAL) {
+            return;
+        }
+        self.relayed.retain(|(_, at)| now.since(*at) <= SAMPLE_MAX);
+        self.relayed.push_back((id, now));
+    }
+
+    /// A copy was sent in reply to a graft. A prune no longer shows which copy caused it, and a
+    /// sample that included the peer's timeout would make timeouts grow without bound.
+    pub(super) fn on_relayed_late(&mut self, id: MessageId) {
+        self.relayed.retain(|(timed, _)| *timed != id);
+    }
+
+    pub(super) fn on_prune(&mut self, id: MessageId, now: Monotonic) {
+        if let Some((_, at)) = self.relayed.iter().find(|(timed, _)| *timed == id) {
+            self.on_sample(now.since(*at));
+        }
+    }
+
+    pub(super) fn on_graft_sent(&mut self, id: MessageId, link: LinkId, now: Monotonic) {
+        if self.graft.is_none_or(|(.., at)| now.since(at) > SAMPLE_MAX) {
+            self.graft = Some((id, link, now));
+        }
+    }
+
+    pub(super) fn on_copy(&mut self, id: MessageId, from: LinkId, now: Monotonic) {
+        if let Some((.., at)) = self.graft.take_if(|(timed, link, _)| (*timed, *link) == (id, from))
+        {
+            self.on_sample(now.since(at));
+        }
+    }
+
+    fn on_sample(&mut self, rtt: Duration) {
+        if rtt <= SAMPLE_MAX {
+            self.rtt.measure_afresh(rtt);
+        }
+    }
+
+    fn rtts(&self, count: u32) -> Duration {
+        self.rtt.smoothed().unwrap_or_default() * count
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MS: Duration = Duration::from_millis(1);
+
+    fn at(ms: u32) -> Monotonic {
+        Monotonic::default() + MS * ms
+    }
+
+    fn id(sequence: u32) -> MessageId {
+        MessageId::new(1, 1, sequence.into())
+    }
+
+    fn after_a_prune(first: u32, retry: u32, rtt_ms: u32) -> [Duration; 2] {
+        let mut timeouts = GraftTimeouts::new(first, retry);
+        timeouts.on_relayed(id(1), at(0));
+        timeouts.on_prune(id(1), at(rtt_ms));
+        [timeouts.first(), timeouts.retry()]
+    }
+
+    #[test]
+    fn timeouts_follow_the_rtt_unless_they_are_fixed() {
+        assert_eq!(after_a_prune(AUTO, AUTO, 200), [MS * 2_000, MS * 400]);
+        assert_eq!(after_a_prune(AUTO, AUTO, 2), [FIRST_MIN, RETRY_MIN]);
+        assert_eq!(after_a_prune(AUTO, AUTO, 60_000), [FIRST_MIN, RETRY_MIN]);
+        assert_eq!(after_a_prune(30, AUTO, 200), [MS * 30, MS * 400]);
+        assert_eq!(after_a_prune(AUTO, 7, 200), [MS * 2_000, MS * 7]);
+    }
+
+    #[test]
+    fn a_graft_is_timed_until_the_copy_on_its_own_link() {
+        let mut timeouts = GraftTimeouts::new(AUTO, AUTO);
+        timeouts.on_graft_sent(id(1), LinkId(1), at(0));
+        timeouts.on_graft_sent(id(1), LinkId(2), at(50));
+        timeouts.on_copy(id(1), LinkId(3), at(60));
+        timeouts.on_copy(id(1), LinkId(1), at(300));
+        assert_eq!(timeouts.first(), MS * 3_000);
+    }
+
+    #[test]
+    fn a_prune_after_a_grafted_copy_is_no_sample() {
+        let mut timeouts = GraftTimeouts::new(AUTO, AUTO);
+        timeouts.on_relayed(id(1), at(0));
+        timeouts.on_relayed_late(id(1));
+        timeouts.on_prune(id(1), at(500));
+        assert_eq!(timeouts.first(), FIRST_MIN);
+    }
+
+    #[test]
+    fn a_stream_is_timed_in_bounded_memory() {
+        let mut timeouts = GraftTimeouts::new(AUTO, AUTO);
+        (0..60_000).for_each(|ms| timeouts.on_relayed(id(ms), at(ms)));
+        assert!(timeouts.relayed.len() <= 41);
+        timeouts.on_prune(id(57_000), at(60_000));
+        assert_eq!([timeouts.first(), timeouts.retry()], [FIRST_MAX, MS * 6_000]);
+    }
+}
