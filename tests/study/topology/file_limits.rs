@@ -4,6 +4,7 @@ use std::fs::{self, File};
 use std::io::Write;
 use std::process::Stdio;
 
+use gossip_sim::topology::LINKS_MAX;
 use gossip_sim::topology::file::{BYTES_MAX, ImportError, Limit, STREAM_BYTES_MAX, Unread};
 
 use super::imported::{gzip, read, refused, try_read};
@@ -17,6 +18,17 @@ fn a_product_of_subgraphs_is_refused_before_it_is_allocated() {
         assert_eq!(try_read(&file).unwrap_err(), Unread::TooManyLinks.into());
     });
     assert!(allocated.bytes_total < 10 << 20, "{allocated:?}");
+}
+
+#[test]
+fn too_many_rows_or_edge_operators_are_refused_before_they_are_parsed() {
+    let links = LINKS_MAX as usize + 100;
+    for file in ["1 2\n".repeat(links), format!("graph {{ a{} }}", "--b".repeat(links))] {
+        let allocated = allocation_counter::measure(|| {
+            assert_eq!(try_read(&file).unwrap_err(), Unread::TooManyLinks.into());
+        });
+        assert!(allocated.bytes_total < 1 << 20, "{allocated:?}");
+    }
 }
 
 #[test]

@@ -16,6 +16,7 @@ use super::label::without_entities;
 use super::limits::{DEPTH_MAX, Limit, SUBGRAPH_ENTRIES_MAX, SUBGRAPHS_MAX};
 use super::link_traits::Properties;
 use super::notice::Warning;
+use crate::topology::LINKS_MAX;
 
 mod lexer;
 
@@ -41,6 +42,7 @@ pub(super) fn is_dot(text: &str) -> bool {
 
 /// Reads the first graph in `text`.
 pub(super) fn read(text: &str, builder: &mut Builder) -> Result<(), ReadError> {
+    builder.check_room(edge_operators(text))?;
     let mut lexer = Lexer::new(text)?;
     skip_header(&mut lexer)?;
     lexer.expect('{')?;
@@ -54,6 +56,13 @@ pub(super) fn read(text: &str, builder: &mut Builder) -> Result<(), ReadError> {
         builder.warn(Warning::MoreGraphs);
     }
     Ok(())
+}
+
+/// Counts `--` and `->`, in strings and comments too, which is much faster than parsing them.
+fn edge_operators(text: &str) -> u64 {
+    let is_operator =
+        |bytes: &&[u8]| bytes[1] == b'-' && bytes[0] != b'-' && matches!(bytes[2], b'-' | b'>');
+    text.as_bytes().windows(3).filter(is_operator).take(LINKS_MAX as usize + 1).count() as u64
 }
 
 fn skip_header(lexer: &mut Lexer<'_>) -> Result<(), ReadError> {

@@ -61,10 +61,13 @@ const ATTRIBUTES: [&str; 16] = [
 
 /// No column with a longer name is recognised.
 const NAME_BYTES_MAX: usize = 64;
+/// The most columns that are searched for the source and the target.
+const COLUMNS_MAX: usize = 1024;
 
 /// The columns that a header names as source and target.
 pub(super) fn ends<'n>(names: impl Iterator<Item = &'n str>) -> Option<[usize; 2]> {
-    let plain: Vec<String> = names.take(1024).map(plain).collect();
+    let names: Vec<&str> = names.take(COLUMNS_MAX).collect();
+    let plain: Vec<String> = names.iter().copied().map(plain).collect();
     let cores: Vec<&str> = plain.iter().map(|name| core(name)).collect();
     // `source` is preferred to `source_label`.
     let find = |wanted: &[&str]| {
@@ -81,7 +84,7 @@ pub(super) fn ends<'n>(names: impl Iterator<Item = &'n str>) -> Option<[usize; 2
         // Single characters are as likely to be nodes, unless a later column has a known name.
         let is_plausible = source.len() > 1
             || !source.starts_with(char::is_numeric)
-                && (first > 0 || plain.iter().skip(2).any(|name| is_attribute(name)));
+                && (first > 0 || names.iter().skip(2).any(|name| is_attribute(name)));
         (is_qualified || ends == [first, first + 1] && is_plausible).then_some(ends)
     };
     strong.or_else(|| WEAK_ENDS.iter().find_map(weak))
