@@ -53,10 +53,14 @@ impl Simulation {
     }
 
     fn ask_window(&mut self, node: u32, window: impl FnOnce(&mut Node, Now) -> usize) -> usize {
-        let member = &mut self.members[node as usize - 1];
+        let at = node as usize - 1;
+        let member = &mut self.members[at];
         let now = member.now(self.at);
         let node = member.node.as_mut().filter(|_| member.life == Life::Up);
-        node.map_or(0, |node| window(node, now))
+        let window = node.map_or(0, |node| window(node, now));
+        // A closed window starts a timer. A node that missed it would take itself for paused.
+        self.arm(at);
+        window
     }
 
     /// The longest time that a node with queued messages was blocked by its send window.
