@@ -54,8 +54,10 @@ const FOUND_WITH_HAZARDS: [u64; 13] = [
 /// expired before their handshake ended (720), outdated back-pressure answered without end (1147),
 /// sources changed during every slow start (2996), RTT and capability probes repeated with every
 /// heartbeat before a reply could arrive (22010), all nodes fetching from a slow origin (30774), a
-/// blocked sender's timer that the simulator did not arm (40218).
-const FOUND_WITH_HOSTS: [u64; 9] = [84, 263, 281, 720, 1_147, 2_996, 22_010, 30_774, 40_218];
+/// blocked sender's timer that the simulator did not arm (40218), a window kept small by its
+/// own bursts (51896).
+const FOUND_WITH_HOSTS: [u64; 10] =
+    [84, 263, 281, 720, 1_147, 2_996, 22_010, 30_774, 40_218, 51_896];
 
 /// A seed from the environment, to replay a run.
 fn seed_asked_for() -> Option<u64> {

@@ -41,6 +41,19 @@ fn a_transfer_fills_the_link() {
 }
 
 #[test]
+fn the_window_grows_on_a_long_and_narrow_path() {
+    for rtt in [600, 2_200].map(millis) {
+        let narrow = Shaper::new(2_000_000, 62_500);
+        let mut simulation = Setup::line(2, rtt).uplinks(narrow).start();
+        let id = send(&mut simulation, 1, MIB);
+        let took = time_to_all(&mut simulation, id, secs(300));
+        println!("RTT {rtt:?}: {took:?}");
+        // The payload alone takes 4.2 s. A window that stayed at ten packets would need 100 RTTs.
+        assert_within(took, secs(5) + rtt * 30);
+    }
+}
+
+#[test]
 fn a_line_of_eight_links_takes_little_longer_than_one() {
     let ratio = |rtt| {
         let [one, eight] = [2, 9].map(|nodes| {

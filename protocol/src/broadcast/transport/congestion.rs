@@ -63,6 +63,9 @@ pub(super) struct Controller {
     delay: Delay,
     loss: Loss,
     policer: Policer,
+    /// Whether a queue was ever seen on a path to another host. Bursts are then kept small: on a
+    /// long and narrow path, a burst alone exceeds the delay target and stops the window's growth.
+    has_queued: bool,
     /// The bytes that the pacer allowed at `budget_at`. Negative after a large frame.
     budget: f64,
     budget_at: Monotonic,
@@ -97,6 +100,7 @@ impl Controller {
             delay: Delay::new(is_loopback),
             loss: Loss::default(),
             policer: Policer::default(),
+            has_queued: false,
             budget: window.max(BURST_BYTES) as f64,
             budget_at: now,
         }
@@ -117,6 +121,7 @@ impl Controller {
         let sample = now.since(sent_at);
         self.rtt.measure_afresh(sample);
         self.delay.on_sample(now, sample, sent_at >= self.reduced_at);
+        self.has_queued |= self.floor < WINDOW_LOOPBACK && self.delay.load(sample) > 0.5;
         let Some(rtt) = self.delay.current().filter(|rtt| self.delay.load(*rtt) > 1.0) else {
             return;
         };
@@ -228,8 +233,8 @@ impl Controller {
     }
 
     fn budget(&self, now: Monotonic) -> f64 {
-        let is_policed = self.policer.rate().is_some();
-        let burst = if is_policed { PACKET_BYTES } else { self.floor.max(BURST_BYTES) } as f64;
+        let is_narrow = self.has_queued || self.policer.rate().is_some();
+        let burst = if is_narrow { PACKET_BYTES } else { self.floor.max(BURST_BYTES) } as f64;
         let Some(rate) = self.rate() else { return burst };
         let earned = rate * now.since(self.budget_at).as_secs_f64();
         (self.budget + earned).min(burst.max(rate * BURST_TIME.as_secs_f64()))

@@ -14,6 +14,10 @@ use crate::time::Monotonic;
 /// its own host, and gets the same fraction of the link as of that queue.
 const TARGET_MIN: Duration = Duration::from_millis(1);
 const TARGET_MAX: Duration = Duration::from_millis(12);
+/// On a very long path, the target is this fraction of the baseline instead, up to a limit. A few
+/// packets of other traffic would otherwise keep a window small that grows only once per RTT.
+const LONG_PATH_DIVISOR: u32 = 32;
+const LONG_PATH_TARGET_MAX: Duration = Duration::from_millis(50);
 /// The most that jitter adds to the target. On a link, its first millisecond comes with any queue.
 const JITTER_ALLOWANCE_MAX: Duration = Duration::from_millis(40);
 /// In competition, three times the other flows' delay is added, up to this: their queue keeps
@@ -122,6 +126,7 @@ impl Delay {
         let base = self.base.unwrap_or_default();
         let own =
             if self.is_loopback { TARGET_MAX } else { (base / 2).clamp(TARGET_MIN, TARGET_MAX) };
+        let own = own.max((base / LONG_PATH_DIVISOR).min(LONG_PATH_TARGET_MAX));
         let others = self.competition.as_ref().map(|it| base.saturating_sub(it.own_base));
         let jitter =
             if self.is_loopback { self.jitter } else { self.jitter.saturating_sub(TARGET_MIN) };
