@@ -155,7 +155,13 @@ fn properties_are_read_from_columns_and_attributes() {
 
 #[test]
 fn properties_that_are_not_applied_cause_a_warning() {
-    for file in ["source,target,delay\na,b,3\n", "a,b,3 ms\n", "a b {'rtt': 3}\n"] {
+    for file in [
+        "source,target,delay\na,b,3\n",
+        "a,b,3 ms\n",
+        "a b {'rtt': 3}\n",
+        "from,to,ms\na,b,3\n",
+        "from,to,Mbit/s\na,b,3\n",
+    ] {
         assert!(matches!(read(file).warnings[..], [Warning::Unapplied(_)]), "{file}");
     }
     let imported = read("a b latency=1ms\nb a latency=2ms\n");
@@ -254,4 +260,29 @@ fn a_broken_row_is_refused_with_its_line() {
     ] {
         assert!(matches!(refused(file), ImportError::Syntax { line: 3, .. }), "{file}");
     }
+}
+
+#[test]
+fn leading_node_columns_win_over_a_later_from_and_to() {
+    let rows = "5,6,2019,2020\n6,7,2020,2021\n7,5,2019,2021\n7,9,2019,2020\n";
+    let headers = ["node1,node2,from,to", "router_a,router_b,source,destination"];
+    assert_read(&headers.map(|header| format!("{header}\n{rows}")), KITE);
+}
+
+#[test]
+fn an_index_before_children_and_parents_is_not_taken_for_a_path() {
+    let tree: String = (1..15).map(|it| format!("{},{it},{}\n", it - 1, (it - 1) / 2)).collect();
+    let error = refused(tree);
+    assert!(
+        matches!(error, ImportError::Ambiguous { cause: Ambiguity::RowNumbers, .. }),
+        "{error}"
+    );
+    assert_read(&["0,1,1\n1,2,1\n2,3,1\n"], "0-1 1-2 2-3");
+    assert_read(&["1,2,1\n2,3,1\n3,4,1\n"], "1-2 2-3 3-4");
+}
+
+#[test]
+fn column_numbers_above_named_nodes_could_be_a_header() {
+    let error = refused("0,1\nann,bob\nbob,cy\ncy,ann\n");
+    assert!(matches!(error, ImportError::Ambiguous { cause: Ambiguity::Header(_), .. }), "{error}");
 }

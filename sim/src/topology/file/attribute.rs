@@ -10,6 +10,9 @@ const RELATED: [&str; 8] =
     ["latency", "jitter", "packetloss", "bandwidth", "delay", "linkspeed", "throughput", "bitrate"];
 /// Words that do so at the start of a name.
 const RELATED_WORDS: [&str; 7] = ["rtt", "ping", "bw", "loss", "capacity", "speed", "datarate"];
+/// Units that do so at the end of a name.
+const RELATED_UNITS: [&str; 11] =
+    ["ms", "msec", "millis", "milliseconds", "bps", "kbps", "mbps", "gbps", "kbit", "mbit", "gbit"];
 
 /// How a file gives the direction of a link.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -50,9 +53,13 @@ impl Meaning {
                 .then(|| Self::Property(property, unit.into()))
         };
         let first_word = name.split(|c: char| !c.is_ascii_alphabetic()).next().unwrap_or_default();
+        let mut words = name.split(|c: char| !c.is_ascii_alphabetic());
+        // The `s` is that of `Mbit/s`.
+        let last_word = words.rfind(|word| !matches!(*word, "" | "s")).unwrap_or_default();
         let is_related = || {
             RELATED.iter().any(|part| plain.contains(part))
                 || RELATED_WORDS.iter().any(|word| first_word.eq_ignore_ascii_case(word))
+                || RELATED_UNITS.iter().any(|unit| last_word.eq_ignore_ascii_case(unit))
         };
         match plain.as_str() {
             "directed" | "isdirected" | "direction" | "dir" => Self::Direction,

@@ -248,10 +248,15 @@ impl<'r> Reader<'r> {
             && ends.iter().filter_map(|column| names.get(*column)).any(is_node)
     }
 
-    /// Whether the first link joins two words that occur nowhere else.
+    /// Whether the first link joins two names that occur nowhere else: words, or the `0,1` that
+    /// pandas writes above unnamed columns.
     fn is_first_link_a_header(&self, first: &Row<'_>) -> bool {
         let is_words = self.layout.ends.iter().all(|column| !is_number_like(first.cell(*column)));
-        is_words && !self.options.largest_piece && self.nodes_only_in_first_link() == Some(2)
+        let is_numbering = self.layout.ends.map(|column| first.cell(column)) == ["0", "1"]
+            && self.builder.ids().any(|id| !is_number_like(id));
+        (is_words || is_numbering)
+            && !self.options.largest_piece
+            && self.nodes_only_in_first_link() == Some(2)
     }
 
     /// Whether the first link equals the numbers of nodes and links in the rest of the file.

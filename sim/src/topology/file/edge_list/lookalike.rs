@@ -178,6 +178,13 @@ pub(super) fn has_row_numbers(rows: &[Row<'_>], [index, source, target]: [usize;
             .iter()
             .all(|row| number(row, from).is_some_and(|from| Some(from + 1) == number(row, to)))
     };
+    // Children and their parents, after an index from 0. Weights would hardly begin with 0.
+    let is_parent = |row: &Row<'_>| {
+        number(row, target).is_some_and(|parent| Some(parent) < number(row, source))
+    };
+    if number(&rows[0], index) == Some(0) && is_chain(index, source) && rows.iter().all(is_parent) {
+        return true;
+    }
     // A weighted ring or path also counts up in its first column.
     let is_ring = rows[rows.len() - 1].cell(source) == rows[0].cell(index);
     if is_chain(index, source) && (is_ring || !is_chain(source, target)) {

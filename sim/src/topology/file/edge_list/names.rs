@@ -76,18 +76,23 @@ pub(super) fn ends<'n>(names: impl Iterator<Item = &'n str>) -> Option<[usize; 2
     };
     let strong = ENDS.iter().find_map(|(source, target)| Some([find(source)?, find(target)?]));
     let first = plain.iter().position(|name| !ROW_NUMBERS.contains(&name.as_str())).unwrap_or(0);
-    let weak = |[source, target]: &[&str; 2]| {
+    let qualified = |[source, target]: &[&str; 2]| {
         let ends = [find(&[source])?, find(&[target])?];
         let affixes =
             [(ends[0], source), (ends[1], target)].map(|(at, it)| plain[at].replacen(it, "", 1));
-        let is_qualified = !affixes[0].is_empty() && affixes[0] == affixes[1];
+        (!affixes[0].is_empty() && affixes[0] == affixes[1]).then_some(ends)
+    };
+    let weak = |pair @ [source, target]: &[&str; 2]| {
+        let ends = [find(&[source])?, find(&[target])?];
         // Single characters are as likely to be nodes, unless a later column has a known name.
         let is_plausible = source.len() > 1
             || !source.starts_with(char::is_numeric)
                 && (first > 0 || names.iter().skip(2).any(|name| is_attribute(name)));
-        (is_qualified || ends == [first, first + 1] && is_plausible).then_some(ends)
+        (qualified(pair).is_some() || ends == [first, first + 1] && is_plausible).then_some(ends)
     };
-    strong.or_else(|| WEAK_ENDS.iter().find_map(weak))
+    // In `node1,node2,from,to`, the later pair describes the link.
+    let leading = WEAK_ENDS.iter().filter_map(qualified).find(|ends| *ends == [first, first + 1]);
+    leading.or(strong).or_else(|| WEAK_ENDS.iter().find_map(weak))
 }
 
 /// Whether every name has a meaning, unlike the words of a title that has `from` and `to` in it.
