@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use gossip_sim::analysis::accounting::{IdleRate, IdleWindow};
+use gossip_sim::analysis::accounting::IdleRate;
 use gossip_sim::analysis::run_metrics::RunMetrics;
-use gossip_sim::simulator::experiment::{Ending, Outcome, Running};
+use gossip_sim::simulator::experiment::{Ending, IdleWindow, Outcome, Running};
 use gossip_sim::simulator::{Simulation, Violation};
 
 use super::case::{Case, PlannedRun, Run, Shortfall};

@@ -1,13 +1,12 @@
 //! What a run sent and how much repair contributed, counted by the same rules on any backend.
 //!
 //! Traffic that messages cause is a cost per message. [Idle traffic](TrafficCounters::idle) grows
-//! with the length of a run instead, so it is measured apart, as a rate over an [`IdleWindow`].
+//! with the length of a run instead, so it is measured apart, as a rate over an
+//! [`IdleWindow`](crate::simulator::experiment::IdleWindow).
 
 use std::time::Duration;
 
 use gossip_protocol::{Timing, TrafficCounters, Volume};
-
-use crate::simulator::experiment::{Experiment, Incident};
 
 /// The observations of a run that an [`Account`](super::summary::Account) lacks. The default is
 /// that nothing is known.
@@ -62,41 +61,5 @@ impl IdleRate {
             datagrams: volume.datagrams as f64 / node_seconds,
             bytes: volume.bytes as f64 / node_seconds,
         })
-    }
-}
-
-/// When to measure the [`IdleRate`], after the messages of a run have finished spreading.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct IdleWindow {
-    /// The wait before measuring. Heartbeats are faster after startup and after a repair, and back
-    /// off within this time. If nodes failed, it also lets their neighbours replace them.
-    pub settle: Duration,
-    /// The time to measure for: one heartbeat interval, rounded up to whole rounds.
-    pub length: Duration,
-}
-
-impl IdleWindow {
-    /// The window for a run of this experiment.
-    #[must_use]
-    pub fn of(experiment: &Experiment) -> Self {
-        let timing = Timing::default();
-        let (min, max) = (timing.summary_interval_min, timing.summary_interval_max);
-        let intervals = std::iter::successors(Some(min), |interval| Some(*interval * 2));
-        let back_off: Duration = intervals.take_while(|interval| *interval < max).sum();
-        let (mut strategy, mut detection) = (experiment.spreading.strategy, Duration::ZERO);
-        for (_, incident) in &experiment.incidents {
-            match incident {
-                Incident::SetStrategy(later) => strategy = *later,
-                // A silent neighbour is suspected, and then probed for about as long again.
-                Incident::Kill(_) | Incident::Pause(_) | Incident::Partition(_) => {
-                    detection = 2 * timing.suspect_after;
-                }
-                _ => {}
-            }
-        }
-        let round = strategy.round().filter(|_| strategy.calls_at_rest()).unwrap_or(max);
-        let length = round * max.div_duration_f64(round).ceil() as u32;
-        Self { settle: detection + back_off, length }
     }
 }

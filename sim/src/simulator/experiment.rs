@@ -14,11 +14,13 @@ use super::{Checks, Options, Simulation, Violation};
 use crate::topology::Graph;
 use crate::topology::file::link_traits::LinkTraits;
 
+mod idle_window;
 mod incidents;
 mod outcome;
 mod running;
 
 pub use crate::analysis::metrics::STEPS;
+pub use idle_window::IdleWindow;
 pub use incidents::{Chosen, Incident, Plan};
 pub use outcome::{Course, Outcome, REACHED};
 pub use running::{Ending, Running};

@@ -1,0 +1,43 @@
+//! The period in which a run's idle traffic is measured.
+
+use std::time::Duration;
+
+use gossip_protocol::Timing;
+
+use super::{Experiment, Incident};
+
+/// When to measure idle traffic, after the messages of a run have finished spreading.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct IdleWindow {
+    /// The wait before measuring. Heartbeats are faster after startup and after a repair, and back
+    /// off within this time. If nodes failed, it also lets their neighbours replace them.
+    pub settle: Duration,
+    /// The time to measure for: one heartbeat interval, rounded up to whole rounds.
+    pub length: Duration,
+}
+
+impl IdleWindow {
+    /// The window for a run of this experiment.
+    #[must_use]
+    pub fn of(experiment: &Experiment) -> Self {
+        let timing = Timing::default();
+        let (min, max) = (timing.summary_interval_min, timing.summary_interval_max);
+        let intervals = std::iter::successors(Some(min), |interval| Some(*interval * 2));
+        let back_off: Duration = intervals.take_while(|interval| *interval < max).sum();
+        let (mut strategy, mut detection) = (experiment.spreading.strategy, Duration::ZERO);
+        for (_, incident) in &experiment.incidents {
+            match incident {
+                Incident::SetStrategy(later) => strategy = *later,
+                // A silent neighbour is suspected, and then probed for about as long again.
+                Incident::Kill(_) | Incident::Pause(_) | Incident::Partition(_) => {
+                    detection = 2 * timing.suspect_after;
+                }
+                _ => {}
+            }
+        }
+        let round = strategy.round().filter(|_| strategy.calls_at_rest()).unwrap_or(max);
+        let length = round * max.div_duration_f64(round).ceil() as u32;
+        Self { settle: detection + back_off, length }
+    }
+}
