@@ -24,8 +24,17 @@ pub(crate) struct Batch {
 
 impl Batch {
     /// Opens or creates the results folder `out`, and reads the runs that it already holds.
-    pub(crate) fn open(mut file: ExperimentFile, out: &Path) -> Result<Self, Error> {
-        let (folder, Stored { runs, notices, .. }) = ResultsFolder::open(out, &mut file)?;
+    pub(crate) fn open(file: ExperimentFile, out: &Path) -> Result<Self, Error> {
+        Self::open_for(file, out, false)
+    }
+
+    fn open_for(
+        mut file: ExperimentFile,
+        out: &Path,
+        gets_unverified_runs: bool,
+    ) -> Result<Self, Error> {
+        let (folder, Stored { runs, notices, .. }) =
+            ResultsFolder::open(out, &mut file, gets_unverified_runs)?;
         Ok(Self { file, folder, runs, notices })
     }
 
@@ -52,12 +61,14 @@ impl Batch {
         let mut is_taken = vec![false; file.run_count()];
         let mut is_new =
             |run: &Run| !std::mem::replace(&mut is_taken[run.planned.number as usize], true);
+        let mut has_unverified_runs = false;
         for shard in shards {
             let stored = Stored::read(shard, &file)?;
+            has_unverified_runs |= stored.has_unverified_runs;
             runs.extend(stored.runs.into_iter().filter(&mut is_new));
             notices.extend(stored.notices);
         }
-        let mut batch = Self::open(file, out)?;
+        let mut batch = Self::open_for(file, out, has_unverified_runs)?;
         runs.extend(batch.runs.drain(..).filter(is_new));
         runs.sort_unstable_by_key(|run| run.planned.number);
         batch.folder.write_hop_times(&batch.file, &runs, shards)?;

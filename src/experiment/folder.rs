@@ -38,7 +38,9 @@ pub(super) struct Stored {
     /// The complete runs, sorted by number.
     pub(super) runs: Vec<Run>,
     pub(super) notices: Vec<Notice>,
-    /// The tables with titles or added columns, which rewriting them would lose.
+    /// Whether some runs were written without a record of their inputs, by release 577b404.
+    pub(super) has_unverified_runs: bool,
+    /// The tables with titles, added columns or unusable rows, which rewriting them would lose.
     annotated: Vec<PathBuf>,
     /// The numbers of the runs whose last message row is truncated.
     truncated: BTreeSet<u64>,
@@ -48,8 +50,13 @@ pub(super) struct Stored {
 
 impl ResultsFolder {
     /// Opens or creates the folder for `file`, reads its runs, and moves the file's inputs into it.
-    /// A folder that cannot be used is left as it was.
-    pub(super) fn open(path: &Path, file: &mut ExperimentFile) -> Result<(Self, Stored), Error> {
+    /// A folder that cannot be used is left as it was. `gets_unverified_runs` is whether runs with
+    /// unknown inputs are about to be merged into it.
+    pub(super) fn open(
+        path: &Path,
+        file: &mut ExperimentFile,
+        gets_unverified_runs: bool,
+    ) -> Result<(Self, Stored), Error> {
         let failed = |error: io::Error| Error::io("write results to", path, error);
         fs::create_dir_all(path).map_err(failed)?;
         if path.join(EXPERIMENT).exists() {
@@ -72,7 +79,9 @@ impl ResultsFolder {
         for table in &stored.annotated {
             stored.notices.push(preserve(table)?);
         }
-        for (name, bytes) in std::mem::take(&mut file.inputs).into_stored(&file.settings_hash) {
+        let has_unverified_runs = stored.has_unverified_runs || gets_unverified_runs;
+        let inputs = std::mem::take(&mut file.inputs);
+        for (name, bytes) in inputs.into_stored(&file.settings_hash, has_unverified_runs) {
             let copy = path.join(name);
             fs::create_dir_all(copy.parent().unwrap_or(path)).map_err(failed)?;
             replace(&copy, |out| out.write_all(&bytes))?;

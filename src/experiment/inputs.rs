@@ -49,6 +49,9 @@ pub(super) struct Manifest {
     version: u32,
     /// The hash of the settings that affect runs. Titles and expectations do not.
     pub(super) settings_blake3: String,
+    /// Whether some runs come from a folder without a manifest, so that their inputs are assumed.
+    #[serde(default)]
+    pub(super) has_unverified_runs: bool,
     files: Vec<Record>,
 }
 
@@ -153,10 +156,15 @@ impl Inputs {
 
     /// The files to store in a results folder, by relative path. The manifest comes last, so that
     /// it never lists a copy that was not written.
-    pub(super) fn into_stored(self, settings_blake3: &str) -> Vec<(String, Vec<u8>)> {
+    pub(super) fn into_stored(
+        self,
+        settings_blake3: &str,
+        has_unverified_runs: bool,
+    ) -> Vec<(String, Vec<u8>)> {
         let manifest = Manifest {
             version: MANIFEST_VERSION,
             settings_blake3: settings_blake3.into(),
+            has_unverified_runs,
             files: self.files.iter().map(|file| file.record.clone()).collect(),
         };
         let json = serde_json::to_string_pretty(&manifest).expect("it holds strings and numbers");

@@ -12,10 +12,12 @@ pub(crate) enum Notice {
     Unverified { folder: PathBuf, files: Vec<PathBuf> },
     /// The folder's runs on processes predate the rule that they get the simulator's delay.
     UndelayedRuns { folder: PathBuf },
+    /// The folder's runs of `tree` predate the graft timeouts that follow the RTT.
+    FixedGraftTimeouts { folder: PathBuf },
     /// A table lacks these columns, so their values are unknown.
     MissingColumns { path: PathBuf, columns: Vec<String> },
     /// Some runs in the folder have a truncated row or lack messages, and count as not done.
     IncompleteRuns { folder: PathBuf, runs: usize },
-    /// A table held more than results, so it was copied before it was rewritten.
+    /// A table held more than usable results, so it was copied before it was rewritten.
     Preserved { path: PathBuf, copy: PathBuf },
 }

@@ -1,8 +1,10 @@
 //! `run-experiment`: runs an experiment file, or one shard of it, into a results folder.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use crate::api;
+use crate::cli::args::strategy_options;
 use crate::cli::args::topology_choice::print_notes;
 use crate::cli::render::{count, escape, time};
 use crate::cli::study::{notices, results};
@@ -78,6 +80,11 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let mut file = ExperimentFile::read(&args.file, args.seeds)?;
     notices::print(&file.take_notices());
     print_notes(&file.cases);
+    // Cases keep the labels of the file, which identify their rows in a results folder.
+    let labels: BTreeSet<&String> = file.cases.iter().flat_map(|case| &case.values).collect();
+    for label in labels {
+        strategy_options::as_run(label);
+    }
     let shard = args.shard.map_or_else(Shard::from_env, Ok)?;
     let runs = file.plan_shard(shard)?;
     let interrupt = interrupt::watch()?;

@@ -127,7 +127,7 @@ impl Comparison<'_> {
             }
         }
         let parameters = strategies.iter().filter_map(|strategy| {
-            let text = strategy.to_string();
+            let text = format!("{strategy:#}");
             let (name, parameters) = text.split_once(':')?;
             Some(format!("{name}: {}", parameters.replace(',', ", ")))
         });

@@ -31,6 +31,11 @@ fn text(notice: &Notice) -> String {
              have the simulator's, so use a new folder to compare them",
             folder.display()
         ),
+        Notice::FixedGraftTimeouts { folder } => format!(
+            "{} has runs of `tree` from an earlier release, with graft-timeout=100ms and \
+             graft-retry=50ms; new runs follow the RTT, so on slow links use a new folder",
+            folder.display()
+        ),
         Notice::MissingColumns { path, columns } => format!(
             "{} has no column for {}; the values are unknown for its runs",
             path.display(),
@@ -42,7 +47,7 @@ fn text(notice: &Notice) -> String {
             count(*runs as u64, "run")
         ),
         Notice::Preserved { path, copy } => format!(
-            "{} is rewritten without its added columns and titles; the edited file is kept as {}",
+            "{} is rewritten with only the results that are used; the original is kept as {}",
             path.display(),
             copy.display()
         ),

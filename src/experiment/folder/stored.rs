@@ -5,7 +5,7 @@ use std::path::Path;
 use gossip_sim::analysis::run_metrics::RunMetrics;
 
 use super::{Stored, messages, runs};
-use crate::experiment::case::{Backend, Run};
+use crate::experiment::case::{Backend, Case, Run};
 use crate::experiment::error::{Error, FolderError};
 use crate::experiment::file::ExperimentFile;
 use crate::experiment::inputs::Manifest;
@@ -25,21 +25,34 @@ impl Stored {
         runs::read(folder, file, &mut stored)?;
         messages::read(folder, file, &mut stored)?;
         stored.drop_incomplete(folder);
-        let files = file.inputs.paths();
-        if manifest.is_none() && !files.is_empty() && !stored.runs.is_empty() {
-            check_node_counts(folder, file, &stored.runs)?;
-            stored.notices.push(Notice::Unverified { folder: folder.into(), files });
+        stored.has_unverified_runs =
+            !stored.runs.is_empty() && manifest.is_none_or(|manifest| manifest.has_unverified_runs);
+        if stored.has_unverified_runs {
+            stored.check_released_runs(folder, file)?;
         }
-        let lacked_delay = |run: &Run| {
-            let case = &file.cases[run.planned.case];
+        Ok(stored)
+    }
+
+    /// Reports how runs of release 577b404 may differ from new ones.
+    fn check_released_runs(&mut self, folder: &Path, file: &ExperimentFile) -> Result<(), Error> {
+        let files = file.inputs.paths();
+        if !files.is_empty() {
+            check_node_counts(folder, file, &self.runs)?;
+            self.notices.push(Notice::Unverified { folder: folder.into(), files });
+        }
+        let cases = || self.runs.iter().map(|run| &file.cases[run.planned.case]);
+        let lacked_delay = |case: &Case| {
             case.backend == Backend::Processes
                 && case.is_delayed
                 && !case.scenario.timeline.has_delay()
         };
-        if manifest.is_none() && stored.runs.iter().any(lacked_delay) {
-            stored.notices.push(Notice::UndelayedRuns { folder: folder.into() });
+        if cases().any(lacked_delay) {
+            self.notices.push(Notice::UndelayedRuns { folder: folder.into() });
         }
-        Ok(stored)
+        if cases().any(|case| format!("{:#}", case.scenario.strategy).contains("=auto")) {
+            self.notices.push(Notice::FixedGraftTimeouts { folder: folder.into() });
+        }
+        Ok(())
     }
 
     /// Drops the runs that lost rows to a crash, a full disk or an edit.
@@ -51,6 +64,12 @@ impl Stored {
         if self.runs.len() < listed {
             let runs = listed - self.runs.len();
             self.notices.push(Notice::IncompleteRuns { folder: folder.into(), runs });
+            // Runs on processes cannot be repeated exactly, so what is left of them is kept.
+            for table in [runs::NAME, messages::NAME].map(|name| folder.join(name)) {
+                if table.exists() && !self.annotated.contains(&table) {
+                    self.annotated.push(table);
+                }
+            }
         }
     }
 }

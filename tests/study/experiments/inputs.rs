@@ -157,6 +157,42 @@ fn folders_of_release_577b404_merge_and_resume_with_every_value() {
 }
 
 #[test]
+fn runs_without_hashes_stay_unverified_after_a_resume_or_a_merge() {
+    let lab = lab_with_released_shards();
+    lab.ok("run-experiment study.toml --out part-1");
+    lab.ok("merge-results part-1 --out copy");
+    for folder in ["part-1", "copy"] {
+        let run = lab.run(&format!("run-experiment study.toml --out {folder}"));
+        assert_mentions(&run.stderr, &["no record of its inputs"]);
+    }
+    lab.ok("run-experiment study.toml --out new");
+    assert!(!lab.run("run-experiment study.toml --out new").stderr.contains("no record"));
+}
+
+#[test]
+fn the_rows_of_incomplete_runs_are_kept_in_a_copy() {
+    let lab = Lab::new();
+    write(&lab, "study.toml", "topology = \"circular\"\nnum-nodes = 8\nseeds = 3\n");
+    lab.ok("run-experiment study.toml --out out");
+    let before = read(&lab, "out/runs.csv");
+    let header = read(&lab, "out/messages.csv").lines().next().unwrap().to_owned();
+    write(&lab, "out/messages.csv", &(header + "\n"));
+    lab.ok("run-experiment study.toml --out out");
+    assert_eq!(read(&lab, "out/runs.edited-1.csv"), before);
+}
+
+#[test]
+fn a_swept_strategy_that_runs_with_other_values_is_reported() {
+    let lab = Lab::new();
+    let text = "topology = \"circular\"\nnum-nodes = 8\nseeds = 1\n";
+    write(&lab, "study.toml", &format!("{text}strategy = [\"mesh:low=10,high=3\", \"flood\"]\n"));
+    let run = lab.run("run-experiment study.toml --out out");
+    assert_mentions(&run.stderr, &["mesh:low=6,high=6"]);
+    let table = lab.ok("compare-strategies circular -n 8 --runs 1 --strategies mesh:low=10,high=3");
+    assert!(table.contains("mesh:low=6,high=6") && !table.contains("low=10"), "{table}");
+}
+
+#[test]
 fn a_folder_without_hashes_still_notices_another_number_of_nodes() {
     let lab = lab_with_released_shards();
     write(&lab, "ring.txt", TRIANGLE);

@@ -237,14 +237,16 @@ impl FromStr for StrategyChoice {
 
 impl fmt::Display for StrategyChoice {
     /// Writes the specification in a form that parses back. It has every parameter except those
-    /// that are `auto`, a value that nodes of release 577b404 would reject.
+    /// that are `auto`, a value that nodes of release 577b404 would reject. The alternate form,
+    /// `{:#}`, has those too.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.entry().name)?;
         let all = self.entry().parameters.iter().zip(self.values);
-        let fixed = all.filter(|(parameter, value)| {
-            !matches!((&parameter.values, *value), (Values::TimesOrAuto(..), AUTO))
+        let shows_auto = f.alternate();
+        let shown = all.filter(|(parameter, value)| {
+            shows_auto || !matches!((&parameter.values, *value), (Values::TimesOrAuto(..), AUTO))
         });
-        for (at, (parameter, value)) in fixed.enumerate() {
+        for (at, (parameter, value)) in shown.enumerate() {
             let value = parameter.values.text(value);
             write!(f, "{}{}={value}", if at == 0 { ':' } else { ',' }, parameter.name)?;
         }
