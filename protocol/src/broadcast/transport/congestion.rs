@@ -36,6 +36,8 @@ const USUAL_LOSS_MAX: f64 = 0.75;
 /// The pacer allows a burst of this many bytes, or of this much time if that is more.
 const BURST_BYTES: usize = 10 * PACKET_BYTES;
 const BURST_TIME: Duration = Duration::from_millis(4);
+/// With a very short RTT, that time covers any window. A burst must still fit a receive buffer.
+const BURST_BYTES_MAX: usize = 128 << 10;
 /// The resolution of the pacing timer.
 const PACING_INTERVAL_MIN: Duration = Duration::from_millis(1);
 
@@ -237,7 +239,8 @@ impl Controller {
         let burst = if is_narrow { PACKET_BYTES } else { self.floor.max(BURST_BYTES) } as f64;
         let Some(rate) = self.rate() else { return burst };
         let earned = rate * now.since(self.budget_at).as_secs_f64();
-        (self.budget + earned).min(burst.max(rate * BURST_TIME.as_secs_f64()))
+        let burst = (rate * BURST_TIME.as_secs_f64()).clamp(burst, BURST_BYTES_MAX as f64);
+        (self.budget + earned).min(burst)
     }
 
     /// Charges the pacer.
