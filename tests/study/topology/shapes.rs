@@ -279,7 +279,9 @@ mod seeds {
 #[test]
 fn the_document_describes_every_topology() {
     let document = include_str!("../../../docs/topologies.md");
-    let rows: Vec<&str> = document.lines().filter(|line| line.starts_with("| `")).collect();
+    // Another table lists options.
+    let is_topology = |line: &&str| line.starts_with("| `") && !line.starts_with("| `--");
+    let rows: Vec<&str> = document.lines().filter(is_topology).collect();
     assert_eq!(rows.len(), ALL.len(), "{rows:?}");
     for entry in &ALL {
         let is_meant = |row: &&&str| row[3..].split(['[', '`', ':']).next() == Some(entry.name);
