@@ -14,8 +14,9 @@ use crate::ids::link::LinkId;
 use crate::time::Monotonic;
 use crate::time::round_trip::RoundTrip;
 
-/// An announcement can precede its copy by the diameter of the tree. This allows for 20 hops.
-const FIRST_RTTS: u32 = 10;
+/// An announcement can precede its copy by the diameter of the tree. This allows for eight hops;
+/// more would slow down concurrent senders, which break a shared tree and then rely on grafts.
+const FIRST_RTTS: u32 = 4;
 /// A graft is answered in one RTT; the second one is a margin for jitter.
 const RETRY_RTTS: u32 = 2;
 /// On fast links, scheduling delays matter more than the RTT.
@@ -27,8 +28,11 @@ const FIRST_MAX: Duration = Duration::from_secs(10);
 const SAMPLE_MAX: Duration = Duration::from_secs(4);
 /// The minimum time between two timed messages, which bounds their number in a stream.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
-/// How many more grafts may follow the first along a broken branch.
-const FURTHER_GRAFTS: u32 = 4;
+/// Grafts follow each other along a broken branch. Repair waits for this many, and for at most
+/// [`RECOVERY_MAX`] unless the timeout is fixed.
+const FIXED_GRAFTS: u32 = 5;
+const SCALED_GRAFTS: u32 = 8;
+const RECOVERY_MAX: Duration = Duration::from_secs(30);
 
 #[derive(Debug)]
 pub(super) struct GraftTimeouts {
@@ -64,10 +68,11 @@ impl GraftTimeouts {
         self.fixed_retry.unwrap_or_else(|| self.rtts(RETRY_RTTS).max(RETRY_MIN))
     }
 
-    /// How long repair leaves a missing message to the strategy. Only the first graft scales with
-    /// the RTT, or repair would wait minutes on long paths.
+    /// How long repair leaves a missing message to the strategy.
     pub(super) fn recovery_time(&self) -> Duration {
-        self.first() + self.fixed_first.unwrap_or(FIRST_MIN) * FURTHER_GRAFTS
+        let scaled =
+            || self.rtts(FIRST_RTTS * SCALED_GRAFTS).clamp(FIRST_MIN * FIXED_GRAFTS, RECOVERY_MAX);
+        self.fixed_first.map_or_else(scaled, |first| first * FIXED_GRAFTS)
     }
 
     pub(super) fn on_relayed(&mut self, id: MessageId, now: Monotonic) {
@@ -137,11 +142,11 @@ mod tests {
 
     #[test]
     fn timeouts_follow_the_rtt_unless_they_are_fixed() {
-        assert_eq!(after_a_prune(AUTO, AUTO, 200), [MS * 2_000, MS * 400]);
+        assert_eq!(after_a_prune(AUTO, AUTO, 200), [MS * 800, MS * 400]);
         assert_eq!(after_a_prune(AUTO, AUTO, 2), [FIRST_MIN, RETRY_MIN]);
         assert_eq!(after_a_prune(AUTO, AUTO, 60_000), [FIRST_MIN, RETRY_MIN]);
         assert_eq!(after_a_prune(30, AUTO, 200), [MS * 30, MS * 400]);
-        assert_eq!(after_a_prune(AUTO, 7, 200), [MS * 2_000, MS * 7]);
+        assert_eq!(after_a_prune(AUTO, 7, 200), [MS * 800, MS * 7]);
     }
 
     #[test]
@@ -151,7 +156,7 @@ mod tests {
         timeouts.on_graft_sent(id(1), LinkId(2), at(50));
         timeouts.on_copy(id(1), LinkId(3), at(60));
         timeouts.on_copy(id(1), LinkId(1), at(300));
-        assert_eq!(timeouts.first(), MS * 3_000);
+        assert_eq!(timeouts.first(), MS * 1_200);
     }
 
     #[test]
