@@ -16,6 +16,8 @@ use super::topology::BuiltTopology;
 /// The number of runs of each case that also measure the rate of idle traffic. That can take longer
 /// than the run itself, and the rate hardly varies with the seed.
 const IDLE_RUNS: u64 = 3;
+/// From this size on, one run averages over enough nodes, and idling costs seconds.
+const SINGLE_IDLE_RUN_NODES: u32 = 1_000;
 
 /// A scenario that is ready to run.
 #[derive(Debug)]
@@ -123,7 +125,8 @@ impl Case {
 
     /// Whether the run with this seed also measures the rate of idle traffic.
     pub(crate) fn measures_idle(&self, seed: u64) -> bool {
-        seed.wrapping_sub(self.first_seed) < IDLE_RUNS
+        let runs = if self.topology.nodes() < SINGLE_IDLE_RUN_NODES { IDLE_RUNS } else { 1 };
+        seed.wrapping_sub(self.first_seed) < runs
     }
 
     /// The parameters of the run with this seed.
