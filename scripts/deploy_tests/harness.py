@@ -97,9 +97,7 @@ def apt_install(packages: Mapping[str, str]) -> None:
     """Installs the package of each program that is missing."""
     missing = [package for program, package in packages.items() if not shutil.which(program)]
     if missing:
-        install = ["apt-get", "install", "-qy", "--no-install-recommends", *missing]
-        run("apt-get", "update", "-q", timeout_s=BUILD_PATIENCE_S)
-        run(*install, env={"DEBIAN_FRONTEND": "noninteractive"}, timeout_s=BUILD_PATIENCE_S)
+        run(CHECKOUT / "scripts/apt-install", *missing, timeout_s=BUILD_PATIENCE_S)
 
 
 def gossip(container: str, *words: str) -> Any:
