@@ -17,12 +17,16 @@
 //! | [`Downloads`] | Fetches the chunks of large messages |
 //! | [`Transport`] | Paces copies, repairs and chunks with one congestion controller per peer |
 //! | [`FlowControl`] | Limits new messages with a send window and back-pressure |
+//! | [`Delivery`] | Reports gaps, counts the holders of a message, and expires old messages |
+//! | [`History`] | Tracks the catch-up after the start |
 //!
 //! Anti-entropy calls into recovery, and recovery into flow control, never the other way round.
 
 use anti_entropy::{AntiEntropy, Context};
+use delivery::Delivery;
 use downloads::Downloads;
 use flow_control::FlowControl;
+use history::History;
 use links::Links;
 use recovery::Recovery;
 use signals::Signals;
@@ -40,9 +44,14 @@ use crate::time::Monotonic;
 
 mod anti_entropy;
 mod chunk_set;
+mod delivery;
 pub(crate) mod downloads;
 mod flow_control;
+mod form;
+mod gaps;
+mod history;
 pub(crate) mod links;
+mod receipts;
 mod recovery;
 mod relay;
 mod signals;
@@ -72,6 +81,11 @@ pub(crate) struct Broadcast {
     pub(crate) emits_messages: bool,
     /// The sequence number of the last message that this incarnation accepted.
     pub(crate) sequence: u64,
+    /// The hybrid logical clock: the lowest stamp that the next message may have. It may equal
+    /// that of this node's last message, because the id breaks the tie.
+    pub(crate) stamp_floor: u64,
+    pub(crate) history: History,
+    pub(crate) delivery: Option<Box<Delivery>>,
 }
 
 impl Broadcast {
@@ -147,6 +161,7 @@ impl Broadcast {
             downloads.tick(fx, &self.links);
             self.release_orphans();
         }
+        self.tick_delivery(fx);
     }
 
     /// Returns when the next tick is due.
@@ -157,6 +172,7 @@ impl Broadcast {
             self.strategy.deadline(),
             self.transport.deadline(),
             self.downloads.as_ref().and_then(|downloads| downloads.deadline()),
+            self.delivery.as_ref().and_then(|delivery| delivery.deadline()),
         ])
     }
 
@@ -167,6 +183,9 @@ impl Broadcast {
         self.recovery.flush(fx, store, links, flow, transport);
         self.signals.flush(fx);
         self.transmit(fx);
+        if self.history.is_fetching && self.missing() == 0 {
+            self.history.on_fetched(self.store.messages.end);
+        }
     }
 
     /// Returns how many messages are known to exist but have not arrived.
@@ -220,6 +239,7 @@ impl Broadcast {
     }
 
     pub(crate) fn on_got(&mut self, fx: &mut Effects, from: Sender, ids: &[IdRange]) {
+        self.on_receipt(from.node, ids);
         self.recovery.on_got(fx, &mut self.store, &mut self.links, &mut self.flow, from, ids);
     }
 
@@ -229,6 +249,7 @@ impl Broadcast {
 
     pub(crate) fn on_lacks(&mut self, fx: &mut Effects, from: Sender, ids: &[IdRange]) {
         self.recovery.repair.on_lacks(fx, &self.store, &self.links, from.node, ids);
+        self.expect_all(fx, ids);
     }
 
     pub(crate) fn on_echo(&mut self, fx: &Effects, from: Sender, stamp: u32) {
@@ -241,16 +262,22 @@ impl Broadcast {
     pub(crate) fn on_summary(&mut self, fx: &mut Effects, from: Sender, summary: &Summary) {
         let (anti_entropy, mut cx) = self.anti_entropy_with(fx);
         anti_entropy.on_summary(&mut cx, from.node, summary);
+        self.history.on_comparison(fx.now);
     }
 
     pub(crate) fn on_ranges(&mut self, fx: &mut Effects, from: Sender, ranges: &Ranges) {
         let (anti_entropy, mut cx) = self.anti_entropy_with(fx);
         anti_entropy.on_ranges(&mut cx, from.node, ranges);
+        self.expect_all(fx, &ranges.held);
+        self.expect_all(fx, &ranges.gone);
+        self.check_history(fx);
     }
 
     pub(crate) fn on_offer(&mut self, fx: &mut Effects, from: Sender, offer: &Offer) {
         let (anti_entropy, mut cx) = self.anti_entropy_with(fx);
         anti_entropy.on_offer(&mut cx, from.node, offer);
+        self.expect_all(fx, &offer.held);
+        self.check_history(fx);
     }
 
     pub(crate) fn on_back_pressure(&mut self, fx: &mut Effects, from: NodeId, frame: BackPressure) {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub use cluster::{ClusterOptions, ClusterOptionsError};
+pub use delivery::DeliveryOptions;
 use serde::{Deserialize, Serialize};
 pub use slow_peers::SlowPeers;
 pub use spreading::{PartnerChoice, RoundPhase, Spreading, StrategyChoice};
@@ -13,6 +14,7 @@ pub use spreading::{PartnerChoice, RoundPhase, Spreading, StrategyChoice};
 use crate::ids::{NodeId, PeerAddr, Start};
 
 mod cluster;
+mod delivery;
 mod slow_peers;
 mod spreading;
 

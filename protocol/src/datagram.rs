@@ -1,6 +1,7 @@
 //! The data between nodes: frames and their bytes, their way into datagrams, and the sessions that
 //! datagrams travel in. Nothing here decides what is sent. `faults` is no part of a node, but a stage that drivers may put behind it.
 
+pub(crate) mod annotation;
 pub mod codec;
 pub(crate) mod discovery;
 pub(crate) mod extension;

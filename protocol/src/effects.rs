@@ -8,7 +8,7 @@ use rand::rngs::Xoshiro256PlusPlus;
 
 use crate::config::Config;
 use crate::datagram::discovery::Discovery;
-use crate::datagram::extension::Extension;
+use crate::datagram::extension::{CHUNKS, Extension};
 use crate::datagram::frame::{Frame, RUMOR_FIELDS_BYTES_MAX, Rumor};
 use crate::datagram::outbox::{Encoded, FRAME_BYTES_MAX, Outbox, Outputs, is_near};
 use crate::datagram::purpose::{MessageTraffic, Purpose};
@@ -125,9 +125,17 @@ impl Effects {
 
     /// Returns whether a message is too large to be sent whole to a peer that supports chunks.
     pub(crate) fn needs_chunks(&self, to: NodeId, rumor: &Rumor<'_>) -> bool {
-        let bytes = rumor.payload.len() + rumor.path.len() + RUMOR_FIELDS_BYTES_MAX;
+        let bytes = rumor.payload.len()
+            + rumor.path.len()
+            + rumor.annotation_cost()
+            + RUMOR_FIELDS_BYTES_MAX;
         rumor.payload.len() > self.config.limits.short_text_bytes_max
             || (bytes > FRAME_BYTES_MAX && !self.is_near(to))
+    }
+
+    /// Returns whether a peer is known to take copies with an annotation.
+    pub(crate) fn takes_annotations(&self, to: NodeId) -> bool {
+        self.sessions.supports(to, CHUNKS) == Some(true)
     }
 
     /// Appends the pending datagrams and events to `out`. `addr_of` looks up a node's address.

@@ -14,6 +14,7 @@ pub(crate) mod by_origin;
 pub(crate) mod link;
 pub(crate) mod numbers;
 pub(crate) mod set;
+pub(crate) mod topic;
 
 /// A node's number, starting at 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

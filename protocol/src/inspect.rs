@@ -66,7 +66,8 @@ pub fn answers(bytes: &[u8]) -> bool {
 pub fn rumors(bytes: &[u8], mut see: impl FnMut(RumorSeen)) {
     let Some((header, frames)) = parse(bytes) else { return };
     for frame in &frames {
-        if let (Frame::Rumor(rumor), _) | (_, Some(TransferFrame::Copy { rumor, .. })) =
+        if let (Frame::Rumor(rumor), _)
+        | (_, Some(TransferFrame::Copy { rumor, .. } | TransferFrame::Annotated(rumor))) =
             (frame, &transfer_in(&header, frame))
         {
             see(RumorSeen { id: rumor.id, repaired: rumor.repaired });
@@ -84,6 +85,10 @@ fn describe_transfer(frame: &TransferFrame<'_>) -> String {
         TransferFrame::Copy { rumor, manifest } => {
             let how = if rumor.repaired { "repaired" } else { "flooded" };
             format!("Copy {} {how} {} hops {} B", rumor.id, rumor.hops, manifest.length)
+        }
+        TransferFrame::Annotated(rumor) => {
+            let how = if rumor.repaired { "repaired" } else { "flooded" };
+            format!("Annotated {} {how} {} hops {:?}", rumor.id, rumor.hops, rumor.topic())
         }
         TransferFrame::Announce { id, manifest } => format!("Announce {id} {} B", manifest.length),
         TransferFrame::Chunk(chunk) => {

@@ -115,9 +115,17 @@
 //! [`Event::NumberTaken`], which means that another node has its number. You can query
 //! [`Node::messages`] and [`Node::status`] at any time.
 //!
+//! # Subscriptions
+//!
+//! Events report messages as they arrive, in any order. An application should [`Node::subscribe`]
+//! instead: [`Node::read`] yields each sender's messages in order, with a [`Stamp`] on which all
+//! nodes agree, and a [`Gap`] for any that are lost. [`Node::send_on`] gives a message a [`Topic`].
+//! [`Node::restore`] describes how a driver keeps the messages across restarts.
+//!
 //! # Shutting down
 //!
-//! Call [`Node::leave`], which lets the neighbours repair the overlay at once. Keep driving the
+//! Call [`Node::hand_over`], and drive the node until [`Node::unshared`] is empty or you can wait no
+//! longer. Then call [`Node::leave`], which lets the neighbours repair the overlay at once. Keep driving the
 //! node until [`Node::has_left`] returns `true`: its messages are then acknowledged, or
 //! [`Timing::leave_timeout`] has expired. If a node just stops, its neighbours detect the failure
 //! within seconds.
@@ -149,18 +157,23 @@ pub mod inspect;
 mod membership;
 mod node;
 mod report;
+mod subscription;
 mod survey;
 #[cfg(any(test, feature = "testing"))]
 #[doc(hidden)]
 pub mod testing;
 mod time;
 
+pub use broadcast::store::RestoreError;
 pub use broadcast::strategy::StrategyError;
 pub use config::{
-    ClusterOptions, ClusterOptionsError, Config, ConfigError, Key, Limits, MESSAGE_BYTES_MAX,
-    PartnerChoice, RELAYS_MAX, RoundPhase, SlowPeers, Spreading, StrategyChoice, Timing,
-    UDP_PAYLOAD_BYTES_MAX,
+    ClusterOptions, ClusterOptionsError, Config, ConfigError, DeliveryOptions, Key, Limits,
+    MESSAGE_BYTES_MAX, PartnerChoice, RELAYS_MAX, RoundPhase, SlowPeers, Spreading, StrategyChoice,
+    Timing, UDP_PAYLOAD_BYTES_MAX,
 };
+pub use ids::topic::{ParseTopicError, Topic};
+pub use report::delivery::{DeliveryStatus, Gap, Item, Message, Stamp};
+pub use subscription::{Batch, Cursor, Position, StartAt, Subscription};
 // One encoding for datagrams and for what programs keep beside them.
 #[doc(hidden)]
 pub use datagram::codec;

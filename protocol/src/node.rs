@@ -19,8 +19,9 @@ use crate::datagram::frame::{Frame, Rumor};
 use crate::datagram::header::{Dropped, MAGIC};
 use crate::datagram::outbox::Outputs;
 use crate::datagram::purpose::Purpose;
-use crate::datagram::transfer::TransferFrame;
+use crate::datagram::transfer::{ANNOTATED, TransferFrame};
 use crate::effects::{Buffers, Effects};
+use crate::ids::topic::Topic;
 use crate::ids::{Incarnation, MessageId, NodeId, PeerAddr};
 use crate::membership::Membership;
 use crate::report::{Event, Notice, Refused};
@@ -30,7 +31,9 @@ use crate::time::{Monotonic, Now};
 mod accounts;
 mod aggregating;
 mod cluster;
+mod delivery;
 mod driver_counts;
+mod persistence;
 mod report_once;
 mod transport;
 
@@ -180,8 +183,8 @@ impl Node {
             self.broadcast.send_summaries(&mut self.fx, &owed, true);
         }
         // A single rumor is the usual datagram, and the only one whose copies may go out at once.
-        if let [Frame::Rumor(rumor)] = datagram.frames.as_slice() {
-            self.on_rumor(sender.node, rumor, early_send);
+        if let Some(rumor) = lone_rumor(sender.node, &datagram.frames) {
+            self.on_rumor(sender.node, &rumor, early_send);
         } else {
             // One that was overtaken may have been held back, so it shows no life.
             let counts = |frame: &&Frame<'_>| datagram.is_newest || !frame.shows_life();
@@ -339,9 +342,14 @@ impl Node {
     pub fn flush(&mut self, out: &mut Outputs) {
         let Self { fx, membership, broadcast, .. } = self;
         broadcast.flush(fx);
-        if let Some(addr) = broadcast.recovery.too_old.take().and_then(|it| fx.sessions.addr_of(it))
+        if let Some((node, has_topic)) = broadcast.recovery.too_old.take()
+            && let Some(addr) = fx.sessions.addr_of(node)
         {
-            self.report_once.on_chunks_unsupported(addr);
+            if has_topic {
+                self.report_once.on_topics_unsupported(addr);
+            } else {
+                self.report_once.on_chunks_unsupported(addr);
+            }
         }
         fx.flush(|node| membership.addr_of(node), out);
     }
@@ -367,16 +375,7 @@ impl Node {
     /// series of such refusals is counted in
     /// [`Counters::limit_in_flight_held_up`](crate::Counters::limit_in_flight_held_up).
     pub fn send(&mut self, now: Now, payload: &[u8], relays: u8) -> Result<MessageId, Refused> {
-        self.fx.set_time(now);
-        // A message that is never accepted is refused as such, not because the window is closed.
-        self.check(payload, relays)?;
-        if self.broadcast.send_window(&self.fx, payload.len()) == 0 {
-            if self.broadcast.flow.window.on_refused() {
-                self.count_held_up();
-            }
-            return Err(Refused::Full);
-        }
-        Ok(self.broadcast.send(&mut self.fx, payload, relays))
+        self.send_on(now, &Topic::default(), payload, relays)
     }
 
     /// Like [`Node::send`], but ignores the send window.
@@ -393,9 +392,7 @@ impl Node {
         payload: &[u8],
         relays: u8,
     ) -> Result<MessageId, Refused> {
-        self.fx.set_time(now);
-        self.check(payload, relays)?;
-        Ok(self.broadcast.send(&mut self.fx, payload, relays))
+        self.send_anyway_on(now, &Topic::default(), payload, relays)
     }
 
     /// Validates a message, regardless of the send window.
@@ -553,5 +550,19 @@ impl Node {
             _ => {}
         }
         *reason.counter(&mut self.fx.counters) += 1;
+    }
+}
+
+/// Returns the copy if it is the only frame.
+fn lone_rumor<'a>(sender: NodeId, frames: &[Frame<'a>]) -> Option<Rumor<'a>> {
+    match *frames {
+        [Frame::Rumor(rumor)] => Some(rumor),
+        [Frame::Extension { kind: ANNOTATED, body }] => {
+            match TransferFrame::decode(sender, ANNOTATED, body)? {
+                TransferFrame::Annotated(rumor) => Some(rumor),
+                _ => None,
+            }
+        }
+        _ => None,
     }
 }

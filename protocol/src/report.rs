@@ -10,6 +10,7 @@ use crate::ids::{Incarnation, MessageId, NodeId, Path, PeerAddr};
 use crate::time::Wall;
 
 mod aggregate;
+pub(crate) mod delivery;
 mod notice;
 mod sent;
 pub(crate) mod survey;

@@ -49,6 +49,8 @@ pub(crate) struct AntiEntropy {
     comparisons: BTreeMap<NodeId, Comparison>,
     /// Set when either side lacked a message, so that the next heartbeat and summary come sooner.
     pub(crate) out_of_step: bool,
+    /// Some peer has every message that arrived here before this time.
+    pub(super) shared_before: Monotonic,
 }
 
 /// The state of the comparison with one peer.
@@ -76,10 +78,10 @@ impl Context<'_> {
         recent_window(self.fx, self.links, self.strategy)
     }
 
-    /// The stored messages that a peer cannot receive because it lacks chunks. They are treated as
+    /// The stored messages that a peer cannot receive because it is too old. They are treated as
     /// evicted, so that it does not request them again and again.
     fn withheld_from(&self, node: NodeId) -> Option<&IdSet> {
-        self.store.oversize().filter(|_| self.fx.sessions.supports(node, CHUNKS) == Some(false))
+        self.store.extended().filter(|_| self.fx.sessions.supports(node, CHUNKS) == Some(false))
     }
 
     fn request(&mut self, from: NodeId) {
@@ -184,6 +186,9 @@ impl AntiEntropy {
             self.comparison(cx, from).agreed = difference;
         }
         if difference == agreed || difference == Account::default() {
+            if difference == Account::default() || cx.withheld_from(from).is_none() {
+                self.shared_before = self.shared_before.max(cx.fx.now - cx.recent_window());
+            }
             return;
         }
         cx.fx.counters.summaries_differing += 1;
@@ -248,6 +253,11 @@ impl AntiEntropy {
             .collect();
         let list_bytes_max = list_bytes_max(cx.fx, from);
         held.truncate(set::fitting(&held, list_bytes_max));
+        // Third, name the evicted messages that the peer never saw, so that it can report the gap.
+        let known = cx.store.known().between(theirs.page.first, theirs.page.end);
+        let unlisted = known.flat_map(|range| listed.ids().missing_in(range));
+        let gone = unlisted.flat_map(|range| cx.store.held().missing_in(range));
+        cx.fx.send_ids(from, Frame::Lacks, gone.take(RANGES_PER_FRAME_MAX).collect());
         // Only a listing in one page shows all that the peer knows. Where it takes several, the
         // peer alone sees whether any of them found something: see `on_offer`.
         let whole = theirs.page.first == START && theirs.page.end.is_none();

@@ -7,7 +7,7 @@
 //!
 //! Flow control does not wait for a message that cannot reach a peer without chunks.
 
-use acks::Acks;
+use acks::{Acks, Settled};
 use passed_over::PassedOver;
 use probes::Probes;
 use repair::Repair;
@@ -43,8 +43,8 @@ pub(crate) struct Recovery {
     pub(crate) repair: Repair,
     pub(crate) replies: Replies,
     passed_over: PassedOver,
-    /// A peer that lacks chunks and so cannot get a message, for the node to report.
-    pub(crate) too_old: Option<NodeId>,
+    /// A peer that is too old for a message, and whether that is because of its topic.
+    pub(crate) too_old: Option<(NodeId, bool)>,
 }
 
 impl Recovery {
@@ -70,6 +70,11 @@ impl Recovery {
         } else {
             passed_over.offer_if_many(fx, store, links, probes, flow);
         }
+    }
+
+    /// Leaves the messages that were restored from disk to anti-entropy.
+    pub(super) fn on_restored(&mut self, store: &Store) {
+        self.passed_over.skip_stored(store);
     }
 
     /// Handles a probe: the peer has these messages and asks whether this node does.
@@ -156,7 +161,7 @@ impl Recovery {
         }
     }
 
-    /// Stops waiting for a message that is too large for a peer without chunks.
+    /// Stops waiting for a message that a peer of release 577b404 cannot receive.
     pub(super) fn on_impossible(
         &mut self,
         store: &mut Store,
@@ -164,13 +169,14 @@ impl Recovery {
         to: NodeId,
         id: MessageId,
     ) {
-        self.too_old = Some(to);
+        let has_topic = store.get(id).is_some_and(|it| !it.first_copy().topic().is_empty());
+        self.too_old = Some((to, has_topic));
         self.give_up(store, links, to, id);
     }
 
     fn give_up(&mut self, store: &mut Store, links: &mut Links, to: NodeId, id: MessageId) {
         if let Some(link) = links.to(to).map(|record| record.link.id) {
-            self.acks.settle(store, links, &mut self.probes, link, true, id);
+            self.acks.settle(store, links, &mut self.probes, link, Settled::GivenUp, id);
         }
     }
 

@@ -12,6 +12,7 @@ use super::Broadcast;
 use super::links::copies::{Copies, LinkCopies};
 use super::store::{self, Arrival, Found, Passed, Slot};
 use super::strategy::{Acts, CopyKind, Turn};
+use crate::datagram::annotation::Annotation;
 use crate::datagram::frame::Rumor;
 use crate::datagram::transfer::CHUNK_BYTES;
 use crate::effects::Effects;
@@ -30,10 +31,18 @@ pub(crate) type SendNow<'a> = &'a mut dyn FnMut(&mut Effects);
 
 impl Broadcast {
     /// Accepts a message for all nodes; see [`Node::send`](crate::Node::send).
-    pub(crate) fn send(&mut self, fx: &mut Effects, payload: &[u8], relays: u8) -> MessageId {
+    pub(crate) fn send(
+        &mut self,
+        fx: &mut Effects,
+        topic: &str,
+        payload: &[u8],
+        relays: u8,
+    ) -> MessageId {
         let id = self.next_id(fx);
         let (sent_at, repaired, hops) = (fx.wall, false, 0);
-        let rumor = Rumor { id, sent_at, relays, repaired, hops, path: &[], payload };
+        self.stamp_floor = self.stamp_floor.max(sent_at.0);
+        let annotation = &Annotation { lead_ns: self.stamp_floor - sent_at.0, topic }.encode();
+        let rumor = Rumor { id, sent_at, relays, repaired, hops, path: &[], payload, annotation };
         // Copies go into the outbox first; the record then notes the links that they took.
         let passed = self.pass_on(fx, &rumor, None, false);
         fx.counters.accepted += 1;
@@ -162,7 +171,7 @@ impl Broadcast {
         if bytes > limits.message_bytes_max() {
             // Known from now on, or every summary would bring it up again.
             fx.counters.dropped_oversize += 1;
-            self.store.refuse(id);
+            self.refuse(fx, id);
             return false;
         }
         true
@@ -178,6 +187,8 @@ impl Broadcast {
         catching_up: bool,
     ) {
         self.record(fx, rumor, passed);
+        self.stamp_floor = self.stamp_floor.max(rumor.stamp().saturating_add(1));
+        self.check_order(fx, rumor.id);
         if self.emits_messages {
             let latency = fx.wall.since(rumor.sent_at).as_micros();
             fx.events.push(Event::Delivered {
@@ -272,8 +283,8 @@ impl Broadcast {
             };
             strategy.on_copy(turn, from, if counts { CopyKind::Again } else { CopyKind::Beyond });
             // The payload, too, is that of the first copy. This one may have come without.
-            let (Rumor { payload, .. }, copies) = record.first_copy_mut();
-            let whole = Rumor { payload, ..*rumor };
+            let (Rumor { payload, sent_at, annotation, .. }, copies) = record.first_copy_mut();
+            let whole = Rumor { payload, sent_at, annotation, ..*rumor };
             let components = Components { links, transport, signals, acks: &mut recovery.acks };
             let mut copier = Copier::new(&whole, components);
             // Seldom any: a node that has just caught up passed nothing on before.
@@ -350,8 +361,16 @@ mod tests {
                 crate::datagram::path::push(&mut path, NodeId(node));
             }
             let (id, sent_at, payload) = (MessageId::new(9_999, 1, 1), Wall(1), &b"x"[..]);
-            let rumor =
-                Rumor { id, sent_at, relays: 1, repaired: false, hops: 2, path: &path, payload };
+            let rumor = Rumor {
+                id,
+                sent_at,
+                relays: 1,
+                repaired: false,
+                hops: 2,
+                path: &path,
+                payload,
+                annotation: &[],
+            };
             table.feed(1, neighbour, &[Frame::Rumor(rumor)]);
         }
         let counters = table.node(1).status().counters;
@@ -412,8 +431,16 @@ mod tests {
         table.run(MOMENT);
         let (id, path) = (MessageId::new(1, 1, 7), [1]);
         let (sent_at, payload) = (Wall(1), &b""[..]);
-        let rumor =
-            Rumor { id, sent_at, relays: 1, repaired: false, hops: 1, path: &path, payload };
+        let rumor = Rumor {
+            id,
+            sent_at,
+            relays: 1,
+            repaired: false,
+            hops: 1,
+            path: &path,
+            payload,
+            annotation: &[],
+        };
         table.feed(2, 1, &[Frame::Rumor(rumor)]);
         assert_eq!((table.held(2), table.node(2).status().counters.wants_sent), (0, 1));
     }
@@ -445,8 +472,16 @@ mod tests {
         let mut relayed = |from: u32, sequence| {
             let (id, path) = (MessageId::new(from, 1, sequence), [from as u8]);
             let (sent_at, payload) = (now.wall, &b"banana"[..]);
-            let rumor =
-                Rumor { id, sent_at, relays: 2, repaired: false, hops: 1, path: &path, payload };
+            let rumor = Rumor {
+                id,
+                sent_at,
+                relays: 2,
+                repaired: false,
+                hops: 1,
+                path: &path,
+                payload,
+                annotation: &[],
+            };
             let bytes = table.sealed(2, from, &[Frame::Rumor(rumor)]);
             let (mut out, mut at_once) = (Outputs::default(), vec![]);
             table.node(2).receive_alone(now, addr(from).addr, &bytes, &mut out, &mut |out| {
@@ -496,6 +531,7 @@ mod tests {
             hops: 1_024,
             path: &path,
             payload: text.as_bytes(),
+            annotation: &[],
         };
         table.feed(2, 65_536 % 3 + 2, &[]);
         let mut path = path.clone();
@@ -558,8 +594,7 @@ mod tests {
                     repaired: false,
                     hops: 1,
                     path: &path,
-                    payload: b"banana",
-                });
+                    payload: b"banana", annotation: &[] });
                 let more = Frame::Have(vec![]);
                 let frames = if is_alone { vec![rumor] } else { vec![rumor, more] };
                 let [one, other] = &mut tables;

@@ -8,17 +8,20 @@ mod large;
 mod log;
 mod origins;
 mod record;
+mod saved;
 
 use large::Large;
 use log::Log;
 use origins::Origins;
 pub(crate) use origins::{Found, OfOrigin, Slot};
 pub(crate) use record::{Arrival, Passed, Record, in_flight_bytes};
+pub use saved::RestoreError;
 
 use crate::config::Limits;
 use crate::ids::set::{Account, Ids};
 use crate::ids::{MessageId, NodeId};
 use crate::report::{Counters, MessageInfo, MessagePage, MessageQuery, Which};
+use crate::time::Wall;
 
 /// The most messages, and the most bytes of text and paths, that one page of answers carries:
 /// the control port's frame limit is 1 MiB, and the relay path waits while a page is made.
@@ -39,6 +42,10 @@ pub(crate) struct Store {
     large: Option<Box<Large>>,
     /// The account of all ids known.
     pub(crate) account: Account,
+    /// The account of those whose messages are not held.
+    gone: Account,
+    /// Messages that arrived before this time are evicted.
+    pub(crate) expires_before: Wall,
     /// Bytes retained.
     pub(crate) bytes: usize,
     /// The number of messages held and not yet shown.
@@ -173,7 +180,7 @@ impl Store {
     }
 
     /// Where a message held lies.
-    fn slot(&self, id: MessageId) -> Option<Slot> {
+    pub(crate) fn slot(&self, id: MessageId) -> Option<Slot> {
         match self.find(id) {
             Found::Held(slot) => Some(slot),
             Found::Gone | Found::Unknown => None,
@@ -233,7 +240,7 @@ impl Store {
         }
         let slot = self.messages.push(record);
         self.origins.hold(id, slot);
-        self.note_size(id, arrival.rumor.payload.len());
+        self.note_form(&arrival.rumor);
         slot
     }
 
@@ -243,24 +250,26 @@ impl Store {
         if !self.knows(id) {
             self.origins.know(id);
             self.account = self.account.plus(Account::of(id));
+            self.gone = self.gone.plus(Account::of(id));
         }
     }
 
-    /// Evicts the oldest message if a limit asks for it, and counts that. The newest is never
-    /// evicted.
+    /// Evicts the oldest message if it has expired or a limit asks for it, and counts the latter.
     pub(crate) fn evict(&mut self, limits: &Limits, counters: &mut Counters) -> Option<Record> {
-        // Messages first, then bytes; a single message may exceed the bytes, or nothing could be
-        // sent.
-        *match () {
-            () if self.len() > limits.messages_max.max(1) => &mut counters.limit_messages_evicted,
-            () if self.bytes > limits.retained_bytes_max && self.len() > 1 => {
-                &mut counters.limit_bytes_evicted
-            }
-            () => return None,
-        } += 1;
+        if self.len() > limits.messages_max.max(1) {
+            counters.limit_messages_evicted += 1;
+        } else if self.bytes > limits.retained_bytes_max && self.len() > 1 {
+            // A single message may exceed the bytes, or nothing could be sent.
+            counters.limit_bytes_evicted += 1;
+        } else if self.expires_before == Wall(0)
+            || self.at(Slot(self.messages.first))?.received_at >= self.expires_before
+        {
+            return None;
+        }
         let record = self.messages.pop_first()?;
         self.origins.let_go(record.id);
-        self.forget_large(record.id, record.payload().len());
+        self.forget_large(record.id);
+        self.gone = self.gone.plus(Account::of(record.id));
         self.bytes -= record.bytes();
         self.went += record.in_flight_bytes();
         // The messages behind the oldest held count as acknowledged: nothing waits for them.

@@ -50,6 +50,7 @@ impl Broadcast {
             TransferFrame::Copy { ref rumor, manifest } => {
                 self.on_manifest(fx, from, rumor.id, manifest, Some(rumor));
             }
+            TransferFrame::Annotated(ref rumor) => self.on_rumor(fx, from, rumor, None),
             TransferFrame::Announce { id, manifest } => {
                 self.on_manifest(fx, from, id, manifest, None);
             }

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use super::Broadcast;
+use super::form::Form;
 use super::links::copies::Ack;
 use super::store::{Found, Slot, Store};
 use super::transfer::AllPayloads;
 use super::transport::{Channel, Queued};
-use crate::config::WHOLE_BYTES_MAX;
 use crate::datagram::frame::Rumor;
 use crate::datagram::outbox::Encoded;
 use crate::effects::Effects;
@@ -17,28 +17,6 @@ use crate::effects::Effects;
 const LATE_AFTER: Duration = Duration::from_secs(1);
 /// A payload of up to this size costs less than announcing and requesting it.
 const ANNOUNCED_ABOVE_BYTES: usize = 64;
-
-/// How a stored message can go to a peer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Form {
-    /// A rumor without the payload.
-    Bare,
-    Whole,
-    /// A copy with a manifest, for the peer to fetch the chunks.
-    Manifest,
-    /// The peer lacks chunks, and the payload does not fit a datagram.
-    Impossible,
-}
-
-/// Returns the form for a peer that lacks the payload, or `None` until its features are known.
-pub(super) fn form_for(fx: &Effects, channel: &mut Channel, rumor: &Rumor<'_>) -> Option<Form> {
-    Some(match () {
-        () if !fx.needs_chunks(channel.node, rumor) => Form::Whole,
-        () if channel.supports_chunks(fx)? => Form::Manifest,
-        () if rumor.payload.len() <= WHOLE_BYTES_MAX => Form::Whole,
-        () => Form::Impossible,
-    })
-}
 
 /// Encodes the first copy of a stored message for relaying, and counts the bytes for it.
 pub(super) fn encode(
@@ -54,8 +32,7 @@ pub(super) fn encode(
         let rumor = Rumor { repaired: first.repaired || is_repair, ..first };
         let frame = match manifest {
             Some(manifest) => fx.encode_manifest(&rumor, manifest),
-            None if form == Form::Whole => fx.encode_onward(&rumor),
-            None => fx.encode_onward(&Rumor { payload: &[], ..rumor }),
+            None => fx.encode_onward(&form.of(&rumor)),
         };
         record.bytes_sent += frame.len() as u64;
         frame
@@ -102,7 +79,7 @@ impl Broadcast {
         let rumor = record.first_copy();
         let form = match () {
             () if copy.is_bare || on_link.shows_message(repair) => Some(Form::Bare),
-            () => form_for(fx, channel, &rumor),
+            () => Form::for_channel(fx, channel, &rumor),
         };
         let form = match form {
             None => return false,
@@ -110,7 +87,9 @@ impl Broadcast {
                 self.recovery.on_impossible(&mut self.store, &mut self.links, to, copy.id);
                 return true;
             }
-            Some(Form::Whole) if is_late && rumor.payload.len() > ANNOUNCED_ABOVE_BYTES => {
+            Some(Form::Whole | Form::Plain)
+                if is_late && rumor.payload.len() > ANNOUNCED_ABOVE_BYTES =>
+            {
                 Form::Bare
             }
             Some(form) => form,
@@ -120,12 +99,12 @@ impl Broadcast {
         channel.on_sent(fx.now, frame.len());
         fx.counters.rumors_sent += 1;
         fx.counters.rumor_bytes_sent += frame.len() as u64;
-        fx.counters.rumor_payloads_sent += u64::from(form == Form::Whole);
+        fx.counters.rumor_payloads_sent += u64::from(form.has_payload());
 
         let is_first = on_link.ack == Ack::Queued;
         self.store.update_at(slot, |record| {
             let on_link = record.copies.on(copy.link);
-            on_link.sent_bare = on_link.sent_bare.saturating_sub((form == Form::Whole).into());
+            on_link.sent_bare = on_link.sent_bare.saturating_sub(form.has_payload().into());
             if is_first {
                 (on_link.ack, record.copied) = (Ack::Open, fx.now);
             }

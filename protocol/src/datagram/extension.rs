@@ -13,7 +13,7 @@ use crate::time::{Monotonic, Wall};
 
 /// The feature bit for forwarding and answering queries.
 pub(crate) const QUERIES: u8 = 1;
-/// The feature bit for large messages in chunks; see [`super::transfer`].
+/// The feature bit for large messages in chunks, and for annotated copies; see [`super::transfer`].
 pub(crate) const CHUNKS: u8 = 2;
 /// All features of this release.
 pub(crate) const SUPPORTED: u8 = QUERIES | CHUNKS;

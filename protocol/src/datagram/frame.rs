@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
 use crate::config::RELAYS_MAX;
+use crate::datagram::annotation::Annotation;
 use crate::datagram::codec;
 use crate::datagram::header::{HEADER_BYTES_MAX, TAG_BYTES};
 use crate::datagram::path;
@@ -38,7 +39,7 @@ pub(super) const EXTENSION: u32 = 23;
 pub(crate) struct Rumor<'a> {
     /// Its name.
     pub(crate) id: MessageId,
-    /// When its origin accepted it.
+    /// When its origin accepted it. The wire has [`Rumor::stamp`] here.
     pub(crate) sent_at: Wall,
     /// The copies a node may send on each link.
     pub(crate) relays: u8,
@@ -50,6 +51,9 @@ pub(crate) struct Rumor<'a> {
     pub(crate) path: &'a [u8],
     /// The payload. Empty where the receiver sent the message to the sender before.
     pub(crate) payload: &'a [u8],
+    /// An encoded [`Annotation`], or nothing. Only extension frames carry one.
+    #[serde(skip)]
+    pub(crate) annotation: &'a [u8],
 }
 
 /// What a node knows, in brief: compared with what the receiver knows.
@@ -347,10 +351,35 @@ impl Share {
     }
 }
 
-impl Rumor<'_> {
+impl<'a> Rumor<'a> {
+    /// The time of its order stamp, in nanoseconds.
+    pub(crate) fn stamp(&self) -> u64 {
+        self.sent_at.0.saturating_add(Annotation::of(self.annotation).lead_ns)
+    }
+
+    pub(crate) fn topic(&self) -> &'a str {
+        Annotation::of(self.annotation).topic
+    }
+
+    /// The fields as they are encoded, and as a peer without annotations takes them.
+    pub(crate) fn plain(&self) -> Self {
+        Self { sent_at: Wall(self.stamp()), annotation: &[], ..*self }
+    }
+
+    /// The inverse of [`Rumor::plain`]; `None` if the annotation is invalid.
+    pub(crate) fn annotated(self, annotation: &'a [u8]) -> Option<Self> {
+        let sent_at = Wall(self.sent_at.0.checked_sub(Annotation::parse(annotation)?.lead_ns)?);
+        Some(Self { sent_at, annotation, ..self })
+    }
+
+    /// The most bytes that the annotation adds to a frame: its own, and those of the extension.
+    pub(crate) fn annotation_cost(&self) -> usize {
+        if self.annotation.is_empty() { 0 } else { self.annotation.len() + 8 }
+    }
+
     /// Its numbers are in range, and its path leads from its origin to its sender in as many
     /// hops as it claims.
-    pub(super) fn is_sound(&self, sender: NodeId) -> bool {
+    pub(crate) fn is_sound(&self, sender: NodeId) -> bool {
         let Some(path) = path::check(self.path) else { return false };
         // A cut path names fewer nodes than the copy crossed links; how many, nobody can check.
         let hops_fit = if path.cut { self.hops > path.nodes } else { self.hops == path.nodes };
@@ -377,6 +406,7 @@ impl MessageInfo {
             hops: 1,
             path: &path,
             payload: &self.payload,
+            annotation: &[],
         };
         let mut frame = Vec::new();
         codec::encode_into(&Frame::Rumor(copy), &mut frame);
@@ -405,6 +435,7 @@ mod tests {
             hops: u32::try_from(path.len()).unwrap(),
             path,
             payload: text.as_bytes(),
+            annotation: &[],
         }
     }
 

@@ -109,8 +109,9 @@ pub(crate) struct Outbox {
     items: Vec<Item>,
     /// Bytes of control frames since the last flush.
     control_bytes: usize,
-    /// Reused: the path of the copy, or the body of the extension, being encoded.
+    /// Reused: the path of the copy, and the body of the extension, being encoded.
     scratch: Vec<u8>,
+    body: Vec<u8>,
 }
 
 impl Outbox {
@@ -143,11 +144,15 @@ impl Outbox {
         path.extend_from_slice(rumor.path);
         path::push(&mut path, config.node);
         // The path gets what the payload leaves free in the largest datagram.
-        let taken = frame::RUMOR_OVERHEAD_BYTES_MAX + rumor.payload.len();
+        let taken = frame::RUMOR_OVERHEAD_BYTES_MAX + rumor.payload.len() + rumor.annotation_cost();
         let left = UDP_PAYLOAD_BYTES_MAX.saturating_sub(taken);
         let was_cut = path::cut(&mut path, config.limits.path_nodes_max, left);
         let hops = rumor.hops.saturating_add(1);
-        let frame = self.encode(&Frame::Rumor(Rumor { hops, path: &path, ..*rumor }));
+        let rumor = Rumor { hops, path: &path, ..*rumor };
+        let frame = match rumor.annotation {
+            [] => self.encode(&Frame::Rumor(rumor)),
+            _ => self.encode_transfer(&TransferFrame::Annotated(rumor)),
+        };
         self.scratch = path;
         (frame, was_cut)
     }
@@ -161,22 +166,23 @@ impl Outbox {
     ) -> (Encoded, bool) {
         let mut path = rumor.path.to_vec();
         path::push(&mut path, config.node);
-        let was_cut = path::cut(&mut path, config.limits.path_nodes_max, COPY_PATH_BYTES_MAX);
+        let left = COPY_PATH_BYTES_MAX - rumor.annotation_cost();
+        let was_cut = path::cut(&mut path, config.limits.path_nodes_max, left);
         let hops = rumor.hops.saturating_add(1);
         let rumor = Rumor { hops, path: &path, payload: &[], ..*rumor };
         (self.encode_transfer(&TransferFrame::Copy { rumor, manifest }), was_cut)
     }
 
-    /// Encodes a frame that carries a large message or a part of one.
+    /// Encodes a frame that carries a message or a part of one.
     pub(crate) fn encode_transfer(&mut self, frame: &TransferFrame<'_>) -> Encoded {
         let start = self.bytes.len();
-        self.scratch.clear();
-        let kind = frame.encode_into(&mut self.scratch);
+        self.body.clear();
+        let kind = frame.encode_into(&mut self.body);
         // The same bytes as `Frame::Extension`, whose body serde would write one by one.
-        codec::encode_into(&(frame::EXTENSION, kind, self.scratch.len()), &mut self.bytes);
-        self.bytes.extend_from_slice(&self.scratch);
-        let is_chunk = matches!(frame, TransferFrame::Chunk(_));
-        let purpose = if is_chunk { Purpose::Payload } else { Purpose::Signal };
+        codec::encode_into(&(frame::EXTENSION, kind, self.body.len()), &mut self.bytes);
+        self.bytes.extend_from_slice(&self.body);
+        let has_payload = matches!(frame, TransferFrame::Chunk(_) | TransferFrame::Annotated(_));
+        let purpose = if has_payload { Purpose::Payload } else { Purpose::Signal };
         Encoded { start, end: self.bytes.len(), rumor: true, summary: false, purpose }
     }
 

@@ -1,6 +1,7 @@
 //! Classifies outgoing frames by purpose, for [`TrafficCounters`].
 
 use crate::datagram::frame::{Frame, Signal};
+use crate::datagram::transfer::ANNOTATED;
 use crate::report::Counters;
 use crate::report::traffic::{TrafficCounters, Volume};
 
@@ -52,7 +53,8 @@ impl Purpose {
     /// Returns the purpose of the echo of a timestamp that arrived among `frames`. Unless they are
     /// idle traffic, the echo acknowledges them.
     pub(crate) fn of_echo(frames: &[Frame<'_>]) -> Self {
-        let is_idle = frames.iter().all(|frame| Self::of(frame) == Self::Idle);
+        let is_copy = |frame: &Frame<'_>| matches!(frame, Frame::Extension { kind: ANNOTATED, .. });
+        let is_idle = frames.iter().all(|frame| Self::of(frame) == Self::Idle && !is_copy(frame));
         if is_idle { Self::Idle } else { Self::Signal }
     }
 }

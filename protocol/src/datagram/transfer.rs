@@ -1,4 +1,4 @@
-//! The extension frames that carry large messages in chunks.
+//! The extension frames that carry messages: large ones in chunks, and those with an annotation.
 //!
 //! A large message spreads as a [`TransferFrame::Copy`], which has a [`Manifest`] instead of the
 //! payload. The receiver fetches the chunks from one peer. Each frame fits a 1,200-byte datagram,
@@ -11,6 +11,8 @@ use crate::datagram::codec;
 use crate::datagram::frame::Rumor;
 use crate::ids::{MessageId, NodeId};
 
+/// The kind of [`TransferFrame::Annotated`].
+pub(crate) const ANNOTATED: u32 = 10;
 /// The size of every chunk of a message but the last.
 pub(crate) const CHUNK_BYTES: usize = 1_024;
 /// The most bytes that a chunk frame takes apart from its data.
@@ -92,13 +94,24 @@ pub(crate) enum TransferFrame<'a> {
     Ping { packet: u64 },
     /// 9: acknowledges chunk frames and pings.
     Ack(PacketAck),
+    /// 10: a whole copy with its annotation.
+    Annotated(Rumor<'a>),
 }
 
 impl<'a> TransferFrame<'a> {
     /// Appends the body to `to`, and returns the kind.
     pub(crate) fn encode_into(&self, to: &mut Vec<u8>) -> u32 {
         let (kind, ()) = match self {
-            Self::Copy { rumor, manifest } => (3, codec::encode_into(&(rumor, manifest), to)),
+            Self::Copy { rumor, manifest } => {
+                codec::encode_into(&(rumor.plain(), manifest), to);
+                if !rumor.annotation.is_empty() {
+                    codec::encode_into(&rumor.annotation, to);
+                }
+                (3, ())
+            }
+            Self::Annotated(rumor) => {
+                (ANNOTATED, codec::encode_into(&(rumor.plain(), rumor.annotation), to))
+            }
             Self::Announce { id, manifest } => (4, codec::encode_into(&(id, manifest), to)),
             Self::Fetch { id, chunks } => (5, codec::encode_into(&(id, chunks), to)),
             Self::FetchReply { id, accepted } => (6, codec::encode_into(&(id, accepted), to)),
@@ -119,13 +132,22 @@ impl<'a> TransferFrame<'a> {
             codec::decode_prefix(body).ok().map(|(value, _)| value)
         }
         let frame = match kind {
-            3 => prefix(body).map(|(rumor, manifest)| Self::Copy { rumor, manifest }),
+            3 => {
+                let ((rumor, manifest), used): ((Rumor<'_>, _), _) =
+                    codec::decode_prefix(body).ok()?;
+                let annotation = if used < body.len() { prefix(&body[used..])? } else { &[][..] };
+                Some(Self::Copy { rumor: rumor.annotated(annotation)?, manifest })
+            }
             4 => prefix(body).map(|(id, manifest)| Self::Announce { id, manifest }),
             5 => prefix(body).map(|(id, chunks)| Self::Fetch { id, chunks }),
             6 => prefix(body).map(|(id, accepted)| Self::FetchReply { id, accepted }),
             7 => prefix(body).map(Self::Chunk),
             8 => prefix(body).map(|packet| Self::Ping { packet }),
             9 => prefix(body).map(Self::Ack),
+            ANNOTATED => {
+                let (rumor, annotation): (Rumor<'_>, _) = prefix(body)?;
+                rumor.annotated(annotation).map(Self::Annotated)
+            }
             _ => None,
         };
         frame.filter(|frame| frame.is_valid(sender))
@@ -142,6 +164,7 @@ impl<'a> TransferFrame<'a> {
             Self::Announce { id, manifest } => {
                 id.sequence != 0 && id.origin.node != NodeId(0) && manifest.is_valid()
             }
+            Self::Annotated(rumor) => rumor.is_sound(sender),
             Self::Fetch { chunks, .. } => chunks.len() <= FETCH_RANGES_MAX,
             Self::Chunk(chunk) => !chunk.bytes.is_empty(),
             Self::FetchReply { .. } | Self::Ping { .. } | Self::Ack(_) => true,
@@ -200,7 +223,16 @@ mod tests {
 
     fn largest_rumor(path: &[u8]) -> Rumor<'_> {
         let (id, sent_at, relays) = (largest_id(), Wall(u64::MAX), RELAYS_MAX);
-        Rumor { id, sent_at, relays, repaired: true, hops: u32::MAX, path, payload: &[] }
+        Rumor {
+            id,
+            sent_at,
+            relays,
+            repaired: true,
+            hops: u32::MAX,
+            path,
+            payload: &[],
+            annotation: &[],
+        }
     }
 
     fn largest_chunk(bytes: &[u8]) -> TransferFrame<'_> {
@@ -224,7 +256,16 @@ mod tests {
             path::push(&mut path, SENDER);
             let (sent_at, relays) = (Wall(number(rng)), rng.random_range(1..=RELAYS_MAX));
             let repaired = rng.random();
-            let rumor = Rumor { id, sent_at, relays, repaired, hops, path: &path, payload: &[] };
+            let rumor = Rumor {
+                id,
+                sent_at,
+                relays,
+                repaired,
+                hops,
+                path: &path,
+                payload: &[],
+                annotation: &[],
+            };
             let chunks = (0..rng.random_range(0..=FETCH_RANGES_MAX))
                 .map(|_| ChunkRange { first: number(rng) as u32, count: number(rng) as u32 })
                 .collect();
@@ -235,6 +276,7 @@ mod tests {
             let frames = [
                 TransferFrame::Copy { rumor, manifest },
                 TransferFrame::Announce { id, manifest },
+                TransferFrame::Annotated(Rumor { payload: b"x", annotation: b"\0\x01t", ..rumor }),
                 TransferFrame::Fetch { id, chunks },
                 TransferFrame::FetchReply { id, accepted: rng.random() },
                 TransferFrame::Chunk(Chunk { packet, ack_now: repaired, id, index, bytes: &bytes }),
@@ -250,7 +292,8 @@ mod tests {
         for_random_frames(500, |frame| {
             let (kind, mut body) = encoded(frame);
             assert_eq!(TransferFrame::decode(SENDER, kind, &body).as_ref(), Some(frame));
-            body.extend([255, 0, 7]);
+            // A copy would take the first byte for the length of its annotation.
+            body.extend([0, 255, 7]);
             assert_eq!(TransferFrame::decode(SENDER, kind, &body).as_ref(), Some(frame));
         });
     }

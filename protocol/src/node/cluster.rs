@@ -91,6 +91,7 @@ impl Node {
             Query::Members => QueryResult::Members,
             Query::Status => QueryResult::Status(Box::new(self.status())),
             Query::Transport => QueryResult::Transport(Box::new(self.transport_status())),
+            Query::Delivery => QueryResult::Delivery(self.delivery_status()),
             Query::Numbered { node, sequence } => {
                 QueryResult::Numbered(self.numbered(node, sequence))
             }
@@ -104,7 +105,8 @@ impl Node {
                 QueryResult::Message(holding)
             }
             Query::PayloadBytes(id) => {
-                QueryResult::PayloadBytes(self.message(id).map(|it| it.payload.len() as u64))
+                let record = self.broadcast.store.get(id);
+                QueryResult::PayloadBytes(record.map(|it| it.payload().len() as u64))
             }
         };
         (self.member_info(), result)

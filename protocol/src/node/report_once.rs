@@ -25,6 +25,7 @@ enum Condition {
     SilentSeed(SocketAddr),
     OldPeer(SocketAddr),
     NoChunks(SocketAddr),
+    NoTopics(SocketAddr),
 }
 
 impl ReportOnce {
@@ -67,6 +68,12 @@ impl ReportOnce {
     pub(super) fn on_chunks_unsupported(&mut self, addr: SocketAddr) {
         if self.insert_bounded(Condition::NoChunks(addr)) {
             self.notices.insert(0, Notice::LargeMessagesUnsupported { addr });
+        }
+    }
+
+    pub(super) fn on_topics_unsupported(&mut self, addr: SocketAddr) {
+        if self.insert_bounded(Condition::NoTopics(addr)) {
+            self.notices.insert(0, Notice::TopicsUnsupported { addr });
         }
     }
 

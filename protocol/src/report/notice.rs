@@ -37,6 +37,13 @@ pub enum Notice {
         /// The peer's address.
         addr: SocketAddr,
     },
+    /// A peer runs release 577b404, so it does not get messages that have a topic. Reported once
+    /// per address, for at most 16 addresses.
+    #[non_exhaustive]
+    TopicsUnsupported {
+        /// The peer's address.
+        addr: SocketAddr,
+    },
 }
 
 impl fmt::Display for Notice {
@@ -56,6 +63,11 @@ impl fmt::Display for Notice {
                 f,
                 "cannot send messages of more than 60,000 bytes to the peer at {addr}, which runs \
                  an older release; upgrade it to have it receive and relay them"
+            ),
+            Self::TopicsUnsupported { addr } => write!(
+                f,
+                "cannot send messages with a topic to the peer at {addr}, which runs an older \
+                 release; upgrade it to have it receive and relay them"
             ),
             Self::QueriesUnsupported { addr } => write!(
                 f,

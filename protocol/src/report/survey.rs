@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::delivery::DeliveryStatus;
 use super::transport::TransportStatus;
 use super::{Holding, PeerInfo, Status};
 use crate::ids::{Incarnation, MessageId, NodeId};
@@ -39,6 +40,8 @@ pub enum Query {
     Transport,
     /// The length of a message's payload.
     PayloadBytes(MessageId),
+    /// [`Node::delivery_status`](crate::Node::delivery_status).
+    Delivery,
 }
 
 impl Query {
@@ -63,6 +66,8 @@ pub enum QueryResult {
     Transport(Box<TransportStatus>),
     /// For [`Query::PayloadBytes`]; `None` if the message is not retained.
     PayloadBytes(Option<u64>),
+    /// For [`Query::Delivery`].
+    Delivery(DeliveryStatus),
 }
 
 /// A node's description of itself.

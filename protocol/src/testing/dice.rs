@@ -123,6 +123,7 @@ impl<'a> Dice<'a> {
             hops: hops.saturating_add(if cut { self.odd_u32() } else { 0 }),
             path: nodes,
             payload: &[],
+            annotation: &[],
         }
     }
 

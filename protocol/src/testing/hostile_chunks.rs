@@ -66,8 +66,16 @@ impl Siege {
 
     fn copy(&mut self, id: MessageId, manifest: Manifest) {
         let (path, sent_at) = ([id.origin.node.0 as u8, HOSTILE as u8], Wall(1));
-        let rumor =
-            Rumor { id, sent_at, relays: 1, repaired: false, hops: 2, path: &path, payload: &[] };
+        let rumor = Rumor {
+            id,
+            sent_at,
+            relays: 1,
+            repaired: false,
+            hops: 2,
+            path: &path,
+            payload: &[],
+            annotation: &[],
+        };
         self.send(&TransferFrame::Copy { rumor, manifest });
     }
 

@@ -59,6 +59,7 @@ fn an_own_id_that_came_from_elsewhere_is_not_used_again() {
         hops: 2,
         path: &[1, 2],
         payload: b"x",
+        annotation: &[],
     };
     table.feed(1, 2, &[Frame::Rumor(rumor)]);
     assert_eq!(table.send(1, "banana"), MessageId::new(1, 1, 2));
@@ -120,6 +121,7 @@ fn summaries_cost_a_fixed_budget() {
             hops: 2,
             path: &[251, 0, 0],
             payload: b"x",
+            annotation: &[],
         };
         let mut path = Vec::new();
         path::push(&mut path, NodeId(origin));
@@ -289,8 +291,16 @@ fn a_copy_with_another_text_acknowledges_the_bytes_of_the_one_that_is_held() {
     let (id, sent_at, long) = (MessageId::new(1, 1, 1), table.now().wall, "x".repeat(1_000));
     for (from, path, text) in [(1, &[1][..], &*long), (3, &[1, 3], "x")] {
         let hops = u32::try_from(path.len()).unwrap();
-        let rumor =
-            Rumor { id, sent_at, relays: 1, repaired: false, hops, path, payload: text.as_bytes() };
+        let rumor = Rumor {
+            id,
+            sent_at,
+            relays: 1,
+            repaired: false,
+            hops,
+            path,
+            payload: text.as_bytes(),
+            annotation: &[],
+        };
         table.feed(2, from, &[Frame::Rumor(rumor)]);
     }
     table.node(2).audit_in_flight().unwrap();

@@ -97,7 +97,16 @@ impl Lone {
     /// Its answer to a copy of a message of node 9.
     fn copy(&mut self, from: u32, sequence: u64, repaired: bool, text: &str) -> Said {
         let (id, path, payload) = (id(sequence), &[9, from as u8], text.as_bytes());
-        let rumor = Rumor { id, sent_at: Wall(1), relays: 1, repaired, hops: 2, path, payload };
+        let rumor = Rumor {
+            id,
+            sent_at: Wall(1),
+            relays: 1,
+            repaired,
+            hops: 2,
+            path,
+            payload,
+            annotation: &[],
+        };
         self.hear(from, Frame::Rumor(rumor))
     }
 

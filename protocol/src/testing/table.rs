@@ -256,8 +256,16 @@ impl Table {
         let (sent_at, payload) = (Wall(1), &b"banana"[..]);
         for sequence in ids.first..=ids.first + ids.more {
             let id = MessageId { origin: ids.origin, sequence };
-            let rumor =
-                Rumor { id, sent_at, relays: 1, repaired: true, hops: 1, path: &[9], payload };
+            let rumor = Rumor {
+                id,
+                sent_at,
+                relays: 1,
+                repaired: true,
+                hops: 1,
+                path: &[9],
+                payload,
+                annotation: &[],
+            };
             let (received_at, arrived, newest_link) = (Wall(1), Monotonic(1), LinkId::NONE);
             let arrival = Arrival { rumor, received_at, arrived, newest_link };
             self.node(node).broadcast.store.insert(&arrival, Default::default());

@@ -44,6 +44,7 @@ pub(in crate::broadcast) struct PendingCopy {
     pub(in crate::broadcast) from: Sender,
     fields: Rumor<'static>,
     path: Box<[u8]>,
+    annotation: Box<[u8]>,
 }
 
 #[derive(Debug)]
@@ -70,11 +71,12 @@ pub(super) struct Request {
 
 impl PendingCopy {
     pub(super) fn new(from: Sender, rumor: &Rumor<'_>) -> Self {
-        Self { from, fields: Rumor { path: &[], payload: &[], ..*rumor }, path: rumor.path.into() }
+        let fields = Rumor { path: &[], payload: &[], annotation: &[], ..*rumor };
+        Self { from, fields, path: rumor.path.into(), annotation: rumor.annotation.into() }
     }
 
     pub(in crate::broadcast) fn rumor<'a>(&'a self, payload: &'a [u8]) -> Rumor<'a> {
-        Rumor { path: &self.path, payload, ..self.fields }
+        Rumor { path: &self.path, payload, annotation: &self.annotation, ..self.fields }
     }
 }
 

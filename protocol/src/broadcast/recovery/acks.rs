@@ -27,6 +27,15 @@ pub(in crate::broadcast) struct Acks {
     queued: Vec<(NodeId, MessageId)>,
 }
 
+/// Why a message is no longer waited for on a link.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Settled {
+    /// The peer has it. It need not be a neighbour.
+    Acknowledged { is_up: bool },
+    /// The neighbour cannot get it.
+    GivenUp,
+}
+
 impl Acks {
     /// Queues an explicit acknowledgement.
     pub(in crate::broadcast) fn queue(&mut self, to: NodeId, id: MessageId) {
@@ -97,7 +106,7 @@ impl Acks {
         let mut had_some = false;
         for id in ids {
             had_some |= self.sample_rtt(now, store, links, link, id);
-            self.settle(store, links, probes, link, is_up, id);
+            self.settle(store, links, probes, link, Settled::Acknowledged { is_up }, id);
         }
         had_some
     }
@@ -132,11 +141,13 @@ impl Acks {
         links: &mut Links,
         probes: &mut Probes,
         link: LinkId,
-        is_up: bool,
+        why: Settled,
         id: MessageId,
     ) {
         let Found::Held(slot) = store.find(id) else { return };
+        let is_up = why != Settled::Acknowledged { is_up: false };
         let acknowledged = store.update_at(slot, |record| {
+            record.is_acknowledged |= why != Settled::GivenUp;
             // Only record links that a copy took or may take: forged senders must cost no memory.
             if record.copies.get(link).is_none() && !(is_up && link <= record.newest_link) {
                 return None;
@@ -263,7 +274,16 @@ mod tests {
         let mut table = Table::with_links(5, &STAR);
         table.run(SECOND);
         let (id, sent_at, payload) = (MessageId::new(9, 1, 1), Wall(1), &b"banana"[..]);
-        let rumor = Rumor { id, sent_at, relays: 1, repaired: true, hops: 1, path: &[9], payload };
+        let rumor = Rumor {
+            id,
+            sent_at,
+            relays: 1,
+            repaired: true,
+            hops: 1,
+            path: &[9],
+            payload,
+            annotation: &[],
+        };
         for sequence in 1..=100 {
             let rumor = Rumor { id: MessageId { sequence, ..id }, ..rumor };
             let (received_at, arrived, newest_link) = (Wall(1), Monotonic(1), LinkId(4));

@@ -27,6 +27,11 @@ pub(super) struct PassedOver {
 }
 
 impl PassedOver {
+    /// Offers none of the messages that are stored now.
+    pub(super) fn skip_stored(&mut self, store: &Store) {
+        self.not_offered = store.next();
+    }
+
     /// Offers all messages but the newest. A flood skips nobody, but an earlier strategy may have.
     pub(super) fn offer_all(
         &mut self,

@@ -82,6 +82,15 @@ impl Repair {
         offers.max().unwrap_or(0).saturating_add(self.wanted.len() as u64)
     }
 
+    /// Returns the lowest sequence number in `range` that is requested or on offer.
+    pub(in crate::broadcast) fn first_fetching(&self, range: IdRange) -> Option<u64> {
+        let last = MessageId { origin: range.origin, sequence: range.last()? };
+        let wanted = self.wanted.range(range.first_id()..=last).next().map(|(id, _)| id.sequence);
+        let offered =
+            self.sources.values().filter_map(|it| it.offers.ids().common_with(range).next());
+        offered.map(|part| part.first).chain(wanted).min()
+    }
+
     /// Starts tracking `node` as a source, unless it is one already.
     pub(in crate::broadcast) fn add_source(&mut self, node: NodeId) {
         self.sources.entry(node).or_default();

@@ -6,10 +6,11 @@ use std::time::Duration;
 use stuck::StuckMessages;
 
 use super::IDS_PER_FRAME_MAX;
+use crate::broadcast::form::Form;
 use crate::broadcast::links::Links;
 use crate::broadcast::links::in_flight::RttEstimates;
 use crate::broadcast::store::{Found, Store};
-use crate::broadcast::transmit::{self, Form};
+use crate::broadcast::transmit;
 use crate::broadcast::transport::Transport;
 use crate::datagram::frame::Frame;
 use crate::datagram::outbox::FRAME_BYTES_MAX;
@@ -40,7 +41,7 @@ pub(crate) struct Replies {
 
 /// Why a requested message does not reach a peer that lacks chunks.
 pub(super) enum Failure {
-    /// It does not fit a datagram.
+    /// It has a topic, or does not fit a datagram.
     Impossible,
     /// It needs IP fragments, and was lost again and again.
     Stuck,
@@ -140,7 +141,7 @@ impl Replies {
                 {
                     let rumor = record.first_copy();
                     let may_send = channel.may_send(fx.now);
-                    let form = may_send.then(|| transmit::form_for(fx, channel, &rumor));
+                    let form = may_send.then(|| Form::for_channel(fx, channel, &rumor));
                     let Some(form) = form.flatten() else { return true };
                     let was_sent = record.repairs_sent > 0;
                     if form == Form::Impossible {

@@ -1,5 +1,6 @@
 //! Sends the copies of one message: encodes it once, queues it for each link, and counts it.
 
+use crate::broadcast::form::Form;
 use crate::broadcast::links::copies::{Ack, Copies};
 use crate::broadcast::links::{LinkRecord, Links};
 use crate::broadcast::recovery::acks::Acks;
@@ -28,8 +29,9 @@ pub(in crate::broadcast) struct Components<'a> {
 pub(in crate::broadcast) struct Copier<'a> {
     rumor: &'a Rumor<'a>,
     components: Components<'a>,
-    /// The frames with and without the payload, encoded lazily: a duplicate is rarely relayed.
+    /// The frames in each form, encoded lazily: a duplicate is rarely relayed.
     whole: Option<Encoded>,
+    plain: Option<Encoded>,
     bare: Option<Encoded>,
     /// Copies sent or queued, and the bytes of those sent.
     pub(in crate::broadcast) sent: u32,
@@ -39,7 +41,7 @@ pub(in crate::broadcast) struct Copier<'a> {
 impl<'a> Copier<'a> {
     /// For a message as it came in; this node adds itself to the path.
     pub(in crate::broadcast) fn new(rumor: &'a Rumor<'a>, components: Components<'a>) -> Self {
-        Self { rumor, components, whole: None, bare: None, sent: 0, bytes: 0 }
+        Self { rumor, components, whole: None, plain: None, bare: None, sent: 0, bytes: 0 }
     }
 
     /// Sends the copies and queues the signals. Calls `on_first` for each link on which the message
@@ -81,7 +83,7 @@ impl<'a> Copier<'a> {
             // A queued copy counts as bare until its payload is sent.
             on_link.sent_bare = on_link.sent_bare.saturating_add(u8::from(is_bare || !is_sent));
             if !is_sent {
-                let waits_for_window = is_bare || !fx.needs_chunks(to, self.rumor);
+                let waits_for_window = is_bare || Form::unchunked(fx, to, self.rumor).is_some();
                 fx.transport_counters().copies_queued += u64::from(waits_for_window);
                 let copy = Queued { id, link, is_bare, since: fx.now };
                 self.components.transport.queue(fx, to, copy, is_first);
@@ -104,10 +106,9 @@ impl<'a> Copier<'a> {
         to: NodeId,
         (is_first, is_bare, is_awaited): (bool, bool, bool),
     ) -> bool {
-        if !is_bare && fx.needs_chunks(to, self.rumor) {
-            return false;
-        }
-        let frame = self.frame(fx, is_bare);
+        let form = if is_bare { Some(Form::Bare) } else { Form::unchunked(fx, to, self.rumor) };
+        let Some(form) = form else { return false };
+        let frame = self.frame(fx, form);
         if is_awaited && !self.components.transport.try_send(fx, to, frame.len()) {
             return false;
         }
@@ -123,13 +124,14 @@ impl<'a> Copier<'a> {
         true
     }
 
-    fn frame(&mut self, fx: &mut Effects, is_bare: bool) -> Encoded {
-        let (frame, payload) = match is_bare {
-            true => (&mut self.bare, &[][..]),
-            false => (&mut self.whole, self.rumor.payload),
+    fn frame(&mut self, fx: &mut Effects, form: Form) -> Encoded {
+        let frame = match form {
+            Form::Bare => &mut self.bare,
+            Form::Plain => &mut self.plain,
+            _ => &mut self.whole,
         };
         *frame.get_or_insert_with(|| {
-            let frame = fx.encode_onward(&Rumor { payload, ..*self.rumor });
+            let frame = fx.encode_onward(&form.of(self.rumor));
             self.components.transport.on_short_message(fx.now, frame.len());
             frame
         })

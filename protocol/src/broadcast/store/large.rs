@@ -1,22 +1,23 @@
-//! What the store knows about large messages beyond their records.
+//! What the store knows about large messages and those with a topic, beyond their records.
 
 use std::collections::BTreeMap;
 
 use super::{Slot, Store};
-use crate::config::WHOLE_BYTES_MAX;
+use crate::broadcast::form::suits_every_release;
+use crate::datagram::frame::Rumor;
 use crate::datagram::transfer::{CHUNK_BYTES, Manifest};
 use crate::ids::MessageId;
 use crate::ids::set::IdSet;
 
-/// Allocated with the first large message.
+/// Allocated with the first such message.
 #[derive(Debug, Default)]
 pub(super) struct Large {
     /// The manifests of stored messages, so that each is hashed once.
     manifests: BTreeMap<MessageId, Manifest>,
     /// Unknown messages that are being fetched from a peer that has them. They need no repair.
     arriving: IdSet,
-    /// Stored messages that a peer without chunks cannot receive.
-    oversize: IdSet,
+    /// Stored messages that a peer of release 577b404 cannot receive.
+    extended: IdSet,
 }
 
 impl Store {
@@ -37,8 +38,8 @@ impl Store {
         }
     }
 
-    pub(crate) fn oversize(&self) -> Option<&IdSet> {
-        self.large.as_ref().map(|large| &large.oversize).filter(|ids| !ids.is_empty())
+    pub(crate) fn extended(&self) -> Option<&IdSet> {
+        self.large.as_ref().map(|large| &large.extended).filter(|ids| !ids.is_empty())
     }
 
     pub(crate) fn manifest(&mut self, slot: Slot) -> Option<Manifest> {
@@ -57,16 +58,16 @@ impl Store {
         }
     }
 
-    pub(super) fn note_size(&mut self, id: MessageId, bytes: usize) {
-        if bytes > WHOLE_BYTES_MAX {
-            self.large.get_or_insert_default().oversize.insert(id);
+    pub(super) fn note_form(&mut self, rumor: &Rumor<'_>) {
+        if !suits_every_release(rumor) {
+            self.large.get_or_insert_default().extended.insert(rumor.id);
         }
     }
 
-    pub(super) fn forget_large(&mut self, id: MessageId, bytes: usize) {
-        if let Some(large) = self.large.as_mut().filter(|_| bytes > CHUNK_BYTES) {
+    pub(super) fn forget_large(&mut self, id: MessageId) {
+        if let Some(large) = &mut self.large {
             large.manifests.remove(&id);
-            large.oversize.remove(id);
+            large.extended.remove(id);
         }
     }
 }

@@ -97,6 +97,11 @@ impl Origins {
         self.change(id, |of| of.known.insert(id.sequence));
     }
 
+    /// Notes a range of ids whose messages are not held.
+    pub(crate) fn know_range(&mut self, first: MessageId, last: u64) {
+        self.change(first, |of| of.known.insert_range(first.sequence, last));
+    }
+
     /// Notes that a message that was held is not any more; it stays known.
     pub(crate) fn let_go(&mut self, id: MessageId) {
         self.change(id, |of| {

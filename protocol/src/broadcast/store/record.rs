@@ -41,9 +41,12 @@ pub(crate) struct Record {
     pub(crate) relays: u8,
     pub(crate) repaired: bool,
     pub(crate) read: bool,
+    /// Whether a peer has acknowledged it.
+    pub(crate) is_acknowledged: bool,
     paths: u16,
+    annotation_bytes: u16,
     payload_bytes: u32,
-    /// The text; then the paths: of the first copy, then of others, a shortest and a longest
+    /// The text and its annotation; then the paths: of the first copy, then of others, a shortest and a longest
     /// among them. Each is its hops and its length, in [`TRAIL_BYTES`], and its nodes.
     body: Body,
 }
@@ -92,11 +95,14 @@ pub(crate) struct Passed {
 impl Record {
     /// A message that has just come, with `spare_bytes` of memory for the paths of later copies.
     pub(crate) fn new(arrival: &Arrival<'_>, flooded: Passed, spare_bytes: usize) -> Self {
-        let Rumor { id, sent_at, relays, repaired, hops, path, payload } = arrival.rumor;
+        let Rumor { id, sent_at, relays, repaired, hops, path, payload, annotation } =
+            arrival.rumor;
         let first = Trail { hops, nodes: path };
         // The payload, the first path, and bytes that later paths will take.
-        let mut body = Body::with_capacity(payload.len() + first.bytes() + spare_bytes);
+        let mut body =
+            Body::with_capacity(payload.len() + annotation.len() + first.bytes() + spare_bytes);
         body.extend_from_slice(payload);
+        body.extend_from_slice(annotation);
         first.append_to(&mut body);
         Self {
             id,
@@ -115,7 +121,9 @@ impl Record {
             relays,
             repaired,
             read: false,
+            is_acknowledged: false,
             paths: 1,
+            annotation_bytes: u16::try_from(annotation.len()).unwrap_or(u16::MAX),
             payload_bytes: u32::try_from(payload.len()).unwrap_or(u32::MAX),
             body,
         }
@@ -126,19 +134,37 @@ impl Record {
         &self.body[..self.payload_bytes as usize]
     }
 
+    /// Where the paths begin in the body.
+    fn paths_start(&self) -> usize {
+        self.payload_bytes as usize + usize::from(self.annotation_bytes)
+    }
+
+    /// Whether it started at this node, and no peer is known to have it.
+    pub(crate) fn is_only_here(&self) -> bool {
+        self.copies_received == 0 && !self.is_acknowledged
+    }
+
+    /// The other nodes on the retained paths.
+    pub(crate) fn nodes_passed(&self) -> impl Iterator<Item = NodeId> {
+        self.trails().flat_map(|trail| path::decode(trail.nodes)).flatten()
+    }
+
     /// The first copy, as it came.
     pub(crate) fn first_copy(&self) -> Rumor<'_> {
         let Self { id, sent_at, relays, repaired, .. } = *self;
         let (hops, path) = self.first_path();
-        Rumor { id, sent_at, relays, repaired, hops, path, payload: self.payload() }
+        let (payload, annotation) =
+            self.body[..self.paths_start()].split_at(self.payload_bytes as usize);
+        Rumor { id, sent_at, relays, repaired, hops, path, payload, annotation }
     }
 
     /// The first copy, and the counts of all copies, to be changed.
     pub(crate) fn first_copy_mut(&mut self) -> (Rumor<'_>, &mut Copies) {
         let Self { id, sent_at, relays, repaired, .. } = *self;
-        let (payload, paths) = self.body.split_at(self.payload_bytes as usize);
+        let (content, paths) = self.body.split_at(self.paths_start());
+        let (payload, annotation) = content.split_at(self.payload_bytes as usize);
         let (hops, path) = Trail::read(paths).map_or((0, &[][..]), |(t, _)| (t.hops, t.nodes));
-        (Rumor { id, sent_at, relays, repaired, hops, path, payload }, &mut self.copies)
+        (Rumor { id, sent_at, relays, repaired, hops, path, payload, annotation }, &mut self.copies)
     }
 
     /// Whether a copy that comes in over this link acknowledges the message there.
@@ -197,7 +223,7 @@ impl Record {
         if let Some(at) = self.replaced_by(trail.hops) {
             // The bytes of the new path take the place of the bytes of the old one.
             let before: usize = self.trails().take(at).map(|trail| trail.bytes()).sum();
-            let start = self.payload_bytes as usize + before;
+            let start = self.paths_start() + before;
             let end = start + self.trails().nth(at).map_or(0, |trail| trail.bytes());
             let mut new = Body::with_capacity(trail.bytes());
             trail.append_to(&mut new);
@@ -232,7 +258,7 @@ impl Record {
 
     /// The paths kept, first copy first.
     fn trails(&self) -> impl Iterator<Item = Trail<'_>> {
-        let mut rest = &self.body[self.payload_bytes as usize..];
+        let mut rest = &self.body[self.paths_start()..];
         std::iter::from_fn(move || {
             let (trail, behind) = Trail::read(rest)?;
             rest = behind;
@@ -243,7 +269,7 @@ impl Record {
     /// Bytes that the paths of all copies but the first take.
     pub(crate) fn later_paths_bytes(&self) -> usize {
         let first = self.first_path().1.len() + TRAIL_BYTES;
-        self.body.len() - self.payload_bytes as usize - first
+        self.body.len() - self.paths_start() - first
     }
 
     /// Bytes this message counts for while it is in flight.
@@ -313,7 +339,7 @@ impl<'a> Arrival<'a> {
     /// A copy that came over the first link, with this payload and path.
     pub(crate) fn of(id: MessageId, payload: &'a [u8], hops: u32, path: &'a [u8]) -> Self {
         let (sent_at, relays, repaired) = (Wall(1), 1, false);
-        let rumor = Rumor { id, sent_at, relays, repaired, hops, path, payload };
+        let rumor = Rumor { id, sent_at, relays, repaired, hops, path, payload, annotation: &[] };
         let (received_at, arrived, newest_link) = (Wall(2), Monotonic(2), LinkId(1));
         Self { rumor, received_at, arrived, newest_link }
     }

@@ -54,8 +54,16 @@ fn the_last_link_gets_its_copies_after_all_others_have_theirs() {
     let mut lone = Lone::new(&[2, 3, 4]);
     for (from, to) in [(2, &[3, 4][..]), (2, &[3, 4]), (3, &[2]), (4, &[2]), (4, &[])] {
         let (id, path, payload) = (id(1), &[9, from as u8], b"banana");
-        let rumor =
-            Rumor { id, sent_at: Wall(1), relays: 2, repaired: false, hops: 2, path, payload };
+        let rumor = Rumor {
+            id,
+            sent_at: Wall(1),
+            relays: 2,
+            repaired: false,
+            hops: 2,
+            path,
+            payload,
+            annotation: &[],
+        };
         assert_eq!(receivers!(lone.hear(from, Frame::Rumor(rumor)), Frame::Rumor(_)), to);
     }
 }

@@ -1,0 +1,65 @@
+//! Chooses how a message goes to a peer, by its size and the peer's features.
+
+use super::transport::Channel;
+use crate::config::WHOLE_BYTES_MAX;
+use crate::datagram::frame::Rumor;
+use crate::effects::Effects;
+use crate::ids::NodeId;
+
+/// How a message can go to a peer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Form {
+    /// A rumor without the payload.
+    Bare,
+    /// The payload and the annotation, if there is one.
+    Whole,
+    /// The payload alone. The receiver takes the stamp for the send time.
+    Plain,
+    /// A copy with a manifest, for the peer to fetch the chunks.
+    Manifest,
+    /// The peer runs release 577b404, and the message has a topic or does not fit a datagram.
+    Impossible,
+}
+
+impl Form {
+    /// Returns the form if the message can go in one frame without asking for the peer's features.
+    pub(super) fn unchunked(fx: &Effects, to: NodeId, rumor: &Rumor<'_>) -> Option<Self> {
+        match () {
+            () if fx.needs_chunks(to, rumor) => None,
+            () if rumor.annotation.is_empty() || fx.takes_annotations(to) => Some(Self::Whole),
+            () => rumor.topic().is_empty().then_some(Self::Plain),
+        }
+    }
+
+    /// Returns the form for a peer that lacks the payload, or `None` until its features are known.
+    pub(super) fn for_channel(
+        fx: &Effects,
+        channel: &mut Channel,
+        rumor: &Rumor<'_>,
+    ) -> Option<Self> {
+        Some(match Self::unchunked(fx, channel.node, rumor) {
+            Some(form) => form,
+            None if channel.supports_chunks(fx)? => Self::Manifest,
+            None if suits_every_release(rumor) => Self::Plain,
+            None => Self::Impossible,
+        })
+    }
+
+    pub(super) fn has_payload(self) -> bool {
+        matches!(self, Self::Whole | Self::Plain)
+    }
+
+    /// Returns what a frame of this form carries of `rumor`.
+    pub(super) fn of<'a>(self, rumor: &Rumor<'a>) -> Rumor<'a> {
+        match self {
+            Self::Whole | Self::Manifest => *rumor,
+            Self::Plain => rumor.plain(),
+            Self::Bare | Self::Impossible => Rumor { payload: &[], ..rumor.plain() },
+        }
+    }
+}
+
+/// Returns whether a node of release 577b404 can receive this message.
+pub(super) fn suits_every_release(rumor: &Rumor<'_>) -> bool {
+    rumor.payload.len() <= WHOLE_BYTES_MAX && rumor.topic().is_empty()
+}

@@ -1,0 +1,137 @@
+//! Gap detection: decides when a missing message is no longer waited for.
+//!
+//! Senders number their messages from 1, so any id shows that all lower ones exist. A missing one
+//! that nobody offers within the timeout is given up and reported. It stays unknown to the store,
+//! so the node still accepts and relays it if it turns up.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
+
+use super::store::Store;
+use crate::ids::set::IdRange;
+use crate::ids::{MessageId, Origin};
+use crate::report::delivery::Gap;
+use crate::time::Monotonic;
+
+/// A message that is being fetched is given up after this many timeouts.
+const TIMEOUTS_MAX: u8 = 60;
+/// The most gaps that wait for the driver. Older ones are only counted.
+const REPORTS_MAX: usize = 1_024;
+
+/// The missing messages of all senders.
+#[derive(Debug, Default)]
+pub(crate) struct Gaps {
+    senders: BTreeMap<Origin, Missing>,
+    /// One entry for each sender that is waited for.
+    timers: BTreeSet<(Monotonic, Origin)>,
+    pub(crate) reports: VecDeque<Gap>,
+    /// The gaps so far, their messages, and those that arrived later.
+    pub(crate) count: u64,
+    pub(crate) messages: u64,
+    pub(crate) late: u64,
+}
+
+/// The state of one sender, in sequence numbers.
+#[derive(Debug, Default)]
+struct Missing {
+    /// The highest that is known to exist.
+    highest: u64,
+    /// The unknown ones up to this are given up.
+    given_up: u64,
+    /// The running timer applies to those up to this; 0 without a timer.
+    timed: u64,
+    /// The lowest missing one at the last timeout, and how many timeouts it has outlasted.
+    first: u64,
+    timeouts: u8,
+}
+
+/// Returns the unknown ids of `origin` above `after` and up to `last`.
+fn unknown(store: &Store, origin: Origin, after: u64, last: u64) -> impl Iterator<Item = IdRange> {
+    let range =
+        (after < last).then(|| IdRange { origin, first: after + 1, more: last - after - 1 });
+    range.into_iter().flat_map(|range| store.known().missing_in(range))
+}
+
+impl Gaps {
+    /// Returns whether any id up to `id` is unknown.
+    pub(super) fn precede(store: &Store, id: MessageId) -> bool {
+        unknown(store, id.origin, 0, id.sequence).next().is_some()
+    }
+
+    /// Notes that `id` exists. What is missing up to it is checked at `due`.
+    pub(super) fn expect(&mut self, id: MessageId, due: Monotonic, senders_max: usize) {
+        if self.senders.len() >= senders_max && !self.senders.contains_key(&id.origin) {
+            return;
+        }
+        let sender = self.senders.entry(id.origin).or_default();
+        sender.highest = sender.highest.max(id.sequence);
+        if sender.timed == 0 && sender.highest > sender.given_up {
+            sender.timed = sender.highest;
+            self.timers.insert((due, id.origin));
+        }
+    }
+
+    pub(super) fn on_stored(&mut self, id: MessageId) {
+        self.late += u64::from(id.sequence <= self.given_up(id.origin));
+    }
+
+    /// Returns the sequence number up to which unknown messages of `origin` are given up.
+    pub(crate) fn given_up(&self, origin: Origin) -> u64 {
+        self.senders.get(&origin).map_or(0, |sender| sender.given_up)
+    }
+
+    pub(crate) fn origins(&self) -> impl Iterator<Item = Origin> {
+        self.senders.keys().copied()
+    }
+
+    pub(super) fn deadline(&self) -> Option<Monotonic> {
+        self.timers.first().map(|(due, _)| *due)
+    }
+
+    /// Gives up what has timed out. `first_awaited` returns the lowest sequence number in a range
+    /// that may still arrive.
+    pub(super) fn tick(
+        &mut self,
+        now: Monotonic,
+        timeout: Duration,
+        store: &Store,
+        first_awaited: impl Fn(IdRange) -> Option<u64>,
+    ) {
+        while let Some(&(_, origin)) = self.timers.first().filter(|(due, _)| *due <= now) {
+            self.timers.pop_first();
+            let Some(mut sender) = self.senders.remove(&origin) else { continue };
+            let missing = || unknown(store, origin, sender.given_up, sender.timed);
+            let first = missing().next().map_or(0, |range| range.first);
+            sender.timeouts = if first == sender.first { sender.timeouts + 1 } else { 1 };
+            sender.first = first;
+            let awaited =
+                missing().find_map(&first_awaited).filter(|_| sender.timeouts < TIMEOUTS_MAX);
+            let last = awaited.map_or(sender.timed, |awaited| awaited - 1);
+            for range in unknown(store, origin, sender.given_up, last) {
+                sender.given_up = range.first + range.more;
+                self.report(Gap::new(origin, range.first, sender.given_up));
+            }
+            if unknown(store, origin, sender.given_up, sender.highest).next().is_some() {
+                sender.timed = sender.highest;
+                self.timers.insert((now + timeout, origin));
+            } else {
+                (sender.highest, sender.timed) = (sender.given_up, 0);
+            }
+            if awaited.is_none() {
+                sender.timeouts = 0;
+            }
+            if sender.highest > 0 {
+                self.senders.insert(origin, sender);
+            }
+        }
+    }
+
+    pub(super) fn report(&mut self, gap: Gap) {
+        self.count += 1;
+        self.messages = self.messages.saturating_add(gap.count());
+        if self.reports.len() == REPORTS_MAX {
+            self.reports.pop_front();
+        }
+        self.reports.push_back(gap);
+    }
+}

@@ -1,0 +1,40 @@
+//! Tracks the catch-up after a node starts, so that subscriptions can yield it in stamp order.
+
+use std::time::Duration;
+
+use super::store::Slot;
+use crate::time::Monotonic;
+
+/// For this long after the first comparison with a peer, what anti-entropy finds is history, and
+/// subscriptions wait for it.
+const STARTUP: Duration = Duration::from_secs(5);
+
+/// The messages that were sent before this node started, or while it was down.
+#[derive(Debug, Default)]
+pub(crate) struct History {
+    startup_until: Option<Monotonic>,
+    pub(super) is_fetching: bool,
+    /// The index after the last message of the catch-up.
+    end: u64,
+}
+
+impl History {
+    /// Handles a frame of anti-entropy. Returns whether the node is still starting up.
+    pub(super) fn on_comparison(&mut self, now: Monotonic) -> bool {
+        now < *self.startup_until.get_or_insert(now + STARTUP)
+    }
+
+    pub(super) fn on_fetched(&mut self, end: u64) {
+        (self.is_fetching, self.end) = (false, end);
+    }
+
+    /// Returns whether subscriptions have to wait.
+    pub(crate) fn holds_subscriptions(&self, now: Monotonic) -> bool {
+        self.is_fetching && self.startup_until.is_some_and(|until| now < until)
+    }
+
+    /// Returns whether a repaired message at `slot` belongs to the catch-up.
+    pub(crate) fn includes(&self, slot: Slot) -> bool {
+        self.is_fetching || slot.0 < self.end
+    }
+}

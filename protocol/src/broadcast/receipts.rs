@@ -1,0 +1,142 @@
+//! Finds out which peers hold a message: for confirmed sends, and before the node stops.
+//!
+//! Ordinary acknowledgements may be implicit or late, and a repair gets none. So the neighbours
+//! are probed until they answer.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use super::links::Links;
+use super::store::{Slot, Store};
+use crate::config::WHOLE_BYTES_MAX;
+use crate::datagram::frame::Frame;
+use crate::effects::Effects;
+use crate::ids::set::IdRange;
+use crate::ids::{MessageId, NodeId};
+use crate::time::Monotonic;
+
+/// The bounds of the interval between probes, which doubles.
+const PROBE_INTERVAL_MIN: Duration = Duration::from_millis(10);
+const PROBE_INTERVAL_MAX: Duration = Duration::from_millis(320);
+/// A message is no longer watched if the driver has not asked about it for this long.
+const WATCHED_FOR: Duration = Duration::from_secs(2);
+/// The most watched messages, and the most others in one probe.
+const IDS_MAX: usize = 1_024;
+
+/// The messages whose holders are wanted.
+#[derive(Debug, Default)]
+pub(super) struct Receipts {
+    watched: BTreeMap<MessageId, Watch>,
+    is_handing_over: bool,
+    probe_at: Monotonic,
+    interval: Duration,
+}
+
+#[derive(Debug, Default)]
+struct Watch {
+    holders: BTreeSet<NodeId>,
+    wanted: usize,
+    until: Monotonic,
+}
+
+/// Returns the node's own messages that no peer is known to have, newest first.
+pub(super) fn only_here(
+    store: &Store,
+    shared_before: Monotonic,
+) -> impl Iterator<Item = MessageId> {
+    let records =
+        (store.messages.first..store.messages.end).rev().filter_map(|at| store.at(Slot(at)));
+    let recent = records.take_while(move |record| record.arrived >= shared_before);
+    recent.filter(|record| record.is_only_here()).map(|record| record.id)
+}
+
+impl Receipts {
+    /// Watches a message until `wanted` other nodes hold it, and returns how many are known to.
+    pub(super) fn watch(
+        &mut self,
+        fx: &Effects,
+        store: &Store,
+        id: MessageId,
+        wanted: usize,
+    ) -> usize {
+        if !self.watched.contains_key(&id) {
+            if self.watched.len() >= IDS_MAX {
+                // Keep those that still lack holders.
+                self.watched.retain(|_, watch| watch.holders.len() < watch.wanted);
+            }
+            if self.watched.len() >= IDS_MAX {
+                return 0;
+            }
+            self.restart(fx.now);
+        }
+        let watch = self.watched.entry(id).or_default();
+        (watch.wanted, watch.until) = (watch.wanted.max(wanted), fx.now + WATCHED_FOR);
+        // A node holds what it has relayed.
+        let passed = store.get(id).into_iter().flat_map(|record| record.nodes_passed());
+        watch.holders.extend(passed.filter(|node| *node != fx.config.node));
+        watch.holders.len()
+    }
+
+    pub(super) fn hand_over(&mut self, now: Monotonic) {
+        self.is_handing_over = true;
+        self.restart(now);
+    }
+
+    fn restart(&mut self, now: Monotonic) {
+        (self.probe_at, self.interval) = (now, PROBE_INTERVAL_MIN);
+    }
+
+    pub(super) fn on_got(&mut self, store: &Store, from: NodeId, ranges: &[IdRange]) {
+        for range in ranges.iter().take(IDS_MAX) {
+            let Some(sequence) = range.last() else { continue };
+            let last = MessageId { origin: range.origin, sequence };
+            for (id, watch) in self.watched.range_mut(range.first_id()..=last) {
+                // A peer also acknowledges a message that it refuses as too large.
+                let is_short =
+                    store.get(*id).is_some_and(|it| it.payload().len() <= WHOLE_BYTES_MAX);
+                if is_short && watch.holders.len() < watch.wanted {
+                    watch.holders.insert(from);
+                }
+            }
+        }
+    }
+
+    pub(super) fn deadline(&self) -> Monotonic {
+        self.probe_at
+    }
+
+    /// Sends the probes that are due. Returns whether anything is left to find out.
+    pub(super) fn tick(
+        &mut self,
+        fx: &mut Effects,
+        store: &Store,
+        links: &Links,
+        shared_before: Monotonic,
+    ) -> bool {
+        if fx.now < self.probe_at {
+            return true;
+        }
+        self.watched.retain(|_, watch| watch.until > fx.now);
+        let own = self.is_handing_over.then(|| only_here(store, shared_before));
+        let own: Vec<MessageId> = own.into_iter().flatten().take(IDS_MAX).collect();
+        self.is_handing_over = !own.is_empty();
+        let mut interval = self.interval;
+        for link in links.alive().filter(|_| fx.config.spreading.repair).collect::<Vec<_>>() {
+            let is_open = |(id, watch): &(&MessageId, &Watch)| {
+                watch.holders.len() < watch.wanted
+                    && !watch.holders.contains(&link.node)
+                    && store.get(**id).is_some()
+            };
+            let watched = self.watched.iter().filter(is_open).map(|(id, _)| *id);
+            let ids: Vec<MessageId> = watched.chain(own.iter().copied()).collect();
+            if !ids.is_empty() {
+                interval = interval.max(links.probe_rtt(link.node).smoothed().unwrap_or_default());
+                fx.counters.haves_sent += 1;
+                fx.send_timed(link.node, Frame::Have, ids);
+            }
+        }
+        self.probe_at = fx.now + interval;
+        self.interval = (self.interval * 2).min(PROBE_INTERVAL_MAX);
+        self.is_handing_over || !self.watched.is_empty()
+    }
+}

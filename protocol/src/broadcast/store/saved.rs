@@ -1,0 +1,110 @@
+//! The encoding of the store's contents for a driver that keeps them on disk.
+//!
+//! These bytes outlive releases. Append fields to the end of a tuple, and change none.
+
+use super::{Arrival, Passed, Slot, Store};
+use crate::datagram::frame::Rumor;
+use crate::datagram::{codec, path};
+use crate::ids::link::LinkId;
+use crate::ids::set::{Account, IdRange};
+use crate::time::{Monotonic, Wall};
+
+/// Saved bytes could not be decoded, or contradict each other.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum RestoreError {
+    /// The list of evicted ids is invalid.
+    #[error("the list of evicted messages is invalid")]
+    Evicted,
+    /// The message with this index is invalid or a duplicate.
+    #[error("message {0} is invalid")]
+    Message(u64),
+    /// The node already knows messages.
+    #[error("the node already knows messages")]
+    NotEmpty,
+}
+
+/// The first copy without its payload, the annotation, the arrival time, and the payload's length.
+/// The payload comes last, after any later fields.
+type MessageHead<'a> = (Rumor<'a>, &'a [u8], Wall, u32);
+/// The lowest stamp for the next message, and the account and ranges of the evicted ids.
+type Evicted = (u64, Account, Vec<IdRange>);
+
+impl Store {
+    pub(crate) fn save_message(&self, slot: Slot) -> Option<Vec<u8>> {
+        let record = self.at(slot)?;
+        let rumor = record.first_copy();
+        let fields = Rumor { payload: &[], ..rumor.plain() };
+        let length = u32::try_from(rumor.payload.len()).ok()?;
+        let head: MessageHead<'_> = (fields, rumor.annotation, record.received_at, length);
+        let mut bytes = Vec::with_capacity(rumor.payload.len() + 64);
+        codec::encode_into(&head, &mut bytes);
+        bytes.extend_from_slice(rumor.payload);
+        Some(bytes)
+    }
+
+    pub(crate) fn save_evicted(&self, stamp_floor: u64) -> Vec<u8> {
+        let gone = self.known().iter().flat_map(|range| self.held().missing_in(range));
+        let evicted: Evicted = (stamp_floor, self.gone, gone.collect());
+        codec::encode(&evicted)
+    }
+
+    /// Sets the evicted ids of an empty store, and the index of its next message. Returns the
+    /// saved floor for stamps.
+    pub(crate) fn restore_evicted(
+        &mut self,
+        bytes: Option<&[u8]>,
+        first: u64,
+    ) -> Result<u64, RestoreError> {
+        if self.known().ranges() > 0 {
+            return Err(RestoreError::NotEmpty);
+        }
+        let decode = |bytes| codec::decode_prefix(bytes).map(|(evicted, _)| evicted);
+        let decoded = bytes.map_or(Ok(Evicted::default()), decode);
+        let (stamp_floor, account, ranges) = decoded.map_err(|_| RestoreError::Evicted)?;
+        // The index must have room to grow.
+        if first > u64::MAX / 2 {
+            return Err(RestoreError::Evicted);
+        }
+        for range in ranges {
+            self.origins.know_range(range.first_id(), range.last().ok_or(RestoreError::Evicted)?);
+        }
+        (self.account, self.gone) = (account, account);
+        (self.messages.first, self.messages.end, self.acknowledged_before) = (first, first, first);
+        Ok(stamp_floor)
+    }
+
+    /// Appends a saved message, and returns its stamp.
+    pub(crate) fn restore_message(
+        &mut self,
+        now: Monotonic,
+        bytes: &[u8],
+        is_read: bool,
+    ) -> Result<u64, RestoreError> {
+        let arrival = decode_message(now, bytes).filter(|it| !self.knows(it.rumor.id));
+        let arrival = arrival.ok_or(RestoreError::Message(self.messages.end))?;
+        self.insert(&arrival, Passed::default());
+        if is_read {
+            self.mark_shown(&[arrival.rumor.id]);
+        }
+        Ok(arrival.rumor.stamp())
+    }
+}
+
+fn decode_message(now: Monotonic, bytes: &[u8]) -> Option<Arrival<'_>> {
+    let ((fields, annotation, received_at, length), used): (MessageHead<'_>, _) =
+        codec::decode_prefix(bytes).ok()?;
+    let start = bytes.len().checked_sub(length as usize).filter(|start| *start >= used)?;
+    let rumor = Rumor { payload: &bytes[start..], ..fields }.annotated(annotation)?;
+    let is_own = rumor.path.is_empty() && rumor.hops == 0;
+    let is_relayed = || path::check(rumor.path).is_some_and(|path| rumor.is_sound(path.last));
+    let has_id = IdRange::one(rumor.id).last().is_some();
+    let is_valid = length > 0 && has_id && rumor.path.len() <= u16::MAX.into();
+    // No link gets a copy: peers learn of it from summaries.
+    (is_valid && (is_own || is_relayed())).then_some(Arrival {
+        rumor,
+        received_at,
+        arrived: now,
+        newest_link: LinkId::NONE,
+    })
+}

@@ -1,0 +1,83 @@
+//! What a copy carries beyond the fields of wire version 2: its topic and its clock lead.
+//!
+//! On the wire, a copy's time field is its order stamp, so even nodes of release 577b404 pass the
+//! stamp on. It is normally the send time as well. If the origin had seen a later stamp, the *lead*
+//! says by how much the stamp is ahead of the send time.
+
+use crate::datagram::codec;
+use crate::ids::topic::Topic;
+
+/// The longest encoded annotation, with room for later fields. Nodes relay those unchanged.
+pub(crate) const ANNOTATION_BYTES_MAX: usize = 320;
+
+/// A decoded annotation. Most messages have the default one, which is encoded as no bytes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Annotation<'a> {
+    pub(crate) lead_ns: u64,
+    pub(crate) topic: &'a str,
+}
+
+impl<'a> Annotation<'a> {
+    pub(crate) fn encode(self) -> Vec<u8> {
+        if self == Self::default() {
+            Vec::new()
+        } else {
+            codec::encode(&(self.lead_ns, self.topic))
+        }
+    }
+
+    /// Decodes and validates bytes from outside.
+    pub(crate) fn parse(bytes: &'a [u8]) -> Option<Self> {
+        let is_valid =
+            |it: &Self| bytes.len() <= ANNOTATION_BYTES_MAX && Topic::check(it.topic).is_ok();
+        Self::decode(bytes).filter(is_valid)
+    }
+
+    /// Decodes bytes that have passed [`Annotation::parse`].
+    pub(crate) fn of(bytes: &'a [u8]) -> Self {
+        Self::decode(bytes).unwrap_or_default()
+    }
+
+    fn decode(bytes: &'a [u8]) -> Option<Self> {
+        if bytes.is_empty() {
+            return Some(Self::default());
+        }
+        let ((lead_ns, topic), _) = codec::decode_prefix(bytes).ok()?;
+        Some(Self { lead_ns, topic })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rand::rngs::Xoshiro256PlusPlus;
+    use rand::{Rng, RngExt, SeedableRng};
+
+    use super::*;
+
+    #[test]
+    fn annotations_survive_a_round_trip_and_random_bytes_never_yield_an_invalid_topic() {
+        for seed in 0..2_000 {
+            let mut rng = Xoshiro256PlusPlus::seed_from_u64(seed);
+            let topic = "ä".repeat(rng.random_range(0..=Topic::BYTES_MAX / 2));
+            let lead_ns = rng.random::<u64>() >> rng.random_range(0..64);
+            let annotation = Annotation { lead_ns, topic: &topic };
+            assert_eq!(Annotation::parse(&annotation.encode()), Some(annotation));
+
+            let mut bytes = vec![0; rng.random_range(0..12)];
+            rng.fill_bytes(&mut bytes);
+            bytes.iter_mut().take(2).for_each(|byte| *byte %= 8);
+            let parsed = Annotation::parse(&bytes);
+            assert!(parsed.is_none_or(|it| it.topic.parse::<Topic>().is_ok()), "{bytes:?}");
+        }
+    }
+
+    #[test]
+    fn later_fields_are_skipped_up_to_the_limit() {
+        let annotation = Annotation { lead_ns: 7, topic: "cache" };
+        let mut bytes = annotation.encode();
+        bytes.resize(ANNOTATION_BYTES_MAX, 9);
+        assert_eq!(Annotation::parse(&bytes), Some(annotation));
+        bytes.push(9);
+        assert_eq!(Annotation::parse(&bytes), None);
+    }
+}

@@ -1,0 +1,133 @@
+//! The node's interface for applications: topics, subscriptions, gaps, replicas and handover.
+
+use super::Node;
+use crate::config::DeliveryOptions;
+use crate::ids::MessageId;
+use crate::ids::topic::Topic;
+use crate::report::Refused;
+use crate::report::delivery::{DeliveryStatus, Gap};
+use crate::subscription::{Batch, StartAt, Subscription};
+use crate::time::Now;
+
+impl Node {
+    /// Sets the gap timeout and the retention by age.
+    pub fn set_delivery(&mut self, now: Now, options: DeliveryOptions) {
+        self.fx.set_time(now);
+        self.broadcast.set_delivery(&mut self.fx, options);
+    }
+
+    /// Like [`Node::send`], with a topic. Peers of release 577b404 get only messages with the empty
+    /// topic.
+    ///
+    /// # Errors
+    ///
+    /// The same as for [`Node::send`].
+    pub fn send_on(
+        &mut self,
+        now: Now,
+        topic: &Topic,
+        payload: &[u8],
+        relays: u8,
+    ) -> Result<MessageId, Refused> {
+        self.fx.set_time(now);
+        // A message that is never accepted is refused as such, not because the window is closed.
+        self.check(payload, relays)?;
+        if self.broadcast.send_window(&self.fx, payload.len()) == 0 {
+            if self.broadcast.flow.window.on_refused() {
+                self.count_held_up();
+            }
+            return Err(Refused::Full);
+        }
+        Ok(self.broadcast.send(&mut self.fx, topic.as_str(), payload, relays))
+    }
+
+    /// Like [`Node::send_anyway`], with a topic.
+    ///
+    /// # Errors
+    ///
+    /// The same as for [`Node::send_anyway`].
+    pub fn send_anyway_on(
+        &mut self,
+        now: Now,
+        topic: &Topic,
+        payload: &[u8],
+        relays: u8,
+    ) -> Result<MessageId, Refused> {
+        self.fx.set_time(now);
+        self.check(payload, relays)?;
+        Ok(self.broadcast.send(&mut self.fx, topic.as_str(), payload, relays))
+    }
+
+    /// Returns the topic of a stored message.
+    #[must_use]
+    pub fn topic(&self, id: MessageId) -> Option<Topic> {
+        self.broadcast.store.get(id).map(|record| Topic::of_checked(record.first_copy().topic()))
+    }
+
+    /// Begins a subscription to one topic, or to all. It includes this node's own messages.
+    ///
+    /// The node keeps no state for it. Pass it to [`Node::read`] after each flush.
+    #[must_use]
+    pub fn subscribe(&self, topic: Option<Topic>, start: StartAt) -> Subscription {
+        Subscription::new(&self.broadcast, topic, start)
+    }
+
+    /// Returns the subscription's next items. Call it until the batch is empty.
+    ///
+    /// Each sender's messages come in order, and each id is either delivered once or inside a gap.
+    /// Messages that are stored together come in stamp order. A node that finds history to fetch
+    /// right after its start yields nothing until it has it, or for at most five seconds.
+    pub fn read(&self, now: Now, subscription: &mut Subscription) -> Batch {
+        subscription.read(now.monotonic, &self.broadcast)
+    }
+
+    /// Removes and returns the oldest gap that the node has found.
+    ///
+    /// The queue is bounded, so a driver may ignore it. A subscription also has gaps of its own if
+    /// it is read too slowly.
+    pub fn next_gap(&mut self) -> Option<Gap> {
+        self.broadcast.delivery.as_mut()?.gaps.reports.pop_front()
+    }
+
+    /// Returns the counts of gaps, and the state of the driver's storage.
+    #[must_use]
+    pub fn delivery_status(&self) -> DeliveryStatus {
+        let Some(delivery) = &self.broadcast.delivery else { return DeliveryStatus::default() };
+        DeliveryStatus {
+            gaps: delivery.gaps.count,
+            gap_messages: delivery.gaps.messages,
+            late_messages: delivery.gaps.late,
+            durable: delivery.storage.is_some(),
+            storage_error: delivery.storage.clone().and_then(Result::err),
+        }
+    }
+
+    /// Returns how many other nodes are known to hold a message, and probes the neighbours for two
+    /// more seconds or until `wanted` do. Call it again after each input.
+    ///
+    /// It counts neighbours that acknowledge and nodes that the message has passed. To count
+    /// further nodes, [survey](Node::survey) them with [`Query::PayloadBytes`](crate::Query).
+    pub fn replicas(&mut self, now: Now, id: MessageId, wanted: usize) -> usize {
+        self.fx.set_time(now);
+        self.broadcast.count_replicas(&self.fx, id, wanted)
+    }
+
+    /// Starts offering the [unshared](Node::unshared) messages to the neighbours until one has each.
+    ///
+    /// Call it before [`Node::leave`], and keep driving the node for as long as you can afford.
+    pub fn hand_over(&mut self, now: Now) {
+        self.fx.set_time(now);
+        self.broadcast.hand_over(now.monotonic);
+    }
+
+    /// Returns this node's own stored messages that no other node is known to have, newest first.
+    ///
+    /// There are none if the node is meant to be alone, or if repair is off, because nothing is
+    /// acknowledged then.
+    pub fn unshared(&self) -> impl Iterator<Item = MessageId> {
+        let is_alone =
+            self.is_ready() && self.membership.peers.iter().all(|it| it.state().is_none());
+        let applies = self.fx.config.spreading.repair && !is_alone;
+        applies.then(|| self.broadcast.only_here()).into_iter().flatten()
+    }
+}

@@ -1,0 +1,63 @@
+//! The node's interface for a driver that keeps messages on disk.
+//!
+//! The store is a log: each message has an index in the order of arrival. A driver saves the
+//! messages in that order and at its own pace. It deletes saved ones only together with saving
+//! [`Node::save_evicted`], so that their ids stay known.
+
+use std::ops::Range;
+
+use super::Node;
+use crate::broadcast::store::{RestoreError, Slot};
+use crate::ids::MessageId;
+use crate::time::Now;
+
+impl Node {
+    /// Returns the indexes of the stored messages. Both ends only grow.
+    #[must_use]
+    pub fn stored(&self) -> Range<u64> {
+        self.broadcast.store.messages.first..self.broadcast.store.messages.end
+    }
+
+    /// Returns the index of a stored message.
+    #[must_use]
+    pub fn index_of(&self, id: MessageId) -> Option<u64> {
+        self.broadcast.store.slot(id).map(|slot| slot.0)
+    }
+
+    /// Encodes a stored message for [`Node::restore`]. Later releases can decode it.
+    #[must_use]
+    pub fn save_message(&self, index: u64) -> Option<Vec<u8>> {
+        self.broadcast.store.save_message(Slot(index))
+    }
+
+    /// Encodes the known ids that are not [stored](Node::stored), and the logical clock.
+    #[must_use]
+    pub fn save_evicted(&self) -> Vec<u8> {
+        self.broadcast.store.save_evicted(self.broadcast.stamp_floor)
+    }
+
+    /// Fills the store of a new node. `evicted` was saved when the stored messages began at `first`,
+    /// and `messages` are those from `first` on, each with whether it was marked as read.
+    ///
+    /// The node must have a higher incarnation than before: it may have relayed messages that were
+    /// never saved, and must not reuse their ids.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the bytes are invalid or the node already knows messages. Discard the node then.
+    pub fn restore<M: AsRef<[u8]>>(
+        &mut self,
+        now: Now,
+        evicted: Option<&[u8]>,
+        first: u64,
+        messages: impl IntoIterator<Item = (M, bool)>,
+    ) -> Result<(), RestoreError> {
+        self.fx.set_time(now);
+        self.broadcast.restore(&mut self.fx, evicted, first, messages)
+    }
+
+    /// Records whether the driver can write to its disk, for [`Node::delivery_status`].
+    pub fn report_storage(&mut self, result: Result<(), String>) {
+        self.broadcast.delivery.get_or_insert_default().storage = Some(result);
+    }
+}

@@ -1,0 +1,117 @@
+//! What applications receive: messages with their order stamps, and gaps.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::ids::topic::Topic;
+use crate::ids::{MessageId, Origin};
+use crate::time::Wall;
+
+/// A message's position in an order on which all nodes agree.
+///
+/// A message that a node sends after it has sent or received another has the higher stamp, however
+/// far the clocks are apart. Applying "highest stamp wins" therefore gives the same result on every
+/// node. Stamps are displayed with a fixed width, so they also compare correctly as text.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Stamp {
+    /// The origin's hybrid logical clock: nanoseconds since the Unix epoch, or more.
+    pub time: u64,
+    /// The tie-break.
+    pub id: MessageId,
+}
+
+impl fmt::Display for Stamp {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let MessageId { origin: Origin { node, incarnation }, sequence } = self.id;
+        write!(f, "{:016x}-{:08x}-{incarnation:016x}-{sequence:016x}", self.time, node.0)
+    }
+}
+
+/// A message in a subscription.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Message {
+    /// Its id, which names its sender.
+    pub id: MessageId,
+    /// Its order stamp.
+    pub stamp: Stamp,
+    /// Its topic.
+    pub topic: Topic,
+    /// The bytes that were sent.
+    pub payload: Vec<u8>,
+    /// When its sender accepted it, by the sender's clock.
+    pub sent_at: Wall,
+    /// When it arrived, by this node's clock.
+    pub received_at: Wall,
+    /// Whether it is history: the node had it before the subscription began, or fetched it while
+    /// catching up after its start.
+    pub replayed: bool,
+}
+
+/// Consecutive messages of one sender that were missed. Their topics are unknown.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Gap {
+    /// The first missing id.
+    pub first: MessageId,
+    /// The last missing id.
+    pub last: MessageId,
+}
+
+impl Gap {
+    pub(crate) fn new(origin: Origin, first: u64, last: u64) -> Self {
+        Self {
+            first: MessageId { origin, sequence: first },
+            last: MessageId { origin, sequence: last },
+        }
+    }
+
+    /// Returns the number of missing messages.
+    #[must_use]
+    pub fn count(&self) -> u64 {
+        self.last.sequence.saturating_sub(self.first.sequence).saturating_add(1)
+    }
+
+    /// Returns whether `id` is one of them.
+    #[must_use]
+    pub fn contains(&self, id: MessageId) -> bool {
+        (self.first..=self.last).contains(&id)
+    }
+}
+
+impl fmt::Display for Gap {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.count() {
+            1 => write!(f, "message {}", self.first),
+            count => write!(f, "{count} messages, {} to {}", self.first, self.last),
+        }
+    }
+}
+
+/// One step of a subscription. Each id of each sender occurs once, in order, in one or the other.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Item {
+    /// The sender's next message on the subscribed topic.
+    Message(Message),
+    /// Messages that this subscription will not get.
+    Gap(Gap),
+}
+
+/// Gaps and storage at one node; see [`Node::delivery_status`](crate::Node::delivery_status).
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[non_exhaustive]
+pub struct DeliveryStatus {
+    /// Gaps reported since the node started.
+    pub gaps: u64,
+    /// The messages in those gaps.
+    pub gap_messages: u64,
+    /// Those of them that arrived after all.
+    pub late_messages: u64,
+    /// Whether the node keeps its messages on disk.
+    pub durable: bool,
+    /// Why it cannot write to disk at present. It then refuses new messages.
+    pub storage_error: Option<String>,
+}

@@ -1,0 +1,243 @@
+//! Subscriptions: ordered reading of the store.
+//!
+//! Relaying is unordered. A subscription restores each sender's order by keeping one position per
+//! sender, and merges the senders by stamp. It holds no messages, so a stalled consumer costs
+//! nothing, and finds a gap where messages were evicted meanwhile.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeSet, BinaryHeap};
+
+pub use cursor::{Cursor, Position};
+use serde::{Deserialize, Serialize};
+
+use crate::broadcast::Broadcast;
+use crate::broadcast::store::{Record, Slot, Store};
+use crate::ids::set::IdRange;
+use crate::ids::topic::Topic;
+use crate::ids::{MessageId, Origin};
+use crate::report::delivery::{Gap, Item, Message, Stamp};
+use crate::time::Monotonic;
+
+mod cursor;
+
+/// The most messages and gaps examined for one batch, during which the node relays nothing.
+const STEPS_MAX: usize = 512;
+/// A batch ends once its payloads reach this size.
+const BATCH_BYTES: usize = 256 << 10;
+/// The most skipped positions in one batch.
+const SKIPPED_MAX: usize = 4_096;
+
+/// Where a subscription begins.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum StartAt {
+    /// With each sender's first message. Those that are no longer retained are a gap.
+    Beginning,
+    /// After the messages that the node has received so far.
+    Now,
+    /// After the positions of an earlier subscription.
+    Cursor(Cursor),
+}
+
+/// What one call of [`Node::read`](crate::Node::read) yields.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Batch {
+    /// The next messages and gaps: at most 512, and about 256 KiB plus one message.
+    pub items: Vec<Item>,
+    /// The positions after messages of other topics, or before [`StartAt::Now`]. Add them to a
+    /// saved [`Cursor`] once all `items` are handled, or those messages turn into a gap when they
+    /// are evicted.
+    pub skipped: Vec<Position>,
+}
+
+impl Batch {
+    /// Returns whether the subscription had nothing to read.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.items.is_empty() && self.skipped.is_empty()
+    }
+}
+
+/// The state of one subscription; see [`Node::subscribe`](crate::Node::subscribe).
+#[derive(Debug, Default)]
+pub struct Subscription {
+    topic: Option<Topic>,
+    cursor: Cursor,
+    /// The positions that the consumer has yet to hear of.
+    skipped: Cursor,
+    /// The senders of a resumed cursor whose ids may have been reused.
+    unverified: BTreeSet<Origin>,
+    /// The senders that may have something to read.
+    pending: BTreeSet<Origin>,
+    /// The end of the store, and the number of gaps, when `pending` was last updated.
+    seen: Option<(u64, u64)>,
+    /// The end of the store when the subscription began.
+    live_from: u64,
+}
+
+/// What comes next from one sender. Gaps sort first.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Next {
+    Gap { first: MessageId, last: u64 },
+    Message { stamp: Stamp, slot: u64 },
+}
+
+impl Subscription {
+    pub(crate) fn new(broadcast: &Broadcast, topic: Option<Topic>, start: StartAt) -> Self {
+        let store = &broadcast.store;
+        let new = Self { topic, live_from: store.messages.end, ..Self::default() };
+        match start {
+            StartAt::Beginning => new,
+            StartAt::Cursor(cursor) => {
+                let unverified = cursor.positions().map(|position| position.id.origin).collect();
+                Self { cursor, unverified, ..new }
+            }
+            StartAt::Now => {
+                let mut cursor = Cursor::default();
+                let given_up = broadcast.delivery.iter().flat_map(|delivery| {
+                    let last =
+                        |origin| MessageId { origin, sequence: delivery.gaps.given_up(origin) };
+                    delivery.gaps.origins().map(last).filter(|id| id.sequence > 0)
+                });
+                let known = store.known().iter().map(|range| MessageId {
+                    origin: range.origin,
+                    sequence: range.first + range.more,
+                });
+                for id in known.chain(given_up) {
+                    if cursor.get(id.origin).is_none_or(|position| position.id < id) {
+                        let stamp_time = store.get(id).map(|record| record.first_copy().stamp());
+                        cursor.extend([Position::new(id, stamp_time)]);
+                    }
+                }
+                Self { skipped: cursor.clone(), cursor, ..new }
+            }
+        }
+    }
+
+    pub(crate) fn read(&mut self, now: Monotonic, broadcast: &Broadcast) -> Batch {
+        let mut batch = Batch::default();
+        // Skipped positions come after a batch's items, so older ones must be reported first.
+        if self.skipped.positions().len() == 0 && !broadcast.history.holds_subscriptions(now) {
+            self.find_pending(broadcast);
+            self.merge(broadcast, &mut batch.items);
+        }
+        batch.skipped.extend(std::iter::from_fn(|| self.skipped.pop_first()).take(SKIPPED_MAX));
+        batch
+    }
+
+    /// Adds the senders of what has arrived or was given up since the last call.
+    fn find_pending(&mut self, broadcast: &Broadcast) {
+        let (store, gaps) = (&broadcast.store, broadcast.delivery.as_ref().map(|it| &it.gaps));
+        let (end, gap_count) = (store.messages.end, gaps.map_or(0, |gaps| gaps.count));
+        let is_incremental = |(from, count): &(u64, u64)| {
+            *count == gap_count
+                && (store.messages.first..=end).contains(from)
+                && end - from <= store.known().ranges().max(STEPS_MAX) as u64
+        };
+        if let Some((from, _)) = self.seen.replace((end, gap_count)).filter(is_incremental) {
+            let arrived = (from..end).filter_map(|at| store.at(Slot(at)));
+            self.pending.extend(arrived.map(|record| record.id.origin));
+        } else {
+            self.pending.extend(store.known().iter().map(|range| range.origin));
+            self.pending.extend(gaps.into_iter().flat_map(|gaps| gaps.origins()));
+        }
+    }
+
+    /// Merges the pending senders by stamp until the batch is full.
+    fn merge(&mut self, broadcast: &Broadcast, items: &mut Vec<Item>) {
+        let store = &broadcast.store;
+        let pending = std::mem::take(&mut self.pending);
+        let heads = pending.into_iter().filter_map(|origin| {
+            self.verify(store, origin);
+            self.next_of(broadcast, origin).map(Reverse)
+        });
+        let mut heads: BinaryHeap<_> = heads.collect();
+        let (mut steps, mut bytes) = (0, 0);
+        while steps < STEPS_MAX
+            && bytes < BATCH_BYTES
+            && let Some(Reverse(next)) = heads.pop()
+        {
+            steps += 1;
+            let (position, item) = match next {
+                Next::Gap { first, last } => {
+                    let item = Item::Gap(Gap::new(first.origin, first.sequence, last));
+                    (Position::after(&item), Some(item))
+                }
+                Next::Message { stamp, slot } => {
+                    let record = store.at(Slot(slot)).filter(|record| self.wants(record));
+                    let message = record.map(|it| self.message(broadcast, it, Slot(slot), stamp));
+                    bytes += message.as_ref().map_or(0, |message| message.payload.len());
+                    (Position::new(stamp.id, Some(stamp.time)), message.map(Item::Message))
+                }
+            };
+            self.cursor.extend([position]);
+            if let Some(item) = item {
+                self.skipped.remove(position.id.origin);
+                items.push(item);
+            } else {
+                self.skipped.extend([position]);
+            }
+            heads.extend(self.next_of(broadcast, position.id.origin).map(Reverse));
+        }
+        self.pending.extend(heads.into_iter().map(|Reverse(next)| match next {
+            Next::Gap { first: id, .. } | Next::Message { stamp: Stamp { id, .. }, .. } => {
+                id.origin
+            }
+        }));
+    }
+
+    /// Forgets a resumed position if it belongs to an earlier network with the same ids. Stamps
+    /// rise with sequence numbers, so no message up to the position can have a later one.
+    fn verify(&mut self, store: &Store, origin: Origin) {
+        if !self.unverified.contains(&origin) {
+            return;
+        }
+        let Some(Position { id, stamp_time: Some(time) }) = self.cursor.get(origin) else { return };
+        let Some(more) = id.sequence.checked_sub(1) else { return };
+        let oldest = store.held().common_with(IdRange { origin, first: 1, more }).next();
+        if let Some(record) = oldest.and_then(|range| store.get(range.first_id())) {
+            self.unverified.remove(&origin);
+            if record.first_copy().stamp() > time {
+                self.cursor.remove(origin);
+            }
+        }
+    }
+
+    /// Returns `None` if the sender's next message is still awaited, or has not been sent.
+    fn next_of(&self, broadcast: &Broadcast, origin: Origin) -> Option<Next> {
+        let store = &broadcast.store;
+        let done = self.cursor.get(origin).map_or(0, |position| position.id.sequence);
+        let id = MessageId { origin, sequence: done.checked_add(1)? };
+        if let Some(slot) = store.slot(id) {
+            let stamp = Stamp { time: store.at(slot)?.first_copy().stamp(), id };
+            return Some(Next::Message { stamp, slot: slot.0 });
+        }
+        // The gap covers what was given up and what was evicted, up to the next stored message.
+        let given_up = broadcast.delivery.as_ref().map_or(0, |it| it.gaps.given_up(origin));
+        let from = |first: u64| IdRange { origin, first, more: u64::MAX - first };
+        let after = given_up.max(done).saturating_add(1);
+        let awaited = store.known().missing_in(from(after)).next();
+        let stored = store.held().common_with(from(id.sequence)).next();
+        let end = awaited.into_iter().chain(stored).map(|range| range.first - 1).min();
+        let last = end.unwrap_or(u64::MAX);
+        (last > done).then_some(Next::Gap { first: id, last })
+    }
+
+    fn wants(&self, record: &Record) -> bool {
+        self.topic.as_ref().is_none_or(|topic| topic.as_str() == record.first_copy().topic())
+    }
+
+    fn message(&self, broadcast: &Broadcast, record: &Record, slot: Slot, stamp: Stamp) -> Message {
+        Message {
+            id: record.id,
+            stamp,
+            topic: Topic::of_checked(record.first_copy().topic()),
+            payload: record.payload().to_vec(),
+            sent_at: record.sent_at,
+            received_at: record.received_at,
+            replayed: slot.0 < self.live_from
+                || (record.repaired && broadcast.history.includes(slot)),
+        }
+    }
+}
