@@ -1,0 +1,187 @@
+//! The data directory: a node's identity, retained messages and read marks on disk.
+//!
+//! Records are opaque bytes here. They live in one redb database, and this module adds what redb
+//! does not provide: a damaged file is refused without a panic, a write or a rollback.
+//!
+//! - [`directory`] locks the directory, checks the format version and makes creation atomic.
+//! - [`header`] adds a checksum to redb's header, which is the root of its tree of checksums.
+//! - [`overlay`] lets redb verify that tree without writing to the file.
+//! - [`device`] is redb's access to the file afterwards, and outlives I/O errors.
+//! - [`tables`] maps [`Batch`] and [`Contents`] to [`row`]s.
+
+mod device;
+mod directory;
+mod error;
+mod header;
+mod overlay;
+mod row;
+mod tables;
+#[cfg(test)]
+mod testing;
+#[cfg(test)]
+mod tests;
+
+use std::path::Path;
+use std::sync::Arc;
+
+use redb::backends::FileBackend;
+use redb::{Database, ReadableDatabase, StorageBackend, WriteTransaction};
+
+use self::device::Device;
+use self::directory::{Directory, State};
+use self::error::Fault;
+pub use self::error::StorageError;
+use self::header::Header;
+use self::overlay::Overlay;
+
+/// Commits touch only the ends of each table, and the kernel caches the file anyway.
+const CACHE_BYTES: usize = 2 << 20;
+
+/// Everything that a data directory holds.
+#[derive(Debug, Default, Clone, PartialEq, Eq)]
+pub(crate) struct Contents {
+    pub(crate) identity: Option<Vec<u8>>,
+    pub(crate) evicted: Option<Vec<u8>>,
+    /// The index of `messages[0]`, or of the next message if there are none.
+    pub(crate) first: u64,
+    /// Messages with contiguous indexes, each with its read mark.
+    pub(crate) messages: Vec<(Vec<u8>, bool)>,
+}
+
+/// The changes of one transaction, applied in the order of the fields.
+#[derive(Debug, Default)]
+pub(crate) struct Batch {
+    /// Replaces the stored identity.
+    pub(crate) identity: Option<Vec<u8>>,
+    /// Deletes messages and marks below the index, and replaces [`Contents::evicted`]. An index
+    /// beyond the end becomes the end.
+    pub(crate) prune: Option<(u64, Vec<u8>)>,
+    /// The index of `messages[0]`, ignored if there are none.
+    ///
+    /// It is normally the end of the stored messages. It is lower if a commit that reported
+    /// failure did reach the disk: `messages` then replaces all messages and marks from here on.
+    pub(crate) first: u64,
+    pub(crate) messages: Vec<Vec<u8>>,
+    /// Indexes to mark as read. Those that are not stored are ignored.
+    pub(crate) read: Vec<u64>,
+}
+
+impl Batch {
+    /// Estimates the space that the batch needs.
+    fn bytes(&self) -> usize {
+        let evicted = self.prune.as_ref().map(|(_, evicted)| evicted);
+        self.messages.iter().chain(&self.identity).chain(evicted).map(Vec::len).sum()
+    }
+}
+
+/// An open data directory, locked until it is dropped.
+#[derive(Debug)]
+pub(crate) struct DataDir {
+    // Fields are dropped in order: the database closes before the locks are released.
+    /// `None` after a failed commit, because redb refuses all work after an I/O error.
+    database: Option<Database>,
+    device: Device,
+    directory: Directory,
+    /// The size of the last batch that failed.
+    failed_bytes: usize,
+}
+
+impl DataDir {
+    /// Opens and verifies the directory, or creates it if it is missing or empty.
+    ///
+    /// # Errors
+    ///
+    /// A directory that is locked, corrupt, newer or foreign is left untouched.
+    pub(crate) fn open(path: &Path) -> Result<(Self, Contents), StorageError> {
+        Self::open_with(path, |file| Arc::new(file))
+    }
+
+    /// Like [`open`](Self::open), but tests can `wrap` the database file to inject faults.
+    fn open_with(
+        path: &Path,
+        wrap: impl FnOnce(FileBackend) -> Arc<dyn StorageBackend>,
+    ) -> Result<(Self, Contents), StorageError> {
+        let open = || {
+            let directory = Directory::lock(path)?;
+            let state = directory.inspect()?;
+            let device = Device::new(wrap(FileBackend::new(directory.open_database(state)?)?));
+            let (database, contents) = match state {
+                State::Vacant => (create(&directory, &device)?, Contents::default()),
+                State::Complete => {
+                    let contents = verify(&device)?;
+                    // The creator may have been killed between its rename and its sync.
+                    directory.sync()?;
+                    (open_database(device.backend())?, contents)
+                }
+            };
+            Ok((Self { database: Some(database), device, directory, failed_bytes: 0 }, contents))
+        };
+        open().map_err(|fault: Fault| fault.at(path))
+    }
+
+    /// Applies `batch` atomically. It is durable when this returns `Ok`.
+    ///
+    /// # Errors
+    ///
+    /// After an error the batch is stored either completely or not at all, and the call can be
+    /// repeated. A batch that would leave a gap in the indexes is refused as invalid input.
+    pub(crate) fn commit(&mut self, batch: &Batch) -> Result<(), StorageError> {
+        self.try_commit(batch).map_err(|fault| fault.at(self.directory.path()))
+    }
+
+    fn try_commit(&mut self, batch: &Batch) -> Result<(), Fault> {
+        // Reopening scans the whole file, so first check that there is a point. A smaller batch
+        // may fit where the last one did not.
+        if self.database.is_none() && batch.bytes() >= self.failed_bytes {
+            self.device.probe()?;
+        }
+        let database = self.database.take().map_or_else(|| self.reopen(), Ok);
+        let result = database.and_then(|database| {
+            transact(&database, |transaction| tables::apply(transaction, batch))?;
+            self.database = Some(database);
+            Ok(())
+        });
+        result.inspect_err(|_| self.failed_bytes = batch.bytes())
+    }
+
+    /// Pages need no [`verify`] here: redb's own repair checks them if anything was committed.
+    fn reopen(&self) -> Result<Database, Fault> {
+        tracing::debug!(path = %self.directory.path().display(), "reopening the database");
+        Header::read(self.device.file().as_ref())?;
+        open_database(self.device.backend())
+    }
+}
+
+fn create(directory: &Directory, device: &Device) -> Result<Database, Fault> {
+    // Discards what an interrupted creation left.
+    device.file().set_len(0)?;
+    let database = open_database(device.backend())?;
+    transact(&database, tables::create)?;
+    directory.publish()?;
+    Ok(database)
+}
+
+/// Checks every page that the last commit refers to and reads the contents, without writing.
+fn verify(device: &Device) -> Result<Contents, Fault> {
+    let header = Header::read(device.file().as_ref())?;
+    let overlay = Overlay::new(Arc::clone(device.file()))?;
+    overlay.write(0, &header.forcing_verification())?;
+    let database = open_database(overlay)?;
+    tables::load(&database.begin_read()?)
+}
+
+fn open_database(backend: impl StorageBackend) -> Result<Database, Fault> {
+    Ok(Database::builder().set_cache_size(CACHE_BYTES).create_with_backend(backend)?)
+}
+
+fn transact(
+    database: &Database,
+    change: impl FnOnce(&WriteTransaction) -> Result<(), Fault>,
+) -> Result<(), Fault> {
+    let mut transaction = database.begin_write()?;
+    // This costs a second fsync. With one, damage to the last commit cannot be distinguished from
+    // a crash during it, and redb would silently roll it back.
+    transaction.set_two_phase_commit(true);
+    change(&transaction)?;
+    Ok(transaction.commit()?)
+}

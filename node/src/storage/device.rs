@@ -1,0 +1,114 @@
+//! The database file as redb writes to it.
+//!
+//! A [`Device`] outlives the databases that are opened on it, so the file stays locked while redb
+//! is closed after an I/O error.
+
+use std::io;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use redb::StorageBackend;
+
+use super::error::is_full;
+use super::header;
+
+/// An open, locked database file.
+#[derive(Debug)]
+pub(super) struct Device(Backend);
+
+/// Seals each header that redb writes, and records where space ran out.
+#[derive(Debug, Clone)]
+struct Backend {
+    file: Arc<dyn StorageBackend>,
+    shortage: Arc<Mutex<Option<Shortage>>>,
+}
+
+/// An operation that failed for lack of space.
+#[derive(Debug, Clone, Copy)]
+enum Shortage {
+    Write { last_offset: u64 },
+    Grow { len: u64 },
+}
+
+impl Device {
+    pub(super) fn new(file: Arc<dyn StorageBackend>) -> Self {
+        Self(Backend { file, shortage: Arc::default() })
+    }
+
+    pub(super) fn file(&self) -> &Arc<dyn StorageBackend> {
+        &self.0.file
+    }
+
+    /// Returns the backend for a new database handle. The previous one must have been dropped.
+    pub(super) fn backend(&self) -> impl StorageBackend {
+        *self.0.shortage() = None;
+        self.0.clone()
+    }
+
+    /// Fails if the operation that last ran out of space still does. No stored data changes.
+    pub(super) fn probe(&self) -> io::Result<()> {
+        let shortage = *self.0.shortage();
+        match shortage {
+            None => Ok(()),
+            Some(Shortage::Grow { len }) => self.0.set_len(len),
+            // The file is sparse, so rewriting a byte allocates its block.
+            Some(Shortage::Write { last_offset }) => {
+                let mut byte = [0];
+                self.0.file.read(last_offset, &mut byte)?;
+                self.0.file.write(last_offset, &byte)
+            }
+        }
+    }
+}
+
+impl Drop for Device {
+    fn drop(&mut self) {
+        // This only releases the lock, which closing the descriptor does too, if later.
+        let _ = self.0.file.close();
+    }
+}
+
+impl Backend {
+    fn shortage(&self) -> MutexGuard<'_, Option<Shortage>> {
+        self.shortage.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn on_error(&self, error: &io::Error, operation: Shortage) {
+        if is_full(error) {
+            *self.shortage() = Some(operation);
+        }
+    }
+}
+
+impl StorageBackend for Backend {
+    fn len(&self) -> io::Result<u64> {
+        self.file.len()
+    }
+
+    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+        self.file.read(offset, out)
+    }
+
+    fn set_len(&self, len: u64) -> io::Result<()> {
+        if len <= self.file.len()? {
+            return self.file.set_len(len);
+        }
+        self.file.set_len(len).inspect_err(|error| self.on_error(error, Shortage::Grow { len }))?;
+        // After a power failure, a header that got ahead of the length would look like truncation.
+        self.file.sync_data()
+    }
+
+    fn sync_data(&self) -> io::Result<()> {
+        self.file.sync_data()
+    }
+
+    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+        let result = match (offset, data.try_into()) {
+            (0, Ok(header)) => self.file.write(0, &header::seal(header)),
+            // Fail now rather than leave a file that the next start refuses.
+            (0, Err(_)) => Err(io::Error::other("redb wrote a header of unknown size")),
+            _ => self.file.write(offset, data),
+        };
+        let last_offset = (offset + data.len() as u64).saturating_sub(1);
+        result.inspect_err(|error| self.on_error(error, Shortage::Write { last_offset }))
+    }
+}

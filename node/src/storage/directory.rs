@@ -1,0 +1,159 @@
+//! The files of a data directory: the lock, the format marker and atomic creation.
+//!
+//! Creation builds the database as [`DRAFT`], adds the marker and renames the draft to
+//! [`DATABASE`]. So a draft never holds a commit, and a marker with neither file means data loss.
+
+use std::fs::{self, DirBuilder, File, OpenOptions, Permissions, TryLockError};
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt, PermissionsExt};
+use std::path::{Path, PathBuf};
+
+use super::error::Fault;
+use super::header;
+
+const VERSION: u32 = 1;
+/// Followed by the version. The marker is empty, so it cannot be half written, and a flipped bit
+/// in a file cannot pass for a newer format.
+const MARKER_PREFIX: &str = "gossip-format-";
+pub(super) const DATABASE: &str = "gossip.redb";
+pub(super) const DRAFT: &str = "gossip.redb.new";
+
+const DIRECTORY_MODE: u32 = 0o700;
+const FILE_MODE: u32 = 0o600;
+
+/// What an acceptable directory holds.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum State {
+    /// Nothing, or the remains of an interrupted creation.
+    Vacant,
+    /// A marker and a database.
+    Complete,
+}
+
+/// A directory under an exclusive lock.
+#[derive(Debug)]
+pub(super) struct Directory {
+    path: PathBuf,
+    /// The lock is on the directory itself, since a lock file would modify a foreign one.
+    handle: File,
+}
+
+impl Directory {
+    /// Locks the directory, after creating it if it is missing.
+    pub(super) fn lock(path: &Path) -> Result<Self, Fault> {
+        match DirBuilder::new().recursive(true).mode(DIRECTORY_MODE).create(path) {
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => return Err(Fault::Foreign),
+            result => result?,
+        }
+        let handle = File::open(path)?;
+        match handle.try_lock() {
+            Ok(()) => Ok(Self { path: path.to_owned(), handle }),
+            Err(TryLockError::WouldBlock) => Err(Fault::Locked),
+            Err(TryLockError::Error(error)) => Err(error.into()),
+        }
+    }
+
+    pub(super) fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// Classifies the directory by its entries, the format version first.
+    pub(super) fn inspect(&self) -> Result<State, Fault> {
+        let (mut version, mut database, mut draft, mut others) = (None, false, false, false);
+        for entry in fs::read_dir(&self.path)? {
+            let entry = entry?;
+            match entry.file_name().to_str() {
+                Some("lost+found") => {}
+                Some(DATABASE) if entry.path().is_file() => database = true,
+                // Not a symbolic link: a draft is overwritten.
+                Some(DRAFT) if entry.file_type()?.is_file() => draft = true,
+                name => match name.and_then(marker_version) {
+                    Some(found) => version = version.max(Some(found)),
+                    None => others = true,
+                },
+            }
+        }
+        match version {
+            Some(version) if version > VERSION => Err(Fault::Newer(version)),
+            Some(_) if database => Ok(State::Complete),
+            Some(_) if draft => Ok(State::Vacant),
+            Some(_) => Err(Fault::corrupt(format!("{DATABASE} is missing"))),
+            None if database && self.database_is_ours()? => {
+                Err(Fault::corrupt(format!("{MARKER_PREFIX}{VERSION} is missing")))
+            }
+            None if database || others => Err(Fault::Foreign),
+            None => Ok(State::Vacant),
+        }
+    }
+
+    fn database_is_ours(&self) -> io::Result<bool> {
+        let mut start = [0; header::SEALED_BYTES];
+        match File::open(self.path.join(DATABASE))?.read_exact_at(&mut start, 0) {
+            Err(error) if error.kind() == ErrorKind::UnexpectedEof => Ok(false),
+            result => result.map(|()| header::is_sealed(&start)),
+        }
+    }
+
+    /// Opens the database file, or the draft in a vacant directory.
+    pub(super) fn open_database(&self, state: State) -> io::Result<File> {
+        match state {
+            State::Vacant => self.create_file(DRAFT),
+            State::Complete => {
+                File::options().read(true).write(true).open(self.path.join(DATABASE))
+            }
+        }
+    }
+
+    /// Turns the finished draft into the database. Each step is durable before the next.
+    pub(super) fn publish(&self) -> io::Result<()> {
+        // A mounted volume may belong to another user. The files are private regardless.
+        if let Err(error) = self.handle.set_permissions(Permissions::from_mode(DIRECTORY_MODE)) {
+            tracing::debug!(%error, "cannot make the data directory private");
+        }
+        self.sync_ancestors()?;
+        self.sync()?;
+        self.create_file(&format!("{MARKER_PREFIX}{VERSION}"))?.sync_all()?;
+        self.sync()?;
+        fs::rename(self.path.join(DRAFT), self.path.join(DATABASE))?;
+        self.sync()
+    }
+
+    /// Makes the directory's entries durable.
+    pub(super) fn sync(&self) -> io::Result<()> {
+        self.handle.sync_all()
+    }
+
+    /// Any ancestor may be new, from this attempt or from one that was killed.
+    fn sync_ancestors(&self) -> io::Result<()> {
+        use ErrorKind::{InvalidInput, PermissionDenied, ReadOnlyFilesystem};
+        for ancestor in fs::canonicalize(&self.path)?.ancestors().skip(1) {
+            match File::open(ancestor).and_then(|handle| handle.sync_all()) {
+                // Such a directory is not one that we created.
+                Err(error)
+                    if matches!(
+                        error.kind(),
+                        InvalidInput | PermissionDenied | ReadOnlyFilesystem
+                    ) => {}
+                result => result?,
+            }
+        }
+        Ok(())
+    }
+
+    fn create_file(&self, name: &str) -> io::Result<File> {
+        let mut options = OpenOptions::new();
+        options.read(true).write(true).create(true).truncate(false).mode(FILE_MODE);
+        options.open(self.path.join(name))
+    }
+}
+
+impl Drop for Directory {
+    fn drop(&mut self) {
+        // Closing is not enough while a forked child that has yet to exec shares the descriptor.
+        let _ = self.handle.unlock();
+    }
+}
+
+fn marker_version(name: &str) -> Option<u32> {
+    name.strip_prefix(MARKER_PREFIX)?.parse().ok().filter(|&version| version > 0)
+}

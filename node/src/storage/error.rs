@@ -1,0 +1,133 @@
+//! Why a data directory cannot be opened or written.
+
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+
+/// A data directory could not be opened or written.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum StorageError {
+    /// Another process, or another handle in this one, has the directory open. Nothing changed.
+    #[error("data directory {path} is in use by another node; nothing was changed")]
+    Locked {
+        /// The data directory.
+        path: PathBuf,
+    },
+    /// A file is damaged or missing. No stored data changed.
+    #[error("data directory {path} is corrupt: {detail}; nothing was changed")]
+    Corrupt {
+        /// The data directory.
+        path: PathBuf,
+        /// The check that failed.
+        detail: String,
+    },
+    /// The directory has a format that this release cannot read. Nothing changed.
+    #[error("data directory {path} has the newer format {version}; nothing was changed")]
+    Newer {
+        /// The data directory.
+        path: PathBuf,
+        /// The format version of the directory.
+        version: u32,
+    },
+    /// The path is not a directory, or holds another program's files. Nothing changed.
+    #[error("{path} is neither a data directory nor an empty directory; nothing was changed")]
+    Foreign {
+        /// The path that was given as the data directory.
+        path: PathBuf,
+    },
+    /// The disk is full, or a quota or file size limit is reached. Earlier commits are intact, and
+    /// the failed one is stored completely or not at all.
+    #[error("no space left for data directory {path}; data stored earlier is unchanged")]
+    Full {
+        /// The data directory.
+        path: PathBuf,
+    },
+    /// Any other I/O error. Earlier commits are intact, and the failed one is stored completely or
+    /// not at all.
+    #[error("cannot access data directory {path}; data stored earlier is unchanged")]
+    Io {
+        /// The data directory.
+        path: PathBuf,
+        /// The underlying error.
+        source: io::Error,
+    },
+}
+
+/// A [`StorageError`] without its path, so that `?` can convert to it.
+#[derive(Debug)]
+pub(super) enum Fault {
+    Locked,
+    Corrupt(String),
+    Newer(u32),
+    Foreign,
+    Io(io::Error),
+}
+
+impl Fault {
+    pub(super) fn corrupt(detail: impl Into<String>) -> Self {
+        Self::Corrupt(detail.into())
+    }
+
+    pub(super) fn invalid(reason: &str) -> Self {
+        Self::Io(io::Error::new(ErrorKind::InvalidInput, reason))
+    }
+
+    pub(super) fn at(self, path: &Path) -> StorageError {
+        let path = path.to_owned();
+        match self {
+            Self::Locked => StorageError::Locked { path },
+            Self::Corrupt(detail) => StorageError::Corrupt { path, detail },
+            Self::Newer(version) => StorageError::Newer { path, version },
+            Self::Foreign => StorageError::Foreign { path },
+            Self::Io(source) if is_full(&source) => StorageError::Full { path },
+            Self::Io(source) => StorageError::Io { path, source },
+        }
+    }
+}
+
+/// Whether `error` is `ENOSPC`, `EDQUOT` or `EFBIG`.
+pub(super) fn is_full(error: &io::Error) -> bool {
+    matches!(
+        error.kind(),
+        ErrorKind::StorageFull | ErrorKind::QuotaExceeded | ErrorKind::FileTooLarge
+    )
+}
+
+impl From<io::Error> for Fault {
+    fn from(error: io::Error) -> Self {
+        match error.kind() {
+            ErrorKind::UnexpectedEof => Self::corrupt("the database file is truncated"),
+            _ => Self::Io(error),
+        }
+    }
+}
+
+impl From<redb::Error> for Fault {
+    fn from(error: redb::Error) -> Self {
+        match error {
+            redb::Error::DatabaseAlreadyOpen => Self::Locked,
+            redb::Error::Io(error) => error.into(),
+            // redb's wording is about its repair, which means nothing to an operator.
+            redb::Error::Corrupted(reason) => {
+                tracing::debug!(reason, "redb found corruption");
+                Self::corrupt("a database page fails its checksum")
+            }
+            redb::Error::TableDoesNotExist(_) | redb::Error::TableTypeMismatch { .. } => {
+                Self::corrupt(error.to_string())
+            }
+            _ => Self::Io(io::Error::other(error.to_string())),
+        }
+    }
+}
+
+macro_rules! from_redb {
+    ($($error:ident),*) => {$(
+        impl From<redb::$error> for Fault {
+            fn from(error: redb::$error) -> Self {
+                redb::Error::from(error).into()
+            }
+        }
+    )*};
+}
+
+from_redb!(CommitError, DatabaseError, StorageError, TableError, TransactionError);

@@ -1,0 +1,96 @@
+//! A checksum for redb's file header, and the checks that must precede redb's own.
+//!
+//! redb keeps a tree of checksums over its pages, but none over the layout fields or the bit that
+//! selects the current commit. Damage there makes it panic or roll back. So every header is
+//! written together with a *seal*, a BLAKE3 hash in the unused bytes after it. Both lie in the
+//! first sector, which the disk writes atomically.
+//!
+//! The offsets are those of redb's file format 3, from its `page_store/header.rs`.
+
+use redb::StorageBackend;
+
+use super::error::Fault;
+
+pub(super) const PAGE_BYTES: u64 = 4096;
+pub(super) const HEADER_BYTES: usize = 320;
+pub(super) const SEALED_BYTES: usize = HEADER_BYTES + blake3::OUT_LEN;
+
+const MAGIC: &[u8] = b"redb\x1a\n\xa9\r\n";
+const FLAGS_OFFSET: usize = 9;
+const REGION_HEADER_PAGES_OFFSET: usize = 16;
+const REGION_DATA_PAGES_OFFSET: usize = 20;
+const FULL_REGIONS_OFFSET: usize = 24;
+const TRAILING_PAGES_OFFSET: usize = 28;
+const SLOTS_OFFSET: usize = 64;
+const SLOT_BYTES: usize = 128;
+
+const PRIMARY_SLOT_FLAG: u8 = 1;
+const RECOVERY_REQUIRED_FLAG: u8 = 2;
+
+/// Appends the seal to a header.
+pub(super) fn seal(header: &[u8; HEADER_BYTES]) -> [u8; SEALED_BYTES] {
+    let mut sealed = [0; SEALED_BYTES];
+    sealed[..HEADER_BYTES].copy_from_slice(header);
+    sealed[HEADER_BYTES..].copy_from_slice(&hash(header));
+    sealed
+}
+
+pub(super) fn is_sealed(start: &[u8; SEALED_BYTES]) -> bool {
+    start[HEADER_BYTES..] == hash(&start[..HEADER_BYTES])
+}
+
+fn hash(header: &[u8]) -> [u8; blake3::OUT_LEN] {
+    blake3::derive_key("gossip data directory header", header)
+}
+
+/// A header that is intact and matches the length of its file.
+#[derive(Debug)]
+pub(super) struct Header([u8; SEALED_BYTES]);
+
+impl Header {
+    pub(super) fn read(file: &dyn StorageBackend) -> Result<Self, Fault> {
+        let file_bytes = file.len()?;
+        if file_bytes < PAGE_BYTES {
+            return Err(Fault::corrupt("the database file is empty or truncated"));
+        }
+        let mut start = [0; SEALED_BYTES];
+        file.read(0, &mut start)?;
+        if start.starts_with(MAGIC) && start[HEADER_BYTES..] == [0; blake3::OUT_LEN] {
+            return Err(Fault::Foreign);
+        }
+        if !is_sealed(&start) {
+            return Err(Fault::corrupt("the database header fails its checksum"));
+        }
+        let header = Self(start);
+        // redb asserts both. A longer file is normal after a crash, because it grows first.
+        if u128::from(file_bytes / PAGE_BYTES) < header.pages() || file_bytes % PAGE_BYTES != 0 {
+            return Err(Fault::corrupt("the database file has the wrong length"));
+        }
+        Ok(header)
+    }
+
+    /// Returns a header under which redb verifies the current commit before it parses any page.
+    ///
+    /// redb does that only in a full repair, which it may skip if the two-phase flag is set.
+    /// Without the flag it falls back to the other commit slot, so both get the current commit.
+    pub(super) fn forcing_verification(&self) -> [u8; SEALED_BYTES] {
+        let mut bytes = self.0;
+        let primary = usize::from(bytes[FLAGS_OFFSET] & PRIMARY_SLOT_FLAG);
+        let [from, to] = [primary, 1 - primary].map(|slot| SLOTS_OFFSET + slot * SLOT_BYTES);
+        bytes.copy_within(from..from + SLOT_BYTES, to);
+        bytes[FLAGS_OFFSET] = RECOVERY_REQUIRED_FLAG;
+        bytes
+    }
+
+    /// The length of the file according to the header, including the header's own page.
+    fn pages(&self) -> u128 {
+        let field =
+            |at: usize| u128::from(u32::from_le_bytes([0, 1, 2, 3].map(|i| self.0[at + i])));
+        let region = |data_pages| match data_pages {
+            0 => 0,
+            _ => field(REGION_HEADER_PAGES_OFFSET) + data_pages,
+        };
+        1 + field(FULL_REGIONS_OFFSET) * region(field(REGION_DATA_PAGES_OFFSET))
+            + region(field(TRAILING_PAGES_OFFSET))
+    }
+}

@@ -1,0 +1,202 @@
+//! The tables of format 1, and how a [`Batch`] changes them. Integers are little-endian.
+//!
+//! | Table | Key | Body |
+//! |---|---|---|
+//! | `meta` | 0, 1, 2 | the first and the end index; the identity; the eviction record |
+//! | `messages` | the index after the row's last message | messages, each after its `u32` length |
+//! | `marks` | index / 1024 | a bitmap of read marks |
+//!
+//! Pruning deletes whole rows. The first index hides what remains of a partly pruned one.
+
+use std::collections::btree_map::{BTreeMap, Entry};
+use std::ops::{Bound, Range, RangeBounds};
+
+use redb::{ReadTransaction, ReadableTable, TableDefinition, WriteTransaction};
+
+use super::error::Fault;
+use super::row::{self, Rows};
+use super::{Batch, Contents};
+
+const META: TableDefinition<u64, &[u8]> = TableDefinition::new("meta");
+const MESSAGES: TableDefinition<u64, &[u8]> = TableDefinition::new("messages");
+const MARKS: TableDefinition<u64, &[u8]> = TableDefinition::new("marks");
+
+const BOUNDS_KEY: u64 = 0;
+const IDENTITY_KEY: u64 = 1;
+const EVICTED_KEY: u64 = 2;
+
+const MARKS_PER_ROW: u64 = 1024;
+type Bitmap = [u8; MARKS_PER_ROW as usize / 8];
+
+/// Creates the empty tables.
+pub(super) fn create(transaction: &WriteTransaction) -> Result<(), Fault> {
+    transaction.open_table(MESSAGES)?;
+    transaction.open_table(MARKS)?;
+    put_bounds(&mut transaction.open_table(META)?, &(0..0))
+}
+
+/// Reads everything, and checks that the messages are contiguous.
+pub(super) fn load(transaction: &ReadTransaction) -> Result<Contents, Fault> {
+    let meta = transaction.open_table(META)?;
+    let bounds = get_bounds(&meta)?;
+
+    let mut messages = Vec::new();
+    let mut next = bounds.start;
+    for entry in transaction.open_table(MESSAGES)?.iter()? {
+        let (end, stored) = entry?;
+        let end = end.value();
+        let packed = row::unpack(row::body(end, stored.value())?)?;
+        let pruned = end.checked_sub(next).and_then(|kept| (packed.len() as u64).checked_sub(kept));
+        let pruned = pruned.filter(|&count| count == 0 || messages.is_empty()).ok_or_else(gap)?;
+        messages.extend(packed[pruned as usize..].iter().map(|bytes| (bytes.to_vec(), false)));
+        next = end;
+    }
+    if next != bounds.end {
+        return Err(gap());
+    }
+
+    let marks = transaction.open_table(MARKS)?;
+    let mut bitmap = get_bitmap(&marks, bounds.start / MARKS_PER_ROW)?;
+    for (index, (_, read)) in bounds.clone().zip(&mut messages) {
+        if index % MARKS_PER_ROW == 0 {
+            bitmap = get_bitmap(&marks, index / MARKS_PER_ROW)?;
+        }
+        let (byte, mask) = bit(index);
+        *read = bitmap[byte] & mask != 0;
+    }
+
+    let (identity, evicted) = (row::get(&meta, IDENTITY_KEY)?, row::get(&meta, EVICTED_KEY)?);
+    Ok(Contents { identity, evicted, first: bounds.start, messages })
+}
+
+pub(super) fn apply(transaction: &WriteTransaction, batch: &Batch) -> Result<(), Fault> {
+    let mut meta = transaction.open_table(META)?;
+    let mut log = Log {
+        messages: transaction.open_table(MESSAGES)?,
+        marks: transaction.open_table(MARKS)?,
+        bounds: get_bounds(&meta)?,
+    };
+    if let Some(identity) = &batch.identity {
+        row::put(&mut meta, IDENTITY_KEY, identity.clone())?;
+    }
+    if let Some((below, evicted)) = &batch.prune {
+        log.prune(*below)?;
+        row::put(&mut meta, EVICTED_KEY, evicted.clone())?;
+    }
+    log.write(batch.first, &batch.messages)?;
+    log.mark(&batch.read)?;
+    put_bounds(&mut meta, &log.bounds)
+}
+
+/// The messages and their marks during a transaction.
+struct Log<'txn> {
+    messages: Rows<'txn>,
+    marks: Rows<'txn>,
+    /// The stored indexes.
+    bounds: Range<u64>,
+}
+
+impl Log<'_> {
+    fn prune(&mut self, below: u64) -> Result<(), Fault> {
+        let first = self.bounds.start.max(below);
+        self.bounds = first..self.bounds.end.max(first);
+        remove(&mut self.messages, ..=first)?;
+        remove(&mut self.marks, ..first / MARKS_PER_ROW)
+    }
+
+    fn write(&mut self, first: u64, messages: &[Vec<u8>]) -> Result<(), Fault> {
+        if messages.is_empty() {
+            return Ok(());
+        }
+        if first > self.bounds.end || first.checked_add(messages.len() as u64).is_none() {
+            return Err(Fault::invalid("the batch does not continue the stored messages"));
+        }
+        if first < self.bounds.end {
+            self.truncate(first.max(self.bounds.start))?;
+        }
+        // A retried batch may begin with messages that have been pruned since.
+        let pruned = (self.bounds.end - first).min(messages.len() as u64);
+        self.append(&messages[pruned as usize..])
+    }
+
+    fn append(&mut self, mut messages: &[impl AsRef<[u8]>]) -> Result<(), Fault> {
+        while !messages.is_empty() {
+            let before = messages.len();
+            let body = row::pack(&mut messages)?;
+            self.bounds.end += (before - messages.len()) as u64;
+            row::put(&mut self.messages, self.bounds.end, body)?;
+        }
+        Ok(())
+    }
+
+    /// Deletes messages and marks from `end` on, which must be within the bounds.
+    fn truncate(&mut self, end: u64) -> Result<(), Fault> {
+        let after = (Bound::Excluded(end), Bound::Unbounded);
+        let split = self.messages.range::<u64>(after)?.next().transpose()?.map(|row| row.0.value());
+        let Some(split_end) = split else { return Ok(()) };
+        let body = row::get(&self.messages, split_end)?.ok_or_else(gap)?;
+        let packed = row::unpack(&body)?;
+        let start = split_end.checked_sub(packed.len() as u64).filter(|&start| start <= end);
+        let start = start.ok_or_else(gap)?;
+
+        remove(&mut self.messages, after)?;
+        self.bounds.end = start.max(self.bounds.start);
+        self.append(&packed[(self.bounds.end - start) as usize..(end - start) as usize])?;
+
+        let key = end / MARKS_PER_ROW;
+        let mut bitmap = get_bitmap(&self.marks, key)?;
+        for (byte, mask) in (end % MARKS_PER_ROW..MARKS_PER_ROW).map(bit) {
+            bitmap[byte] &= !mask;
+        }
+        remove(&mut self.marks, key..)?;
+        row::put(&mut self.marks, key, bitmap.to_vec())
+    }
+
+    fn mark(&mut self, indexes: &[u64]) -> Result<(), Fault> {
+        let mut changed = BTreeMap::new();
+        for &index in indexes.iter().filter(|index| self.bounds.contains(index)) {
+            let key = index / MARKS_PER_ROW;
+            let bitmap = match changed.entry(key) {
+                Entry::Occupied(entry) => entry.into_mut(),
+                Entry::Vacant(entry) => entry.insert(get_bitmap(&self.marks, key)?),
+            };
+            let (byte, mask) = bit(index);
+            bitmap[byte] |= mask;
+        }
+        changed.into_iter().try_for_each(|(key, map)| row::put(&mut self.marks, key, map.to_vec()))
+    }
+}
+
+/// Unlike redb's `retain_in`, this does not allocate a copy of the tree's path for every row.
+fn remove(table: &mut Rows<'_>, keys: impl RangeBounds<u64>) -> Result<(), Fault> {
+    let keys = table.range(keys)?.map(|entry| entry.map(|(key, _)| key.value()));
+    for key in keys.collect::<Result<Vec<_>, _>>()? {
+        table.remove(key)?;
+    }
+    Ok(())
+}
+
+fn get_bounds(meta: &impl ReadableTable<u64, &'static [u8]>) -> Result<Range<u64>, Fault> {
+    match row::get(meta, BOUNDS_KEY)?.unwrap_or_default().as_chunks() {
+        (&[first, end], []) => Ok(u64::from_le_bytes(first)..u64::from_le_bytes(end)),
+        _ => Err(Fault::corrupt("the range of message indexes is missing")),
+    }
+}
+
+fn put_bounds(meta: &mut Rows<'_>, bounds: &Range<u64>) -> Result<(), Fault> {
+    row::put(meta, BOUNDS_KEY, [bounds.start, bounds.end].map(u64::to_le_bytes).concat())
+}
+
+fn get_bitmap(marks: &impl ReadableTable<u64, &'static [u8]>, key: u64) -> Result<Bitmap, Fault> {
+    let Some(body) = row::get(marks, key)? else { return Ok([0; size_of::<Bitmap>()]) };
+    body.try_into().map_err(|_| Fault::corrupt("a row of read marks has the wrong length"))
+}
+
+/// The byte and the mask of a message's mark within its bitmap.
+fn bit(index: u64) -> (usize, u8) {
+    ((index % MARKS_PER_ROW / 8) as usize, 1 << (index % 8))
+}
+
+fn gap() -> Fault {
+    Fault::corrupt("the message indexes are not contiguous")
+}

@@ -1,0 +1,378 @@
+//! Tests of a whole data directory, on real files.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+
+use rand::rngs::Xoshiro256PlusPlus;
+use rand::{RngExt, SeedableRng};
+use rustix::io::Errno;
+
+use super::directory::{DATABASE, DRAFT};
+use super::header::SEALED_BYTES;
+use super::testing::{Disk, Files, TempDir, appending, bytes};
+use super::{Batch, Contents, DataDir, StorageError};
+
+const MARKER: &str = "gossip-format-1";
+const PAGE_BYTES: usize = super::header::PAGE_BYTES as usize;
+
+fn rng(seed: u64) -> Xoshiro256PlusPlus {
+    Xoshiro256PlusPlus::seed_from_u64(seed)
+}
+
+fn files(entries: &[(&str, &[u8])]) -> Files {
+    entries.iter().map(|&(name, bytes)| (name.into(), bytes.to_vec())).collect()
+}
+
+/// A directory after several commits.
+struct Sample {
+    contents: Contents,
+    crashed: Files,
+    closed: Files,
+}
+
+impl Sample {
+    fn new() -> Self {
+        let (dir, mut rng) = (TempDir::new(), rng(1));
+        // Closing trims the file, which keeps the copies small and most of their pages in use.
+        drop(dir.open().unwrap());
+        let (mut data, mut contents) = dir.open().unwrap();
+        for count in [150, 1, 40, 3, 120, 2] {
+            let mut batch = appending(&mut rng, &contents, count);
+            batch.prune = Some((contents.end() / 4, bytes(&mut rng, 99)));
+            data.commit(&batch).unwrap();
+            contents.apply(&batch);
+        }
+        let crashed = dir.files();
+        drop(data);
+        Self { contents, crashed, closed: dir.files() }
+    }
+}
+
+/// Opens a directory with these files. If that fails, checks that they are untouched.
+fn open_copy(files: &Files) -> Result<Contents, StorageError> {
+    let dir = TempDir::with(files);
+    let result = dir.open().map(|(_, contents)| contents);
+    if let Err(error) = &result {
+        assert!(dir.files() == *files, "modified despite: {error}");
+        assert!(error.to_string().contains(dir.0.to_str().unwrap()));
+    }
+    result
+}
+
+#[test]
+fn creates_a_private_directory_with_its_parents() {
+    fn assert_send(_: &impl Send) {}
+    let mode = |path: &Path| fs::metadata(path).unwrap().permissions().mode() & 0o777;
+    let parent = TempDir::new();
+    let path = parent.0.join("a/b");
+    let (mut data, contents) = DataDir::open(&path).unwrap();
+    assert_send(&data);
+    assert_eq!(contents, Contents::default());
+    assert_eq!(fs::read_dir(&path).unwrap().count(), 2);
+    assert_eq!(mode(&path), 0o700);
+    assert_eq!([MARKER, DATABASE].map(|name| mode(&path.join(name))), [0o600; 2]);
+
+    data.commit(&Batch { identity: Some(b"me".to_vec()), ..Batch::default() }).unwrap();
+    drop(data);
+    assert_eq!(DataDir::open(&path).unwrap().1.identity.unwrap(), b"me");
+}
+
+#[test]
+fn lost_and_found_counts_as_empty() {
+    let dir = TempDir::new();
+    fs::create_dir(dir.0.join("lost+found")).unwrap();
+    assert_eq!(dir.open().unwrap().1, Contents::default());
+}
+
+#[test]
+fn random_batches_match_the_model() {
+    for seed in 0..4 {
+        let (dir, mut rng) = (TempDir::new(), rng(seed));
+        let (mut data, mut model) = dir.open().unwrap();
+        for step in 0..40 {
+            let count = [0, 1, 5, 200, 1100][rng.random_range(0..5)];
+            let mut batch = appending(&mut rng, &model, count);
+            if rng.random_ratio(1, 3) {
+                let end = model.end();
+                let below = [rng.random_range(0..=end), end.saturating_sub(9), end, end + 1500];
+                let below = below[rng.random_range(0..4)];
+                batch.prune = Some((below, bytes(&mut rng, 9000)));
+                batch.first = batch.first.max(below);
+            }
+            if rng.random_ratio(1, 3) {
+                batch.first = batch.first.saturating_sub(rng.random_range(0..count + 300));
+            }
+            if rng.random_ratio(1, 8) {
+                batch.messages.push(bytes(&mut rng, 70_000));
+            }
+            batch.read.extend([0, batch.first + batch.messages.len() as u64, u64::MAX]);
+            data.commit(&batch).unwrap();
+            model.apply(&batch);
+            if step % 2 == 1 {
+                drop(data);
+                let contents;
+                (data, contents) = dir.open().unwrap();
+                assert!(contents == model, "seed {seed}, step {step}");
+            }
+        }
+    }
+}
+
+#[test]
+fn stores_the_largest_message() {
+    let dir = TempDir::new();
+    let (mut data, mut model) = dir.open().unwrap();
+    let batch = Batch { messages: vec![vec![1], vec![2; 16 << 20], vec![3]], ..Batch::default() };
+    data.commit(&batch).unwrap();
+    model.apply(&batch);
+    drop(data);
+    assert!(dir.open().unwrap().1 == model);
+}
+
+#[test]
+fn refuses_a_gap_and_stores_nothing_of_the_batch() {
+    let dir = TempDir::new();
+    let (mut data, _) = dir.open().unwrap();
+    let batch =
+        Batch { identity: Some(vec![1]), first: 1, messages: vec![vec![2]], ..Batch::default() };
+    assert!(matches!(data.commit(&batch), Err(StorageError::Io { .. })));
+    data.commit(&Batch::default()).unwrap();
+    drop(data);
+    assert_eq!(dir.open().unwrap().1, Contents::default());
+}
+
+#[test]
+fn refuses_a_locked_directory() {
+    let dir = TempDir::new();
+    let holder = dir.open().unwrap();
+    let before = dir.files();
+    assert!(matches!(dir.open(), Err(StorageError::Locked { .. })));
+    assert!(dir.files() == before);
+    drop(holder);
+    dir.open().unwrap();
+}
+
+#[test]
+fn refuses_a_newer_format_before_reading_anything() {
+    let newer = files(&[(MARKER, b""), ("gossip-format-12", b""), (DATABASE, b"unknown")]);
+    assert!(matches!(open_copy(&newer), Err(StorageError::Newer { version: 12, .. })));
+}
+
+#[test]
+fn refuses_foreign_files() {
+    let other = TempDir::new();
+    let path = other.0.join("other.redb");
+    drop(redb::Database::create(&path).unwrap());
+    let redb = fs::read(&path).unwrap();
+    for foreign in [
+        files(&[(".profile", b"text")]),
+        files(&[("notes", b"text"), (DRAFT, b"")]),
+        files(&[(DATABASE, b"")]),
+        files(&[(DATABASE, &redb)]),
+        files(&[(DATABASE, &redb), (MARKER, b"")]),
+    ] {
+        let result = open_copy(&foreign);
+        assert!(matches!(result, Err(StorageError::Foreign { .. })), "{:?}", foreign.keys());
+    }
+    assert!(matches!(DataDir::open(&path), Err(StorageError::Foreign { .. })));
+    assert!(fs::read(&path).unwrap() == redb);
+}
+
+#[test]
+fn a_missing_or_empty_file_is_corrupt() {
+    let mut unmarked = Sample::new().closed;
+    unmarked.retain(|name, _| name != MARKER);
+    for damaged in [files(&[(MARKER, b"")]), files(&[(MARKER, b""), (DATABASE, b"")]), unmarked] {
+        assert!(matches!(open_copy(&damaged), Err(StorageError::Corrupt { .. })));
+    }
+}
+
+/// Damages the database file, and returns whether it is refused. If not, it must be fully usable.
+fn is_refused(
+    files: &Files,
+    contents: &Contents,
+    case: &str,
+    f: impl FnOnce(&mut Vec<u8>),
+) -> bool {
+    let mut files = files.clone();
+    f(files.get_mut(Path::new(DATABASE).as_os_str()).unwrap());
+    let dir = TempDir::with(&files);
+    match dir.open() {
+        Ok((mut data, found)) => {
+            assert!(found == *contents, "{case}: wrong contents");
+            data.commit(&appending(&mut rng(0), contents, 2)).unwrap();
+            false
+        }
+        Err(StorageError::Corrupt { .. }) => {
+            assert!(dir.files() == files, "{case}: modified");
+            true
+        }
+        Err(error) => panic!("{case}: {error:?}"),
+    }
+}
+
+#[test]
+fn any_damage_to_the_header_is_corrupt() {
+    let Sample { contents, crashed, closed } = Sample::new();
+    for files in [crashed, closed] {
+        // Bit 0 of byte 9 selects the previous commit.
+        for at in (0..32).chain((32..SEALED_BYTES).step_by(7)) {
+            assert!(is_refused(&files, &contents, "header", |file| file[at] ^= 1), "byte {at}");
+        }
+    }
+}
+
+fn damage_randomly(files: &Files, contents: &Contents) {
+    const SEEDS: u64 = 240;
+    let refused = (0..SEEDS).filter(|&seed| {
+        is_refused(files, contents, &format!("seed {seed}"), |file| {
+            let mut rng = rng(seed);
+            let used: Vec<_> =
+                (0..file.len()).step_by(PAGE_BYTES).filter(|&at| file[at] != 0).collect();
+            let [page, other] = [(); 2].map(|()| used[rng.random_range(0..used.len())]);
+            let len = file.len();
+            match seed % 8 {
+                0 => file[page + rng.random_range(0..PAGE_BYTES)] ^= rng.random_range(1..=255),
+                // Counts and offsets are at the start of a page.
+                1 => file[page + rng.random_range(0..4)] ^= rng.random_range(1..=255),
+                2 => file[page + rng.random_range(0..64)] ^= 1 << rng.random_range(0..8),
+                3 => file[page..][..PAGE_BYTES].fill(0),
+                4 => rng.fill(&mut file[page + 1..][..PAGE_BYTES - 1]),
+                5 => file.copy_within(other..other + PAGE_BYTES, page),
+                6 => file.resize(rng.random_range(0..len + len / 4), 0),
+                _ => file.resize(rng.random_range(0..len + len / 4) / PAGE_BYTES * PAGE_BYTES, 0),
+            }
+        })
+    });
+    // Damage to free space is harmless. Both outcomes must be common for the test to mean much.
+    let refused = refused.count() as u64;
+    assert!((SEEDS / 4..SEEDS - SEEDS / 20).contains(&refused), "{refused} refused");
+}
+
+#[test]
+fn damage_after_a_clean_close_is_harmless_or_corrupt() {
+    let sample = Sample::new();
+    damage_randomly(&sample.closed, &sample.contents);
+}
+
+#[test]
+fn damage_after_a_crash_is_harmless_or_corrupt() {
+    let sample = Sample::new();
+    damage_randomly(&sample.crashed, &sample.contents);
+}
+
+#[test]
+fn creation_survives_a_kill_at_any_step() {
+    for operations in 0.. {
+        let (dir, disk) = (TempDir::new(), Disk::default());
+        disk.state().fail_after = Some((operations, Errno::NOSPC));
+        match disk.open(&dir.0) {
+            Ok(_) => break,
+            Err(error) => assert!(matches!(error, StorageError::Full { .. }), "{error:?}"),
+        }
+        assert_eq!(dir.open().unwrap().1, Contents::default());
+        assert!(dir.files().keys().eq([MARKER, DATABASE]));
+    }
+    let before_rename = TempDir::with(&files(&[(MARKER, b""), (DRAFT, b"partial")]));
+    assert_eq!(before_rename.open().unwrap().1, Contents::default());
+    assert!(before_rename.files().keys().eq([MARKER, DATABASE]));
+}
+
+#[test]
+fn recovery_and_closing_survive_a_kill_at_any_step() {
+    let Sample { contents, crashed, closed } = Sample::new();
+    for files in [crashed, closed] {
+        for operations in 0.. {
+            let (dir, disk) = (TempDir::with(&files), Disk::default());
+            disk.state().fail_after = Some((operations, Errno::IO));
+            drop(disk.open(&dir.0));
+            assert!(dir.open().unwrap().1 == contents, "after {operations} operations");
+            if disk.state().fail_after.is_some_and(|(left, _)| left > 0) {
+                break;
+            }
+        }
+    }
+}
+
+#[test]
+fn a_commit_that_fails_at_any_step_is_atomic_and_can_be_retried() {
+    let Sample { contents: before, closed, .. } = Sample::new();
+    let mut batch = appending(&mut rng(2), &before, 400);
+    batch.prune = Some((before.end() - 10, vec![1]));
+    batch.messages.push(vec![7; 200_000]); // The file has to grow.
+    let mut after = before.clone();
+    after.apply(&batch);
+
+    let mut stored_despite_failure = false;
+    for operations in 0.. {
+        let (dir, disk) = (TempDir::with(&closed), Disk::default());
+        let (mut data, _) = disk.open(&dir.0).unwrap();
+        let errno = [Errno::NOSPC, Errno::DQUOT, Errno::FBIG, Errno::IO][operations as usize % 4];
+        disk.state().fail_after = Some((operations, errno));
+        if data.commit(&batch).is_ok() {
+            break;
+        }
+        let killed = open_copy(&dir.files()).unwrap();
+        assert!(killed == before || killed == after, "after {operations} operations");
+        stored_despite_failure |= killed == after;
+
+        // The same failure again, then one that interrupts the reopening or the second attempt.
+        for left in [0, operations / 2] {
+            disk.state().fail_after = Some((left, errno));
+            match data.commit(&batch) {
+                Err(StorageError::Io { .. }) if errno == Errno::IO => {}
+                Err(StorageError::Full { .. }) if errno != Errno::IO => {}
+                result => panic!("{errno} after {operations} operations: {result:?}"),
+            }
+        }
+        assert!(matches!(dir.open(), Err(StorageError::Locked { .. })));
+
+        disk.state().fail_after = None;
+        data.commit(&batch).unwrap();
+        drop(data);
+        assert!(dir.open().unwrap().1 == after, "after {operations} operations");
+    }
+    assert!(stored_despite_failure);
+}
+
+#[test]
+fn a_retry_on_a_full_disk_does_not_scan_the_file() {
+    let Sample { contents, crashed, .. } = Sample::new();
+    // The first batch fails in a write, the second in growing the file.
+    for bytes in [10, 4 << 20] {
+        let (dir, disk) = (TempDir::with(&crashed), Disk::default());
+        let (mut data, _) = disk.open(&dir.0).unwrap();
+        let batch =
+            Batch { first: contents.end(), messages: vec![vec![1; bytes]], ..Batch::default() };
+        disk.state().fail_after = Some((0, Errno::NOSPC));
+        assert!(matches!(data.commit(&batch), Err(StorageError::Full { .. })));
+        disk.state().bytes_read = 0;
+        assert!(matches!(data.commit(&batch), Err(StorageError::Full { .. })));
+        assert!(disk.state().bytes_read <= 1);
+    }
+}
+
+#[test]
+fn a_stream_keeps_the_file_size_flat_with_two_syncs_per_commit() {
+    const RETAINED: u64 = 5000;
+    const BATCH: u64 = 250;
+    let (dir, disk) = (TempDir::new(), Disk::default());
+    let (mut data, _) = disk.open(&dir.0).unwrap();
+    let mut batch = Batch { messages: vec![vec![1; 150]; BATCH as usize], ..Batch::default() };
+    let mut peaks = Vec::new();
+    for _ in 0..10 {
+        let mut peak = 0;
+        disk.state().syncs = 0;
+        for _ in 0..RETAINED / BATCH {
+            batch.prune = Some((batch.first.saturating_sub(RETAINED), vec![0; 40]));
+            batch.read = (batch.first..batch.first + BATCH).collect();
+            data.commit(&batch).unwrap();
+            batch.first += BATCH;
+            peak = peak.max(fs::metadata(dir.0.join(DATABASE)).unwrap().len());
+        }
+        peaks.push(peak);
+    }
+    assert!(peaks[9] <= peaks[1].max(peaks[2]), "{peaks:?}");
+    assert_eq!(u64::from(disk.state().syncs), 2 * RETAINED / BATCH);
+}
