@@ -10,7 +10,7 @@
 //!
 //! Use [`client::Client`] to connect, [`payloads::PayloadClient`] for binary or large messages, and
 //! [`cluster::ClusterClient`] for queries about the whole cluster. The node's side is in
-//! [`server`].
+//! [`server`]. All four need the `control` feature.
 
 use std::fmt;
 
@@ -20,17 +20,24 @@ use gossip_protocol::{
 };
 use serde::{Deserialize, Serialize};
 
+#[cfg(feature = "control")]
 pub mod client;
+#[cfg(feature = "control")]
 pub mod cluster;
+#[cfg(feature = "control")]
 pub mod frame;
+#[cfg(feature = "control")]
 #[doc(hidden)]
 pub mod fuzzing_frames;
+#[cfg(feature = "control")]
 pub mod payloads;
+#[cfg(feature = "control")]
 pub mod server;
 
 /// The maximum frame length in either direction, not counting one large payload in a response.
 pub const FRAME_BYTES_MAX: u32 = 1 << 20;
 /// The maximum length of a response. A page of messages ends after its first large payload.
+#[cfg(feature = "control")]
 const RESPONSE_BYTES_MAX: u32 = FRAME_BYTES_MAX + gossip_protocol::MESSAGE_BYTES_MAX as u32;
 
 /// The control protocol version. Client and node must use the same one.
@@ -53,6 +60,32 @@ impl Token {
     pub fn of(key: &Key) -> Self {
         Self(blake3::derive_key("gossip-network 2026 control token v1", &key.0))
     }
+}
+
+/// A node could not write to its data directory, for example because the disk is full.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[error("{reason}")]
+#[non_exhaustive]
+pub struct StorageFailure {
+    /// The cause, which names the directory.
+    pub reason: String,
+    /// Whether the message was relayed before the write failed. It is then delivered unless the
+    /// nodes that have it crash. Otherwise it was refused.
+    pub was_relayed: bool,
+}
+
+/// The most bytes of a payload that count as short.
+pub(crate) const SHORT_BYTES_MAX: usize = gossip_protocol::Query::PAYLOAD_BYTES_MAX;
+/// A survey ends after this many timeouts; see [`gossip_protocol::Node::survey`].
+pub(crate) const SURVEY_TIMEOUTS: u32 = 10;
+
+/// Why the node gave no answer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Unanswered {
+    /// It may answer later.
+    Busy,
+    /// It has stopped, or the client has hung up.
+    Closed,
 }
 
 /// The first frame of a connection.

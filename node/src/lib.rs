@@ -1,102 +1,110 @@
-//! A gossip node on a UDP socket, built on std threads without an async runtime.
+//! Reliable broadcast for your program: a gossip node on a UDP socket and std threads.
 //!
-//! This crate drives a [`gossip_protocol::Node`] with real sockets and clocks. [`runtime`] runs
-//! the node, and [`control`] lets other threads and processes send it requests. Configuration and
-//! event types come from the `gossip-network-protocol` crate, which you also need to depend on.
-//!
-//! # Embedding a node
-//!
-//! 1. Build a [`Config`](gossip_protocol::Config) and validate it.
-//! 2. Call [`Runtime::bind`](runtime::Runtime::bind), then take a subscription and a
-//!    [`Stopper`](runtime::Stopper) from the result.
-//! 3. Call [`Runtime::run`](runtime::Runtime::run) on a dedicated thread.
-//! 4. Send messages and queries through a [`Client`](control::client::Client).
+//! A message handed to any node reaches all of them. Each sender's messages arrive in order, and
+//! any that are lost are reported as a gap.
 //!
 //! ```no_run
-//! use std::error::Error;
-//! use std::fs::File;
-//! use std::io::Read;
-//! use std::thread;
-//! use std::time::Duration;
+//! use gossip_node::{Builder, Item, read_key};
 //!
-//! use gossip_node::control::client::Client;
-//! use gossip_node::control::{Request, Token};
-//! use gossip_node::runtime::{Options, Runtime, clock};
-//! use gossip_protocol::{Config, Event, Key, NodeId, PeerAddr, Start, incarnation_at};
-//!
-//! fn main() -> Result<(), Box<dyn Error>> {
-//!     let key = Key([7; 32]); // In production, load a random secret shared by all nodes.
-//!     let mut nonce = [0; 16];
-//!     File::open("/dev/urandom")?.read_exact(&mut nonce)?;
-//!     let start = Start { incarnation: incarnation_at(clock::now().wall), nonce };
-//!     let mut config = Config::new(NodeId(1), start, key, 1);
-//!     config.neighbours.push(PeerAddr { node: NodeId(2), addr: "127.0.0.1:7002".parse()? });
-//!     config.validate()?;
-//!
-//!     let listen = "127.0.0.1:7001".parse()?;
-//!     let options = Options { config, faults: Vec::new(), listen, confirm_within: None };
-//!     let mut runtime = Runtime::bind(options)?;
-//!     let (events, stopper) = (runtime.subscribe(), runtime.stopper());
-//!     let node = thread::Builder::new().spawn(move || runtime.run(&mut |_, _| {}))?;
-//!
-//!     // The control port is on loopback TCP, with the same number as the UDP port.
-//!     let mut client = Client::connect(listen, &Token::of(&key), Duration::from_secs(5))?;
-//!     let response = client.ask(&Request::Send { texts: vec!["hello".into()], relays: 1 })?;
-//!     println!("{response:?}");
-//!
-//!     while let Ok(notification) = events.wait(Duration::from_secs(10)) {
-//!         if let Some(Event::Delivered { id, payload, .. }) = notification.event {
-//!             println!("{id}: {}", String::from_utf8_lossy(&payload));
-//!         }
+//! # fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! let node = Builder::new(read_key("cluster.key")?).join(["seed:7000"]).spawn()?;
+//! node.send("cache", b"user:42")?;
+//! for item in node.subscribe("cache")? {
+//!     match item {
+//!         Item::Message(message) => println!("invalidate {:?}", message.payload),
+//!         Item::Gap(gap) => println!("missed {gap}: invalidate everything"),
 //!     }
-//!     stopper.stop();
-//!     Ok(node.join().expect("the node thread panicked")?)
 //! }
+//! # Ok(())
+//! # }
 //! ```
 //!
-//! # Joining a cluster
+//! [`Builder`] has the options, and [`Handle`] the operations. The library installs no signal
+//! handler and prints nothing. `examples/` has two complete programs.
 //!
-//! [`Runtime::bind_in_cluster`](runtime::Runtime::bind_in_cluster) takes
-//! [seeds](discovery::Seed) instead of fixed neighbours, and the node picks random neighbours by
-//! itself. [`draw_number`](runtime::draw_number) spares you from assigning numbers.
-//! [`ClusterClient`](control::cluster::ClusterClient) queries all members through any one of them.
+//! # Features
 //!
-//! # Binary and large messages
+//! None is on by default.
 //!
-//! [`PayloadClient`](control::payloads::PayloadClient) sends any bytes as one message, up to
-//! [`Limits::message_bytes_max`](gossip_protocol::Limits::message_bytes_max): 4 MiB by default.
-//! Subscribers and [`Client`](control::client::Client) get such payloads whole.
+//! | Feature | Adds |
+//! |---|---|
+//! | `storage` | `Builder::data_dir`: identity and messages survive restarts and crashes |
+//! | `control` | `Builder::control_port`, through which the `gossip` program can inspect the node, and its clients in [`control`] |
+//! | `metrics` | `Builder::metrics`: Prometheus metrics and health probes |
 //!
-//! # Back-pressure
+//! # Sending
 //!
-//! [`Request::Send`](control::Request::Send) blocks while the send window is closed, for up to two
-//! seconds. It may accept only some of the messages: [`Response::Sent`](control::Response::Sent)
-//! lists their ids, and you resend the rest.
+//! A payload is any bytes, from one to [`Limits::message_bytes_max`]: 4 MiB by default.
+//! [`Handle::send`] blocks while the network cannot keep up, [`Handle::send_timeout`] and
+//! [`Handle::try_send`] give up, and [`Handle::send_all`] is for bursts. A returned id means that
+//! this node has the message. [`Handle::send_confirmed`] also waits until other nodes do.
 //!
-//! A slow neighbour holds senders only when it is about to fall out of retention, and
-//! [`Runtime::set_slow_peers`](runtime::Runtime::set_slow_peers) can turn that off.
-//! [`PayloadClient::send`](control::payloads::PayloadClient::send) waits for as long as that lasts,
-//! whereas `Request::Send` still gets one short message through every two seconds.
+//! # Receiving
 //!
-//! Receiving applies no back-pressure. A subscriber that falls behind loses events and is given
-//! their count. It can still fetch retained messages with
-//! [`Request::Messages`](control::Request::Messages).
+//! A [`Subscription`] is a cursor over the node's store, not a queue. It includes the node's own
+//! messages, and begins with those that are retained, in the order of their [`Stamp`]s and marked as
+//! [replayed](Message::replayed). After that, messages of different senders may come in a different
+//! order on each node. Stamps are the same everywhere, so "highest stamp wins" converges.
 //!
-//! # Monitoring
+//! A [`Gap`] names messages that were evicted before they were read, or that no peer could supply
+//! within the [gap timeout](Builder::gap_timeout). They may have had any topic.
 //!
-//! [`Runtime::serve_metrics`](runtime::Runtime::serve_metrics) serves Prometheus metrics and health
-//! probes. [`Runtime::run_with_notices`](runtime::Runtime::run_with_notices) reports conditions
-//! that are worth logging.
+//! To continue after your program restarts, save a [`Cursor`] and pass it in [`StartAt::Cursor`].
+//! Delivery is then at least once, and ids tell duplicates apart.
 //!
-//! The node also emits [`tracing`] events for peer changes, notices, DNS failures and send errors,
-//! never with payloads. Most come from the socket loop, so a subscriber must not block.
+//! ```no_run
+//! # use std::time::Duration;
+//! # use gossip_node::{Cursor, Error, Handle, Item, StartAt};
+//! # fn handle(_: &Item) {}
+//! # fn save(_: &Cursor) {}
+//! # fn consume(node: &Handle, mut cursor: Cursor) -> Result<(), Error> {
+//! let mut reader = node.reader(Some("orders"), StartAt::Cursor(cursor.clone()))?;
+//! while let Some(batch) = reader.read(Duration::from_secs(60)) {
+//!     for item in &batch.items {
+//!         handle(item);
+//!         cursor.advance(item);
+//!     }
+//!     cursor.extend(batch.skipped);
+//!     save(&cursor); // It implements `serde::Serialize`.
+//! }
+//! # Ok(())
+//! # }
+//! ```
 //!
 //! # Shutting down
 //!
-//! [`Stopper::stop`](runtime::Stopper::stop) makes the node leave gracefully. `run` returns once
-//! its messages are acknowledged or the leave timeout expires. Messages are held only in memory.
+//! [`Handle::shutdown`] hands over the messages that only this node has, leaves the network and
+//! reports any that may be lost. Dropping the last handle does the same, and logs the result.
+//!
+//! # Logging
+//!
+//! The node emits [`tracing`] events for peer changes, gaps, DNS failures and disk or send errors,
+//! never with payloads. Most come from the socket loop, so a subscriber must not block.
 
 mod addresses;
+mod builder;
 pub mod control;
 pub mod discovery;
+mod handle;
+mod key;
+#[cfg(any(feature = "control", feature = "metrics"))]
+mod listener;
 pub mod runtime;
+#[cfg(feature = "storage")]
+mod storage;
+mod subscription;
+
+pub use builder::{Builder, SpawnError};
+pub use control::StorageFailure;
+/// The sans-IO core, with the types of all further options and reports.
+pub use gossip_protocol as protocol;
+pub use gossip_protocol::{
+    Batch, Cursor, Gap, Item, Key, Limits, Message, MessageId, NodeId, Refused, Stamp, StartAt,
+};
+pub use handle::{Error, Handle};
+pub use key::{parse_key, read_key};
+pub use runtime::readers::Reader;
+pub use runtime::shutdown::ShutdownError;
+#[cfg(feature = "storage")]
+pub use storage::StorageError;
+pub use subscription::Subscription;

@@ -1,5 +1,8 @@
 //! The socket loop that drives a [`Node`], and its supporting threads.
 //!
+//! Most programs need only [`Builder`](crate::Builder). Use [`Runtime`] to run the loop on a thread of
+//! your own, or to see every event.
+//!
 //! ```text
 //!                    datagrams
 //!                        │
@@ -8,8 +11,10 @@
 //!        │  └──────────────────────► subscribers' channels
 //!        └── commands, one crossbeam channel
 //!             ▲
+//!   handles: their callers' threads, and one per subscription
 //!   control: accept ─► one thread per connection          (threads of `control::server`)
 //!   seeds: one resolver thread per host name
+//!   storage: one thread that writes to the data directory
 //! ```
 //!
 //! The loop blocks in `recv`, with the node's next deadline as the read timeout. A thread that
@@ -17,15 +22,15 @@
 //! node without a lock and contains no protocol logic.
 
 use std::io::{self, ErrorKind};
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
-use crossbeam_channel::{Receiver, Sender, bounded};
+use crossbeam_channel::Sender;
 use gossip_protocol::{
-    Config, Event, FaultCounts, FaultRule, Faults, Monotonic, Node, Notice, Now, Outputs,
-    SlowPeers, Survey, SurveyId, Wall,
+    Config, DeliveryOptions, Event, FaultCounts, FaultRule, Faults, MessageId, Monotonic, Node,
+    Notice, Now, Outputs, SlowPeers, Survey, SurveyId, Wall,
 };
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
@@ -33,29 +38,39 @@ use rustix::net::RecvFlags;
 use rustix::net::sockopt::{Timeout, set_socket_timeout};
 use serde::{Deserialize, Serialize};
 
-use crate::control::payloads::Excerpt;
-use crate::control::{Request, Response, Token, server};
-
-mod admission;
+pub(crate) mod admission;
 pub mod clock;
 mod cluster;
-mod command_queue;
+pub(crate) mod command_queue;
+#[cfg(feature = "control")]
+mod control_port;
 mod event_log;
+#[cfg(feature = "metrics")]
 mod exporter;
+#[cfg(feature = "storage")]
+mod journal;
+#[cfg(feature = "metrics")]
 mod metrics;
+pub(crate) mod readers;
+pub(crate) mod replicas;
 mod send_errors;
+pub(crate) mod shutdown;
 mod socket;
 mod sources;
 mod subscribers;
 
 pub use crate::addresses::canonical;
 use crate::addresses::reachable;
-use admission::{Admission, Texts};
+use admission::Admission;
+use clock::Clock;
 use cluster::Cluster;
 pub use cluster::{ClusterConfig, DRAWN_NUMBERS, draw_number};
 pub use command_queue::Stopper;
-use command_queue::{Command, CommandQueue};
+use command_queue::{CommandQueue, Commands};
 use event_log::EventLog;
+use readers::Readers;
+use replicas::ReplicaWaits;
+pub use shutdown::HANDOVER_TIMEOUT;
 use socket::{Arrival, Socket};
 pub use subscribers::{Events, Told};
 use subscribers::{Subscriber, Subscribers};
@@ -69,8 +84,6 @@ const LONE_MAX: u8 = 8;
 const DRAIN_MAX: usize = 64;
 /// The most commands served between two socket reads.
 const COMMANDS_PER_TURN: usize = 16;
-/// The capacity of the command queue.
-const COMMANDS_MAX: usize = 256;
 /// The longest wait if there is no deadline.
 const WAIT_MAX: Duration = Duration::from_secs(60);
 /// The minimum read timeout.
@@ -89,8 +102,8 @@ pub struct Options {
     pub faults: Vec<FaultRule>,
     /// The UDP address to bind. The control port uses the same port number on 127.0.0.1.
     pub listen: SocketAddr,
-    /// If set, the node exits unless it gets [`Request::Confirm`] within this time, so that a
-    /// launcher that crashes leaves no orphans.
+    /// If set, the node exits unless it gets [`Request::Confirm`](crate::control::Request) within
+    /// this time, so that a launcher that crashes leaves no orphans.
     pub confirm_within: Option<Duration>,
 }
 
@@ -118,20 +131,23 @@ pub enum Error {
 }
 
 /// A node with its sockets bound, ready to run.
-#[derive(Debug)]
 pub struct Runtime {
     socket: Socket,
-    node: Node,
+    pub(crate) node: Node,
+    pub(crate) clock: Clock,
     /// The fault injector between the node and the socket.
-    faults: Faults,
+    pub(crate) faults: Faults,
     number: gossip_protocol::NodeId,
-    queue: Arc<CommandQueue>,
-    commands: Receiver<Command>,
+    delivery: Option<DeliveryOptions>,
+    pub(crate) queue: Arc<CommandQueue>,
+    commands: Commands,
     subscribers: Subscribers,
+    readers: Readers,
+    replica_waits: ReplicaWaits,
     /// Messages waiting for the send window.
     admission: Admission,
-    /// Responses to send after the next flush.
-    replies: Vec<(Sender<Response>, Response)>,
+    /// Replies to send after the next flush.
+    after_flush: Vec<Box<dyn FnOnce() + Send>>,
     /// The running surveys, and where their results go.
     surveys: Vec<(SurveyId, Sender<Option<Survey>>)>,
     cluster: Option<Box<Cluster>>,
@@ -147,54 +163,68 @@ pub struct Runtime {
     /// Whether to yield the CPU after that.
     yields: bool,
     state: State,
-    _control: server::Accepting,
+    handover_timeout: Duration,
+    /// The messages that the handover did not place.
+    unshared: Vec<MessageId>,
+    #[cfg(feature = "control")]
+    control: Option<crate::control::server::Accepting>,
+    #[cfg(feature = "metrics")]
+    exporters: std::sync::Mutex<Vec<crate::listener::Listening>>,
+    #[cfg(feature = "storage")]
+    journal: Option<Box<journal::Journal>>,
+}
+
+impl std::fmt::Debug for Runtime {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let mut fields = f.debug_struct("Runtime");
+        fields.field("node", &self.number).field("addr", &self.local_addr()).finish_non_exhaustive()
+    }
 }
 
 /// The lifecycle state of the loop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
     Running,
+    /// Running, without new messages, until peers have this node's own.
+    HandingOver {
+        until: Monotonic,
+    },
     /// Running until the graceful leave completes.
     Leaving,
     Ended,
 }
 
 impl Runtime {
-    /// Binds the UDP socket and starts the control server.
+    /// Binds the UDP socket and, with the `control` feature, the control port.
     ///
     /// # Errors
     ///
     /// Fails if a port is in use, the address is not local, or a socket or thread cannot be
     /// created. Nothing stays bound on failure.
     pub fn bind(options: Options) -> Result<Self, Error> {
-        Self::bind_with(&options, |now| Node::new(&options.config, now))
+        let new = |now| Node::new(&options.config, now);
+        let mut runtime = Self::bind_with(&options, Clock::default(), new)?;
+        runtime.open_default_ports(&options.config)?;
+        Ok(runtime)
     }
 
-    fn bind_with(options: &Options, node: impl FnOnce(Now) -> Node) -> Result<Self, Error> {
-        let token = Token::of(&options.config.key);
+    #[cfg_attr(not(feature = "control"), expect(unused_variables, reason = "it has none"))]
+    fn open_default_ports(&mut self, config: &Config) -> Result<(), Error> {
+        #[cfg(feature = "control")]
+        self.open_control_port(config)?;
+        Ok(())
+    }
+
+    fn bind_with(
+        options: &Options,
+        clock: Clock,
+        node: impl FnOnce(Now) -> Node,
+    ) -> Result<Self, Error> {
         let socket = Socket::bind(options.listen, options.config.timing.suspect_after)
             .map_err(|error| bind_error(error, options.listen))?;
-        let io = |what| move |error| Error::Io(what, error);
-        let local = socket.local_addr();
-        let control_addr = SocketAddr::from((Ipv4Addr::LOCALHOST, local.port()));
-        let listener = TcpListener::bind(control_addr).map_err(|error| {
-            match bind_error(error, control_addr) {
-                Error::PortTaken(addr) => Error::ControlPortTaken(addr),
-                error => error,
-            }
-        })?;
-        let (sender, commands) = bounded(COMMANDS_MAX);
-        let wake = socket.try_clone().map_err(io("clone the socket"))?;
-        let queue =
-            Arc::new(CommandQueue::new(sender, wake, reachable(local), &options.config.limits));
-        let services = server::Services {
-            node: Arc::clone(&queue) as _,
-            cluster: Some(Arc::clone(&queue) as _),
-            payloads: Some(Arc::clone(&queue) as _),
-        };
-        let control = server::spawn_services(listener, token, services)
-            .map_err(io("start the control thread"))?;
-        let now = clock::now();
+        let wake = socket.try_clone().map_err(|error| Error::Io("clone the socket", error))?;
+        let (queue, commands) = CommandQueue::new(wake, reachable(socket.local_addr()));
+        let now = clock.now();
         let mut faults = Faults::new(&options.config);
         faults.set(&options.faults);
         Ok(Self {
@@ -206,7 +236,11 @@ impl Runtime {
             commands,
             subscribers: Subscribers::default(),
             admission: Admission::default(),
-            replies: Vec::new(),
+            after_flush: Vec::new(),
+            clock,
+            delivery: None,
+            readers: Readers::default(),
+            replica_waits: ReplicaWaits::default(),
             surveys: Vec::new(),
             cluster: None,
             log: EventLog::default(),
@@ -217,7 +251,14 @@ impl Runtime {
             fanned_out: false,
             yields: options.confirm_within.is_some(),
             state: State::Running,
-            _control: control,
+            handover_timeout: HANDOVER_TIMEOUT,
+            unshared: Vec::new(),
+            #[cfg(feature = "control")]
+            control: None,
+            #[cfg(feature = "metrics")]
+            exporters: std::sync::Mutex::default(),
+            #[cfg(feature = "storage")]
+            journal: None,
         })
     }
 
@@ -233,6 +274,13 @@ impl Runtime {
         self.socket.local_addr()
     }
 
+    /// Returns the node's number and incarnation, which are part of its message ids.
+    #[must_use]
+    pub fn origin(&self) -> gossip_protocol::Origin {
+        let info = self.node.member_info();
+        gossip_protocol::Origin { node: info.node, incarnation: info.incarnation }
+    }
+
     /// Returns a handle for stopping [`Runtime::run`] from another thread.
     #[must_use]
     pub fn stopper(&self) -> Stopper {
@@ -245,15 +293,36 @@ impl Runtime {
         self.node.set_slow_peers(slow_peers);
     }
 
-    /// Subscribes to all events, including message deliveries.
+    /// Sets the gap timeout and the retention by age.
+    pub fn set_delivery(&mut self, options: DeliveryOptions) {
+        self.delivery = Some(options);
+        self.node.set_delivery(self.clock.now(), options);
+    }
+
+    /// Subscribes to all events, including message deliveries, for monitoring. To process every
+    /// message, use [`Handle::subscribe`](crate::Handle::subscribe).
     ///
     /// A slow subscriber never blocks the node. Once 4,096 events or about 4 MiB of payloads are
     /// queued, further events are dropped and counted in [`Told::lost`]. Payloads above 64 KiB have
     /// their own limit of about 32 MiB.
     pub fn subscribe(&mut self) -> Events {
         let (subscriber, events) = Subscriber::new();
-        self.subscribers.add(subscriber);
+        self.add_subscriber(subscriber);
         events
+    }
+
+    /// Like [`Runtime::subscribe`], with the gaps that the node finds; see [`Events::wait_with_gap`].
+    pub fn subscribe_with_gaps(&mut self) -> Events {
+        let (mut subscriber, events) = Subscriber::new();
+        subscriber.gets_gaps = true;
+        self.add_subscriber(subscriber);
+        events
+    }
+
+    fn add_subscriber(&mut self, subscriber: Subscriber) {
+        self.subscribers.add(subscriber);
+        // Enable this now, because a send may be accepted in the same iteration.
+        self.node.tell_messages(true);
     }
 
     /// Runs the node on the current thread until it is stopped or has left.
@@ -264,7 +333,9 @@ impl Runtime {
     /// # Errors
     ///
     /// Returns [`Error::NotConfirmed`] or [`Error::NumberTaken`], or [`Error::Io`] if a resolver
-    /// thread cannot be spawned. Socket errors count as datagram loss and do not stop the node.
+    /// thread cannot be spawned or the shutdown loses messages. Convert it to a
+    /// [`ShutdownError`](crate::ShutdownError) for their ids. Socket errors count as datagram loss
+    /// and do not stop the node.
     pub fn run(self, on_event: &mut dyn FnMut(Wall, &Event)) -> Result<(), Error> {
         self.run_with_notices(on_event, &mut |_, _| {})
     }
@@ -279,26 +350,39 @@ impl Runtime {
         on_event: &mut dyn FnMut(Wall, &Event),
         on_notice: &mut dyn FnMut(Wall, Notice),
     ) -> Result<(), Error> {
-        self.start_discovery()?;
+        let ended = self.start_discovery().and_then(|()| self.run_loop(on_event, on_notice));
+        let finished =
+            self.finish().map_err(|error| Error::Io("stop cleanly", io::Error::other(error)));
+        let now = self.clock.now();
+        // Before the readers' requests are dropped: they continue with the stopped node.
+        self.commands.close(self.node);
+        self.subscribers.finish(now.wall, clock::monotonic);
+        ended.and(finished)
+    }
+
+    fn run_loop(
+        &mut self,
+        on_event: &mut dyn FnMut(Wall, &Event),
+        on_notice: &mut dyn FnMut(Wall, Notice),
+    ) -> Result<(), Error> {
         let mut buffer = vec![0; 1 << 16];
         let mut out = Outputs::default();
-        let (mut now, mut ended) = (clock::now(), Ok(()));
+        let (mut now, mut ended) = (self.clock.now(), Ok(()));
         while self.state != State::Ended {
             self.node.tell_messages(!self.subscribers.is_empty());
             now = self.receive(now, &mut buffer, &mut out);
             if self.serve() {
-                now = clock::now();
+                now = self.clock.now();
             }
-            self.admission.open(now, &mut self.node, &mut self.replies);
+            self.admission.open(now, &mut self.node);
+            self.replica_waits.serve(now, &mut self.node);
+            self.check_handover(now);
             if self.node.deadline().is_some_and(|deadline| deadline <= now.monotonic) {
                 self.node.tick(now);
             }
             self.flush(now, &mut out);
             // Reply after flushing: waking a client first would delay the copies.
-            for (reply, response) in self.replies.drain(..) {
-                // The client may have hung up.
-                let _ = reply.try_send(response);
-            }
+            self.reply(now, &out.events);
             self.finish_surveys();
             let mut rival = None;
             for event in &out.events {
@@ -311,6 +395,10 @@ impl Runtime {
             while let Some(notice) = self.node.next_notice() {
                 tracing::warn!("the node {notice}");
                 on_notice(now.wall, notice);
+            }
+            while let Some(gap) = self.node.next_gap() {
+                tracing::warn!("missed {gap}");
+                self.subscribers.notify_gap(now.wall, gap);
             }
             if let Some(addr) = rival
                 && !self.redraw_number(now)
@@ -332,8 +420,52 @@ impl Runtime {
                 self.state = State::Ended;
             }
         }
-        self.subscribers.finish(now.wall, clock::monotonic);
         ended
+    }
+
+    /// Answers the threads that wait for the node, and passes new messages to the storage.
+    #[cfg_attr(not(feature = "storage"), expect(unused_variables, reason = "only it needs events"))]
+    fn reply(&mut self, now: Now, events: &[Event]) {
+        self.readers.serve(now, &self.node);
+        #[cfg(feature = "storage")]
+        if let Some(journal) = &mut self.journal {
+            let is_about_identity = |event: &Event| {
+                matches!(event, Event::PeerAlive { .. } | Event::IncarnationRaised { .. })
+            };
+            if events.iter().any(is_about_identity) {
+                journal.update_identity(&self.node);
+            }
+            journal.serve(now.monotonic, &mut self.node, &mut self.admission);
+        }
+        for (reply, admitted) in self.admission.done.drain(..) {
+            // The client may have hung up.
+            let _ = reply.try_send(admitted);
+        }
+        self.after_flush.drain(..).for_each(|reply| reply());
+    }
+
+    /// Saves everything and releases the data directory. Returns `None` if there is none.
+    fn close_storage(&mut self) -> Option<Result<(), String>> {
+        #[cfg(feature = "storage")]
+        if let Some(journal) = self.journal.take() {
+            return Some(journal.close(&self.node));
+        }
+        None
+    }
+
+    /// Returns when the loop has work other than the node's timers.
+    fn own_deadline(&self) -> Option<Monotonic> {
+        let handover = match self.state {
+            State::HandingOver { until } => Some(until),
+            _ => None,
+        };
+        let (admission, replicas) = (self.admission.deadline(), self.replica_waits.deadline());
+        let due = Monotonic::earliest([self.confirm_by, admission, replicas, handover]);
+        #[cfg(feature = "storage")]
+        if let Some(journal) = &self.journal {
+            return Monotonic::earliest([due, journal.deadline(&self.node)]);
+        }
+        due
     }
 
     /// Drains pending datagrams, or waits for one until the next deadline. Returns the current
@@ -355,7 +487,7 @@ impl Runtime {
         let came = self.recv_one(flags, buffer, waited.map(|_| out));
         self.timed_out = came.is_none() && flags.is_empty();
         self.lone = if came.is_none() { 0 } else { (self.lone + 1) % LONE_MAX };
-        came.unwrap_or_else(clock::now)
+        came.unwrap_or_else(|| self.clock.now())
     }
 
     /// Receives one datagram and returns its arrival time. If `alone` is given, a new message is
@@ -368,7 +500,7 @@ impl Runtime {
     ) -> Option<Now> {
         match self.socket.receive(buffer, flags) {
             Ok(Arrival { bytes, from, at }) => {
-                let now = clock::now();
+                let now = self.clock.now();
                 if let Some(from) = from.filter(|from| bytes > 0 || !self.queue.is_self(*from)) {
                     let bytes = &buffer[..bytes];
                     match alone {
@@ -423,7 +555,7 @@ impl Runtime {
     /// but costs about 10 % of throughput, so it is used only while datagrams are lost or delayed.
     fn wait(&mut self, now: Monotonic) -> Option<RecvFlags> {
         let (node, faults) = (self.node.deadline(), self.faults.deadline());
-        let due = Monotonic::earliest([node, faults, self.confirm_by, self.admission.deadline()]);
+        let due = Monotonic::earliest([node, faults, self.own_deadline()]);
         let time = due.map_or(WAIT_MAX, |due| due.since(now)).min(WAIT_MAX);
         if time.is_zero() || self.queue.has_waiting() {
             return None;
@@ -451,91 +583,13 @@ impl Runtime {
         if !self.queue.take_waiting() {
             return false;
         }
-        self.node.count_refused_connections(self.queue.take_refused());
         for _ in 0..COMMANDS_PER_TURN {
-            match self.commands.try_recv() {
-                Ok(Command::Ask(Request::Send { texts, relays }, reply)) => {
-                    let texts = Texts::new(texts, relays, reply, clock::monotonic());
-                    self.admission.put(texts, &self.node);
-                }
-                Ok(Command::Ask(request, reply)) => {
-                    let response = self.answer(request);
-                    self.replies.push((reply, response));
-                }
-                Ok(Command::Send(texts)) => self.admission.put(texts, &self.node),
-                Ok(Command::CountTooLong(bytes)) => {
-                    // The node refuses and counts this without reading it, so no page is touched.
-                    let _ = self.node.send_anyway(clock::now(), &vec![0; bytes], 1);
-                }
-                Ok(Command::Subscribe(subscriber, reply)) => {
-                    self.subscribers.add(subscriber);
-                    self.replies.push((reply, Response::Done));
-                    // Enable this now, because a send may be accepted in the same iteration.
-                    self.node.tell_messages(true);
-                }
-                // The client may have hung up.
-                Ok(Command::Member(reply)) => drop(reply.try_send(self.node.member_info())),
-                Ok(Command::Transport(reply)) => drop(reply.try_send(self.node.transport_status())),
-                Ok(Command::Traffic(reply)) => drop(reply.try_send(self.node.traffic())),
-                Ok(Command::Excerpt(request, reply)) => {
-                    drop(reply.try_send(Excerpt::of(self.answer(request))));
-                }
-                Ok(Command::Survey(query, timeout, reply)) => self.on_survey(query, timeout, reply),
-                Ok(Command::Resolved(resolved)) => self.on_resolved(resolved),
-                Err(_) => return true,
-            }
+            let Some(command) = self.commands.take() else { return true };
+            command(self);
         }
         // More may be pending; continue after reading the socket.
         self.queue.note_waiting();
         true
-    }
-
-    /// Handles one control request.
-    fn answer(&mut self, request: Request) -> Response {
-        let now = clock::now();
-        match request {
-            Request::Confirm => {
-                self.confirm_by = None;
-                return Response::Ready { node: self.number, pid: std::process::id() };
-            }
-            Request::Messages(query) => return Response::Messages(self.node.messages(&query)),
-            Request::Message(id) => return Response::Message(self.node.holding(id)),
-            Request::Numbered { node, sequence } => {
-                return Response::Ids(self.node.numbered(node, sequence));
-            }
-            Request::Peers => return Response::Peers(self.node.peers()),
-            Request::Status => return Response::Status(Box::new(self.node.status())),
-            Request::Faults => return Response::Faults(self.faults.rules().to_vec()),
-            Request::Aggregate(task) => {
-                return Response::Aggregating(self.node.aggregate(now, task));
-            }
-            Request::Aggregation { id, end } => {
-                if end {
-                    self.node.end_aggregation(id);
-                }
-                return Response::Aggregation(self.node.aggregation(id));
-            }
-            Request::SetValue(value) => self.node.set_value(value),
-            Request::MarkShown(ids) => self.node.mark_shown(&ids),
-            Request::Leave => {
-                tracing::info!("leaving the network");
-                self.node.leave(now);
-                self.state = State::Leaving;
-            }
-            Request::Stop => self.state = State::Ended,
-            Request::Link(peers) => self.node.link(now, &peers),
-            Request::Rewire(peers) => self.node.rewire(now, &peers),
-            Request::SetStrategy(strategy) => {
-                self.node.set_strategy(now, strategy);
-                if let Some(cluster) = &mut self.cluster {
-                    Arc::make_mut(&mut cluster.config.spreading).strategy = strategy;
-                }
-            }
-            Request::SetFaults(rules) => self.faults.set(&rules),
-            // Handled by the connection's thread, and by the admission.
-            Request::Subscribe | Request::Send { .. } => {}
-        }
-        Response::Done
     }
 }
 

@@ -13,6 +13,7 @@ mod device;
 mod directory;
 mod error;
 mod header;
+mod identity;
 mod overlay;
 mod row;
 mod tables;
@@ -24,6 +25,7 @@ mod tests;
 use std::path::Path;
 use std::sync::Arc;
 
+use gossip_protocol::NodeId;
 use redb::backends::FileBackend;
 use redb::{Database, ReadableDatabase, StorageBackend, WriteTransaction};
 
@@ -32,6 +34,7 @@ use self::directory::{Directory, State};
 use self::error::Fault;
 pub use self::error::StorageError;
 use self::header::Header;
+pub(crate) use self::identity::Identity;
 use self::overlay::Overlay;
 
 /// Commits touch only the ends of each table, and the kernel caches the file anyway.
@@ -87,18 +90,36 @@ pub(crate) struct DataDir {
 }
 
 impl DataDir {
-    /// Opens and verifies the directory, or creates it if it is missing or empty.
-    ///
-    /// # Errors
-    ///
-    /// A directory that is locked, corrupt, newer or foreign is left untouched.
+    #[cfg(test)]
     pub(crate) fn open(path: &Path) -> Result<(Self, Contents), StorageError> {
         Self::open_with(path, |file| Arc::new(file))
     }
 
+    /// Opens and verifies the directory, or creates it if it is missing or empty.
+    ///
+    /// # Errors
+    ///
+    /// A directory that is locked, corrupt, newer or foreign is left untouched, as is one that
+    /// belongs to a node other than `node`.
+    pub(crate) fn open_for(
+        path: &Path,
+        node: Option<NodeId>,
+    ) -> Result<(Self, Contents), StorageError> {
+        Self::open_checked(path, node, |file| Arc::new(file))
+    }
+
     /// Like [`open`](Self::open), but tests can `wrap` the database file to inject faults.
+    #[cfg(test)]
     fn open_with(
         path: &Path,
+        wrap: impl FnOnce(FileBackend) -> Arc<dyn StorageBackend>,
+    ) -> Result<(Self, Contents), StorageError> {
+        Self::open_checked(path, None, wrap)
+    }
+
+    fn open_checked(
+        path: &Path,
+        node: Option<NodeId>,
         wrap: impl FnOnce(FileBackend) -> Arc<dyn StorageBackend>,
     ) -> Result<(Self, Contents), StorageError> {
         let open = || {
@@ -109,6 +130,11 @@ impl DataDir {
                 State::Vacant => (create(&directory, &device)?, Contents::default()),
                 State::Complete => {
                     let contents = verify(&device)?;
+                    let owner = contents.identity.as_deref().and_then(Identity::decode);
+                    if let Some(owner) = owner.filter(|it| node.is_some_and(|node| node != it.node))
+                    {
+                        return Err(Fault::OtherNode(owner.node));
+                    }
                     // The creator may have been killed between its rename and its sync.
                     directory.sync()?;
                     (open_database(device.backend())?, contents)

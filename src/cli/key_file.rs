@@ -9,6 +9,7 @@ use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 
 use blake3::Hash; // 32 bytes, and their digits
+use gossip_node::parse_key;
 use gossip_protocol::Key;
 use rustix::fs::{StatVfsMountFlags, fstatvfs};
 
@@ -60,8 +61,7 @@ fn read_or(path: &Path, error: fn(String, String, &'static str) -> Error) -> Res
             "check the path and its permissions, or use another one",
         ),
     })?;
-    // Some editors put a byte order mark before it.
-    let key = from_hex(text.trim_start_matches('\u{feff}').trim()).ok_or_else(no_key)?;
+    let key = parse_key(&text).ok_or_else(no_key)?;
     if is_open {
         let path = path.display();
         output::note(&format!("warning: others can read the key in {path}; `chmod 600 {path}`"));
@@ -82,10 +82,6 @@ pub(crate) fn to_hex(key: &Key) -> String {
     Hash::from_bytes(key.0).to_hex().to_string()
 }
 
-fn from_hex(text: &str) -> Option<Key> {
-    Hash::from_hex(text).ok().map(|hash| Key(hash.into()))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -93,15 +89,15 @@ mod tests {
     #[test]
     fn keys_read_back_as_they_were_written() {
         let key = Key(std::array::from_fn(|index| 7 * u8::try_from(index).unwrap()));
-        assert_eq!(from_hex(&to_hex(&key)), Some(key));
-        assert_eq!(from_hex(&to_hex(&key).to_uppercase()), Some(key));
+        assert_eq!(parse_key(&to_hex(&key)), Some(key));
+        assert_eq!(parse_key(&to_hex(&key).to_uppercase()), Some(key));
     }
 
     #[test]
     fn a_text_that_is_no_key_is_refused() {
         let long = "0".repeat(65);
         for text in ["", "0", &long[1..64], &long, &"+0".repeat(32), &"ä".repeat(32)] {
-            assert_eq!(from_hex(text), None, "{text}");
+            assert_eq!(parse_key(text), None, "{text}");
         }
     }
 }

@@ -14,15 +14,13 @@ use gossip_protocol::{Member, MemberInfo, MemberState, Query, Survey};
 use serde::{Deserialize, Serialize};
 
 use super::client::{Client, Error};
-use super::{Token, frame};
+use super::{SURVEY_TIMEOUTS, Token, Unanswered, frame};
 
 /// The version in the `Hello` of a connection for cluster queries.
 pub(super) const VERSION: u32 = 12;
 
 /// The longest timeout of a survey. A longer one is reduced to this.
 pub const SURVEY_TIMEOUT_MAX: Duration = Duration::from_secs(600);
-/// A survey ends after this many timeouts; see [`gossip_protocol::Node::survey`].
-pub(crate) const SURVEY_TIMEOUTS: u32 = 10;
 /// The interval between keep-alives while a survey runs.
 pub(crate) const PENDING_INTERVAL: Duration = Duration::from_millis(200);
 /// The delay before asking a busy node again.
@@ -136,15 +134,6 @@ impl ClusterClient {
             }
         }
     }
-}
-
-/// Why the node gave no answer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Unanswered {
-    /// It may answer later.
-    Busy,
-    /// It has stopped, or the client has hung up.
-    Closed,
 }
 
 /// Answers cluster queries. Shared by all connection threads.

@@ -4,7 +4,6 @@ use std::io::{self, ErrorKind, Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
 
-use crossbeam_channel::Receiver;
 use gossip_protocol::codec;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -88,22 +87,7 @@ pub(super) fn write_up_to<T: Serialize>(
 /// Wraps `stream` in a reader with an overall deadline, so that a peer that trickles bytes cannot
 /// hold it for longer than `time` plus the stream's read timeout.
 pub fn timed(stream: &mut TcpStream, time: Duration) -> impl Read {
-    Timed { stream, over: crossbeam_channel::after(time) }
-}
-
-/// See [`timed`]. `T` is the deadline channel's unused message type.
-struct Timed<'a, T> {
-    stream: &'a mut TcpStream,
-    over: Receiver<T>,
-}
-
-impl<T> Read for Timed<'_, T> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        if self.over.try_recv().is_ok() {
-            return Err(ErrorKind::TimedOut.into());
-        }
-        self.stream.read(buffer)
-    }
+    crate::listener::timed(stream, time)
 }
 
 #[cfg(test)]

@@ -7,24 +7,36 @@
 //! A node holds at most four large payloads on their way in and four on their way out, however many
 //! clients it has. The other clients wait.
 
+use std::time::Duration;
+
 use gossip_protocol::{
-    Event, Holding, MessageId, Query, Refused, TrafficCounters, TransportStatus,
+    Batch, DeliveryStatus, Event, Gap, Holding, MessageId, Position, Refused, Topic,
+    TrafficCounters, TransportStatus, Wall,
 };
 use serde::{Deserialize, Serialize};
 
-use super::{Request, Response};
+use super::{Request, Response, SHORT_BYTES_MAX, StorageFailure};
 
 mod client;
+mod follower;
 mod permits;
 
 pub use client::{ExcerptSubscription, PayloadClient, SendError};
+pub use follower::Follower;
 pub(crate) use permits::{Permit, Permits};
 
 /// The version in the `Hello` of a [`PayloadClient`].
 pub(super) const VERSION: u32 = 13;
 
 /// The most bytes of each payload in an [`Excerpt`]. A longer payload is called large.
-pub const EXCERPT_BYTES_MAX: usize = Query::PAYLOAD_BYTES_MAX;
+pub const EXCERPT_BYTES_MAX: usize = SHORT_BYTES_MAX;
+
+/// The longest that a node waits for replicas in one request.
+pub(super) const REPLICAS_WAIT_MAX: Duration = Duration::from_secs(20);
+/// How long a node waits for a subscription's next items before it answers with none.
+pub(crate) const READ_WAIT: Duration = Duration::from_millis(500);
+/// The most senders in the cursor of a [`Follower`].
+pub const CURSOR_SENDERS_MAX: usize = 1_000_000;
 
 /// A response whose payloads are cut to [`EXCERPT_BYTES_MAX`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -34,6 +46,8 @@ pub struct Excerpt {
     pub response: Response,
     /// The whole length of each payload in it, in order.
     pub payload_bytes: Vec<u64>,
+    /// In an event stream: a gap that the node found, and when. The response then has no event.
+    pub gap: Option<(Wall, Gap)>,
 }
 
 impl Excerpt {
@@ -45,7 +59,7 @@ impl Excerpt {
             bytes
         };
         let payload_bytes = payloads_mut(&mut response).into_iter().map(cut).collect();
-        Self { response, payload_bytes }
+        Self { response, payload_bytes, gap: None }
     }
 
     /// Whether any payload is incomplete.
@@ -79,11 +93,23 @@ pub(super) enum PayloadRequest {
     Check { bytes: u64 },
     /// Answered with `Refused`, or with `Proceed`. The client then writes the payload, and gets
     /// `Sent` or `Refused`. After each `Held` in between, it writes whether to keep waiting.
-    Send { bytes: u64, relays: u8 },
+    Send { bytes: u64, relays: u8, topic: Topic },
     /// Answered with `Payload` or `NotRetained`.
     Get(MessageId),
     /// Answered with `Traffic`.
     Traffic,
+    /// Answered with `SentTexts` or `StorageFailed`.
+    SendTexts { texts: Vec<String>, relays: u8, topic: Topic },
+    /// Answered with `Delivery`.
+    Delivery,
+    /// Answered with `Replicas`, once there are enough or after the timeout.
+    Replicas { id: MessageId, wanted: u64, timeout: Duration },
+    /// Adds positions to the cursor for `Follow`. Answered with `Proceed`.
+    Seek(Vec<Position>),
+    /// Begins a subscription after the cursor, or now. Answered with `Proceed`.
+    Follow { topic: Option<Topic>, from_now: bool },
+    /// Answered with `Batch`.
+    Read,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -105,4 +131,12 @@ pub(super) enum PayloadResponse {
     /// The socket loop did not answer in time.
     Busy,
     Traffic(TrafficCounters),
+    SentTexts {
+        ids: Vec<MessageId>,
+        refused: Option<Refused>,
+    },
+    StorageFailed(StorageFailure),
+    Delivery(DeliveryStatus),
+    Replicas(u64),
+    Batch(Batch),
 }

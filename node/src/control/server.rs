@@ -3,7 +3,7 @@
 //! One thread accepts, and each connection gets its own thread.
 
 use std::collections::VecDeque;
-use std::io::{self, ErrorKind};
+use std::io;
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
@@ -12,10 +12,11 @@ use std::time::Duration;
 
 use super::cluster::{self, ClusterService};
 use super::{Hello, RESPONSE_BYTES_MAX, Request, Response, Token, VERSION, frame};
+use crate::listener::{Listening, STACK_BYTES, listen};
 
 mod payloads;
 
-pub(crate) use payloads::{PayloadService, Upload};
+pub(crate) use payloads::{PayloadService, ReadBatch, Sent, Upload};
 
 /// The maximum number of unauthenticated connections. At the limit the oldest is closed, so that a
 /// client without the token cannot lock others out.
@@ -28,10 +29,6 @@ pub const SUBSCRIBER_TIMEOUT: Duration = Duration::from_secs(30);
 /// The time and frame size allowed for authentication.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(1);
 const HELLO_BYTES_MAX: u32 = 256;
-/// The delay after a failed `accept`, for example when out of file descriptors.
-const RETRY_ACCEPT_AFTER: Duration = Duration::from_millis(20);
-/// Enough for decoding a request and encoding a page of messages, both of which live on the heap.
-const STACK_BYTES: usize = 128 << 10;
 
 /// Handles control requests. Shared by all connection threads.
 pub trait Service: Send + Sync + 'static {
@@ -75,58 +72,24 @@ pub(crate) fn spawn_services(
     token: Token,
     services: Services,
 ) -> io::Result<Accepting> {
-    let ended = Arc::new(AtomicBool::new(false));
-    let addr = listener.local_addr()?;
-    let thread = thread::Builder::new().name("control".into()).stack_size(STACK_BYTES).spawn({
-        let ended = Arc::clone(&ended);
-        move || accept(&listener, token, &services, &ended)
-    })?;
-    Ok(Accepting { ended, addr, thread: Some(thread) })
+    let (mut pending, open, members) = (VecDeque::new(), Arc::new(()), Arc::new(()));
+    // Allows for threads that are about to exit.
+    let threads_max = services.node.connections_max() + 2 * STRANGERS_MAX;
+    let on_connection = move |stream| {
+        // An evicted connection's thread may linger briefly. The dropped client retries.
+        if Arc::strong_count(&open) <= threads_max {
+            make_room(&mut pending);
+            let members = Arc::downgrade(&members);
+            pending.extend(connection(stream, token, &services, &open, &members));
+        }
+    };
+    Ok(Accepting { _listening: listen("control", listener, on_connection)? })
 }
 
 /// A guard that stops the accepting thread when dropped.
 #[derive(Debug)]
 pub struct Accepting {
-    ended: Arc<AtomicBool>,
-    addr: std::net::SocketAddr,
-    thread: Option<thread::JoinHandle<()>>,
-}
-
-impl Drop for Accepting {
-    fn drop(&mut self) {
-        self.ended.store(true, Ordering::Release);
-        // Connect once to unblock `accept`.
-        if TcpStream::connect_timeout(&self.addr, Duration::from_secs(1)).is_ok()
-            && let Some(thread) = self.thread.take()
-        {
-            let _ = thread.join();
-        }
-    }
-}
-
-/// Accepts until `ended` is set. Errors, such as too many open files, are treated as transient.
-fn accept(listener: &TcpListener, token: Token, services: &Services, ended: &AtomicBool) {
-    let (mut pending, open, members) = (VecDeque::new(), Arc::new(()), Arc::new(()));
-    // Allows for threads that are about to exit.
-    let threads_max = services.node.connections_max() + 2 * STRANGERS_MAX;
-    loop {
-        let accepted = listener.accept();
-        if ended.load(Ordering::Acquire) {
-            return;
-        }
-        match accepted {
-            // An evicted connection's thread may linger briefly. The dropped client retries.
-            Ok((stream, _)) if Arc::strong_count(&open) > threads_max => drop(stream),
-            Ok((stream, _)) => {
-                make_room(&mut pending);
-                let members = Arc::downgrade(&members);
-                pending.extend(connection(stream, token, services, &open, &members));
-            }
-            Err(error) if error.kind() == ErrorKind::Interrupted => {}
-            // Let other connections finish. Pending ones stay in the backlog.
-            Err(_) => thread::park_timeout(RETRY_ACCEPT_AFTER),
-        }
-    }
+    _listening: Listening,
 }
 
 /// The accepting thread's handle to a connection that has not yet authenticated.
@@ -244,7 +207,7 @@ fn serve(stream: &mut TcpStream, services: &Services) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use std::io::{Read, Write};
+    use std::io::{ErrorKind, Read, Write};
     use std::net::SocketAddr;
     use std::sync::atomic::AtomicUsize;
 

@@ -9,143 +9,198 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crossbeam_channel::Sender;
-use gossip_protocol::{Monotonic, Node, Now, Refused};
+use gossip_protocol::{MessageId, Monotonic, Node, Now, Refused, Topic};
 
-use crate::control::Response;
-use crate::control::payloads::EXCERPT_BYTES_MAX;
-use crate::control::server::Upload;
+#[cfg(any(test, feature = "control"))]
+use crate::control::SHORT_BYTES_MAX;
+use crate::control::StorageFailure;
 
 /// After this wait, one message is accepted even if the window is closed, so that a nearly stalled
-/// network is slow rather than failing. While senders are held for a slow peer, the request is
-/// answered without accepting anything; see [`Texts::while_held`].
-const ADMISSION_TIMEOUT: Duration = Duration::from_secs(2);
+/// network is slow rather than failing. See [`Patience`] for the exceptions.
+pub(crate) const ADMISSION_TIMEOUT: Duration = Duration::from_secs(2);
 /// The most messages taken from one request; the client resends the rest. This bounds the queue and
 /// keeps the reply within one frame.
-pub(super) const TEXTS_MAX: usize = 1_024;
+pub(crate) const TEXTS_MAX: usize = 16_384;
+/// The same for a node without storage, which takes only one window of them anyway.
+const WINDOW_TEXTS_MAX: usize = 1_024;
+/// With storage, a request stays for further windows for this long, so that they share one sync.
+const GROUP_TIME: Duration = Duration::from_millis(100);
 
-/// The messages of one request, and the channel for its reply.
-#[derive(Debug)]
-pub(super) struct Texts {
-    texts: Vec<String>,
-    /// The only message, if there are no texts.
-    upload: Option<Arc<Upload>>,
-    relays: u8,
-    reply: Sender<Response>,
-    since: Monotonic,
-    held_up: bool,
-    /// Whether the client waits and retries after [`Refused::Full`].
-    is_holdable: bool,
+/// The accepted ids and why the next message was refused, unless the disk failed.
+pub(crate) type Admitted = Result<(Vec<MessageId>, Option<Refused>), StorageFailure>;
+
+/// What happens to a request while the window stays closed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Patience {
+    /// One message is accepted after [`ADMISSION_TIMEOUT`]. While senders are held for a slow peer,
+    /// that applies only to a short one: clients of release 577b404 fail otherwise, but a few large
+    /// messages would evict what the peer needs.
+    #[cfg(any(test, feature = "control"))]
+    OldClient,
+    /// The same, but it is refused with [`Refused::Full`] while senders are held. The client retries.
+    Holdable,
+    /// It is refused with [`Refused::Full`] after this time.
+    Timeout(Duration),
+}
+
+/// The messages of one request.
+pub(crate) struct Texts {
+    pub(crate) payloads: VecDeque<Vec<u8>>,
+    /// The only message, if there are no others. The client keeps it for a retry.
+    pub(crate) shared: Option<Arc<dyn AsRef<[u8]> + Send + Sync>>,
+    pub(crate) topic: Topic,
+    pub(crate) relays: u8,
+    pub(crate) patience: Patience,
 }
 
 impl Texts {
-    pub(super) fn new(
-        texts: Vec<String>,
+    pub(crate) fn new(
+        payloads: impl IntoIterator<Item = impl Into<Vec<u8>>>,
+        topic: Topic,
         relays: u8,
-        reply: Sender<Response>,
-        now: Monotonic,
+        patience: Patience,
     ) -> Self {
-        Self { texts, upload: None, relays, reply, since: now, held_up: false, is_holdable: false }
+        let payloads = payloads.into_iter().take(TEXTS_MAX).map(Into::into).collect();
+        Self { payloads, shared: None, topic, relays, patience }
     }
 
-    pub(super) fn of_upload(
-        upload: Arc<Upload>,
-        relays: u8,
-        reply: Sender<Response>,
-        now: Monotonic,
-    ) -> Self {
-        Self { upload: Some(upload), ..Self::new(Vec::new(), relays, reply, now).holdable() }
-    }
-
-    /// Marks a request whose client waits and retries after [`Refused::Full`].
-    pub(super) fn holdable(self) -> Self {
-        Self { is_holdable: true, ..self }
-    }
-
-    /// The length of the first message.
-    fn first_bytes(&self) -> usize {
-        let upload = self.upload.as_ref().map(|upload| upload.payload.len());
-        self.texts.first().map(String::len).or(upload).unwrap_or(0)
-    }
-
-    /// The response that holds this sender for a slow peer.
-    ///
-    /// Clients of release 577b404 fail unless a short message is accepted in time, so they still
-    /// get one through per timeout. A few large ones would evict what the peer needs.
-    fn while_held(&self) -> Option<Response> {
-        let is_large = self.texts.first().is_some_and(|text| text.len() > EXCERPT_BYTES_MAX);
-        let refused = self.is_holdable.then_some(Refused::Full);
-        (self.is_holdable || is_large).then_some(Response::Sent { ids: Vec::new(), refused })
-    }
-
-    /// Submits as many messages as the send window allows, and at least one.
-    fn accept(&self, now: Now, node: &mut Node) -> Response {
-        let (mut ids, mut refused) = (Vec::new(), None);
-        let upload = self.upload.iter().map(|upload| &upload.payload[..]);
-        for payload in self.texts.iter().map(String::as_bytes).chain(upload) {
-            let sent = if ids.is_empty() {
-                node.send_anyway(now, payload, self.relays)
-            } else {
-                node.send(now, payload, self.relays)
-            };
-            match sent {
-                Ok(id) => ids.push(id),
-                Err(why) => {
-                    refused = Some(why).filter(|why| *why != Refused::Full);
-                    break;
-                }
-            }
-        }
-        Response::Sent { ids, refused }
+    fn first(&self) -> Option<&[u8]> {
+        let shared = self.shared.as_deref().map(|shared| shared.as_ref());
+        self.payloads.front().map(Vec::as_slice).or(shared)
     }
 }
 
-/// The waiting requests.
-#[derive(Debug, Default)]
-pub(super) struct Admission(VecDeque<Texts>);
+/// A request in the queue.
+struct Waiting {
+    texts: Texts,
+    reply: Sender<Admitted>,
+    /// The messages accepted so far.
+    ids: Vec<MessageId>,
+    until: Monotonic,
+    held_up: bool,
+}
+
+impl Waiting {
+    /// Submits as many messages as the send window allows, and at least one.
+    fn accept(&mut self, now: Now, node: &mut Node) -> Option<Refused> {
+        let mut send: fn(&mut Node, Now, &Topic, &[u8], u8) -> _ = Node::send_anyway_on;
+        while let Some(payload) = self.texts.first() {
+            match send(node, now, &self.texts.topic, payload, self.texts.relays) {
+                Ok(id) => self.ids.push(id),
+                Err(why) => return Some(why).filter(|why| *why != Refused::Full),
+            }
+            (_, self.texts.shared) = (self.texts.payloads.pop_front(), None);
+            send = Node::send_on;
+        }
+        None
+    }
+
+    /// Handles the timeout while the window is closed. Returns the refusal.
+    fn expire(&mut self, now: Now, node: &mut Node) -> Option<Refused> {
+        match self.texts.patience {
+            _ if !self.ids.is_empty() => None,
+            Patience::Timeout(_) => Some(Refused::Full),
+            _ if !node.transport_status().senders_held => self.accept(now, node),
+            Patience::Holdable => Some(Refused::Full),
+            #[cfg(any(test, feature = "control"))]
+            Patience::OldClient => {
+                let is_large = self.texts.first().is_some_and(|it| it.len() > SHORT_BYTES_MAX);
+                if is_large { None } else { self.accept(now, node) }
+            }
+        }
+    }
+}
+
+/// The waiting requests, and the replies to those that are done.
+#[derive(Default)]
+pub(super) struct Admission {
+    waiting: VecDeque<Waiting>,
+    pub(super) done: Vec<(Sender<Admitted>, Admitted)>,
+    /// Whether replies wait for the disk.
+    pub(super) is_durable: bool,
+    /// Why the node takes no messages, if it does not.
+    pub(super) storage_error: Option<String>,
+    pub(super) is_leaving: bool,
+}
+
+impl std::fmt::Debug for Admission {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Admission").field("waiting", &self.waiting.len()).finish_non_exhaustive()
+    }
+}
 
 impl Admission {
-    /// Enqueues a request, truncated to the maximum send window.
-    pub(super) fn put(&mut self, mut texts: Texts, node: &Node) {
-        texts.texts.truncate(node.send_window_max().clamp(1, TEXTS_MAX));
-        texts.texts.shrink_to_fit();
-        self.0.push_back(texts);
-    }
-
-    /// When the oldest request times out.
-    pub(super) fn deadline(&self) -> Option<Monotonic> {
-        self.0.front().map(|texts| texts.since + ADMISSION_TIMEOUT)
-    }
-
-    /// Admits as many requests as the send window allows, and appends their responses to `replies`.
-    pub(super) fn open(
+    /// Enqueues a request, truncated to what it can have accepted.
+    pub(super) fn put(
         &mut self,
-        now: Now,
-        node: &mut Node,
-        replies: &mut Vec<(Sender<Response>, Response)>,
+        now: Monotonic,
+        mut texts: Texts,
+        reply: Sender<Admitted>,
+        node: &Node,
     ) {
-        // The requests before this index are large ones that wait, which short ones may overtake.
-        let mut at = 0;
-        while let Some(first) = self.0.get_mut(at) {
-            let window = node.send_window_for(now, first.first_bytes());
-            // Wait for room for a batch: fewer, larger replies are cheaper.
-            let enough = first.texts.len().min(node.send_window_size() / 4).max(1);
-            // A leaving node refuses immediately.
-            let may_wait = !node.is_leaving();
-            if may_wait && window < enough && now.monotonic.since(first.since) < ADMISSION_TIMEOUT {
-                if !std::mem::replace(&mut first.held_up, true) {
-                    node.count_held_up();
-                }
-                if window > 0 || node.send_window_for(now, 1) == 0 {
-                    return;
-                }
+        if !self.is_durable {
+            texts.payloads.truncate(node.send_window_max().clamp(1, WINDOW_TEXTS_MAX));
+            texts.payloads.shrink_to_fit();
+        }
+        let until = match texts.patience {
+            Patience::Timeout(timeout) => now + timeout,
+            _ => now + ADMISSION_TIMEOUT,
+        };
+        self.waiting.push_back(Waiting { texts, reply, ids: Vec::new(), until, held_up: false });
+    }
+
+    /// When the next request times out.
+    pub(super) fn deadline(&self) -> Option<Monotonic> {
+        self.waiting.iter().map(|request| request.until).min()
+    }
+
+    /// Admits as many requests as the send window allows, and moves their replies to `done`.
+    pub(super) fn open(&mut self, now: Now, node: &mut Node) {
+        // Short messages may overtake large ones. Otherwise, only a timeout ends a request early.
+        let (mut at, mut is_blocked) = (0, false);
+        while let Some(request) = self.waiting.get_mut(at) {
+            let is_over = request.until <= now.monotonic;
+            let refused = if self.is_leaving || node.is_leaving() {
+                Some(Refused::Leaving)
+            } else if self.storage_error.is_some() {
+                None
+            } else if is_blocked && !is_over {
                 at += 1;
                 continue;
-            }
-            if let Some(texts) = self.0.remove(at) {
-                let is_held = may_wait && window == 0 && node.transport_status().senders_held;
-                let held = texts.while_held().filter(|_| is_held);
-                let response = held.unwrap_or_else(|| texts.accept(now, node));
-                replies.push((texts.reply, response));
+            } else {
+                let window =
+                    node.send_window_for(now, request.texts.first().map_or(0, <[u8]>::len));
+                // Wait for room for a batch: fewer, larger replies are cheaper.
+                let enough = request.texts.payloads.len().min(node.send_window_size() / 4).max(1);
+                if window < enough && !is_over {
+                    if !std::mem::replace(&mut request.held_up, true) {
+                        node.count_held_up();
+                    }
+                    is_blocked = window > 0 || node.send_window_for(now, 1) == 0;
+                    at += 1;
+                    continue;
+                }
+                let is_first = request.ids.is_empty();
+                let refused =
+                    if window == 0 { request.expire(now, node) } else { request.accept(now, node) };
+                if self.is_durable
+                    && refused.is_none()
+                    && !is_over
+                    && request.texts.first().is_some()
+                {
+                    if is_first {
+                        request.until = request.until.min(now.monotonic + GROUP_TIME);
+                    }
+                    continue;
+                }
+                refused
+            };
+            if let Some(Waiting { reply, ids, .. }) = self.waiting.remove(at) {
+                let failure = self
+                    .storage_error
+                    .clone()
+                    .map(|reason| StorageFailure { reason, was_relayed: !ids.is_empty() });
+                self.done.push((reply, failure.map_or(Ok((ids, refused)), Err)));
             }
         }
     }
@@ -205,36 +260,80 @@ mod tests {
         assert_eq!(node.peers()[0].state, gossip_protocol::PeerState::Alive);
     }
 
+    fn put(
+        admission: &mut Admission,
+        node: &Node,
+        texts: &[&str],
+        patience: Patience,
+        now: Now,
+    ) -> Receiver<Admitted> {
+        let (reply, answer) = bounded(1);
+        let texts = Texts::new(texts.iter().copied(), Topic::default(), 1, patience);
+        admission.put(now.monotonic, texts, reply, node);
+        answer
+    }
+
     fn submit(
         admission: &mut Admission,
         node: &Node,
         texts: usize,
         now: Now,
-    ) -> Receiver<Response> {
-        let (reply, answer) = bounded(1);
-        admission.put(texts_of(texts, reply, now), node);
-        answer
-    }
-
-    fn texts_of(texts: usize, reply: Sender<Response>, now: Now) -> Texts {
-        Texts::new(vec!["banana".into(); texts], 1, reply, now.monotonic)
+    ) -> Receiver<Admitted> {
+        put(admission, node, &vec!["banana"; texts], Patience::OldClient, now)
     }
 
     fn open(admission: &mut Admission, node: &mut Node, now: Now) {
-        let mut replies = Vec::new();
-        admission.open(now, node, &mut replies);
-        for (reply, response) in replies {
+        admission.open(now, node);
+        for (reply, admitted) in admission.done.drain(..) {
             // The client may have hung up.
-            let _ = reply.try_send(response);
+            let _ = reply.try_send(admitted);
         }
     }
 
-    fn accepted(answer: &Receiver<Response>) -> Option<usize> {
+    fn accepted(answer: &Receiver<Admitted>) -> Option<usize> {
         match answer.try_recv() {
-            Ok(Response::Sent { ids, refused: None }) => Some(ids.len()),
+            Ok(Ok((ids, None))) => Some(ids.len()),
             Ok(other) => panic!("{other:?}"),
             Err(_) => None,
         }
+    }
+
+    #[test]
+    fn a_timed_request_is_refused_at_its_timeout_whatever_waits_before_it() {
+        let (mut node, mut admission) = (node(), Admission::default());
+        drop(submit(&mut admission, &node, 4, at(1)));
+        let patient = submit(&mut admission, &node, 1, at(1));
+        let [at_once, timed] = [0, 50].map(|millis| {
+            let patience = Patience::Timeout(Duration::from_millis(millis));
+            put(&mut admission, &node, &["pear"], patience, at(1))
+        });
+        let full = Ok(Ok((Vec::new(), Some(Refused::Full))));
+        open(&mut admission, &mut node, at(1));
+        assert_eq!((at_once.try_recv(), accepted(&timed)), (full.clone(), None));
+        assert_eq!(admission.deadline(), Some(at(51).monotonic));
+        open(&mut admission, &mut node, at(51));
+        assert_eq!((timed.try_recv(), accepted(&patient)), (full, None));
+        assert_eq!(node.status().counters.accepted, 4);
+    }
+
+    #[test]
+    fn with_storage_a_request_waits_briefly_for_another_window_and_then_gets_what_was_accepted() {
+        let (mut node, mut admission) = (node(), Admission { is_durable: true, ..<_>::default() });
+        let answer = submit(&mut admission, &node, 10, at(1));
+        open(&mut admission, &mut node, at(1));
+        assert_eq!(accepted(&answer), None);
+        open(&mut admission, &mut node, at(101));
+        assert_eq!(accepted(&answer), Some(4));
+    }
+
+    #[test]
+    fn nothing_is_accepted_while_the_disk_fails() {
+        let storage_error = Some("full".to_owned());
+        let (mut node, mut admission) = (node(), Admission { storage_error, ..<_>::default() });
+        let answer = submit(&mut admission, &node, 1, at(1));
+        open(&mut admission, &mut node, at(1));
+        assert!(answer.try_recv().unwrap().is_err_and(|failure| !failure.was_relayed));
+        assert_eq!(node.status().counters.accepted, 0);
     }
 
     #[test]
@@ -268,13 +367,12 @@ mod tests {
         for _ in 0..20 {
             node.send_anyway(at(1), b"apple", 1).unwrap();
         }
-        let [(reply, holdable), (other, large)] = [bounded(1), bounded(1)];
-        admission.put(texts_of(1, reply, at(1)).holdable(), &node);
-        let texts = vec!["x".repeat(EXCERPT_BYTES_MAX + 1)];
-        admission.put(Texts::new(texts, 1, other, at(1).monotonic), &node);
+        let holdable = put(&mut admission, &node, &["banana"], Patience::Holdable, at(1));
+        let text = "x".repeat(SHORT_BYTES_MAX + 1);
+        let large = put(&mut admission, &node, &[&text], Patience::OldClient, at(1));
         let short = submit(&mut admission, &node, 2, at(1));
         open(&mut admission, &mut node, at(2_001));
-        let full = Response::Sent { ids: Vec::new(), refused: Some(Refused::Full) };
+        let full = Ok((Vec::new(), Some(Refused::Full)));
         assert_eq!(holdable.try_recv().unwrap(), full);
         assert_eq!((accepted(&large), accepted(&short)), (Some(0), Some(1)));
     }
@@ -283,20 +381,19 @@ mod tests {
     fn a_bad_text_ends_its_request_and_those_before_it_are_accepted() {
         let (mut node, mut admission) = (node(), Admission::default());
         let answer = submit(&mut admission, &node, 1, at(1));
-        let (reply, row) = bounded(1);
-        let texts = ["pear", "", "plum"].map(String::from).to_vec();
-        admission.put(Texts::new(texts, 1, reply, at(1).monotonic), &node);
+        let row = put(&mut admission, &node, &["pear", "", "plum"], Patience::OldClient, at(1));
         open(&mut admission, &mut node, at(1));
         assert_eq!(accepted(&answer), Some(1));
         let row = row.try_recv().unwrap();
-        assert!(matches!(row, Response::Sent { ids, refused: Some(_) } if ids.len() == 1));
+        assert!(matches!(row, Ok((ids, Some(_))) if ids.len() == 1));
     }
 
     #[test]
     fn no_more_texts_wait_than_the_send_window_is_ever_wide() {
         let (mut node, mut admission) = (node(), Admission::default());
         drop(submit(&mut admission, &node, 1_000_000, at(1)));
-        assert_eq!((admission.0[0].texts.len(), admission.0[0].texts.capacity()), (4, 4));
+        let payloads = &admission.waiting[0].texts.payloads;
+        assert_eq!((payloads.len(), payloads.capacity()), (4, 4));
         let mut config =
             Config::new(NodeId(1), gossip_protocol::testing::start(1), Key([1; 32]), 1);
         config.limits_mut().in_flight_max = usize::MAX;
@@ -304,7 +401,7 @@ mod tests {
         node = Node::new(&config, at(0));
         let answer = submit(&mut admission, &node, 100_000, at(1));
         open(&mut admission, &mut node, at(1));
-        assert_eq!(accepted(&answer), Some(TEXTS_MAX));
+        assert_eq!(accepted(&answer), Some(WINDOW_TEXTS_MAX));
     }
 
     #[test]
@@ -325,22 +422,21 @@ mod tests {
         open(&mut admission, &mut node, at(4));
         assert_eq!((accepted(&first), accepted(&third)), (Some(4), None));
         open(&mut admission, &mut node, at(2_002));
-        assert_eq!((admission.0.len(), accepted(&third)), (1, None));
+        assert_eq!((admission.waiting.len(), accepted(&third)), (1, None));
         open(&mut admission, &mut node, at(2_003));
-        assert_eq!((admission.0.len(), accepted(&third)), (0, Some(1)));
+        assert_eq!((admission.waiting.len(), accepted(&third)), (0, Some(1)));
     }
 
     #[test]
     fn a_bad_text_behind_a_closed_send_window_is_refused_in_its_turn() {
         let (mut node, mut admission) = (node(), Admission::default());
         drop(submit(&mut admission, &node, 4, at(1)));
-        let (reply, bad) = bounded(1);
-        admission.put(Texts::new(vec![String::new()], 1, reply, at(1).monotonic), &node);
+        let bad = put(&mut admission, &node, &[""], Patience::OldClient, at(1));
         let last = submit(&mut admission, &node, 1, at(1_000));
         open(&mut admission, &mut node, at(1));
         assert!(bad.try_recv().is_err());
         open(&mut admission, &mut node, at(2_001));
-        let refused = Response::Sent { ids: Vec::new(), refused: Some(Refused::Empty) };
+        let refused = Ok((Vec::new(), Some(Refused::Empty)));
         assert_eq!(bad.try_recv().unwrap(), refused);
         assert_eq!(accepted(&last), None);
     }
@@ -354,7 +450,7 @@ mod tests {
         let alone = submit(&mut admission, &node, 1, at(2));
         node.leave(at(3));
         open(&mut admission, &mut node, at(3));
-        let refused = Response::Sent { ids: Vec::new(), refused: Some(Refused::Leaving) };
+        let refused = Ok((Vec::new(), Some(Refused::Leaving)));
         assert_eq!(row.try_recv().unwrap(), refused);
         assert_eq!(alone.try_recv().unwrap(), refused);
         assert_eq!(admission.deadline(), None);

@@ -22,3 +22,16 @@ fn nanos(clock: ClockId) -> u64 {
     let positive = |part: i64| u64::try_from(part).unwrap_or(0);
     positive(time.tv_sec).saturating_mul(1_000_000_000).saturating_add(positive(time.tv_nsec))
 }
+
+/// A node's clocks. Tests can shift the wall clock.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Clock {
+    pub(crate) skew_ns: i64,
+}
+
+impl Clock {
+    pub(crate) fn now(self) -> Now {
+        let Now { monotonic, wall } = now();
+        Now { monotonic, wall: Wall(wall.0.saturating_add_signed(self.skew_ns)) }
+    }
+}

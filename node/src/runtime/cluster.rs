@@ -13,8 +13,8 @@ use gossip_protocol::{
 use serde::{Deserialize, Serialize};
 use tracing::{error, warn};
 
-use super::command_queue::Command;
-use super::{Error, Options, Runtime, State, clock};
+use super::clock::Clock;
+use super::{Error, Options, Runtime, State};
 use crate::discovery::resolver::{Resolved, Resolver};
 use crate::discovery::{SEEDS_MAX, Seed};
 
@@ -71,18 +71,29 @@ impl Runtime {
     /// The same as [`Runtime::bind`]. Invalid options and too many seeds are an [`Error::Io`] of
     /// the kind `InvalidInput`.
     pub fn bind_in_cluster(options: Options, cluster: ClusterConfig) -> Result<Self, Error> {
+        let mut runtime = Self::in_cluster(&options, cluster, Clock::default())?;
+        runtime.open_default_ports(&options.config)?;
+        Ok(runtime)
+    }
+
+    /// Binds only the UDP socket.
+    pub(crate) fn in_cluster(
+        options: &Options,
+        cluster: ClusterConfig,
+        clock: Clock,
+    ) -> Result<Self, Error> {
         let invalid =
             |why: String| Error::Io("join a cluster", io::Error::new(ErrorKind::InvalidInput, why));
         cluster.options.validate().map_err(|error| invalid(error.to_string()))?;
         if cluster.seeds.len() > SEEDS_MAX {
             return Err(invalid(format!("a node can have at most {SEEDS_MAX} seeds")));
         }
-        let mut runtime = Self::bind_with(&options, |now| {
+        let mut runtime = Self::bind_with(options, clock, |now| {
             Node::with_cluster(&options.config, &cluster.options, now)
         })?;
         runtime.cluster = Some(Box::new(Cluster {
             settings: cluster,
-            config: options.config,
+            config: options.config.clone(),
             resolver: None,
             redraws: 0,
             watchers: Vec::new(),
@@ -108,7 +119,8 @@ impl Runtime {
             // Weak, so that a lookup that hangs does not keep the socket open.
             let queue = Arc::downgrade(&self.queue);
             let report = move |resolved| {
-                queue.upgrade().is_some_and(|queue| queue.submit(Command::Resolved(resolved)))
+                let command = |runtime: &mut Self| runtime.on_resolved(resolved);
+                queue.upgrade().is_some_and(|queue| queue.submit(command).is_ok())
             };
             let resolver = Resolver::start(&cluster.settings.seeds, local, report);
             cluster.resolver =
@@ -127,7 +139,7 @@ impl Runtime {
 
     fn update_seeds(&mut self) {
         if let Some(resolver) = self.cluster.as_ref().and_then(|it| it.resolver.as_ref()) {
-            self.node.set_seeds(clock::now(), &resolver.addrs(), resolver.has_unresolved());
+            self.node.set_seeds(self.clock.now(), &resolver.addrs(), resolver.has_unresolved());
         }
         self.log.check_readiness(&self.node);
     }
@@ -139,7 +151,7 @@ impl Runtime {
         timeout: Duration,
         reply: Sender<Option<Survey>>,
     ) {
-        match self.node.survey(clock::now(), query, timeout) {
+        match self.node.survey(self.clock.now(), query, timeout) {
             Ok(id) => self.surveys.push((id, reply)),
             // The client may have hung up.
             Err(_) => drop(reply.try_send(None)),
@@ -175,7 +187,18 @@ impl Runtime {
         config.launch = None;
         warn!(before = self.number.0, node = config.node.0, "continuing with a new node number");
 
-        let node = Node::with_cluster(config, &cluster.settings.options, now);
+        let mut node = Node::with_cluster(config, &cluster.settings.options, now);
+        // Subscriptions and the data directory expect indexes to keep rising.
+        let none = std::iter::empty::<(&[u8], bool)>();
+        node.restore(now, None, self.node.stored().end, none).expect("a new node is empty");
+        if let Some(delivery) = self.delivery {
+            node.set_delivery(now, delivery);
+        }
+        #[cfg(feature = "storage")]
+        if let Some(journal) = &mut self.journal {
+            journal.on_node_replaced(&mut node);
+            journal.update_identity(&node);
+        }
         let old = std::mem::replace(&mut self.node, node);
         self.node.tell_messages(!self.subscribers.is_empty());
         take_over(now, &old, &mut self.node);
@@ -209,7 +232,8 @@ fn take_over(now: Now, old: &Node, new: &mut Node) {
     let (unsent, sent): (Vec<_>, Vec<_>) =
         own.into_iter().partition(|it| !had_session || it.copies_sent + it.repairs_sent == 0);
     for message in unsent {
-        match new.send_anyway(now, &message.payload, message.relays) {
+        let topic = old.topic(message.id).unwrap_or_default();
+        match new.send_anyway_on(now, &topic, &message.payload, message.relays) {
             Ok(id) => warn!(before = %message.id, %id, "sent a message again with a new id"),
             Err(why) => error!(id = %message.id, %why, "lost a message with the old number"),
         }
@@ -334,7 +358,7 @@ mod tests {
         let cluster = ClusterConfig { redraw_number: true, ..ClusterConfig::default() };
         let mut runtime = bind(&config(1), &cluster).unwrap();
         runtime.set_slow_peers(SlowPeers::Skip);
-        assert!(runtime.redraw_number(clock::now()));
+        assert!(runtime.redraw_number(crate::runtime::clock::now()));
         assert_eq!(runtime.node.transport_status().slow_peers, SlowPeers::Skip);
     }
 

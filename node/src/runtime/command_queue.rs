@@ -1,109 +1,70 @@
-//! The queue through which other threads send commands to the socket loop and wake it.
+//! The queue through which other threads run code on the socket loop and wake it.
 
-use std::io;
 use std::net::{SocketAddr, UdpSocket};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, after, bounded};
-use gossip_protocol::{
-    Event, Holding, Limits, MemberInfo, MessageId, Query, Refused, Survey, TrafficCounters,
-    TransportStatus,
-};
+use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
+use gossip_protocol::{Node, Query, Survey};
 use rustix::net::{SendFlags, sendto};
 
-use super::admission::{TEXTS_MAX, Texts};
-use super::clock;
-use super::subscribers::{Subscriber, Told};
+use super::admission::{Admitted, Texts};
+use super::{Runtime, clock};
 use crate::addresses::canonical;
-use crate::control::cluster::{ClusterService, PENDING_INTERVAL, SURVEY_TIMEOUTS, Unanswered};
-use crate::control::payloads::{Excerpt, Permit, Permits};
-use crate::control::server::{PayloadService, Service, Upload};
-use crate::control::{Request, Response};
-use crate::discovery::resolver::Resolved;
+use crate::control::Unanswered;
 
-/// How long a connection waits for the socket loop.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a caller waits for the socket loop.
+pub(crate) const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long to wait for an answer before the loop is woken once more.
 const WAKE_RETRY_INTERVAL: Duration = Duration::from_millis(20);
-/// The interval between keep-alives on an idle subscription.
-const KEEP_ALIVE: Duration = Duration::from_secs(5);
-/// The approximate size of a batch of events, and of one event without its payload.
-const BATCH_BYTES_MAX: usize = 64 << 10;
-const EVENT_BYTES: usize = 64;
-/// How long to accumulate events between batches.
-const PAUSE: Duration = Duration::from_millis(100);
-/// The highest nice value.
-#[cfg(target_os = "linux")]
-const LOWEST_PRIORITY: i32 = 19;
+/// How often to check whether the loop has stopped, once it has taken the command.
+const STOP_CHECK_INTERVAL: Duration = Duration::from_millis(500);
+/// The capacity of the queue.
+const COMMANDS_MAX: usize = 256;
 
-/// A command for the socket loop.
-#[derive(Debug)]
-pub(super) enum Command {
-    /// Handle a request.
-    Ask(Request, Sender<Response>),
-    /// Handle a query for messages, and cut their payloads.
-    Excerpt(Request, Sender<Excerpt>),
-    /// Queue messages for the send window.
-    Send(Texts),
-    /// Count a message that was refused unread. The length is just above the limit.
-    CountTooLong(usize),
-    /// Report on congestion control, large messages and slow peers.
-    Transport(Sender<TransportStatus>),
-    /// Report the datagrams sent, by purpose.
-    Traffic(Sender<TrafficCounters>),
-    /// Add a subscriber, which gets all events after the reply.
-    Subscribe(Subscriber, Sender<Response>),
-    /// Describe the node.
-    Member(Sender<MemberInfo>),
-    /// Run a survey with this timeout. The reply is `None` if the node is busy.
-    Survey(Query, Duration, Sender<Option<Survey>>),
-    /// Use new addresses for a seed.
-    Resolved(Resolved),
-}
+/// Code to run on the socket loop. It must not block.
+pub(super) type Command = Box<dyn FnOnce(&mut Runtime) + Send>;
 
 /// The sending side of the queue.
 #[derive(Debug)]
-pub(super) struct CommandQueue {
+pub(crate) struct CommandQueue {
     commands: Sender<Command>,
-    wake: UdpSocket,
+    /// A clone of the node's socket, until the loop stops.
+    wake: Mutex<Option<UdpSocket>>,
     /// The socket loop's own address.
     addr: SocketAddr,
     /// Whether a wake-up is already pending.
     waiting: AtomicBool,
-    /// The most control connections, and how many were refused since the loop last asked.
-    connections_max: usize,
-    refused: AtomicU64,
-    message_bytes_max: usize,
-    /// For large payloads from clients, and to them.
-    uploads: Permits,
-    downloads: Permits,
+    is_stopped: AtomicBool,
+    /// The node after the loop has stopped, so that subscriptions can finish.
+    stopped_node: Mutex<Option<Box<Node>>>,
+}
+
+/// The loop's side of the queue. Dropping it fails all waiting callers and releases the port.
+#[derive(Debug)]
+pub(super) struct Commands {
+    receiver: Receiver<Command>,
+    queue: Arc<CommandQueue>,
+}
+
+/// Locks a mutex whose value stays valid even if a holder panicked.
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl CommandQueue {
-    pub(super) fn new(
-        commands: Sender<Command>,
-        wake: UdpSocket,
-        addr: SocketAddr,
-        limits: &Limits,
-    ) -> Self {
-        Self {
+    pub(super) fn new(wake: UdpSocket, addr: SocketAddr) -> (Arc<Self>, Commands) {
+        let (commands, receiver) = bounded(COMMANDS_MAX);
+        let queue = Arc::new(Self {
             commands,
-            wake,
+            wake: Mutex::new(Some(wake)),
             addr,
             waiting: AtomicBool::new(false),
-            connections_max: limits.control_connections_max,
-            refused: AtomicU64::new(0),
-            message_bytes_max: limits.message_bytes_max(),
-            uploads: Permits::default(),
-            downloads: Permits::default(),
-        }
-    }
-
-    /// Returns and resets the count of refused connections.
-    pub(super) fn take_refused(&self) -> u64 {
-        self.refused.swap(0, Ordering::Relaxed)
+            is_stopped: AtomicBool::new(false),
+            stopped_node: Mutex::new(None),
+        });
+        (Arc::clone(&queue), Commands { receiver, queue })
     }
 
     /// Whether this is the socket loop's own address.
@@ -126,235 +87,114 @@ impl CommandQueue {
         self.waiting.store(true, Ordering::Release);
     }
 
-    /// Queues a command and wakes the loop. Returns `false` if it could not be queued in time.
-    pub(super) fn submit(&self, command: Command) -> bool {
-        let taken = self.commands.send_timeout(command, ANSWER_TIMEOUT).is_ok();
+    /// Makes the loop run one iteration.
+    pub(super) fn wake(&self) {
         if !self.waiting.swap(true, Ordering::AcqRel) {
             self.wake_loop();
         }
-        taken
     }
 
-    /// Queues a command and waits for the response. Returns `None` if the loop has stopped.
-    fn ask(&self, command: impl FnOnce(Sender<Response>) -> Command) -> Option<Response> {
-        match self.request(command).and_then(|answer| self.wait(&answer, ANSWER_TIMEOUT)) {
-            Ok(response) => Some(response),
-            Err(Unanswered::Busy) => Some(Response::Busy),
-            Err(Unanswered::Closed) => None,
-        }
-    }
-
-    /// Queues a command and returns the channel of its reply.
-    fn request<T>(
+    /// Queues a command and wakes the loop.
+    pub(crate) fn submit(
         &self,
-        command: impl FnOnce(Sender<T>) -> Command,
+        command: impl FnOnce(&mut Runtime) + Send + 'static,
+    ) -> Result<(), Unanswered> {
+        let taken = self.commands.send_timeout(Box::new(command), ANSWER_TIMEOUT);
+        self.wake();
+        taken
+            .map_err(|error| if error.is_timeout() { Unanswered::Busy } else { Unanswered::Closed })
+    }
+
+    /// Queues a command that replies later, and returns the channel of its reply.
+    pub(crate) fn request<T: Send + 'static>(
+        &self,
+        command: impl FnOnce(&mut Runtime, Sender<T>) + Send + 'static,
     ) -> Result<Receiver<T>, Unanswered> {
         let (reply, answer) = bounded(1);
-        if self.submit(command(reply)) { Ok(answer) } else { Err(Unanswered::Busy) }
+        self.submit(move |runtime| command(runtime, reply)).map(|()| answer)
+    }
+
+    /// Runs a command on the loop and returns its result.
+    pub(crate) fn call<T: Send + 'static>(
+        &self,
+        command: impl FnOnce(&mut Runtime) -> T + Send + 'static,
+    ) -> Result<T, Unanswered> {
+        // The caller may have given up.
+        let answer = self.request(|runtime, reply| drop(reply.try_send(command(runtime))))?;
+        self.wait(&answer, ANSWER_TIMEOUT)
     }
 
     /// Waits for a reply for about `timeout`, not counting time in which the process is suspended.
-    fn wait<T>(&self, answer: &Receiver<T>, timeout: Duration) -> Result<T, Unanswered> {
-        for _ in 0..timeout.as_millis() / WAKE_RETRY_INTERVAL.as_millis() {
-            match answer.recv_timeout(WAKE_RETRY_INTERVAL) {
+    pub(crate) fn wait<T>(
+        &self,
+        answer: &Receiver<T>,
+        mut timeout: Duration,
+    ) -> Result<T, Unanswered> {
+        loop {
+            let step = if self.has_waiting() { WAKE_RETRY_INTERVAL } else { STOP_CHECK_INTERVAL };
+            let was_stopped = self.is_stopped.load(Ordering::Acquire);
+            match answer.recv_timeout(if was_stopped { Duration::ZERO } else { step.min(timeout) })
+            {
+                Err(RecvTimeoutError::Timeout) if was_stopped => return Err(Unanswered::Closed),
                 // The wake-up datagram may have been lost.
                 Err(RecvTimeoutError::Timeout) if self.has_waiting() => self.wake_loop(),
                 Err(RecvTimeoutError::Timeout) => {}
                 result => return result.map_err(|_| Unanswered::Closed),
             }
-        }
-        Err(Unanswered::Busy)
-    }
-
-    /// Restores the payload of an event from the store. The event counts as lost if its message
-    /// has been evicted or there is no permit.
-    fn complete(&self, mut response: Response, permit: Option<&Permit>) -> Response {
-        if let Response::Event { event, lost, .. } = &mut response
-            && let Event::Accepted { id, payload } | Event::Delivered { id, payload, .. } = event
-        {
-            match permit.and_then(|_| self.answer(Request::Message(*id))) {
-                Some(Response::Message(Holding::Held(message, _))) => *payload = message.payload,
-                _ => return Response::Lost(*lost + 1),
+            timeout = timeout.saturating_sub(step);
+            if timeout.is_zero() {
+                return Err(Unanswered::Busy);
             }
         }
-        response
+    }
+
+    /// Submits messages and waits until they are accepted, and synced if the node has storage.
+    pub(crate) fn admit(&self, texts: Texts) -> Result<Admitted, Unanswered> {
+        let answer = self.request(|runtime, reply| {
+            runtime.admission.put(clock::monotonic(), texts, reply, &runtime.node);
+        })?;
+        self.wait(&answer, ANSWER_TIMEOUT)
+    }
+
+    /// Starts a survey. The reply is `None` if the node is busy.
+    pub(crate) fn start_survey(
+        &self,
+        query: Query,
+        timeout: Duration,
+    ) -> Result<Receiver<Option<Survey>>, Unanswered> {
+        self.request(move |runtime, reply| runtime.on_survey(query, timeout, reply))
+    }
+
+    /// Calls `read` with the node once the loop has stopped. Returns `None` if it panicked.
+    pub(crate) fn with_stopped_node<T>(&self, read: impl FnOnce(&Node) -> T) -> Option<T> {
+        lock(&self.stopped_node).as_deref().map(read)
     }
 
     /// Wakes the loop without blocking. If the send buffer is full, [`Self::wait`] tries again, and
     /// the loop wakes at its next deadline anyway.
     fn wake_loop(&self) {
-        let _ = sendto(&self.wake, &[], SendFlags::DONTWAIT, &self.addr);
-    }
-}
-
-impl Service for CommandQueue {
-    fn connections_max(&self) -> usize {
-        self.connections_max
-    }
-
-    fn refused(&self) {
-        // The loop collects this count with the next command.
-        self.refused.fetch_add(1, Ordering::Relaxed);
-    }
-
-    fn answer(&self, request: Request) -> Option<Response> {
-        let request = bounded_request(request);
-        self.ask(|reply| Command::Ask(request, reply))
-    }
-
-    fn subscribe(&self, send: &mut dyn FnMut(&[Response]) -> io::Result<()>) {
-        self.subscribe_to_excerpts(&mut |batch| {
-            let mut responses = Vec::with_capacity(batch.len());
-            for excerpt in batch {
-                if !excerpt.is_cut() {
-                    responses.push(excerpt.response);
-                    continue;
-                }
-                let permit = self.downloads.take(ANSWER_TIMEOUT);
-                responses.push(self.complete(excerpt.response, permit.as_ref()));
-                send(&std::mem::take(&mut responses))?;
-            }
-            send(&responses)
-        });
-    }
-}
-
-impl PayloadService for CommandQueue {
-    fn uploads(&self) -> &Permits {
-        &self.uploads
-    }
-
-    fn downloads(&self) -> &Permits {
-        &self.downloads
-    }
-
-    fn check(&self, bytes: u64) -> Result<(), Refused> {
-        let (bytes, bytes_max) = (bytes.try_into().unwrap_or(usize::MAX), self.message_bytes_max);
-        if bytes <= bytes_max {
-            return Ok(());
-        }
-        self.submit(Command::CountTooLong(bytes_max + 1));
-        Err(Refused::TooLong { bytes, bytes_max })
-    }
-
-    fn send(
-        &self,
-        upload: Arc<Upload>,
-        relays: u8,
-    ) -> Result<Result<MessageId, Refused>, Unanswered> {
-        let texts = |reply| Texts::of_upload(upload, relays, reply, clock::monotonic());
-        let answer = self.request(|reply| Command::Send(texts(reply)))?;
-        match self.wait(&answer, ANSWER_TIMEOUT)? {
-            Response::Sent { ids, refused } => {
-                Ok(ids.first().copied().ok_or(refused.unwrap_or(Refused::Full)))
-            }
-            _ => Err(Unanswered::Busy),
-        }
-    }
-
-    fn excerpt(&self, request: Request) -> Result<Excerpt, Unanswered> {
-        let response = match bounded_request(request) {
-            request @ (Request::Messages(_) | Request::Message(_)) => {
-                let answer = self.request(|reply| Command::Excerpt(request, reply))?;
-                return self.wait(&answer, ANSWER_TIMEOUT);
-            }
-            Request::Send { texts, relays } => self.ask(|reply| {
-                Command::Send(Texts::new(texts, relays, reply, clock::monotonic()).holdable())
-            }),
-            request => self.answer(request),
-        };
-        response.map(Excerpt::of).ok_or(Unanswered::Closed)
-    }
-
-    fn subscribe_to_excerpts(&self, send: &mut dyn FnMut(Vec<Excerpt>) -> io::Result<()>) {
-        let (subscriber, events) = Subscriber::of_excerpts();
-        // Confirm the subscription to the client.
-        let taken = self.ask(|reply| Command::Subscribe(subscriber, reply));
-        if taken != Some(Response::Done) || send(vec![Excerpt::of(Response::Done)]).is_err() {
-            return;
-        }
-        lower_priority();
-        loop {
-            let mut batch = match events.wait_with_length(KEEP_ALIVE) {
-                Ok(notification) => vec![to_excerpt(notification)],
-                Err(RecvTimeoutError::Timeout) => vec![Excerpt::of(Response::Done)],
-                Err(RecvTimeoutError::Disconnected) => return,
-            };
-            let mut bytes = 0;
-            while bytes < BATCH_BYTES_MAX
-                && let Some(notification) = events.take_with_length()
-            {
-                bytes += notification.0.text_bytes() + EVENT_BYTES;
-                batch.push(to_excerpt(notification));
-            }
-            if send(batch).is_err() {
-                return;
-            }
-            // Pausing makes batches larger and saves the socket loop a wake-up per event.
-            if bytes < BATCH_BYTES_MAX {
-                events.pause(PAUSE);
-            }
-        }
-    }
-
-    fn traffic(&self) -> Result<TrafficCounters, Unanswered> {
-        self.wait(&self.request(Command::Traffic)?, ANSWER_TIMEOUT)
-    }
-
-    fn transport(&self) -> Result<TransportStatus, Unanswered> {
-        self.wait(&self.request(Command::Transport)?, ANSWER_TIMEOUT)
-    }
-}
-
-impl ClusterService for CommandQueue {
-    fn member(&self) -> Result<MemberInfo, Unanswered> {
-        self.wait(&self.request(Command::Member)?, ANSWER_TIMEOUT)
-    }
-
-    fn survey(
-        &self,
-        query: Query,
-        timeout: Duration,
-        keep_alive: &mut dyn FnMut() -> io::Result<()>,
-    ) -> Result<Survey, Unanswered> {
-        let answer = self.request(|reply| Command::Survey(query, timeout, reply))?;
-        let over = after(timeout * SURVEY_TIMEOUTS + ANSWER_TIMEOUT);
-        loop {
-            match self.wait(&answer, PENDING_INTERVAL) {
-                Err(Unanswered::Busy) if over.try_recv().is_err() => {
-                    keep_alive().map_err(|_| Unanswered::Closed)?;
-                }
-                result => return result?.ok_or(Unanswered::Busy),
-            }
+        if let Some(socket) = &*lock(&self.wake) {
+            let _ = sendto(socket, &[], SendFlags::DONTWAIT, &self.addr);
         }
     }
 }
 
-/// Truncates a request before it is queued: one frame can hold very many short messages.
-fn bounded_request(mut request: Request) -> Request {
-    if let Request::Send { texts, .. } = &mut request {
-        texts.truncate(TEXTS_MAX);
-        texts.shrink_to_fit();
+impl Commands {
+    pub(super) fn take(&self) -> Option<Command> {
+        self.receiver.try_recv().ok()
     }
-    request
+
+    pub(super) fn close(self, node: Node) {
+        *lock(&self.queue.stopped_node) = Some(Box::new(node));
+    }
 }
 
-/// Converts a notification to its control protocol form.
-fn to_excerpt((Told { at, event, lost }, whole_bytes): (Told, usize)) -> Excerpt {
-    let response = match event {
-        Some(event) => Response::Event { at: at.0, event, lost },
-        None => Response::Lost(lost),
-    };
-    let payload_bytes = if whole_bytes > 0 { vec![whole_bytes as u64] } else { Vec::new() };
-    Excerpt { response, payload_bytes }
-}
-
-/// Lowers this thread's priority, so that a busy machine drops events rather than slowing the
-/// network.
-fn lower_priority() {
-    // On Linux a priority is a thread's own; elsewhere this would be about the whole process.
-    #[cfg(target_os = "linux")]
-    let _ = rustix::process::setpriority_process(None, LOWEST_PRIORITY);
+impl Drop for Commands {
+    fn drop(&mut self) {
+        self.queue.is_stopped.store(true, Ordering::Release);
+        self.receiver.try_iter().for_each(drop);
+        lock(&self.queue.wake).take();
+    }
 }
 
 /// Stops a running node from another thread.
@@ -364,7 +204,7 @@ pub struct Stopper(pub(super) Arc<CommandQueue>);
 impl Stopper {
     /// Asks the node to leave the network gracefully and stop. Does not wait for it to finish.
     pub fn stop(&self) {
-        // Nobody waits for the answer.
-        self.0.submit(Command::Ask(Request::Leave, bounded(1).0));
+        // It may have stopped already.
+        let _ = self.0.submit(Runtime::begin_shutdown);
     }
 }

@@ -9,11 +9,9 @@ use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
-use super::command_queue::CommandQueue;
+use super::command_queue::{CommandQueue, lock};
 use super::{Runtime, metrics};
-use crate::control::cluster::ClusterService;
-use crate::control::server::{PayloadService, Service};
-use crate::control::{Request, Response, frame};
+use crate::listener::{STACK_BYTES, listen, timed};
 
 /// The most connections at a time: a few scrapers and probes. One more is closed at once.
 const CONNECTIONS_MAX: usize = 16;
@@ -21,10 +19,6 @@ const CONNECTIONS_MAX: usize = 16;
 const REQUEST_BYTES_MAX: u64 = 8 << 10;
 /// The timeout for reading a request, and for each write.
 const TIMEOUT: Duration = Duration::from_secs(2);
-/// The delay after a failed `accept`, for example when out of file descriptors.
-const RETRY_AFTER: Duration = Duration::from_millis(20);
-/// Requests and answers live on the heap.
-const STACK_BYTES: usize = 128 << 10;
 
 const OK: &str = "200 OK";
 const UNAVAILABLE: &str = "503 Service Unavailable";
@@ -35,7 +29,7 @@ struct Exporter {
 
 impl Runtime {
     /// Serves Prometheus metrics (`/metrics`) and probes (`/health`, `/ready`) over HTTP at `addr`
-    /// until the process exits. There is no authentication. `/ready` follows
+    /// until the node stops. There is no authentication. `/ready` follows
     /// [`Node::is_ready`](gossip_protocol::Node::is_ready).
     ///
     /// # Errors
@@ -44,26 +38,17 @@ impl Runtime {
     pub fn serve_metrics(&self, addr: SocketAddr) -> io::Result<()> {
         let listener = TcpListener::bind(addr)?;
         let exporter = Arc::new(Exporter { queue: Arc::clone(&self.queue) });
-        spawn("metrics", move || accept(&listener, &exporter))
-    }
-}
-
-fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> io::Result<()> {
-    thread::Builder::new().name(name.into()).stack_size(STACK_BYTES).spawn(work).map(drop)
-}
-
-fn accept(listener: &TcpListener, exporter: &Arc<Exporter>) {
-    for stream in listener.incoming() {
-        match stream {
-            // Each connection holds a copy, and so does this thread.
-            Ok(_) if Arc::strong_count(exporter) > CONNECTIONS_MAX => {}
-            Ok(stream) => {
-                let exporter = Arc::clone(exporter);
+        let on_connection = move |stream| {
+            // Each connection holds a copy, and so does the accepting thread.
+            if Arc::strong_count(&exporter) <= CONNECTIONS_MAX {
+                let exporter = Arc::clone(&exporter);
+                let scrape = thread::Builder::new().name("scrape".into()).stack_size(STACK_BYTES);
                 // Whatever fails, the connection closes, and the client says so.
-                let _ = spawn("scrape", move || drop(exporter.serve(stream)));
+                let _ = scrape.spawn(move || drop(exporter.serve(stream)));
             }
-            Err(_) => thread::park_timeout(RETRY_AFTER),
-        }
+        };
+        lock(&self.exporters).push(listen("metrics", listener, on_connection)?);
+        Ok(())
     }
 }
 
@@ -89,26 +74,27 @@ impl Exporter {
 
     fn answer(&self, path: &str) -> (&'static str, String) {
         let answer = match path {
-            "/metrics" => match self.queue.answer(Request::Status) {
-                Some(Response::Status(status)) => {
-                    let transport = self.queue.transport().ok();
-                    transport.map(|transport| (OK, metrics::text(&status, &transport)))
-                }
-                _ => None,
-            },
-            _ => self.queue.member().ok().map(|member| match path {
-                "/ready" if !member.ready => (UNAVAILABLE, "no neighbour is alive\n".into()),
+            "/metrics" => {
+                let read = self.queue.call(|Runtime { node, .. }| {
+                    (node.status(), node.transport_status(), node.delivery_status())
+                });
+                read.map(|(status, transport, delivery)| {
+                    (OK, metrics::text(&status, &transport, &delivery))
+                })
+            }
+            _ => self.queue.call(|runtime| runtime.node.is_ready()).map(|is_ready| match path {
+                "/ready" if !is_ready => (UNAVAILABLE, "no neighbour is alive\n".into()),
                 _ => (OK, "ok\n".into()),
             }),
         };
-        answer.unwrap_or_else(|| (UNAVAILABLE, "the node is shutting down or overloaded\n".into()))
+        answer.unwrap_or_else(|_| (UNAVAILABLE, "the node is shutting down or overloaded\n".into()))
     }
 }
 
 /// The first line of a request. The headers are read, too: to close with unread bytes would reset
 /// the connection.
 fn request_line(stream: &mut TcpStream) -> io::Result<String> {
-    let mut lines = BufReader::new(frame::timed(stream, TIMEOUT).take(REQUEST_BYTES_MAX)).lines();
+    let mut lines = BufReader::new(timed(stream, TIMEOUT).take(REQUEST_BYTES_MAX)).lines();
     let mut next = || lines.next().unwrap_or(Err(io::ErrorKind::UnexpectedEof.into()));
     let first = next()?;
     while !next()?.is_empty() {}

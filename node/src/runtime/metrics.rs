@@ -1,13 +1,17 @@
 //! A node's status in the Prometheus text format.
 
-use gossip_protocol::{Counters, PeerState, Status, TransportStatus};
+use gossip_protocol::{Counters, DeliveryStatus, PeerState, Status, TransportStatus};
 use prometheus_client::encoding::prometheus_text::encode;
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::Registry;
 
 /// All series of a node, each with its number as a label.
-pub(super) fn text(status: &Status, transport: &TransportStatus) -> String {
+pub(super) fn text(
+    status: &Status,
+    transport: &TransportStatus,
+    delivery: &DeliveryStatus,
+) -> String {
     let node = ("node".into(), status.node.to_string().into());
     let mut registry = Registry::with_prefix_and_labels("gossip", [node].into_iter());
     let peers = |state| status.peers.iter().filter(|peer| peer.state == state).count() as u64;
@@ -56,6 +60,11 @@ pub(super) fn text(status: &Status, transport: &TransportStatus) -> String {
             transport.incomplete_messages,
         ),
         ("reassembly_bytes", "Bytes reserved for incomplete messages", transport.reassembly_bytes),
+        (
+            "storage_failing",
+            "1 while the node cannot write to its data directory and refuses new messages, otherwise 0",
+            delivery.storage_error.is_some().into(),
+        ),
     ] {
         registry.register(name, help, ConstGauge::new(value));
     }
@@ -67,6 +76,17 @@ pub(super) fn text(status: &Status, transport: &TransportStatus) -> String {
     }
     for (counter, help, value) in transport.counters.list() {
         registry.register(unit_last(counter), help.trim_end_matches('.'), ConstCounter::new(value));
+    }
+    for (name, help, value) in [
+        ("gaps", "Runs of one sender's messages that this node gave up waiting for", delivery.gaps),
+        ("gap_messages", "Messages in those gaps", delivery.gap_messages),
+        (
+            "late_messages",
+            "Messages that arrived after they were reported in a gap",
+            delivery.late_messages,
+        ),
+    ] {
+        registry.register(name, help, ConstCounter::new(value));
     }
     let mut text = String::new();
     encode(&mut text, &registry).expect("writing to a string cannot fail");

@@ -7,9 +7,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, TrySendError, bounded};
-use gossip_protocol::{Event, Monotonic, Wall};
+use gossip_protocol::{Event, Gap, Monotonic, Wall};
 
-use crate::control::payloads::EXCERPT_BYTES_MAX;
+use crate::control::SHORT_BYTES_MAX;
 
 /// The capacity of a subscriber's queue in events.
 const EVENTS_MAX: usize = 4_096;
@@ -30,14 +30,24 @@ pub struct Told {
     pub lost: u64,
 }
 
+/// A notification in a subscriber's queue.
+#[derive(Debug)]
+pub(super) struct Queued {
+    pub(super) told: Told,
+    /// The length of its payload before it was cut.
+    #[cfg_attr(not(feature = "control"), allow(dead_code, reason = "for the control port"))]
+    pub(super) whole_bytes: usize,
+    pub(super) gap: Option<Gap>,
+}
+
 /// One subscriber.
 #[derive(Debug)]
 pub(super) struct Subscriber {
-    /// Each notification, with the whole length of its payload.
-    channel: Sender<(Told, usize)>,
+    channel: Sender<Queued>,
     waiting: Arc<Waiting>,
     /// Whether it gets only the start of a large payload.
     cuts: bool,
+    pub(super) gets_gaps: bool,
     lost: u64,
     is_gone: bool,
     /// Closed when this subscriber is gone.
@@ -49,8 +59,9 @@ pub(super) struct Subscriber {
 /// The receiving end of [`Runtime::subscribe`](super::Runtime::subscribe).
 #[derive(Debug)]
 pub struct Events {
-    channel: Receiver<(Told, usize)>,
+    channel: Receiver<Queued>,
     waiting: Arc<Waiting>,
+    #[cfg_attr(not(feature = "control"), allow(dead_code, reason = "for the control port"))]
     over: Receiver<Infallible>,
     _done: Sender<Infallible>,
 }
@@ -60,7 +71,7 @@ type Waiting = [AtomicUsize; 2];
 
 /// The index into [`Waiting`] and [`BYTES_MAX`] for a payload of this length.
 fn class_of(bytes: usize) -> usize {
-    usize::from(bytes > EXCERPT_BYTES_MAX)
+    usize::from(bytes > SHORT_BYTES_MAX)
 }
 
 impl Events {
@@ -70,31 +81,39 @@ impl Events {
     ///
     /// Fails on timeout, or if the node has stopped and the queue is empty.
     pub fn wait(&self, timeout: Duration) -> Result<Told, RecvTimeoutError> {
-        self.wait_with_length(timeout).map(|(notification, _)| notification)
+        self.wait_queued(timeout).map(|queued| queued.told)
+    }
+
+    /// Like [`Events::wait`]. After
+    /// [`Runtime::subscribe_with_gaps`](super::Runtime::subscribe_with_gaps), a notification without
+    /// an event may come with a gap that the node has found.
+    ///
+    /// # Errors
+    ///
+    /// The same as [`Events::wait`].
+    pub fn wait_with_gap(
+        &self,
+        timeout: Duration,
+    ) -> Result<(Told, Option<Gap>), RecvTimeoutError> {
+        self.wait_queued(timeout).map(|queued| (queued.told, queued.gap))
     }
 
     /// Returns the next notification without blocking, if there is one.
     #[must_use]
     pub fn take(&self) -> Option<Told> {
-        self.take_with_length().map(|(notification, _)| notification)
+        self.take_queued().map(|queued| queued.told)
     }
 
-    /// Like [`Events::wait`], with the whole length of the payload.
-    pub(super) fn wait_with_length(
-        &self,
-        timeout: Duration,
-    ) -> Result<(Told, usize), RecvTimeoutError> {
-        self.channel
-            .recv_timeout(timeout)
-            .inspect(|(notification, _)| self.on_dequeued(notification))
+    pub(super) fn wait_queued(&self, timeout: Duration) -> Result<Queued, RecvTimeoutError> {
+        self.channel.recv_timeout(timeout).inspect(|queued| self.on_dequeued(&queued.told))
     }
 
-    /// Like [`Events::take`], with the whole length of the payload.
-    pub(super) fn take_with_length(&self) -> Option<(Told, usize)> {
-        self.channel.try_recv().ok().inspect(|(notification, _)| self.on_dequeued(notification))
+    pub(super) fn take_queued(&self) -> Option<Queued> {
+        self.channel.try_recv().ok().inspect(|queued| self.on_dequeued(&queued.told))
     }
 
     /// Sleeps for `time`, or until the node stops.
+    #[cfg(any(test, feature = "control"))]
     pub(super) fn pause(&self, time: Duration) {
         let _ = self.over.recv_timeout(time);
     }
@@ -121,35 +140,46 @@ impl Subscriber {
         let (_done, done) = bounded(0);
         let events = Events { channel: receiver, waiting: Arc::clone(&waiting), over, _done };
         (
-            Self { channel: sender, waiting, cuts: false, lost: 0, is_gone: false, _over, done },
+            Self {
+                channel: sender,
+                waiting,
+                cuts: false,
+                gets_gaps: false,
+                lost: 0,
+                is_gone: false,
+                _over,
+                done,
+            },
             events,
         )
     }
 
-    /// Like [`Subscriber::new`], with payloads cut to [`EXCERPT_BYTES_MAX`].
+    /// Like [`Subscriber::new`], with payloads cut to [`SHORT_BYTES_MAX`].
+    #[cfg(any(test, feature = "control"))]
     pub(super) fn of_excerpts() -> (Self, Events) {
         let (subscriber, events) = Self::new();
-        (Self { cuts: true, ..subscriber }, events)
+        (Self { cuts: true, gets_gaps: true, ..subscriber }, events)
     }
 
     /// Queues an event, or only the count of dropped ones. Detects a disconnected receiver.
-    fn notify(&mut self, at: Wall, event: Option<Cow<'_, Event>>) {
+    fn notify(&mut self, at: Wall, event: Option<Cow<'_, Event>>, gap: Option<Gap>) {
         let whole_bytes = event.as_ref().map_or(0, |event| event.payload().len());
-        let is_cut = self.cuts && whole_bytes > EXCERPT_BYTES_MAX;
+        let is_cut = self.cuts && whole_bytes > SHORT_BYTES_MAX;
         let event = event.map(|event| if is_cut { cut(&event) } else { event.into_owned() });
         let notification = Told { at, event, lost: self.lost };
         let bytes = notification.text_bytes();
         let waiting = &self.waiting[class_of(bytes)];
         let has_room = waiting.fetch_add(bytes, Ordering::Relaxed) <= BYTES_MAX[class_of(bytes)];
+        let queued = Queued { told: notification, whole_bytes, gap };
         let sent = if has_room && self.channel.len() < EVENTS_MAX {
-            self.channel.try_send((notification, whole_bytes))
+            self.channel.try_send(queued)
         } else {
-            Err(TrySendError::Full((notification, whole_bytes)))
+            Err(TrySendError::Full(queued))
         };
         match sent {
             Ok(()) => return self.lost = 0,
-            Err(TrySendError::Full((notification, _))) => {
-                self.lost += u64::from(notification.event.is_some());
+            Err(TrySendError::Full(queued)) => {
+                self.lost += u64::from(queued.told.event.is_some() || gap.is_some());
             }
             Err(TrySendError::Disconnected(_)) => self.is_gone = true,
         }
@@ -159,7 +189,7 @@ impl Subscriber {
 
 /// Copies an event with only the start of its large payload.
 fn cut(event: &Event) -> Event {
-    let payload = event.payload()[..EXCERPT_BYTES_MAX].to_vec();
+    let payload = event.payload()[..SHORT_BYTES_MAX].to_vec();
     match *event {
         Event::Accepted { id, .. } => Event::Accepted { id, payload },
         Event::Delivered { id, from, hops, latency_us, .. } => {
@@ -183,7 +213,8 @@ impl Subscribers {
     pub(super) fn finish(self, at: Wall, clock: impl Fn() -> Monotonic) {
         let until = clock() + DRAIN_TIMEOUT;
         for Subscriber { channel, lost, .. } in self.0.iter().filter(|one| one.lost > 0) {
-            let _ = channel.try_send((Told { at, event: None, lost: *lost }, 0));
+            let told = Told { at, event: None, lost: *lost };
+            let _ = channel.try_send(Queued { told, whole_bytes: 0, gap: None });
         }
         // Disconnect all before waiting for any, since that ends their pauses.
         let ends: Vec<Receiver<Infallible>> = self.0.into_iter().map(|one| one.done).collect();
@@ -197,6 +228,12 @@ impl Subscribers {
         self.0.is_empty()
     }
 
+    pub(super) fn notify_gap(&mut self, at: Wall, gap: Gap) {
+        for subscriber in self.0.iter_mut().filter(|subscriber| subscriber.gets_gaps) {
+            subscriber.notify(at, None, Some(gap));
+        }
+    }
+
     /// Drains `events` to all subscribers. If there are no events, reports pending drop counts.
     pub(super) fn notify(&mut self, at: Wall, events: &mut Vec<Event>) {
         if self.0.is_empty() {
@@ -204,16 +241,16 @@ impl Subscribers {
         }
         if events.is_empty() {
             for subscriber in self.0.iter_mut().filter(|subscriber| subscriber.lost > 0) {
-                subscriber.notify(at, None);
+                subscriber.notify(at, None, None);
             }
         }
         for event in events.drain(..) {
             // The last subscriber, usually the only one, needs no clone.
             let Some((last, others)) = self.0.split_last_mut() else { break };
             for other in others {
-                other.notify(at, Some(Cow::Borrowed(&event)));
+                other.notify(at, Some(Cow::Borrowed(&event)), None);
             }
-            last.notify(at, Some(Cow::Owned(event)));
+            last.notify(at, Some(Cow::Owned(event)), None);
         }
         self.0.retain(|subscriber| !subscriber.is_gone);
     }
@@ -301,9 +338,9 @@ mod tests {
         let (id, bytes) = (MessageId::new(1, 1, 1), gossip_protocol::MESSAGE_BYTES_MAX);
         let large = || Event::Accepted { id, payload: vec![0; bytes] };
         subscribers.notify(Wall(1), &mut vec![large(), large(), dead()]);
-        for (events, kept) in [(whole, bytes), (cut, EXCERPT_BYTES_MAX)] {
-            let all = std::iter::from_fn(|| events.take_with_length());
-            let lengths: Vec<_> = all.map(|(told, whole)| (told.text_bytes(), whole)).collect();
+        for (events, kept) in [(whole, bytes), (cut, SHORT_BYTES_MAX)] {
+            let all = std::iter::from_fn(|| events.take_queued());
+            let lengths: Vec<_> = all.map(|it| (it.told.text_bytes(), it.whole_bytes)).collect();
             assert_eq!(lengths, [(kept, bytes), (kept, bytes), (0, 0)]);
         }
     }

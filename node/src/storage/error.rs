@@ -3,6 +3,8 @@
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
+use gossip_protocol::NodeId;
+
 /// A data directory could not be opened or written.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -35,6 +37,14 @@ pub enum StorageError {
         /// The path that was given as the data directory.
         path: PathBuf,
     },
+    /// The directory belongs to a node with another number. Nothing changed.
+    #[error("data directory {path} belongs to node {node}; nothing was changed")]
+    OtherNode {
+        /// The data directory.
+        path: PathBuf,
+        /// The number that is stored in it.
+        node: NodeId,
+    },
     /// The disk is full, or a quota or file size limit is reached. Earlier commits are intact, and
     /// the failed one is stored completely or not at all.
     #[error("no space left for data directory {path}; data stored earlier is unchanged")]
@@ -60,6 +70,7 @@ pub(super) enum Fault {
     Corrupt(String),
     Newer(u32),
     Foreign,
+    OtherNode(NodeId),
     Io(io::Error),
 }
 
@@ -79,6 +90,7 @@ impl Fault {
             Self::Corrupt(detail) => StorageError::Corrupt { path, detail },
             Self::Newer(version) => StorageError::Newer { path, version },
             Self::Foreign => StorageError::Foreign { path },
+            Self::OtherNode(node) => StorageError::OtherNode { path, node },
             Self::Io(source) if is_full(&source) => StorageError::Full { path },
             Self::Io(source) => StorageError::Io { path, source },
         }

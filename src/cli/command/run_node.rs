@@ -8,32 +8,35 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use crossbeam_channel::Receiver;
-use gossip_node::discovery::{self, ParseSeedError, SEEDS_MAX, Seed};
-use gossip_node::runtime::{self, ClusterConfig, Events, Options, Runtime, clock};
-use gossip_protocol::{
-    ClusterOptions, Config, Event, Incarnation, NodeId, PartnerChoice, PeerAddr, Start,
-    incarnation_at,
-};
+use gossip_node::Builder;
+use gossip_node::discovery::{ParseSeedError, SEEDS_MAX, Seed};
+use gossip_node::runtime::{self, Runtime};
+use gossip_protocol::{ClusterOptions, Incarnation, Key, NodeId, Origin, PartnerChoice, PeerAddr};
 use gossip_sim::topology::Kind;
+use nix::sys::signal::{SigSet, Signal};
 
 use crate::cli::args::node_choice::{self, NodeChoice};
 use crate::cli::args::slow_peers::SlowPeersChoice;
 use crate::cli::args::strategy_options;
-use crate::cli::error::not_listening;
 use crate::cli::logging::{Log, LogLevel};
-use crate::cli::render::event_line::{Form, Line};
-use crate::cli::render::time::TimeZone;
 use crate::cli::{Error, Global, args, interrupt, key_file, limit_options, output};
 use crate::network::{self, NodeRecord, ProcessId, StateDir};
+
+mod error;
+mod printer;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
   gossip run-node --join seeds.example --key-file my.key
+  gossip run-node --join seeds.example --key-file my.key --data-dir /var/lib/gossip
   gossip run-node 1 --listen 127.0.0.1:7001 --peer 2@127.0.0.1:7002 --key-file my.key
 
 Create the key file with `gossip new-key`. The first example is the same on every host, including
-the seeds. On Ctrl-C, the node leaves the network. The other commands also work with nodes started
-this way on this machine. Events go to stdout, and the log goes to stderr.
+the seeds. The other commands also work with nodes started this way on this machine. Events go to
+stdout, and the log goes to stderr.
+
+On Ctrl-C, the node hands over the messages that no other node has, and leaves the network. If it
+cannot and has no --data-dir, it names them and exits with 1.
 
 Each option of this command can be set in the environment: GOSSIP_NODE for the number, GOSSIP_JOIN
 for --join, GOSSIP_KEY_FILE for --key-file, and so on; GOSSIP_JSON=true stands for --json. Separate
@@ -42,15 +45,12 @@ repeated values with commas. The command line takes precedence, and an empty var
 Exit code 2 means that the configuration is invalid, so a restart will not help. With --join or
 without a number, that includes an unusable key file.";
 
-/// The approximate maximum size of a write.
-const WRITE_BYTES_MAX: usize = 128 << 10;
-
 const CANNOT_RUN: &str = "cannot run this node";
 
 #[derive(Debug, clap::Args)]
 #[command(mut_args(args::with_variable))]
 pub(crate) struct Args {
-    /// Node number [default: random, and drawn again if it is taken]
+    /// Node number [default: the one in --data-dir, or random and drawn again if it is taken]
     #[arg(value_name = "N", value_parser = args::node)]
     node: Option<NodeId>,
     /// File that contains the network key
@@ -74,6 +74,18 @@ pub(crate) struct Args {
     /// Random neighbours to aim for [default: 4 with --join or without a number, otherwise none]
     #[arg(long, value_name = "K", value_parser = args::integer(ClusterOptions::LINKS))]
     links: Option<usize>,
+    /// Keep the node's number, peers, messages and read marks in this directory [default: memory]
+    #[arg(long, value_name = "DIR")]
+    data_dir: Option<PathBuf>,
+    /// Evict messages this long after they arrive, such as 24h [default: only at the limits]
+    #[arg(long, value_name = "TIME", value_parser = time)]
+    retention_age: Option<Duration>,
+    /// How long to wait for a message that no peer offers before reporting a gap [default: 5s]
+    #[arg(long, value_name = "TIME", value_parser = time)]
+    gap_timeout: Option<Duration>,
+    /// How long a stopping node tries to hand over messages that only it has [default: 8s]
+    #[arg(long, value_name = "TIME", value_parser = time)]
+    handover_timeout: Option<Duration>,
     /// Serve /metrics, /health and /ready over HTTP: PORT on loopback, or IP:PORT
     #[arg(long, value_name = "ADDR", value_parser = args::metrics)]
     metrics: Option<SocketAddr>,
@@ -100,6 +112,11 @@ fn seed(text: &str) -> Result<Seed, ParseSeedError> {
     text.trim().parse()
 }
 
+fn time(text: &str) -> Result<Duration, String> {
+    let time = gossip_protocol::parse_duration(text).map_err(|error| error.to_string())?;
+    if time.is_zero() { Err("the time must be greater than zero".into()) } else { Ok(time) }
+}
+
 /// Commands take a name wherever they take a node, so it must not look like one.
 fn name(text: &str) -> Result<String, String> {
     let mut options = ClusterOptions::default();
@@ -122,23 +139,21 @@ impl Args {
 
 /// Runs the node until it is asked to stop.
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
-    let (json, cluster) = (global.json || json_variable()?, cluster_config(args)?);
-    let mut config = config(args, &cluster)?;
+    let json = global.json || json_variable()?;
+    let seed = args::seed(args.seed)?;
+    let mut node = args.node.unwrap_or_else(|| runtime::draw_number(seed));
+    let (builder, key) = configure(args, node)?;
     let state = StateDir::from_env()?;
     // Another node on this host may have been given the same seed.
     let is_taken = |node| state.load(&global.network).is_ok_and(|it| it.find_up(node).is_ok());
-    while args.node.is_none() && is_taken(config.node) {
-        config.node = runtime::draw_number(args::seed(None)?);
+    while args.node.is_none() && is_taken(node) {
+        node = runtime::draw_number(args::seed(None)?);
     }
-    let (node, key, incarnation) = (config.node, config.key, config.start.incarnation);
-    let listen = args.listen.unwrap_or_else(discovery::default_listen);
-    let options = Options { config, faults: Vec::new(), listen, confirm_within: None };
-    let mut runtime = Runtime::bind_in_cluster(options, cluster)?;
-    runtime.set_slow_peers(args.policy.slow_peers);
-    if let Some(addr) = args.metrics {
-        let refused = |error| network::Error::NoMetrics(node, not_listening(addr, &error));
-        runtime.serve_metrics(addr).map_err(refused)?;
-    }
+    // Exceeding `ulimit -f` should fail the write, like a full disk, and not kill the node.
+    let _ = SigSet::from(Signal::SIGXFSZ).thread_block();
+    let bound = builder.first_number(node).rng_seed(seed).bind();
+    let mut runtime = bound.map_err(|cause| error::cannot_start(node, cause))?;
+    let Origin { node, incarnation } = runtime.origin();
     let level = if output::is_quiet() { LogLevel::Error } else { LogLevel::Info };
     let log = Log::start(args.log_level.unwrap_or(level))
         .map_err(|error| Error::no_thread(CANNOT_RUN, &error))?;
@@ -171,11 +186,12 @@ fn live(json: bool, node: NodeId, mut runtime: Runtime, log: &Log) -> Result<(),
         runtime.receive_buffer_bytes() / 1024,
     ));
     interrupt::wait_for_children();
-    let printer = print(json, node, runtime.redrawn_numbers(), runtime.subscribe())?;
-    let ended = runtime.run(&mut |_, _| {});
+    let events = runtime.subscribe_with_gaps();
+    let printer = printer::print(json, node, runtime.redrawn_numbers(), events)?;
+    let ended = runtime.spawn()?.wait();
     // The panic hook has already reported any panic.
     let _ = printer.join();
-    Ok(ended?)
+    ended.map_err(error::stopped)
 }
 
 fn json_variable() -> Result<bool, Error> {
@@ -190,28 +206,12 @@ fn json_variable() -> Result<bool, Error> {
     }
 }
 
-fn cluster_config(args: &Args) -> Result<ClusterConfig, Error> {
+/// Checks the options, and returns them with the key.
+fn configure(args: &Args, node: NodeId) -> Result<(Builder, Key), Error> {
     if args.join.len() > SEEDS_MAX {
         let why = format!("it has {} seeds, but the limit is {SEEDS_MAX}", args.join.len());
         return Err(Error::usage(CANNOT_RUN, why, "use a host name that has several addresses"));
     }
-    let mut cluster = ClusterConfig::default();
-    cluster.seeds.clone_from(&args.join);
-    cluster.redraw_number = args.node.is_none();
-    let options = &mut cluster.options;
-    options.name = args.name.clone().or_else(|| name(&network::host_name()).ok());
-    options.links = args.links.or(args.is_for_cluster().then_some(ClusterOptions::LINKS_DEFAULT));
-    options.advertise = args.advertise.map(runtime::canonical);
-    options.fixed_neighbours = true;
-    options.validate().map_err(|error| {
-        Error::usage(CANNOT_RUN, error.to_string(), "`gossip help run-node` shows the usage")
-    })?;
-    Ok(cluster)
-}
-
-fn config(args: &Args, cluster: &ClusterConfig) -> Result<Config, Error> {
-    let seed = args::seed(args.seed)?;
-    let node = args.node.unwrap_or_else(|| runtime::draw_number(seed));
     let mut numbers = BTreeSet::from([node]);
     if let Some(twice) = args.peers.iter().find(|peer| !numbers.insert(peer.node)) {
         return Err(Error::usage(
@@ -230,7 +230,7 @@ fn config(args: &Args, cluster: &ClusterConfig) -> Result<Config, Error> {
         ));
     }
     let settings = args.changes.settings(nodes, partners)?;
-    if cluster.options.links.is_some() && !settings.spreading.healing {
+    if (args.links.is_some() || args.is_for_cluster()) && !settings.spreading.healing {
         return Err(Error::usage(
             "a node with a fixed overlay cannot pick random neighbours",
             "it picks them if it has --join or --links, or no number",
@@ -238,17 +238,30 @@ fn config(args: &Args, cluster: &ClusterConfig) -> Result<Config, Error> {
         ));
     }
     strategy_options::warn(&settings.spreading);
-    let incarnation = args.incarnation.unwrap_or_else(|| incarnation_at(clock::now().wall));
-    let start = Start { incarnation, nonce: args::random_bytes()? };
     // Release 577b404 exits with 1 for the command lines that it accepts.
     let read = if args.is_for_cluster() { key_file::read_for_service } else { key_file::read };
-    Ok(Config {
-        neighbours: args.peers.clone(),
-        limits: settings.limits.into(),
-        timing: settings.timing.into(),
-        spreading: settings.spreading.into(),
-        ..Config::new(node, start, read(&args.key_file)?, seed)
-    })
+    let key = read(&args.key_file)?;
+    let mut builder = Builder::new(key)
+        .join(&args.join)
+        .peers(args.peers.iter().copied())
+        .limits(settings.limits)
+        .timing(settings.timing)
+        .spreading(settings.spreading)
+        .slow_peers(args.policy.slow_peers)
+        .control_port();
+    let name = args.name.clone().or_else(|| name(&network::host_name()).ok());
+    builder = name.into_iter().fold(builder, Builder::name);
+    builder = args.node.into_iter().fold(builder, Builder::number);
+    builder = args.incarnation.into_iter().fold(builder, Builder::incarnation);
+    builder = args.listen.into_iter().fold(builder, Builder::listen);
+    builder = args.advertise.into_iter().fold(builder, Builder::advertise);
+    builder = args.links.into_iter().fold(builder, Builder::links);
+    builder = args.metrics.into_iter().fold(builder, Builder::metrics);
+    builder = args.data_dir.iter().fold(builder, Builder::data_dir);
+    builder = args.retention_age.into_iter().fold(builder, Builder::retention_age);
+    builder = args.gap_timeout.into_iter().fold(builder, Builder::gap_timeout);
+    builder = args.handover_timeout.into_iter().fold(builder, Builder::handover_timeout);
+    Ok((builder, key))
 }
 
 /// Writes each redrawn number to the state, on a separate thread because that takes a lock. The
@@ -269,39 +282,5 @@ fn record_numbers(
     };
     let run = move || numbers.iter().fold(None, record);
     let thread = thread::Builder::new().name("register".into()).spawn(run);
-    thread.map_err(|error| Error::no_thread(CANNOT_RUN, &error))
-}
-
-/// Prints events on a separate thread, so that a slow reader cannot block the node. After a broken
-/// pipe or on a full disk, lines are dropped and counted.
-fn print(
-    json: bool,
-    mut node: NodeId,
-    redrawn: Receiver<NodeId>,
-    events: Events,
-) -> Result<JoinHandle<()>, Error> {
-    let write = move || {
-        let form = Form { json, zone: TimeZone::system(), style: output::style(), digits: 1 };
-        let mut out = output::Lossy::default();
-        let mut lines = |told: runtime::Told| {
-            let lost = (told.lost > 0).then(|| Line::lost(told.at, node, Some(told.lost)));
-            let event = told.event.as_ref().map(|event| Line::of(told.at, node, event));
-            if told.lost > 0 || matches!(told.event, Some(Event::NumberTaken { .. })) {
-                node = redrawn.try_iter().last().unwrap_or(node);
-            }
-            lost.into_iter().chain(event).map(|line| form.text(line)).collect::<String>()
-        };
-        while let Ok(first) = events.wait(Duration::MAX) {
-            // Batch pending events: one system call per event would be too slow.
-            let mut text = lines(first);
-            while text.len() < WRITE_BYTES_MAX
-                && let Some(next) = events.take()
-            {
-                text.push_str(&lines(next));
-            }
-            out.write(&text);
-        }
-    };
-    let thread = thread::Builder::new().name("print".into()).spawn(write);
     thread.map_err(|error| Error::no_thread(CANNOT_RUN, &error))
 }

@@ -6,17 +6,24 @@ use std::time::Duration;
 
 use crossbeam_channel::after;
 use gossip_protocol::{
-    Holding, MESSAGE_BYTES_MAX, MessageId, Refused, TrafficCounters, TransportStatus,
+    DeliveryStatus, Holding, MESSAGE_BYTES_MAX, MessageId, Position, Refused, StartAt, Topic,
+    TrafficCounters, TransportStatus,
 };
 
-use super::{EXCERPT_BYTES_MAX, Excerpt, PayloadRequest, PayloadResponse, VERSION};
+use super::{
+    EXCERPT_BYTES_MAX, Excerpt, Follower, PayloadRequest, PayloadResponse, REPLICAS_WAIT_MAX,
+    VERSION,
+};
 use crate::control::client::{Client, Error, Subscription, failed};
-use crate::control::{self, Request, Response, Token, frame};
+use crate::control::{self, Request, Response, StorageFailure, Token, frame};
+use crate::runtime::clock;
 
 /// The shortest timeout for a step of a transfer. The node responds at least every two seconds.
 const STEP_TIMEOUT_MIN: Duration = Duration::from_secs(5);
 /// By then the node has disconnected any client that stopped reading a payload.
 const DOWNLOAD_WAIT_MAX: Duration = Duration::from_secs(30);
+/// The most positions of a cursor in one request.
+const POSITIONS_MAX: usize = 16_384;
 
 /// A connection to one node, for sending and reading any payload. Every step has a timeout.
 ///
@@ -26,6 +33,7 @@ const DOWNLOAD_WAIT_MAX: Duration = Duration::from_secs(30);
 pub struct PayloadClient {
     client: Client,
     is_old: bool,
+    topic: Topic,
 }
 
 /// Why [`PayloadClient::send`] failed.
@@ -35,9 +43,15 @@ pub enum SendError {
     /// The message was not sent. [`Refused::Full`] means that the caller stopped waiting.
     #[error(transparent)]
     Refused(#[from] Refused),
-    /// The message was not sent, because the node's control port predates binary and large payloads.
-    #[error("it runs an older release, which accepts only UTF-8 texts of up to 60,000 bytes")]
+    /// The message was not sent, because the node's control port predates topics, and binary and
+    /// large payloads.
+    #[error(
+        "it runs an older release, which accepts only UTF-8 texts of up to 60,000 bytes, without a topic"
+    )]
     Unsupported,
+    /// The node cannot write to its data directory.
+    #[error(transparent)]
+    Storage(#[from] StorageFailure),
     /// The connection failed. The message may have been sent.
     #[error(transparent)]
     Control(#[from] Error),
@@ -51,10 +65,12 @@ impl PayloadClient {
     /// The same as [`Client::connect`].
     pub fn connect(addr: SocketAddr, token: &Token, timeout: Duration) -> Result<Self, Error> {
         match Client::connect_as(VERSION, addr, token, timeout) {
-            Err(Error::OtherVersion(_, control::VERSION)) => {
-                Ok(Self { client: Client::connect(addr, token, timeout)?, is_old: true })
-            }
-            client => Ok(Self { client: client?, is_old: false }),
+            Err(Error::OtherVersion(_, control::VERSION)) => Ok(Self {
+                client: Client::connect(addr, token, timeout)?,
+                is_old: true,
+                topic: Topic::default(),
+            }),
+            client => Ok(Self { client: client?, is_old: false, topic: Topic::default() }),
         }
     }
 
@@ -75,11 +91,123 @@ impl PayloadClient {
             return self.client.ask(&request).map(Excerpt::of);
         }
         match self.exchange(&PayloadRequest::Ask(request))? {
-            PayloadResponse::Excerpt(Excerpt { response, payload_bytes }) => {
-                Ok(Excerpt { response: self.client.accept(response)?, payload_bytes })
+            PayloadResponse::Excerpt(excerpt) => {
+                Ok(Excerpt { response: self.client.accept(excerpt.response)?, ..excerpt })
             }
             _ => Err(self.rubbish()),
         }
+    }
+
+    /// Sets the topic for [`PayloadClient::send`] and [`PayloadClient::send_texts`].
+    pub fn set_topic(&mut self, topic: Topic) {
+        self.topic = topic;
+    }
+
+    /// Broadcasts short texts in order. Returns the ids of those that the node accepted, which are a
+    /// prefix, and why it refused the next one, if it did. Send the rest again unless that is a
+    /// reason other than [`Refused::Full`].
+    ///
+    /// A node with a data directory syncs once per call, and takes up to 16,384 texts in one. The
+    /// texts must fit [`FRAME_BYTES_MAX`](control::FRAME_BYTES_MAX) together.
+    ///
+    /// # Errors
+    ///
+    /// See [`SendError`]. Refusals are part of the result.
+    pub fn send_texts(
+        &mut self,
+        texts: Vec<String>,
+        relays: u8,
+    ) -> Result<(Vec<MessageId>, Option<Refused>), SendError> {
+        self.client.raise_timeout(STEP_TIMEOUT_MIN)?;
+        if self.is_old && !self.topic.is_empty() {
+            return Err(SendError::Unsupported);
+        }
+        if self.is_old {
+            return match self.client.ask(&Request::Send { texts, relays })? {
+                Response::Sent { ids, refused } => Ok((ids, refused)),
+                _ => Err(self.rubbish().into()),
+            };
+        }
+        match self.exchange(&PayloadRequest::SendTexts {
+            texts,
+            relays,
+            topic: self.topic.clone(),
+        })? {
+            PayloadResponse::SentTexts { ids, refused } => Ok((ids, refused)),
+            PayloadResponse::StorageFailed(failure) => Err(failure.into()),
+            _ => Err(self.rubbish().into()),
+        }
+    }
+
+    /// Waits until `wanted` other nodes hold a message, or for `timeout`. Returns how many are known
+    /// to, or `None` if the node runs release 577b404, which cannot tell.
+    ///
+    /// # Errors
+    ///
+    /// The same as [`Client::ask`].
+    pub fn replicas(
+        &mut self,
+        id: MessageId,
+        wanted: u64,
+        timeout: Duration,
+    ) -> Result<Option<u64>, Error> {
+        if self.is_old {
+            return Ok(None);
+        }
+        let until = clock::monotonic() + timeout;
+        loop {
+            let timeout = until.since(clock::monotonic()).min(REPLICAS_WAIT_MAX);
+            self.client.raise_timeout(timeout + STEP_TIMEOUT_MIN)?;
+            match self.exchange(&PayloadRequest::Replicas { id, wanted, timeout })? {
+                PayloadResponse::Replicas(count)
+                    if count < wanted && clock::monotonic() < until => {}
+                PayloadResponse::Replicas(count) => return Ok(Some(count)),
+                _ => return Err(self.rubbish()),
+            }
+        }
+    }
+
+    /// Returns the node's gaps and the state of its storage, or `None` if it runs release 577b404.
+    ///
+    /// # Errors
+    ///
+    /// The same as [`Client::ask`].
+    pub fn delivery_status(&mut self) -> Result<Option<DeliveryStatus>, Error> {
+        if self.is_old {
+            return Ok(None);
+        }
+        match self.exchange(&PayloadRequest::Delivery)? {
+            PayloadResponse::Delivery(status) => Ok(Some(status)),
+            _ => Err(self.rubbish()),
+        }
+    }
+
+    /// Subscribes to one topic, or to all. Returns `None` if the node runs release 577b404.
+    ///
+    /// # Errors
+    ///
+    /// The same as [`Client::ask`].
+    pub fn follow(
+        mut self,
+        topic: Option<Topic>,
+        start: &StartAt,
+    ) -> Result<Option<Follower>, Error> {
+        if self.is_old {
+            return Ok(None);
+        }
+        self.client.raise_timeout(STEP_TIMEOUT_MIN)?;
+        let positions: Vec<Position> = match start {
+            StartAt::Cursor(cursor) => cursor.positions().collect(),
+            _ => Vec::new(),
+        };
+        let seeks = positions.chunks(POSITIONS_MAX).map(|part| PayloadRequest::Seek(part.to_vec()));
+        let follow = PayloadRequest::Follow { topic, from_now: *start == StartAt::Now };
+        for request in seeks.chain([follow]) {
+            if self.exchange(&request)? != PayloadResponse::Proceed {
+                return Err(self.rubbish());
+            }
+        }
+        Ok(Some(Follower(self.client)))
     }
 
     /// Broadcasts any bytes as one message, and returns its id once the node has accepted it. A
@@ -102,13 +230,10 @@ impl PayloadClient {
             && let Ok(text) = std::str::from_utf8(payload)
         {
             loop {
-                return match self.ask(Request::Send { texts: vec![text.into()], relays })?.response
-                {
-                    Response::Sent { ids, .. } if !ids.is_empty() => Ok(ids[0]),
-                    Response::Sent { refused: Some(Refused::Full), .. } if keep_waiting() => {
-                        continue;
-                    }
-                    Response::Sent { refused: Some(refused), .. } => Err(refused.into()),
+                return match self.send_texts(vec![text.into()], relays)? {
+                    (ids, _) if !ids.is_empty() => Ok(ids[0]),
+                    (_, Some(Refused::Full)) if keep_waiting() => continue,
+                    (_, Some(refused)) => Err(refused.into()),
                     _ => Err(self.rubbish().into()),
                 };
             }
@@ -116,7 +241,8 @@ impl PayloadClient {
         if self.is_old {
             return Err(SendError::Unsupported);
         }
-        let request = PayloadRequest::Send { bytes: payload.len() as u64, relays };
+        let topic = self.topic.clone();
+        let request = PayloadRequest::Send { bytes: payload.len() as u64, relays, topic };
         let mut response = self.exchange(&request)?;
         loop {
             response = match response {
@@ -129,6 +255,7 @@ impl PayloadClient {
                 }
                 PayloadResponse::Held => self.exchange(&keep_waiting())?,
                 PayloadResponse::Sent(id) => return Ok(id),
+                PayloadResponse::StorageFailed(failure) => return Err(failure.into()),
                 PayloadResponse::Refused(refused) => return Err(refused.into()),
                 _ => return Err(self.rubbish().into()),
             };

@@ -5,26 +5,42 @@ use std::net::TcpStream;
 use std::sync::Arc;
 use std::time::Duration;
 
-use gossip_protocol::{Holding, MessageId, Refused, TrafficCounters, TransportStatus};
+use gossip_protocol::{
+    Batch, Cursor, DeliveryStatus, Holding, MessageId, Refused, StartAt, Topic, TrafficCounters,
+    TransportStatus,
+};
 
 use super::{IDLE_TIMEOUT, SUBSCRIBER_TIMEOUT, Service};
-use crate::control::cluster::Unanswered;
 use crate::control::payloads::{
-    EXCERPT_BYTES_MAX, Excerpt, PayloadRequest, PayloadResponse, Permit, Permits,
+    CURSOR_SENDERS_MAX, EXCERPT_BYTES_MAX, Excerpt, PayloadRequest, PayloadResponse, Permit,
+    Permits, REPLICAS_WAIT_MAX,
 };
-use crate::control::{Request, Response, frame};
+use crate::control::{RESPONSE_BYTES_MAX, Request, Response, StorageFailure, Unanswered, frame};
 
 /// How long a request waits for a permit before the client hears of it.
 const PERMIT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The same for a client that cannot be told to wait. It gets [`Response::Busy`].
 const LAST_PERMIT_TIMEOUT: Duration = Duration::from_secs(4);
+/// How long the consumer of a subscription may stall before it is disconnected.
+const FOLLOWER_TIMEOUT: Duration = Duration::from_secs(3_600);
+
+/// The accepted ids and why the next message was refused, unless the disk failed.
+pub(crate) type Sent = Result<(Vec<MessageId>, Option<Refused>), StorageFailure>;
+/// Returns a subscription's next batch, which is empty after a short wait.
+pub(crate) type ReadBatch<'a> = Box<dyn FnMut() -> Result<Batch, Unanswered> + 'a>;
 
 /// A payload on its way from a client to the node.
 #[derive(Debug)]
 pub(crate) struct Upload {
-    pub(crate) payload: Vec<u8>,
+    payload: Vec<u8>,
     /// Present if the payload is large.
     permit: Option<Permit>,
+}
+
+impl AsRef<[u8]> for Upload {
+    fn as_ref(&self) -> &[u8] {
+        &self.payload
+    }
 }
 
 /// Handles payloads. Shared by all connection threads.
@@ -37,11 +53,16 @@ pub(crate) trait PayloadService: Service {
     fn check(&self, bytes: u64) -> Result<(), Refused>;
 
     /// Submits a message. [`Refused::Full`] means that senders are held for a slow peer.
-    fn send(
-        &self,
-        upload: Arc<Upload>,
-        relays: u8,
-    ) -> Result<Result<MessageId, Refused>, Unanswered>;
+    fn send(&self, upload: Arc<Upload>, topic: &Topic, relays: u8) -> Result<Sent, Unanswered>;
+
+    /// Like [`PayloadService::send`], for as many of `texts` as the send window allows.
+    fn send_texts(&self, texts: Vec<String>, topic: Topic, relays: u8) -> Result<Sent, Unanswered>;
+
+    fn replicas(&self, id: MessageId, wanted: u64, timeout: Duration) -> Result<u64, Unanswered>;
+
+    fn follow(&self, topic: Option<Topic>, start: StartAt) -> Result<ReadBatch<'_>, Unanswered>;
+
+    fn delivery(&self) -> Result<DeliveryStatus, Unanswered>;
 
     /// Like [`Service::answer`], without ever holding a large payload. [`Request::Send`] may be
     /// refused as in [`PayloadService::send`].
@@ -57,8 +78,34 @@ pub(crate) trait PayloadService: Service {
 
 /// Serves requests until the connection closes or sends an invalid frame.
 pub(super) fn serve(stream: &mut TcpStream, service: &dyn PayloadService) -> io::Result<()> {
+    let mut cursor = Cursor::default();
     loop {
         let answered = match frame::read(stream)? {
+            PayloadRequest::Seek(positions) if cursor.positions().len() < CURSOR_SENDERS_MAX => {
+                cursor.extend(positions);
+                Ok(PayloadResponse::Proceed)
+            }
+            PayloadRequest::Follow { topic, from_now } => {
+                let cursor = std::mem::take(&mut cursor);
+                let start = if from_now { StartAt::Now } else { StartAt::Cursor(cursor) };
+                match service.follow(topic, start) {
+                    Ok(read) => return follow(stream, read),
+                    Err(unanswered) => Err(unanswered),
+                }
+            }
+            PayloadRequest::Seek(_) | PayloadRequest::Read => {
+                return Err(io::ErrorKind::InvalidData.into());
+            }
+            PayloadRequest::SendTexts { texts, relays, topic } => {
+                service.send_texts(texts, topic, relays).map(|sent| match sent {
+                    Ok((ids, refused)) => PayloadResponse::SentTexts { ids, refused },
+                    Err(failure) => PayloadResponse::StorageFailed(failure),
+                })
+            }
+            PayloadRequest::Delivery => service.delivery().map(PayloadResponse::Delivery),
+            PayloadRequest::Replicas { id, wanted, timeout } => service
+                .replicas(id, wanted, timeout.min(REPLICAS_WAIT_MAX))
+                .map(PayloadResponse::Replicas),
             PayloadRequest::Ask(Request::Subscribe) => return subscribe(stream, service),
             PayloadRequest::Ask(request) => service.excerpt(request).map(PayloadResponse::Excerpt),
             PayloadRequest::Transport => {
@@ -68,7 +115,9 @@ pub(super) fn serve(stream: &mut TcpStream, service: &dyn PayloadService) -> io:
             PayloadRequest::Check { bytes } => Ok(service
                 .check(bytes)
                 .map_or_else(PayloadResponse::Refused, |()| PayloadResponse::Proceed)),
-            PayloadRequest::Send { bytes, relays } => on_send(stream, service, bytes, relays)?,
+            PayloadRequest::Send { bytes, relays, topic } => {
+                on_send(stream, service, bytes, &topic, relays)?
+            }
             PayloadRequest::Get(id) => match get(service, id) {
                 Ok(Some((payload, _permit))) => {
                     let bytes = payload.len() as u64;
@@ -98,11 +147,23 @@ fn subscribe(stream: &mut TcpStream, service: &dyn PayloadService) -> io::Result
     Ok(())
 }
 
+/// Answers each request for a batch. The client sets the pace, so nothing queues up.
+fn follow(stream: &mut TcpStream, mut read: ReadBatch<'_>) -> io::Result<()> {
+    stream.set_read_timeout(Some(FOLLOWER_TIMEOUT))?;
+    frame::write(stream, &PayloadResponse::Proceed)?;
+    while frame::read::<PayloadRequest>(stream)? == PayloadRequest::Read {
+        let Ok(batch) = read() else { break };
+        frame::write_up_to(stream, &[PayloadResponse::Batch(batch)], RESPONSE_BYTES_MAX)?;
+    }
+    Ok(())
+}
+
 /// Reads a payload and submits it. Returns the last response of the exchange.
 fn on_send(
     stream: &mut TcpStream,
     service: &dyn PayloadService,
     bytes: u64,
+    topic: &Topic,
     relays: u8,
 ) -> io::Result<Result<PayloadResponse, Unanswered>> {
     if let Err(refused) = service.check(bytes) {
@@ -120,17 +181,19 @@ fn on_send(
     frame::timed(stream, IDLE_TIMEOUT).read_exact(&mut upload.payload)?;
     let upload = Arc::new(upload);
     loop {
-        let sent = service.send(Arc::clone(&upload), relays);
-        if sent == Ok(Err(Refused::Full)) {
+        let response = service.send(Arc::clone(&upload), topic, relays).map(|sent| match sent {
+            Ok((ids, _)) if !ids.is_empty() => PayloadResponse::Sent(ids[0]),
+            Ok((_, refused)) => PayloadResponse::Refused(refused.unwrap_or(Refused::Full)),
+            Err(failure) => PayloadResponse::StorageFailed(failure),
+        });
+        if response == Ok(PayloadResponse::Refused(Refused::Full)) {
             frame::write(stream, &PayloadResponse::Held)?;
             // A client that was interrupted must not have its message sent much later.
             if frame::read::<bool>(stream)? {
                 continue;
             }
         }
-        return Ok(
-            sent.map(|sent| sent.map_or_else(PayloadResponse::Refused, PayloadResponse::Sent))
-        );
+        return Ok(response);
     }
 }
 

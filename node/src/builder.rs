@@ -1,0 +1,314 @@
+//! Configures and starts a node.
+
+use std::io;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use gossip_protocol::{
+    ClusterOptions, ClusterOptionsError, Config, ConfigError, DeliveryOptions, Incarnation, Key,
+    Limits, NodeId, PeerAddr, SlowPeers, Spreading, Start, Timing, incarnation_at,
+};
+use rustix::rand::{GetRandomFlags, getrandom};
+
+use crate::discovery::{self, ParseSeedError};
+use crate::handle::Handle;
+use crate::runtime::clock::Clock;
+use crate::runtime::{self, ClusterConfig, HANDOVER_TIMEOUT, Options, Runtime};
+
+#[cfg(feature = "storage")]
+mod restore;
+
+/// How many assigned UDP ports are tried until the TCP port with the same number is free too.
+#[cfg(feature = "control")]
+const PORT_ATTEMPTS: usize = 16;
+
+/// Why a node could not be started. Nothing stays bound or locked.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum SpawnError {
+    /// This seed is invalid.
+    #[error("invalid seed '{0}': {1}")]
+    Seed(String, #[source] ParseSeedError),
+    /// A number, limit or interval is invalid.
+    #[error(transparent)]
+    Config(#[from] ConfigError),
+    /// The name, the number of links or the advertised address is invalid.
+    #[error(transparent)]
+    Cluster(#[from] ClusterOptionsError),
+    /// A socket or thread could not be created.
+    #[error(transparent)]
+    Runtime(#[from] runtime::Error),
+    /// The metrics endpoint could not listen at this address.
+    #[cfg(feature = "metrics")]
+    #[error("cannot serve metrics at {0}: {1}")]
+    Metrics(SocketAddr, #[source] io::Error),
+    /// The data directory cannot be used.
+    #[cfg(feature = "storage")]
+    #[error(transparent)]
+    Storage(#[from] crate::StorageError),
+    /// The given incarnation is not above this one, which the data directory records.
+    #[cfg(feature = "storage")]
+    #[error("the incarnation must be higher than {0}, which the data directory records")]
+    Incarnation(Incarnation),
+}
+
+/// The options of a node. Only the key is required; see the [crate documentation](crate).
+#[derive(Clone, Debug)]
+#[must_use]
+pub struct Builder {
+    /// Its number, start and seed are set at the end.
+    config: Config,
+    number: Option<NodeId>,
+    first_number: Option<NodeId>,
+    incarnation: Option<Incarnation>,
+    rng_seed: Option<u64>,
+    listen: Option<SocketAddr>,
+    seeds: Vec<String>,
+    cluster: ClusterOptions,
+    slow_peers: SlowPeers,
+    delivery: DeliveryOptions,
+    handover_timeout: Duration,
+    clock: Clock,
+    #[cfg(feature = "control")]
+    has_control_port: bool,
+    #[cfg(feature = "metrics")]
+    metrics: Option<SocketAddr>,
+    #[cfg(feature = "storage")]
+    data_dir: Option<std::path::PathBuf>,
+}
+
+impl Builder {
+    /// Begins with the network's key, which all its nodes share; see [`read_key`](crate::read_key).
+    pub fn new(key: Key) -> Self {
+        let mut cluster = ClusterOptions::default();
+        cluster.fixed_neighbours = true;
+        Self {
+            config: Config::new(NodeId(0), Start { incarnation: 0, nonce: [0; 16] }, key, 0),
+            number: None,
+            first_number: None,
+            incarnation: None,
+            rng_seed: None,
+            listen: None,
+            seeds: Vec::new(),
+            cluster,
+            slow_peers: SlowPeers::default(),
+            delivery: DeliveryOptions::default(),
+            handover_timeout: HANDOVER_TIMEOUT,
+            clock: Clock::default(),
+            #[cfg(feature = "control")]
+            has_control_port: false,
+            #[cfg(feature = "metrics")]
+            metrics: None,
+            #[cfg(feature = "storage")]
+            data_dir: None,
+        }
+    }
+
+    /// Adds seeds through which to find the cluster, as `HOST[:PORT]`. They may include this node,
+    /// and need not be up yet. At most 64 are allowed.
+    pub fn join(mut self, seeds: impl IntoIterator<Item = impl ToString>) -> Self {
+        self.seeds.extend(seeds.into_iter().map(|seed| seed.to_string()));
+        self
+    }
+
+    /// Sets the UDP address. The default is port 7000 on all addresses, and port 0 picks a free one.
+    pub fn listen(self, addr: SocketAddr) -> Self {
+        Self { listen: Some(addr), ..self }
+    }
+
+    /// Sets the address at which others reach this node, if a port mapping changes it.
+    pub fn advertise(mut self, addr: SocketAddr) -> Self {
+        self.cluster.advertise = Some(runtime::canonical(addr));
+        self
+    }
+
+    /// Sets the node's name in member lists.
+    pub fn name(mut self, name: impl Into<String>) -> Self {
+        self.cluster.name = Some(name.into());
+        self
+    }
+
+    /// Sets the node's number, which must be unique. By default it is the one in the data directory,
+    /// or is drawn at random and drawn again if it is taken.
+    pub fn number(self, number: NodeId) -> Self {
+        Self { number: Some(number), ..self }
+    }
+
+    /// Sets the number to try first, in place of a drawn one.
+    pub fn first_number(self, number: NodeId) -> Self {
+        Self { first_number: Some(number), ..self }
+    }
+
+    /// Sets the incarnation, which must rise with each restart. The default is from the clock.
+    pub fn incarnation(self, incarnation: Incarnation) -> Self {
+        Self { incarnation: Some(incarnation), ..self }
+    }
+
+    /// Sets the seed of the node's random choices. The default is random.
+    pub fn rng_seed(self, seed: u64) -> Self {
+        Self { rng_seed: Some(seed), ..self }
+    }
+
+    /// Adds fixed neighbours.
+    pub fn peers(mut self, peers: impl IntoIterator<Item = PeerAddr>) -> Self {
+        self.config.neighbours.extend(peers);
+        self
+    }
+
+    /// Sets how many random neighbours to aim for, from 2 to 64. The default is 4, except that a
+    /// node with a number and no seeds has only its fixed neighbours.
+    pub fn links(mut self, links: usize) -> Self {
+        self.cluster.links = Some(links);
+        self
+    }
+
+    /// Sets the limits, including how many messages and bytes are retained.
+    pub fn limits(mut self, limits: Limits) -> Self {
+        self.config.limits = limits.into();
+        self
+    }
+
+    /// Sets the timeouts and intervals.
+    pub fn timing(mut self, timing: Timing) -> Self {
+        self.config.timing = timing.into();
+        self
+    }
+
+    /// Sets the broadcast strategy. The default is flooding with repair.
+    pub fn spreading(mut self, spreading: Spreading) -> Self {
+        self.config.spreading = spreading.into();
+        self
+    }
+
+    /// Sets whether senders wait for a neighbour that is about to fall out of retention.
+    pub fn slow_peers(self, slow_peers: SlowPeers) -> Self {
+        Self { slow_peers, ..self }
+    }
+
+    /// Sets [`DeliveryOptions::gap_timeout`].
+    pub fn gap_timeout(mut self, timeout: Duration) -> Self {
+        self.delivery.gap_timeout = timeout;
+        self
+    }
+
+    /// Evicts messages this long after they arrive, even if the limits would allow more.
+    pub fn retention_age(mut self, age: Duration) -> Self {
+        self.delivery.retention_age = Some(age);
+        self
+    }
+
+    /// Sets how long a shutdown tries to hand over messages that no other node has. The default is
+    /// [`HANDOVER_TIMEOUT`].
+    pub fn handover_timeout(self, handover_timeout: Duration) -> Self {
+        Self { handover_timeout, ..self }
+    }
+
+    /// Shifts the node's wall clock, to test how an application copes with a wrong one.
+    pub fn clock_skew_secs(self, seconds: i32) -> Self {
+        Self { clock: Clock { skew_ns: i64::from(seconds) * 1_000_000_000 }, ..self }
+    }
+
+    /// Opens a control port on loopback TCP, with the same number as the UDP port. Local users who
+    /// have the key can then inspect the node, send through it and stop it.
+    #[cfg(feature = "control")]
+    pub fn control_port(self) -> Self {
+        Self { has_control_port: true, ..self }
+    }
+
+    /// Serves `/metrics`, `/health` and `/ready` over HTTP, without authentication.
+    #[cfg(feature = "metrics")]
+    pub fn metrics(self, addr: SocketAddr) -> Self {
+        Self { metrics: Some(addr), ..self }
+    }
+
+    /// Keeps the node's number, peers, retained messages and read marks in a directory, which is
+    /// created if it is missing.
+    #[cfg(feature = "storage")]
+    pub fn data_dir(self, path: impl Into<std::path::PathBuf>) -> Self {
+        Self { data_dir: Some(path.into()), ..self }
+    }
+
+    /// Starts the node on a thread of its own. It joins the cluster in the background, and can
+    /// accept messages before that.
+    ///
+    /// # Errors
+    ///
+    /// See [`SpawnError`].
+    pub fn spawn(self) -> Result<Handle, SpawnError> {
+        Ok(self.bind()?.spawn()?)
+    }
+
+    /// Like [`Builder::spawn`], but returns the node before it runs.
+    ///
+    /// # Errors
+    ///
+    /// See [`SpawnError`].
+    pub fn bind(self) -> Result<Runtime, SpawnError> {
+        let (options, cluster) = self.settle()?;
+        #[cfg(feature = "storage")]
+        if let Some(path) = &self.data_dir {
+            return self.bind_durable(path, options, cluster);
+        }
+        self.bind_ports(&options, &cluster)
+    }
+
+    /// Fills in the defaults and validates the result.
+    fn settle(&self) -> Result<(Options, ClusterConfig), SpawnError> {
+        let seed = self.rng_seed.map_or_else(|| random().map(u64::from_le_bytes), Ok)?;
+        let node = self.number.or(self.first_number).unwrap_or_else(|| runtime::draw_number(seed));
+        let incarnation = self.incarnation.unwrap_or_else(|| incarnation_at(self.clock.now().wall));
+        let start = Start { incarnation, nonce: random()? };
+        let config = Config { node, start, seed, ..self.config.clone() };
+        config.validate()?;
+
+        let parse = |seed: &String| seed.parse().map_err(|why| SpawnError::Seed(seed.clone(), why));
+        let seeds = self.seeds.iter().map(parse).collect::<Result<_, _>>()?;
+        let mut options = self.cluster.clone();
+        if self.number.is_none() || !self.seeds.is_empty() {
+            options.links.get_or_insert(ClusterOptions::LINKS_DEFAULT);
+        }
+        options.validate()?;
+        let cluster = ClusterConfig { options, seeds, redraw_number: self.number.is_none() };
+        let listen = self.listen.unwrap_or_else(discovery::default_listen);
+        Ok((Options { config, faults: Vec::new(), listen, confirm_within: None }, cluster))
+    }
+
+    fn bind_ports(
+        &self,
+        options: &Options,
+        cluster: &ClusterConfig,
+    ) -> Result<Runtime, SpawnError> {
+        let bind = || Runtime::in_cluster(options, cluster.clone(), self.clock);
+        let mut runtime = bind()?;
+        #[cfg(feature = "control")]
+        for attempt in (1..=PORT_ATTEMPTS).filter(|_| self.has_control_port) {
+            match runtime.open_control_port(&options.config) {
+                Err(runtime::Error::ControlPortTaken(_))
+                    if options.listen.port() == 0 && attempt < PORT_ATTEMPTS =>
+                {
+                    runtime = bind()?;
+                }
+                opened => {
+                    opened?;
+                    break;
+                }
+            }
+        }
+        #[cfg(feature = "metrics")]
+        if let Some(addr) = self.metrics {
+            runtime.serve_metrics(addr).map_err(|error| SpawnError::Metrics(addr, error))?;
+        }
+        runtime.set_slow_peers(self.slow_peers);
+        runtime.set_delivery(self.delivery);
+        runtime.set_handover_timeout(self.handover_timeout);
+        Ok(runtime)
+    }
+}
+
+/// Returns random bytes from the operating system, which fills up to 256 in one call.
+fn random<const N: usize>() -> Result<[u8; N], runtime::Error> {
+    let mut bytes = [0; N];
+    rustix::io::retry_on_intr(|| getrandom(&mut bytes[..], GetRandomFlags::empty()))
+        .map_err(|error| runtime::Error::Io("get random bytes", io::Error::from(error)))?;
+    Ok(bytes)
+}

@@ -1,0 +1,49 @@
+//! Starts a node from its data directory.
+
+use std::path::Path;
+
+use super::{Builder, SpawnError};
+use crate::runtime::{self, ClusterConfig, Options, Runtime};
+use crate::storage::{Batch, DataDir, Identity, StorageError};
+
+impl Builder {
+    pub(super) fn bind_durable(
+        &self,
+        path: &Path,
+        mut options: Options,
+        mut cluster: ClusterConfig,
+    ) -> Result<Runtime, SpawnError> {
+        let corrupt = |detail: String| StorageError::Corrupt { path: path.to_owned(), detail };
+        let (mut directory, contents) = DataDir::open_for(path, self.number)?;
+        let config = &mut options.config;
+        let mut peers = Vec::new();
+        if let Some(bytes) = &contents.identity {
+            let before = Identity::decode(bytes);
+            let before = before.ok_or_else(|| corrupt("the node's identity is invalid".into()))?;
+            if self.incarnation.is_some_and(|given| given <= before.incarnation) {
+                return Err(SpawnError::Incarnation(before.incarnation));
+            }
+            // Whatever the clock says, no id is used twice.
+            let incarnation = &mut config.start.incarnation;
+            *incarnation = before.incarnation.saturating_add(1).max(*incarnation);
+            // A collision now means that the directory was copied, which its owner should know.
+            (config.node, cluster.redraw_number, peers) = (before.node, false, before.peers);
+            if cluster.options.links.is_some() {
+                config.sample = peers.iter().copied().take(config.limits.sample_max).collect();
+            }
+            config.validate()?;
+        }
+        let identity = Identity { node: config.node, incarnation: config.start.incarnation, peers };
+
+        let mut runtime = self.bind_ports(&options, &cluster)?;
+        let saved = contents.first..contents.first + contents.messages.len() as u64;
+        let (now, evicted) = (runtime.clock.now(), contents.evicted.as_deref());
+        let restored = runtime.node.restore(now, evicted, contents.first, contents.messages);
+        restored.map_err(|error| corrupt(error.to_string()))?;
+        // The incarnation must be on disk before any message uses it.
+        directory.commit(&Batch { identity: Some(identity.encode()), ..Batch::default() })?;
+        let opened = runtime.open_storage(directory, identity, saved);
+        opened.map_err(|error| runtime::Error::Io("start the storage thread", error))?;
+        Ok(runtime)
+    }
+}

@@ -1,0 +1,32 @@
+//! A subscription over the control port.
+
+use gossip_protocol::Batch;
+
+use super::{PayloadRequest, PayloadResponse};
+use crate::control::client::{Client, Error, failed};
+use crate::control::{RESPONSE_BYTES_MAX, frame};
+
+/// A subscription at a node; see [`PayloadClient::follow`](super::PayloadClient::follow).
+///
+/// The node closes the connection after an hour without a read. Resume with a
+/// [`Cursor`](gossip_protocol::Cursor) then, as after a restart of the node.
+#[derive(Debug)]
+pub struct Follower(pub(super) Client);
+
+impl Follower {
+    /// Returns the next items. The batch is empty if nothing arrived within half a second.
+    ///
+    /// # Errors
+    ///
+    /// The same as [`Client::ask`].
+    pub fn read(&mut self) -> Result<Batch, Error> {
+        self.0.write(&PayloadRequest::Read)?;
+        let Client { stream, addr, timeout } = &mut self.0;
+        let response = frame::read_up_to(&mut frame::timed(stream, *timeout), RESPONSE_BYTES_MAX);
+        match response.map_err(failed(*addr, *timeout))? {
+            PayloadResponse::Batch(batch) => Ok(batch),
+            PayloadResponse::Busy => Err(Error::Busy(*addr)),
+            _ => Err(Error::Rubbish(*addr)),
+        }
+    }
+}

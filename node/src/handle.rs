@@ -1,0 +1,355 @@
+//! The handle through which an application uses a running node.
+
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex};
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+
+use gossip_protocol::{
+    DeliveryStatus, FaultRule, MemberInfo, MessageId, ParseTopicError, Query, Refused, StartAt,
+    Status, Survey,
+};
+
+use crate::control::{SURVEY_TIMEOUTS, StorageFailure, Unanswered};
+use crate::runtime::admission::{ADMISSION_TIMEOUT, Patience, Texts};
+use crate::runtime::command_queue::{ANSWER_TIMEOUT, CommandQueue, lock};
+use crate::runtime::readers::Reader;
+use crate::runtime::shutdown::ShutdownError;
+use crate::runtime::{self, Runtime, Stopper, clock, replicas};
+use crate::subscription::Subscription;
+
+/// How long [`Handle::members`] waits for one member.
+const MEMBER_TIMEOUT: Duration = Duration::from_secs(3);
+/// The most messages and bytes that [`Handle::send_all`] copies for one request.
+const BATCH_MESSAGES: usize = 4_096;
+const BATCH_BYTES: usize = 1 << 20;
+/// The copies that a node may send per link. One is enough for delivery.
+const RELAYS: u8 = 1;
+
+/// Why a call on a [`Handle`] failed.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum Error {
+    /// The topic is invalid. Nothing was sent.
+    #[error(transparent)]
+    Topic(#[from] ParseTopicError),
+    /// The message was not sent. [`Refused::Full`] means that the send window stayed closed.
+    #[error(transparent)]
+    Refused(#[from] Refused),
+    /// The node cannot write to its data directory.
+    #[error(transparent)]
+    Storage(#[from] StorageFailure),
+    /// The message was sent and keeps spreading, but too few nodes confirmed it in time.
+    #[error("only {replicas} of {wanted} other nodes confirmed message {id} in time")]
+    Unconfirmed {
+        /// The message.
+        id: MessageId,
+        /// The other nodes that are known to hold it.
+        replicas: usize,
+        /// The number that was asked for.
+        wanted: usize,
+    },
+    /// The node or its disk did not answer within ten seconds. A message may have been sent.
+    #[error("the node is overloaded")]
+    Busy,
+    /// The node has stopped. [`Handle::wait`] says why.
+    #[error("the node has stopped")]
+    Stopped,
+    /// The thread of a subscription could not be started.
+    #[error("cannot start a thread: {0}")]
+    Thread(#[source] std::io::Error),
+}
+
+impl From<Unanswered> for Error {
+    fn from(unanswered: Unanswered) -> Self {
+        match unanswered {
+            Unanswered::Busy => Self::Busy,
+            Unanswered::Closed => Self::Stopped,
+        }
+    }
+}
+
+/// A running node. Clones share it, and it shuts down when the last one is dropped.
+///
+/// An id from any of the send methods means that the node has accepted the message, and has synced
+/// it to disk if it has a data directory. An empty topic is that of plain messages.
+#[derive(Clone, Debug)]
+pub struct Handle(Arc<Shared>);
+
+#[derive(Debug)]
+struct Shared {
+    queue: Arc<CommandQueue>,
+    stopper: Stopper,
+    addr: SocketAddr,
+    /// The socket loop's thread until it is joined, and its result after that.
+    thread: Mutex<(Option<LoopThread>, Result<(), ShutdownError>)>,
+}
+
+type LoopThread = JoinHandle<Result<(), runtime::Error>>;
+
+impl Runtime {
+    /// Runs the node on a new thread.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the thread cannot be started.
+    pub fn spawn(self) -> Result<Handle, runtime::Error> {
+        let (queue, stopper, addr) = (Arc::clone(&self.queue), self.stopper(), self.local_addr());
+        let thread =
+            thread::Builder::new().name("gossip".into()).spawn(|| self.run(&mut |_, _| {}));
+        let thread =
+            thread.map_err(|error| runtime::Error::Io("start the node's thread", error))?;
+        let thread = Mutex::new((Some(thread), Ok(())));
+        Ok(Handle(Arc::new(Shared { queue, stopper, addr, thread })))
+    }
+}
+
+impl Handle {
+    /// Broadcasts a message. Blocks while the network cannot keep up, until the node stops.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the topic or the payload is invalid, the disk is full, or the node is stopping.
+    pub fn send(&self, topic: &str, payload: impl AsRef<[u8]>) -> Result<MessageId, Error> {
+        loop {
+            match self.send_one(topic, payload.as_ref(), Patience::Holdable) {
+                Err(Error::Refused(Refused::Full)) => {}
+                result => return result,
+            }
+        }
+    }
+
+    /// Like [`Handle::send`], but waits at most `timeout` for the send window.
+    ///
+    /// # Errors
+    ///
+    /// The same as [`Handle::send`], and [`Refused::Full`] at the timeout.
+    pub fn send_timeout(
+        &self,
+        topic: &str,
+        payload: impl AsRef<[u8]>,
+        timeout: Duration,
+    ) -> Result<MessageId, Error> {
+        let until = clock::monotonic() + timeout;
+        loop {
+            let left = until.since(clock::monotonic());
+            match self.send_one(
+                topic,
+                payload.as_ref(),
+                Patience::Timeout(left.min(ADMISSION_TIMEOUT)),
+            ) {
+                Err(Error::Refused(Refused::Full)) if left > ADMISSION_TIMEOUT => {}
+                result => return result,
+            }
+        }
+    }
+
+    /// Like [`Handle::send`], but does not wait for the send window. With a data directory, it
+    /// still waits for the sync.
+    ///
+    /// # Errors
+    ///
+    /// The same as [`Handle::send`], and [`Refused::Full`] if the window is closed.
+    pub fn try_send(&self, topic: &str, payload: impl AsRef<[u8]>) -> Result<MessageId, Error> {
+        self.send_timeout(topic, payload, Duration::ZERO)
+    }
+
+    /// Like [`Handle::send_timeout`], and then waits until `replicas` other nodes hold the message
+    /// in memory. Both together take at most about `timeout`.
+    ///
+    /// # Errors
+    ///
+    /// The same as [`Handle::send_timeout`], and [`Error::Unconfirmed`].
+    pub fn send_confirmed(
+        &self,
+        topic: &str,
+        payload: impl AsRef<[u8]>,
+        replicas: usize,
+        timeout: Duration,
+    ) -> Result<MessageId, Error> {
+        let (until, wanted) = (clock::monotonic() + timeout, replicas);
+        let id = self.send_timeout(topic, payload, timeout)?;
+        let left = until.since(clock::monotonic());
+        match replicas::wait(&self.0.queue, id, wanted, left).unwrap_or(0) {
+            replicas if replicas < wanted => Err(Error::Unconfirmed { id, replicas, wanted }),
+            _ => Ok(id),
+        }
+    }
+
+    /// Like [`Handle::send`] for each payload in order, and appends their ids to `ids`. It is much
+    /// faster, because the messages share datagrams and syncs.
+    ///
+    /// # Errors
+    ///
+    /// The same as [`Handle::send`]. `ids` then has those that were sent before.
+    pub fn send_all(
+        &self,
+        topic: &str,
+        mut payloads: &[impl AsRef<[u8]>],
+        ids: &mut Vec<MessageId>,
+    ) -> Result<(), Error> {
+        let mut count = BATCH_MESSAGES / 16;
+        while !payloads.is_empty() {
+            let mut bytes = 0;
+            let batch = payloads.iter().map(AsRef::as_ref).take(count).take_while(|payload| {
+                let before = bytes;
+                bytes += payload.len();
+                before < BATCH_BYTES
+            });
+            let texts = Texts::new(batch, topic.parse()?, RELAYS, Patience::Holdable);
+            let (accepted, refused) = self.0.queue.admit(texts)??;
+            // Offer twice what the node took, so that little is copied in vain.
+            count = (2 * accepted.len()).clamp(BATCH_MESSAGES / 16, BATCH_MESSAGES);
+            payloads = &payloads[accepted.len()..];
+            ids.extend(accepted);
+            if let Some(refused) = refused.filter(|refused| *refused != Refused::Full) {
+                return Err(refused.into());
+            }
+        }
+        Ok(())
+    }
+
+    fn send_one(
+        &self,
+        topic: &str,
+        payload: &[u8],
+        patience: Patience,
+    ) -> Result<MessageId, Error> {
+        let (ids, refused) =
+            self.0.queue.admit(Texts::new([payload], topic.parse()?, RELAYS, patience))??;
+        ids.first().copied().ok_or(refused.unwrap_or(Refused::Full).into())
+    }
+
+    /// Subscribes to a topic, beginning with the messages that the node retains.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the topic is invalid or the node has stopped.
+    pub fn subscribe(&self, topic: &str) -> Result<Subscription, Error> {
+        self.subscribe_from(Some(topic), StartAt::Beginning)
+    }
+
+    /// Subscribes to one topic, or with `None` to all, beginning at `start`.
+    ///
+    /// # Errors
+    ///
+    /// The same as [`Handle::subscribe`].
+    pub fn subscribe_from(
+        &self,
+        topic: Option<&str>,
+        start: StartAt,
+    ) -> Result<Subscription, Error> {
+        Subscription::new(self.reader(topic, start)?).map_err(Error::Thread)
+    }
+
+    /// Like [`Handle::subscribe_from`], without a thread or a channel. Use it to save a
+    /// [`Cursor`](crate::Cursor), because its batches also say what a topic filter has skipped.
+    ///
+    /// # Errors
+    ///
+    /// The same as [`Handle::subscribe`].
+    pub fn reader(&self, topic: Option<&str>, start: StartAt) -> Result<Reader, Error> {
+        Ok(Reader::new(&self.0.queue, topic.map(str::parse).transpose()?, start)?)
+    }
+
+    /// Asks the cluster for its members. One that does not answer within three seconds is listed as
+    /// such, and the survey then says that it is incomplete.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the node has stopped, or is running eight surveys already.
+    pub fn members(&self) -> Result<Survey, Error> {
+        let answer = self.0.queue.start_survey(Query::Members, MEMBER_TIMEOUT)?;
+        let timeout = MEMBER_TIMEOUT * SURVEY_TIMEOUTS + ANSWER_TIMEOUT;
+        self.0.queue.wait(&answer, timeout)?.ok_or(Error::Busy)
+    }
+
+    /// Returns this node's number, name, neighbours and readiness.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the node has stopped.
+    pub fn info(&self) -> Result<MemberInfo, Error> {
+        Ok(self.0.queue.call(|runtime| runtime.node.member_info())?)
+    }
+
+    /// Returns the node's limits and counters.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the node has stopped.
+    pub fn status(&self) -> Result<Status, Error> {
+        Ok(self.0.queue.call(|runtime| runtime.node.status())?)
+    }
+
+    /// Returns the counts of gaps and the state of the data directory.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the node has stopped.
+    pub fn delivery_status(&self) -> Result<DeliveryStatus, Error> {
+        Ok(self.0.queue.call(|runtime| runtime.node.delivery_status())?)
+    }
+
+    /// Replaces the rules by which the node drops or delays its outgoing datagrams, for testing.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the node has stopped.
+    pub fn set_faults(&self, rules: Vec<FaultRule>) -> Result<(), Error> {
+        Ok(self.0.queue.call(move |runtime| runtime.faults.set(&rules))?)
+    }
+
+    /// Returns the bound UDP address, including the assigned port if 0 was requested.
+    #[must_use]
+    pub fn local_addr(&self) -> SocketAddr {
+        self.0.addr
+    }
+
+    /// Stops the node for all clones, and waits until it has released its port and data directory.
+    ///
+    /// The node first hands over the messages that no other node has, for up to the
+    /// [handover timeout](crate::Builder::handover_timeout). Subscriptions end after the messages
+    /// that it has stored.
+    ///
+    /// # Errors
+    ///
+    /// The same as [`Handle::wait`].
+    pub fn shutdown(&self) -> Result<(), ShutdownError> {
+        self.0.stopper.stop();
+        self.wait()
+    }
+
+    /// Blocks until the node has stopped.
+    ///
+    /// # Errors
+    ///
+    /// Fails if accepted messages may be lost, or if the node stopped because of an error.
+    pub fn wait(&self) -> Result<(), ShutdownError> {
+        self.0.join()
+    }
+}
+
+impl Shared {
+    fn join(&self) -> Result<(), ShutdownError> {
+        let (thread, result) = &mut *lock(&self.thread);
+        if let Some(thread) = thread.take() {
+            *result = match thread.join() {
+                Ok(ended) => ended.map_err(ShutdownError::from),
+                Err(_) => Err(ShutdownError::Failed("the node's thread panicked".into())),
+            };
+        }
+        result.clone()
+    }
+}
+
+impl Drop for Shared {
+    fn drop(&mut self) {
+        if lock(&self.thread).0.is_some() {
+            self.stopper.stop();
+            if let Err(error) = self.join() {
+                tracing::error!("the node did not stop cleanly: {error}");
+            }
+        }
+    }
+}

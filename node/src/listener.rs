@@ -1,0 +1,80 @@
+//! A thread that accepts TCP connections until it is told to stop.
+
+use std::io::{self, ErrorKind, Read};
+use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
+use std::time::Duration;
+
+use crossbeam_channel::Receiver;
+
+use crate::addresses::reachable;
+
+/// The delay after a failed `accept`, for example when out of file descriptors.
+const RETRY_AFTER: Duration = Duration::from_millis(20);
+/// Enough for the accepting thread and those of connections: requests and answers are on the heap.
+pub(crate) const STACK_BYTES: usize = 128 << 10;
+
+/// Stops the thread and closes the port when dropped.
+#[derive(Debug)]
+pub(crate) struct Listening {
+    ended: Arc<AtomicBool>,
+    addr: SocketAddr,
+    thread: Option<thread::JoinHandle<()>>,
+}
+
+/// Passes each connection to `on_connection` on a new thread. Errors are treated as transient.
+pub(crate) fn listen(
+    name: &str,
+    listener: TcpListener,
+    mut on_connection: impl FnMut(TcpStream) + Send + 'static,
+) -> io::Result<Listening> {
+    let (ended, addr) = (Arc::new(AtomicBool::new(false)), reachable(listener.local_addr()?));
+    let has_ended = Arc::clone(&ended);
+    let accept = move || {
+        for accepted in listener.incoming() {
+            match accepted {
+                _ if has_ended.load(Ordering::Acquire) => return,
+                Ok(stream) => on_connection(stream),
+                Err(error) if error.kind() == ErrorKind::Interrupted => {}
+                // Let other connections finish. Pending ones stay in the backlog.
+                Err(_) => thread::park_timeout(RETRY_AFTER),
+            }
+        }
+    };
+    let thread = thread::Builder::new().name(name.into()).stack_size(STACK_BYTES).spawn(accept)?;
+    Ok(Listening { ended, addr, thread: Some(thread) })
+}
+
+impl Drop for Listening {
+    fn drop(&mut self) {
+        self.ended.store(true, Ordering::Release);
+        // Connect once to unblock `accept`.
+        if TcpStream::connect_timeout(&self.addr, Duration::from_secs(1)).is_ok()
+            && let Some(thread) = self.thread.take()
+        {
+            let _ = thread.join();
+        }
+    }
+}
+
+/// Returns a reader that fails once `time` has passed.
+pub(crate) fn timed(stream: &mut TcpStream, time: Duration) -> impl Read {
+    Timed { stream, over: crossbeam_channel::after(time) }
+}
+
+/// See [`timed`]. `T` is the deadline channel's unused message type.
+struct Timed<'a, T> {
+    stream: &'a mut TcpStream,
+    over: Receiver<T>,
+}
+
+impl<T> Read for Timed<'_, T> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        if self.over.try_recv().is_ok() {
+            return Err(ErrorKind::TimedOut.into());
+        }
+        self.stream.read(buffer)
+    }
+}

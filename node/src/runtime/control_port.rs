@@ -1,0 +1,342 @@
+//! Serves the control port's requests through the command queue.
+
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use crossbeam_channel::{RecvTimeoutError, after};
+use gossip_protocol::{
+    Config, DeliveryStatus, Event, Holding, MemberInfo, MessageId, Query, Refused, StartAt, Survey,
+    Topic, TrafficCounters, TransportStatus,
+};
+
+use super::admission::{Patience, Texts};
+use super::command_queue::{ANSWER_TIMEOUT, CommandQueue};
+use super::readers::Reader;
+use super::subscribers::{Queued, Subscriber, Told};
+use super::{Error, Runtime, State, bind_error, replicas};
+use crate::control::cluster::{ClusterService, PENDING_INTERVAL};
+use crate::control::payloads::{Excerpt, Permit, Permits, READ_WAIT};
+use crate::control::server::{self, PayloadService, ReadBatch, Sent, Service, Upload};
+use crate::control::{Request, Response, SURVEY_TIMEOUTS, Token, Unanswered};
+
+/// The most texts taken from a [`Request::Send`].
+const RELEASED_TEXTS_MAX: usize = 1_024;
+/// The interval between keep-alives on an idle subscription.
+const KEEP_ALIVE: Duration = Duration::from_secs(5);
+/// The approximate size of a batch of events, and of one event without its payload.
+const BATCH_BYTES_MAX: usize = 64 << 10;
+const EVENT_BYTES: usize = 64;
+/// How long to accumulate events between batches.
+const PAUSE: Duration = Duration::from_millis(100);
+/// The highest nice value.
+#[cfg(target_os = "linux")]
+const LOWEST_PRIORITY: i32 = 19;
+
+/// Shared by all connection threads.
+#[derive(Debug)]
+struct ControlPort {
+    queue: Arc<CommandQueue>,
+    connections_max: usize,
+    /// The connections refused since the last request.
+    refused: AtomicU64,
+    message_bytes_max: usize,
+    /// For large payloads from clients, and to them.
+    uploads: Permits,
+    downloads: Permits,
+}
+
+impl Runtime {
+    /// Listens on loopback TCP, on the same port number as the UDP socket.
+    pub(crate) fn open_control_port(&mut self, config: &Config) -> Result<(), Error> {
+        let addr = SocketAddr::from((Ipv4Addr::LOCALHOST, self.local_addr().port()));
+        let listener = TcpListener::bind(addr).map_err(|error| match bind_error(error, addr) {
+            Error::PortTaken(addr) => Error::ControlPortTaken(addr),
+            error => error,
+        })?;
+        let port = Arc::new(ControlPort {
+            queue: Arc::clone(&self.queue),
+            connections_max: config.limits.control_connections_max,
+            refused: AtomicU64::new(0),
+            message_bytes_max: config.limits.message_bytes_max(),
+            uploads: Permits::default(),
+            downloads: Permits::default(),
+        });
+        let services = server::Services {
+            node: Arc::clone(&port) as _,
+            cluster: Some(Arc::clone(&port) as _),
+            payloads: Some(port),
+        };
+        let accepting = server::spawn_services(listener, Token::of(&config.key), services);
+        self.control =
+            Some(accepting.map_err(|error| Error::Io("start the control thread", error))?);
+        Ok(())
+    }
+
+    /// Handles one control request.
+    fn answer(&mut self, request: Request) -> Response {
+        let now = self.clock.now();
+        match request {
+            Request::Confirm => {
+                self.confirm_by = None;
+                return Response::Ready { node: self.number, pid: std::process::id() };
+            }
+            Request::Messages(query) => return Response::Messages(self.node.messages(&query)),
+            Request::Message(id) => return Response::Message(self.node.holding(id)),
+            Request::Numbered { node, sequence } => {
+                return Response::Ids(self.node.numbered(node, sequence));
+            }
+            Request::Peers => return Response::Peers(self.node.peers()),
+            Request::Status => return Response::Status(Box::new(self.node.status())),
+            Request::Faults => return Response::Faults(self.faults.rules().to_vec()),
+            Request::Aggregate(task) => {
+                return Response::Aggregating(self.node.aggregate(now, task));
+            }
+            Request::Aggregation { id, end } => {
+                if end {
+                    self.node.end_aggregation(id);
+                }
+                return Response::Aggregation(self.node.aggregation(id));
+            }
+            Request::SetValue(value) => self.node.set_value(value),
+            Request::MarkShown(ids) => {
+                self.node.mark_shown(&ids);
+                #[cfg(feature = "storage")]
+                if let Some(journal) = &mut self.journal {
+                    journal.mark_read(ids.iter().filter_map(|id| self.node.index_of(*id)));
+                }
+            }
+            Request::Leave => self.begin_shutdown(),
+            Request::Stop => self.state = State::Ended,
+            Request::Link(peers) => self.node.link(now, &peers),
+            Request::Rewire(peers) => self.node.rewire(now, &peers),
+            Request::SetStrategy(strategy) => {
+                self.node.set_strategy(now, strategy);
+                if let Some(cluster) = &mut self.cluster {
+                    Arc::make_mut(&mut cluster.config.spreading).strategy = strategy;
+                }
+            }
+            Request::SetFaults(rules) => self.faults.set(&rules),
+            // Handled by the connection's thread, and by the admission.
+            Request::Subscribe | Request::Send { .. } => {}
+        }
+        Response::Done
+    }
+}
+
+impl ControlPort {
+    /// Handles a request on the loop, and converts the response there.
+    fn ask<T: Send + 'static>(
+        &self,
+        request: Request,
+        convert: fn(Response) -> T,
+    ) -> Result<T, Unanswered> {
+        let refused = self.refused.swap(0, Ordering::Relaxed);
+        let answer = self.queue.request(move |runtime, reply| {
+            runtime.node.count_refused_connections(refused);
+            let response = convert(runtime.answer(request));
+            // The client may have hung up.
+            runtime.after_flush.push(Box::new(move || drop(reply.try_send(response))));
+        })?;
+        self.queue.wait(&answer, ANSWER_TIMEOUT)
+    }
+
+    /// Like [`ControlPort::ask`], with this patience for a send.
+    fn ask_or_send<T: Send + 'static>(
+        &self,
+        request: Request,
+        patience: Patience,
+        convert: fn(Response) -> T,
+    ) -> Result<T, Unanswered> {
+        let Request::Send { mut texts, relays } = request else {
+            return self.ask(request, convert);
+        };
+        texts.truncate(RELEASED_TEXTS_MAX);
+        // This response cannot name a failure of the disk.
+        let admitted = self.queue.admit(Texts::new(texts, Topic::default(), relays, patience))?;
+        let (ids, refused) = admitted.map_err(|_| Unanswered::Busy)?;
+        Ok(convert(Response::Sent { ids, refused }))
+    }
+
+    /// Restores the payload of an event from the store. The event counts as lost if its message
+    /// has been evicted or there is no permit.
+    fn complete(&self, mut response: Response, permit: Option<&Permit>) -> Response {
+        if let Response::Event { event, lost, .. } = &mut response
+            && let Event::Accepted { id, payload } | Event::Delivered { id, payload, .. } = event
+        {
+            match permit.and_then(|_| self.answer(Request::Message(*id))) {
+                Some(Response::Message(Holding::Held(message, _))) => *payload = message.payload,
+                _ => return Response::Lost(*lost + 1),
+            }
+        }
+        response
+    }
+}
+
+impl Service for ControlPort {
+    fn connections_max(&self) -> usize {
+        self.connections_max
+    }
+
+    fn refused(&self) {
+        // The next request passes this count to the loop.
+        self.refused.fetch_add(1, Ordering::Relaxed);
+    }
+
+    fn answer(&self, request: Request) -> Option<Response> {
+        match self.ask_or_send(request, Patience::OldClient, |response| response) {
+            Ok(response) => Some(response),
+            Err(Unanswered::Busy) => Some(Response::Busy),
+            Err(Unanswered::Closed) => None,
+        }
+    }
+
+    fn subscribe(&self, send: &mut dyn FnMut(&[Response]) -> io::Result<()>) {
+        self.subscribe_to_excerpts(&mut |batch| {
+            let mut responses = Vec::with_capacity(batch.len());
+            for excerpt in batch {
+                if !excerpt.is_cut() {
+                    responses.push(excerpt.response);
+                    continue;
+                }
+                let permit = self.downloads.take(ANSWER_TIMEOUT);
+                responses.push(self.complete(excerpt.response, permit.as_ref()));
+                send(&std::mem::take(&mut responses))?;
+            }
+            send(&responses)
+        });
+    }
+}
+
+impl PayloadService for ControlPort {
+    fn uploads(&self) -> &Permits {
+        &self.uploads
+    }
+
+    fn downloads(&self) -> &Permits {
+        &self.downloads
+    }
+
+    fn check(&self, bytes: u64) -> Result<(), Refused> {
+        let (bytes, bytes_max) = (bytes.try_into().unwrap_or(usize::MAX), self.message_bytes_max);
+        if bytes <= bytes_max {
+            return Ok(());
+        }
+        // The node refuses and counts this without reading it, so no page is touched.
+        let _ = self.queue.submit(move |runtime| {
+            let _ = runtime.node.send_anyway(runtime.clock.now(), &vec![0; bytes_max + 1], 1);
+        });
+        Err(Refused::TooLong { bytes, bytes_max })
+    }
+
+    fn send(&self, upload: Arc<Upload>, topic: &Topic, relays: u8) -> Result<Sent, Unanswered> {
+        let none = Texts::new(Vec::<Vec<u8>>::new(), topic.clone(), relays, Patience::Holdable);
+        self.queue.admit(Texts { shared: Some(upload), ..none })
+    }
+
+    fn send_texts(&self, texts: Vec<String>, topic: Topic, relays: u8) -> Result<Sent, Unanswered> {
+        self.queue.admit(Texts::new(texts, topic, relays, Patience::Holdable))
+    }
+
+    fn replicas(&self, id: MessageId, wanted: u64, timeout: Duration) -> Result<u64, Unanswered> {
+        let wanted = usize::try_from(wanted).unwrap_or(usize::MAX);
+        replicas::wait(&self.queue, id, wanted, timeout).map(|count| count as u64)
+    }
+
+    fn follow(&self, topic: Option<Topic>, start: StartAt) -> Result<ReadBatch<'_>, Unanswered> {
+        let mut reader = Reader::new(&self.queue, topic, start)?;
+        Ok(Box::new(move || reader.read(READ_WAIT).ok_or(Unanswered::Closed)))
+    }
+
+    fn delivery(&self) -> Result<DeliveryStatus, Unanswered> {
+        self.queue.call(|runtime| runtime.node.delivery_status())
+    }
+
+    fn excerpt(&self, request: Request) -> Result<Excerpt, Unanswered> {
+        self.ask_or_send(request, Patience::Holdable, Excerpt::of)
+    }
+
+    fn subscribe_to_excerpts(&self, send: &mut dyn FnMut(Vec<Excerpt>) -> io::Result<()>) {
+        let (subscriber, events) = Subscriber::of_excerpts();
+        // Confirm the subscription to the client.
+        let taken = self.queue.call(|runtime| runtime.add_subscriber(subscriber));
+        if taken.is_err() || send(vec![Excerpt::of(Response::Done)]).is_err() {
+            return;
+        }
+        lower_priority();
+        loop {
+            let mut batch = match events.wait_queued(KEEP_ALIVE) {
+                Ok(notification) => vec![to_excerpt(notification)],
+                Err(RecvTimeoutError::Timeout) => vec![Excerpt::of(Response::Done)],
+                Err(RecvTimeoutError::Disconnected) => return,
+            };
+            let mut bytes = 0;
+            while bytes < BATCH_BYTES_MAX
+                && let Some(notification) = events.take_queued()
+            {
+                bytes += notification.told.text_bytes() + EVENT_BYTES;
+                batch.push(to_excerpt(notification));
+            }
+            if send(batch).is_err() {
+                return;
+            }
+            // Pausing makes batches larger and saves the socket loop a wake-up per event.
+            if bytes < BATCH_BYTES_MAX {
+                events.pause(PAUSE);
+            }
+        }
+    }
+
+    fn traffic(&self) -> Result<TrafficCounters, Unanswered> {
+        self.queue.call(|runtime| runtime.node.traffic())
+    }
+
+    fn transport(&self) -> Result<TransportStatus, Unanswered> {
+        self.queue.call(|runtime| runtime.node.transport_status())
+    }
+}
+
+impl ClusterService for ControlPort {
+    fn member(&self) -> Result<MemberInfo, Unanswered> {
+        self.queue.call(|runtime| runtime.node.member_info())
+    }
+
+    fn survey(
+        &self,
+        query: Query,
+        timeout: Duration,
+        keep_alive: &mut dyn FnMut() -> io::Result<()>,
+    ) -> Result<Survey, Unanswered> {
+        let answer = self.queue.start_survey(query, timeout)?;
+        let over = after(timeout * SURVEY_TIMEOUTS + ANSWER_TIMEOUT);
+        loop {
+            match self.queue.wait(&answer, PENDING_INTERVAL) {
+                Err(Unanswered::Busy) if over.try_recv().is_err() => {
+                    keep_alive().map_err(|_| Unanswered::Closed)?;
+                }
+                result => return result?.ok_or(Unanswered::Busy),
+            }
+        }
+    }
+}
+
+/// Converts a notification to its control protocol form.
+fn to_excerpt(Queued { told: Told { at, event, lost }, whole_bytes, gap }: Queued) -> Excerpt {
+    let response = match event {
+        Some(event) => Response::Event { at: at.0, event, lost },
+        None if lost == 0 => Response::Done,
+        None => Response::Lost(lost),
+    };
+    let payload_bytes = if whole_bytes > 0 { vec![whole_bytes as u64] } else { Vec::new() };
+    Excerpt { response, payload_bytes, gap: gap.map(|gap| (at, gap)) }
+}
+
+/// Lowers this thread's priority, so that a busy machine drops events rather than slowing the
+/// network.
+fn lower_priority() {
+    // On Linux a priority is a thread's own; elsewhere this would be about the whole process.
+    #[cfg(target_os = "linux")]
+    let _ = rustix::process::setpriority_process(None, LOWEST_PRIORITY);
+}

@@ -1,0 +1,263 @@
+//! Copies the node's store to the data directory, on a worker thread.
+//!
+//! One transaction is in progress at a time, and the next one takes whatever has arrived meanwhile.
+//! That is group commit, and the store itself is the queue, so a slow disk costs no memory and never
+//! delays relaying. Only the replies to senders wait.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::io;
+use std::ops::Range;
+use std::sync::{Arc, Weak};
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+
+use crossbeam_channel::{Receiver, Sender, bounded};
+use gossip_protocol::{Monotonic, Node, PeerState};
+
+use super::Runtime;
+use super::admission::{Admission, Admitted};
+use super::command_queue::CommandQueue;
+use crate::control::StorageFailure;
+use crate::storage::{Batch, DataDir, Identity, StorageError};
+
+/// How long changes that no sender waits for may accumulate. Peers have them too.
+const LAZY_INTERVAL: Duration = Duration::from_millis(100);
+/// The interval between attempts after a failure, and between deletions of a few messages.
+const SLOW_INTERVAL: Duration = Duration::from_secs(1);
+/// Evicted messages are deleted at once if they exceed this fraction of the retained ones.
+const PRUNE_DIVISOR: u64 = 8;
+/// A transaction ends at either size, because the loop relays nothing while it copies them.
+const BATCH_MESSAGES: usize = 16_384;
+const BATCH_BYTES: usize = 4 << 20;
+/// How long a stopping node waits for one transaction.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The loop's side of the data directory.
+#[derive(Debug)]
+pub(super) struct Journal {
+    batches: Sender<Batch>,
+    results: Receiver<Result<(), StorageError>>,
+    worker: JoinHandle<()>,
+    /// The indexes of the messages on disk.
+    saved: Range<u64>,
+    /// The transaction in progress: what `saved` becomes, and the marks in it.
+    writing: Option<(Range<u64>, Vec<u64>)>,
+    written_at: Monotonic,
+    pruned_at: Monotonic,
+    identity: Identity,
+    is_identity_saved: bool,
+    /// The read marks that are not on disk.
+    read: BTreeSet<u64>,
+    /// The replies, each with the index that `saved` must reach.
+    replies: VecDeque<(u64, Sender<Admitted>, Admitted)>,
+    error: Option<String>,
+}
+
+impl Runtime {
+    /// Starts saving to `directory`, which holds `identity` and the messages at `saved`.
+    pub(crate) fn open_storage(
+        &mut self,
+        directory: DataDir,
+        identity: Identity,
+        saved: Range<u64>,
+    ) -> io::Result<()> {
+        let ((batches, to_write), (written, results)) = (bounded(1), bounded(1));
+        let queue = Arc::downgrade(&self.queue);
+        let write = move || write(directory, &to_write, &written, &queue);
+        self.journal = Some(Box::new(Journal {
+            batches,
+            results,
+            worker: thread::Builder::new().name("storage".into()).spawn(write)?,
+            saved,
+            writing: None,
+            written_at: Monotonic(0),
+            pruned_at: Monotonic(0),
+            identity,
+            is_identity_saved: true,
+            read: BTreeSet::new(),
+            replies: VecDeque::new(),
+            error: None,
+        }));
+        self.admission.is_durable = true;
+        self.node.report_storage(Ok(()));
+        Ok(())
+    }
+}
+
+/// The worker thread.
+fn write(
+    mut directory: DataDir,
+    batches: &Receiver<Batch>,
+    results: &Sender<Result<(), StorageError>>,
+    queue: &Weak<CommandQueue>,
+) {
+    for batch in batches {
+        if results.send(directory.commit(&batch)).is_ok()
+            && let Some(queue) = queue.upgrade()
+        {
+            queue.wake();
+        }
+    }
+}
+
+impl Journal {
+    #[cfg(feature = "control")]
+    pub(super) fn mark_read(&mut self, indexes: impl Iterator<Item = u64>) {
+        self.read.extend(indexes);
+    }
+
+    /// Notes the node's number, incarnation and neighbours, which may have changed.
+    pub(super) fn update_identity(&mut self, node: &Node) {
+        let info = node.member_info();
+        let alive = info.peers.iter().filter(|peer| peer.state == PeerState::Alive);
+        let identity = self.identity.updated(info.node, info.incarnation, alive);
+        if identity != self.identity {
+            (self.identity, self.is_identity_saved) = (identity, false);
+        }
+    }
+
+    /// Fails the waiting senders, because the node's store was replaced.
+    pub(super) fn on_node_replaced(&mut self, node: &mut Node) {
+        self.fail_replies("the node had to change its number before the message was saved");
+        node.report_storage(self.error.clone().map_or(Ok(()), Err));
+    }
+
+    /// Takes over the replies of `admission`, and starts the next transaction if it is due.
+    pub(super) fn serve(&mut self, now: Monotonic, node: &mut Node, admission: &mut Admission) {
+        let has_ids = |(_, admitted): &mut (_, Admitted)| {
+            admitted.as_ref().is_ok_and(|(ids, _)| !ids.is_empty())
+        };
+        let (end, done) = (node.stored().end, admission.done.extract_if(.., has_ids));
+        self.replies.extend(done.map(|(reply, admitted)| (end, reply, admitted)));
+        if self.writing.is_some()
+            && let Ok(result) = self.results.try_recv()
+        {
+            self.on_written(result.map_err(|error| describe(&error)));
+            node.report_storage(self.error.clone().map_or(Ok(()), Err));
+            admission.storage_error.clone_from(&self.error);
+        }
+        self.send_replies();
+        if self.deadline(node).is_some_and(|due| due <= now) {
+            self.start(now, node);
+        }
+    }
+
+    /// Returns when the next transaction is due.
+    pub(super) fn deadline(&self, node: &Node) -> Option<Monotonic> {
+        let stored = node.stored();
+        let backlog = stored.end - self.saved.end;
+        match () {
+            () if self.writing.is_some() => None,
+            () if self.error.is_some() => Some(self.written_at + SLOW_INTERVAL),
+            () if !self.replies.is_empty() || backlog >= BATCH_MESSAGES as u64 => {
+                Some(Monotonic(0))
+            }
+            () if backlog > 0 || !self.read.is_empty() || !self.is_identity_saved => {
+                Some(self.written_at + LAZY_INTERVAL)
+            }
+            () => (stored.start > self.saved.start).then(|| self.pruned_at + SLOW_INTERVAL),
+        }
+    }
+
+    fn start(&mut self, now: Monotonic, node: &Node) {
+        let (stored, mut saved) = (node.stored(), self.saved.clone());
+        let mut batch = Batch::default();
+        let evicted = stored.start - saved.start;
+        // A transaction that failed may still have deleted messages.
+        if self.error.is_some()
+            || stored.start > saved.end
+            || evicted > (stored.end - stored.start) / PRUNE_DIVISOR
+            || (evicted > 0 && self.pruned_at + SLOW_INTERVAL <= now)
+        {
+            batch.prune = Some((stored.start, node.save_evicted()));
+            (saved, self.pruned_at) = (stored.start..saved.end.max(stored.start), now);
+        }
+        batch.first = saved.end;
+        let mut bytes = 0;
+        while batch.messages.len() < BATCH_MESSAGES
+            && bytes < BATCH_BYTES
+            && let Some(message) = node.save_message(saved.end)
+        {
+            (bytes, saved.end) = (bytes + message.len(), saved.end + 1);
+            batch.messages.push(message);
+        }
+        let later = self.read.split_off(&saved.end);
+        batch.read = std::mem::replace(&mut self.read, later).into_iter().collect();
+        if !std::mem::replace(&mut self.is_identity_saved, true) {
+            batch.identity = Some(self.identity.encode());
+        }
+        (self.writing, self.written_at) = (Some((saved, batch.read.clone())), now);
+        if self.batches.try_send(batch).is_err() {
+            self.on_written(Err("the storage thread has stopped".into()));
+        }
+    }
+
+    fn on_written(&mut self, result: Result<(), String>) {
+        let Some((saved, read)) = self.writing.take() else { return };
+        match (&result, &self.error) {
+            (Ok(()), Some(_)) => tracing::info!("the data directory is writable again"),
+            (Err(error), None) => tracing::error!("refusing new messages: {error}"),
+            _ => {}
+        }
+        self.error = result.err();
+        if self.error.is_none() {
+            self.saved = saved;
+        } else {
+            self.read.extend(read.into_iter().filter(|index| *index >= saved.start));
+            self.is_identity_saved = false;
+        }
+    }
+
+    fn send_replies(&mut self) {
+        let count = self.replies.partition_point(|(end, ..)| *end <= self.saved.end);
+        for (_, reply, admitted) in self.replies.drain(..count) {
+            // The client may have hung up.
+            let _ = reply.try_send(admitted);
+        }
+        if let Some(reason) = self.error.clone().filter(|_| !self.replies.is_empty()) {
+            self.fail_replies(&reason);
+        }
+    }
+
+    fn fail_replies(&mut self, reason: &str) {
+        for (_, reply, _) in self.replies.drain(..) {
+            let _ =
+                reply.try_send(Err(StorageFailure { reason: reason.into(), was_relayed: true }));
+        }
+    }
+
+    /// Saves everything and releases the directory.
+    pub(super) fn close(mut self, node: &Node) -> Result<(), String> {
+        // One more attempt is made even if the transaction in progress fails.
+        self.await_write()?;
+        while self.deadline(node).is_some() {
+            self.start(Monotonic(u64::MAX), node);
+            self.await_write()?;
+            if self.error.is_some() {
+                break;
+            }
+        }
+        drop(self.batches);
+        // The panic hook has already reported any panic.
+        let _ = self.worker.join();
+        self.error.map_or(Ok(()), Err)
+    }
+
+    fn await_write(&mut self) -> Result<(), String> {
+        if self.writing.is_some() {
+            let result = self.results.recv_timeout(CLOSE_TIMEOUT);
+            let result = result.map_err(|_| "timed out writing to the data directory")?;
+            self.on_written(result.map_err(|error| describe(&error)));
+        }
+        self.send_replies();
+        Ok(())
+    }
+}
+
+/// Formats an error together with its cause.
+fn describe(error: &StorageError) -> String {
+    match std::error::Error::source(error) {
+        Some(source) => format!("{error} ({source})"),
+        None => error.to_string(),
+    }
+}

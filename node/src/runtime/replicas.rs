@@ -1,0 +1,85 @@
+//! Waits until enough other nodes hold a message.
+//!
+//! The neighbours' receipts take one round trip. If more holders are wanted than they show, a
+//! survey asks the whole cluster.
+
+use std::time::Duration;
+
+use crossbeam_channel::Sender;
+use gossip_protocol::{MessageId, Monotonic, Node, Now, Query, QueryResult, Survey};
+
+use super::clock;
+use super::command_queue::{ANSWER_TIMEOUT, CommandQueue};
+use crate::control::Unanswered;
+
+/// The bounds of the time between two surveys, which doubles.
+const STEP_MIN: Duration = Duration::from_millis(25);
+const STEP_MAX: Duration = Duration::from_secs(2);
+/// A survey waits this many steps for a member.
+const SURVEY_STEPS: u32 = 4;
+
+/// Returns how many other nodes hold the message, once that is `wanted` or after `timeout`.
+pub(crate) fn wait(
+    queue: &CommandQueue,
+    id: MessageId,
+    wanted: usize,
+    timeout: Duration,
+) -> Result<usize, Unanswered> {
+    let (end, mut step, mut count) = (clock::monotonic() + timeout, STEP_MIN, 0);
+    let left = || end.since(clock::monotonic());
+    loop {
+        let until = clock::monotonic() + step.min(left());
+        let answer = queue.request(move |runtime, reply| {
+            runtime.replica_waits.0.push(Wait { id, wanted, until, reply });
+        })?;
+        count = count.max(queue.wait(&answer, ANSWER_TIMEOUT)?);
+        if count < wanted && !left().is_zero() {
+            // Leave time for the survey to end even if a member is dead.
+            let timeout = (step * SURVEY_STEPS).min(left() / 2);
+            let answer = queue.start_survey(Query::PayloadBytes(id), timeout)?;
+            if let Ok(Some(survey)) = queue.wait(&answer, left()) {
+                count = count.max(holders(&survey, id));
+            }
+        }
+        if count >= wanted || left().is_zero() {
+            return Ok(count);
+        }
+        step = (step * 2).min(STEP_MAX);
+    }
+}
+
+fn holders(survey: &Survey, id: MessageId) -> usize {
+    let others = survey.members.iter().filter(|member| member.node != id.origin.node);
+    let answers = others.filter_map(|member| member.answer.as_ref());
+    answers.filter(|answer| matches!(answer.result, QueryResult::PayloadBytes(Some(_)))).count()
+}
+
+#[derive(Debug)]
+struct Wait {
+    id: MessageId,
+    wanted: usize,
+    until: Monotonic,
+    reply: Sender<usize>,
+}
+
+/// The callers that wait for receipts.
+#[derive(Debug, Default)]
+pub(super) struct ReplicaWaits(Vec<Wait>);
+
+impl ReplicaWaits {
+    pub(super) fn deadline(&self) -> Option<Monotonic> {
+        self.0.iter().map(|wait| wait.until).min()
+    }
+
+    pub(super) fn serve(&mut self, now: Now, node: &mut Node) {
+        self.0.retain(|wait| {
+            let count = node.replicas(now, wait.id, wait.wanted);
+            let is_over = count >= wait.wanted || wait.until <= now.monotonic;
+            if is_over {
+                // The caller may have given up.
+                let _ = wait.reply.try_send(count);
+            }
+            !is_over
+        });
+    }
+}

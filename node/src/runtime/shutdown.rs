@@ -1,0 +1,108 @@
+//! Graceful shutdown: hand over the messages that only this node has, then leave.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use gossip_protocol::{MessageId, Now};
+
+use super::{Error, Runtime, State};
+
+/// The default time for the handover. Container runtimes allow 10 s for the whole shutdown.
+pub const HANDOVER_TIMEOUT: Duration = Duration::from_secs(8);
+/// The most ranges of ids that an error message lists.
+const RANGES_SHOWN_MAX: usize = 20;
+
+/// Why a node did not stop cleanly.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum ShutdownError {
+    /// The node accepted these messages, but no other node confirmed them in time, and they are not
+    /// on disk. They may be lost.
+    #[error("no other node has confirmed {}", list(.0))]
+    Undelivered(Vec<MessageId>),
+    /// The last write to the data directory failed. Other nodes have the messages that it lacks.
+    #[error("{0}")]
+    Storage(String),
+    /// The node stopped by itself, because an older node at this address has the same number.
+    #[error("the node at {0} already has the same number")]
+    NumberTaken(SocketAddr),
+    /// The node stopped by itself for another reason.
+    #[error("{0}")]
+    Failed(String),
+}
+
+/// Lists sorted ids, with consecutive ones as a range.
+fn list(ids: &[MessageId]) -> String {
+    let runs = ids.chunk_by(|a, b| a.origin == b.origin && a.sequence + 1 == b.sequence);
+    let mut ranges: Vec<String> = runs
+        .take(RANGES_SHOWN_MAX + 1)
+        .map(|run| match run {
+            [first, .., last] => format!("{first} to {last}"),
+            _ => run[0].to_string(),
+        })
+        .collect();
+    if let Some(last) = ranges.get_mut(RANGES_SHOWN_MAX) {
+        "and more".clone_into(last);
+    }
+    match ids.len() {
+        1 => format!("message {}", ranges[0]),
+        count => format!("{count} messages: {}", ranges.join(", ")),
+    }
+}
+
+impl From<Error> for ShutdownError {
+    fn from(error: Error) -> Self {
+        match error {
+            Error::NumberTaken(addr) => Self::NumberTaken(addr),
+            Error::Io(_, error) if error.get_ref().is_some_and(|it| it.is::<Self>()) => {
+                error.downcast().unwrap_or_else(|error| Self::Failed(error.to_string()))
+            }
+            error => Self::Failed(error.to_string()),
+        }
+    }
+}
+
+impl Runtime {
+    /// Sets how long a stopping node tries to hand over the messages that no other node has. The
+    /// default is [`HANDOVER_TIMEOUT`].
+    pub fn set_handover_timeout(&mut self, timeout: Duration) {
+        self.handover_timeout = timeout;
+    }
+
+    pub(super) fn begin_shutdown(&mut self) {
+        if self.state == State::Running {
+            let now = self.clock.now();
+            tracing::info!("leaving the network");
+            self.admission.is_leaving = true;
+            self.node.hand_over(now);
+            self.state = State::HandingOver { until: now.monotonic + self.handover_timeout };
+            self.check_handover(now);
+        }
+    }
+
+    /// Leaves once the handover has succeeded or timed out.
+    pub(super) fn check_handover(&mut self, now: Now) {
+        let State::HandingOver { until } = self.state else { return };
+        if until <= now.monotonic || self.node.unshared().next().is_none() {
+            self.unshared = self.node.unshared().collect();
+            self.node.leave(now);
+            self.state = State::Leaving;
+        }
+    }
+
+    /// Saves what is left, and reports the messages that may be lost.
+    pub(super) fn finish(&mut self) -> Result<(), ShutdownError> {
+        let saved = self.close_storage();
+        let mut lost = std::mem::take(&mut self.unshared);
+        lost.sort_unstable();
+        match saved {
+            Some(Ok(())) if !lost.is_empty() => {
+                let messages = list(&lost);
+                tracing::warn!("no other node has confirmed {messages}; kept for the next start");
+                Ok(())
+            }
+            _ if !lost.is_empty() => Err(ShutdownError::Undelivered(lost)),
+            saved => saved.unwrap_or(Ok(())).map_err(ShutdownError::Storage),
+        }
+    }
+}

@@ -1,0 +1,46 @@
+//! What a data directory says about its node.
+
+use gossip_protocol::{Incarnation, NodeId, PeerAddr, PeerInfo, codec};
+
+/// The most peers that are remembered.
+const PEERS_MAX: usize = 16;
+
+/// A node's number, its last incarnation, and recent neighbours through which it can rejoin.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Identity {
+    pub(crate) node: NodeId,
+    pub(crate) incarnation: Incarnation,
+    pub(crate) peers: Vec<PeerAddr>,
+}
+
+impl Identity {
+    /// Later releases may append fields.
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        codec::encode(&(self.node, self.incarnation, &self.peers))
+    }
+
+    pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
+        let ((node, incarnation, peers), _) = codec::decode_prefix(bytes).ok()?;
+        Some(Self { node, incarnation, peers })
+    }
+
+    /// Returns the identity with `neighbours` in front. Former ones stay while there is room,
+    /// because a node that is cut off has no others.
+    pub(crate) fn updated<'a>(
+        &self,
+        node: NodeId,
+        incarnation: Incarnation,
+        neighbours: impl Iterator<Item = &'a PeerInfo>,
+    ) -> Self {
+        let neighbours = neighbours.map(|peer| PeerAddr { node: peer.node, addr: peer.addr });
+        let mut peers: Vec<PeerAddr> = Vec::new();
+        for peer in neighbours.chain(self.peers.iter().copied()) {
+            let is_new =
+                peers.iter().all(|other| other.node != peer.node && other.addr != peer.addr);
+            if is_new && peer.node != node && peers.len() < PEERS_MAX {
+                peers.push(peer);
+            }
+        }
+        Self { node, incarnation, peers }
+    }
+}
