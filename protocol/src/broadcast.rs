@@ -159,6 +159,7 @@ impl Broadcast {
         self.transport.tick(fx.now);
         if let Some(downloads) = &mut self.downloads {
             downloads.tick(fx, &self.links);
+            self.announce_overtaken(fx);
             self.release_orphans();
         }
         self.tick_delivery(fx);
@@ -269,7 +270,7 @@ impl Broadcast {
         let (anti_entropy, mut cx) = self.anti_entropy_with(fx);
         anti_entropy.on_ranges(&mut cx, from.node, ranges);
         self.expect_all(fx, &ranges.held);
-        self.expect_all(fx, &ranges.gone);
+        self.expect_all(fx, anti_entropy::evicted_in(ranges).unwrap_or_default());
         self.check_history(fx);
     }
 

@@ -133,9 +133,9 @@ impl Effects {
             || (bytes > FRAME_BYTES_MAX && !self.is_near(to))
     }
 
-    /// Returns whether a peer is known to take copies with an annotation.
-    pub(crate) fn takes_annotations(&self, to: NodeId) -> bool {
-        self.sessions.supports(to, CHUNKS) == Some(true)
+    /// Returns whether a peer takes copies with an annotation, or `None` until it has been asked.
+    pub(crate) fn takes_annotations(&self, to: NodeId) -> Option<bool> {
+        self.sessions.supports(to, CHUNKS)
     }
 
     /// Appends the pending datagrams and events to `out`. `addr_of` looks up a node's address.

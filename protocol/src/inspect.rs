@@ -6,6 +6,7 @@
 use std::fmt::Write as _;
 use std::net::SocketAddr;
 use std::ops::Range;
+use std::time::Duration;
 
 use crate::broadcast::downloads::{DOWNLOADS_MAX, reassembly_bytes_max};
 use crate::broadcast::links::copies::LinkCopies;
@@ -177,6 +178,28 @@ impl Node {
         let all = &self.broadcast.store.messages;
         let held = (all.first..all.end).filter_map(|at| all.get(Slot(at)));
         held.filter(|message| message.acknowledges(link)).map(|message| message.copied).min()
+    }
+
+    /// Returns the time of a stored message's order stamp.
+    pub fn stamp_time(&self, id: MessageId) -> Option<u64> {
+        self.broadcast.store.get(id).map(|record| record.first_copy().stamp())
+    }
+
+    /// Returns the last id of each range of known ids.
+    pub fn last_known(&self) -> impl Iterator<Item = MessageId> {
+        let ranges = self.broadcast.store.known().iter();
+        ranges.map(|range| MessageId { origin: range.origin, sequence: range.first + range.more })
+    }
+
+    /// Returns the gap timeout, as adjusted to the RTT and the strategy.
+    pub fn gap_timeout(&self) -> Duration {
+        self.broadcast.gap_timeout(&self.fx)
+    }
+
+    /// Returns whether the node is fetching messages or has no live neighbour. Either extends the
+    /// wait before a gap.
+    pub fn extends_gap_timeout(&self) -> bool {
+        self.broadcast.missing() > 0 || self.broadcast.links.alive().next().is_none()
     }
 
     /// Returns the counters; cheaper than [`Node::status`].

@@ -19,9 +19,13 @@ mod recordings;
 #[cfg(test)]
 mod regressions;
 #[cfg(test)]
+mod restoring;
+#[cfg(test)]
 mod rules;
 #[cfg(test)]
 mod seventh_strategy;
+#[cfg(test)]
+mod subscriptions;
 #[cfg(test)]
 pub(crate) mod table;
 mod transfer_dice;

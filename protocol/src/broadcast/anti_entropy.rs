@@ -15,12 +15,12 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
+use super::form;
 use super::links::Links;
 use super::recovery::repair::Repair;
 use super::recovery::replies::TRANSIT_TIME_MAX;
 use super::store::Store;
 use super::strategy::Strategy;
-use crate::datagram::extension::CHUNKS;
 use crate::datagram::frame::{Frame, Offer, Page, Ranges, Summary};
 use crate::datagram::outbox::FRAME_BYTES_MAX;
 use crate::effects::Effects;
@@ -81,7 +81,7 @@ impl Context<'_> {
     /// The stored messages that a peer cannot receive because it is too old. They are treated as
     /// evicted, so that it does not request them again and again.
     fn withheld_from(&self, node: NodeId) -> Option<&IdSet> {
-        self.store.extended().filter(|_| self.fx.sessions.supports(node, CHUNKS) == Some(false))
+        form::withheld_from(self.fx, self.store, node)
     }
 
     fn request(&mut self, from: NodeId) {
@@ -185,10 +185,12 @@ impl AntiEntropy {
         if difference == Account::default() && agreed != difference {
             self.comparison(cx, from).agreed = difference;
         }
-        if difference == agreed || difference == Account::default() {
-            if difference == Account::default() || cx.withheld_from(from).is_none() {
-                self.shared_before = self.shared_before.max(cx.fx.now - cx.recent_window());
-            }
+        if difference == Account::default() {
+            self.shared_before = self.shared_before.max(cx.fx.now - cx.recent_window());
+            return;
+        }
+        // This proves nothing about what the peer has: it may still be fetching a large message.
+        if difference == agreed {
             return;
         }
         cx.fx.counters.summaries_differing += 1;
@@ -214,8 +216,9 @@ impl AntiEntropy {
             gone.extend(held.iter().flat_map(|range| withheld.ids().common_with(*range)));
             held = held.iter().flat_map(|range| withheld.ids().missing_in(*range)).collect();
         }
-        // Messages that are being fetched need no offer.
-        if let Some(arriving) = cx.store.arriving() {
+        // Messages that are being fetched need no offer. Only in a whole listing can the peer tell
+        // that they are not all evicted: see `evicted_in`.
+        if let Some(arriving) = cx.store.arriving().filter(|_| is_whole(&page)) {
             let used: usize = held.iter().chain(&gone).map(IdRange::encoded_bytes).sum();
             let ranges: Vec<IdRange> = arriving.ids().between(page.first, page.end).collect();
             let mut left = list_bytes_max.saturating_sub(used);
@@ -253,23 +256,25 @@ impl AntiEntropy {
             .collect();
         let list_bytes_max = list_bytes_max(cx.fx, from);
         held.truncate(set::fitting(&held, list_bytes_max));
-        // Third, name the evicted messages that the peer never saw, so that it can report the gap.
+        // Third, find the evicted messages that the peer never saw, so that it can report the gap.
         let known = cx.store.known().between(theirs.page.first, theirs.page.end);
         let unlisted = known.flat_map(|range| listed.ids().missing_in(range));
         let gone = unlisted.flat_map(|range| cx.store.held().missing_in(range));
-        cx.fx.send_ids(from, Frame::Lacks, gone.take(RANGES_PER_FRAME_MAX).collect());
-        // Only a listing in one page shows all that the peer knows. Where it takes several, the
-        // peer alone sees whether any of them found something: see `on_offer`.
-        let whole = theirs.page.first == START && theirs.page.end.is_none();
+        let mut gone: Vec<IdRange> = gone.take(RANGES_PER_FRAME_MAX).collect();
+        gone.truncate(set::fitting(&gone, list_bytes_max));
+        // Nothing repeats a lost `Lacks`. Without an agreement, this node sends a listing of its
+        // own, which names the same ids and is repeated until it is answered.
+        let is_settled = gone.is_empty() && evicted_in(theirs).is_some();
         if wanting || !held.is_empty() {
             // Heartbeats come sooner, so that the next summary checks the result soon.
             self.out_of_step = true;
-        } else if whole {
+        } else if is_whole(&theirs.page) && is_settled {
             self.agree(cx, from, &theirs.summary);
         }
         let summary = self.summary(cx, list_bytes_max);
         let offer = Offer { summary, page: theirs.page, wanting, held };
         cx.fx.send(from, &Frame::Offer(Box::new(offer)));
+        cx.fx.send_ids(from, Frame::Lacks, gone);
         cx.request(from);
     }
 
@@ -318,6 +323,21 @@ impl AntiEntropy {
             self.recent.pop_front();
         }
     }
+}
+
+/// Only a listing in one page shows all that a node knows. Where it takes several, the node alone
+/// sees whether any of them found something: see [`AntiEntropy::on_offer`].
+fn is_whole(page: &Page) -> bool {
+    page.first == START && page.end.is_none()
+}
+
+/// Returns the ids that the sender of a listing has evicted, or `None` if they are mixed with
+/// messages that it is still fetching. It then lists more ids than its summary counts.
+pub(super) fn evicted_in(listing: &Ranges) -> Option<&[IdRange]> {
+    let add = |sum: u64, range: &IdRange| sum.wrapping_add(range.more).wrapping_add(1);
+    let listed = listing.held.iter().chain(&listing.gone).fold(0, add);
+    let known = listing.summary.recent.iter().fold(listing.summary.account.count, add);
+    (!is_whole(&listing.page) || listed <= known).then_some(&listing.gone)
 }
 
 /// Returns how long a message may be in transit before its absence counts as a difference.

@@ -45,7 +45,7 @@ impl Broadcast {
         delivery.expiry.at(fx.now);
     }
 
-    fn gap_timeout(&self, fx: &Effects) -> Duration {
+    pub(crate) fn gap_timeout(&self, fx: &Effects) -> Duration {
         let options = self.delivery.as_ref().map(|it| it.options).unwrap_or_default();
         let rtt = self.links.probe_rtt(fx.config.node).smoothed().unwrap_or_default();
         let least = options.gap_timeout.max(GAP_TIMEOUT_MIN).max(rtt * GAP_ROUND_TRIPS);
@@ -81,8 +81,10 @@ impl Broadcast {
     pub(super) fn refuse(&mut self, fx: &Effects, id: MessageId) {
         if !self.store.knows(id) {
             self.store.refuse(id);
-            let gap = Gap::new(id.origin, id.sequence, id.sequence);
-            self.delivery.get_or_insert_default().gaps.report(gap);
+            let gaps = &mut self.delivery.get_or_insert_default().gaps;
+            if id.sequence > gaps.given_up(id.origin) {
+                gaps.report(Gap::new(id.origin, id.sequence, id.sequence));
+            }
             self.expect(fx, id);
         }
     }
@@ -140,14 +142,15 @@ impl Broadcast {
         delivery.gaps.tick(fx.now, timeout, store, first_awaited);
         let shared_before = self.anti_entropy.shared_before;
         delivery.receipts.take_if(|receipts| !receipts.tick(fx, store, links, shared_before));
-        if delivery.expiry.take_if_over(fx.now) {
-            store.expires_before = Wall(0);
-            if let Some(age) = delivery.options.retention_age {
-                delivery.expiry.at(fx.now + EXPIRY_INTERVAL);
-                let age = u64::try_from(age.as_nanos()).unwrap_or(u64::MAX);
-                store.expires_before = Wall(fx.wall.0.saturating_sub(age));
-                self.evict(fx);
-            }
+        if delivery.expiry.take_if_over(fx.now)
+            && let Some(age) = delivery.options.retention_age
+        {
+            delivery.expiry.at(fx.now + EXPIRY_INTERVAL);
+            let age = u64::try_from(age.as_nanos()).unwrap_or(u64::MAX);
+            store.expires_before = Wall(fx.wall.0.saturating_sub(age));
+            self.evict(fx);
+            // If the wall clock is set back, the threshold would evict new messages at once.
+            self.store.expires_before = Wall(0);
         }
     }
 
@@ -160,7 +163,8 @@ impl Broadcast {
     ) -> Result<(), RestoreError> {
         self.stamp_floor = self.store.restore_evicted(evicted, first)?;
         for (bytes, is_read) in messages {
-            let stamp = self.store.restore_message(fx.now, bytes.as_ref(), is_read)?;
+            let stamp =
+                self.store.restore_message(fx.config.node, fx.now, bytes.as_ref(), is_read)?;
             self.stamp_floor = self.stamp_floor.max(stamp.saturating_add(1));
         }
         self.recovery.on_restored(&self.store);

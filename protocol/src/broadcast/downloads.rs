@@ -42,6 +42,9 @@ const REFRESH_AFTER: Duration = Duration::from_secs(4);
 /// if others wait for its memory and no peer has the whole message.
 const ABANDON_AFTER: Duration = Duration::from_secs(30);
 const DISPLACED_AFTER: Duration = Duration::from_secs(2);
+/// How often an overtaken download is announced. The announcement advances one hop in this time,
+/// and must reach a node within its gap timeout.
+const REMINDER_INTERVAL: Duration = Duration::from_millis(250);
 /// The resolution of the timer.
 const GRANULARITY: Duration = Duration::from_millis(2);
 
@@ -173,6 +176,7 @@ impl Downloads {
         self.may_start = !self.waiting.is_empty();
         let download = self.all.get_mut(&id)?;
         (download.body, download.progress_at) = (Some(Body::new(download.manifest)), fx.now);
+        download.reminded_at = fx.now;
         let manifest = download.manifest;
         for used in [&mut self.used, &mut self.peers.entry(download.owner).or_default().used] {
             used.active += 1;
@@ -185,6 +189,30 @@ impl Downloads {
         }
         self.timer.at(fx.now + PERIOD_MIN);
         Some((id, manifest, sources))
+    }
+
+    /// Returns each sender's first download if it is due for a reminder: it is making progress, and
+    /// a later message has overtaken it. Like [`Downloads::start_next`], it names the peers that
+    /// know of it.
+    pub(super) fn take_overtaken(
+        &mut self,
+        now: Monotonic,
+        is_overtaken: impl Fn(MessageId) -> bool,
+    ) -> Vec<(MessageId, Manifest, Vec<NodeId>)> {
+        let (mut due, mut origin) = (Vec::new(), None);
+        for (id, download) in self.all.iter_mut().filter(|(_, it)| it.body.is_some()) {
+            if origin.replace(id.origin) != Some(id.origin)
+                && download.progress_at > download.reminded_at
+                && now.since(download.reminded_at) >= REMINDER_INTERVAL
+                && is_overtaken(*id)
+            {
+                download.reminded_at = now;
+                let sources = download.sources.iter().map(|source| source.node);
+                let informed = sources.chain(download.served.iter().map(|peer| peer.node));
+                due.push((*id, download.manifest, informed.collect()));
+            }
+        }
+        due
     }
 
     /// The complete source with the highest rate, other than `except`. One that was never measured

@@ -1,10 +1,13 @@
 //! Chooses how a message goes to a peer, by its size and the peer's features.
 
+use super::store::Store;
 use super::transport::Channel;
 use crate::config::WHOLE_BYTES_MAX;
+use crate::datagram::extension::CHUNKS;
 use crate::datagram::frame::Rumor;
 use crate::effects::Effects;
 use crate::ids::NodeId;
+use crate::ids::set::IdSet;
 
 /// How a message can go to a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,7 +29,7 @@ impl Form {
     pub(super) fn unchunked(fx: &Effects, to: NodeId, rumor: &Rumor<'_>) -> Option<Self> {
         match () {
             () if fx.needs_chunks(to, rumor) => None,
-            () if rumor.annotation.is_empty() || fx.takes_annotations(to) => Some(Self::Whole),
+            () if rumor.annotation.is_empty() || fx.takes_annotations(to)? => Some(Self::Whole),
             () => rumor.topic().is_empty().then_some(Self::Plain),
         }
     }
@@ -62,4 +65,9 @@ impl Form {
 /// Returns whether a node of release 577b404 can receive this message.
 pub(super) fn suits_every_release(rumor: &Rumor<'_>) -> bool {
     rumor.payload.len() <= WHOLE_BYTES_MAX && rumor.topic().is_empty()
+}
+
+/// Returns the stored messages that a peer cannot receive because it is too old.
+pub(super) fn withheld_from<'a>(fx: &Effects, store: &'a Store, node: NodeId) -> Option<&'a IdSet> {
+    store.extended().filter(|_| fx.sessions.supports(node, CHUNKS) == Some(false))
 }

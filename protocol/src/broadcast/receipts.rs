@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use super::form::withheld_from;
 use super::links::Links;
 use super::store::{Slot, Store};
 use crate::config::WHOLE_BYTES_MAX;
@@ -28,6 +29,8 @@ const IDS_MAX: usize = 1_024;
 pub(super) struct Receipts {
     watched: BTreeMap<MessageId, Watch>,
     is_handing_over: bool,
+    /// The newest message that the last probe handed over.
+    newest_unshared: Option<MessageId>,
     probe_at: Monotonic,
     interval: Duration,
 }
@@ -120,6 +123,11 @@ impl Receipts {
         let own = self.is_handing_over.then(|| only_here(store, shared_before));
         let own: Vec<MessageId> = own.into_iter().flatten().take(IDS_MAX).collect();
         self.is_handing_over = !own.is_empty();
+        // A long backlog takes many probes. Back off only while they achieve nothing.
+        let newest = own.first().copied();
+        if std::mem::replace(&mut self.newest_unshared, newest) != newest {
+            self.interval = PROBE_INTERVAL_MIN;
+        }
         let mut interval = self.interval;
         for link in links.alive().filter(|_| fx.config.spreading.repair).collect::<Vec<_>>() {
             let is_open = |(id, watch): &(&MessageId, &Watch)| {
@@ -128,7 +136,10 @@ impl Receipts {
                     && store.get(**id).is_some()
             };
             let watched = self.watched.iter().filter(is_open).map(|(id, _)| *id);
-            let ids: Vec<MessageId> = watched.chain(own.iter().copied()).collect();
+            let mut ids: Vec<MessageId> = watched.chain(own.iter().copied()).collect();
+            if let Some(withheld) = withheld_from(fx, store, link.node) {
+                ids.retain(|id| !withheld.ids().contains(*id));
+            }
             if !ids.is_empty() {
                 interval = interval.max(links.probe_rtt(link.node).smoothed().unwrap_or_default());
                 fx.counters.haves_sent += 1;

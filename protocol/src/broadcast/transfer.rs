@@ -15,6 +15,7 @@ use crate::datagram::transfer::{CHUNK_BYTES, Chunk, ChunkRange, Manifest, Transf
 use crate::effects::Effects;
 use crate::ids::MessageId;
 use crate::ids::link::Sender;
+use crate::ids::set::IdRange;
 
 /// The payloads that chunks are read from: stored messages, and those that are still arriving.
 pub(super) struct AllPayloads<'a> {
@@ -167,6 +168,25 @@ impl Broadcast {
         for id in std::mem::take(&mut downloads.orphaned) {
             self.store.set_arriving(id, false);
             self.anti_entropy.forget_agreements();
+        }
+    }
+
+    /// Announces to all neighbours the downloads that later messages of their senders have
+    /// overtaken. A neighbour that knows only the later message would report a gap.
+    pub(super) fn announce_overtaken(&mut self, fx: &mut Effects) {
+        let Self { downloads: Some(downloads), store, links, .. } = self else { return };
+        let is_overtaken = |MessageId { origin, sequence }| {
+            let later = IdRange { origin, first: sequence, more: u64::MAX - sequence };
+            fx.config.spreading.repair && store.known().common_with(later).next().is_some()
+        };
+        for (id, manifest, informed) in downloads.take_overtaken(fx.now, is_overtaken) {
+            for to in links.alive().map(|link| link.node).filter(|to| !informed.contains(to)) {
+                match fx.sessions.supports(to, CHUNKS) {
+                    Some(true) => fx.send_transfer(to, &TransferFrame::Announce { id, manifest }),
+                    Some(false) => {}
+                    None => fx.send(to, &fx.capability_probe()),
+                }
+            }
         }
     }
 

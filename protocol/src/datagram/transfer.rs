@@ -311,7 +311,7 @@ mod tests {
     #[test]
     fn other_kinds_are_not_transfer_frames() {
         for_random_frames(10, |frame| {
-            for kind in [0, 1, 2, 10, u32::MAX] {
+            for kind in [0, 1, 2, 11, u32::MAX] {
                 assert_eq!(TransferFrame::decode(SENDER, kind, &encoded(frame).1), None);
             }
         });

@@ -1,4 +1,4 @@
-//! Large messages beside a peer that lacks chunks, as one of release 577b404 does.
+//! Large and annotated messages beside a peer without extensions, as one of release 577b404 is.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -6,14 +6,17 @@ use std::time::Duration;
 
 use crate::datagram::frame::Frame;
 use crate::testing::table::{Table, addr};
-use crate::{NodeId, Notice};
+use crate::{Item, Message, NodeId, Notice, Now, StartAt, Wall};
 
 const SECOND: Duration = Duration::from_secs(1);
 
 /// A triangle in which nodes 1 and 3 know that node 2 lacks chunks. Counts the extension frames sent
 /// to node 2, and the requests and listings that it sends.
 fn with_an_old_node() -> (Table, Rc<Cell<(u32, u32)>>) {
-    let mut table = Table::ring(3);
+    with_node_2_old(Table::ring(3))
+}
+
+fn with_node_2_old(mut table: Table) -> (Table, Rc<Cell<(u32, u32)>>) {
     table.run(SECOND * 3);
     for (node, peer) in [(1, 2), (3, 2), (2, 1), (2, 3)] {
         table.node(node).fx.sessions.set_features(NodeId(peer), 0);
@@ -59,4 +62,67 @@ fn a_larger_message_is_reported_once_and_never_requested_again() {
     table.send(3, "cherry");
     table.run(SECOND * 60);
     assert_eq!((table.held(2), extensions, counts.get()), (2, 0, (0, requests)));
+}
+
+fn messages(table: &mut Table, node: u32) -> Vec<Message> {
+    let message = |item| match item {
+        Item::Message(message) => message,
+        Item::Gap(gap) => panic!("node {node} has a gap of {gap}"),
+    };
+    table.read(node, StartAt::Beginning).into_iter().map(message).collect()
+}
+
+#[test]
+fn a_stamp_that_is_ahead_of_the_send_time_survives_an_old_relay() {
+    let line = Table::with(3, &[(1, 2), (2, 3)], |config| {
+        std::sync::Arc::make_mut(&mut config.spreading).healing = false;
+    });
+    let (mut table, counts) = with_node_2_old(line);
+    let now = table.now();
+    let ahead = Now { wall: Wall(now.wall.0 + 3_600_000_000_000), ..now };
+    table.node(3).send(ahead, b"first", 1).unwrap();
+    table.run(SECOND / 10);
+    table.send(1, "second");
+    table.run(SECOND / 10);
+
+    let [sent, old, behind] = [1, 2, 3].map(|node| messages(&mut table, node));
+    let stamps = |all: &[Message]| all.iter().map(|it| it.stamp).collect::<Vec<_>>();
+    assert_eq!([stamps(&old), stamps(&behind)], [stamps(&sent), stamps(&sent)]);
+    assert_eq!((&*behind[1].payload, behind[1].stamp.time), (&b"second"[..], ahead.wall.0 + 1));
+    assert!(sent[1].sent_at < ahead.wall);
+    assert_eq!(behind[1].sent_at.0, behind[1].stamp.time, "the old node drops the lead");
+    assert_eq!((counts.get().0, table.node(1).next_notice()), (0, None));
+}
+
+#[test]
+fn a_topic_is_withheld_with_one_notice_and_never_requested_again() {
+    let (mut table, counts) = with_an_old_node();
+    for topic in ["cache", "", "config"] {
+        table.send_on(1, topic, "banana");
+    }
+    table.run(SECOND * 10);
+    assert_eq!([1, 2, 3].map(|node| table.held(node)), [3, 1, 3]);
+    let notice = Notice::TopicsUnsupported { addr: addr(2).addr };
+    assert_eq!([(); 2].map(|()| table.node(1).next_notice()), [Some(notice), None]);
+    assert_eq!(table.node(1).in_flight(), 0);
+
+    let (extensions, requests) = counts.get();
+    table.run(SECOND * 60);
+    assert_eq!((extensions, counts.get()), (0, (0, requests)));
+}
+
+#[test]
+fn an_old_peer_is_neither_a_replica_of_a_topic_nor_probed_for_it() {
+    let (mut table, counts) = with_an_old_node();
+    table.kill(3);
+    table.run(SECOND * 10);
+    let id = table.send_on(1, "cache", "banana");
+    table.run(SECOND * 10);
+    let (now, requests) = (table.now(), counts.get().1);
+    table.node(1).replicas(now, id, 1);
+    table.node(1).hand_over(now);
+    table.run(SECOND);
+    let now = table.now();
+    assert_eq!((table.node(1).replicas(now, id, 1), counts.get().1), (0, requests));
+    assert_eq!(table.node(1).unshared().collect::<Vec<_>>(), [id]);
 }

@@ -18,6 +18,8 @@ use crate::ids::{MessageId, NodeId, PeerAddr};
 use crate::inspect;
 use crate::node::Node;
 use crate::report::Event;
+use crate::report::delivery::Item;
+use crate::subscription::StartAt;
 use crate::testing::other_end::{self, OtherEnd};
 use crate::testing::start;
 use crate::time::{Monotonic, Now, Wall};
@@ -124,6 +126,18 @@ impl Table {
     pub(crate) fn send(&mut self, node: u32, text: &str) -> MessageId {
         let now = self.now();
         self.node(node).send_anyway(now, text.as_bytes(), 1).unwrap()
+    }
+
+    /// Has a node send a text on a topic.
+    pub(crate) fn send_on(&mut self, node: u32, topic: &str, text: &str) -> MessageId {
+        let (now, topic) = (self.now(), topic.parse().unwrap());
+        self.node(node).send_anyway_on(now, &topic, text.as_bytes(), 1).unwrap()
+    }
+
+    /// Returns the first batch of a new subscription to all topics.
+    pub(crate) fn read(&mut self, node: u32, start: StartAt) -> Vec<Item> {
+        let (now, node) = (self.now(), self.node(node));
+        node.read(now, &mut node.subscribe(None, start)).items
     }
 
     /// Ends a node without a word.

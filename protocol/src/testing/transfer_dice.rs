@@ -1,11 +1,13 @@
 //! Fuzzer input for large messages: payloads that follow from their id, and transfer frames.
 
 use crate::config::MESSAGE_BYTES_MAX;
+use crate::datagram::annotation::{ANNOTATION_BYTES_MAX, Annotation};
 use crate::datagram::codec;
 use crate::datagram::frame::{Frame, Rumor};
 use crate::datagram::transfer::{
     CHUNK_BYTES, Chunk, ChunkRange, FETCH_RANGES_MAX, Manifest, PacketAck, TransferFrame,
 };
+use crate::ids::topic::Topic;
 use crate::ids::{MessageId, NodeId};
 use crate::testing::dice::Dice;
 
@@ -34,12 +36,20 @@ impl Dice<'_> {
     /// and its encoding may be damaged.
     pub(super) fn put_any_transfer(&mut self, sender: NodeId, id: MessageId, to: &mut Vec<u8>) {
         let (mut path, bytes);
-        let frame = match self.below(9) {
+        let frame = match self.below(11) {
             0 | 1 => {
                 path = Vec::new();
                 let payload: &[u8] = if self.byte() >= 250 { b"y" } else { b"" };
-                let rumor = Rumor { payload, ..self.rumor(id, sender, &mut path) };
+                bytes = self.annotation();
+                let fields = self.rumor(id, sender, &mut path);
+                let rumor = Rumor { payload, annotation: &bytes, ..fields };
                 TransferFrame::Copy { rumor, manifest: self.manifest(id) }
+            }
+            9 | 10 => {
+                (path, bytes) = (Vec::new(), self.annotation());
+                let payload = &[b'y'; 1_100][..[0, 1, 700, 1_100][usize::from(self.below(4))]];
+                let fields = self.rumor(id, sender, &mut path);
+                TransferFrame::Annotated(Rumor { payload, annotation: &bytes, ..fields })
             }
             2 => TransferFrame::Announce { id, manifest: self.manifest(id) },
             3 => TransferFrame::Fetch { id, chunks: self.chunk_ranges() },
@@ -69,6 +79,22 @@ impl Dice<'_> {
         }
         let rumor = Rumor { relays: 1 + self.below(3), ..self.rumor(id, sender, &mut path) };
         put_transfer(&TransferFrame::Copy { rumor, manifest }, to);
+    }
+
+    /// An encoded annotation. It may be empty, have later fields, or break a limit.
+    fn annotation(&mut self) -> Vec<u8> {
+        let topic = match self.below(8) {
+            0..3 => String::new(),
+            3..6 => "t".to_owned(),
+            6 => "t".repeat(Topic::BYTES_MAX + usize::from(self.below(2))),
+            _ => char::from(self.byte()).to_string(),
+        };
+        let lead_ns = if self.flag() { self.odd_number() } else { 0 };
+        let mut bytes = Annotation { lead_ns, topic: &topic }.encode();
+        if self.byte() >= 240 {
+            bytes.resize(ANNOTATION_BYTES_MAX + usize::from(self.below(2)), 0);
+        }
+        bytes
     }
 
     /// Up to 128 bits, usually few.

@@ -57,7 +57,12 @@ impl TransferPeers {
             let offer = match frame {
                 Frame::Rumor(rumor) => Some((rumor.id, Manifest::of(rumor.payload))),
                 Frame::Extension { kind, body } => {
-                    TransferFrame::decode(header.sender(), *kind, body).as_ref().and_then(offer_in)
+                    match TransferFrame::decode(header.sender(), *kind, body) {
+                        Some(TransferFrame::Annotated(it)) => {
+                            Some((it.id, Manifest::of(it.payload)))
+                        }
+                        other => other.as_ref().and_then(offer_in),
+                    }
                 }
                 _ => None,
             };
@@ -77,7 +82,7 @@ impl TransferPeers {
                     on_behalf_of.map(Prompt::CapabilityProbe)
                 }
                 Frame::Timestamp(stamp) => Some(Prompt::Timestamp(*stamp)),
-                Frame::Extension { kind: kind @ 3..=9, body } => {
+                Frame::Extension { kind: kind @ 3..=10, body } => {
                     let fits = is_near(to) || datagram.len() <= REMOTE_BYTES_MAX;
                     assert!(fits, "{} bytes with extension {kind} for {to}", datagram.len());
                     let frame = TransferFrame::decode(NodeId(ME), *kind, body);

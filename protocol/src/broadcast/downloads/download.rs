@@ -23,6 +23,8 @@ pub(in crate::broadcast) struct Download {
     pub(super) request: Option<Request>,
     /// When it began or a chunk last arrived.
     pub(super) progress_at: Monotonic,
+    /// When it started, or was last announced because it was overtaken.
+    pub(super) reminded_at: Monotonic,
     /// The peers that fetched chunks from this node meanwhile, and the frame bytes sent to them.
     pub(in crate::broadcast) served: Vec<Sender>,
     pub(in crate::broadcast) bytes_served: u64,
@@ -123,6 +125,7 @@ impl Download {
             body: None,
             request: None,
             progress_at: now,
+            reminded_at: now,
             served: Vec::new(),
             bytes_served: 0,
         }

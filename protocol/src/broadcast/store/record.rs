@@ -46,8 +46,8 @@ pub(crate) struct Record {
     paths: u16,
     annotation_bytes: u16,
     payload_bytes: u32,
-    /// The text and its annotation; then the paths: of the first copy, then of others, a shortest and a longest
-    /// among them. Each is its hops and its length, in [`TRAIL_BYTES`], and its nodes.
+    /// The text and its annotation; then the paths: of the first copy, then of others, a shortest
+    /// and a longest among them. Each is its hops and its length, in [`TRAIL_BYTES`], and its nodes.
     body: Body,
 }
 

@@ -3,8 +3,10 @@
 //! These bytes outlive releases. Append fields to the end of a tuple, and change none.
 
 use super::{Arrival, Passed, Slot, Store};
+use crate::config::RELAYS_MAX;
 use crate::datagram::frame::Rumor;
 use crate::datagram::{codec, path};
+use crate::ids::NodeId;
 use crate::ids::link::LinkId;
 use crate::ids::set::{Account, IdRange};
 use crate::time::{Monotonic, Wall};
@@ -16,7 +18,7 @@ pub enum RestoreError {
     /// The list of evicted ids is invalid.
     #[error("the list of evicted messages is invalid")]
     Evicted,
-    /// The message with this index is invalid or a duplicate.
+    /// The message with this index is invalid, a duplicate, or was sent under another node number.
     #[error("message {0} is invalid")]
     Message(u64),
     /// The node already knows messages.
@@ -77,11 +79,12 @@ impl Store {
     /// Appends a saved message, and returns its stamp.
     pub(crate) fn restore_message(
         &mut self,
+        me: NodeId,
         now: Monotonic,
         bytes: &[u8],
         is_read: bool,
     ) -> Result<u64, RestoreError> {
-        let arrival = decode_message(now, bytes).filter(|it| !self.knows(it.rumor.id));
+        let arrival = decode_message(me, now, bytes).filter(|it| !self.knows(it.rumor.id));
         let arrival = arrival.ok_or(RestoreError::Message(self.messages.end))?;
         self.insert(&arrival, Passed::default());
         if is_read {
@@ -91,12 +94,16 @@ impl Store {
     }
 }
 
-fn decode_message(now: Monotonic, bytes: &[u8]) -> Option<Arrival<'_>> {
+fn decode_message(me: NodeId, now: Monotonic, bytes: &[u8]) -> Option<Arrival<'_>> {
     let ((fields, annotation, received_at, length), used): (MessageHead<'_>, _) =
         codec::decode_prefix(bytes).ok()?;
     let start = bytes.len().checked_sub(length as usize).filter(|start| *start >= used)?;
     let rumor = Rumor { payload: &bytes[start..], ..fields }.annotated(annotation)?;
-    let is_own = rumor.path.is_empty() && rumor.hops == 0;
+    // Peers drop any datagram with a copy whose path does not begin at its origin.
+    let is_own = rumor.path.is_empty()
+        && rumor.hops == 0
+        && rumor.id.origin.node == me
+        && (1..=RELAYS_MAX).contains(&rumor.relays);
     let is_relayed = || path::check(rumor.path).is_some_and(|path| rumor.is_sound(path.last));
     let has_id = IdRange::one(rumor.id).last().is_some();
     let is_valid = length > 0 && has_id && rumor.path.len() <= u16::MAX.into();

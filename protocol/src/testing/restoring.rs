@@ -1,0 +1,114 @@
+//! Nodes that are restored from saved bytes, intact or damaged.
+
+use std::time::Duration;
+
+use rand::rngs::Xoshiro256PlusPlus;
+use rand::{RngExt, SeedableRng};
+
+use crate::testing::table::Table;
+use crate::{Item, Now, RestoreError, StartAt, Wall};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+#[derive(Clone)]
+struct Saved {
+    evicted: Vec<u8>,
+    first: u64,
+    messages: Vec<Vec<u8>>,
+}
+
+impl Saved {
+    fn of(table: &mut Table) -> Self {
+        let node = table.node(1);
+        let messages = node.stored().map(|index| node.save_message(index).unwrap()).collect();
+        Self { evicted: node.save_evicted(), first: node.stored().start, messages }
+    }
+
+    /// Restarts node 1 of a pair with these bytes.
+    fn restore(&self, table: &mut Table) -> Result<(), RestoreError> {
+        table.start(1, 2, &[2]);
+        let (now, messages) = (table.now(), self.messages.iter().map(|bytes| (bytes, false)));
+        table.node(1).restore(now, Some(&self.evicted), self.first, messages)
+    }
+}
+
+/// A pair whose nodes have evicted two messages and hold four: of both nodes, with and without a
+/// topic and a lead, and a large one.
+fn pair_with_history() -> Table {
+    let mut table = Table::with(2, &[(1, 2)], |config| config.limits_mut().messages_max = 4);
+    table.run(SECOND);
+    let now = table.now();
+    table.node(2).send(Now { wall: Wall(1 << 60), ..now }, b"ahead", 1).unwrap();
+    let large = "x".repeat(2_000);
+    for (node, topic, text) in
+        [(1, "", "a"), (2, "", "b"), (1, "t", "c"), (2, "t", &large), (1, "", "d")]
+    {
+        table.run(SECOND);
+        table.send_on(node, topic, text);
+    }
+    table.run(SECOND);
+    table
+}
+
+#[test]
+fn a_restored_node_yields_the_same_items_and_continues_its_clock() {
+    for first in [2, 1 << 40] {
+        let mut table = pair_with_history();
+        let before = table.read(1, StartAt::Beginning);
+        let saved = Saved { first, ..Saved::of(&mut table) };
+        saved.restore(&mut table).unwrap();
+        assert_eq!((before.len(), table.read(1, StartAt::Beginning)), (6, before));
+        assert_eq!(table.node(1).stored(), first..first + 4);
+
+        let id = table.send(1, "later");
+        table.run(SECOND * 15);
+        let last = table.read(2, StartAt::Beginning).pop();
+        assert!(matches!(last, Some(Item::Message(it)) if it.id == id && it.stamp.time > 1 << 60));
+        assert_eq!(
+            (table.node(1).unshared().count(), table.node(1).delivery_status().gaps),
+            (0, 0)
+        );
+        let now = table.now();
+        let again = table.node(1).restore(now, None, 0, [(&saved.messages[0], false)]);
+        assert_eq!(again, Err(RestoreError::NotEmpty));
+    }
+}
+
+#[test]
+fn damaged_bytes_are_refused_or_leave_a_working_node() {
+    let intact = Saved::of(&mut pair_with_history());
+    let mut outcomes = [0, 0];
+    for seed in 0..1_500 {
+        let (mut rng, mut saved) = (Xoshiro256PlusPlus::seed_from_u64(seed), intact.clone());
+        if rng.random_bool(0.2) {
+            saved.first = rng.random::<u64>() >> rng.random_range(0..64);
+        }
+        for _ in 0..rng.random_range(1..4) {
+            let bytes = saved.messages.get_mut(rng.random_range(0..6));
+            let bytes = bytes.unwrap_or(&mut saved.evicted);
+            // The fields precede the payload.
+            let at = rng.random_range(0..=bytes.len().min(48));
+            let end = (at + 1).min(bytes.len());
+            match rng.random_range(0..8) {
+                0 => bytes.truncate(at),
+                1 => bytes.insert(at, rng.random()),
+                2 | 3 => drop(bytes.splice(at..end, [0xfd].into_iter().chain([0xff; 8]))),
+                4 => bytes[at..end].fill(0),
+                _ => bytes[at..end].fill(rng.random()),
+            }
+        }
+        let mut table = Table::with_links(2, &[(1, 2)]);
+        let is_restored = saved.restore(&mut table).is_ok();
+        outcomes[usize::from(is_restored)] += 1;
+        if is_restored {
+            let id = table.send(1, "later");
+            table.run(SECOND * 12);
+            assert!(table.node(2).holds(id), "seed {seed}");
+            for start in [StartAt::Beginning, StartAt::Now] {
+                table.read(1, start);
+            }
+            assert_eq!(table.node(1).audit(), Ok(()), "seed {seed}");
+        }
+    }
+    assert!(outcomes.iter().all(|count| *count > 100), "{outcomes:?}");
+}

@@ -1,0 +1,117 @@
+//! Where subscriptions begin, what they skip, and how long they wait for a missing message.
+
+use std::time::Duration;
+
+use crate::datagram::frame::{Frame, Page, Ranges, Summary};
+use crate::ids::set::{Account, IdRange};
+use crate::testing::table::Table;
+use crate::{Cursor, DeliveryOptions, Item, MessageId, Now, StartAt, Wall};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+/// Two linked nodes that retain `messages_max` messages.
+fn pair(messages_max: usize) -> Table {
+    let mut table =
+        Table::with(2, &[(1, 2)], |config| config.limits_mut().messages_max = messages_max);
+    table.run(SECOND);
+    table
+}
+
+/// The payloads, and the sequence numbers of the gaps.
+fn shown(items: &[Item]) -> Vec<String> {
+    let show = |item: &Item| match item {
+        Item::Message(message) => String::from_utf8(message.payload.clone()).unwrap(),
+        Item::Gap(gap) => format!("{}..={}", gap.first.sequence, gap.last.sequence),
+    };
+    items.iter().map(show).collect()
+}
+
+fn cursor_after(items: &[Item]) -> Cursor {
+    let mut cursor = Cursor::default();
+    items.iter().for_each(|item| cursor.advance(item));
+    cursor
+}
+
+#[test]
+fn a_cursor_from_an_earlier_network_with_the_same_ids_skips_nothing() {
+    let mut earlier = pair(100);
+    let old_ids = ["a", "b", "c"].map(|text| earlier.send(1, text));
+    let cursor = cursor_after(&earlier.read(1, StartAt::Beginning));
+    earlier.send(1, "d");
+    assert_eq!(shown(&earlier.read(1, StartAt::Cursor(cursor.clone()))), ["d"]);
+
+    let mut later = pair(100);
+    later.run(SECOND);
+    let mut subscription = later.node(2).subscribe(None, StartAt::Cursor(cursor));
+    for (text, old_id) in ["x", "y"].into_iter().zip(old_ids) {
+        assert_eq!(later.send(1, text), old_id);
+        later.run(SECOND);
+        let now = later.now();
+        assert_eq!(shown(&later.node(2).read(now, &mut subscription).items), [text]);
+    }
+}
+
+#[test]
+fn starting_now_yields_only_later_messages_and_a_cursor_that_resumes_there() {
+    let mut table = pair(2);
+    for text in ["a", "b", "c"] {
+        table.send(1, text);
+    }
+    let (mut subscription, now) = (table.node(1).subscribe(None, StartAt::Now), table.now());
+    table.send(1, "d");
+    let first = table.node(1).read(now, &mut subscription);
+    assert_eq!(first.items, []);
+    let second = table.node(1).read(now, &mut subscription);
+    assert!(matches!(&second.items[..], [Item::Message(it)] if it.payload == b"d" && !it.replayed));
+    assert!(table.node(1).read(now, &mut subscription).is_empty());
+    assert_eq!(shown(&table.read(1, StartAt::Cursor(first.skipped.into()))), ["d"]);
+    assert_eq!(shown(&table.read(1, StartAt::Beginning)), ["1..=2", "c", "d"]);
+}
+
+#[test]
+fn skipped_positions_keep_evicted_messages_of_other_topics_out_of_gaps() {
+    let mut table = pair(3);
+    let ids = [("other", "a"), ("cache", "b"), ("other", "c")]
+        .map(|(topic, text)| table.send_on(1, topic, text));
+    let (now, node) = (table.now(), table.node(1));
+    let batch = node.read(now, &mut node.subscribe("cache".parse().ok(), StartAt::Beginning));
+    assert_eq!(shown(&batch.items), ["b"]);
+    assert_eq!(batch.skipped.iter().map(|it| it.id).collect::<Vec<_>>(), [ids[2]]);
+
+    for text in ["d", "e", "f"] {
+        table.send_on(1, "cache", text);
+    }
+    let mut cursor = cursor_after(&batch.items);
+    assert_eq!(shown(&table.read(1, StartAt::Cursor(cursor.clone()))), ["3..=3", "d", "e", "f"]);
+    cursor.extend(batch.skipped);
+    assert_eq!(shown(&table.read(1, StartAt::Cursor(cursor))), ["d", "e", "f"]);
+}
+
+/// Feeds node 1 a listing that names message 9.1 as gone, and returns the gaps that follow.
+fn gaps_after_a_listing(account: Account) -> u64 {
+    let mut table = pair(100);
+    let page = Page { first: MessageId::new(0, 0, 0), end: None };
+    let gone = vec![IdRange::one(MessageId::new(9, 1, 1))];
+    let summary = Summary { account, recent: Vec::new() };
+    table.feed(1, 2, &[Frame::Ranges(Box::new(Ranges { summary, page, held: Vec::new(), gone }))]);
+    table.run(SECOND * 20);
+    table.node(1).delivery_status().gaps
+}
+
+#[test]
+fn a_message_that_a_peer_has_evicted_is_a_gap_but_one_that_it_is_fetching_is_not() {
+    assert_eq!(gaps_after_a_listing(Account::of(MessageId::new(9, 1, 1))), 1);
+    assert_eq!(gaps_after_a_listing(Account::default()), 0);
+}
+
+#[test]
+fn setting_the_clock_back_does_not_expire_a_new_message() {
+    let mut table = pair(100);
+    table.run(SECOND * 10);
+    let (now, mut options) = (table.now(), DeliveryOptions::default());
+    options.retention_age = Some(SECOND);
+    table.node(1).set_delivery(now, options);
+    table.node(1).tick(now);
+    let id = table.node(1).send(Now { wall: Wall(1), ..now }, b"banana", 1).unwrap();
+    assert!(table.node(1).holds(id));
+}
