@@ -14,8 +14,8 @@ use std::time::Duration;
 
 use gossip_protocol::{
     self as protocol, Buffers, Config, Counters, FaultRule, Key, Limits, MessageId, Node, NodeId,
-    Now, Outputs, PartnerChoice, Refused, SlowPeers, Spreading, Start, TrafficCounters, Volume,
-    Wall,
+    Now, Outputs, PartnerChoice, Refused, SlowPeers, Spreading, Start, Topic, TrafficCounters,
+    Volume, Wall,
 };
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{Rng, SeedableRng};
@@ -24,21 +24,27 @@ use crate::topology::file::link_traits::LinkTraits;
 use crate::topology::{self, Graph};
 
 mod action;
+mod application;
 mod arrival;
 mod cluster;
 mod departure;
+mod disk;
 mod eavesdropper;
 mod event_queue;
 pub mod experiment;
 mod feed;
+mod holders;
 mod hosts;
 mod invariants;
 mod member;
 mod pcapng;
 mod quiescence;
+mod subscriber;
 mod virtual_network;
 
 pub use action::Action;
+pub use application::Application;
+use application::Applications;
 use eavesdropper::Eavesdropper;
 pub use eavesdropper::{EARS, Recorded};
 use event_queue::EventQueue;
@@ -142,6 +148,7 @@ pub struct Simulation {
     /// The part that the configurations of all nodes share.
     config: Config,
     checker: Checker,
+    applications: Option<Box<Applications>>,
     /// The packet capture, if enabled.
     capture: Option<Capture>,
     /// The replay attacker, if enabled.
@@ -220,6 +227,7 @@ impl Simulation {
                 ..Config::new(NodeId(0), START, KEY, 0)
             },
             checker: Checker::new(options.checks, options.spreading.strategy, addresses),
+            applications: Applications::for_checks(options.checks),
             capture: None,
             eavesdropper: None,
             feeds: BTreeMap::new(),
@@ -349,6 +357,9 @@ impl Simulation {
         let differing = node.summaries_differing();
         node.lend_buffers(std::mem::take(&mut self.buffers));
         act(node, now, &mut self.out);
+        if let Some(applications) = &mut self.applications {
+            member.leaving |= applications.drive(at, self.at, node, now);
+        }
         if node.rumors_received() > received {
             self.last_arrival_at = Some(self.at);
         }
@@ -390,6 +401,9 @@ impl Simulation {
         if eavesdropper.is_some() {
             Eavesdropper::check(*time, &members[at], members.len() as u32, checker);
         }
+        if self.applications.is_some() {
+            self.run_application(at);
+        }
         self.send_datagrams(at);
         match ended {
             Some(life) => self.end(at, life),
@@ -410,6 +424,7 @@ impl Simulation {
 
     /// Removes a node that has exited.
     fn end(&mut self, at: usize, life: Life) {
+        self.end_application(at, life == Life::Left);
         if let Some(node) = &self.members[at].node {
             self.past.add(&node.counters());
             self.past_traffic = self.past_traffic + node.traffic();
@@ -448,18 +463,38 @@ impl Simulation {
         payload: &[u8],
         relays: u8,
     ) -> Result<MessageId, Refused> {
+        self.send_on(node, &self.topic_of(node), payload, relays)
+    }
+
+    /// Like [`Simulation::send_bytes`], on this topic instead of that of the node's [`Application`].
+    ///
+    /// # Errors
+    ///
+    /// Returns [`Refused`] if the node rejects the message.
+    ///
+    /// # Panics
+    ///
+    /// If the node is not up.
+    pub fn send_on(
+        &mut self,
+        node: u32,
+        topic: &Topic,
+        payload: &[u8],
+        relays: u8,
+    ) -> Result<MessageId, Refused> {
         let at = node as usize - 1;
         let member = &mut self.members[at];
         assert!(member.life == Life::Up, "node {node} is not up");
         let now = member.now(self.at);
-        let id =
-            member.node.as_mut().expect("a node that is up").send_anyway(now, payload, relays)?;
+        let node = member.node.as_mut().expect("a node that is up");
+        let id = node.send_anyway_on(now, topic, payload, relays)?;
         self.checker.accepted(
             self.at,
             &self.members[at],
-            (id, payload, relays),
+            (id, topic, payload, relays),
             self.members.len(),
         );
+        self.on_accepted(at, id);
         self.network.draw_hop_times();
         self.drive(at, |_, _, _| ());
         Ok(id)

@@ -12,7 +12,7 @@ use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
 
 use super::cluster::waiting;
-use super::harness::{loss, millis, secs};
+use super::harness::{check_delivered, loss, millis, secs};
 
 /// After a partition, a component notices within 10 s that its root is gone, and polls a seed
 /// within 5 s. It may take several polls to find one of the seeds that is in another component.
@@ -107,6 +107,7 @@ fn check(simulation: &mut Simulation, links: usize) -> Result<(), Box<dyn Error>
             return Err(error);
         }
     }
+    check_delivered(simulation, Duration::ZERO)?;
     Ok(simulation.check_paths()?)
 }
 

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use gossip_protocol::{Effect, FaultRule, Limits};
-use gossip_sim::simulator::{Action, EARS, Hosts, Options};
+use gossip_protocol::{DeliveryOptions, Effect, FaultRule, Limits};
+use gossip_sim::simulator::{Action, Application, EARS, Hosts, Options};
 use gossip_sim::topology::{self, Graph, Kind};
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
@@ -18,6 +18,8 @@ pub(crate) struct Draw {
     pub(super) nodes: u32,
     pub(super) options: Options,
     pub(super) hosts: Option<Hosts>,
+    pub(super) applications: Vec<Application>,
+    pub(super) delivery: Option<DeliveryOptions>,
     faulty_for: Duration,
     actions: Vec<(Duration, Action)>,
     /// Which nodes are up, as far as the plan goes, in the order of its actions.
@@ -41,6 +43,8 @@ impl Draw {
             nodes,
             options: Options::new(&Graph::default(), 0),
             hosts: None,
+            applications: vec![Application::default(); nodes as usize],
+            delivery: None,
             faulty_for,
             actions: Vec::new(),
             up: vec![true; nodes as usize],
@@ -63,8 +67,9 @@ impl Draw {
         hazards.iter().for_each(|hazard| hazard.draw(seed, &mut draw));
         // Stable: actions of the same time keep their order.
         draw.actions.sort_by_key(|(at, _)| *at);
-        let Self { options, hosts, late, actions, .. } = draw;
-        Plan { seed, hazards: hazards.to_vec(), options, hosts, late, actions, faulty_for }
+        let Self { options, hosts, applications, delivery, late, actions, .. } = draw;
+        let hazards = hazards.to_vec();
+        Plan { seed, hazards, options, hosts, applications, delivery, late, actions, faulty_for }
     }
 
     fn options(&mut self) -> Options {

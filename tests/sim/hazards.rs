@@ -13,7 +13,7 @@ use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
 
 use super::draw::Draw;
-use super::drawn_hosts;
+use super::{drawn_applications, drawn_hosts};
 
 /// One hazard.
 #[derive(Clone, Copy, Debug)]
@@ -25,7 +25,7 @@ pub(crate) struct Hazard {
 }
 
 /// All of them. New ones come last: generators differ by the place.
-const ALL: [Hazard; 9] = [
+const ALL: [Hazard; 11] = [
     Hazard { name: "broken-links", one_in: 3, draw: break_links },
     Hazard { name: "links-made", one_in: 3, draw: make_links },
     Hazard { name: "least-limits", one_in: 6, draw: take_least_limits },
@@ -35,6 +35,8 @@ const ALL: [Hazard; 9] = [
     Hazard { name: "silent-nodes", one_in: 3, draw: silence },
     Hazard { name: "fed-senders", one_in: 4, draw: feed },
     Hazard { name: "hosts", one_in: 4, draw: drawn_hosts::draw },
+    Hazard { name: "subscribers", one_in: 1, draw: drawn_applications::draw_subscribers },
+    Hazard { name: "applications", one_in: 2, draw: drawn_applications::draw },
 ];
 
 /// The hazards that are drawn: those that `GOSSIP_HAZARDS` names, or all.
@@ -49,9 +51,9 @@ pub(crate) fn drawn() -> Vec<Hazard> {
     names.split(',').filter(|name| !name.is_empty()).map(named).collect()
 }
 
-/// Those that are drawn, except the hosts.
-pub(crate) fn drawn_on_loopback() -> Vec<Hazard> {
-    drawn().into_iter().filter(|hazard| hazard.name != "hosts").collect()
+/// Those that are drawn, except these.
+pub(crate) fn drawn_except(names: &[&str]) -> Vec<Hazard> {
+    drawn().into_iter().filter(|hazard| !names.contains(&hazard.name)).collect()
 }
 
 /// Their names, as `GOSSIP_HAZARDS` takes them.

@@ -16,6 +16,7 @@ mod bad_links;
 mod congestion;
 mod large_messages;
 mod slow_peers;
+mod subscriptions;
 
 const MIB: usize = 1 << 20;
 /// The RTT between hosts in one building.

@@ -8,11 +8,12 @@
 use std::error::Error;
 use std::time::Duration;
 
-use gossip_protocol::StrategyChoice;
-use gossip_sim::simulator::{Action, Hosts, Options, Simulation};
+use gossip_protocol::{DeliveryOptions, StrategyChoice};
+use gossip_sim::simulator::{Action, Application, Hosts, Options, Simulation};
 
 use super::draw::Draw;
 use super::drawn_hosts;
+use super::harness::check_delivered;
 use super::hazards::{self, Hazard};
 
 /// Each living node must have each message this long after the last fault; mostly a second is enough.
@@ -46,6 +47,10 @@ pub(crate) struct Plan {
     pub(crate) options: Options,
     /// Its hosts; `None` on loopback. Their packet loss ends with the other faults.
     pub(crate) hosts: Option<Hosts>,
+    /// The application of each node, node 1 first.
+    pub(crate) applications: Vec<Application>,
+    /// The gap timeout and the retention by age, if they are set.
+    pub(crate) delivery: Option<DeliveryOptions>,
     /// The nodes that start later than the rest, by an action, or never.
     pub(crate) late: Vec<u32>,
     /// All actions by time.
@@ -128,6 +133,12 @@ impl Plan {
             Some(hosts) => Simulation::on_hosts(self.options.clone(), hosts),
             None => Simulation::waiting(self.options.clone()),
         };
+        for (node, application) in (1..).zip(&self.applications) {
+            simulation.set_application(node, application.clone());
+        }
+        if let Some(options) = self.delivery {
+            simulation.set_delivery(options);
+        }
         for node in (1..=simulation.nodes()).filter(|node| !self.late.contains(node)) {
             simulation.start(node);
         }
@@ -155,6 +166,7 @@ impl Plan {
         let datagrams = Self::datagrams_at_rest(simulation)?;
         self.check_quiet(simulation, datagrams)?;
         simulation.check_paths()?;
+        check_delivered(simulation, allowance)?;
         // Nodes that retain little, or may have next to nothing in flight, wait for each other all the time: nothing need be broken.
         let limits = &self.options.limits;
         let has_room = limits.messages_max >= 1_000 && limits.in_flight_max >= 8;

@@ -32,7 +32,7 @@ pub enum Action {
         /// The maximum number of copies per link.
         relays: u8,
     },
-    /// Start or restart a node with an empty store.
+    /// Start or restart a node. Its store is empty unless it is durable.
     Start(u32),
     /// Start a node as `run-node` does, with an incarnation taken from its clock.
     Run {
@@ -165,7 +165,8 @@ impl Simulation {
         self.to_do += 1;
     }
 
-    /// Starts a node that is not running, with a new incarnation and an empty store.
+    /// Starts a node that is not running, with a new incarnation. Its store is empty unless its
+    /// [`Application`](super::Application) has saved messages.
     pub fn start(&mut self, node: u32) {
         let incarnation = self.members[node as usize - 1].incarnation + 1;
         self.start_as(node, NodeId(node), incarnation);
@@ -183,7 +184,12 @@ impl Simulation {
     /// Starts a node that does not run, with the incarnation of its clock and a number that may be
     /// another node's.
     fn run_node(&mut self, node: u32, number: NodeId) {
-        let incarnation = incarnation_at(self.members[node as usize - 1].now(self.at).wall);
+        let at = node as usize - 1;
+        let mut incarnation = incarnation_at(self.members[at].now(self.at).wall);
+        // A durable node remembers its last incarnation.
+        if self.has_saved(at) {
+            incarnation = incarnation.max(self.members[at].incarnation + 1);
+        }
         self.start_as(node, number, incarnation);
     }
 
@@ -227,6 +233,7 @@ impl Simulation {
         started.set_slow_peers(self.slow_peers);
         member.node = Some(Box::new(started));
         self.living += 1;
+        self.start_application(at);
         self.arm(at);
     }
 
@@ -267,10 +274,10 @@ impl Simulation {
         }
     }
 
-    /// Makes a node leave gracefully.
+    /// Makes a node leave gracefully, after the hand-over if its application makes one.
     pub fn leave(&mut self, node: u32) {
         let at = node as usize - 1;
-        if self.members[at].life == Life::Up {
+        if self.members[at].life == Life::Up && !self.hand_over(at) {
             self.members[at].leaving = true;
             self.drive(at, |node, now, _| node.leave(now));
         }

@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 use gossip_protocol::{
-    Event, MessageId, Node, NodeId, PeerState, StrategyChoice, Survey, Timing, inspect,
+    Event, MessageId, Node, NodeId, PeerState, StrategyChoice, Survey, Timing, Topic, Wall, inspect,
 };
 
 use super::member::Member;
+use super::subscriber::Stamp;
 use super::virtual_network::{Addresses, node_at};
 
 /// A node whose timer fires more often than this is busy-looping.
@@ -32,7 +33,7 @@ pub struct Violation {
 /// Which invariants to check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Checks {
-    /// All invariants, including those on individual datagrams.
+    /// All invariants, including those on individual datagrams and on a subscriber at each node.
     All,
     /// Only delivery invariants, which is faster for large networks.
     Deliveries,
@@ -42,7 +43,11 @@ pub enum Checks {
 #[derive(Debug)]
 pub(super) struct Sent {
     pub(super) at: u64,
-    payload: Payload,
+    pub(super) payload: Payload,
+    pub(super) topic: Topic,
+    /// The origin's wall clock, and the time of the order stamp.
+    pub(super) sent_at: Wall,
+    pub(super) stamp_time: u64,
     relays: u8,
     /// When it last got to anybody.
     pub(super) last_at: u64,
@@ -56,7 +61,7 @@ pub(super) struct Sent {
 
 /// What a delivered payload is compared with.
 #[derive(Debug)]
-enum Payload {
+pub(super) enum Payload {
     Bytes(Box<[u8]>),
     Hash(blake3::Hash),
 }
@@ -70,7 +75,7 @@ impl Payload {
         }
     }
 
-    fn matches(&self, bytes: &[u8]) -> bool {
+    pub(super) fn matches(&self, bytes: &[u8]) -> bool {
         match self {
             Self::Bytes(kept) => **kept == *bytes,
             Self::Hash(hash) => *hash == blake3::hash(bytes),
@@ -157,17 +162,40 @@ impl Checker {
         &mut self,
         at: u64,
         member: &Member,
-        (id, payload, relays): (MessageId, &[u8], u8),
+        (id, topic, payload, relays): (MessageId, &Topic, &[u8], u8),
         members: usize,
     ) {
         let receipts = vec![Receipt::default(); members];
         let (payload, copies) = (Payload::of(payload), HashMap::default());
-        let mut sent = Sent { at, payload, relays, last_at: at, receipts, repaired: 0, copies };
+        let mut sent = Sent {
+            at,
+            payload,
+            topic: topic.clone(),
+            sent_at: member.now(at).wall,
+            stamp_time: member.node.as_ref().and_then(|node| node.stamp_time(id)).unwrap_or(0),
+            relays,
+            last_at: at,
+            receipts,
+            repaired: 0,
+            copies,
+        };
         sent.arrives(at, member, 0);
         self.held += 1;
         if self.sent.insert(id, sent).is_some() {
             self.violated(at, member.id, format!("assigned the ID {id} to two messages"));
         }
+    }
+
+    /// Notes the messages that a member knows from its disk, and returns their highest stamp.
+    pub(super) fn restored(&mut self, at: u64, member: &Member) -> Option<Stamp> {
+        let node = member.node.as_ref()?;
+        let mut latest = None;
+        for (id, sent) in self.sent.iter_mut().filter(|(id, _)| node.knows(**id)) {
+            sent.arrives(at, member, 0);
+            self.held += 1;
+            latest = latest.max(Some((sent.stamp_time, *id)));
+        }
+        latest
     }
 
     /// Notes that there is one more member.

@@ -1,0 +1,259 @@
+//! The application on each node: what it sends, how it reads, and how it stops.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use gossip_protocol::{DeliveryOptions, Item, MessageId, Node, Now, Topic};
+
+use super::disk::Disk;
+use super::holders::Holders;
+use super::subscriber::Subscriber;
+use super::{Checks, Simulation, nanos};
+
+/// How long an application waits for the replicas of a message.
+const REPLICAS_TIMEOUT: Duration = Duration::from_secs(3);
+/// The interval between the checks that are too expensive for every step.
+const AUDIT_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The behaviour of the application on one node; see [`Simulation::set_application`].
+///
+/// The default reads all topics without delay, resumes its cursor after a restart, and does not
+/// influence the node.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Application {
+    /// The topic of its messages, unless [`Simulation::send_on`] names another.
+    pub sends_on: Topic,
+    /// The topic that it subscribes to; `None` for all.
+    pub filter: Option<Topic>,
+    /// The virtual time during which it reads nothing.
+    pub stalled: Range<Duration>,
+    /// Whether it reads from the beginning after a restart, instead of resuming its cursor.
+    pub forgets_cursor: bool,
+    /// Whether it keeps what it reads for [`Simulation::take_items`].
+    pub keeps_items: bool,
+    /// Makes the node durable: the minimum time between two saves of its store. A crash loses what
+    /// arrived since the last one, and a graceful leave loses nothing.
+    pub save_interval: Option<Duration>,
+    /// How many replicas it asks for, for up to three seconds after each send.
+    pub replicas: usize,
+    /// How long it may take to hand messages over before it leaves.
+    pub hand_over_timeout: Duration,
+}
+
+/// An [`Application`] and its state, which outlives the node.
+#[derive(Debug, Default)]
+pub(super) struct Running {
+    behaviour: Application,
+    subscriber: Subscriber,
+    disk: Disk,
+    /// The messages that lack replicas, and until when each is waited for.
+    unconfirmed: Vec<(MessageId, u64)>,
+    /// The counts of replicas that have yet to be checked.
+    counted: Vec<(MessageId, usize)>,
+    /// When the hand-over times out, if one is in progress.
+    leaves_by: Option<u64>,
+    audit_at: u64,
+}
+
+/// The applications of all members, and what they share.
+#[derive(Debug, Default)]
+pub(super) struct Applications {
+    running: Vec<Running>,
+    options: Option<DeliveryOptions>,
+    holders: Holders,
+}
+
+impl Applications {
+    /// Without all checks, there are none until a scenario asks for one.
+    pub(super) fn for_checks(checks: Checks) -> Option<Box<Self>> {
+        (checks == Checks::All).then(Box::default)
+    }
+
+    fn of(&mut self, at: usize) -> &mut Running {
+        if self.running.len() <= at {
+            self.running.resize_with(at + 1, Running::default);
+        }
+        &mut self.running[at]
+    }
+
+    /// Makes the application's calls that may produce output, before the node's tick and flush.
+    /// Returns whether the node has begun to leave.
+    pub(super) fn drive(&mut self, at: usize, time: u64, node: &mut Node, now: Now) -> bool {
+        let Running { behaviour, unconfirmed, counted, leaves_by, .. } = self.of(at);
+        unconfirmed.retain(|&(id, until)| {
+            let count = node.replicas(now, id, behaviour.replicas);
+            let is_open = count < behaviour.replicas && time < until;
+            counted.extend((!is_open).then_some((id, count)));
+            is_open
+        });
+        let leaves = leaves_by.take_if(|by| *by <= time || node.unshared().next().is_none());
+        leaves.map(|_| node.leave(now)).is_some()
+    }
+}
+
+impl Simulation {
+    /// Replaces the application of a node. Its cursor and its saved messages stay.
+    ///
+    /// With [`Checks::All`], every node has the default one. Otherwise, this call gives them one.
+    pub fn set_application(&mut self, node: u32, application: Application) {
+        let at = node as usize - 1;
+        let running = self.applications.get_or_insert_default().of(at);
+        running.behaviour = application;
+        running.subscriber.unsubscribe();
+        self.ask(node, |_, _| ());
+    }
+
+    /// Sets the gap timeout and the retention by age of all nodes, including those that start later.
+    pub fn set_delivery(&mut self, options: DeliveryOptions) {
+        self.applications.get_or_insert_default().options = Some(options);
+        for at in 0..self.members.len() {
+            self.drive(at, |node, now, _| node.set_delivery(now, options));
+        }
+    }
+
+    /// Returns what a node's subscriber has read since the last call, if its application
+    /// [keeps items](Application::keeps_items).
+    pub fn take_items(&mut self, node: u32) -> Vec<Item> {
+        let running = self.applications.as_mut().map(|all| all.of(node as usize - 1));
+        running.map(|it| std::mem::take(&mut it.subscriber.items)).unwrap_or_default()
+    }
+
+    /// The result of [`Node::replicas`] at a node; 0 if the node is not up. A count that is too
+    /// high is a violation, which the next step returns.
+    pub fn replicas(&mut self, node: u32, id: MessageId, wanted: usize) -> usize {
+        let count = self.ask(node, |node, now| node.replicas(now, id, wanted)).unwrap_or(0);
+        let at = node as usize - 1;
+        if let Some(all) = &self.applications
+            && let Err(what) = all.holders.check_replicas(&self.members, at, id, count)
+        {
+            self.checker.violated(self.at, self.members[at].id, what);
+        }
+        count
+    }
+
+    /// Describes the first message that a node or one of its neighbours knows, and that the node's
+    /// subscriber has neither read nor found in a gap. Nodes without a neighbour are exempt.
+    #[must_use]
+    pub fn undelivered(&self) -> Option<String> {
+        let all = self.applications.as_ref()?;
+        self.alive().find_map(|member| {
+            let (me, neighbours) = (member.id.0, self.neighbours(member.id.0));
+            let subscriber = &all.running.get(me as usize - 1)?.subscriber;
+            let nodes = neighbours.iter().flat_map(|peer| [*peer, me]);
+            let mut known = nodes.filter_map(|node| self.node(node)).flat_map(Node::last_known);
+            let id = known.find(|id| !subscriber.has_passed(*id))?;
+            Some(format!("node {me} has neither delivered {id} nor reported a gap"))
+        })
+    }
+
+    pub(super) fn topic_of(&self, node: u32) -> Topic {
+        let running = self.applications.as_ref().and_then(|all| all.running.get(node as usize - 1));
+        running.map(|it| it.behaviour.sends_on.clone()).unwrap_or_default()
+    }
+
+    /// Returns whether a member has saved messages.
+    pub(super) fn has_saved(&self, at: usize) -> bool {
+        let running = self.applications.as_ref().and_then(|all| all.running.get(at));
+        running.is_some_and(|it| it.disk.is_used())
+    }
+
+    /// Configures a node that has just started, and restores its messages.
+    pub(super) fn start_application(&mut self, at: usize) {
+        let (Some(all), member) = (&mut self.applications, &mut self.members[at]) else { return };
+        let (now, options, has_own_number) =
+            (member.now(self.at), all.options, member.number == member.id);
+        let (running, Some(node)) = (all.of(at), &mut member.node) else { return };
+        running.subscriber.on_start(running.behaviour.forgets_cursor);
+        if let Some(options) = options {
+            node.set_delivery(now, options);
+        }
+        if running.disk.is_used() && has_own_number {
+            if let Err(error) = running.disk.restore(node, now) {
+                self.checker.violated(self.at, member.id, format!("was not restored: {error}"));
+            }
+            running.subscriber.latest_seen = self.checker.restored(self.at, member);
+        }
+    }
+
+    /// Checks the stamp of a message that a node has just accepted, and watches its replicas.
+    pub(super) fn on_accepted(&mut self, at: usize, id: MessageId) {
+        let Some(all) = &mut self.applications else { return };
+        all.holders.on_accepted(at, id);
+        let running = all.of(at);
+        if running.behaviour.replicas > 0 {
+            running.unconfirmed.push((id, self.at + nanos(REPLICAS_TIMEOUT)));
+        }
+        if let Err(what) = running.subscriber.on_accepted(&self.checker.sent, id) {
+            self.checker.violated(self.at, self.members[at].id, what);
+        }
+    }
+
+    /// Starts the hand-over if the member's application makes one. Returns whether it does.
+    pub(super) fn hand_over(&mut self, at: usize) -> bool {
+        let Some(running) = self.applications.as_mut().map(|all| all.of(at)) else { return false };
+        let timeout = running.behaviour.hand_over_timeout;
+        if timeout.is_zero() {
+            return false;
+        }
+        running.leaves_by.get_or_insert(self.at + nanos(timeout));
+        self.drive(at, |node, now, _| node.hand_over(now));
+        true
+    }
+
+    /// Lets a member's application read and save after a flush, and checks what it learns.
+    pub(super) fn run_application(&mut self, at: usize) {
+        if let Err(what) = self.try_application(at) {
+            self.checker.violated(self.at, self.members[at].id, what);
+        }
+    }
+
+    fn try_application(&mut self, at: usize) -> Result<(), String> {
+        let Self { applications: Some(all), members, checker, out, at: time, .. } = self else {
+            return Ok(());
+        };
+        let (member, time) = (&members[at], *time);
+        let Some(node) = member.node.as_deref() else { return Ok(()) };
+        for (id, count) in std::mem::take(&mut all.of(at).counted) {
+            all.holders.check_replicas(members, at, id, count)?;
+        }
+        let Running { behaviour, subscriber, disk, audit_at, .. } = all.of(at);
+        if behaviour.save_interval.is_some_and(|interval| disk.saved_at + nanos(interval) <= time)
+            && member.number == member.id
+        {
+            disk.save(node, time);
+        }
+        let is_audit = *audit_at <= time;
+        if is_audit {
+            *audit_at = time + nanos(AUDIT_INTERVAL);
+        }
+        subscriber.on_step(node, &checker.sent, &out.events);
+        if !behaviour.stalled.contains(&Duration::from_nanos(time)) {
+            subscriber.read(node, member.now(time), behaviour, &checker.sent)?;
+            let resumed = checker.resumed.get(&member.id).copied().unwrap_or(0);
+            subscriber.check_delay(node, time, resumed, is_audit)?;
+        }
+        if is_audit && self.config.spreading.repair {
+            all.holders.check_unshared(members, at)?;
+        }
+        Ok(())
+    }
+
+    /// Stops the application of a member whose node is about to end.
+    pub(super) fn end_application(&mut self, at: usize, is_graceful: bool) {
+        let (Some(all), member) = (&mut self.applications, &self.members[at]) else { return };
+        let Some(node) = member.node.as_deref() else { return };
+        if self.config.spreading.repair
+            && let Err(what) = all.holders.check_unshared(&self.members, at)
+        {
+            self.checker.violated(self.at, member.id, what);
+        }
+        all.holders.on_end(member, self.checker.sent.keys().copied());
+        let running = all.of(at);
+        if is_graceful && running.behaviour.save_interval.is_some() && member.number == member.id {
+            running.disk.save(node, self.at);
+        }
+        running.unconfirmed.clear();
+        running.leaves_by = None;
+    }
+}

@@ -1,0 +1,38 @@
+//! The saved messages of a durable member.
+
+use std::collections::VecDeque;
+
+use gossip_protocol::{Node, Now, RestoreError};
+
+/// A copy of a node's store as it was at the last save.
+#[derive(Debug, Default)]
+pub(super) struct Disk {
+    pub(super) saved_at: u64,
+    evicted: Option<Vec<u8>>,
+    /// The index of the first of `messages`.
+    first: u64,
+    messages: VecDeque<Vec<u8>>,
+}
+
+impl Disk {
+    pub(super) fn is_used(&self) -> bool {
+        self.evicted.is_some() || !self.messages.is_empty()
+    }
+
+    pub(super) fn save(&mut self, node: &Node, at: u64) {
+        let stored = node.stored();
+        if stored.start > self.first {
+            let evicted = (stored.start - self.first).min(self.messages.len() as u64);
+            self.messages.drain(..evicted as usize);
+            (self.first, self.evicted) = (stored.start, Some(node.save_evicted()));
+        }
+        let unsaved = self.first + self.messages.len() as u64..stored.end;
+        self.messages.extend(unsaved.filter_map(|index| node.save_message(index)));
+        self.saved_at = at;
+    }
+
+    pub(super) fn restore(&self, node: &mut Node, now: Now) -> Result<(), RestoreError> {
+        let messages = self.messages.iter().map(|bytes| (bytes, false));
+        node.restore(now, self.evicted.as_deref(), self.first, messages)
+    }
+}

@@ -1,0 +1,215 @@
+//! A member's subscriber, and the invariants on what it reads.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use gossip_protocol::{
+    Cursor, Event, Gap, Item, Message, MessageId, Node, Now, Origin, Position, StartAt,
+    Subscription, Topic,
+};
+
+use super::application::Application;
+use super::invariants::Sent;
+
+/// A sender's later messages wait this many gap timeouts for one that nobody offers.
+const TIMEOUTS_MAX: u32 = 2;
+/// They wait this many for any message: the 60 of one that is being fetched, after the usual wait.
+const EXTENDED_TIMEOUTS_MAX: u32 = 60 + TIMEOUTS_MAX;
+/// A node that has just started may also hold its subscriptions for this long.
+const CATCH_UP_MAX: Duration = Duration::from_secs(5);
+
+type AllSent = BTreeMap<MessageId, Sent>;
+/// The time of an order stamp, and its tie-break.
+pub(super) type Stamp = (u64, MessageId);
+
+/// The consumer of one subscription. It outlives the node.
+#[derive(Debug, Default)]
+pub(super) struct Subscriber {
+    subscription: Option<Subscription>,
+    /// The last id of each sender that was read, skipped or inside a gap.
+    positions: BTreeMap<Origin, Position>,
+    /// The senders of which the node knows a message beyond the position.
+    delayed: BTreeMap<Origin, Delay>,
+    /// The longest gap timeout that the node has had. It follows the RTT.
+    timeout: Duration,
+    /// The highest stamp that the node has sent, received or restored since it started.
+    pub(super) latest_seen: Option<Stamp>,
+    pub(super) items: Vec<Item>,
+}
+
+/// The wait for a sender's next message.
+#[derive(Debug)]
+struct Delay {
+    since: u64,
+    /// When the node last had a reason to extend it.
+    extended_at: u64,
+}
+
+impl Subscriber {
+    pub(super) fn unsubscribe(&mut self) {
+        self.subscription = None;
+        self.delayed.clear();
+    }
+
+    pub(super) fn on_start(&mut self, forgets_cursor: bool) {
+        self.unsubscribe();
+        (self.latest_seen, self.timeout) = (None, Duration::ZERO);
+        if forgets_cursor {
+            self.positions.clear();
+        }
+    }
+
+    pub(super) fn has_passed(&self, id: MessageId) -> bool {
+        id.sequence <= self.position(id.origin)
+    }
+
+    fn position(&self, origin: Origin) -> u64 {
+        self.positions.get(&origin).map_or(0, |position| position.id.sequence)
+    }
+
+    fn see(&mut self, sent: &AllSent, id: MessageId) {
+        self.latest_seen = self.latest_seen.max(sent.get(&id).map(|it| (it.stamp_time, id)));
+    }
+
+    /// Notes what the node did in a step, whether or not the subscriber is stalled.
+    pub(super) fn on_step(&mut self, node: &Node, sent: &AllSent, events: &[Event]) {
+        self.timeout = self.timeout.max(node.gap_timeout());
+        for event in events {
+            if let Event::Delivered { id, .. } = event {
+                self.see(sent, *id);
+            }
+        }
+    }
+
+    /// Checks that the node's new message has a higher stamp than all that it has seen.
+    pub(super) fn on_accepted(&mut self, sent: &AllSent, id: MessageId) -> Result<(), String> {
+        self.see(sent, id);
+        match self.latest_seen {
+            Some((_, seen)) if seen != id => Err(format!("stamped {id} below {seen}")),
+            _ => Ok(()),
+        }
+    }
+
+    /// Reads and checks all that the subscription yields.
+    pub(super) fn read(
+        &mut self,
+        node: &Node,
+        now: Now,
+        behaviour: &Application,
+        sent: &AllSent,
+    ) -> Result<(), String> {
+        let filter = behaviour.filter.as_ref();
+        loop {
+            let subscription = self.subscription.get_or_insert_with(|| {
+                let cursor = Cursor::from(self.positions.values().copied().collect::<Vec<_>>());
+                node.subscribe(filter.cloned(), StartAt::Cursor(cursor))
+            });
+            let batch = node.read(now, subscription);
+            if batch.is_empty() {
+                return Ok(());
+            }
+            for item in &batch.items {
+                let first = match item {
+                    Item::Message(message) => {
+                        check_message(message, filter, sent)?;
+                        self.see(sent, message.id);
+                        message.id
+                    }
+                    Item::Gap(gap) => check_gap(gap, node, sent).map(|()| gap.first)?,
+                };
+                self.advance(first, Position::after(item), filter, sent)?;
+            }
+            for position in batch.skipped {
+                let next = MessageId { sequence: position.id.sequence + 1, ..position.id };
+                self.advance(next, position, filter, sent)?;
+            }
+            if behaviour.keeps_items {
+                self.items.extend(batch.items);
+            }
+        }
+    }
+
+    /// Moves to `position`. The ids that this passes before `first` must be of other topics.
+    fn advance(
+        &mut self,
+        first: MessageId,
+        position: Position,
+        filter: Option<&Topic>,
+        sent: &AllSent,
+    ) -> Result<(), String> {
+        if self.has_passed(first.min(position.id)) {
+            return Err(format!("read {} twice or out of order", first.min(position.id)));
+        }
+        let origin = first.origin;
+        let is_filtered = |id: &MessageId| {
+            filter.zip(sent.get(id)).is_some_and(|(filter, sent)| sent.topic != *filter)
+        };
+        let passed = self.position(origin) + 1..first.sequence;
+        let mut passed = passed.map(|sequence| MessageId { origin, sequence });
+        if let Some(id) = passed.find(|id| !is_filtered(id)) {
+            return Err(format!("skipped {id} without a gap"));
+        }
+        self.positions.insert(origin, position);
+        self.delayed.remove(&origin);
+        Ok(())
+    }
+
+    /// Checks that no missing message delays its sender's later ones for too long. Call it after
+    /// [`Subscriber::read`]. Only an audit looks for new delays.
+    pub(super) fn check_delay(
+        &mut self,
+        node: &Node,
+        at: u64,
+        resumed_at: u64,
+        is_audit: bool,
+    ) -> Result<(), String> {
+        if is_audit {
+            for id in node.last_known() {
+                if !self.has_passed(id) {
+                    self.delayed.entry(id.origin).or_insert(Delay { since: at, extended_at: at });
+                }
+            }
+        }
+        if self.delayed.is_empty() {
+            return Ok(());
+        }
+        let is_extended = node.extends_gap_timeout();
+        let since = |then: u64| Duration::from_nanos(at - then.max(resumed_at));
+        for (origin, delay) in &mut self.delayed {
+            if is_extended {
+                delay.extended_at = at;
+            }
+            if since(delay.extended_at) > self.timeout * TIMEOUTS_MAX
+                || since(delay.since) > self.timeout * EXTENDED_TIMEOUTS_MAX + CATCH_UP_MAX
+            {
+                let waited = since(delay.since);
+                return Err(format!("has delayed the messages of {origin:?} for {waited:?}"));
+            }
+        }
+        Ok(())
+    }
+}
+
+fn check_message(message: &Message, filter: Option<&Topic>, sent: &AllSent) -> Result<(), String> {
+    let id = message.id;
+    let sent = sent.get(&id).ok_or_else(|| format!("read {id}, which nobody sent"))?;
+    let altered = match () {
+        () if !sent.payload.matches(&message.payload) => "payload",
+        () if message.topic != sent.topic || filter.is_some_and(|it| *it != sent.topic) => "topic",
+        () if (message.stamp.time, message.stamp.id) != (sent.stamp_time, id) => "stamp",
+        () if message.sent_at != sent.sent_at => "send time",
+        () => return Ok(()),
+    };
+    Err(format!("read {id} with the wrong {altered}"))
+}
+
+fn check_gap(gap: &Gap, node: &Node, sent: &AllSent) -> Result<(), String> {
+    if gap.first.origin != gap.last.origin || gap.first > gap.last || !sent.contains_key(&gap.last)
+    {
+        return Err(format!("read a gap of {gap}, which nobody sent"));
+    }
+    match sent.range(gap.first..=gap.last).find(|(id, _)| node.holds(**id)) {
+        Some((id, _)) => Err(format!("read a gap of {gap}, but holds {id}")),
+        None => Ok(()),
+    }
+}

@@ -1,0 +1,35 @@
+//! What applications get: order, gaps, stamps, durability, replicas and hand-over.
+//!
+//! The simulator checks each subscriber's order and completeness after every step. These tests
+//! check what it cannot know: which gaps are right, and what a scenario must end with.
+
+use gossip_protocol::{Gap, Item, Message};
+use gossip_sim::simulator::{Application, Simulation};
+
+mod gaps;
+mod holders;
+mod stamps;
+
+/// Gives a node an application that keeps what it reads.
+fn set_application(simulation: &mut Simulation, node: u32, change: impl FnOnce(&mut Application)) {
+    let mut application = Application::default();
+    application.keeps_items = true;
+    change(&mut application);
+    simulation.set_application(node, application);
+}
+
+/// Returns what a node has read since the last call.
+fn take(simulation: &mut Simulation, node: u32) -> (Vec<Message>, Vec<Gap>) {
+    let (mut messages, mut gaps) = (Vec::new(), Vec::new());
+    for item in simulation.take_items(node) {
+        match item {
+            Item::Message(message) => messages.push(message),
+            Item::Gap(gap) => gaps.push(gap),
+        }
+    }
+    (messages, gaps)
+}
+
+fn texts(messages: &[Message]) -> Vec<&str> {
+    messages.iter().map(|message| str::from_utf8(&message.payload).unwrap()).collect()
+}

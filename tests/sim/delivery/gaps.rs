@@ -1,0 +1,133 @@
+//! A gap names exactly the messages that are lost.
+
+use std::sync::Arc;
+
+use gossip_protocol::{DeliveryOptions, Gap, MessageId};
+use gossip_sim::simulator::{Action, Simulation};
+use gossip_sim::topology::Kind;
+
+use super::{set_application, take, texts};
+use crate::harness::{RANDOM_3, loss, millis, secs, started, started_with};
+
+fn retaining_1000() -> Simulation {
+    started_with(Kind::Full, 4, 1, |options| {
+        Arc::make_mut(&mut options.limits).messages_max = 1_000
+    })
+}
+
+fn send_many(simulation: &mut Simulation, node: u32, count: usize) -> Vec<MessageId> {
+    let send = |_| {
+        simulation.run_for(millis(1)).unwrap();
+        simulation.send(node, "a message", 1).unwrap()
+    };
+    (0..count).map(send).collect()
+}
+
+fn ends(gaps: &[Gap]) -> Vec<(MessageId, MessageId)> {
+    gaps.iter().map(|gap| (gap.first, gap.last)).collect()
+}
+
+#[test]
+fn a_node_that_was_away_reports_exactly_the_evicted_messages() {
+    let partition = (Action::Partition(vec![(4, 4)]), Action::Heal);
+    for (away, back) in [(Action::Crash(4), Action::Start(4)), partition] {
+        let mut simulation = retaining_1000();
+        set_application(&mut simulation, 4, |_| ());
+        send_many(&mut simulation, 1, 10);
+        simulation.run_for(secs(1)).unwrap();
+        assert_eq!(take(&mut simulation, 4).0.len(), 10);
+        simulation.act(&away);
+        // All of node 2's messages are evicted, so no later one reveals them.
+        let (second, first) =
+            (send_many(&mut simulation, 2, 500), send_many(&mut simulation, 1, 2_500));
+        simulation.run_for(secs(1)).unwrap();
+        simulation.act(&back);
+        simulation.run_for(secs(15)).unwrap();
+
+        let (messages, mut gaps) = take(&mut simulation, 4);
+        gaps.sort_by_key(|gap| gap.first);
+        assert_eq!(ends(&gaps), [(first[0], first[1_499]), (second[0], second[499])], "{away:?}");
+        assert!(messages.iter().map(|message| message.id).eq(first[1_500..].iter().copied()));
+        // A restarted node has also lost the ten that its subscriber had read.
+        let lost = if away == Action::Crash(4) { 2_010 } else { 2_000 };
+        let status = simulation.node(4).unwrap().delivery_status();
+        assert_eq!((status.gaps, status.gap_messages, status.late_messages), (2, lost, 0));
+    }
+}
+
+#[test]
+fn a_stalled_subscriber_gets_what_is_retained_and_a_gap_for_the_rest() {
+    let mut simulation = retaining_1000();
+    set_application(&mut simulation, 4, |application| application.stalled = secs(0)..secs(10));
+    let ids = send_many(&mut simulation, 1, 1_200);
+    simulation.run_for(secs(10)).unwrap();
+    let (messages, gaps) = take(&mut simulation, 4);
+    assert_eq!((ends(&gaps), messages.len()), (vec![(ids[0], ids[199])], 1_000));
+    assert_eq!(simulation.node(4).unwrap().delivery_status().gaps, 0, "the node missed nothing");
+}
+
+#[test]
+fn a_burst_at_5_percent_loss_arrives_in_order_without_a_gap_under_every_strategy() {
+    let strategies = ["flood", "push:fanout=2", "mongering", "push-pull", "tree", "mesh"];
+    for strategy in strategies {
+        let mut simulation = started_with(RANDOM_3, 8, 1, |options| {
+            options.spreading.strategy = strategy.parse().unwrap();
+        });
+        for node in 1..=8 {
+            set_application(&mut simulation, node, |it| it.sends_on = "burst".parse().unwrap());
+        }
+        simulation.set_faults(loss(0.05));
+        simulation.feed(1, 1_500);
+        let is_done = |s: &Simulation| s.sent() == 1_500 && s.undelivered().is_none();
+        assert!(simulation.run_until(secs(120), millis(100), is_done).unwrap().is_some());
+        for node in 1..=8 {
+            let (messages, gaps) = take(&mut simulation, node);
+            assert_eq!(gaps, [], "{strategy}");
+            assert!(messages.iter().map(|it| it.id.sequence).eq(1..=1_500), "{strategy}");
+        }
+    }
+}
+
+#[test]
+fn a_lost_message_delays_later_ones_for_the_gap_timeout() {
+    let mut simulation = started_with(Kind::Full, 3, 1, |options| {
+        Arc::make_mut(&mut options.limits).messages_max = 1;
+    });
+    set_application(&mut simulation, 2, |_| ());
+    simulation.set_faults(loss(1.0));
+    let lost = simulation.send(1, "lost", 1).unwrap();
+    simulation.set_faults(vec![]);
+    simulation.send(1, "later", 1).unwrap();
+    let timeout = DeliveryOptions::default().gap_timeout;
+    simulation.run_for(timeout).unwrap();
+    assert_eq!(simulation.take_items(2), []);
+    simulation.run_for(millis(10)).unwrap();
+    let (messages, gaps) = take(&mut simulation, 2);
+    assert_eq!((ends(&gaps), texts(&messages)), (vec![(lost, lost)], vec!["later"]));
+}
+
+#[test]
+fn expired_messages_are_a_gap_for_a_newcomer_and_stay_known_on_disk() {
+    let mut simulation = started(Kind::Full, 3, 1);
+    let mut options = DeliveryOptions::default();
+    options.retention_age = Some(secs(20));
+    simulation.set_delivery(options);
+    set_application(&mut simulation, 2, |it| it.save_interval = Some(secs(0)));
+    set_application(&mut simulation, 3, |_| ());
+    simulation.crash(3);
+    let old = simulation.send(1, "old", 1).unwrap();
+    simulation.run_for(secs(19)).unwrap();
+    assert!(simulation.node(2).unwrap().holds(old));
+    simulation.send(1, "new", 1).unwrap();
+    simulation.run_for(secs(2)).unwrap();
+
+    simulation.crash(2);
+    [2, 3].into_iter().for_each(|node| simulation.start(node));
+    let restored = simulation.node(2).unwrap();
+    assert!(restored.knows(old) && !restored.holds(old));
+    simulation.run_for(secs(11)).unwrap();
+    let (messages, gaps) = take(&mut simulation, 3);
+    assert_eq!((ends(&gaps), texts(&messages)), (vec![(old, old)], vec!["new"]));
+    let (messages, gaps) = take(&mut simulation, 2);
+    assert_eq!((gaps, texts(&messages)), (vec![], vec!["old", "new"]));
+}

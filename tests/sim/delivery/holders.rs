@@ -1,0 +1,79 @@
+//! Messages outlive their sender: through replicas, a hand-over, or its disk.
+
+use gossip_protocol::MessageId;
+use gossip_sim::simulator::{Action, Life, Simulation};
+use gossip_sim::topology::Kind;
+
+use super::{set_application, take, texts};
+use crate::harness::{RANDOM_3, all_have, arrive, loss, millis, secs, started};
+
+fn unshared(simulation: &Simulation) -> Vec<MessageId> {
+    simulation.node_at_last(1).unwrap().unshared().collect()
+}
+
+/// Node 1 accepts a message at the end of an outage of 3 s, and is stopped at once.
+fn stopped_in_an_outage(seed: u64) -> (Simulation, MessageId) {
+    let mut simulation = started(RANDOM_3, 6, seed);
+    set_application(&mut simulation, 1, |it| it.hand_over_timeout = secs(10));
+    simulation.act(&Action::Partition(vec![(1, 1)]));
+    simulation.run_for(secs(3)).unwrap();
+    let id = simulation.send(1, "accepted", 1).unwrap();
+    simulation.leave(1);
+    (simulation, id)
+}
+
+#[test]
+fn a_message_accepted_in_an_outage_is_handed_over() {
+    for seed in 1..=5 {
+        let (mut simulation, id) = stopped_in_an_outage(seed);
+        simulation.act(&Action::Heal);
+        simulation.run_for(secs(5)).unwrap();
+        assert_eq!((simulation.life(1), unshared(&simulation)), (Life::Left, vec![]));
+        assert!(all_have(&simulation, &[id]), "seed {seed}");
+    }
+}
+
+#[test]
+fn a_node_that_cannot_hand_over_names_the_message() {
+    let (mut simulation, id) = stopped_in_an_outage(1);
+    simulation.run_for(secs(15)).unwrap();
+    assert_eq!((simulation.life(1), unshared(&simulation)), (Life::Left, vec![id]));
+}
+
+#[test]
+fn replicas_count_the_neighbours_as_they_get_the_message() {
+    let mut simulation = started(Kind::Full, 5, 1);
+    simulation.act(&Action::Partition(vec![(1, 3)]));
+    simulation.set_faults(loss(0.1));
+    let id = simulation.send(1, "confirmed", 1).unwrap();
+    let after = |simulation: &mut Simulation, polls| {
+        for _ in 0..polls {
+            simulation.replicas(1, id, 4);
+            simulation.run_for(millis(100)).unwrap();
+        }
+        simulation.replicas(1, id, 4)
+    };
+    assert_eq!((after(&mut simulation, 0), after(&mut simulation, 15)), (0, 2));
+    simulation.act(&Action::Heal);
+    assert_eq!(after(&mut simulation, 30), 4);
+}
+
+#[test]
+fn saved_messages_survive_a_crash_of_all_nodes() {
+    let mut simulation = started(RANDOM_3, 6, 1);
+    for node in 1..=6 {
+        set_application(&mut simulation, node, |it| it.save_interval = Some(secs(0)));
+    }
+    simulation.send(2, "shared", 1).unwrap();
+    simulation.run_for(secs(1)).unwrap();
+    simulation.set_faults(loss(1.0));
+    let id = simulation.send(1, "only on one disk", 1).unwrap();
+    (1..=6).for_each(|node| simulation.crash(node));
+    simulation.set_faults(vec![]);
+    (1..=6).for_each(|node| simulation.start(node));
+    arrive(&mut simulation, &[id], secs(5));
+    for node in 1..=6 {
+        let (messages, gaps) = take(&mut simulation, node);
+        assert_eq!((texts(&messages), gaps), (vec!["shared", "only on one disk"], vec![]));
+    }
+}

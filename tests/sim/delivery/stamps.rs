@@ -1,0 +1,129 @@
+//! Order stamps make replay and "highest stamp wins" agree on all nodes.
+
+use std::collections::BTreeMap;
+
+use gossip_protocol::{Item, Message, Stamp, StartAt};
+use gossip_sim::simulator::{Action, Life, Simulation};
+use gossip_sim::topology::Kind;
+use rand::rngs::Xoshiro256PlusPlus;
+use rand::{RngExt, SeedableRng};
+
+use super::{set_application, take, texts};
+use crate::cluster::formed;
+use crate::harness::{RANDOM_3, arrive, check_delivered, loss, millis, secs, started};
+
+const HOUR_MS: i64 = 3_600_000;
+
+/// Reads all that a node has stored, with a new subscription.
+fn replay(simulation: &mut Simulation, node: u32) -> Vec<Message> {
+    let items = simulation.ask(node, |node, now| {
+        let mut subscription = node.subscribe(None, StartAt::Beginning);
+        let batches = std::iter::repeat_with(|| node.read(now, &mut subscription));
+        batches.take_while(|it| !it.is_empty()).flat_map(|it| it.items).collect::<Vec<_>>()
+    });
+    let message = |item| if let Item::Message(message) = item { Some(message) } else { None };
+    items.unwrap().into_iter().filter_map(message).collect()
+}
+
+#[test]
+fn a_restarted_node_replays_in_stamp_order() {
+    const VERSIONS: [&str; 6] = ["v1", "v2", "v3", "v4", "v5", "v6"];
+    for (seed, lost) in (1..=10).zip([0.0, 0.2].into_iter().cycle()) {
+        let mut simulation = started(Kind::Full, 4, seed);
+        simulation.act(&Action::StepWall { node: 2, by_ms: -HOUR_MS });
+        for (node, text) in [3, 2, 1, 3, 2, 1].into_iter().zip(VERSIONS) {
+            simulation.send(node, text, 1).unwrap();
+            simulation.run_for(millis(10)).unwrap();
+        }
+        simulation.run_for(secs(2)).unwrap();
+        simulation.crash(4);
+        set_application(&mut simulation, 4, |application| application.forgets_cursor = true);
+        simulation.set_faults(loss(lost));
+        // This subscription begins before the catch-up, and that of `replay` after it.
+        simulation.start(4);
+        simulation.run_for(secs(10)).unwrap();
+        for messages in [take(&mut simulation, 4).0, replay(&mut simulation, 4)] {
+            assert_eq!(texts(&messages), VERSIONS, "seed {seed}");
+            assert!(messages.iter().all(|message| message.replayed), "seed {seed}");
+        }
+        let id = simulation.send(1, "v7", 1).unwrap();
+        arrive(&mut simulation, &[id], secs(10));
+        assert!(matches!(&take(&mut simulation, 4).0[..], [live] if !live.replayed));
+    }
+}
+
+#[test]
+fn the_send_time_stays_separate_between_nodes_that_started_independently() {
+    let mut simulation = formed(4, &[1], 1);
+    set_application(&mut simulation, 3, |_| ());
+    simulation.act(&Action::StepWall { node: 1, by_ms: HOUR_MS });
+    simulation.send(1, "ahead", 1).unwrap();
+    simulation.run_for(secs(1)).unwrap();
+    let sent_at = simulation.wall(simulation.elapsed());
+    simulation.send(2, "accurate", 1).unwrap();
+    simulation.run_for(secs(1)).unwrap();
+    let (messages, _) = take(&mut simulation, 3);
+    assert!(messages[1].stamp > messages[0].stamp);
+    assert_eq!(messages[1].sent_at, sent_at);
+}
+
+/// The winning write to each key, which is a message's topic.
+type Map = BTreeMap<String, Stamp>;
+
+fn apply(map: &mut Map, messages: Vec<Message>) {
+    for message in messages {
+        let stamp = map.entry(message.topic.to_string()).or_insert(message.stamp);
+        *stamp = message.stamp.max(*stamp);
+    }
+}
+
+#[test]
+fn a_last_writer_wins_map_converges_under_faults_and_wrong_clocks() {
+    for seed in 1..=8 {
+        let mut rng = Xoshiro256PlusPlus::seed_from_u64(seed);
+        let mut simulation = started(RANDOM_3, 10, seed);
+        for node in 1..=10 {
+            let save_interval = (node % 2 == 0).then_some(millis(50));
+            set_application(&mut simulation, node, |it| it.save_interval = save_interval);
+            let by_ms = HOUR_MS * (i64::from(node) % 3 - 1);
+            simulation.act(&Action::StepWall { node, by_ms });
+        }
+        for _ in 0..300 {
+            let node = rng.random_range(1..=10);
+            simulation.set_faults(loss(0.1));
+            match rng.random_range(0..40) {
+                0 => simulation.act(&Action::Partition(vec![(1, node)])),
+                1 | 2 => simulation.act(&Action::Heal),
+                3 => simulation.crash(node),
+                _ if simulation.life(node) != Life::Up => simulation.start(node),
+                _ => {
+                    let key = format!("key {}", rng.random_range(0..40)).parse().unwrap();
+                    simulation.send_on(node, &key, b"value", 1).unwrap();
+                }
+            }
+            simulation.run_for(millis(rng.random_range(0..200))).unwrap();
+        }
+        simulation.act(&Action::Heal);
+        (1..=10).for_each(|node| simulation.start(node));
+        let rest = simulation.run_until(secs(90), secs(1), |s| s.unrest().is_none()).unwrap();
+        assert!(rest.is_some(), "seed {seed}: {:?}", simulation.unrest());
+        check_delivered(&mut simulation, secs(0)).unwrap();
+
+        let mut maps = vec![Map::new(); 10];
+        for (node, map) in (1..).zip(&mut maps) {
+            // A map belongs to the node's current life, like that of an application in memory.
+            apply(map, replay(&mut simulation, node));
+        }
+        assert!(maps[0].len() > 30 && maps.iter().all(|map| *map == maps[0]), "seed {seed}");
+        for node in 1..=10 {
+            let ((messages, gaps), mut live) = (take(&mut simulation, node), Map::new());
+            apply(&mut live, messages);
+            // A running subscription misses only the winners that came after their gap. It may
+            // also have seen a later write that a crash then destroyed.
+            for (key, stamp) in &maps[0] {
+                let is_in_gap = gaps.iter().any(|gap| gap.contains(stamp.id));
+                assert!(is_in_gap || live.get(key) >= Some(stamp), "seed {seed}: {key} at {node}");
+            }
+        }
+    }
+}
