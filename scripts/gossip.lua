@@ -23,6 +23,7 @@ local DISCOVER_BYTES, CONTACTS_MAX = 192, 3
 local ROUTE_NODES_MAX, QUERY_BYTES_MAX, PAGE_BYTES = 32, 256, 896
 local CHUNK_BYTES, COPY_PATH_BYTES_MAX, FETCH_RANGES_MAX = 1024, 1000, 128
 local MESSAGE_BYTES_MAX = 16777216
+local ANNOTATION_BYTES_MAX, TOPIC_BYTES_MAX = 320, 255
 
 local proto = Proto("gossip", "Gossip")
 local fields = {} -- Every ProtoField by its name.
@@ -668,8 +669,57 @@ local chunk_range = struct({ { "first", u32 }, { "count", u32 } }, ProtoField.st
   return chunk_span(part.first.value, part.count.value)
 end)
 
+local topic = leaf(ProtoField.string, function(reader)
+  local length = reader:length()
+  local from = reader:take(length)
+  local value = reader.bytes:sub(from + 1, from + length)
+  if length > TOPIC_BYTES_MAX then refuse("a topic of %d bytes", length) end
+  if not is_utf8(value) then refuse("a topic that is not UTF-8") end
+  if value:find("[%z\1-\31\127]") or value:find("\194[\128-\159]") then
+    refuse("a topic with a control character")
+  end
+  return value
+end)
+
+-- The clock lead and the topic of a message, in a list of bytes. `given` is nil if the list is
+-- empty, or if it is optional and the body ends before it.
+local function annotation(is_optional)
+  local content = struct({ { "lead", u64 }, { "topic", topic } })
+  return {
+    declare = content.declare,
+    read = function(part, reader)
+      if is_optional and reader.at == reader.upto then return end
+      local length = reader:length()
+      if length > ANNOTATION_BYTES_MAX then refuse("an annotation of %d bytes", length) end
+      local from = reader:take(length)
+      local within = setmetatable({ bytes = reader.bytes, at = from, upto = from + length }, Reader)
+      if length > 0 then part.given = read(content, within) end
+    end,
+    show = function(part, tree, tvb, abbr)
+      if part.given then content.show(part.given, tree, tvb, abbr) end
+    end,
+  }
+end
+
+local function check_annotated(rumor, reader)
+  local given, stamp = rumor.annotation.given, rumor.sent_at
+  -- Read again, because Wireshark's times cannot hold every number.
+  local within = setmetatable({ bytes = reader.bytes, at = stamp.from, upto = stamp.upto }, Reader)
+  if given and given.lead.value > within:varint(64) then refuse("a clock lead beyond the stamp") end
+  check_rumor(rumor, reader)
+end
+
+-- ", topic “cache”, stamped 5 ns ahead", or the parts of it that apply.
+local function say_annotation(rumor)
+  local given = rumor.annotation.given
+  if not given then return "" end
+  local name, lead = given.topic.value, given.lead.value
+  return (name == "" and "" or ", topic " .. quoted(name))
+    .. (lead == UInt64.new(0) and "" or (", stamped %s ns ahead"):format(tostring(lead)))
+end
+
 local function check_copy(copy, reader)
-  check_rumor(copy, reader)
+  check_annotated(copy, reader)
   if copy.text.value ~= "" then refuse("a copy with a payload") end
   if copy.path.bytes > COPY_PATH_BYTES_MAX then refuse("a path of %d bytes", copy.path.bytes) end
 end
@@ -783,7 +833,8 @@ local extensions = {
     { "path", path },
     { "text", text },
     { "manifest", manifest },
-  }, say_copy, check_copy),
+    { "annotation", annotation(true) },
+  }, function(e) return say_copy(e) .. say_annotation(e) end, check_copy),
   [4] = extension_kind("announce", { { "id", id }, { "manifest", manifest } }, function(e)
     return ("is receiving %s (%s)"):format(e.id.value, e.manifest.value)
   end, function(e)
@@ -809,6 +860,16 @@ local extensions = {
     return ("asks for an acknowledgement (packet %s)"):format(tostring(e.packet.value))
   end),
   [9] = extension_kind("ack", { { "largest", u64 }, { "missing", missing_packets } }, say_ack, note_missing),
+  [10] = extension_kind("annotated", {
+    { "id", id },
+    { "sent_at", time },
+    { "relays", byte },
+    { "repaired", flag },
+    { "hops", u32 },
+    { "path", path },
+    { "text", text },
+    { "annotation", annotation(false) },
+  }, function(e) return say_rumor(e) .. say_annotation(e) end, check_annotated),
 }
 
 -- The body of an extension. Nodes skip an unknown kind, an invalid body and bytes after the known
@@ -1222,7 +1283,7 @@ for name, field in pairs({
   since_first_seen = { ProtoField.relative_time, "Since first seen" },
   since_sent = { ProtoField.relative_time, "Since sent" },
 }) do
-  for _, prefix in ipairs({ "gossip.rumor.", "gossip.copy." }) do
+  for _, prefix in ipairs({ "gossip.rumor.", "gossip.copy.", "gossip.annotated." }) do
     fields[prefix .. name] = field[1](prefix .. name, field[2], field[3], field[4])
   end
 end
@@ -1242,7 +1303,10 @@ local function show_copy(rumor, item, tvb, pinfo, prefix)
   local second = math.floor(pinfo.abs_ts)
   local microsecond = math.floor((pinfo.abs_ts - second) * 1e6 + 0.5)
   local sent = rumor.sent_at.value
-  add("since_sent", span((second - sent.secs) * 1e9 + microsecond * 1e3 - sent.nsecs))
+  -- The time field is the order stamp, which is ahead of the send time by the lead.
+  local given = rumor.annotation and rumor.annotation.given
+  local lead = given and given.lead.value:tonumber() or 0
+  add("since_sent", span((second - sent.secs) * 1e9 + microsecond * 1e3 - sent.nsecs + lead))
 end
 
 --------------------------------------------------------------------------------------------------
@@ -1301,6 +1365,10 @@ local function show_frame(one, tree, tvb, pinfo, whole)
   if described.name == "rumor" and counts then show_copy(body, item, tvb, pinfo, "gossip.rumor.") end
   local extension = described.name == "extension" and body.body.known
   if not extension then return end
+  if body.body.described.name == "annotated" then
+    if counts then show_copy(extension, item, tvb, pinfo, "gossip.annotated.") end
+    return
+  end
   -- One filter for the frames of all kinds that move a large message.
   if extension.id then item:add(fields["gossip.transfer"], extension.id.value):set_generated() end
   if body.body.described.name == "copy" and counts then show_copy(extension, item, tvb, pinfo, "gossip.copy.") end

@@ -3,6 +3,7 @@
 //! The dissector's output is compared with the program itself: its source, its parser, and its
 //! nodes.
 
+mod annotations;
 mod capture;
 mod chunks;
 mod examples;

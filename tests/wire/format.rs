@@ -528,6 +528,8 @@ mod golden {
     }
 }
 
+mod annotations;
+
 mod asked_in_vain;
 
 mod discovery;

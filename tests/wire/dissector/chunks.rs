@@ -4,12 +4,12 @@ use super::examples::datagram;
 use super::tshark::Pcap;
 use crate::harness::Lab;
 
-const HASH: &str = "000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f";
+pub(super) const HASH: &str = "000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f";
 /// A rumor of message 8.1 without its payload, relayed by node 9.
-const RUMOR: &str = "08 01 01 fd15cd853dfe9c9717 03 00 02 02 08 09 00";
+pub(super) const RUMOR: &str = "08 01 01 fd15cd853dfe9c9717 03 00 02 02 08 09 00";
 
 /// An extension frame.
-fn extension(kind: u8, body: &str) -> String {
+pub(super) fn extension(kind: u8, body: &str) -> String {
     let length = body.replace(' ', "").len() / 2;
     let [low, high] = u16::try_from(length).unwrap().to_le_bytes();
     format!("17 {kind:02x} fb{low:02x}{high:02x} {body}")

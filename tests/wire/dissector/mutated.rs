@@ -176,6 +176,7 @@ fn extensions_are_marked_as_skipped_if_a_node_skips_them() {
         "gossip.chunk",
         "gossip.ping",
         "gossip.ack",
+        "gossip.annotated",
     ];
     let rows = Pcap::of(&corpus).into_tshark(lab.directory()).fields("gossip", &fields);
     assert_eq!(rows.len(), corpus.len());

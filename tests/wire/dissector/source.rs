@@ -123,6 +123,8 @@ fn its_constants_are_those_of_the_code() {
         private("transfer.rs", "COPY_PATH_BYTES_MAX"),
         private("transfer.rs", "FETCH_RANGES_MAX"),
         ("MESSAGE_BYTES_MAX", gossip_protocol::MESSAGE_BYTES_MAX.to_string()),
+        private("annotation.rs", "ANNOTATION_BYTES_MAX"),
+        ("TOPIC_BYTES_MAX", gossip_protocol::Topic::BYTES_MAX.to_string()),
         ("WIDTHS", format!("{{ {widths} }}")),
     ];
     // How much is shown in one line, and in which order, is the dissector's own affair.

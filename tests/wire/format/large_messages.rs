@@ -7,7 +7,7 @@ const COPY: &str = "17 03 35 08 01 01 fd15cd853dfe9c9717 03 00 01 01 08 00 fb060
 const RELAYED_COPY: &str = "17 03 36 08 01 01 fd15cd853dfe9c9717 03 00 02 02 08 09 00 fb0608 HASH";
 const ANNOUNCE: &str = "17 04 26 08 01 01 fb0608 HASH";
 
-fn payload() -> Vec<u8> {
+pub(super) fn payload() -> Vec<u8> {
     [&[b'a'; 1_024][..], &[b'b'; 1_024], b"banana"].concat()
 }
 
@@ -45,7 +45,7 @@ fn delivered(bench: &Bench) -> Vec<Vec<u8>> {
 }
 
 #[track_caller]
-fn assert_sent(sent: &[Sent], to: u32, frame: &str) {
+pub(super) fn assert_sent(sent: &[Sent], to: u32, frame: &str) {
     assert!(sent.contains(&(addr(to), hex(&hashed(frame)))), "no {frame} in {sent:02x?}");
 }
 

@@ -1,0 +1,70 @@
+//! The dissector's output for topics and clock leads.
+
+use super::chunks::{HASH, RUMOR, extension};
+use super::examples::datagram;
+use super::tshark::Pcap;
+use crate::harness::Lab;
+
+/// A lead of 5 ns and the topic `cache`.
+const BOTH: &str = "07 05 05 6361636865";
+
+/// Message 8.1 with the payload `a`, relayed by node 9.
+fn annotated(annotation: &str) -> String {
+    extension(10, &format!("08 01 01 fd15cd853dfe9c9717 03 00 02 02 08 09 01 61 {annotation}"))
+}
+
+fn copy(annotation: &str) -> String {
+    extension(3, &format!("{RUMOR} fb0608 {HASH} {annotation}"))
+}
+
+#[test]
+fn the_info_column_shows_the_topic_and_the_lead() {
+    let lab = Lab::new();
+    let shown = [
+        (BOTH, ", topic “cache”, stamped 5 ns ahead"),
+        ("04 00 02 c3a4", ", topic “ä”"),
+        ("02 05 00", ", stamped 5 ns ahead"),
+        ("04 00 01 74 ff ff", ", topic “t”"),
+        ("00", ""),
+    ];
+    let long_topic = format!("fb0401 00 fb0001 {}", "74".repeat(256));
+    let long_annotation = format!("fb4101 {}", "00".repeat(321));
+    let skipped = [
+        ("03 00 01 0a", "a topic with a control character"),
+        ("04 00 02 c285", "a topic with a control character"),
+        ("03 00 01 ff", "a topic that is not UTF-8"),
+        (&long_topic, "a topic of 256 bytes"),
+        (&long_annotation, "an annotation of 321 bytes"),
+        ("0a fd16cd853dfe9c9717 00", "a clock lead beyond the stamp"),
+    ];
+    let mut cases = Vec::new();
+    for (bytes, says) in shown {
+        let path = "hop 2 (8 ➜ 9)";
+        cases.push((annotated(bytes), format!("passes on 8.1 “a”, {path}{says}")));
+        cases.push((copy(bytes), format!("passes on 8.1 (2054 bytes in 3 chunks), {path}{says}")));
+    }
+    for (bytes, why) in skipped {
+        cases.push((annotated(bytes), format!("sends extension 10, which is skipped: {why}")));
+        cases.push((copy(bytes), format!("sends extension 3, which is skipped: {why}")));
+    }
+    let datagrams: Vec<_> = cases.iter().map(|(frame, _)| datagram(frame)).collect();
+    let expected: Vec<_> = cases.iter().map(|(_, says)| format!("node 9 {says}")).collect();
+    assert_eq!(Pcap::of(&datagrams).into_tshark(lab.directory()).info(), expected);
+}
+
+#[test]
+fn the_fields_can_be_filtered_on_and_copies_of_all_forms_are_linked() {
+    let lab = Lab::new();
+    let frames = [format!("00 {RUMOR}"), annotated(BOTH), copy(BOTH), copy("")];
+    let datagrams: Vec<_> = frames.iter().map(|frame| datagram(frame)).collect();
+    let tshark = Pcap::of(&datagrams).into_tshark(lab.directory());
+    let matching = |filter: &str| tshark.fields(filter, &["frame.number"]).concat().join(" ");
+    let annotation = r#"annotation.lead == 5; annotation.topic == "cache""#;
+    let all = |name: &str, tests: &str| {
+        let tests = format!("{annotation}; {tests}").replace("; ", &format!(" && gossip.{name}."));
+        matching(&format!("gossip.{name}.{tests}"))
+    };
+    assert_eq!(all("annotated", r#"id == "8.1"; text == "a"; copy == 2; first_seen_in == 1"#), "2");
+    assert_eq!(all("copy", "copy == 3"), "3");
+    assert_eq!(matching("gossip.transfer"), "3 4");
+}

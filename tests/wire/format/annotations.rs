@@ -1,0 +1,66 @@
+//! Messages with a topic or a clock lead.
+
+use gossip_protocol::Topic;
+
+use super::examples_shown::has;
+use super::large_messages::{assert_sent, payload};
+use super::*;
+
+const ON_TOPIC: &str =
+    "17 0a 20 08 01 01 fd15cd853dfe9c9717 03 00 01 01 08 06 62616e616e61 07 00 05 6361636865";
+const ON_TOPIC_RELAYED: &str =
+    "17 0a 21 08 01 01 fd15cd853dfe9c9717 03 00 02 02 08 09 06 62616e616e61 07 00 05 6361636865";
+const WITH_LEAD: &str =
+    "17 0a 1b 09 01 01 fd16cd853dfe9c9717 03 00 01 01 09 06 636865727279 02 01 00";
+const WITHOUT_LEAD: &str = "00 09 01 01 fd16cd853dfe9c9717 03 00 01 01 09 06 636865727279";
+const LARGE_ON_TOPIC: &str =
+    "17 03 3d 09 01 01 fd15cd853dfe9c9717 03 00 01 01 09 00 fb0608 HASH 07 00 05 6361636865";
+
+fn cache() -> Topic {
+    "cache".parse().unwrap()
+}
+
+#[test]
+fn the_document_shows_the_examples() {
+    let all = [ON_TOPIC, ON_TOPIC_RELAYED, WITH_LEAD, WITHOUT_LEAD, LARGE_ON_TOPIC];
+    assert!(all.into_iter().all(has));
+}
+
+#[test]
+fn an_annotation_is_relayed_unchanged_even_with_later_fields() {
+    assert_eq!(Bench::new().feed(8, ON_TOPIC), [(addr(10), hex(ON_TOPIC_RELAYED))]);
+    let longer = |frame: &str| {
+        let mut bytes = hex(&frame.replace(" 07 00 05 ", " 08 00 05 "));
+        bytes[2] += 1;
+        bytes.push(0xab);
+        bytes
+    };
+    let frame: String = longer(ON_TOPIC).iter().map(|byte| format!("{byte:02x}")).collect();
+    assert_eq!(Bench::new().feed(8, &frame), [(addr(10), longer(ON_TOPIC_RELAYED))]);
+}
+
+#[test]
+fn the_stamp_goes_to_every_peer_and_the_lead_to_those_with_extensions() {
+    for (reply, expected) in [(CAPABILITIES, WITH_LEAD), (OLD_ANSWER, WITHOUT_LEAD)] {
+        let mut bench = Bench::unacquainted();
+        bench.feed(8, RUMOR);
+        bench.node.send(at(0), b"cherry", 3).unwrap();
+        assert_sent(&bench.sent(), 10, CAPABILITY_PROBE);
+        assert_sent(&bench.feed(10, reply), 10, expected);
+    }
+}
+
+#[test]
+fn the_annotation_of_a_large_message_follows_its_manifest() {
+    let mut bench = Bench::new().joined();
+    bench.node.send_on(at(0), &cache(), &payload(), 3).unwrap();
+    assert_sent(&bench.sent(), 10, LARGE_ON_TOPIC);
+}
+
+#[test]
+fn an_old_peer_gets_nothing_of_a_message_with_a_topic() {
+    let mut bench = Bench::unacquainted();
+    bench.node.send_on(at(0), &cache(), b"banana", 3).unwrap();
+    let sent = [bench.sent(), bench.feed(10, OLD_ANSWER), bench.pass(1_000)].concat();
+    assert!(sent.iter().all(|(_, frame)| !matches!(frame[0], 0 | 23)), "{sent:02x?}");
+}
