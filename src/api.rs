@@ -68,6 +68,7 @@ documents! {
     MessageSent: "send-message",
     LinesSent: "send-message N -",
     MessageList: "get-messages",
+    Followed: "follow-messages",
     MessageAwaited: "wait-message",
     Traces: "trace-message",
     NetworkShown: "show-network",

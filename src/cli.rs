@@ -38,9 +38,9 @@ mod verbose;
 
 use args::network_choice;
 use command::{
-    add_node, aggregate_network, compare_strategies, get_messages, heal_network, inject_faults,
-    kill_node, list_faults, list_members, list_networks, list_peers, merge_results, new_key,
-    partition_network, pause_node, plot_network, remove_node, resume_node, rewire_network,
+    add_node, aggregate_network, compare_strategies, follow_messages, get_messages, heal_network,
+    inject_faults, kill_node, list_faults, list_members, list_networks, list_peers, merge_results,
+    new_key, partition_network, pause_node, plot_network, remove_node, resume_node, rewire_network,
     run_experiment, run_node, send_message, set_strategy, set_value, show_network, simulate,
     start_network, start_node, status, stop_network, trace_message, wait_message, wait_network,
     watch_network,
@@ -130,6 +130,9 @@ enum Command {
     /// List a node's messages and the paths they took
     #[command(after_help = get_messages::EXAMPLES)]
     GetMessages(get_messages::Args),
+    /// Stream a node's messages in order, or run a command for each
+    #[command(after_help = follow_messages::EXAMPLES)]
+    FollowMessages(follow_messages::Args),
     /// Wait until a message has reached the nodes
     #[command(after_help = wait_message::EXAMPLES)]
     WaitMessage(wait_message::Args),
@@ -378,6 +381,7 @@ fn dispatch(command: &Command, global: &Global) -> Result<(), Error> {
         Command::StopNetwork => stop_network::run(global),
         Command::SendMessage(args) => send_message::run(global, args),
         Command::GetMessages(args) => get_messages::run(global, args),
+        Command::FollowMessages(args) => follow_messages::run(global, args),
         Command::RemoveNode(args) => remove_node::run(global, args),
         Command::AddNode(args) => add_node::run(global, args),
         Command::StartNode(args) => start_node::run(global, args),

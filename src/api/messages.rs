@@ -13,6 +13,9 @@ use crate::compat;
 pub(crate) struct MessageSent {
     /// The message id, such as `8.1`.
     pub(crate) id: String,
+    /// The number of other nodes known to hold the message; absent without `--replicas`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) replicas: Option<u64>,
 }
 
 /// The lines from stdin that a node accepted as messages.
@@ -30,6 +33,10 @@ pub(crate) struct LinesSent {
     pub(crate) elapsed_us: u64,
     /// Messages per second.
     pub(crate) rate: f64,
+    /// The fewest other nodes known to hold one of the messages, up to the first that fell short;
+    /// absent without `--replicas` or messages.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) replicas: Option<u64>,
 }
 
 /// The messages that a node retains.
@@ -68,6 +75,53 @@ pub(crate) struct Message {
     pub(crate) paths_dropped: u64,
     /// The path of each copy from the origin to this node; null marks a truncated middle.
     pub(crate) paths: Vec<Path>,
+}
+
+/// A message or a gap in a subscription. Each is printed on its own line.
+#[derive(Debug, Serialize, JsonSchema)]
+#[serde(tag = "event", rename_all = "snake_case")]
+pub(crate) enum Followed {
+    /// The next message of its sender.
+    Delivered {
+        /// The message id, such as `8.1`.
+        id: String,
+        /// The topic; empty if the message has none.
+        topic: String,
+        #[serde(flatten)]
+        text: Text,
+        /// The whole payload in Base64 (RFC 4648); absent if `text_exact` is true.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        payload_base64: Option<String>,
+        /// The node that sent the message.
+        origin: NodeId,
+        /// The order stamp, which is the same on all nodes. Compare stamps as text.
+        stamp: String,
+        /// Whether the node had the message before the command connected, or fetched it while
+        /// catching up after its start.
+        replayed: bool,
+        /// When the origin accepted the message, by the origin's clock.
+        sent_at: String,
+        /// When the message arrived, by this node's clock.
+        received_at: String,
+    },
+    /// Messages that the subscription will not get. They may have had any topic.
+    Gap {
+        #[serde(flatten)]
+        gap: Gap,
+    },
+}
+
+/// Consecutive messages of one sender that were missed.
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct Gap {
+    /// The node that sent them.
+    pub(crate) origin: NodeId,
+    /// The first missing id.
+    pub(crate) first: String,
+    /// The last missing id.
+    pub(crate) last: String,
+    /// The number of missing messages.
+    pub(crate) count: u64,
 }
 
 /// A message's payload.

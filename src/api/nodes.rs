@@ -192,6 +192,11 @@ pub(crate) enum Happened {
         /// The other node's number.
         peer: NodeId,
     },
+    /// The node gave up on messages that no peer could supply.
+    Gap {
+        #[serde(flatten)]
+        gap: super::Gap,
+    },
     /// A limit was reached for the first time.
     LimitHit {
         /// The name of the limit's counter.

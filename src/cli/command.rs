@@ -4,6 +4,7 @@ pub(crate) mod add_node;
 pub(crate) mod aggregate_network;
 pub(crate) mod check_node;
 pub(crate) mod compare_strategies;
+pub(crate) mod follow_messages;
 pub(crate) mod get_messages;
 pub(crate) mod heal_network;
 pub(crate) mod inject_faults;

@@ -10,7 +10,7 @@ use crossbeam_channel::{Receiver, Sender, after, bounded, never, select};
 use gossip_node::runtime::clock;
 use gossip_protocol::{Event, MessageId, NodeId, NodeRanges, Wall};
 
-use crate::api::Happened;
+use crate::api::{self, Happened};
 use crate::cli::args;
 use crate::cli::args::node_choice::{self, NodeSet};
 use crate::cli::interrupt::{self, Interrupt};
@@ -75,7 +75,11 @@ impl Filter {
         let is_there = self.numbers.as_ref().zip(line.node).is_none_or(|(ranges, node)| {
             ranges.iter().any(|(first, last)| (*first..=*last).contains(&node.0))
         });
+        let is_kind = self.kind.is_empty() || self.kind.contains(&line.kind());
         let id = match &line.what {
+            Happened::Gap { gap } => {
+                return is_there && is_kind && self.message.is_none_or(|id| covers(gap, id));
+            }
             Happened::Lost { .. } => return is_there,
             Happened::Accepted { id, .. }
             | Happened::Delivered { id, .. }
@@ -85,10 +89,16 @@ impl Filter {
         // `8.1` stands for `8.1@2`, too: nobody knows the incarnation of a node that is run by
         // hand.
         let is_meant = |wanted: String| id == wanted || id.starts_with(&(wanted + "@"));
-        is_there
-            && self.message.is_none_or(|wanted| is_meant(wanted.to_string()))
-            && (self.kind.is_empty() || self.kind.contains(&line.kind()))
+        is_there && is_kind && self.message.is_none_or(|wanted| is_meant(wanted.to_string()))
     }
+}
+
+/// Whether a gap includes a message. An id without an incarnation stands for any.
+fn covers(gap: &api::Gap, id: MessageId) -> bool {
+    let Ok(first) = gap.first.parse::<MessageId>() else { return false };
+    let is_sender = id.origin == first.origin
+        || (id.origin.node == first.origin.node && id.origin.incarnation == 1);
+    is_sender && id.sequence.checked_sub(first.sequence).is_some_and(|offset| offset < gap.count)
 }
 
 /// Prints events until a signal arrives, the count is reached, stdout is closed or no node is left.
@@ -272,6 +282,7 @@ impl Watch<'_> {
                 self.followed.retain(|other, life| *other != node || life != process);
                 Line::new(*at, node, Happened::Gone, "is gone")
             }
+            Update::Gap(at, gap) => Line::gap(*at, node, gap),
             Update::Lost(lost) => Line::lost(clock::now().wall, node, *lost),
             Update::Event { at, event, payload_bytes } => {
                 // A node that was paused as we began, for instance.

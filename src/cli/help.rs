@@ -25,7 +25,7 @@ const GROUPS: [(&str, &[&str]); 8] = [
             "stop-network",
         ],
     ),
-    ("Messages", &["send-message", "get-messages", "wait-message"]),
+    ("Messages", &["send-message", "get-messages", "follow-messages", "wait-message"]),
     (
         "Inspect",
         &[

@@ -61,6 +61,11 @@ pub(crate) fn result(text: &str) -> Result<(), Error> {
 /// Like [`result`], but stops early on an interrupt, possibly in the middle of a line. A stalled
 /// reader such as a pager would otherwise block the program forever.
 pub(crate) fn result_until(text: &str, interrupt: &Interrupt) -> Result<(), Error> {
+    result_unless(text, &|| interrupt.seen()).map(drop)
+}
+
+/// Like [`result_until`], with any reason to stop. Returns whether all of `text` was written.
+pub(crate) fn result_unless(text: &str, gives_up: &dyn Fn() -> bool) -> Result<bool, Error> {
     const POLL_INTERVAL: Timespec = Timespec { tv_sec: 0, tv_nsec: 100_000_000 };
     for chunk in text.as_bytes().chunks(CHUNK_BYTES) {
         let has_room = || {
@@ -70,13 +75,13 @@ pub(crate) fn result_until(text: &str, interrupt: &Interrupt) -> Result<(), Erro
             !matches!(poll(&mut waiting, Some(&POLL_INTERVAL)), Ok(0) | Err(Errno::INTR))
         };
         while !has_room() {
-            if interrupt.seen() {
-                return Ok(());
+            if gives_up() {
+                return Ok(false);
             }
         }
         bytes(chunk)?;
     }
-    Ok(())
+    Ok(true)
 }
 
 /// Output that survives write errors, such as a full disk or a closed pipe. Lines that cannot be

@@ -17,6 +17,7 @@ pub(crate) mod event_line;
 pub(crate) mod events;
 pub(crate) mod faults;
 pub(crate) mod graph;
+pub(crate) mod item;
 pub(crate) mod payload;
 pub(crate) mod slow_peers;
 pub(crate) mod time;

@@ -3,19 +3,25 @@
 use std::ffi::OsString;
 use std::path::PathBuf;
 
+mod backlog;
+mod error;
 mod file;
 mod limit;
+mod options;
+mod replicas;
 mod stdin_lines;
 mod wait_note;
 
-use gossip_node::control::payloads::{PayloadClient, SendError};
-use gossip_protocol::{MessageId, NodeId, Refused};
+use gossip_node::control::payloads::SendError;
+use gossip_node::runtime::clock;
+use gossip_protocol::{NodeId, Refused};
 
 use crate::api;
 use crate::cli::args::node_choice::{self, NodeChoice};
-use crate::cli::{Error, Global, args, output};
+use crate::cli::{Error, Global, interrupt, output};
 use crate::network::{Record, StateDir};
 use limit::Limit;
+use options::Options;
 use wait_note::WaitNote;
 
 pub(crate) const EXAMPLES: &str = "\
@@ -24,6 +30,7 @@ Examples:
   gossip send-message 8 \"ripe bananas\" --relays=3
   seq 1000 | gossip send-message 4 -
   gossip send-message 4 --file a.png
+  gossip send-message local --topic config --replicas 2 colour=blue
   gossip send-message 8 -- \"-5 degrees\"
 
 Prints the message id: 8.1 is the first message of node 8. The command returns once the node has
@@ -40,7 +47,11 @@ With --file, any bytes are sent as one message, and `get-messages --output` writ
 message holds up to 4 MiB, or up to 16 MiB with the limit text-bytes-max.
 
 While senders are held for a slow peer, the command says so on stderr and waits until that peer
-has caught up or is declared dead.";
+has caught up or is declared dead, or for --timeout, which is checked every two seconds.
+
+With --replicas, the command returns once K other nodes hold the message. Otherwise it still prints
+the id, and exits with 1 and the number reached. Lines of stdin are confirmed in batches, each with
+its own timeout, and the first batch that falls short stops the command.";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
@@ -53,29 +64,26 @@ pub(crate) struct Args {
     /// Send this file's bytes as one message; - is all of stdin
     #[arg(short, long, value_name = "PATH", conflicts_with = "text")]
     file: Option<PathBuf>,
-    /// Maximum copies that a node sends on each link, 1 to 16
-    #[arg(short, long, value_name = "R", default_value_t = 1, value_parser = args::relays())]
-    relays: u8,
+    #[command(flatten)]
+    options: Options,
 }
 
 /// Sends the message and prints its id.
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
-    let id = match &args.file {
-        Some(path) => file::send(global, &args.node, path, args.relays)?,
-        None => {
-            let text = text(args)?;
-            let node = sender(global, &args.node, text)?;
-            if text == "-" {
-                return stdin_lines::run(global, node, args.relays);
-            }
-            if text.is_empty() {
-                return Err(Error::refused(node, &Refused::Empty));
-            }
-            let record = StateDir::from_env()?.load(&global.network)?;
-            send(&record, node, text.as_bytes(), args.relays)?
-        }
-    };
-    output::answer(global, &api::MessageSent { id: id.to_string() }, &format!("{id}\n"))
+    if let Some(path) = &args.file {
+        let (record, node, payload) = file::read(global, &args.node, path, &args.options)?;
+        return send(global, &record, node, &payload, &args.options);
+    }
+    let text = text(args)?;
+    let node = sender(global, &args.node, text)?;
+    if text == "-" {
+        return stdin_lines::run(global, node, &args.options);
+    }
+    if text.is_empty() {
+        return Err(Error::refused(node, &Refused::Empty));
+    }
+    let record = StateDir::from_env()?.load(&global.network)?;
+    send(global, &record, node, text.as_bytes(), &args.options)
 }
 
 fn text(args: &Args) -> Result<&str, Error> {
@@ -88,22 +96,41 @@ fn text(args: &Args) -> Result<&str, Error> {
     })
 }
 
-/// Sends one message, and waits until the node has accepted it.
-fn send(record: &Record, node: NodeId, payload: &[u8], relays: u8) -> Result<MessageId, Error> {
-    let mut client = record.connect_with(node, PayloadClient::connect)?;
-    let mut note = WaitNote::default();
-    let sent = client.send(payload, relays, &mut || {
+/// Sends one message, and waits until the node has accepted it and enough others hold it.
+fn send(
+    global: &Global,
+    record: &Record,
+    node: NodeId,
+    payload: &[u8],
+    options: &Options,
+) -> Result<(), Error> {
+    const WHAT: &str = "the message";
+    let mut client = options.connect(record, node)?;
+    let (mut note, began) = (WaitNote::default(), clock::monotonic());
+    let sent = client.send(payload, options.relays, &mut || {
         note.show(record, node);
-        true
+        !options.is_over(began)
     });
-    match sent {
+    let id = match sent {
         Ok(id) => Ok(id),
         Err(SendError::Control(error)) => Err(crate::network::Error::Control(node, error).into()),
+        Err(SendError::Storage(failure)) => Err(error::unsaved(node, WHAT, &failure)),
+        Err(SendError::Refused(Refused::Full)) => Err(error::held(node, WHAT)),
         Err(SendError::Refused(refused)) if !matches!(refused, Refused::TooLong { .. }) => {
             Err(Error::refused(node, &refused))
         }
-        Err(_) => Err(Limit::of(&mut client, node)?.refusal("the message", payload.len() as u64)),
+        Err(_) => Err(Limit::of(&mut client, node)?.refusal(WHAT, payload.len() as u64)),
+    }?;
+    let mut confirmation = None;
+    if options.replicas.is_some() {
+        // The id is printed even after Ctrl-C.
+        let wait = replicas::Wait { record, node, options, interrupt: &interrupt::watch()? };
+        confirmation = wait.confirm(&mut client, &[id], began);
     }
+    let replicas = confirmation.as_ref().map(|confirmation| confirmation.replicas);
+    let document = api::MessageSent { id: id.to_string(), replicas };
+    let printed = output::answer(global, &document, &format!("{id}\n"));
+    confirmation.map_or(Ok(()), |confirmation| confirmation.result).and(printed)
 }
 
 /// Resolves the sending node. An unknown name followed by a number is probably a swapped pair.

@@ -12,13 +12,15 @@ Examples:
   gossip watch-network --message 8.1 --count 16
   gossip watch-network --json | jq -c 'select(.event == \"delivered\") | [.node, .id, .hops]'
 
-Prints one line per event: a message accepted or delivered (with hop count and latency); a peer
-suspected, dead, alive or gone; a link added or dropped; a limit reached for the first time; and
-the faults, heals, pauses, kills and starts caused by commands. Nodes that start later are
-watched too. With --json, each line is a JSON document and long texts are not truncated.
+Prints one line per event: a message accepted or delivered (with hop count and latency); a gap of
+messages that a node gave up on; a peer suspected, dead, alive or gone; a link added or dropped; a
+limit reached for the first time; and the faults, heals, pauses, kills and starts caused by
+commands. Nodes that start later are watched too. With --json, each line is a JSON document and
+long texts are not truncated.
 
 Nodes never wait for a watcher, which runs at low priority. If events arrive too fast, some are
-dropped and a line reports how many. Press Ctrl-C to stop.";
+dropped and a line reports how many. To consume messages in order and without loss, use
+`gossip follow-messages`. Press Ctrl-C to stop.";
 
 /// Prints events until Ctrl-C or until `--count` is reached.
 pub(crate) fn run(global: &Global, args: &Filter) -> Result<(), Error> {

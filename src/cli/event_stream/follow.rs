@@ -10,7 +10,7 @@ use crossbeam_channel::Sender;
 use gossip_node::control::Response;
 use gossip_node::control::payloads::{Excerpt, PayloadClient};
 use gossip_node::runtime::clock;
-use gossip_protocol::{Event, NodeId, Wall};
+use gossip_protocol::{Event, Gap, NodeId, Wall};
 
 use crate::cli::Error;
 use crate::network::{NodeRecord, ProcessId, Record};
@@ -29,6 +29,8 @@ pub(crate) enum Update {
         event: Event,
         payload_bytes: u64,
     },
+    /// The node found a gap at this time.
+    Gap(Wall, Gap),
     /// This many events were dropped; `None` if unknown because the watcher was suspended.
     Lost(Option<u64>),
     /// The node disconnected or never responded. The process identifies its incarnation.
@@ -65,7 +67,11 @@ fn follow(record: &Record, node: NodeId, sender: &Sender<(NodeId, Update)>) -> O
     sender.send((node, Update::Followed(clock::now().wall))).ok()?;
     yield_to_nodes();
     loop {
-        match events.wait() {
+        let next = events.wait();
+        if let Ok(Excerpt { gap: Some((at, gap)), .. }) = next {
+            forwarder.forward(Update::Gap(at, gap));
+        }
+        match next {
             Ok(Excerpt {
                 response: Response::Event { at, event, lost }, payload_bytes, ..
             }) => {

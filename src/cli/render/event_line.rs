@@ -1,12 +1,12 @@
 //! The output lines of `watch-network` and `run-node`, as columns or JSON.
 
 use clap::ValueEnum;
-use gossip_protocol::{Event, MessageId, NodeId, Wall};
+use gossip_protocol::{Event, Gap, MessageId, NodeId, Wall};
 use serde::Serialize;
 
 use super::payload::Payload;
 use super::time::{self, TimeZone};
-use super::{Style, columns, count, escape, events, word};
+use super::{Style, columns, count, escape, events, item, word};
 use crate::api::{self, Document, Happened};
 
 /// On terminals narrower than this, the description goes on its own line.
@@ -58,6 +58,10 @@ impl Line {
         Self { at, node: Some(node), what, words: words.into(), cut: None }
     }
 
+    pub(crate) fn gap(at: Wall, node: NodeId, gap: &Gap) -> Self {
+        Self::new(at, node, Happened::Gap { gap: item::gap_json(gap) }, &format!("missed {gap}"))
+    }
+
     /// Reports events that were dropped because they arrived too fast.
     pub(crate) fn lost(at: Wall, node: NodeId, lost: Option<u64>) -> Self {
         let words = match lost {
@@ -81,6 +85,7 @@ impl Line {
             }
             H::FaultInjected { .. } | H::FaultHealed { .. } => Kind::Fault,
             H::MessageStuck { .. }
+            | H::Gap { .. }
             | H::LimitHit { .. }
             | H::IncarnationRaised { .. }
             | H::NumberTaken { .. }

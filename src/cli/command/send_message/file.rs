@@ -5,22 +5,22 @@ use std::io::{self, ErrorKind, IsTerminal, Read, Seek};
 use std::os::fd::AsFd;
 use std::path::Path;
 
-use gossip_node::control::payloads::PayloadClient;
-use gossip_protocol::MessageId;
+use gossip_protocol::NodeId;
 
+use super::Options;
 use super::limit::Limit;
 use crate::cli::args::node_choice::NodeChoice;
 use crate::cli::error::reason;
 use crate::cli::{Error, Global, output};
-use crate::network::StateDir;
+use crate::network::{Record, StateDir};
 
 /// Reads at most one byte more than the node accepts, so that endless input is refused too.
-pub(super) fn send(
+pub(super) fn read(
     global: &Global,
     node: &NodeChoice,
     path: &Path,
-    relays: u8,
-) -> Result<MessageId, Error> {
+    options: &Options,
+) -> Result<(Record, NodeId, Vec<u8>), Error> {
     let is_stdin = path == Path::new("-");
     let name = if is_stdin { "stdin".into() } else { path.display().to_string() };
     let unreadable = |error: io::Error| {
@@ -37,7 +37,7 @@ pub(super) fn send(
     let node = node.local(global)?;
     let record = StateDir::from_env()?.load(&global.network)?;
     // Each step connects anew, because the input may take longer than a connection may be idle.
-    let connect = || record.connect_with(node, PayloadClient::connect);
+    let connect = || options.connect(&record, node);
     let limit = Limit::of(&mut connect()?, node)?;
     let bytes_max = limit.bytes_max() as u64;
     // This lets the node count the refusal. The error is the same if it fails.
@@ -59,7 +59,7 @@ pub(super) fn send(
         let why = format!("{name} is empty");
         return Err(Error::usage("cannot send an empty message", why, "send at least one byte"));
     }
-    super::send(&record, node, &payload, relays)
+    Ok((record, node, payload))
 }
 
 /// How many bytes a regular file has left to read; 0 for pipes and devices.

@@ -1,20 +1,22 @@
 //! `send-message N -`: each line of stdin is a message.
 //!
-//! Buffered lines are sent as one batch; a single line is sent immediately. The node responds once
-//! it has accepted a batch, which applies backpressure to a fast sender.
+//! The available lines are sent in one request; a single line is sent immediately. The node responds
+//! once it has accepted some, which applies backpressure to a fast sender.
 
 use std::io::{self, BufRead, BufReader, Read};
 use std::thread;
 use std::time::Duration;
 
 use crossbeam_channel::{self as channel, Receiver};
-use gossip_node::control::client;
 use gossip_node::control::payloads::{EXCERPT_BYTES_MAX, PayloadClient, SendError};
-use gossip_node::control::{Request, Response};
-use gossip_protocol::{MessageId, NodeId, Refused};
+use gossip_node::control::{Request, client};
+use gossip_node::runtime::clock;
+use gossip_protocol::{MessageId, Monotonic, NodeId, Refused};
 
+use super::backlog::Backlog;
 use super::limit::Limit;
 use super::wait_note::WaitNote;
+use super::{Options, error, replicas};
 use crate::api;
 use crate::cli::error::reason;
 use crate::cli::interrupt::{self, Interrupt};
@@ -26,6 +28,9 @@ use crate::network::{self, Record, StateDir};
 /// The maximum number of messages, and the approximate maximum size, of a batch.
 const TEXTS_MAX: usize = 256;
 const BYTES_MAX: usize = 256 << 10;
+/// The batches that are read ahead, and the bytes that each stands for: a full request in all.
+const QUEUED_BATCHES: usize = 64;
+const QUEUED_BATCH_BYTES: usize = 16 << 10;
 /// The keep-alive interval while stdin is idle. Nodes disconnect clients after ten idle seconds.
 const KEEP_ALIVE: Duration = Duration::from_secs(3);
 
@@ -49,6 +54,9 @@ enum LineError {
     Unreadable(String),
 }
 
+/// The ids of the lines that were accepted, and why the next was refused, if it was.
+type Accepted = (Vec<MessageId>, Option<Refused>);
+
 /// The state of a transfer to one node.
 struct Sending<'a> {
     global: &'a Global,
@@ -56,18 +64,20 @@ struct Sending<'a> {
     node: NodeId,
     limit: Limit,
     wait_note: WaitNote,
-    relays: u8,
+    options: &'a Options,
     interrupt: &'a Interrupt,
     progress: Progress,
     count: u64,
     first: Option<MessageId>,
     last: Option<MessageId>,
+    /// The fewest holders of a message so far, with `--replicas`.
+    replicas: Option<u64>,
 }
 
 /// Sends all lines, and prints their ids and the rate.
-pub(super) fn run(global: &Global, node: NodeId, relays: u8) -> Result<(), Error> {
+pub(super) fn run(global: &Global, node: NodeId, options: &Options) -> Result<(), Error> {
     let record = StateDir::from_env()?.load(&global.network)?;
-    let mut client = record.connect_with(node, PayloadClient::connect)?;
+    let mut client = options.connect(&record, node)?;
     let limit = Limit::of(&mut client, node)?;
     let interrupt = interrupt::watch()?;
     // A short line is read to its end in any case, so that the error can give its length.
@@ -78,15 +88,16 @@ pub(super) fn run(global: &Global, node: NodeId, relays: u8) -> Result<(), Error
         node,
         limit,
         wait_note: WaitNote::default(),
-        relays,
+        options,
         interrupt: &interrupt,
         progress: Progress::of_messages(),
         count: 0,
         first: None,
         last: None,
+        replicas: None,
     };
     let result = sending.send_all(&mut client, &batches);
-    let Sending { progress, count, first, last, .. } = sending;
+    let Sending { progress, count, first, last, replicas, .. } = sending;
     let took = progress.time();
     drop(progress);
     let seconds = took.as_secs_f64();
@@ -103,6 +114,7 @@ pub(super) fn run(global: &Global, node: NodeId, relays: u8) -> Result<(), Error
             last: last.map(|id| id.to_string()),
             elapsed_us: time::micros(took),
             rate,
+            replicas,
         })?;
     }
     result
@@ -118,7 +130,7 @@ impl Sending<'_> {
         loop {
             channel::select! {
                 recv(batches) -> batch => match batch {
-                    Ok(batch) => self.send(client, batch)?,
+                    Ok(batch) => self.send(client, batch, batches)?,
                     Err(_) => return Ok(()),
                 },
                 recv(self.interrupt.signals) -> _ => {}
@@ -137,23 +149,42 @@ impl Sending<'_> {
         }
     }
 
-    fn send(&mut self, client: &mut PayloadClient, batch: Batch) -> Result<(), Error> {
-        let Batch { mut lines, bad } = batch;
-        while !lines.is_empty() && !self.interrupt.seen() {
-            let (ids, refused) = self.send_some(client, &lines)?;
-            lines.drain(..ids.len().min(lines.len()));
-            self.note(&ids)?;
-            if let Some(refused) = refused {
-                let number = lines.first().map_or(0, |(number, _)| *number);
-                return Err(match refused {
-                    Refused::TooLong { bytes, .. } => {
-                        self.limit.refusal(&format!("line {number}"), bytes as u64)
-                    }
-                    _ => refused_line(self.node, number, &refused),
-                });
+    /// Sends `batch` and those that are available after it.
+    fn send(
+        &mut self,
+        client: &mut PayloadClient,
+        Batch { lines, mut bad }: Batch,
+        batches: &Receiver<Batch>,
+    ) -> Result<(), Error> {
+        let (mut backlog, mut began) = (Backlog::default(), clock::monotonic());
+        backlog.extend(lines);
+        while !self.interrupt.seen() {
+            while bad.is_none()
+                && !backlog.is_full()
+                && let Ok(batch) = batches.try_recv()
+            {
+                backlog.extend(batch.lines);
+                bad = batch.bad;
+            }
+            let Some((ids, refused)) = self.send_some(client, &mut backlog, began)? else { break };
+            self.on_accepted(client, &ids, began)?;
+            if !ids.is_empty() {
+                began = clock::monotonic();
+            }
+            let number = backlog.first().map_or(0, |(number, _)| *number);
+            match refused {
+                None => {}
+                Some(Refused::Full) if self.options.is_over(began) => {
+                    return Err(error::held(self.node, &format!("line {number}")));
+                }
+                Some(Refused::Full) => self.wait_note.show(self.record, self.node),
+                Some(Refused::TooLong { bytes, .. }) => {
+                    return Err(self.limit.refusal(&format!("line {number}"), bytes as u64));
+                }
+                Some(refused) => return Err(refused_line(self.node, number, &refused)),
             }
         }
-        match bad.filter(|_| lines.is_empty()) {
+        match bad.filter(|_| backlog.first().is_none()) {
             Some((number, LineError::TooLong)) => {
                 // This lets the node count the refusal. The error is the same if it fails.
                 let _ = client.check_length(self.limit.bytes_max() as u64 + 1);
@@ -164,38 +195,60 @@ impl Sending<'_> {
         }
     }
 
-    /// Offers the leading short lines together, or one large line. Returns the ids of those that
-    /// were accepted, and why the next was refused, if it was.
+    /// Offers the leading short lines together, or one large line. Returns `None` if there is none.
     fn send_some(
         &mut self,
         client: &mut PayloadClient,
-        lines: &[(u64, String)],
-    ) -> Result<(Vec<MessageId>, Option<Refused>), Error> {
-        let short = lines.iter().take_while(|(_, text)| text.len() <= EXCERPT_BYTES_MAX);
-        let texts: Vec<String> = short.map(|(_, text)| text.clone()).collect();
-        if let (true, [(_, large), ..]) = (texts.is_empty(), lines) {
-            let sent = client.send(large.as_bytes(), self.relays, &mut || {
+        backlog: &mut Backlog,
+        began: Monotonic,
+    ) -> Result<Option<Accepted>, Error> {
+        let Some((number, first)) = backlog.first() else { return Ok(None) };
+        let texts = backlog.offer();
+        let offered = texts.len().max(1);
+        let sent = if texts.is_empty() {
+            let sent = client.send(first.as_bytes(), self.options.relays, &mut || {
                 self.wait_note.show(self.record, self.node);
-                !self.interrupt.seen()
+                !self.interrupt.seen() && !self.options.is_over(began)
             });
-            return match sent {
-                Ok(id) => Ok((vec![id], None)),
-                // The wait was interrupted.
-                Err(SendError::Refused(Refused::Full)) => Ok((Vec::new(), None)),
-                Err(SendError::Refused(refused)) => Ok((Vec::new(), Some(refused))),
-                Err(SendError::Control(error)) => Err(self.unanswered(&error)),
-                Err(_) => Err(Error::unexpected_response(self.node)),
-            };
-        }
-        let answer = client.ask(Request::Send { texts, relays: self.relays });
-        match answer.map_err(|error| self.unanswered(&error))?.response {
-            Response::Sent { ids, refused: Some(Refused::Full) } => {
-                self.wait_note.show(self.record, self.node);
-                Ok((ids, None))
+            sent.map(|id| (vec![id], None))
+        } else {
+            client.send_texts(texts, self.options.relays)
+        };
+        let (ids, refused) = match sent {
+            Ok(accepted) => accepted,
+            Err(SendError::Refused(refused)) => (Vec::new(), Some(refused)),
+            Err(SendError::Control(error)) => return Err(self.unanswered(&error)),
+            Err(SendError::Storage(failure)) => {
+                let what = match offered - 1 {
+                    more @ 1.. if failure.was_relayed => {
+                        format!("line {number} (and up to {more} more)")
+                    }
+                    _ => format!("line {number}"),
+                };
+                return Err(error::unsaved(self.node, &what, &failure));
             }
-            Response::Sent { ids, refused } => Ok((ids, refused)),
-            _ => Err(Error::unexpected_response(self.node)),
-        }
+            Err(_) => return Err(Error::unexpected_response(self.node)),
+        };
+        backlog.on_accepted(ids.len(), offered);
+        Ok(Some((ids, refused)))
+    }
+
+    /// Waits for any replicas, and prints the ids whether or not there are enough.
+    fn on_accepted(
+        &mut self,
+        client: &mut PayloadClient,
+        ids: &[MessageId],
+        began: Monotonic,
+    ) -> Result<(), Error> {
+        let Self { record, node, options, interrupt, .. } = *self;
+        let wait = replicas::Wait { record, node, options, interrupt };
+        let confirmation = wait.confirm(client, ids, began);
+        let printed = self.note(ids);
+        let Some(replicas::Confirmation { replicas, result }) = confirmation else {
+            return printed;
+        };
+        self.replicas = Some(self.replicas.map_or(replicas, |fewest| fewest.min(replicas)));
+        result.and(printed)
     }
 
     /// Counts messages that were accepted, and prints their ids.
@@ -226,13 +279,16 @@ impl Sending<'_> {
 
 /// Reads stdin on a separate thread, so that signals are handled while it blocks.
 fn read_stdin(line_bytes_max: usize) -> Result<Receiver<Batch>, Error> {
-    let (put, batches) = channel::bounded(2);
+    let (put, batches) = channel::bounded(QUEUED_BATCHES);
     let read = move || {
         let mut stdin = BufReader::with_capacity(BYTES_MAX / 2, io::stdin().lock());
         let mut number = 0;
         while let Some(batch) = next_batch(&mut stdin, &mut number, line_bytes_max) {
             let is_last = batch.bad.is_some();
-            if put.send(batch).is_err() || is_last {
+            let bytes: usize = batch.lines.iter().map(|(_, text)| text.len()).sum();
+            // Empty batches stand for the size of this one, so that the queue is bounded in bytes.
+            let padding = (0..bytes / QUEUED_BATCH_BYTES).map(|_| Batch::default());
+            if [batch].into_iter().chain(padding).any(|it| put.send(it).is_err()) || is_last {
                 return;
             }
         }

@@ -1,0 +1,201 @@
+//! `gossip follow-messages`.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use gossip_protocol::{Batch, Cursor, Item, StartAt, Topic};
+
+use crate::cli::args::node_choice::{self, NodeChoice};
+use crate::cli::args::{self, timeout};
+use crate::cli::render::time::{self, TimeZone};
+use crate::cli::render::{count, item};
+use crate::cli::{Error, Global, output};
+
+mod cursor_file;
+mod cursor_format;
+mod handler;
+mod source;
+mod stop;
+
+use cursor_file::CursorFile;
+use handler::Handler;
+use source::Source;
+use stop::Stop;
+
+pub(crate) const EXAMPLES: &str = "\
+Examples:
+  gossip follow-messages 4
+  gossip follow-messages local --topic cache --from now --json
+  gossip follow-messages local --topic config --cursor config.cursor --exec ./apply.sh
+  gossip follow-messages 4 --count 10 --timeout 5s
+
+Prints one line per message, with its time, id, topic and text: first those that the node retains,
+in stamp order, then new ones. Each sender's messages come in order, and any that can no longer be
+had are reported as a gap. A slow reader loses nothing that the node retains. With --json, a payload
+that is not UTF-8 is in `payload_base64`.
+
+If the node goes away, the command waits for it and continues where it was. With --cursor, it also
+continues after its own restart. A message may then come twice, with the same id.
+
+--exec runs COMMAND with `sh -c` for each message and gap, one at a time, instead of printing it.
+A run that fails or exceeds --exec-timeout is repeated with backoff until it succeeds. The payload
+is on stdin, and the rest is in the environment:
+
+  GOSSIP_EVENT       delivered or gap
+  GOSSIP_ATTEMPT     1 for the first run
+  GOSSIP_MESSAGE_*   ID, TOPIC, STAMP, ORIGIN, SENT_AT, RECEIVED_AT, REPLAYED and BYTES
+  GOSSIP_GAP_*       FIRST, LAST and COUNT
+
+GOSSIP_TOPIC, GOSSIP_FROM, GOSSIP_CURSOR, GOSSIP_EXEC and GOSSIP_EXEC_TIMEOUT set those options.";
+
+#[derive(Debug, clap::Args)]
+#[command(mut_arg("topic", args::with_variable), mut_arg("from", args::with_variable))]
+#[command(mut_arg("cursor", args::with_variable), mut_arg("exec", args::with_variable))]
+#[command(mut_arg("exec_timeout", args::with_variable))]
+pub(crate) struct Args {
+    /// Node to follow: its number, its name, or `local`
+    #[arg(value_name = "NODE", value_parser = node_choice::one)]
+    node: NodeChoice,
+    /// Follow only this topic; '' is for messages without one [default: all]
+    #[arg(long, value_name = "T")]
+    topic: Option<Topic>,
+    /// Where to begin, unless the cursor file exists
+    #[arg(long, value_name = "start|now", default_value = "start")]
+    from: Beginning,
+    /// Keep the position in this file, and continue from it
+    #[arg(long, value_name = "FILE")]
+    cursor: Option<PathBuf>,
+    /// Run this shell command for each message and gap
+    #[arg(long, value_name = "COMMAND", value_parser = shell_command)]
+    exec: Option<String>,
+    /// Kill and repeat a run of COMMAND that takes longer
+    #[arg(long, value_name = "TIME", default_value = "1min", value_parser = timeout::parse)]
+    exec_timeout: Duration,
+    /// Exit after COUNT messages; gaps do not count
+    #[arg(short = 'n', long, value_name = "COUNT", value_parser = args::integer::<u64>(1..))]
+    count: Option<u64>,
+    /// Exit after this time, with 1 if --count was not reached
+    #[arg(long, value_name = "TIME", value_parser = timeout::parse)]
+    timeout: Option<Duration>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+enum Beginning {
+    Start,
+    Now,
+}
+
+/// An empty command, as from an unset shell variable, would succeed and discard every message.
+fn shell_command(text: &str) -> Result<String, &'static str> {
+    if text.trim().is_empty() { Err("the command is empty") } else { Ok(text.to_owned()) }
+}
+
+/// Delivers messages until a signal, a closed stdout, `--count` or `--timeout`.
+pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
+    let opened = args.cursor.as_deref().map(|path| CursorFile::open(path, args.topic.as_ref()));
+    let (file, saved) = opened.transpose()?.unzip();
+    let stop = Stop::watch(args.timeout, args.exec.is_none() || global.json)?;
+    let mut consumer = Consumer {
+        global,
+        args,
+        stop: &stop,
+        zone: TimeZone::system(),
+        cursor: saved.flatten().or((args.from == Beginning::Start).then(Cursor::default)),
+        file,
+        delivered: 0,
+    };
+    let followed = consumer.follow();
+    // Also after a failure, so that what was delivered is not repeated.
+    consumer.save()?;
+    followed?;
+    match args.count.zip(args.timeout) {
+        Some((wanted, timeout)) if consumer.delivered < wanted && stop.has_timed_out() => {
+            Err(Error::failed(
+                format!("got {} of {}", consumer.delivered, count(wanted, "message")),
+                format!("timed out after {}", time::exact(timeout)),
+                "allow more time with --timeout; `gossip status` shows the network's health",
+            ))
+        }
+        _ => Ok(()),
+    }
+}
+
+struct Consumer<'a> {
+    global: &'a Global,
+    args: &'a Args,
+    stop: &'a Stop,
+    zone: TimeZone,
+    /// What has been delivered; `None` until the node has said where "now" is.
+    cursor: Option<Cursor>,
+    file: Option<CursorFile>,
+    /// The number of messages delivered.
+    delivered: u64,
+}
+
+impl Consumer<'_> {
+    fn follow(&mut self) -> Result<(), Error> {
+        let mut source = Source::connect(self.global, self.args, &self.start())?;
+        // A file that cannot be written fails before anything is delivered.
+        self.save()?;
+        let mut is_announced = false;
+        while !self.is_done() {
+            let Some(batch) = source.next(self.stop, &|| self.start())? else { break };
+            // Once this is announced, nothing is missed even if the process is killed.
+            if !std::mem::replace(&mut is_announced, true) {
+                if self.cursor.is_none() {
+                    let before = if batch.items.is_empty() { &batch.skipped[..] } else { &[] };
+                    self.cursor = Some(before.to_vec().into());
+                    self.save()?;
+                }
+                output::note(&format!("following node {}; press Ctrl-C to stop", source.node()));
+            }
+            self.on_batch(batch)?;
+        }
+        Ok(())
+    }
+
+    fn on_batch(&mut self, batch: Batch) -> Result<(), Error> {
+        for item in &batch.items {
+            if self.is_done() || !self.deliver(item)? {
+                return Ok(());
+            }
+            self.cursor.get_or_insert_default().advance(item);
+            self.delivered += u64::from(matches!(item, Item::Message(_)));
+            if self.args.exec.is_some() {
+                self.save()?;
+            }
+        }
+        self.cursor.get_or_insert_default().extend(batch.skipped);
+        // Traffic on other topics must not cost a sync per message.
+        if !batch.items.is_empty() || self.file.as_ref().is_some_and(CursorFile::is_due) {
+            self.save()?;
+        }
+        Ok(())
+    }
+
+    /// Returns `false` if the command was stopped first.
+    fn deliver(&self, item: &Item) -> Result<bool, Error> {
+        let json = self.global.json;
+        if let Some(command) = &self.args.exec {
+            let handler = Handler { command, timeout: self.args.exec_timeout, spares_stdout: json };
+            let is_handled = handler.run_until_success(item, self.stop);
+            if !is_handled || !json {
+                return Ok(is_handled);
+            }
+        }
+        let line = if json { item::json(item) } else { item::text(item, &self.zone) };
+        output::result_unless(&line, &|| self.stop.is_requested())
+    }
+
+    fn save(&mut self) -> Result<(), Error> {
+        self.file.as_mut().zip(self.cursor.as_ref()).map_or(Ok(()), |(file, at)| file.save(at))
+    }
+
+    fn start(&self) -> StartAt {
+        self.cursor.clone().map_or(StartAt::Now, StartAt::Cursor)
+    }
+
+    fn is_done(&self) -> bool {
+        self.args.count == Some(self.delivered) || self.stop.is_requested()
+    }
+}

@@ -1,0 +1,138 @@
+//! Locks, reads and atomically replaces a cursor file.
+
+use std::fs::{self, File, TryLockError};
+use std::io::{self, ErrorKind, Read, Write};
+use std::path::{self, Path, PathBuf};
+use std::time::Duration;
+
+use gossip_node::runtime::clock;
+use gossip_protocol::{Cursor, Monotonic, Topic};
+
+use super::cursor_format::{self, BYTES_MAX, FormatError};
+use crate::cli::Error;
+
+/// How often positions that only skip other topics are saved.
+const SKIPPED_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A cursor file that this process has locked.
+#[derive(Debug)]
+pub(super) struct CursorFile {
+    /// Absolute, and not a symbolic link, which the rename would replace.
+    path: PathBuf,
+    topic: Option<Topic>,
+    saved: Option<Cursor>,
+    checked_at: Monotonic,
+    /// `FILE.lock`. A lock on the file itself would be lost with the first rename.
+    _lock: File,
+}
+
+impl CursorFile {
+    /// Also returns the saved cursor, if the file exists.
+    pub(super) fn open(
+        path: &Path,
+        topic: Option<&Topic>,
+    ) -> Result<(Self, Option<Cursor>), Error> {
+        // Nothing is created beside a file that is refused.
+        read(path, topic)?;
+        let resolved = fs::canonicalize(path).or_else(|_| path::absolute(path));
+        let resolved = resolved.map_err(|error| Error::file("find", path, &error))?;
+        let lock = lock(path, &beside(&resolved, ".lock"))?;
+        // Another follower may have written it until now.
+        let saved = read(path, topic)?;
+        let (topic, checked_at) = (topic.cloned(), clock::monotonic());
+        Ok((Self { path: resolved, topic, saved: saved.clone(), checked_at, _lock: lock }, saved))
+    }
+
+    /// Whether the last call of [`CursorFile::save`] was a while ago.
+    pub(super) fn is_due(&self) -> bool {
+        clock::monotonic().since(self.checked_at) >= SKIPPED_INTERVAL
+    }
+
+    /// Returns once the cursor is on disk. A crash leaves either the old file or the new one.
+    pub(super) fn save(&mut self, cursor: &Cursor) -> Result<(), Error> {
+        self.checked_at = clock::monotonic();
+        if self.saved.as_ref() == Some(cursor) {
+            return Ok(());
+        }
+        let text = cursor_format::encode(self.topic.as_ref(), cursor);
+        if text.len() > BYTES_MAX {
+            return Err(Error::failed(
+                format!("cannot write {}", self.path.display()),
+                FormatError::TooLarge.to_string(),
+                "remove it, and start again with --from now",
+            ));
+        }
+        // Output that goes to a file must reach the disk first. This fails for a pipe or terminal.
+        let _ = rustix::fs::fdatasync(io::stdout());
+        replace(&self.path, &text).map_err(|error| Error::file("write", &self.path, &error))?;
+        self.saved = Some(cursor.clone());
+        Ok(())
+    }
+}
+
+fn read(path: &Path, topic: Option<&Topic>) -> Result<Option<Cursor>, Error> {
+    let refusal = |why: String, next: &str| {
+        Error::usage(format!("cannot use {} as a cursor", path.display()), why, next)
+    };
+    let another = "give --cursor a file that does not exist yet";
+    match fs::metadata(path) {
+        Err(error) if error.kind() == ErrorKind::NotFound && !path.is_symlink() => return Ok(None),
+        Err(error) => return Err(Error::file("read", path, &error)),
+        Ok(found) if !found.is_file() => {
+            return Err(refusal("it is not a regular file".into(), another));
+        }
+        Ok(_) => {}
+    }
+    let mut bytes = Vec::new();
+    File::open(path)
+        .and_then(|file| file.take(BYTES_MAX as u64 + 1).read_to_end(&mut bytes))
+        .map_err(|error| Error::file("read", path, &error))?;
+    let (saved_topic, cursor) = cursor_format::decode(&bytes).map_err(|error| {
+        let next = match error {
+            FormatError::Newer(_) => "use the release that wrote it, or a later one",
+            FormatError::Corrupt(_) => "restore it, or remove it to begin at --from again",
+            FormatError::Empty => "remove it; the command creates the file itself",
+            FormatError::Foreign | FormatError::TooLarge => another,
+        };
+        refusal(error.to_string(), next)
+    })?;
+    if saved_topic.as_ref() != topic {
+        // It has skipped messages of other topics, which would be lost without a gap.
+        let name = |topic: Option<&Topic>| {
+            topic.map_or("all topics".into(), |topic| format!("topic '{topic}'"))
+        };
+        let why = format!("it follows {}, not {}", name(saved_topic.as_ref()), name(topic));
+        return Err(refusal(why, "use the same --topic as before, or another cursor file"));
+    }
+    Ok(Some(cursor))
+}
+
+fn lock(cursor: &Path, path: &Path) -> Result<File, Error> {
+    let file = File::options().create(true).append(true).open(path);
+    let file = file.map_err(|error| Error::file("create", path, &error))?;
+    match file.try_lock() {
+        Ok(()) => Ok(file),
+        Err(TryLockError::Error(error)) => Err(Error::file("lock", path, &error)),
+        Err(TryLockError::WouldBlock) => Err(Error::failed(
+            format!("cannot use {} as a cursor", cursor.display()),
+            "another follower is using it",
+            "stop that follower, or give each its own cursor file",
+        )),
+    }
+}
+
+fn replace(path: &Path, text: &str) -> io::Result<()> {
+    let new = beside(path, ".gossip-new");
+    // A crash may have left it. Creating it anew also never follows a symbolic link.
+    let _ = fs::remove_file(&new);
+    let mut file = File::create_new(&new)?;
+    let written = file.write_all(text.as_bytes()).and_then(|()| file.sync_data());
+    written.and_then(|()| fs::rename(&new, path)).inspect_err(|_| drop(fs::remove_file(&new)))?;
+    File::open(path.parent().unwrap_or(path))?.sync_all()
+}
+
+fn beside(path: &Path, suffix: &str) -> PathBuf {
+    let mut name = path.as_os_str().to_owned();
+    name.push(suffix);
+    name.into()
+}

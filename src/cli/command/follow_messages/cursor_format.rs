@@ -1,0 +1,165 @@
+//! The contents of a cursor file, as described in `docs/delivery.md`.
+
+use std::collections::BTreeSet;
+
+use gossip_protocol::{Cursor, MessageId, Position, Topic};
+use serde::{Deserialize, Serialize};
+
+/// The maximum size of a file. It holds at least 150,000 senders.
+pub(super) const BYTES_MAX: usize = 16 << 20;
+
+const FORMAT: u64 = 1;
+/// Tells a cursor from other JSON documents, including those of `--json`.
+const KIND: &str = "gossip-cursor";
+
+/// Why a file is not a usable cursor.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(super) enum FormatError {
+    #[error("it is empty")]
+    Empty,
+    #[error("it exceeds the limit of {} MiB", BYTES_MAX >> 20)]
+    TooLarge,
+    #[error("it is not a cursor file of gossip in UTF-8")]
+    Foreign,
+    #[error("it has format {0}, but this release reads only format {FORMAT}")]
+    Newer(u64),
+    #[error("it is truncated or corrupt: {0}")]
+    Corrupt(String),
+}
+
+/// The fields that are the same in all formats.
+#[derive(Deserialize)]
+struct Header {
+    kind: String,
+    format: u64,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Contents {
+    kind: String,
+    format: u64,
+    topic: Option<Topic>,
+    positions: Vec<Entry>,
+}
+
+/// Both fields are text, because many JSON tools round 64-bit integers.
+#[derive(Serialize, Deserialize)]
+struct Entry {
+    id: String,
+    /// 16 hexadecimal digits, as at the start of a stamp.
+    stamp_time: Option<String>,
+}
+
+pub(super) fn encode(topic: Option<&Topic>, cursor: &Cursor) -> String {
+    let entry = |position: Position| Entry {
+        id: position.id.to_string(),
+        stamp_time: position.stamp_time.map(|time| format!("{time:016x}")),
+    };
+    let positions = cursor.positions().map(entry).collect();
+    let contents = Contents { kind: KIND.into(), format: FORMAT, topic: topic.cloned(), positions };
+    serde_json::to_string(&contents).expect("a cursor is plain data") + "\n"
+}
+
+/// Returns the topic that the cursor follows, if any, and the cursor.
+pub(super) fn decode(bytes: &[u8]) -> Result<(Option<Topic>, Cursor), FormatError> {
+    if bytes.len() > BYTES_MAX {
+        return Err(FormatError::TooLarge);
+    }
+    let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
+    if bytes.trim_ascii().is_empty() {
+        return Err(FormatError::Empty);
+    }
+    let corrupt = |error: serde_json::Error| FormatError::Corrupt(error.to_string());
+    let names_kind = || bytes.windows(KIND.len()).any(|window| window == KIND.as_bytes());
+    match serde_json::from_slice(bytes) {
+        Ok(Header { kind, .. }) if kind != KIND => return Err(FormatError::Foreign),
+        Ok(Header { format: FORMAT, .. }) => {}
+        Ok(Header { format: 0, .. }) => return Err(FormatError::Corrupt("format 0".into())),
+        Ok(Header { format, .. }) => return Err(FormatError::Newer(format)),
+        Err(error) if names_kind() => return Err(corrupt(error)),
+        Err(_) => return Err(FormatError::Foreign),
+    }
+    let Contents { topic, positions, .. } = serde_json::from_slice(bytes).map_err(corrupt)?;
+    let mut senders = BTreeSet::new();
+    let position = |(index, entry): (usize, &Entry)| {
+        let invalid = |why| FormatError::Corrupt(format!("position {} {why}", index + 1));
+        let id: MessageId = entry.id.parse().map_err(|_| invalid("has an invalid id"))?;
+        if !senders.insert(id.origin) {
+            return Err(invalid("repeats a sender"));
+        }
+        let time = |text| parse_time(text).ok_or_else(|| invalid("has an invalid stamp_time"));
+        Ok(Position::new(id, entry.stamp_time.as_deref().map(time).transpose()?))
+    };
+    let positions: Result<Vec<_>, _> = positions.iter().enumerate().map(position).collect();
+    Ok((topic, positions?.into()))
+}
+
+fn parse_time(text: &str) -> Option<u64> {
+    let is_valid = text.len() == 16 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
+    u64::from_str_radix(text, 16).ok().filter(|_| is_valid)
+}
+
+#[cfg(test)]
+mod tests {
+    use rand::rngs::Xoshiro256PlusPlus;
+    use rand::seq::IndexedRandom;
+    use rand::{RngExt, SeedableRng};
+
+    use super::*;
+
+    fn draw(rng: &mut Xoshiro256PlusPlus) -> (Option<Topic>, Cursor) {
+        let topics = [None, Some(""), Some("cache"), Some("\"ö\\")];
+        let topic = topics.choose(rng).unwrap().map(|topic| topic.parse().unwrap());
+        let senders = rng.random_range(0..6);
+        let mut number = || (rng.random::<u64>() >> rng.random_range(0..64)).max(1);
+        let position = |_| {
+            let id = MessageId::new((number() as u32).max(1), number(), number());
+            Position::new(id, Some(number()).filter(|time| time % 3 > 0))
+        };
+        (topic, (0..senders).map(position).collect::<Vec<_>>().into())
+    }
+
+    #[test]
+    fn a_cursor_reads_back_and_no_damage_panics_or_passes_as_a_shorter_one() {
+        for seed in 0..2_000 {
+            let mut rng = Xoshiro256PlusPlus::seed_from_u64(seed);
+            let (topic, cursor) = draw(&mut rng);
+            let mut bytes = encode(topic.as_ref(), &cursor).into_bytes();
+            assert_eq!(decode(&bytes), Ok((topic, cursor)), "seed {seed}");
+            let cut = rng.random_range(0..bytes.len() - 1);
+            assert!(decode(&bytes[..cut]).is_err(), "seed {seed}");
+            for _ in 0..4 {
+                let at = rng.random_range(0..bytes.len());
+                match rng.random_range(0..3) {
+                    0 => bytes[at] = rng.random(),
+                    1 => bytes.insert(at, *b"019.@-\"[]{},:".choose(&mut rng).unwrap()),
+                    _ => drop(bytes.remove(at)),
+                }
+                if let Ok((topic, cursor)) = decode(&bytes) {
+                    let again = decode(encode(topic.as_ref(), &cursor).as_bytes());
+                    assert_eq!(again, Ok((topic, cursor)), "seed {seed}");
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn each_kind_of_unusable_file_has_its_error() {
+        let error = |text: &str| decode(text.as_bytes()).unwrap_err();
+        assert_eq!(error(" \n"), FormatError::Empty);
+        assert_eq!(error(&" ".repeat(BYTES_MAX + 1)), FormatError::TooLarge);
+        for text in ["apple", r#"{"format":1,"id":"8.1"}"#, r#"{"kind":"pod","format":1}"#] {
+            assert_eq!(error(text), FormatError::Foreign, "{text}");
+        }
+        assert_eq!(error(r#"{"kind":"gossip-cursor","format":2}"#), FormatError::Newer(2));
+        for entries in [
+            r#"{"id":"8"}"#,
+            r#"{"id":"8.1"},{"id":"8.2"}"#,
+            r#"{"id":"8.1","stamp_time":"12"}"#,
+            r#"{"id":"8.1"}]"#,
+        ] {
+            let text = format!(r#"{{"kind":"gossip-cursor","format":1,"positions":[{entries}]}}"#);
+            assert!(matches!(error(&text), FormatError::Corrupt(_)), "{text}");
+        }
+    }
+}

@@ -1,0 +1,173 @@
+//! `follow-messages --exec`: runs a shell command for a message or a gap.
+
+use std::fs::File;
+use std::io::{self, Seek, Write};
+use std::os::unix::process::CommandExt;
+use std::process::{Child, Command, Stdio};
+use std::thread;
+use std::time::Duration;
+
+use gossip_node::runtime::clock;
+use gossip_protocol::{Item, Monotonic};
+use rustix::fs::{MemfdFlags, memfd_create};
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, waitid};
+
+use super::stop::Stop;
+use crate::cli::error::reason;
+use crate::cli::output;
+use crate::cli::render::time;
+
+/// The bounds of the time between two runs for the same item, which doubles.
+const RETRY_MIN: Duration = Duration::from_millis(100);
+const RETRY_MAX: Duration = Duration::from_secs(30);
+/// How long a run may go on once the command should stop.
+const FINISH_WITHIN: Duration = Duration::from_secs(2);
+/// The time between SIGTERM and SIGKILL.
+const TERM_WITHIN: Duration = Duration::from_secs(1);
+/// The bounds of the time between two checks for the handler's exit.
+const POLL_MIN: Duration = Duration::from_micros(200);
+const POLL_MAX: Duration = Duration::from_millis(20);
+
+const EVENT: &str = "GOSSIP_EVENT";
+const ATTEMPT: &str = "GOSSIP_ATTEMPT";
+const MESSAGE_VARIABLES: [&str; 8] = [
+    "GOSSIP_MESSAGE_ID",
+    "GOSSIP_MESSAGE_TOPIC",
+    "GOSSIP_MESSAGE_STAMP",
+    "GOSSIP_MESSAGE_ORIGIN",
+    "GOSSIP_MESSAGE_SENT_AT",
+    "GOSSIP_MESSAGE_RECEIVED_AT",
+    "GOSSIP_MESSAGE_REPLAYED",
+    "GOSSIP_MESSAGE_BYTES",
+];
+const GAP_VARIABLES: [&str; 3] = ["GOSSIP_GAP_FIRST", "GOSSIP_GAP_LAST", "GOSSIP_GAP_COUNT"];
+
+#[derive(Debug)]
+pub(super) struct Handler<'a> {
+    pub(super) command: &'a str,
+    pub(super) timeout: Duration,
+    /// Whether the handler's stdout goes to stderr.
+    pub(super) spares_stdout: bool,
+}
+
+impl Handler<'_> {
+    /// Returns `false` if the command was stopped before a run succeeded.
+    pub(super) fn run_until_success(&self, item: &Item, stop: &Stop) -> bool {
+        let (mut attempt, mut delay) = (1, RETRY_MIN);
+        while let Err(why) = self.run(item, attempt, stop) {
+            let failure = match item {
+                Item::Message(message) => format!("the handler of {} {why}", message.id),
+                Item::Gap(gap) => format!("the handler of the gap at {} {why}", gap.first),
+            };
+            if stop.is_requested() {
+                output::warn(&failure);
+                return false;
+            }
+            output::warn(&format!("{failure}; trying again in {}", time::span(delay)));
+            if !stop.sleep(delay) {
+                return false;
+            }
+            (attempt, delay) = (attempt + 1, (delay * 2).min(RETRY_MAX));
+        }
+        true
+    }
+
+    /// The error completes the sentence "the handler …".
+    fn run(&self, item: &Item, attempt: u64, stop: &Stop) -> Result<(), String> {
+        let spawned = self.spawn(item, attempt);
+        let mut child = spawned.map_err(|error| format!("cannot start: {}", reason(&error)))?;
+        let pid = Pid::from_child(&child);
+        let deadline = clock::monotonic() + self.timeout;
+        let has_exited = exits(pid, deadline, &|| stop.is_requested())
+            || exits(pid, deadline.min(clock::monotonic() + FINISH_WITHIN), &|| false);
+        if !has_exited {
+            // The child has not been reaped, so the group's id cannot have been reused.
+            let _ = kill_process_group(pid, Signal::TERM);
+            exits(pid, clock::monotonic() + TERM_WITHIN, &|| false);
+            let _ = kill_process_group(pid, Signal::KILL);
+            // It may have left its group.
+            let _ = child.kill();
+        }
+        match child.wait() {
+            _ if !has_exited && stop.is_requested() => Err("was interrupted".into()),
+            _ if !has_exited => Err(format!("timed out after {}", time::exact(self.timeout))),
+            Ok(status) if status.success() => Ok(()),
+            Ok(status) => Err(format!("failed with {status}")),
+            Err(error) => Err(format!("cannot be waited for: {}", reason(&error))),
+        }
+    }
+
+    fn spawn(&self, item: &Item, attempt: u64) -> io::Result<Child> {
+        let mut shell = Command::new("/bin/sh");
+        // In a group of its own, so that a timeout also ends what the shell has started.
+        shell.arg("-c").arg(self.command).process_group(0).env(ATTEMPT, attempt.to_string());
+        for inherited in MESSAGE_VARIABLES.into_iter().chain(GAP_VARIABLES) {
+            shell.env_remove(inherited);
+        }
+        if self.spares_stdout {
+            shell.stdout(io::stderr());
+        }
+        match item {
+            Item::Message(message) => {
+                let values = [
+                    message.id.to_string(),
+                    message.topic.to_string(),
+                    message.stamp.to_string(),
+                    message.id.origin.node.to_string(),
+                    time::rfc3339(message.sent_at),
+                    time::rfc3339(message.received_at),
+                    message.replayed.to_string(),
+                    message.payload.len().to_string(),
+                ];
+                shell.env(EVENT, "delivered").envs(MESSAGE_VARIABLES.into_iter().zip(values));
+                shell.stdin(in_memory(&message.payload)?).spawn()
+            }
+            Item::Gap(gap) => {
+                let values = [gap.first.to_string(), gap.last.to_string(), gap.count().to_string()];
+                shell.env(EVENT, "gap").envs(GAP_VARIABLES.into_iter().zip(values));
+                shell.stdin(Stdio::null()).spawn()
+            }
+        }
+    }
+}
+
+/// Unlike a pipe, a file need not be read, and is not cut short if this process is killed.
+fn in_memory(payload: &[u8]) -> io::Result<File> {
+    let mut file = File::from(memfd_create("payload", MemfdFlags::CLOEXEC)?);
+    file.write_all(payload)?;
+    file.rewind()?;
+    Ok(file)
+}
+
+/// Returns whether a child exits before the deadline, without reaping it.
+fn exits(pid: Pid, deadline: Monotonic, gives_up: &dyn Fn() -> bool) -> bool {
+    let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
+    let began = clock::monotonic();
+    while matches!(waitid(WaitId::Pid(pid), options), Ok(None)) {
+        let now = clock::monotonic();
+        if now >= deadline || gives_up() {
+            return false;
+        }
+        thread::park_timeout((now.since(began) / 8).clamp(POLL_MIN, POLL_MAX));
+    }
+    true
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::CommandFactory;
+
+    use super::*;
+    use crate::cli::Cli;
+
+    #[test]
+    fn no_variable_of_a_handler_sets_an_option_of_a_command_that_it_runs() {
+        let all = Cli::command();
+        let options = all.get_subcommands().flat_map(clap::Command::get_arguments);
+        let read: Vec<_> = options.filter_map(|option| option.get_env()?.to_str()).collect();
+        assert!(read.contains(&"GOSSIP_TOPIC") && read.contains(&"GOSSIP_NODE"), "{read:?}");
+        for name in MESSAGE_VARIABLES.into_iter().chain(GAP_VARIABLES).chain([EVENT, ATTEMPT]) {
+            assert!(!read.contains(&name), "{name}");
+        }
+    }
+}

@@ -1,0 +1,132 @@
+//! A subscription that outlives its node's restarts.
+
+use std::thread;
+use std::time::Duration;
+
+use crossbeam_channel::{Receiver, bounded};
+use gossip_node::control::client;
+use gossip_node::control::payloads::{Follower, PayloadClient};
+use gossip_protocol::{Batch, NodeId, StartAt};
+
+use super::Args;
+use super::stop::Stop;
+use crate::cli::args::node_choice::NodeChoice;
+use crate::cli::{Error, Global, output};
+use crate::network::{Record, StateDir};
+
+/// The bounds of the time between two attempts to reconnect, which doubles.
+const RETRY_MIN: Duration = Duration::from_millis(25);
+const RETRY_MAX: Duration = Duration::from_millis(500);
+
+type Batches = Receiver<Result<Batch, client::Error>>;
+
+pub(super) struct Source<'a> {
+    global: &'a Global,
+    args: &'a Args,
+    node: NodeId,
+    batches: Batches,
+}
+
+impl<'a> Source<'a> {
+    /// Fails at once if the node is not there, because its name may be mistyped.
+    pub(super) fn connect(
+        global: &'a Global,
+        args: &'a Args,
+        start: &StartAt,
+    ) -> Result<Self, Error> {
+        let node = args.node.local(global)?;
+        let record = StateDir::from_env()?.load(&global.network)?;
+        let batches = read_ahead(node, subscribe(&record, node, args, start)?)?;
+        Ok(Self { global, args, node, batches })
+    }
+
+    pub(super) fn node(&self) -> NodeId {
+        self.node
+    }
+
+    /// Returns the next batch, which may be empty, or `None` once the command should stop. After a
+    /// lost connection, it continues at `start`.
+    pub(super) fn next(
+        &mut self,
+        stop: &Stop,
+        start: &dyn Fn() -> StartAt,
+    ) -> Result<Option<Batch>, Error> {
+        while !stop.is_requested() {
+            match stop.receive(&self.batches, RETRY_MAX) {
+                Some(Ok(batch)) => return Ok(Some(batch)),
+                Some(Err(error)) => {
+                    let node = self.node;
+                    output::note(&format!("lost node {node}: {error}; waiting for it to return"));
+                    self.reconnect(stop, &start())?;
+                }
+                None => {}
+            }
+        }
+        Ok(None)
+    }
+
+    fn reconnect(&mut self, stop: &Stop, start: &StartAt) -> Result<(), Error> {
+        let mut delay = RETRY_MIN;
+        while stop.sleep(delay) {
+            match self.find_again(start) {
+                Ok(Some((node, follower))) => {
+                    (self.node, self.batches) = (node, read_ahead(node, follower)?);
+                    output::note(&format!("following node {node} again"));
+                    break;
+                }
+                Ok(None) => {}
+                Err(error) => output::detail(|| error.on_one_line()),
+            }
+            delay = (delay * 2).min(RETRY_MAX);
+        }
+        Ok(())
+    }
+
+    /// Looks the node up anew: it may have another port, key or, unless chosen by it, number.
+    fn find_again(&self, start: &StartAt) -> Result<Option<(NodeId, Option<Follower>)>, Error> {
+        let Some(record) = StateDir::from_env()?.peek(&self.global.network)? else {
+            return Ok(None);
+        };
+        let node = match &self.args.node {
+            NodeChoice::Number(node) => *node,
+            choice => choice.local(self.global)?,
+        };
+        Ok(Some((node, subscribe(&record, node, self.args, start)?)))
+    }
+}
+
+/// Returns `None` if the node's release has no subscriptions.
+fn subscribe(
+    record: &Record,
+    node: NodeId,
+    args: &Args,
+    start: &StartAt,
+) -> Result<Option<Follower>, Error> {
+    let client = record.connect_with(node, PayloadClient::connect)?;
+    client.follow(args.topic.clone(), start).map_err(|error| Error::no_answer(node, &error))
+}
+
+/// Reads one batch ahead on a separate thread, so that signals are handled while the node is silent.
+fn read_ahead(node: NodeId, follower: Option<Follower>) -> Result<Batches, Error> {
+    let what = format!("cannot follow node {node}");
+    let Some(mut follower) = follower else {
+        let next = "restart it with this release; until then, `gossip get-messages N` lists them";
+        return Err(Error::failed(
+            what,
+            "its older release cannot deliver messages in order",
+            next,
+        ));
+    };
+    let (sender, batches) = bounded(0);
+    let read = move || {
+        loop {
+            let batch = follower.read();
+            let is_last = batch.is_err();
+            if sender.send(batch).is_err() || is_last {
+                return;
+            }
+        }
+    };
+    let thread = thread::Builder::new().name("follow".into()).spawn(read);
+    thread.map(|_| batches).map_err(|error| Error::no_thread(&what, &error))
+}

@@ -1,0 +1,59 @@
+//! What ends `follow-messages` early: a signal, its timeout, or a reader that closes stdout.
+
+use std::cell::Cell;
+use std::time::Duration;
+
+use crossbeam_channel::{Receiver, never, select};
+use gossip_node::runtime::clock;
+use gossip_protocol::Monotonic;
+
+use crate::cli::interrupt::{self, Interrupt};
+use crate::cli::{Error, output};
+
+#[derive(Debug)]
+pub(super) struct Stop {
+    interrupt: Interrupt,
+    reader_left: Receiver<()>,
+    has_reader_left: Cell<bool>,
+    deadline: Option<Monotonic>,
+}
+
+impl Stop {
+    pub(super) fn watch(timeout: Option<Duration>, uses_stdout: bool) -> Result<Self, Error> {
+        Ok(Self {
+            interrupt: interrupt::watch()?,
+            reader_left: if uses_stdout { output::reader_left() } else { never() },
+            has_reader_left: Cell::new(false),
+            deadline: timeout.map(|timeout| clock::monotonic() + timeout),
+        })
+    }
+
+    pub(super) fn is_requested(&self) -> bool {
+        self.interrupt.seen() || self.has_reader_left.get() || self.has_timed_out()
+    }
+
+    pub(super) fn has_timed_out(&self) -> bool {
+        self.deadline.is_some_and(|deadline| deadline <= clock::monotonic())
+    }
+
+    /// Sleeps, and returns whether the command should go on.
+    pub(super) fn sleep(&self, time: Duration) -> bool {
+        self.receive(&never::<()>(), time);
+        !self.is_requested()
+    }
+
+    /// Waits for a value. Returns `None` after `timeout`, or once the command should stop.
+    pub(super) fn receive<T>(&self, channel: &Receiver<T>, timeout: Duration) -> Option<T> {
+        if self.is_requested() {
+            return None;
+        }
+        let left = self.deadline.map_or(timeout, |deadline| deadline.since(clock::monotonic()));
+        select! {
+            recv(channel) -> value => return value.ok(),
+            recv(self.interrupt.signals) -> _ => {}
+            recv(self.reader_left) -> _ => self.has_reader_left.set(true),
+            default(timeout.min(left)) => {}
+        }
+        None
+    }
+}

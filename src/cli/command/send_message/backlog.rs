@@ -1,0 +1,100 @@
+//! The lines that have been read but not accepted, and how many to offer in one request.
+//!
+//! A node with a data directory syncs once per request, so it should get many. A node without one
+//! takes only a send window, and the rest would be transferred again.
+
+use std::collections::VecDeque;
+
+use gossip_node::control::FRAME_BYTES_MAX;
+use gossip_node::control::payloads::EXCERPT_BYTES_MAX;
+
+/// The bounds of an offer. The upper ones are the node's limits, less room for the topic.
+const LINES_MIN: usize = 256;
+const LINES_MAX: usize = 16_384;
+const BYTES_MIN: usize = 256 << 10;
+const BYTES_MAX: usize = FRAME_BYTES_MAX as usize - 1_024;
+/// An upper bound on the encoded length of a text's length.
+const PREFIX_BYTES: usize = 9;
+
+#[derive(Debug)]
+pub(super) struct Backlog {
+    /// Each line with its 1-based number.
+    lines: VecDeque<(u64, String)>,
+    bytes: usize,
+    offer_lines: usize,
+    offer_bytes: usize,
+}
+
+impl Default for Backlog {
+    fn default() -> Self {
+        Self { lines: VecDeque::new(), bytes: 0, offer_lines: LINES_MIN, offer_bytes: BYTES_MIN }
+    }
+}
+
+impl Backlog {
+    pub(super) fn extend(&mut self, lines: Vec<(u64, String)>) {
+        self.bytes += lines.iter().map(|(_, text)| cost(text)).sum::<usize>();
+        self.lines.extend(lines);
+    }
+
+    /// Whether it has enough for the next offer.
+    pub(super) fn is_full(&self) -> bool {
+        self.lines.len() >= self.offer_lines || self.bytes >= self.offer_bytes
+    }
+
+    pub(super) fn first(&self) -> Option<&(u64, String)> {
+        self.lines.front()
+    }
+
+    /// The leading short lines that go into one request. Empty if the first line is large.
+    pub(super) fn offer(&self) -> Vec<String> {
+        let mut bytes = 0;
+        let texts = self.lines.iter().map(|(_, text)| text).take(self.offer_lines);
+        let fitting = texts.take_while(|text| {
+            bytes += cost(text);
+            text.len() <= EXCERPT_BYTES_MAX && bytes <= self.offer_bytes
+        });
+        fitting.cloned().collect()
+    }
+
+    /// Removes the accepted lines, and sizes the next offer by them.
+    pub(super) fn on_accepted(&mut self, accepted: usize, offered: usize) {
+        let accepted = accepted.min(self.lines.len());
+        let bytes: usize = self.lines.drain(..accepted).map(|(_, text)| cost(&text)).sum();
+        self.bytes -= bytes;
+        let (lines, bytes) = match accepted < offered {
+            true => (accepted, bytes),
+            false => (self.offer_lines.max(2 * accepted), self.offer_bytes.max(2 * bytes)),
+        };
+        self.offer_lines = lines.clamp(LINES_MIN, LINES_MAX);
+        self.offer_bytes = bytes.clamp(BYTES_MIN, BYTES_MAX);
+    }
+}
+
+fn cost(text: &str) -> usize {
+    text.len() + PREFIX_BYTES
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The size of each offer to a node that takes at most `window` lines at a time.
+    fn offers(lines: usize, bytes: usize, window: usize) -> Vec<usize> {
+        let (mut backlog, mut sizes) = (Backlog::default(), Vec::new());
+        backlog.extend(vec![(1, "x".repeat(bytes)); lines]);
+        while backlog.first().is_some() {
+            let offered = backlog.offer().len();
+            backlog.on_accepted(offered.min(window), offered);
+            sizes.push(offered);
+        }
+        sizes
+    }
+
+    #[test]
+    fn offers_grow_to_the_limits_of_a_request_only_if_the_node_takes_them() {
+        assert_eq!(offers(60_000, 10, usize::MAX).into_iter().max(), Some(LINES_MAX));
+        assert_eq!(offers(100, EXCERPT_BYTES_MAX, usize::MAX).into_iter().max(), Some(15));
+        assert_eq!(offers(5_000, 10, 100).into_iter().max(), Some(LINES_MIN));
+    }
+}

@@ -1,0 +1,31 @@
+//! Explains why a node did not take a message that is valid.
+
+use gossip_node::StorageFailure;
+use gossip_protocol::NodeId;
+
+use crate::cli::Error;
+
+/// The node held the message until `--timeout`.
+pub(super) fn held(node: NodeId, what: &str) -> Error {
+    Error::failed(
+        format!("node {node} did not accept {what} within --timeout"),
+        "senders are held for a slow peer, or the node is busy; it was not sent",
+        "send it again, or allow more time; `gossip status` names any slow peer",
+    )
+}
+
+/// The node cannot write to its data directory.
+pub(super) fn unsaved(node: NodeId, what: &str, failure: &StorageFailure) -> Error {
+    let remedy = "free disk space or repair the disk, or send from another node";
+    if !failure.was_relayed {
+        let why = format!("{failure}; it was not sent");
+        return Error::failed(format!("node {node} did not accept {what}"), why, remedy);
+    }
+    Error::failed(
+        format!("node {node} relayed {what}, but could not save it"),
+        failure.to_string(),
+        format!(
+            "{remedy}; it is lost only if all its holders crash, and resending may duplicate it"
+        ),
+    )
+}

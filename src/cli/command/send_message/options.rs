@@ -1,0 +1,51 @@
+//! The options that apply to a text, to lines and to a file alike.
+
+use std::time::Duration;
+
+use gossip_node::control::payloads::PayloadClient;
+use gossip_node::runtime::clock;
+use gossip_protocol::{Monotonic, NodeId, Topic};
+
+use crate::cli::Error;
+use crate::cli::args::{self, timeout};
+use crate::network::Record;
+
+#[derive(Debug, clap::Args)]
+pub(super) struct Options {
+    /// Maximum copies that a node sends on each link, 1 to 16
+    #[arg(short, long, value_name = "R", default_value_t = 1, value_parser = args::relays())]
+    pub(super) relays: u8,
+    /// Topic by which followers filter, up to 255 bytes [default: none]
+    #[arg(long, value_name = "T")]
+    topic: Option<Topic>,
+    /// Return only once K other nodes hold the message
+    #[arg(long, value_name = "K", value_parser = args::integer::<u64>(1..))]
+    pub(super) replicas: Option<u64>,
+    /// Fail unless accepted and confirmed in this time [default: 10s to confirm, otherwise none]
+    #[arg(long, value_name = "TIME", value_parser = timeout::parse)]
+    pub(super) timeout: Option<Duration>,
+}
+
+impl Options {
+    /// Connects to a node, and fails if its release lacks one of the options.
+    pub(super) fn connect(&self, record: &Record, node: NodeId) -> Result<PayloadClient, Error> {
+        let mut client = record.connect_with(node, PayloadClient::connect)?;
+        let topic = self.topic.clone().unwrap_or_default();
+        let used = [("--topic", !topic.is_empty()), ("--replicas", self.replicas.is_some())];
+        let used: Vec<&str> = used.iter().filter(|it| it.1).map(|it| it.0).collect();
+        if !client.supports_any_payload() && !used.is_empty() {
+            return Err(Error::failed(
+                format!("cannot send from node {node} with {}", used.join(" and ")),
+                "it runs an older release, which does not support that; nothing was sent",
+                "restart the node with this release, or send from another node",
+            ));
+        }
+        client.set_topic(topic);
+        Ok(client)
+    }
+
+    /// Whether `--timeout` has passed since `began`.
+    pub(super) fn is_over(&self, began: Monotonic) -> bool {
+        self.timeout.is_some_and(|timeout| clock::monotonic().since(began) >= timeout)
+    }
+}
