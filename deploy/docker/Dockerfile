@@ -1,8 +1,9 @@
 # An image that contains only the program. `scripts/image` builds it from a context with a
-# statically linked `gossip` and an empty directory `keys`. See docs/deployment.md.
+# statically linked `gossip` and an empty directory `empty`. See docs/deployment.md.
 FROM scratch
-# A new volume that is mounted here inherits this owner.
-COPY --chown=65532:65532 keys /keys
+# A new volume that is mounted at one of these inherits its owner.
+COPY --chown=65532:65532 empty /keys
+COPY --chown=65532:65532 empty /data
 COPY gossip /gossip
 ENV PATH=/
 USER 65532:65532

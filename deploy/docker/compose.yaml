@@ -16,7 +16,9 @@ services:
       # The service's name resolves to all of its containers.
       GOSSIP_JOIN: node
       GOSSIP_KEY_FILE: /keys/cluster.key
-    volumes: ["keys:/keys:ro"]
+      GOSSIP_DATA_DIR: /data
+    # Each container gets a volume of its own at /data, which Compose keeps when it recreates it.
+    volumes: ["keys:/keys:ro", /data]
     restart: unless-stopped
     logging:
       # The node prints a line for each message.

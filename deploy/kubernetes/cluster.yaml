@@ -1,4 +1,5 @@
-# A cluster as a StatefulSet. It needs a Secret with the key; see docs/deployment.md.
+# A cluster as a StatefulSet. It needs a Secret with the key and a default storage class; see
+# docs/deployment.md.
 #
 #   gossip new-key cluster.key
 #   kubectl create secret generic gossip --from-file=cluster.key
@@ -26,7 +27,7 @@ spec:
   serviceName: gossip
   replicas: 5
   podManagementPolicy: Parallel
-  # Messages are kept in memory, so a replaced pod gets time to fetch them before the next stops.
+  # A replaced pod gets time to fetch what it missed before the next one stops.
   minReadySeconds: 10
   selector:
     matchLabels: { app.kubernetes.io/name: gossip }
@@ -51,6 +52,7 @@ spec:
           env:
             - { name: GOSSIP_JOIN, value: gossip }
             - { name: GOSSIP_KEY_FILE, value: /keys/cluster.key }
+            - { name: GOSSIP_DATA_DIR, value: /data }
             - { name: GOSSIP_METRICS, value: "0.0.0.0:9100" }
           ports:
             - { name: gossip, containerPort: 7000, protocol: UDP }
@@ -72,10 +74,16 @@ spec:
             capabilities: { drop: [ALL] }
           volumeMounts:
             - { name: key, mountPath: /keys, readOnly: true }
+            - { name: data, mountPath: /data }
       volumes:
         - name: key
           # The file belongs to root and to the fsGroup.
           secret: { secretName: gossip, defaultMode: 0440 }
+  volumeClaimTemplates:
+    - metadata: { name: data }
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources: { requests: { storage: 1Gi } }
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

@@ -48,6 +48,8 @@ class Project:
         self.command += [f"--file={override}"]
         self.lab = lab
         self.network = f"{lab.name}_default"
+        # Compose leaves the volumes of the containers that it removes when scaling down.
+        self.volumes: set[str] = set()
 
     def compose(self, *words: str) -> str:
         return run(*self.command, *words, env={"IMAGE": self.lab.image}, timeout_s=3 * PATIENCE_S)
@@ -62,6 +64,7 @@ class Project:
         self.compose("up", "--detach", "--scale", f"node={count}")
         nodes = self.nodes()
         check(len(nodes) == count, f"expected {count} containers: {nodes}")
+        self.volumes.update(mount["Name"] for node in inspect(*nodes) for mount in node["Mounts"])
         return nodes
 
 
@@ -127,7 +130,7 @@ def check_hardened(node: str) -> None:
     [container] = inspect(node)
     check(container["HostConfig"]["ReadonlyRootfs"], "the root is writable")
     check(container["Config"]["User"] == "65532:65532", "the node does not run as its own user")
-    [volume] = container["Mounts"]
+    [volume] = (mount for mount in container["Mounts"] if mount["Destination"] == "/keys")
     key = run("stat", "--format=%a %u", f"{volume['Source']}/cluster.key")
     check(key == "600 65532", f"the key has mode and owner {key}")
 
@@ -198,6 +201,11 @@ def exercise(project: Project) -> None:
     check(not any(restarts), f"nodes exited by themselves: {restarts}")
     step(f"all {stream.sent} messages are on all five nodes")
 
+    step("the messages survive a kill of the whole cluster")
+    run("docker", "kill", *nodes)
+    run("docker", "start", *nodes)
+    stream.check_delivered(nodes, stream.sent)
+
     step("a cluster scaled down to one is ready")
     project.scale(1)
     eventually(lambda: run("docker", "exec", nodes[0], "gossip", "check-node"))
@@ -212,3 +220,4 @@ def test(lab: Lab) -> None:
         raise
     finally:
         project.compose("down", "--volumes", "--timeout", "1")
+        attempt("docker", "volume", "rm", *project.volumes)

@@ -148,7 +148,8 @@ class ControlPlane:
 
     def volume(self, volume: Any, group: int) -> Path:
         """Fills a directory with a Pod's volume, with the owners and modes that a kubelet sets."""
-        directory: Path = self.directory / f"volume-{volume['name']}"
+        claim = volume.get("persistentVolumeClaim", {}).get("claimName")
+        directory: Path = self.directory / f"volume-{claim or volume['name']}"
         if directory.exists():
             return directory
         files, mode = {}, 0
@@ -161,7 +162,7 @@ class ControlPlane:
             files = {name: text.encode() for name, text in data.items()}
             mode = source["defaultMode"]
         else:
-            self.get("persistentvolumeclaim", volume["persistentVolumeClaim"]["claimName"])
+            self.get("persistentvolumeclaim", claim)
         directory.mkdir()
         os.chown(directory, 0, group)
         directory.chmod(0o2775)

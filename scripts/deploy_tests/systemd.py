@@ -186,6 +186,7 @@ def exercise(deb: Host, tarball: Host, key: str) -> None:
     deb.await_state("alice", "gossip-node@4", ActiveState="failed", NRestarts=0)
     deb.await_state("root", "gossip", ActiveState="active", NRestarts=1)
     await_members(deb, ["deb", "user-1", "user-2"])
+    deb.run("root", "install /var/lib/gossip/gossip.redb /tmp/backup")
     deb.write("root", "/etc/gossip/node.env", "GOSSIP_JOIN=seeds\nGOSSIP_KEY_FILE=/missing\n")
     deb.run("root", "systemctl restart gossip")
     deb.await_state("root", "gossip", ActiveState="failed", ExecMainStatus=2, NRestarts=0)

@@ -277,7 +277,7 @@ mod tests {
             "suspect-after=5",
             "suspect-after=0s",
             "suspect-after=-1s",
-            "suspect-after=1h",
+            "suspect-after=1w",
             "suspect-after=infs",
             "suspect-after=nans",
             "probes=5000000000",

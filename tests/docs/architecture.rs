@@ -33,7 +33,7 @@ const PROGRAM: [(&str, &[&str]); 6] = [
 ];
 
 /// The same for the protocol. Only `node` connects membership, broadcast and aggregation.
-const PARTS: [(&str, &[&str]); 11] = [
+const PARTS: [(&str, &[&str]); 12] = [
     ("time", &[]),
     ("ids", &["time"]),
     ("config", &["ids"]),
@@ -42,6 +42,7 @@ const PARTS: [(&str, &[&str]); 11] = [
     ("effects", &["config", "datagram", "ids", "report", "time"]),
     ("membership", &["config", "datagram", "effects", "ids", "report", "time"]),
     ("broadcast", &["config", "datagram", "effects", "ids", "report", "time"]),
+    ("subscription", &["broadcast", "ids", "report", "time"]),
     ("capabilities", &["datagram", "effects", "ids", "time"]),
     ("survey", &["capabilities", "datagram", "effects", "ids", "report", "time"]),
     ("aggregation", &["datagram", "effects", "ids", "report", "time"]),

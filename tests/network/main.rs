@@ -8,6 +8,7 @@ mod harness;
 mod cluster;
 mod commands;
 mod consistency;
+mod durability;
 mod faults;
 mod files;
 mod hosts;

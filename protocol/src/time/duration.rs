@@ -4,11 +4,11 @@ use std::time::Duration;
 
 /// The text is not a duration; see [`parse_duration`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("expected a duration in us, ms, s or min, such as 250ms or 1.5s")]
+#[error("expected a duration in us, ms, s, min, h or d, such as 250ms or 1.5s")]
 #[non_exhaustive]
 pub struct ParseDurationError;
 
-/// Parses a decimal number followed by `us`, `ms`, `s` or `min`. Callers check the range.
+/// Parses a decimal number followed by `us`, `ms`, `s`, `min`, `h` or `d`. Callers check the range.
 ///
 /// ```
 /// # use std::time::Duration;
@@ -26,6 +26,8 @@ pub fn parse_duration(text: &str) -> Result<Duration, ParseDurationError> {
         "ms" => 1e-3,
         "s" => 1.0,
         "min" => 60.0,
+        "h" => 3_600.0,
+        "d" => 86_400.0,
         _ => return Err(ParseDurationError),
     };
     let number: f64 = number.parse().map_err(|_| ParseDurationError)?;
@@ -44,7 +46,9 @@ mod tests {
         let mut rng = Xoshiro256PlusPlus::seed_from_u64(1);
         for _ in 0..10_000 {
             let us = rng.next_u64() % 86_400_000_000;
-            for (unit, scale) in [("us", 1.0), ("ms", 1e3), ("s", 1e6), ("min", 6e7)] {
+            for (unit, scale) in
+                [("us", 1.0), ("ms", 1e3), ("s", 1e6), ("min", 6e7), ("h", 3.6e9), ("d", 8.64e10)]
+            {
                 let text = format!("{}{unit}", us as f64 / scale);
                 assert_eq!(parse_duration(&text), Ok(Duration::from_micros(us)), "{text}");
             }
@@ -53,7 +57,7 @@ mod tests {
 
     #[test]
     fn invalid_durations_are_rejected() {
-        for text in ["", "5", "ms", "-1s", "1h", "1e9s", "infs", "é1s", "99999999999999999999s"] {
+        for text in ["", "5", "ms", "-1s", "1w", "1e9s", "infs", "é1s", "99999999999999999999s"] {
             assert_eq!(parse_duration(text), Err(ParseDurationError), "{text}");
         }
     }

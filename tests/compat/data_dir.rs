@@ -1,0 +1,42 @@
+//! A data directory of each format still opens whole.
+
+use std::fs::{self, File};
+use std::time::Duration;
+
+use flate2::read::GzDecoder;
+use gossip_node::{Builder, Item, Key, NodeId, StartAt};
+
+use crate::harness::Lab;
+
+/// `stored/README.md` says how it was made.
+const FORMAT_1: &[u8] = include_bytes!("stored/data-dir-1.redb.gz");
+
+#[test]
+fn format_1_has_its_identity_messages_marks_and_evicted_ids() {
+    let lab = Lab::new();
+    let path = lab.directory().join("data");
+    fs::create_dir(&path).unwrap();
+    File::create(path.join("gossip-format-1")).unwrap();
+    let mut database = File::create(path.join("gossip.redb")).unwrap();
+    std::io::copy(&mut GzDecoder::new(FORMAT_1), &mut database).unwrap();
+
+    // With a number and no seed, the node contacts none of the stored peers.
+    let builder = Builder::new(Key([1; 32])).listen(([127, 0, 0, 1], 0).into());
+    let node = builder.number(NodeId(7)).data_dir(&path).spawn().unwrap();
+    let status = node.status().unwrap();
+    assert_eq!((status.messages, status.unread, status.known_messages), (32, 3, 43));
+
+    let mut reader = node.reader(None, StartAt::Beginning).unwrap();
+    let items = reader.read(Duration::from_secs(60)).unwrap().items;
+    let [Item::Gap(gap), .., Item::Message(topical), Item::Message(large), Item::Message(relayed)] =
+        &items[..]
+    else {
+        panic!("{items:?}")
+    };
+    assert_eq!((gap.first.to_string(), gap.count(), items.len()), ("7.1@5".into(), 11, 33));
+    assert_eq!((topical.topic.as_str(), &topical.payload[..]), ("fruit", "äpple".as_bytes()));
+    assert_eq!(large.payload, [0xff; 100_000]);
+    assert_eq!((relayed.id.to_string(), &relayed.payload[..]), ("8.1@6".into(), &b"relayed"[..]));
+    assert!(topical.stamp < large.stamp && large.stamp < relayed.stamp);
+    assert!(node.send("", "next").unwrap().origin.incarnation > 5);
+}

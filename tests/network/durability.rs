@@ -1,0 +1,81 @@
+//! Nodes with a data directory, and what a stopping node does with messages that only it has.
+
+use std::process::{Child, Stdio};
+
+use gossip_node::control::Token;
+use gossip_node::control::payloads::PayloadClient;
+use rustix::process::Signal;
+
+use crate::harness::{Lab, Lines, PATIENCE, signal};
+
+mod crashes;
+mod directories;
+mod handover;
+
+/// A `run-node` process, which is killed when it is dropped.
+struct Running {
+    child: Child,
+    log: Lines,
+}
+
+impl Running {
+    fn pid(&self) -> i32 {
+        i32::try_from(self.child.id()).unwrap()
+    }
+
+    /// Waits for the end, and returns the exit code and the rest of the log.
+    fn finish(mut self) -> (Option<i32>, String) {
+        let log = self.log.rest().join("\n");
+        (self.child.wait().unwrap().code(), log)
+    }
+
+    fn stop(self) -> (Option<i32>, String) {
+        signal(self.pid(), Signal::TERM);
+        self.finish()
+    }
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}
+
+fn lab() -> Lab {
+    let lab = Lab::new();
+    lab.ok("new-key my.key");
+    lab
+}
+
+fn addr(lab: &Lab, host: u16) -> String {
+    format!("127.0.0.1:{}", lab.ports_origin() + host)
+}
+
+fn command_line(lab: &Lab, host: u16, options: &str) -> String {
+    format!("run-node --key-file my.key --listen {} {options}", addr(lab, host))
+}
+
+/// Starts a node on the port for `host`, and waits until it listens.
+fn start(lab: &Lab, host: u16, options: &str) -> Running {
+    let mut command = lab.command(&command_line(lab, host, options));
+    let mut child = command.stdout(Stdio::null()).spawn().unwrap();
+    let log = Lines::of(child.stderr.take().unwrap());
+    let mut running = Running { child, log };
+    running.log.until("the start", |line| line.contains(" listens on "));
+    running
+}
+
+/// Returns a function that connects to the node of a host.
+fn connector(lab: &Lab) -> impl Fn(u16) -> Option<PayloadClient> + Copy + Send + use<> {
+    let token = Token::of(&gossip_node::read_key(lab.directory().join("my.key")).unwrap());
+    let origin = lab.ports_origin();
+    move |host| {
+        PayloadClient::connect(([127, 0, 0, 1], origin + host).into(), &token, PATIENCE).ok()
+    }
+}
+
+fn texts(lab: &Lab, query: &str) -> Vec<String> {
+    let messages = lab.json(&format!("get-messages {query}"))["messages"].take();
+    messages.as_array().unwrap().iter().map(|it| it["text"].as_str().unwrap().to_owned()).collect()
+}

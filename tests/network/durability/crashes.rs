@@ -1,0 +1,129 @@
+//! SIGKILL at random moments loses no message whose id was returned.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
+use std::time::Duration;
+
+use gossip_node::control::payloads::PayloadClient;
+use gossip_protocol::{Cursor, Item, MessageId, StartAt};
+use rand::rngs::Xoshiro256PlusPlus;
+use rand::{RngExt, SeedableRng};
+use rustix::process::Signal;
+
+use super::{Running, addr, connector, lab, start};
+use crate::harness::{PATIENCE, pause, signal, wait_until};
+
+const ROUNDS: u32 = 200;
+const HOSTS: [u16; 3] = [1, 2, 3];
+/// Keeps the total within the retention limit.
+const MESSAGES_PER_HOST_MAX: usize = 25_000;
+const RETRY_AFTER: Duration = Duration::from_millis(2);
+
+type Texts = BTreeMap<MessageId, Vec<u8>>;
+
+/// Sends until `is_over`, and returns the messages whose ids it got.
+fn send(connect: impl Fn() -> Option<PayloadClient>, host: u16, is_over: &AtomicBool) -> Texts {
+    let (mut sent, mut client) = (Texts::new(), None);
+    for attempt in (0..).take_while(|_| !is_over.load(Ordering::Relaxed)) {
+        client = client.or_else(&connect);
+        let texts: Vec<String> = (0..3).map(|n| format!("{host} {attempt} {n}")).collect();
+        match client.as_mut().map(|client| client.send_texts(texts.clone(), 1)) {
+            Some(Ok((ids, _))) => {
+                sent.extend(ids.into_iter().zip(texts.into_iter().map(Vec::from)))
+            }
+            _ => client = None,
+        }
+        if sent.len() >= MESSAGES_PER_HOST_MAX {
+            break;
+        }
+        pause(RETRY_AFTER);
+    }
+    sent
+}
+
+/// A consumer that keeps only its cursor from one connection to the next.
+#[derive(Default)]
+struct Consumer {
+    cursor: Cursor,
+    received: Texts,
+}
+
+impl Consumer {
+    /// Reads until the connection breaks or `is_done`.
+    fn resume(&mut self, client: Option<PayloadClient>, is_done: impl Fn(&Self) -> bool) {
+        let start = StartAt::Cursor(self.cursor.clone());
+        let Some(Ok(Some(mut follower))) = client.map(|it| it.follow(None, &start)) else { return };
+        while !is_done(self)
+            && let Ok(batch) = follower.read()
+        {
+            for item in batch.items {
+                self.cursor.advance(&item);
+                if let Item::Message(message) = item {
+                    let before = self.received.insert(message.id, message.payload);
+                    assert!(before.is_none(), "{} came twice", message.id);
+                }
+            }
+        }
+    }
+
+    fn await_all(&mut self, connect: impl Fn() -> Option<PayloadClient>, sent: &Texts) {
+        let first_missing = |consumer: &Self| {
+            sent.iter().find(|(id, text)| consumer.received.get(id) != Some(text)).map(|it| *it.0)
+        };
+        wait_until("every message whose id was returned", PATIENCE, || {
+            let over = crossbeam_channel::after(Duration::from_secs(5));
+            self.resume(connect(), |it| first_missing(it).is_none() || over.try_recv().is_ok());
+            first_missing(self).map_or(Ok(()), |id| Err(format!("{id} is missing")))
+        });
+    }
+}
+
+#[test]
+fn kills_at_random_moments_lose_no_accepted_message_and_a_resumed_cursor_skips_none() {
+    let (lab, mut rng) = (lab(), Xoshiro256PlusPlus::seed_from_u64(1));
+    let seeds: String = HOSTS.map(|host| format!(" --join {}", addr(&lab, host))).concat();
+    // No node is down for this long, even on an overloaded machine.
+    let options = |host| format!("{host} --data-dir data-{host} --gap-timeout 1h {seeds}");
+    let mut nodes = BTreeMap::from(HOSTS.map(|host| (host, start(&lab, host, &options(host)))));
+    let (connect, is_over) = (connector(&lab), &AtomicBool::new(false));
+
+    let (sent, mut consumer) = thread::scope(|scope| {
+        let senders = HOSTS.map(|host| scope.spawn(move || send(|| connect(host), host, is_over)));
+        let consumer = scope.spawn(move || {
+            let mut consumer = Consumer::default();
+            while !is_over.load(Ordering::Relaxed) {
+                consumer.resume(connect(1), |_| is_over.load(Ordering::Relaxed));
+                pause(RETRY_AFTER);
+            }
+            consumer
+        });
+        let rounds = scope.spawn(|| {
+            for round in 1..=ROUNDS {
+                pause(Duration::from_micros(rng.random_range(0..120_000)));
+                let is_all = round == ROUNDS || rng.random_bool(0.3);
+                let victims = if is_all { &HOSTS[..] } else { &[HOSTS[rng.random_range(0..3)]] };
+                victims.iter().for_each(|host| signal(nodes[host].pid(), Signal::KILL));
+                let killed: Vec<Running> =
+                    victims.iter().filter_map(|it| nodes.remove(it)).collect();
+                drop(killed);
+                nodes.extend(victims.iter().map(|&host| (host, start(&lab, host, &options(host)))));
+            }
+        });
+        // Even if a round failed, the other threads must end.
+        let ended = rounds.join();
+        is_over.store(true, Ordering::Relaxed);
+        ended.unwrap();
+        let sent: Texts = senders.into_iter().flat_map(|sender| sender.join().unwrap()).collect();
+        (sent, consumer.join().unwrap())
+    });
+
+    let mut starts: Vec<_> = sent.keys().map(|id| id.origin).collect();
+    starts.dedup();
+    println!("{} messages from {} starts", sent.len(), starts.len());
+    assert!(starts.len() > 10, "too few nodes were sending when they were killed");
+    consumer.await_all(|| connect(1), &sent);
+    for host in HOSTS {
+        Consumer::default().await_all(|| connect(host), &sent);
+    }
+}

@@ -1,0 +1,148 @@
+//! What a data directory keeps, and which ones are refused.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use gossip_node::control::payloads::SendError;
+use gossip_protocol::{Item, StartAt};
+use rustix::process::{Pid, Resource, Rlimit, prlimit};
+
+use super::{addr, command_line, connector, lab, start, texts};
+use crate::harness::wait_for;
+
+fn snapshot(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+    let files = fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
+    files.map(|path| (path.clone(), fs::read(path).unwrap())).collect()
+}
+
+#[test]
+fn a_restarted_node_has_its_number_messages_and_read_marks_even_if_its_clock_went_back() {
+    let lab = lab();
+    let node = start(&lab, 1, "--data-dir data --incarnation 9000000000000000");
+    let number = lab.json("show-network")["nodes"][0]["node"].take();
+    lab.ok("send-message local apple");
+    assert_eq!(texts(&lab, "local unread"), ["apple"]);
+    lab.ok("send-message local banana");
+    assert_eq!(node.stop().0, Some(0));
+
+    let _node = start(&lab, 1, "--data-dir data");
+    assert_eq!(lab.json("show-network")["nodes"][0]["node"], number);
+    assert_eq!(texts(&lab, "local read"), ["apple"]);
+    assert_eq!(texts(&lab, "local unread"), ["banana"]);
+    assert_eq!(lab.ok("send-message local cherry").trim(), format!("{number}.1@9000000000000001"));
+}
+
+#[test]
+fn a_restarted_node_rejoins_through_its_former_peers_if_the_seed_is_gone() {
+    let lab = lab();
+    let join = format!("--join {}", addr(&lab, 1));
+    let seed = start(&lab, 1, &format!("1 {join}"));
+    let _other = start(&lab, 2, &format!("2 {join}"));
+    let node = start(&lab, 3, &format!("3 {join} --data-dir data"));
+    lab.until("list-peers 3", |it| {
+        it["peers"].as_array().unwrap().iter().any(|it| it["node"] == 2 && it["state"] == "alive")
+    });
+    assert_eq!((seed.stop().0, node.stop().0), (Some(0), Some(0)));
+
+    // At another port, so that node 2 cannot find it.
+    let _node = start(&lab, 4, &format!("3 {join} --data-dir data"));
+    lab.ok("send-message 3 apple");
+    wait_for("the message", || texts(&lab, "2 all").contains(&"apple".into()));
+}
+
+#[test]
+fn evicted_messages_leave_the_directory_and_stay_known() {
+    let lab = lab();
+    let options = "1 --data-dir data --limit messages-max=100";
+    let node = start(&lab, 1, options);
+    lab.send_many(1, 1_000);
+    assert_eq!(node.stop().0, Some(0));
+
+    let _node = start(&lab, 1, "1 --data-dir data");
+    let mut follower =
+        connector(&lab)(1).unwrap().follow(None, &StartAt::Beginning).unwrap().unwrap();
+    let items = follower.read().unwrap().items;
+    assert!(matches!(items[0], Item::Gap(gap) if gap.count() == 900), "{:?}", items[0]);
+    assert_eq!(items.len(), 101);
+    assert_eq!(connector(&lab)(1).unwrap().delivery_status().unwrap().unwrap().gaps, 0);
+}
+
+#[test]
+fn messages_that_expire_while_the_node_is_down_are_evicted_when_it_starts() {
+    let lab = lab();
+    let node = start(&lab, 1, "1 --data-dir data --retention-age 30d");
+    lab.ok("send-message 1 apple");
+    assert_eq!(node.stop().0, Some(0));
+    let node = start(&lab, 1, "1 --data-dir data --retention-age 1ms");
+    wait_for("the message to expire", || texts(&lab, "1 all").is_empty());
+    assert_eq!(node.stop().0, Some(0));
+    let _node = start(&lab, 1, "1 --data-dir data");
+    assert!(texts(&lab, "1 all").is_empty());
+}
+
+#[test]
+fn a_full_disk_refuses_new_messages_while_relaying_goes_on() {
+    let lab = lab();
+    let peer = format!("--peer 2@{}", addr(&lab, 2));
+    let _ends = [1, 3].map(|host| start(&lab, host, &format!("{host} {peer}")));
+    let middle = start(&lab, 2, "2 --data-dir data");
+    // Writes beyond this limit fail as they do on a full disk.
+    let limit_files = |current| {
+        prlimit(Pid::from_raw(middle.pid()), Resource::Fsize, Rlimit { current, maximum: None })
+    };
+    let send = |text: &str| connector(&lab)(2).unwrap().send(text.as_bytes(), 1, &mut || true);
+    send("before").unwrap();
+    limit_files(Some(1)).unwrap();
+    assert!(matches!(send("unsaved"), Err(SendError::Storage(_))));
+    assert!(matches!(send("refused"), Err(SendError::Storage(failure)) if !failure.was_relayed));
+    lab.fails("send-message 2 refused");
+    lab.ok("send-message 1 relayed");
+    wait_for("the relayed message", || texts(&lab, "3 all").contains(&"relayed".into()));
+
+    limit_files(None).unwrap();
+    wait_for("the disk to be retried", || send("after").is_ok());
+    drop((middle, _ends));
+    let _middle = start(&lab, 2, "2 --data-dir data");
+    let mut kept = texts(&lab, "2 all");
+    kept.retain(|text| text != "unsaved");
+    assert_eq!(kept, ["before", "relayed", "after"]);
+}
+
+#[test]
+fn a_directory_that_cannot_be_used_is_refused_by_name_and_left_untouched() {
+    let lab = lab();
+    let directory = lab.directory().join("my-data");
+    let refuses = |options: &str, code| {
+        let before = snapshot(&directory);
+        let run = lab.run(&command_line(&lab, 2, &format!("{options} --data-dir my-data")));
+        assert_eq!(run.code, Some(code), "{run:?}");
+        assert!(run.stderr.contains("my-data"), "{run:?}");
+        assert!(snapshot(&directory) == before, "{run:?}");
+    };
+    let node = start(&lab, 1, "1 --data-dir my-data");
+    lab.ok("send-message 1 apple");
+    refuses("1", 1);
+    assert_eq!(node.stop().0, Some(0));
+    refuses("2", 2);
+
+    let [marker, newer, database] =
+        ["gossip-format-1", "gossip-format-2", "gossip.redb"].map(|name| directory.join(name));
+    fs::rename(&marker, &newer).unwrap();
+    refuses("1", 2);
+    fs::rename(&newer, &marker).unwrap();
+
+    let mut bytes = fs::read(&database).unwrap();
+    for at in 0..bytes.len() - 5 {
+        if &bytes[at..at + 5] == b"apple" {
+            bytes[at] = b'A';
+        }
+    }
+    fs::write(&database, bytes).unwrap();
+    refuses("1", 2);
+
+    fs::remove_dir_all(&directory).unwrap();
+    fs::create_dir(&directory).unwrap();
+    fs::write(directory.join("notes.txt"), "mine").unwrap();
+    refuses("1", 2);
+}

@@ -1,0 +1,50 @@
+//! A node that is stopped while it is the only one that has a message.
+
+use rustix::process::Signal;
+
+use super::{Running, addr, lab, start, texts};
+use crate::harness::{Lab, signal};
+
+/// Starts two linked nodes, cuts them apart, and has node 1 accept a message. Returns its id too.
+fn in_outage(lab: &Lab, options: &str) -> (Running, Running, String) {
+    let second = start(lab, 2, "2");
+    let first = start(lab, 1, &format!("1 --peer 2@{} {options}", addr(lab, 2)));
+    lab.ok("send-message 1 shared");
+    lab.until_messages(2, 1);
+    lab.until("list-peers 1", |it| it["peers"][0]["in_flight"] == 0);
+    lab.ok("partition-network 1 2");
+    (first, second, lab.ok("send-message 1 unshared").trim().to_owned())
+}
+
+#[test]
+fn a_message_accepted_during_an_outage_is_handed_over_before_the_node_exits() {
+    let lab = lab();
+    let (mut first, _second, _) = in_outage(&lab, "--handover-timeout 1h");
+    signal(first.pid(), Signal::TERM);
+    first.log.until("the suspicion", |line| line.contains("silent"));
+    lab.fails("send-message 1 late");
+    // The node exits as soon as it can, so it may not answer this.
+    lab.run("heal-network");
+    assert_eq!(first.finish().0, Some(0));
+    assert_eq!(texts(&lab, "2 all"), ["shared", "unshared"]);
+}
+
+#[test]
+fn a_node_that_cannot_hand_over_names_the_messages_and_exits_with_1() {
+    let lab = lab();
+    let (first, _second, id) = in_outage(&lab, "--handover-timeout 200ms");
+    let (code, log) = first.stop();
+    assert_eq!(code, Some(1), "{log}");
+    assert!(log.contains(&id) && !log.contains(&id.replacen("1.2", "1.1", 1)), "{log}");
+}
+
+#[test]
+fn with_a_data_directory_the_message_is_delivered_after_the_next_start() {
+    let lab = lab();
+    let options = "--handover-timeout 200ms --data-dir data";
+    let (first, _second, _) = in_outage(&lab, options);
+    assert_eq!(first.stop().0, Some(0));
+    let _first = start(&lab, 1, &format!("1 --peer 2@{} {options}", addr(&lab, 2)));
+    lab.ok("heal-network");
+    lab.until_messages(2, 2);
+}
