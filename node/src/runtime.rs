@@ -429,10 +429,8 @@ impl Runtime {
         self.readers.serve(now, &self.node);
         #[cfg(feature = "storage")]
         if let Some(journal) = &mut self.journal {
-            let is_about_identity = |event: &Event| {
-                matches!(event, Event::PeerAlive { .. } | Event::IncarnationRaised { .. })
-            };
-            if events.iter().any(is_about_identity) {
+            // Not every new neighbour has an event, so the journal also checks periodically.
+            if events.iter().any(|event| matches!(event, Event::IncarnationRaised { .. })) {
                 journal.update_identity(&self.node);
             }
             journal.serve(now.monotonic, &mut self.node, &mut self.admission);

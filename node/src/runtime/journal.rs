@@ -22,7 +22,7 @@ use crate::storage::{Batch, DataDir, Identity, StorageError};
 
 /// How long changes that no sender waits for may accumulate. Peers have them too.
 const LAZY_INTERVAL: Duration = Duration::from_millis(100);
-/// The interval between attempts after a failure, and between deletions of a few messages.
+/// The interval between attempts after a failure, deletions of a few messages, and checks of the peers.
 const SLOW_INTERVAL: Duration = Duration::from_secs(1);
 /// Evicted messages are deleted at once if they exceed this fraction of the retained ones.
 const PRUNE_DIVISOR: u64 = 8;
@@ -46,6 +46,7 @@ pub(super) struct Journal {
     pruned_at: Monotonic,
     identity: Identity,
     is_identity_saved: bool,
+    identity_checked_at: Monotonic,
     /// The read marks that are not on disk.
     read: BTreeSet<u64>,
     /// The replies, each with the index that `saved` must reach.
@@ -74,6 +75,7 @@ impl Runtime {
             pruned_at: Monotonic(0),
             identity,
             is_identity_saved: true,
+            identity_checked_at: Monotonic(0),
             read: BTreeSet::new(),
             replies: VecDeque::new(),
             error: None,
@@ -137,6 +139,10 @@ impl Journal {
             admission.storage_error.clone_from(&self.error);
         }
         self.send_replies();
+        if self.identity_checked_at + SLOW_INTERVAL <= now {
+            self.identity_checked_at = now;
+            self.update_identity(node);
+        }
         if self.deadline(node).is_some_and(|due| due <= now) {
             self.start(now, node);
         }

@@ -74,6 +74,10 @@ impl Runtime {
             let now = self.clock.now();
             tracing::info!("leaving the network");
             self.admission.is_leaving = true;
+            #[cfg(feature = "storage")]
+            if let Some(journal) = &mut self.journal {
+                journal.update_identity(&self.node);
+            }
             self.node.hand_over(now);
             self.state = State::HandingOver { until: now.monotonic + self.handover_timeout };
             self.check_handover(now);
