@@ -377,6 +377,7 @@ impl Runtime {
             self.admission.open(now, &mut self.node);
             self.replica_waits.serve(now, &mut self.node);
             self.check_handover(now);
+            self.expire_former_peers(now);
             if self.node.deadline().is_some_and(|deadline| deadline <= now.monotonic) {
                 self.node.tick(now);
             }

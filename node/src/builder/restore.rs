@@ -36,6 +36,7 @@ impl Builder {
         let identity = Identity { node: config.node, incarnation: config.start.incarnation, peers };
 
         let mut runtime = self.bind_ports(&options, &cluster)?;
+        runtime.poll_former_peers();
         let saved = contents.first..contents.first + contents.messages.len() as u64;
         let (now, evicted) = (runtime.clock.now(), contents.evicted.as_deref());
         let restored = runtime.node.restore(now, evicted, contents.first, contents.messages);

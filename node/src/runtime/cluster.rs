@@ -1,14 +1,15 @@
 //! Runs a node as part of a cluster: seeds, surveys and drawn numbers.
 
 use std::io::{self, ErrorKind};
+use std::net::SocketAddr;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender, bounded};
 use gossip_protocol::{
-    ClusterOptions, Config, Faults, MessageInfo, MessageQuery, Node, NodeId, Now, Query, Start,
-    Survey, Which, incarnation_at,
+    ClusterOptions, Config, Faults, MessageInfo, MessageQuery, Monotonic, Node, NodeId, Now, Query,
+    Start, Survey, Which, incarnation_at,
 };
 use serde::{Deserialize, Serialize};
 use tracing::{error, warn};
@@ -59,6 +60,8 @@ pub(super) struct Cluster {
     pub(super) config: Config,
     /// Present while a node with seeds runs.
     resolver: Option<Resolver>,
+    /// The neighbours before a restart, and until when they are polled like seeds.
+    former_peers: Option<(Vec<SocketAddr>, Monotonic)>,
     redraws: usize,
     watchers: Vec<Sender<NodeId>>,
 }
@@ -95,6 +98,7 @@ impl Runtime {
             settings: cluster,
             config: options.config.clone(),
             resolver: None,
+            former_peers: None,
             redraws: 0,
             watchers: Vec::new(),
         }));
@@ -137,9 +141,38 @@ impl Runtime {
         self.update_seeds();
     }
 
+    /// Polls the initial sample like seeds, so that a restarted node rejoins at once even if it has
+    /// no live seed. That has a time limit, because a node with silent seeds is not ready, and its
+    /// former peers may be gone for good.
+    #[cfg(feature = "storage")]
+    pub(crate) fn poll_former_peers(&mut self) {
+        if let Some(cluster) = self.cluster.as_mut().filter(|it| !it.config.sample.is_empty()) {
+            let addrs = cluster.config.sample.iter().map(|peer| peer.addr).collect();
+            let until = self.clock.now().monotonic + cluster.config.timing.first_contact_timeout;
+            cluster.former_peers = Some((addrs, until));
+        }
+    }
+
+    /// Needs no deadline of its own: the polls wake the loop.
+    pub(super) fn expire_former_peers(&mut self, now: Now) {
+        if let Some(cluster) = &mut self.cluster
+            && cluster.former_peers.take_if(|(_, until)| *until <= now.monotonic).is_some()
+        {
+            if cluster.resolver.is_none() {
+                self.node.set_seeds(now, &[], false);
+            }
+            self.update_seeds();
+        }
+    }
+
     fn update_seeds(&mut self) {
-        if let Some(resolver) = self.cluster.as_ref().and_then(|it| it.resolver.as_ref()) {
-            self.node.set_seeds(self.clock.now(), &resolver.addrs(), resolver.has_unresolved());
+        if let Some(Cluster { resolver, former_peers, .. }) = self.cluster.as_deref()
+            && (resolver.is_some() || former_peers.is_some())
+        {
+            let mut addrs = resolver.as_ref().map(Resolver::addrs).unwrap_or_default();
+            addrs.extend(former_peers.iter().flat_map(|(addrs, _)| addrs));
+            let has_unresolved = resolver.as_ref().is_some_and(Resolver::has_unresolved);
+            self.node.set_seeds(self.clock.now(), &addrs, has_unresolved);
         }
         self.log.check_readiness(&self.node);
     }
