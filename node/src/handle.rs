@@ -81,6 +81,8 @@ struct Shared {
     queue: Arc<CommandQueue>,
     stopper: Stopper,
     addr: SocketAddr,
+    #[cfg(feature = "metrics")]
+    metrics_addr: Option<SocketAddr>,
     /// The socket loop's thread until it is joined, and its result after that.
     thread: Mutex<(Option<LoopThread>, Result<(), ShutdownError>)>,
 }
@@ -95,12 +97,21 @@ impl Runtime {
     /// Fails if the thread cannot be started.
     pub fn spawn(self) -> Result<Handle, runtime::Error> {
         let (queue, stopper, addr) = (Arc::clone(&self.queue), self.stopper(), self.local_addr());
+        #[cfg(feature = "metrics")]
+        let metrics_addr = self.metrics_addr();
         let thread =
             thread::Builder::new().name("gossip".into()).spawn(|| self.run(&mut |_, _| {}));
         let thread =
             thread.map_err(|error| runtime::Error::Io("start the node's thread", error))?;
         let thread = Mutex::new((Some(thread), Ok(())));
-        Ok(Handle(Arc::new(Shared { queue, stopper, addr, thread })))
+        Ok(Handle(Arc::new(Shared {
+            queue,
+            stopper,
+            addr,
+            #[cfg(feature = "metrics")]
+            metrics_addr,
+            thread,
+        })))
     }
 }
 
@@ -306,11 +317,19 @@ impl Handle {
         self.0.addr
     }
 
+    /// Returns where this host reaches the [metrics endpoint](crate::Builder::metrics), including
+    /// the assigned port if 0 was requested.
+    #[cfg(feature = "metrics")]
+    #[must_use]
+    pub fn metrics_addr(&self) -> Option<SocketAddr> {
+        self.0.metrics_addr
+    }
+
     /// Stops the node for all clones, and waits until it has released its port and data directory.
     ///
     /// The node first hands over the messages that no other node has, for up to the
     /// [handover timeout](crate::Builder::handover_timeout). Subscriptions end after the messages
-    /// that it has stored.
+    /// that it has stored, except those that still wait for an earlier one of their sender.
     ///
     /// # Errors
     ///

@@ -47,6 +47,14 @@ pub(crate) fn listen(
     Ok(Listening { ended, addr, thread: Some(thread) })
 }
 
+impl Listening {
+    /// Returns the address at which it can be reached from this host.
+    #[cfg(feature = "metrics")]
+    pub(crate) fn addr(&self) -> SocketAddr {
+        self.addr
+    }
+}
+
 impl Drop for Listening {
     fn drop(&mut self) {
         self.ended.store(true, Ordering::Release);

@@ -27,7 +27,6 @@ const COMMANDS_MAX: usize = 256;
 pub(super) type Command = Box<dyn FnOnce(&mut Runtime) + Send>;
 
 /// The sending side of the queue.
-#[derive(Debug)]
 pub(crate) struct CommandQueue {
     commands: Sender<Command>,
     /// A clone of the node's socket, until the loop stops.
@@ -39,6 +38,15 @@ pub(crate) struct CommandQueue {
     is_stopped: AtomicBool,
     /// The node after the loop has stopped, so that subscriptions can finish.
     stopped_node: Mutex<Option<Box<Node>>>,
+}
+
+/// Omits the stopped node, or logging a handle would print every retained payload.
+impl std::fmt::Debug for CommandQueue {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let mut fields = f.debug_struct("CommandQueue");
+        fields.field("addr", &self.addr).field("is_stopped", &self.is_stopped);
+        fields.finish_non_exhaustive()
+    }
 }
 
 /// The loop's side of the queue. Dropping it fails all waiting callers and releases the port.

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use super::command_queue::{CommandQueue, lock};
 use super::{Runtime, metrics};
-use crate::listener::{STACK_BYTES, listen, timed};
+use crate::listener::{Listening, STACK_BYTES, listen, timed};
 
 /// The most connections at a time: a few scrapers and probes. One more is closed at once.
 const CONNECTIONS_MAX: usize = 16;
@@ -49,6 +49,10 @@ impl Runtime {
         };
         lock(&self.exporters).push(listen("metrics", listener, on_connection)?);
         Ok(())
+    }
+
+    pub(crate) fn metrics_addr(&self) -> Option<SocketAddr> {
+        lock(&self.exporters).first().map(Listening::addr)
     }
 }
 
