@@ -1,0 +1,114 @@
+//! The map of the configuration example converges on real nodes.
+
+#[path = "../../examples/config_map/map.rs"]
+mod map;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use gossip_node::{Builder, Handle, NodeId};
+use map::ConfigMap;
+
+use crate::harness::*;
+
+const NODES: u32 = 10;
+/// Far fewer than are written, so that partitions and restarts cause gaps.
+const RETAINED: usize = 160;
+const LOSS: f64 = 0.1;
+
+struct Member {
+    node: Handle,
+    map: ConfigMap,
+}
+
+impl Member {
+    /// Every third clock is an hour ahead, and every third an hour behind.
+    fn start(builder: Builder, number: u32) -> Self {
+        let node = builder
+            .number(NodeId(number))
+            .links(4)
+            .clock_skew_secs([0, 3_600, -3_600][number as usize % 3])
+            .limits(retaining(RETAINED))
+            .gap_timeout(BRIEF)
+            .handover_timeout(Duration::ZERO)
+            .spawn()
+            .unwrap();
+        node.set_faults(vec![loss(LOSS, &[])]).unwrap();
+        Self { map: ConfigMap::new(node.clone()).unwrap(), node }
+    }
+}
+
+/// Polls the maps until they agree on all `keys`, and returns the values.
+#[track_caller]
+fn converge<'a>(members: &mut [Member], keys: &[&'a str]) -> BTreeMap<&'a str, String> {
+    let values = |member: &Member| -> BTreeMap<&str, String> {
+        keys.iter().filter_map(|key| Some((*key, member.map.get(key)?.to_owned()))).collect()
+    };
+    wait_until("the maps agree", || {
+        members.iter_mut().for_each(|member| member.map.poll(Duration::ZERO).unwrap());
+        let first = values(&members[0]);
+        first.len() == keys.len() && members.iter().all(|member| values(member) == first)
+    });
+    values(&members[0])
+}
+
+/// Sets a key and waits until all `members` have that value.
+#[track_caller]
+fn set_everywhere(members: &mut [Member], writer: usize, key: &str, value: &str) {
+    members[writer].map.set(key, value).unwrap();
+    wait_until("the write has won", || converge(members, &[key])[key] == value);
+}
+
+#[test]
+fn ten_maps_converge_under_loss_partitions_restarts_and_wrong_clocks() {
+    let mut members = vec![Member::start(builder(), 1)];
+    let joining = builder().join([members[0].node.local_addr()]);
+    let directory = TempDir::new();
+    let start = |number| match number {
+        3 => Member::start(joining.clone().data_dir(directory.path()), number),
+        _ => Member::start(joining.clone(), number),
+    };
+    members.extend((2..=NODES).map(start));
+    // A write wins over those that its node has seen, whichever clock is ahead.
+    for writer in 0..members.len() {
+        set_everywhere(&mut members, writer, "causal", &writer.to_string());
+    }
+
+    for (index, member) in members.iter().enumerate() {
+        let other_side = if index < 5 { (6, NODES) } else { (1, 5) };
+        member.node.set_faults(vec![loss(LOSS, &[]), loss(1.0, &[other_side])]).unwrap();
+    }
+    // Each side writes, and evicts its writes before the partition heals.
+    set_everywhere(&mut members[1..2], 0, "left", "set");
+    set_everywhere(&mut members[7..8], 0, "right", "set");
+    for (index, member) in members.chunks_mut(1).enumerate() {
+        member[0].map.set("contested", &index.to_string()).unwrap();
+        converge(member, &["contested"]);
+    }
+    std::thread::scope(|scope| {
+        for Member { node, .. } in &members {
+            scope.spawn(move || {
+                node.send_all("noise", &numbered(RETAINED + 1), &mut Vec::new()).unwrap();
+            });
+        }
+    });
+    for member in &members {
+        member.node.set_faults(vec![loss(LOSS, &[])]).unwrap();
+    }
+
+    // The stopped maps are lost, so let their writes reach the others first.
+    let keys = ["causal", "left", "right", "contested"];
+    converge(&mut members, &keys);
+    for number in [2, 3, 7] {
+        let index = number as usize - 1;
+        // Its last requests and answers may be lost, as in a crash.
+        let _ = members[index].node.shutdown();
+        members[0].map.set(&format!("while {number} is down"), "set").unwrap();
+        members[index] = start(number);
+    }
+    let keys = [&keys[..], &["while 2 is down", "while 3 is down", "while 7 is down"]].concat();
+    assert_eq!(converge(&mut members, &keys)["causal"], "9");
+    assert!(members[1].node.delivery_status().unwrap().gaps > 0, "recovery was not needed");
+    // Node 2 has restarted without a disk, and its clock is behind.
+    set_everywhere(&mut members, 1, "contested", "last");
+}

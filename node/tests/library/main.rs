@@ -1,0 +1,10 @@
+//! The library's public interface, on real nodes on loopback.
+
+#![expect(clippy::unwrap_used, reason = "a test may panic")]
+
+mod config_map;
+mod harness;
+mod options;
+mod sending;
+mod shutdown;
+mod subscriptions;

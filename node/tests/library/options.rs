@@ -1,0 +1,109 @@
+//! The builder's options, valid and invalid.
+
+use std::time::Duration;
+
+use gossip_node::protocol::{ConfigError, MemberState, Timing};
+use gossip_node::{Item, NodeId, SpawnError, StorageError, runtime};
+
+use crate::harness::*;
+
+#[test]
+fn invalid_options_are_refused_by_type() {
+    let error = |builder: gossip_node::Builder| builder.spawn().unwrap_err();
+    let seed = error(builder().join(["127.0.0.1:port"]));
+    assert!(matches!(seed, SpawnError::Seed(seed, _) if seed == "127.0.0.1:port"));
+    let number = error(builder().number(NodeId(0)));
+    assert!(matches!(number, SpawnError::Config(ConfigError::NodeZero)));
+    assert!(matches!(error(builder().limits(retaining(0))), SpawnError::Config(_)));
+    assert!(matches!(error(builder().links(1)), SpawnError::Cluster(_)));
+    assert!(matches!(error(builder().name("two\nlines")), SpawnError::Cluster(_)));
+
+    let node = builder().spawn().unwrap();
+    let seeds = error(builder().join([node.local_addr(); 65]));
+    assert!(matches!(seeds, SpawnError::Runtime(_)));
+}
+
+#[test]
+fn a_port_or_directory_in_use_is_refused_and_nothing_stays_locked() {
+    let [used, free] = [TempDir::new(), TempDir::new()];
+    let node = builder().data_dir(used.path()).spawn().unwrap();
+    let error = builder().data_dir(used.path()).spawn().unwrap_err();
+    assert!(matches!(error, SpawnError::Storage(StorageError::Locked { .. })), "{error}");
+
+    let error = builder().listen(node.local_addr()).data_dir(free.path()).spawn().unwrap_err();
+    assert!(matches!(error, SpawnError::Runtime(runtime::Error::PortTaken(_))), "{error}");
+    builder().data_dir(free.path()).spawn().unwrap();
+}
+
+#[test]
+fn extreme_durations_are_accepted() {
+    let long = Duration::MAX;
+    let [node, _peer] =
+        pair(builder().gap_timeout(long).retention_age(long).handover_timeout(long));
+    let mut reader = node.reader(None, gossip_node::StartAt::Beginning).unwrap();
+    node.send_timeout("", "one", long).unwrap();
+    node.send_confirmed("", "two", 1, long).unwrap();
+    assert_eq!(reader.read(long).unwrap().items.len(), 2);
+    node.shutdown().unwrap();
+}
+
+#[test]
+fn members_are_listed_by_name_beyond_the_seed() {
+    let seed = builder().name("a").spawn().unwrap();
+    let join = |name| builder().name(name).join([seed.local_addr()]).spawn().unwrap();
+    let others = ["b", "c", "d"].map(join);
+    wait_until("all members are listed", || {
+        let survey = others[2].members().unwrap();
+        let alive = survey.members.iter().filter(|member| member.state == MemberState::Alive);
+        let mut names: Vec<_> = alive.filter_map(|it| it.answer.clone()?.info.name).collect();
+        names.sort();
+        survey.is_complete() && names == ["a", "b", "c", "d"]
+    });
+}
+
+#[test]
+fn old_messages_are_evicted_and_stay_so_after_a_restart() {
+    let directory = TempDir::new();
+    let durable = builder().data_dir(directory.path());
+    let node = durable.clone().retention_age(BRIEF).spawn().unwrap();
+    let id = node.send("", "old").unwrap();
+    wait_until("the message is evicted", || node.status().unwrap().messages == 0);
+    node.shutdown().unwrap();
+
+    let node = durable.spawn().unwrap();
+    let item = node.subscribe("").unwrap().recv_timeout(TIMEOUT).unwrap();
+    assert!(matches!(item, Item::Gap(gap) if (gap.first, gap.last) == (id, id)), "{item:?}");
+}
+
+#[test]
+fn a_data_directory_keeps_the_number_the_messages_and_the_peers() {
+    let directory = TempDir::new();
+    let peer = builder().spawn().unwrap();
+    let durable = builder().data_dir(directory.path());
+    let node = durable.clone().join([peer.local_addr()]).spawn().unwrap();
+    let before = node.send_confirmed("t", "before", 1, TIMEOUT).unwrap();
+    wait_until("the nodes are linked", || neighbours(&node) == 1);
+    node.shutdown().unwrap();
+
+    // It has no seed now, a new port, no shuffle to fall back on, and a clock that has gone back.
+    let timing = Timing { shuffle_interval: 10 * TIMEOUT, ..Timing::default() };
+    let node = durable.timing(timing).clock_skew_secs(-3_600).spawn().unwrap();
+    assert!(node.delivery_status().unwrap().durable);
+    let subscription = node.subscribe("t").unwrap();
+    let after = node.send_confirmed("t", "after", 1, TIMEOUT).unwrap();
+    assert_eq!(after.origin.node, before.origin.node);
+    assert!(after.origin.incarnation > before.origin.incarnation);
+    let [first, second] = [(); 2].map(|()| next_message(&subscription));
+    assert_eq!([first.id, second.id], [before, after]);
+    assert!(first.stamp < second.stamp);
+}
+
+#[test]
+fn a_restarted_node_without_seeds_becomes_ready_although_its_peers_are_gone() {
+    let directory = TempDir::new();
+    let durable = builder().data_dir(directory.path());
+    drop(pair(durable.clone()));
+    let timing = Timing { first_contact_timeout: BRIEF, ..Timing::default() };
+    let node = durable.timing(timing).spawn().unwrap();
+    wait_until("it is ready", || node.info().unwrap().ready);
+}

@@ -1,0 +1,154 @@
+//! The send methods, and what they wait for.
+
+use std::collections::BTreeSet;
+use std::thread;
+use std::time::Duration;
+
+use gossip_node::protocol::Timing;
+use gossip_node::runtime::clock;
+use gossip_node::{Error, Handle, Limits, MessageId, Reader, Refused, Subscription};
+
+use crate::harness::*;
+
+#[test]
+fn clones_send_from_many_threads() {
+    fn is_shareable<T: Clone + Send + Sync + 'static>() {}
+    fn is_sendable<T: Send + 'static>() {}
+    is_shareable::<Handle>();
+    is_sendable::<(Subscription, Reader, Error)>();
+
+    let directory = TempDir::new();
+    let [node, peer] = pair(builder().data_dir(directory.path()));
+    let sent: BTreeSet<MessageId> = thread::scope(|scope| {
+        let threads = [(); 8].map(|()| {
+            let node = node.clone();
+            scope.spawn(move || [(); 10].map(|()| node.send("t", "x").unwrap()))
+        });
+        threads.into_iter().flat_map(|thread| thread.join().unwrap()).collect()
+    });
+    assert_eq!(sent.len(), 80);
+    let subscription = peer.subscribe("t").unwrap();
+    sent.into_iter().for_each(|id| assert_eq!(next_message(&subscription).id, id));
+}
+
+#[test]
+fn a_closed_window_refuses_times_out_or_blocks() {
+    // The peer must not be declared dead, which would open the window.
+    let timing = Timing { suspect_after: TIMEOUT, ..Timing::default() };
+    let patient = builder().timing(timing);
+    let node = patient.clone().spawn().unwrap();
+    let peer = patient.join([node.local_addr()]).spawn().unwrap();
+    node.send_confirmed("other", "linked", 1, TIMEOUT).unwrap();
+    let subscription = peer.subscribe("t").unwrap();
+    mute(&node);
+
+    let mut ids = Vec::new();
+    let error = loop {
+        match node.try_send("t", "fits") {
+            Ok(id) => ids.push(id),
+            Err(error) => break error,
+        }
+        assert!(ids.len() <= Limits::default().in_flight_max, "the window never closes");
+    };
+    assert!(matches!(error, Error::Refused(Refused::Full)), "{error}");
+
+    let start = clock::monotonic();
+    let error = node.send_timeout("t", "refused", BRIEF).unwrap_err();
+    assert!(matches!(error, Error::Refused(Refused::Full)), "{error}");
+    assert!(clock::monotonic().since(start) >= BRIEF);
+
+    let held_up = || node.status().unwrap().counters.limit_in_flight_held_up;
+    let before = held_up();
+    thread::scope(|scope| {
+        let sender = scope.spawn(|| node.send("t", "waits").unwrap());
+        wait_until("the sender waits", || held_up() > before);
+        node.set_faults(Vec::new()).unwrap();
+        ids.push(sender.join().unwrap());
+    });
+    for id in ids {
+        let message = next_message(&subscription);
+        assert_eq!(message.id, id);
+        assert_ne!(message.payload, b"refused");
+    }
+}
+
+#[test]
+fn a_burst_arrives_in_order_under_loss() {
+    let directory = TempDir::new();
+    for sender in [builder(), builder().data_dir(directory.path())] {
+        let [node, peer] = pair(sender);
+        node.set_faults(vec![loss(0.05, &[])]).unwrap();
+        let (subscription, payloads) = (peer.subscribe("t").unwrap(), numbered(5_000));
+        let mut ids = Vec::new();
+        node.send_all("t", &payloads, &mut ids).unwrap();
+        assert_eq!(ids.len(), payloads.len());
+        for (id, payload) in ids.into_iter().zip(payloads) {
+            let message = next_message(&subscription);
+            assert_eq!((message.id, message.payload), (id, payload.into_bytes()));
+        }
+    }
+}
+
+#[test]
+fn a_burst_stops_at_an_invalid_payload_and_returns_the_ids_before() {
+    let directory = TempDir::new();
+    for sender in [builder(), builder().data_dir(directory.path())] {
+        let (node, mut ids) = (sender.spawn().unwrap(), Vec::new());
+        let error = node.send_all("t", &["one", "two", "", "four"], &mut ids).unwrap_err();
+        assert!(matches!(error, Error::Refused(Refused::Empty)), "{error}");
+        assert_eq!((ids.len(), node.status().unwrap().messages), (2, 2));
+    }
+}
+
+#[test]
+fn invalid_messages_are_refused() {
+    let node = builder().spawn().unwrap();
+    let too_long = vec![0; Limits::default().message_bytes_max() + 1];
+    assert!(matches!(node.send("t", too_long), Err(Error::Refused(Refused::TooLong { .. }))));
+    assert!(matches!(node.try_send("t", ""), Err(Error::Refused(Refused::Empty))));
+    for topic in ["a\nb", &"t".repeat(256)] {
+        assert!(matches!(node.send(topic, "x"), Err(Error::Topic(_))));
+        assert!(matches!(node.subscribe(topic), Err(Error::Topic(_))));
+    }
+    assert_eq!(node.status().unwrap().messages, 0);
+}
+
+#[test]
+fn payloads_of_every_size_keep_their_topic() {
+    let (nodes, topic) = (line(3), "t".repeat(255));
+    let subscription = nodes[2].subscribe(&topic).unwrap();
+    for bytes in [1, 1_200, 1_201, 60_000, 60_001, Limits::default().message_bytes_max()] {
+        let payload: Vec<u8> = (0..bytes).map(|index| (index % 251) as u8).collect();
+        let id = nodes[0].send_confirmed(&topic, &payload, 1, TIMEOUT).unwrap();
+        let message = next_message(&subscription);
+        assert_eq!((message.id, message.topic.as_str()), (id, topic.as_str()));
+        assert!(message.payload == payload, "{bytes} bytes differ");
+    }
+}
+
+#[test]
+fn a_confirmed_send_counts_nodes_beyond_the_neighbours() {
+    let nodes = line(4);
+    for (count, replicas) in (1..).zip([1, 3]) {
+        nodes[0].send_confirmed("t", "x", replicas, TIMEOUT).unwrap();
+        for holder in &nodes[1..=replicas] {
+            assert_eq!(holder.status().unwrap().messages, count);
+        }
+    }
+}
+
+#[test]
+fn an_unconfirmed_message_is_named_and_keeps_spreading() {
+    let [node, peer] = pair(builder());
+    let error = node.send_confirmed("t", "x", 2, Duration::from_secs(2)).unwrap_err();
+    assert!(matches!(error, Error::Unconfirmed { replicas: 1, wanted: 2, .. }), "{error}");
+
+    mute(&node);
+    let Err(Error::Unconfirmed { id, replicas: 0, wanted: 1 }) =
+        node.send_confirmed("late", "x", 1, BRIEF)
+    else {
+        panic!("a muted node got a confirmation");
+    };
+    node.set_faults(Vec::new()).unwrap();
+    assert_eq!(next_message(&peer.subscribe("late").unwrap()).id, id);
+}

@@ -1,0 +1,112 @@
+//! What a stopping node hands over and reports. `tests/resources.rs` checks what it releases.
+
+use std::thread;
+use std::time::Duration;
+
+use gossip_node::{Error, Item, Refused, ShutdownError, StartAt};
+
+use crate::harness::*;
+
+#[test]
+fn subscriptions_end_after_what_was_stored() {
+    for is_dropped in [false, true] {
+        let (node, mut ids) = (builder().spawn().unwrap(), Vec::new());
+        let subscription = node.subscribe("t").unwrap();
+        let mut reader = node.reader(Some("t"), StartAt::Beginning).unwrap();
+        node.send_all("t", &numbered(2_000), &mut ids).unwrap();
+        if is_dropped {
+            drop(node)
+        } else {
+            node.shutdown().unwrap()
+        }
+
+        let id = |item| match item {
+            Item::Message(message) => message.id,
+            Item::Gap(gap) => panic!("missed {gap}"),
+        };
+        assert_eq!(subscription.map(id).collect::<Vec<_>>(), ids);
+        let read = std::iter::from_fn(|| reader.read(TIMEOUT)).flat_map(|batch| batch.items);
+        assert_eq!(read.map(id).collect::<Vec<_>>(), ids);
+    }
+}
+
+#[test]
+fn a_shutdown_stops_all_clones_and_wakes_those_that_wait() {
+    let node = builder().spawn().unwrap();
+    drop(node.clone());
+    let (clone, mut idle) = (node.clone(), node.subscribe("idle").unwrap());
+    thread::scope(|scope| {
+        let waiter = scope.spawn(|| clone.wait());
+        let subscriber = scope.spawn(|| idle.next());
+        let sender = scope.spawn(|| clone.send_confirmed("t", "x", 1, Duration::MAX));
+        wait_until("the message is accepted", || node.status().unwrap().messages == 1);
+        node.shutdown().unwrap();
+        assert_eq!(waiter.join().unwrap(), Ok(()));
+        assert_eq!(subscriber.join().unwrap(), None);
+        assert!(matches!(sender.join().unwrap(), Err(Error::Unconfirmed { .. })));
+    });
+    assert!(matches!(clone.send("t", "x"), Err(Error::Stopped)));
+    assert!(matches!(clone.subscribe("t"), Err(Error::Stopped)));
+    assert!(matches!(clone.members(), Err(Error::Stopped)));
+    assert_eq!(clone.shutdown(), Ok(()));
+}
+
+#[test]
+fn a_message_from_an_outage_is_handed_over_when_it_ends() {
+    let [node, peer] = pair(builder().handover_timeout(TIMEOUT));
+    mute(&node);
+    mute(&peer);
+    wait_until("the link is down", || neighbours(&node) + neighbours(&peer) == 0);
+    let id = node.send("t", "accepted during the outage").unwrap();
+    thread::scope(|scope| {
+        let stopping = scope.spawn(|| node.shutdown());
+        // An empty message is never accepted, so this changes nothing.
+        wait_until("the node is stopping", || {
+            matches!(node.send("t", ""), Err(Error::Refused(Refused::Leaving)))
+        });
+        peer.set_faults(Vec::new()).unwrap();
+        node.set_faults(Vec::new()).unwrap();
+        assert_eq!(stopping.join().unwrap(), Ok(()));
+    });
+    assert_eq!(next_message(&peer.subscribe("t").unwrap()).id, id);
+}
+
+#[test]
+fn a_message_sent_before_the_node_has_joined_is_handed_over_on_drop() {
+    let seed = builder().spawn().unwrap();
+    let node = builder().handover_timeout(TIMEOUT).join([seed.local_addr()]).spawn().unwrap();
+    let id = node.send("t", "x").unwrap();
+    drop(node);
+    assert_eq!(next_message(&seed.subscribe("t").unwrap()).id, id);
+}
+
+#[test]
+fn messages_that_cannot_be_handed_over_are_named() {
+    let [node, _peer] = pair(builder().handover_timeout(BRIEF));
+    node.send_confirmed("t", "safe", 1, TIMEOUT).unwrap();
+    mute(&node);
+    let ids = ["one", "two"].map(|payload| node.send("t", payload).unwrap());
+    let undelivered = Err(ShutdownError::Undelivered(ids.into()));
+    assert_eq!(node.shutdown(), undelivered);
+    assert_eq!(node.wait(), undelivered);
+}
+
+#[test]
+fn with_a_data_directory_they_are_delivered_after_the_next_start() {
+    let directory = TempDir::new();
+    let durable = builder().data_dir(directory.path());
+    let [node, peer] = pair(durable.clone().handover_timeout(BRIEF));
+    mute(&node);
+    let id = node.send("t", "x").unwrap();
+    node.shutdown().unwrap();
+    let _node = durable.join([peer.local_addr()]).spawn().unwrap();
+    assert_eq!(next_message(&peer.subscribe("t").unwrap()).id, id);
+}
+
+#[test]
+fn debug_output_omits_the_stored_messages() {
+    let node = builder().spawn().unwrap();
+    node.send("t", [b'x'; 10_000]).unwrap();
+    node.shutdown().unwrap();
+    assert!(format!("{node:?}").len() < 1_000);
+}

@@ -1,0 +1,154 @@
+//! What subscriptions and readers yield.
+
+use crossbeam_channel::select;
+use gossip_node::{Cursor, Handle, Item, MessageId, Reader, StartAt, Subscription};
+
+use crate::harness::*;
+
+#[test]
+fn a_subscription_has_its_topic_with_own_messages_and_marks_history() {
+    let [node, peer] = pair(builder());
+    let old = node.send("a", "old").unwrap();
+    let from_start = node.subscribe("a").unwrap();
+    let from_now = node.subscribe_from(Some("a"), StartAt::Now).unwrap();
+    let all = node.subscribe_from(None, StartAt::Now).unwrap();
+    let next = |subscription: &Subscription| {
+        let message = next_message(subscription);
+        (message.id, message.replayed)
+    };
+    assert_eq!(next(&from_start), (old, true));
+
+    let [other, plain, own] = ["b", "", "a"].map(|topic| node.send(topic, "new").unwrap());
+    assert_eq!([next(&from_start), next(&from_now)], [(own, false); 2]);
+    assert_eq!([(); 3].map(|()| next(&all).0), [other, plain, own]);
+    assert_eq!(next(&node.subscribe("").unwrap()), (plain, true));
+
+    let remote = peer.send("a", "remote").unwrap();
+    assert_eq!([next(&from_start).0, next(&from_now).0], [remote; 2]);
+}
+
+#[test]
+fn a_new_node_replays_history_in_causal_order_despite_wrong_clocks() {
+    let ahead = builder().clock_skew_secs(3_600).spawn().unwrap();
+    let joining = builder().join([ahead.local_addr()]);
+    let behind = joining.clone().clock_skew_secs(-3_600).spawn().unwrap();
+    let send = |node: &Handle| node.send_confirmed("t", "x", 1, TIMEOUT).unwrap();
+    let ids = [&ahead, &behind, &ahead, &behind, &behind, &ahead].map(send);
+
+    let new = joining.spawn().unwrap();
+    wait_until("it has the history", || new.status().unwrap().messages == 6);
+    let subscription = new.subscribe("t").unwrap();
+    let messages = ids.map(|_| next_message(&subscription));
+    assert!(messages.iter().all(|message| message.replayed));
+    assert!(messages.is_sorted_by_key(|message| message.stamp));
+    assert_eq!(messages.map(|message| message.id), ids);
+}
+
+#[test]
+fn subscriptions_work_with_select() {
+    let node = builder().spawn().unwrap();
+    let [a, b] = ["a", "b"].map(|topic| node.subscribe(topic).unwrap());
+    for topic in ["b", "a", "b"] {
+        node.send(topic, "x").unwrap();
+        let ready = select! {
+            recv(a) -> item => item.map(|_| "a"),
+            recv(b) -> item => item.map(|_| "b"),
+            default(TIMEOUT) => panic!("neither is ready"),
+        };
+        assert_eq!(ready, Ok(topic));
+    }
+}
+
+/// Checks that each of one sender's `ids` comes once and in order. Returns how many are in gaps.
+fn count_missed(subscription: &Subscription, mut ids: &[MessageId]) -> usize {
+    let mut missed = 0;
+    while !ids.is_empty() {
+        let (first, count) = match subscription.recv_timeout(TIMEOUT).unwrap() {
+            Item::Message(message) => (message.id, 1),
+            Item::Gap(gap) => {
+                missed += gap.count() as usize;
+                (gap.first, gap.count() as usize)
+            }
+        };
+        assert_eq!(first, ids[0]);
+        ids = &ids[count..];
+    }
+    missed
+}
+
+#[test]
+fn a_stalled_subscriber_gets_everything_that_is_retained() {
+    let [node, peer] = pair(builder());
+    let (stalled, mut ids) = (peer.subscribe("t").unwrap(), Vec::new());
+    node.send_all("t", &numbered(50_000), &mut ids).unwrap();
+    wait_until("the peer has all", || peer.status().unwrap().messages == 50_000);
+    assert_eq!(count_missed(&stalled, &ids), 0);
+}
+
+#[test]
+fn a_stalled_subscriber_gets_a_gap_for_what_was_evicted() {
+    let node = builder().limits(retaining(1_000)).spawn().unwrap();
+    let (stalled, mut ids) = (node.subscribe("t").unwrap(), Vec::new());
+    node.send_all("t", &numbered(5_000), &mut ids).unwrap();
+    // The subscription itself holds a batch of up to 512, and 64 more.
+    let missed = count_missed(&stalled, &ids);
+    assert!((4_000 - 512 - 64..=4_000).contains(&missed), "{missed}");
+}
+
+#[test]
+fn a_node_that_was_away_reports_what_is_no_longer_retained() {
+    let (node, mut ids) = (builder().limits(retaining(1_000)).spawn().unwrap(), Vec::new());
+    node.send_all("t", &numbered(3_000), &mut ids).unwrap();
+    let late = builder().gap_timeout(BRIEF).join([node.local_addr()]).spawn().unwrap();
+    assert_eq!(count_missed(&late.subscribe("t").unwrap(), &ids), 2_000);
+    assert_eq!(late.delivery_status().unwrap().gap_messages, 2_000);
+}
+
+/// Reads until the cursor has reached `last`, and returns the ids of the messages.
+fn read_to(reader: &mut Reader, cursor: &mut Cursor, last: MessageId) -> Vec<MessageId> {
+    let mut ids = Vec::new();
+    while !cursor.positions().any(|position| position.id == last) {
+        let batch = reader.read(TIMEOUT).unwrap();
+        assert!(!batch.is_empty(), "timed out");
+        for item in &batch.items {
+            let Item::Message(message) = item else { panic!("{item:?}") };
+            ids.push(message.id);
+            cursor.advance(item);
+        }
+        cursor.extend(batch.skipped);
+    }
+    ids
+}
+
+#[test]
+fn a_saved_cursor_resumes_after_a_restart_although_other_topics_were_evicted() {
+    let directory = TempDir::new();
+    let durable = builder().limits(retaining(100)).data_dir(directory.path());
+    let node = durable.clone().spawn().unwrap();
+    let mut reader = node.reader(Some("t"), StartAt::Beginning).unwrap();
+    assert!(reader.read(BRIEF).unwrap().is_empty());
+    let (handled, mut others) = (node.send("t", "handled").unwrap(), Vec::new());
+    node.send_all("other", &numbered(90), &mut others).unwrap();
+    let mut cursor = Cursor::default();
+    assert_eq!(read_to(&mut reader, &mut cursor, others[89]), [handled]);
+    let saved = serde_json::to_string(&cursor).unwrap();
+
+    let mut unhandled = Vec::new();
+    node.send_all("t", &numbered(95), &mut unhandled).unwrap();
+    node.shutdown().unwrap();
+
+    let node = durable.spawn().unwrap();
+    let mut cursor: Cursor = serde_json::from_str(&saved).unwrap();
+    let mut reader = node.reader(Some("t"), StartAt::Cursor(cursor.clone())).unwrap();
+    assert_eq!(read_to(&mut reader, &mut cursor, unhandled[94]), unhandled);
+}
+
+#[test]
+fn a_cursor_is_valid_at_another_node() {
+    let [node, peer] = pair(builder());
+    let (first, mut cursor) = (node.send("t", "first").unwrap(), Cursor::default());
+    read_to(&mut node.reader(None, StartAt::Beginning).unwrap(), &mut cursor, first);
+    let second = node.send("t", "second").unwrap();
+    let resumed = peer.subscribe_from(None, StartAt::Cursor(cursor)).unwrap();
+    assert_eq!(next_message(&resumed).id, second);
+}
