@@ -43,6 +43,8 @@ pub(super) struct Journal {
     /// The transaction in progress: what `saved` becomes, and the marks in it.
     writing: Option<(Range<u64>, Vec<u64>)>,
     written_at: Monotonic,
+    /// Since when changes have been waiting for a transaction.
+    unsaved_since: Option<Monotonic>,
     pruned_at: Monotonic,
     identity: Identity,
     is_identity_saved: bool,
@@ -72,6 +74,7 @@ impl Runtime {
             saved,
             writing: None,
             written_at: Monotonic(0),
+            unsaved_since: None,
             pruned_at: Monotonic(0),
             identity,
             is_identity_saved: true,
@@ -143,6 +146,9 @@ impl Journal {
             self.identity_checked_at = now;
             self.update_identity(node);
         }
+        if self.writing.is_none() && self.has_unsaved(node) {
+            self.unsaved_since.get_or_insert(now);
+        }
         if self.deadline(node).is_some_and(|due| due <= now) {
             self.start(now, node);
         }
@@ -158,11 +164,16 @@ impl Journal {
             () if !self.replies.is_empty() || backlog >= BATCH_MESSAGES as u64 => {
                 Some(Monotonic(0))
             }
-            () if backlog > 0 || !self.read.is_empty() || !self.is_identity_saved => {
-                Some(self.written_at + LAZY_INTERVAL)
+            // Writing at once would compete for the processor with the message that is being relayed.
+            () if self.has_unsaved(node) => {
+                Some(self.unsaved_since.unwrap_or_default() + LAZY_INTERVAL)
             }
             () => (stored.start > self.saved.start).then(|| self.pruned_at + SLOW_INTERVAL),
         }
+    }
+
+    fn has_unsaved(&self, node: &Node) -> bool {
+        node.stored().end > self.saved.end || !self.read.is_empty() || !self.is_identity_saved
     }
 
     fn start(&mut self, now: Monotonic, node: &Node) {
@@ -192,6 +203,8 @@ impl Journal {
         if !std::mem::replace(&mut self.is_identity_saved, true) {
             batch.identity = Some(self.identity.encode());
         }
+        // A backlog that did not fit is written next, without another wait.
+        self.unsaved_since.take_if(|_| saved.end == stored.end);
         (self.writing, self.written_at) = (Some((saved, batch.read.clone())), now);
         if self.batches.try_send(batch).is_err() {
             self.on_written(Err("the storage thread has stopped".into()));
