@@ -1,18 +1,26 @@
 //! A subscription as a channel.
 
+use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::io;
 use std::ops::Deref;
 use std::thread;
 use std::time::Duration;
 
-use crossbeam_channel::{Receiver, Sender, TryRecvError, bounded, select};
+use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, TryRecvError, bounded, select};
 use gossip_protocol::Item;
 
 use crate::runtime::readers::Reader;
 
-/// The capacity of the channel, which only has to spare a thread switch per item.
-const ITEMS_MAX: usize = 64;
+/// The capacity of the channel: two batches. With less, a batch takes several thread switches, and
+/// on a busy machine the subscription falls behind the node.
+const ITEMS_MAX: usize = 1_024;
+/// No further batch is fetched while the payloads in the channel exceed this.
+const BYTES_MAX: usize = 4 << 20;
+/// The bounds of the time between two checks of that, which doubles. A channel signals only that it
+/// has room for an item.
+const PAUSE_MIN: Duration = Duration::from_millis(1);
+const PAUSE_MAX: Duration = Duration::from_millis(64);
 /// How often an idle subscription checks whether it has been dropped.
 const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -22,8 +30,9 @@ const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// [`crossbeam_channel::select!`]. Both end once the node has stopped and all that it stored has
 /// been received.
 ///
-/// A subscription that is not read holds one batch and 64 more items, and never slows the node. If
-/// the node evicts messages before they are read, a gap takes their place.
+/// A subscription that is not read never slows the node, and holds at most 1,024 items or about
+/// 4 MiB, plus one batch. If the node evicts messages before they are read, a gap takes their
+/// place.
 #[derive(Debug)]
 pub struct Subscription {
     items: Receiver<Item>,
@@ -41,14 +50,49 @@ impl Subscription {
 }
 
 fn forward(mut reader: Reader, items: &Sender<Item>, alive: &Receiver<Infallible>) {
-    while alive.try_recv() == Err(TryRecvError::Empty)
+    let mut queued = Queued::default();
+    while queued.wait_for_room(items, alive)
         && let Some(batch) = reader.read(IDLE_CHECK_INTERVAL)
     {
         for item in batch.items {
+            queued.push(&item);
+            // `select!` costs several times as much.
+            let Err(refused) = items.try_send(item) else { continue };
             select! {
-                send(items, item) -> sent => if sent.is_err() { return },
+                send(items, refused.into_inner()) -> sent => if sent.is_err() { return },
                 recv(alive) -> _ => return,
             }
+        }
+    }
+}
+
+/// The payload sizes of the items in the channel, oldest first, and their sum.
+#[derive(Default)]
+struct Queued {
+    sizes: VecDeque<usize>,
+    bytes: usize,
+}
+
+impl Queued {
+    fn push(&mut self, item: &Item) {
+        let size = if let Item::Message(message) = item { message.payload.len() } else { 0 };
+        self.sizes.push_back(size);
+        self.bytes += size;
+    }
+
+    /// Returns false if the subscription has been dropped.
+    fn wait_for_room(&mut self, items: &Sender<Item>, alive: &Receiver<Infallible>) -> bool {
+        let mut pause = PAUSE_MIN;
+        loop {
+            let received = self.sizes.len() - items.len();
+            self.bytes -= self.sizes.drain(..received).sum::<usize>();
+            if self.bytes <= BYTES_MAX {
+                return alive.try_recv() == Err(TryRecvError::Empty);
+            }
+            if alive.recv_timeout(pause) != Err(RecvTimeoutError::Timeout) {
+                return false;
+            }
+            pause = (2 * pause).min(PAUSE_MAX);
         }
     }
 }

@@ -90,9 +90,21 @@ fn a_stalled_subscriber_gets_a_gap_for_what_was_evicted() {
     let node = builder().limits(retaining(1_000)).spawn().unwrap();
     let (stalled, mut ids) = (node.subscribe("t").unwrap(), Vec::new());
     node.send_all("t", &numbered(5_000), &mut ids).unwrap();
-    // The subscription itself holds a batch of up to 512, and 64 more.
+    // The subscription itself holds a batch of up to 512, and 1,024 more.
     let missed = count_missed(&stalled, &ids);
-    assert!((4_000 - 512 - 64..=4_000).contains(&missed), "{missed}");
+    assert!((4_000 - 512 - 1_024..=4_000).contains(&missed), "{missed}");
+}
+
+#[test]
+fn a_stalled_subscriber_holds_few_large_messages() {
+    let (node, mut ids) = (builder().spawn().unwrap(), Vec::new());
+    let stalled = node.subscribe("t").unwrap();
+    node.send_all("t", &[&vec![0; 1 << 20]; 20], &mut ids).unwrap();
+    wait_until("the channel has 5 MiB", || stalled.len() >= 5);
+    // These round trips give the subscription time to fetch more, if it were to.
+    (0..100).for_each(|_| drop(node.status()));
+    assert_eq!(stalled.len(), 5);
+    assert_eq!(count_missed(&stalled, &ids), 0);
 }
 
 #[test]
