@@ -88,6 +88,7 @@ documents! {
     Part: "run-experiment --shard",
     Plan: "run-experiment --check",
     Aggregation: "aggregate-network",
+    NodeAttached: "attach-node",
     NodeChecked: "check-node",
     KeyMade: "new-key",
     PagesWritten: "man",

@@ -38,12 +38,12 @@ mod verbose;
 
 use args::network_choice;
 use command::{
-    add_node, aggregate_network, compare_strategies, follow_messages, get_messages, heal_network,
-    inject_faults, kill_node, list_faults, list_members, list_networks, list_peers, merge_results,
-    new_key, partition_network, pause_node, plot_network, remove_node, resume_node, rewire_network,
-    run_experiment, run_node, send_message, set_strategy, set_value, show_network, simulate,
-    start_network, start_node, status, stop_network, trace_message, wait_message, wait_network,
-    watch_network,
+    add_node, aggregate_network, attach_node, compare_strategies, follow_messages, get_messages,
+    heal_network, inject_faults, kill_node, list_faults, list_members, list_networks, list_peers,
+    merge_results, new_key, partition_network, pause_node, plot_network, remove_node, resume_node,
+    rewire_network, run_experiment, run_node, send_message, set_strategy, set_value, show_network,
+    simulate, start_network, start_node, status, stop_network, trace_message, wait_message,
+    wait_network, watch_network,
 };
 pub use error::Error;
 use gossip_node::runtime::clock;
@@ -208,6 +208,9 @@ enum Command {
     /// Run a single node in the foreground
     #[command(after_help = run_node::EXAMPLES)]
     RunNode(run_node::Args),
+    /// Let these commands inspect a node that another program embeds
+    #[command(after_help = attach_node::EXAMPLES)]
+    AttachNode(attach_node::Args),
     /// Check that a node on this host is ready
     #[command(after_help = command::check_node::EXAMPLES)]
     CheckNode(command::check_node::Args),
@@ -331,7 +334,7 @@ impl Command {
     /// Whether it starts or queries nodes of the selected network.
     fn uses_nodes(&self, global: &Global) -> bool {
         match self {
-            Self::StartNetwork(_) | Self::RunNode(_) => true,
+            Self::StartNetwork(_) | Self::RunNode(_) | Self::AttachNode(_) => true,
             Self::StopNetwork => false,
             Self::Status(_) => global.is_named,
             _ => self.needs_a_network(),
@@ -366,6 +369,7 @@ impl Command {
             | Self::RunExperiment(_)
             | Self::MergeResults(_)
             | Self::RunNode(_)
+            | Self::AttachNode(_)
             | Self::NewKey(_)
             | Self::Completions(_)
             | Self::Man(_)
@@ -410,7 +414,10 @@ fn dispatch(command: &Command, global: &Global) -> Result<(), Error> {
         Command::CompareStrategies(args) => compare_strategies::run(global, args),
         Command::RunExperiment(args) => run_experiment::run(global, args),
         Command::MergeResults(args) => merge_results::run(global, args),
-        Command::RunNode(args) => run_node::run(global, args),
+        Command::RunNode(args) => {
+            run_node::run(global, args).inspect_err(|error| stop::log_failure(global, error))
+        }
+        Command::AttachNode(args) => attach_node::run(global, args),
         Command::CheckNode(args) => command::check_node::run(global, args),
         Command::NewKey(args) => new_key::run(global, args),
         Command::Completions(args) => completions::run(args),

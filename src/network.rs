@@ -22,7 +22,9 @@ use serde::{Deserialize, Serialize};
 
 mod changes;
 pub(crate) mod cluster;
+pub(crate) mod delivery;
 mod error;
+pub(crate) mod failed_exit;
 mod fan_out;
 mod faults;
 mod host;
@@ -45,6 +47,7 @@ pub use faults::{FAULTS_MAX, Fault, History, Matter, TROUBLES_MAX, Trouble};
 pub use host::limits::allow_files;
 pub use host::node_log::{CappedLog, LOG_BYTES_MAX};
 pub use host::process_id::Holder;
+pub(crate) use host::process_id::is_attachment;
 use host::{limits, node_log, ports};
 pub(crate) use launcher::SKIP_SLOW_PEERS;
 pub use reconfigure::Rewired;
@@ -54,6 +57,7 @@ use state::place;
 pub use state::place::Elsewhere;
 pub(crate) use state::place::host as host_name;
 pub use state::{NAME_CHARS_MAX, RECORD_VERSION};
+pub(crate) use stop::Outcome;
 
 /// The timeout for a request to a node's control port.
 pub const CONTROL_TIMEOUT: Duration = Duration::from_secs(5);

@@ -235,6 +235,8 @@ pub(crate) enum Health {
         last_message: Option<Reach>,
         /// The slow peers that senders are held for.
         slow_peers: Box<SlowPeerReport>,
+        /// Each node's gaps and storage.
+        delivery: Box<DeliveryReport>,
         /// The members that the command could see; absent unless the network is a cluster.
         #[serde(skip_serializing_if = "Option::is_none")]
         cluster: Option<ClusterView>,
@@ -246,6 +248,26 @@ pub(crate) enum Health {
         /// Why the network's record cannot be read.
         broken: String,
     },
+}
+
+/// The gaps and storage of a network's nodes.
+#[derive(Debug, Default, Serialize, JsonSchema)]
+pub(crate) struct DeliveryReport {
+    /// The nodes that reported, on all hosts.
+    pub(crate) nodes: Vec<NodeDelivery>,
+    /// The live nodes that did not report, because they are silent or run an older release.
+    pub(crate) unknown_at: Vec<NodeId>,
+}
+
+/// The gaps and storage of one node.
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct NodeDelivery {
+    /// The node's number.
+    pub(crate) node: NodeId,
+    /// The node's name; null if it has none.
+    pub(crate) name: Option<String>,
+    #[serde(flatten)]
+    pub(crate) status: gossip_protocol::DeliveryStatus,
 }
 
 /// Whether a network's senders are held for slow peers.

@@ -72,6 +72,17 @@ pub(crate) struct NodesChanged {
     pub(crate) nodes: Vec<NodeChanged>,
 }
 
+/// A node of another program. It is printed again whenever that node returns.
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct NodeAttached {
+    /// The network's name.
+    pub(crate) network: String,
+    /// The node's number.
+    pub(crate) node: NodeId,
+    /// The address of the node's control port.
+    pub(crate) addr: SocketAddr,
+}
+
 /// A node that passed `check-node`.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct NodeChecked {

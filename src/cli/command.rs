@@ -2,6 +2,7 @@
 
 pub(crate) mod add_node;
 pub(crate) mod aggregate_network;
+pub(crate) mod attach_node;
 pub(crate) mod check_node;
 pub(crate) mod compare_strategies;
 pub(crate) mod follow_messages;

@@ -50,7 +50,7 @@ const GROUPS: [(&str, &[&str]); 8] = [
             "aggregate-network",
         ],
     ),
-    ("Deploy", &["run-node", "check-node", "new-key"]),
+    ("Deploy", &["run-node", "attach-node", "check-node", "new-key"]),
     ("Shell", &["completions", "man"]),
 ];
 

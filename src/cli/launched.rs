@@ -12,8 +12,8 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use gossip_node::discovery;
 use gossip_node::runtime::{self, ClusterConfig, Options, Runtime};
+use gossip_node::{ShutdownError, discovery};
 use gossip_protocol::codec;
 use gossip_protocol::{Event, NodeId, SlowPeers};
 use nix::sys::signal::{SigSet, Signal};
@@ -24,7 +24,7 @@ use crate::cli::error::not_listening;
 use crate::cli::render::events;
 use crate::cli::render::time::TimeZone;
 use crate::cli::{Error, output};
-use crate::network::{CappedLog, SKIP_SLOW_PEERS, Started};
+use crate::network::{CappedLog, SKIP_SLOW_PEERS, Started, failed_exit};
 
 /// An upper bound on the configuration, far above any valid size.
 const SPEC_BYTES_MAX: u64 = 1 << 20;
@@ -58,7 +58,7 @@ pub fn run() -> ExitCode {
     match live(node, runtime) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            output::note(&format!("error: {error}"));
+            output::note(&failed_exit::line(&ShutdownError::from(error).to_string()));
             ExitCode::FAILURE
         }
     }

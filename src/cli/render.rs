@@ -12,6 +12,7 @@ use crate::picture::look::terminal_colour;
 
 pub(crate) mod cluster;
 pub(crate) mod columns;
+pub(crate) mod delivery;
 pub(crate) mod escape;
 pub(crate) mod event_line;
 pub(crate) mod events;

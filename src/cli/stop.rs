@@ -2,28 +2,48 @@
 
 use super::progress::Progress;
 use super::render::nodes_text;
-use super::{Error, output};
+use super::{Error, Global, output};
 use crate::compat::networks::OldNetwork;
-use crate::network::{self, StateDir, StopReport};
+use crate::network::{self, Outcome, StateDir, StopReport};
 
 /// Stops a network while showing a progress bar.
-pub(crate) fn with_progress(network: &str) -> Result<StopReport, network::Error> {
+pub(crate) fn with_progress(network: &str) -> Result<Outcome, network::Error> {
     let mut progress = Progress::of_nodes("stopping");
     let mut show = |now: network::Progress| progress.show(now.done, now.total);
     match OldNetwork::named(network) {
-        Some(old) => old.stop(&mut show),
-        None => StateDir::from_env()?.stop(network, &mut show),
+        Some(old) => old.stop(&mut show).map(|report| Outcome { report, ..Outcome::default() }),
+        None => StateDir::from_env()?.stop_with_outcome(network, &mut show),
     }
 }
 
 /// Stops the network, unless another command already has.
 pub(crate) fn if_running(network: &str) -> Result<(), Error> {
-    let report = match with_progress(network) {
+    let outcome = match with_progress(network) {
         Err(network::Error::NotRunning(..)) => return Ok(()),
-        report => report?,
+        outcome => outcome?,
     };
     output::note(&format!("network {network} stopped"));
-    check_complete(network, &report)
+    check_complete(network, &outcome.report).and(check_clean(&outcome))
+}
+
+/// Fails if a node stopped with messages that may be lost, or that it could not save.
+pub(crate) fn check_clean(outcome: &Outcome) -> Result<(), Error> {
+    let (nodes, reasons): (Vec<_>, Vec<_>) = outcome.failed.iter().cloned().unzip();
+    if nodes.is_empty() {
+        return Ok(());
+    }
+    Err(Error::failed(
+        format!("{} left, but not cleanly", nodes_text(&nodes)),
+        reasons.join("; "),
+        "send any unconfirmed messages again from another node",
+    ))
+}
+
+/// Passes the error of `run-node` to the command that is stopping it, if there is one.
+pub(crate) fn log_failure(global: &Global, error: &Error) {
+    if let Ok(state) = StateDir::from_env() {
+        state.log_failed_exit(&global.network, &error.on_one_line());
+    }
 }
 
 /// Fails if any node is still running, because its ports remain in use.

@@ -14,6 +14,7 @@ use super::cluster::Cluster;
 use super::state::{Lock, NetworkDir};
 use super::{
     Error, History, Matter, NodeRecord, Progress, Record, StateDir, StopReport, fan_out, faults,
+    is_attachment,
 };
 
 /// How long one node may take to answer.
@@ -28,6 +29,10 @@ const STOP_WITHIN: Duration = Duration::from_millis(1_500);
 /// The same for one that also says goodbye to its neighbours.
 const LEAVE_WITHIN: Duration = Duration::from_secs(5);
 
+/// A node that still answers after that is handing over messages, and gets that time again. This
+/// bounds the total, whatever its `--handover-timeout`.
+const HANDOVER_WITHIN: Duration = Duration::from_secs(120);
+
 /// How long a process may take to exit after SIGTERM.
 const TERM_WITHIN: Duration = Duration::from_secs(1);
 
@@ -36,6 +41,16 @@ const KILL_WITHIN: Duration = Duration::from_secs(5);
 
 /// How long a process may take to stop after SIGSTOP.
 const PAUSE_WITHIN: Duration = Duration::from_secs(5);
+
+/// What became of the nodes that a command has stopped.
+#[derive(Debug, Default)]
+pub(crate) struct Outcome {
+    pub(crate) report: StopReport,
+    /// The nodes of other programs, which were only detached. The report has them as asked.
+    pub(crate) detached: Vec<NodeId>,
+    /// The nodes that did not stop cleanly, each with its reason.
+    pub(crate) failed: Vec<(NodeId, String)>,
+}
 
 impl StateDir {
     /// Stops a network. Asks each node to exit, then signals the remaining processes that are
@@ -51,6 +66,15 @@ impl StateDir {
         name: &str,
         progress: &mut dyn FnMut(Progress),
     ) -> Result<StopReport, Error> {
+        self.stop_with_outcome(name, progress).map(|outcome| outcome.report)
+    }
+
+    /// Like [`StateDir::stop`].
+    pub(crate) fn stop_with_outcome(
+        &self,
+        name: &str,
+        progress: &mut dyn FnMut(Progress),
+    ) -> Result<Outcome, Error> {
         let dir = self.network(name)?;
         let lock = dir.lock_existing()?;
         let Some(record) = dir.read()? else {
@@ -63,14 +87,14 @@ impl StateDir {
         // Members on other hosts live on, and would take a silent exit for a crash.
         let has_remote_peers = Cluster::local(&record, ASK_TIMEOUT).extends_beyond(&record);
         let request = if has_remote_peers { Request::Leave } else { Request::Stop };
-        let report = dir.stop_by(&request, &record, &lock, progress)?;
-        if !report.left.is_empty() {
+        let outcome = dir.stop_by(&request, &record, &lock, progress)?;
+        if !outcome.report.left.is_empty() {
             let mut record = record;
-            record.nodes.retain(|node| report.left.contains(&node.node));
+            record.nodes.retain(|node| outcome.report.left.contains(&node.node));
             // The report says the same.
             let _ = dir.write(&record);
         }
-        Ok(report)
+        Ok(outcome)
     }
 
     /// Asks a node to leave, waits for its process to exit and marks it as removed. Returns `true`
@@ -81,16 +105,21 @@ impl StateDir {
     ///
     /// Fails if the node is not up or its process cannot be terminated.
     pub fn remove_node(&self, name: &str, node: NodeId) -> Result<bool, Error> {
+        self.remove_with_outcome(name, node).map(|outcome| !outcome.report.signalled.is_empty())
+    }
+
+    /// Like [`StateDir::remove_node`].
+    pub(crate) fn remove_with_outcome(&self, name: &str, node: NodeId) -> Result<Outcome, Error> {
         let dir = self.network(name)?;
         let _lock = dir.lock_existing()?;
         let record = dir.read()?.ok_or_else(|| dir.not_running())?;
         let leaving = record.find_up(node)?.clone();
         dir.mark_removed(&record, |other| other == node)?;
         let pid = leaving.process.pid;
-        let report = end(&record, vec![leaving], &Request::Leave, &mut |_| {});
-        if report.left.is_empty() {
+        let outcome = dir.end(&record, &[leaving], &Request::Leave, &mut |_| {});
+        if outcome.report.left.is_empty() {
             dir.remember(|history| history.begin(Matter::Removed(node)));
-            return Ok(!report.signalled.is_empty());
+            return Ok(outcome);
         }
         dir.write(&record)?;
         Err(Error::NotEnded(node, pid))
@@ -184,7 +213,7 @@ impl NetworkDir {
         lock: &Lock,
         progress: &mut dyn FnMut(Progress),
     ) -> Result<StopReport, Error> {
-        self.stop_by(&Request::Stop, record, lock, progress)
+        self.stop_by(&Request::Stop, record, lock, progress).map(|outcome| outcome.report)
     }
 
     fn stop_by(
@@ -193,16 +222,32 @@ impl NetworkDir {
         record: &Record,
         lock: &Lock,
         progress: &mut dyn FnMut(Progress),
-    ) -> Result<StopReport, Error> {
+    ) -> Result<Outcome, Error> {
         // Nodes that were removed earlier are not reported again.
         let concerned = |node: &&NodeRecord| !node.removed || record.is_up(node);
-        let nodes = record.nodes.iter().filter(concerned).cloned().collect();
-        let report = end(record, nodes, request, progress);
+        let nodes: Vec<_> = record.nodes.iter().filter(concerned).cloned().collect();
+        let outcome = self.end(record, &nodes, request, progress);
+        let report = &outcome.report;
         if report.left.is_empty() {
             let ended = (report.asked.len() + report.signalled.len()) as u64;
             self.remove(lock).map_err(|error| stays(&self.name, ended, error))?;
         }
-        Ok(report)
+        Ok(outcome)
+    }
+
+    /// Like [`end`], with what the nodes have logged.
+    fn end(
+        &self,
+        record: &Record,
+        nodes: &[NodeRecord],
+        request: &Request,
+        progress: &mut dyn FnMut(Progress),
+    ) -> Outcome {
+        let detached = nodes.iter().filter(|node| is_attached(node)).map(|it| it.node).collect();
+        let report = end(record, nodes.to_vec(), request, progress);
+        let ended = nodes.iter().filter(|node| !report.gone.contains(&node.node));
+        let failed = ended.filter_map(|node| Some((node.node, self.failed_exit(node)?))).collect();
+        Outcome { report, detached, failed }
     }
 
     /// Records when something happened to a node. If that fails, only the time is lost. Requires
@@ -250,9 +295,23 @@ fn end(
         });
         gone.collect::<Vec<_>>()
     };
-    let heard = heard(&up, record, request);
+    // An attached node belongs to another program. `attach-node` sees that it is marked as removed.
+    let (attached, own): (Vec<_>, Vec<_>) = up.iter().cloned().partition(is_attached);
+    let mut leaving = heard(&own, record, request);
+    leaving.extend(numbers(&attached));
     let within = if *request == Request::Leave { LEAVE_WITHIN } else { STOP_WITHIN };
-    let asked = wait(&mut up, within, &heard);
+    let handover_until = clock::monotonic() + HANDOVER_WITHIN;
+    let mut asked = wait(&mut up, within, &leaving);
+    while *request == Request::Leave && clock::monotonic() < handover_until {
+        let is_leaving = |node: &&NodeRecord| leaving.contains(&node.node) && !is_attached(node);
+        let rest: Vec<_> = up.iter().filter(is_leaving).cloned().collect();
+        if rest.is_empty() {
+            break;
+        }
+        leaving = heard(&rest, record, &Request::Confirm);
+        asked.extend(wait(&mut up, within, &leaving));
+    }
+    asked.sort_unstable();
     let mut signalled = Vec::new();
     // A suspended process does not handle SIGTERM.
     for (signal, within) in [(Signal::TERM, TERM_WITHIN), (Signal::KILL, KILL_WITHIN)] {
@@ -263,6 +322,10 @@ fn end(
     }
     signalled.sort_unstable();
     StopReport { asked, signalled, gone: numbers(&gone), left: numbers(&up) }
+}
+
+fn is_attached(node: &NodeRecord) -> bool {
+    is_attachment(node.process.pid) && node.process.is_alive()
 }
 
 fn numbers(nodes: &[NodeRecord]) -> Vec<NodeId> {

@@ -24,6 +24,8 @@ const SESSION: &str = "\
     MessageList get-messages 3
     MessageSent send-message 1 --file study.toml
     MessageList get-messages 1 --id 1.2 --output copy.toml
+    Followed follow-messages 3 --count 1
+    MessageSent send-message 1 --topic fruit --replicas 1 --timeout 60s fig
     MemberList list-members
     PeerList list-peers 1
     PeerList list-peers 1 --depth 2
@@ -89,6 +91,12 @@ fn session(lab: &Lab) -> Vec<Printed> {
     lab.ok("send-message 1 pear");
     all.push(("NetworkShown", "show-network", lab.json("show-network")));
     all.push(("MemberList", "list-members", lab.json("list-members")));
+    let line = format!("attach-node {port} --key-file my.key --network app --json");
+    let mut attach = lab.command(&line).spawn().unwrap();
+    let attached = Lines::of(attach.stdout.take().unwrap()).next("the node to be attached");
+    all.push(("NodeAttached", "attach-node", read(&attached)));
+    lab.ok("stop-network --network app");
+    finish(attach).ok("attach-node");
     signal(node.id().try_into().unwrap(), Signal::INT);
     all.extend(finish(node).stdout.lines().map(|line| ("Event", "run-node", read(line))));
     all

@@ -6,6 +6,7 @@
 mod harness;
 
 mod api;
+mod cursor;
 mod json;
 mod restored;
 mod surface;

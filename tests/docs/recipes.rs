@@ -9,7 +9,7 @@ fn every_recipe_works() {
     // They use the usual ports, which only in here are theirs.
     namespace::inside(|| {
         let recipes: Vec<&str> = RECIPES.split("\n## ").skip(1).collect();
-        assert_eq!(recipes.len(), 11);
+        assert_eq!(recipes.len(), 12);
         for recipe in recipes {
             let (title, text) = recipe.split_once('\n').unwrap();
             let script = text.split("```sh\n").nth(1).unwrap().split("```").next().unwrap();

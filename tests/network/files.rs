@@ -7,6 +7,7 @@ use std::os::unix::fs::symlink;
 use std::sync::Arc;
 use std::{io, thread};
 
+use gossip::network::{NodeRecord, ProcessId};
 use gossip_node::control::payloads::{PayloadClient, SendError};
 use gossip_node::control::server::{self, Service};
 use gossip_node::control::{Request, Response, Token};
@@ -182,7 +183,7 @@ struct Older;
 
 impl Service for Older {
     fn connections_max(&self) -> usize {
-        1
+        16
     }
 
     fn refused(&self) {}
@@ -205,4 +206,24 @@ fn an_older_node_gets_texts_and_nothing_that_it_cannot_take() {
         assert!(matches!(client.send(&payload, 1, &mut || true), Err(SendError::Unsupported)));
     }
     assert_eq!(client.transport_status().unwrap(), None);
+}
+
+#[test]
+fn an_older_node_refuses_topics_replicas_and_followers() {
+    let listener = TcpListener::bind(SocketAddr::from(([127, 0, 0, 1], 0))).unwrap();
+    let (addr, key, node) = (listener.local_addr().unwrap(), Key([1; 32]), NodeId(1));
+    let _server = server::spawn(listener, Token::of(&key), Arc::new(Older)).unwrap();
+    let (lab, process) = (Lab::new(), ProcessId::current().unwrap());
+    let record = NodeRecord { node, addr, incarnation: 1, process, removed: false, peers: vec![] };
+    lab.state().register("default", &key, record).unwrap();
+    fs::write(lab.directory().join("text"), "apple").unwrap();
+    assert_eq!(lab.ok("send-message 1 apple"), "1.1\n");
+    for what in ["apple", "-", "--file text"] {
+        for option in ["--topic a", "--replicas 1"] {
+            let error = lab.fails(&format!("send-message 1 {what} {option}"));
+            assert!(error.contains("older release"), "{error}");
+        }
+    }
+    assert!(lab.fails("follow-messages 1").contains("older release"));
+    lab.state().unregister("default", node).unwrap();
 }

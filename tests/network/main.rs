@@ -5,12 +5,17 @@
 #[path = "../harness/mod.rs"]
 mod harness;
 
+mod attach;
 mod cluster;
 mod commands;
+mod confirmed_sends;
 mod consistency;
+mod cursors;
 mod durability;
 mod faults;
 mod files;
+mod follow;
+mod handlers;
 mod hosts;
 mod launch;
 mod launch_join;

@@ -41,6 +41,7 @@ fn senders_wait_for_a_slow_peer_that_status_names_and_it_misses_nothing() {
         });
     signal(interrupted.0.id().try_into().unwrap(), Signal::INT);
     assert_ne!(finish(interrupted.0).code, Some(0));
+    assert!(lab.fails("send-message 1 pear --timeout 1ms").contains("not sent"));
     assert_eq!(lab.json("show-network")["nodes"][0]["status"]["counters"]["accepted"], sent);
 
     lab.ok("resume-node 2");

@@ -2,7 +2,7 @@
 
 use crate::api::Change;
 use crate::cli::node_changes::{NodesArgs, each};
-use crate::cli::{Error, Global};
+use crate::cli::{Error, Global, stop};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -11,15 +11,22 @@ Examples:
 
 The node notifies its neighbours, which link to each other, and exits. A node that does not
 respond (because it is paused, for example) is killed, and its neighbours have to detect the
-failure.";
+failure.
+
+A node first hands over the messages that no other node has, for up to 8 s by default. If it cannot
+and has no data directory, the command names them and exits with 1.";
 
 /// Asks the nodes to leave and waits until they exit.
 pub(crate) fn run(global: &Global, args: &NodesArgs) -> Result<(), Error> {
     let network = &global.network;
     each(global, args, |state, node| {
-        let killed = state.remove_node(network, node)?;
+        let outcome = state.remove_with_outcome(network, node)?;
+        stop::check_clean(&outcome)?;
+        let killed = !outcome.report.signalled.is_empty();
         let text = if killed {
             format!("node {node} did not leave network {network} gracefully and was killed\n")
+        } else if !outcome.detached.is_empty() {
+            format!("node {node} was detached from network {network}; its program still runs\n")
         } else {
             format!("node {node} left network {network}\n")
         };

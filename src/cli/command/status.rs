@@ -7,7 +7,7 @@ use crate::cli::cluster_view::SurveyOptions;
 use crate::cli::network_text::{ports_text, states_text};
 use crate::cli::render::payload::Payload;
 use crate::cli::render::trace::covered;
-use crate::cli::render::{cluster, count, escape, faults, links_text, slow_peers};
+use crate::cli::render::{cluster, count, delivery, escape, faults, links_text, slow_peers};
 use crate::cli::{Error, Global, output};
 use crate::compat::networks::OldNetwork;
 use crate::network::cluster::Cluster;
@@ -21,7 +21,8 @@ Examples:
 
 Summarises each of your networks, or the one given with --network: how many nodes are up, whether
 the overlay has split into components, the active faults, and the coverage of the newest message.
-If senders are held for a slow peer, it names that peer.
+If senders are held for a slow peer, it names that peer. It also names the nodes that have had
+gaps, those that keep their messages on disk, and those whose disk is failing.
 
 In a cluster, it covers the nodes on all hosts and names those that did not answer.";
 
@@ -64,6 +65,8 @@ pub(crate) fn run(global: &Global, options: &SurveyOptions) -> Result<(), Error>
 fn one(record: &Record, options: &SurveyOptions) -> (String, api::Health) {
     let (cluster, transports) = network::slow_peers::survey(record, options.timeout);
     let slow = slow_peers::json(&transports, &cluster.names());
+    let deliveries = network::delivery::survey(record, &cluster, options.timeout);
+    let delivery = delivery::json(&deliveries, &cluster.names());
     let overlay = trace::overlay(record, &cluster, &[], &trace::faults(record));
     let (states, components) =
         (overlay.nodes.iter().map(|(_, state)| *state), overlay.components());
@@ -72,13 +75,14 @@ fn one(record: &Record, options: &SurveyOptions) -> (String, api::Health) {
     // The first line already shows if no node responds.
     let last = trace::last(record, options.timeout).ok().flatten();
     let text = format!(
-        "{}  {}, {}, ports {}\n{}{}  faults        {}\n  last message  {}\n",
+        "{}  {}, {}, ports {}\n{}{}{}  faults        {}\n  last message  {}\n",
         record.name,
         links_text(record),
         states_text(states.clone()) + &pieces,
         ports_text(record),
         cluster_text(&cluster),
         slow_peers::text(&slow, &transports),
+        delivery::text(&delivery, &deliveries),
         faults_text(record),
         last.as_ref().map_or("none".into(), last_text),
     );
@@ -90,6 +94,7 @@ fn one(record: &Record, options: &SurveyOptions) -> (String, api::Health) {
         faults: faults::json(&record.faults),
         last_message: last.as_ref().map(|last| api::Reach::of(&last.trace)),
         slow_peers: Box::new(slow),
+        delivery: Box::new(delivery),
         cluster: cluster::json(&cluster),
     };
     (text, document)

@@ -3,7 +3,7 @@
 use crate::api;
 use crate::cli::render::{count, nodes_text};
 use crate::cli::{Error, Global, output, stop};
-use crate::network::StopReport;
+use crate::network::Outcome;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -12,7 +12,8 @@ Examples:
 
 /// Stops the network and reports any nodes that could not be stopped.
 pub(crate) fn run(global: &Global) -> Result<(), Error> {
-    let report = stop::with_progress(&global.network)?;
+    let outcome = stop::with_progress(&global.network)?;
+    let report = &outcome.report;
     let document = api::NetworkStopped {
         network: global.network.clone(),
         asked: report.asked.clone(),
@@ -20,15 +21,18 @@ pub(crate) fn run(global: &Global) -> Result<(), Error> {
         gone: report.gone.clone(),
         left: report.left.clone(),
     };
-    output::answer(global, &document, &stopped_text(&global.network, &report))?;
-    stop::check_complete(&global.network, &report)
+    output::answer(global, &document, &stopped_text(&global.network, &outcome))?;
+    stop::check_complete(&global.network, report).and(stop::check_clean(&outcome))
 }
 
-fn stopped_text(network: &str, report: &StopReport) -> String {
+fn stopped_text(network: &str, Outcome { report, detached, .. }: &Outcome) -> String {
     let ended = report.asked.len() + report.signalled.len();
     let mut text = format!("network {network} stopped: {}", count(ended as u64, "node"));
     if !report.signalled.is_empty() {
         text.push_str(&format!("; {} had to be killed", nodes_text(&report.signalled)));
+    }
+    if !detached.is_empty() {
+        text.push_str(&format!("; only detached {}, of another program", nodes_text(detached)));
     }
     if !report.gone.is_empty() {
         text.push_str(&format!("; {} had already exited", count(report.gone.len() as u64, "node")));

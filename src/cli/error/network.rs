@@ -11,7 +11,7 @@ use super::{Error, Kind, free_space_or, reason};
 use crate::network::Error as E;
 use crate::network::query::QueryError;
 use crate::network::trace::TraceError;
-use crate::network::{FAULTS_MAX, NAME_CHARS_MAX};
+use crate::network::{FAULTS_MAX, NAME_CHARS_MAX, is_attachment};
 
 impl From<E> for Error {
     fn from(error: E) -> Self {
@@ -138,6 +138,9 @@ fn why(error: &E) -> String {
         E::NotEnded(_, pid) => {
             format!("process {pid} is still running, or could not be verified to be that node")
         }
+        E::NotSignalled(_, pid) if is_attachment(*pid) => {
+            "it is attached, and runs inside another program".into()
+        }
         E::NotSignalled(_, pid) => format!(
             "the system refused to signal process {pid}, or it could not be verified to be \
              that node"
@@ -212,6 +215,9 @@ fn next(error: &E) -> String {
             format!(
                 "to restart it, run `gossip remove-node {node}` first; a new node needs another number"
             )
+        }
+        E::NotSignalled(node, pid) if is_attachment(*pid) => {
+            format!("control that program yourself; `gossip remove-node {node}` detaches its node")
         }
         E::NotSignalled(_, pid) | E::NotEnded(_, pid) => {
             format!("check who owns the process with `ps -fp {pid}`")

@@ -123,8 +123,20 @@ impl ProcessId {
 
 /// Whether a process was started as `gossip run-node`.
 fn runs_a_node(pid: u32) -> bool {
-    let words = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
-    words.split(|byte| *byte == 0).any(|word| word == b"run-node")
+    role(pid) == Some("run-node")
+}
+
+/// Whether a process was started as `gossip attach-node`, and so stands in for another program's
+/// node.
+pub(crate) fn is_attachment(pid: u32) -> bool {
+    role(pid) == Some("attach-node")
+}
+
+/// Which of those two commands comes first among a process's arguments.
+fn role(pid: u32) -> Option<&'static str> {
+    let line = fs::read(format!("/proc/{pid}/cmdline")).ok()?;
+    let role = |word| ["run-node", "attach-node"].into_iter().find(|role| role.as_bytes() == word);
+    line.split(|byte| *byte == 0).find_map(role)
 }
 
 /// State and start time of a process, from `/proc/<pid>/stat`.

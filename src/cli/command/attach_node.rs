@@ -1,0 +1,129 @@
+//! `gossip attach-node`: makes a node inside another program visible to the other commands.
+//!
+//! The record names this command's process instead of the application's. No command of any release
+//! can therefore signal the application, and its pid need not be visible from here.
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::path::PathBuf;
+use std::time::Duration;
+
+use gossip_node::control::client::{self, Client};
+use gossip_node::control::{Request, Response, Token};
+use gossip_protocol::{Key, NodeId};
+
+use crate::api;
+use crate::cli::interrupt::{self, Interrupt};
+use crate::cli::{Error, Global, args, key_file, output};
+use crate::network::{CONTROL_TIMEOUT, NodeRecord, ProcessId, StateDir};
+
+pub(crate) const EXAMPLES: &str = "\
+Examples:
+  gossip attach-node 7000 --key-file my.key &
+  gossip attach-node 7000 --key-file my.key --network shop &
+
+For a node that another program embeds, with `Builder::control_port`. While this command runs, the
+others see that node as a local one: try `gossip status` or `gossip follow-messages local`. If the
+program restarts, its node is attached again.
+
+The program is never signalled or stopped. Ctrl-C, `remove-node` and `stop-network` only detach its
+node, and `kill-node` and `pause-node` refuse it.";
+
+/// How often the node and its record are checked.
+const CHECK_INTERVAL: Duration = Duration::from_millis(200);
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Args {
+    /// The node's port on this host
+    #[arg(value_name = "PORT", value_parser = args::integer(1..=u16::MAX))]
+    port: u16,
+    /// File that contains the network key
+    #[arg(long, value_name = "FILE", env = "GOSSIP_KEY_FILE", hide_env = true)]
+    key_file: PathBuf,
+}
+
+/// Keeps the node recorded until a signal arrives or a command removes it.
+pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
+    let process = ProcessId::current();
+    let attachment = Attachment {
+        global,
+        addr: (Ipv4Addr::LOCALHOST, args.port).into(),
+        key: key_file::read(&args.key_file)?,
+        state: StateDir::from_env()?,
+        process: process.map_err(|error| Error::no_proc("cannot attach a node", &error))?,
+        interrupt: interrupt::watch()?,
+    };
+    let mut found = Some(attachment.find().map_err(|error| unreachable(args.port, &error))?);
+    loop {
+        if let Some((client, record)) = found
+            && !attachment.keep(client, record)?
+        {
+            return Ok(());
+        }
+        if !attachment.pause() {
+            return Ok(());
+        }
+        found = attachment.find().ok();
+    }
+}
+
+struct Attachment<'a> {
+    global: &'a Global,
+    addr: SocketAddr,
+    key: Key,
+    state: StateDir,
+    process: ProcessId,
+    interrupt: Interrupt,
+}
+
+impl Attachment<'_> {
+    fn find(&self) -> Result<(Client, NodeRecord), client::Error> {
+        let Self { addr, process, .. } = *self;
+        let mut client = Client::connect(addr, &Token::of(&self.key), CONTROL_TIMEOUT)?;
+        let Response::Status(status) = client.ask(&Request::Status)? else {
+            return Err(client::Error::Rubbish(addr));
+        };
+        let (node, incarnation) = (status.node, status.incarnation);
+        Ok((client, NodeRecord { node, addr, incarnation, process, removed: false, peers: vec![] }))
+    }
+
+    /// Records the node for as long as it answers. Returns whether to wait for its return.
+    fn keep(&self, mut client: Client, record: NodeRecord) -> Result<bool, Error> {
+        let (network, node) = (&self.global.network, record.node);
+        self.state.register(network, &self.key, record)?;
+        let document = api::NodeAttached { network: network.clone(), node, addr: self.addr };
+        let text =
+            format!("node {node} is attached to network {network}; press Ctrl-C to detach\n");
+        let printed = output::answer(self.global, &document, &text);
+        let mut is_lost = false;
+        while printed.is_ok() && !is_lost && self.pause() && !self.is_removed(node) {
+            // The node may also have drawn another number.
+            let answer = client.ask(&Request::Confirm);
+            is_lost = !matches!(answer, Ok(Response::Ready { node: now, .. }) if now == node);
+        }
+        self.state.unregister(network, node)?;
+        if is_lost {
+            output::note(&format!("lost node {node}; waiting for a node at {}", self.addr));
+        }
+        printed.map(|()| is_lost)
+    }
+
+    fn is_removed(&self, node: NodeId) -> bool {
+        let is_kept = |found: &NodeRecord| found.process == self.process && !found.removed;
+        let record = self.state.peek(&self.global.network);
+        record.is_ok_and(|record| !record.is_some_and(|it| it.find(node).is_ok_and(is_kept)))
+    }
+
+    /// Waits for the next check. Returns `false` after a signal.
+    fn pause(&self) -> bool {
+        let _ = self.interrupt.signals.recv_timeout(CHECK_INTERVAL);
+        !self.interrupt.seen()
+    }
+}
+
+fn unreachable(port: u16, error: &client::Error) -> Error {
+    let next = match error {
+        client::Error::NotAllowed(_) => "give --key-file the key that the program uses",
+        _ => "check the port with `ss -ltnp`, and that the program calls `Builder::control_port`",
+    };
+    Error::failed(format!("cannot attach the node at port {port}"), error.to_string(), next)
+}

@@ -1,0 +1,98 @@
+//! Formats the gaps and the storage of a network's nodes, for `status`.
+
+use gossip_protocol::{DeliveryStatus, NodeId};
+use gossip_sim::analysis::trace::NodeState;
+
+use super::{count, escape, nodes_text};
+use crate::api::{DeliveryReport, NodeDelivery};
+use crate::network::cluster::{Names, Observed};
+
+/// The most nodes that are listed for one finding.
+const LISTED_MAX: usize = 8;
+
+pub(crate) fn json(nodes: &[Observed<DeliveryStatus>], names: &Names) -> DeliveryReport {
+    let mut report = DeliveryReport::default();
+    for Observed { node, state, answer } in nodes {
+        match answer.clone() {
+            Some(status) => {
+                let name = names.get(node).cloned();
+                report.nodes.push(NodeDelivery { node: *node, name, status });
+            }
+            None => report.unknown_at.extend(state.lives().then_some(node)),
+        }
+    }
+    report
+}
+
+/// No lines if all nodes report that they are in memory and have had no gap.
+pub(crate) fn text(report: &DeliveryReport, nodes: &[Observed<DeliveryStatus>]) -> String {
+    let mut text = lines(report, "gaps", |status| {
+        let late = match status.late_messages {
+            0 => String::new(),
+            late => format!(", of which {late} arrived later"),
+        };
+        let (messages, gaps) = (count(status.gap_messages, "message"), count(status.gaps, "gap"));
+        (status.gaps > 0).then(|| format!("missed {messages} in {gaps}{late}"))
+    });
+    // Other lines already name the nodes that are silent.
+    let unknown = nodes.iter().filter(|it| it.state == NodeState::Up && it.answer.is_none());
+    if let unknown @ 1.. = unknown.count() as u64 {
+        let unknown = count(unknown, "node");
+        text += &format!("  gaps, disks   unknown at {unknown} of or behind an older release\n");
+    }
+    let durable: Vec<NodeId> =
+        report.nodes.iter().filter(|it| it.status.durable).map(|it| it.node).collect();
+    text += &match durable.len() {
+        0 => String::new(),
+        1..=LISTED_MAX => format!("  durable       {}\n", nodes_text(&durable)),
+        many => format!("  durable       {many} nodes\n"),
+    };
+    text + &lines(report, "disk failing", |status| {
+        Some(format!("refuses new messages: {}", escape::text(status.storage_error.as_ref()?)))
+    })
+}
+
+/// One line for each node that has a finding.
+fn lines(
+    report: &DeliveryReport,
+    label: &str,
+    finding: impl Fn(&DeliveryStatus) -> Option<String>,
+) -> String {
+    let mut found = report.nodes.iter().filter_map(|it| Some((it, finding(&it.status)?)));
+    let line = |(it, finding): (&NodeDelivery, String)| {
+        let name = it.name.as_ref().map_or(String::new(), |it| format!(" ({})", escape::text(it)));
+        format!("  {label:<14}node {}{name} {finding}\n", it.node)
+    };
+    let text: String = found.by_ref().take(LISTED_MAX).map(line).collect();
+    match found.count() {
+        0 => text,
+        more => format!("{text}  {label:<14}and {more} more, which --json lists\n"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn gaps_and_a_failing_disk_are_named_and_an_old_node_is_unknown() {
+        let mut troubled = DeliveryStatus::default();
+        (troubled.gaps, troubled.gap_messages, troubled.durable) = (1, 20, true);
+        troubled.storage_error = Some("the disk is full".into());
+        let nodes = [
+            (1, NodeState::Up, Some(DeliveryStatus::default())),
+            (2, NodeState::Up, Some(troubled)),
+            (3, NodeState::Up, None),
+            (4, NodeState::Down, None),
+        ];
+        let nodes =
+            nodes.map(|(node, state, answer)| Observed { node: NodeId(node), state, answer });
+        let report = json(&nodes, &[(NodeId(2), "db".into())].into());
+        assert_eq!((report.nodes.len(), &report.unknown_at), (2, &vec![NodeId(3)]));
+        let all = text(&report, &nodes);
+        for part in ["node 2 (db) missed 20", "unknown at 1 node", "durable", "the disk is full"] {
+            assert!(all.contains(part), "{all}");
+        }
+        assert_eq!(text(&json(&nodes[..1], &Names::new()), &nodes[..1]), "");
+    }
+}

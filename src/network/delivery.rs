@@ -1,0 +1,33 @@
+//! Collects each node's gaps and the state of its storage.
+
+use std::time::Duration;
+
+use gossip_node::control::payloads::PayloadClient;
+use gossip_protocol::{DeliveryStatus, Query, QueryResult};
+
+use super::cluster::{Cluster, Member, Observed};
+use super::{Record, query};
+
+/// Asks the local nodes and the remote members of `cluster`. A node that is up and has no answer
+/// runs a release that does not report one, or is behind such a node.
+pub(crate) fn survey(
+    record: &Record,
+    cluster: &Cluster,
+    timeout: Duration,
+) -> Vec<Observed<DeliveryStatus>> {
+    let is_needed = cluster.remote().any(|member| member.remote.is_some());
+    let asked = is_needed.then(|| Cluster::query(record, Query::Delivery, timeout));
+    let local = query::all_with(record, PayloadClient::connect, |client| {
+        client.delivery_status().map(Some)
+    });
+    let remote = |member: &Member| match asked.as_ref()?.get(member.node)?.result()? {
+        QueryResult::Delivery(status) => Some(Some(status.clone())),
+        _ => None,
+    };
+    let flatten = |it: Observed<Option<_>>| Observed {
+        node: it.node,
+        state: it.state,
+        answer: it.answer.flatten(),
+    };
+    cluster.merge(local, remote).into_iter().map(flatten).collect()
+}

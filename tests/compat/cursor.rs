@@ -1,0 +1,25 @@
+//! The cursor files that releases have written are still read.
+
+use std::fs;
+
+use crate::harness::Lab;
+
+/// Written after messages 1.1, 1.2 and 2.1@2 of topic `fruit`.
+const FORMAT_1: &str = include_str!("stored/cursor-1.json");
+
+#[test]
+fn a_cursor_of_format_1_is_read() {
+    let lab = Lab::new();
+    lab.start("circular -n 2");
+    for text in ["apple", "pear", "plum"] {
+        lab.ok(&format!("send-message 1 --topic fruit {text}"));
+    }
+    let first_after = |cursor: &str| {
+        fs::write(lab.directory().join("cursor"), cursor).unwrap();
+        lab.json("follow-messages 1 --topic fruit --cursor cursor --from now -n 1")["text"].clone()
+    };
+    // Its stamps show that it belongs to an earlier network with the same ids.
+    assert_eq!(first_after(FORMAT_1), "apple");
+    // With stamps that are not older than this network, its positions apply.
+    assert_eq!(first_after(&FORMAT_1.replace(r#""stamp_time":"1"#, r#""stamp_time":"f"#)), "plum");
+}

@@ -1,0 +1,55 @@
+//! `attach-node`, with a node that is embedded in the test's own process.
+
+use gossip_node::{Builder, Handle, NodeId, read_key};
+use rustix::process::Signal;
+
+use crate::follow::{Background, parse};
+use crate::harness::{Lab, Lines, finish};
+
+fn embed(lab: &Lab, number: u32) -> Handle {
+    let builder = Builder::new(read_key(lab.directory().join("my.key")).unwrap());
+    let addr = ([127, 0, 0, 1], lab.ports_origin() + 1).into();
+    builder.number(NodeId(number)).listen(addr).control_port().spawn().unwrap()
+}
+
+#[test]
+fn an_embedded_node_is_inspected_across_restarts_and_never_signalled_or_stopped() {
+    let lab = Lab::new();
+    lab.ok("new-key my.key");
+    lab.ok("new-key other.key");
+    let line = format!("attach-node {} --key-file my.key", lab.ports_origin() + 1);
+    let attach = || {
+        let mut child = lab.command(&line).spawn().unwrap();
+        let mut lines = Lines::of(child.stdout.take().unwrap());
+        lines.next("the node to be attached");
+        (child, lines)
+    };
+    lab.fails(&line);
+    let node = embed(&lab, 7);
+    assert!(lab.fails(&line.replace("my.key", "other.key")).contains("--key-file"));
+
+    let (child, mut attached) = attach();
+    assert_eq!(lab.json("status")["networks"][0]["up"], 1);
+    assert_eq!(lab.record().nodes[0].process.pid, child.id());
+    let mut follower = Background::follow(&lab, "local");
+    let mut lines = follower.lines();
+    node.send("cache", "before").unwrap();
+    assert_eq!(parse(&lines.next("a message"))["text"], "before");
+    node.shutdown().unwrap();
+    drop(node);
+    let node = embed(&lab, 8);
+    attached.next("the node to be attached again");
+    lab.ok("send-message 8 after");
+    assert_eq!(parse(&lines.next("a message"))["text"], "after");
+    follower.end(Signal::INT);
+
+    for command in ["kill-node 8", "pause-node 8"] {
+        assert!(lab.fails(command).contains("another program"));
+    }
+    assert!(lab.ok("remove-node 8").contains("detached"));
+    finish(child).ok("attach-node");
+    let (child, _lines) = attach();
+    assert!(lab.ok("stop-network").contains("detached"));
+    finish(child).ok("attach-node");
+    node.send("cache", "still running").unwrap();
+}

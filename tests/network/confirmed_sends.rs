@@ -1,0 +1,70 @@
+//! `send-message --replicas`, and stopping a node that has messages of its own.
+
+use std::fs::{self, File};
+
+use rustix::process::Signal;
+
+use crate::follow::{Background, parse, send_numbers};
+use crate::harness::{Lab, finish};
+
+#[test]
+fn a_send_waits_for_replicas_also_beyond_the_neighbours() {
+    let lab = Lab::new();
+    lab.start("circular -n 6");
+    fs::write(lab.directory().join("binary"), vec![0xff; 100_000]).unwrap();
+    for wanted in [2, 5] {
+        let arguments = format!("1 --replicas {wanted} --timeout 60s");
+        for sent in [
+            lab.json(&format!("send-message {arguments} apple")),
+            lab.json(&format!("send-message {arguments} --file binary")),
+            send_numbers(&lab, &arguments, 1..=300),
+        ] {
+            assert!(sent["replicas"].as_u64().unwrap() >= wanted, "{sent}");
+        }
+    }
+    assert_eq!(lab.json("get-messages 4")["messages"].as_array().unwrap().len(), 604);
+}
+
+#[test]
+fn too_few_replicas_fail_with_the_id_and_the_count() {
+    let lab = Lab::new();
+    lab.start("circular -n 3");
+    lab.ok("partition-network 1 2-3");
+    let run = lab.run("send-message 1 apple --replicas 1 --timeout 200ms");
+    assert_eq!((run.code, &*run.stdout), (Some(1), "1.1\n"), "{run:?}");
+    assert!(run.stderr.contains("1.1") && run.stderr.contains("0 of 1"), "{run:?}");
+
+    fs::write(lab.directory().join("lines"), "pear\nplum\n").unwrap();
+    let mut send = lab.command("send-message 2 - --replicas 2 --timeout 200ms --json");
+    let run =
+        finish(send.stdin(File::open(lab.directory().join("lines")).unwrap()).spawn().unwrap());
+    let sent = parse(&run.stdout);
+    assert!(run.code == Some(1) && sent["last"] == "2.2", "{run:?}");
+    assert!(sent["replicas"].as_u64().unwrap() < 2, "{sent}");
+}
+
+#[test]
+fn remove_node_waits_for_the_whole_handover_and_names_what_is_lost() {
+    let lab = Lab::new();
+    lab.start("circular -n 3");
+    lab.ok("partition-network 1 2 3");
+    lab.ok("send-message 1 apple");
+    lab.ok("send-message 2 pear");
+    assert!(lab.fails("remove-node 1").contains("message 1.1"));
+    // The whole network ends, so there is nobody to hand over to.
+    assert_eq!(lab.json("stop-network")["signalled"].as_array().unwrap().len(), 0);
+}
+
+#[test]
+fn stopping_a_manual_node_fails_if_it_loses_messages() {
+    let lab = Lab::new();
+    lab.ok("new-key my.key");
+    let line = format!("1 --peer 2@127.0.0.1:{} --handover-timeout 100ms", lab.ports_origin() + 2);
+    for stop in ["remove-node 1", "stop-network"] {
+        let node = Background::node(&lab, 1, &line);
+        let id = lab.ok("send-message 1 apple");
+        let run = lab.run(stop);
+        assert!(run.code == Some(1) && run.stderr.contains(id.trim()), "{run:?}");
+        assert_eq!(node.end(Signal::KILL), Some(1));
+    }
+}

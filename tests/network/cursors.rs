@@ -1,0 +1,70 @@
+//! `follow-messages --cursor`: resuming, locking and unusable files.
+
+use std::fs;
+
+use rustix::process::Signal;
+
+use crate::follow::{Background, followed, parse, send_numbers, texts};
+use crate::harness::{Lab, wait_for};
+
+#[test]
+fn a_follower_that_is_killed_in_a_burst_resumes_without_skipping() {
+    let lab = Lab::new();
+    lab.start("circular -n 2");
+    let mut follower = Background::follow(&lab, "2 --from now --cursor cursor");
+    assert!(lab.fails("follow-messages 1 --cursor cursor").contains("another follower"));
+    let mut lines = follower.lines();
+    send_numbers(&lab, "1", 1..=10);
+    let cursor = || fs::read_to_string(lab.directory().join("cursor")).unwrap();
+    wait_for("the cursor to advance", || cursor().contains("\"1.10\""));
+    send_numbers(&lab, "1", 11..=3_000);
+    follower.end(Signal::KILL);
+    let printed = lines.rest().len();
+
+    let id = parse(&cursor())["positions"][0]["id"].as_str().unwrap().to_owned();
+    let saved: usize = id.strip_prefix("1.").unwrap().parse().unwrap();
+    assert!((10..=printed).contains(&saved), "{saved} saved, {printed} printed");
+    send_numbers(&lab, "1", 3_001..=3_010);
+    // The cursor takes precedence over --from, and is valid at any node.
+    let rest = followed(&lab, &format!("1 --from now --cursor cursor -n {}", 3_010 - saved));
+    assert_eq!(texts(&rest), Vec::from_iter((saved + 1..=3_010).map(|it| it.to_string())));
+    assert_eq!(lab.ok("follow-messages 2 --cursor cursor --timeout 100ms"), "");
+}
+
+#[test]
+fn evicted_messages_of_other_topics_are_no_gap_after_resuming() {
+    let lab = Lab::new();
+    lab.start("circular -n 1 --limit messages-max=1000");
+    let arguments = "1 --topic a --cursor cursor";
+    let follower = Background::follow(&lab, arguments);
+    send_numbers(&lab, "1 --topic b", 1..=900);
+    wait_for("the cursor to skip them", || {
+        fs::read_to_string(lab.directory().join("cursor")).unwrap().contains("\"1.900\"")
+    });
+    follower.end(Signal::KILL);
+    send_numbers(&lab, "1 --topic b", 1..=900);
+    lab.ok("send-message 1 --topic a apple");
+    assert_eq!(texts(&followed(&lab, &format!("{arguments} -n 1"))), ["apple"]);
+}
+
+#[test]
+fn an_unusable_file_is_refused_by_name_and_left_untouched() {
+    let lab = Lab::new();
+    lab.start("circular -n 1");
+    let path = lab.directory().join("saved.json");
+    for (contents, why) in [
+        ("", "empty"),
+        ("shopping list", "not a cursor"),
+        (r#"{"kind":"gossip-cursor","format":1,"posi"#, "corrupt"),
+        (r#"{"kind":"gossip-cursor","format":2}"#, "format 2"),
+        (r#"{"kind":"gossip-cursor","format":1,"topic":"a","positions":[]}"#, "topic 'a'"),
+    ] {
+        fs::write(&path, contents).unwrap();
+        let error = lab.run("follow-messages 1 --cursor saved.json").misuses(why);
+        assert!(error.contains("saved.json") && error.contains(why), "{error}");
+        assert_eq!(fs::read_to_string(&path).unwrap(), contents);
+    }
+    assert!(!lab.directory().join("saved.json.lock").exists());
+    lab.run("follow-messages 1 --cursor .").misuses("a directory");
+    lab.fails("follow-messages 1 --cursor missing/cursor");
+}

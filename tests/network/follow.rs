@@ -1,0 +1,242 @@
+//! `follow-messages`: order, stalled consumers, restarts and gaps.
+
+use std::fs::{self, File};
+use std::ops::RangeInclusive;
+use std::process::{Child, Stdio};
+
+use rustix::process::Signal;
+use serde_json::{Value, json};
+
+use crate::harness::{Lab, Lines, finish, signal, wait_for};
+
+/// A command in the background. Its stdout is not read until [`Background::lines`] is called.
+pub(crate) struct Background {
+    pub(crate) child: Child,
+    pub(crate) notes: Lines,
+}
+
+impl Background {
+    /// Starts a command, and waits for a note on stderr that contains `ready`.
+    pub(crate) fn start(lab: &Lab, line: &str, ready: &str) -> Self {
+        Self::of(lab.command(line).spawn().unwrap(), ready)
+    }
+
+    pub(crate) fn of(mut child: Child, ready: &str) -> Self {
+        let mut notes = Lines::of(child.stderr.take().unwrap());
+        notes.until(ready, |note| note.contains(ready));
+        Self { child, notes }
+    }
+
+    pub(crate) fn follow(lab: &Lab, arguments: &str) -> Self {
+        Self::start(lab, &format!("follow-messages {arguments} --json"), "following")
+    }
+
+    /// Runs a node with the key in `my.key`, on one of the lab's ports.
+    pub(crate) fn node(lab: &Lab, port: u16, arguments: &str) -> Self {
+        let port = lab.ports_origin() + port;
+        let line = format!("run-node {arguments} --listen 127.0.0.1:{port} --key-file my.key");
+        Self::start(lab, &line, "listens")
+    }
+
+    pub(crate) fn lines(&mut self) -> Lines {
+        Lines::of(self.child.stdout.take().unwrap())
+    }
+
+    /// Sends a signal, and returns the exit code.
+    pub(crate) fn end(self, how: Signal) -> Option<i32> {
+        signal(self.child.id().try_into().unwrap(), how);
+        finish(self.child).code
+    }
+}
+
+pub(crate) fn parse(line: &str) -> Value {
+    serde_json::from_str(line).unwrap_or_else(|error| panic!("{error}: {line}"))
+}
+
+/// Runs `follow-messages` to its end.
+pub(crate) fn followed(lab: &Lab, arguments: &str) -> Vec<Value> {
+    lab.ok(&format!("follow-messages {arguments} --json")).lines().map(parse).collect()
+}
+
+pub(crate) fn texts(items: &[Value]) -> Vec<&str> {
+    items.iter().map(|item| item["text"].as_str().unwrap_or("GAP")).collect()
+}
+
+/// Sends each number as a line, and returns the summary.
+pub(crate) fn send_numbers(lab: &Lab, arguments: &str, numbers: RangeInclusive<u32>) -> Value {
+    let path = lab.directory().join("numbers");
+    fs::write(&path, numbers.map(|number| format!("{number}\n")).collect::<String>()).unwrap();
+    let mut send = lab.command(&format!("send-message {arguments} - --json"));
+    parse(&finish(send.stdin(File::open(path).unwrap()).spawn().unwrap()).ok("send-message"))
+}
+
+#[track_caller]
+fn expect_numbers(lines: &mut Lines, numbers: RangeInclusive<u32>) {
+    for number in numbers {
+        assert_eq!(parse(&lines.next("a message"))["text"], number.to_string());
+    }
+}
+
+#[test]
+fn topics_filter_on_every_path_and_no_byte_is_lost() {
+    let lab = Lab::new();
+    lab.start("circular -n 2");
+    fs::write(lab.directory().join("binary"), b"\xff\0a").unwrap();
+    lab.ok("send-message 1 plain");
+    lab.run_words(["send-message", "1", "--topic", "a", "one\n\x1b[2J"]).ok("a text");
+    lab.ok("send-message 1 --topic b other");
+    send_numbers(&lab, "1 --topic a", 1..=2);
+    lab.ok("send-message 1 --topic a --file binary");
+
+    let items = followed(&lab, "1 --topic a -n 4");
+    assert_eq!(texts(&items)[..3], ["one\n\x1b[2J", "1", "2"]);
+    assert_eq!(items[3]["payload_base64"], "/wBh");
+    assert!(items.iter().all(|item| item["topic"] == "a" && item["replayed"] == true));
+    assert_eq!(texts(&followed(&lab, "2 --topic= -n 1")), ["plain"]);
+    let text = lab.ok("follow-messages 2 -n 6");
+    assert!(text.lines().count() == 6 && !text.contains('\x1b'), "{text}");
+
+    let mut follower = Background::follow(&lab, "2 --from now -n 1");
+    lab.ok("send-message 1 new");
+    let new = parse(&follower.lines().next("the new message"));
+    assert_eq!((&new["text"], &new["replayed"]), (&json!("new"), &json!(false)));
+    finish(follower.child).ok("--count");
+    assert_eq!(lab.ok("follow-messages 2 --from now --timeout 100ms"), "");
+    lab.fails("follow-messages 2 --from now --timeout 100ms -n 1");
+    lab.fails("follow-messages 3");
+    lab.run(&format!("send-message 1 x --topic {}", "t".repeat(256))).misuses("a long topic");
+
+    let mut follower = Background::follow(&lab, "2 --from now");
+    drop(follower.child.stdout.take());
+    finish(follower.child).ok("a closed pipe");
+}
+
+#[test]
+fn a_consumer_that_stalls_during_a_burst_gets_everything_in_order() {
+    let lab = Lab::new();
+    lab.start("circular -n 2");
+    let mut follower = Background::follow(&lab, "2 --from now -n 50000");
+    send_numbers(&lab, "1", 1..=50_000);
+    expect_numbers(&mut follower.lines(), 1..=50_000);
+    finish(follower.child).ok("follow-messages");
+}
+
+#[test]
+fn a_burst_under_loss_arrives_in_order() {
+    let lab = Lab::new();
+    lab.start("circular -n 4");
+    lab.ok("inject-faults --loss 5%");
+    let mut follower = Background::follow(&lab, "3");
+    let mut lines = follower.lines();
+    send_numbers(&lab, "1", 1..=3_000);
+    expect_numbers(&mut lines, 1..=3_000);
+    assert_eq!(follower.end(Signal::INT), Some(0));
+}
+
+#[test]
+fn a_consumer_misses_nothing_when_its_node_returns_with_another_number_and_port() {
+    let lab = Lab::new();
+    lab.ok("new-key my.key");
+    let seed = Background::node(&lab, 1, "1 --name seed");
+    let join = format!("--name edge --join 127.0.0.1:{}", lab.ports_origin() + 1);
+    let edge = Background::node(&lab, 2, &join);
+    let mut follower = Background::follow(&lab, "edge");
+    let mut lines = follower.lines();
+    send_numbers(&lab, "seed", 1..=50);
+    expect_numbers(&mut lines, 1..=50);
+
+    edge.end(Signal::KILL);
+    follower.notes.until("a note about the loss", |note| note.contains("lost node"));
+    send_numbers(&lab, "seed", 51..=100);
+    let edge = Background::node(&lab, 3, &join);
+    expect_numbers(&mut lines, 51..=100);
+    assert_eq!(follower.end(Signal::TERM), Some(0));
+    assert_eq!(lines.rest(), [""; 0]);
+    for node in [edge, seed] {
+        node.end(Signal::KILL);
+    }
+}
+
+#[test]
+fn versions_from_three_nodes_replay_in_order_on_a_restarted_fourth() {
+    let lab = Lab::new();
+    lab.start("circular -n 4");
+    for (version, node) in (1..=6).zip([1, 2, 3].into_iter().cycle()) {
+        lab.ok(&format!("send-message {node} v{version} --replicas 3 --timeout 60s"));
+    }
+    lab.ok("kill-node 4");
+    lab.ok("start-node 4");
+    let items = followed(&lab, "4 -n 6");
+    assert_eq!(texts(&items), ["v1", "v2", "v3", "v4", "v5", "v6"]);
+    assert!(items.iter().all(|item| item["replayed"] == true), "{items:?}");
+    assert!(items.iter().map(|item| item["stamp"].as_str().unwrap()).is_sorted());
+}
+
+#[test]
+fn a_node_that_was_away_reports_what_it_missed_everywhere() {
+    let lab = Lab::new();
+    lab.ok("new-key my.key");
+    let [one, two, metrics] = [1, 2, 3].map(|offset| lab.ports_origin() + offset);
+    let options = "--limit messages-max=1000 --slow-peers skip --gap-timeout 300ms";
+    let mut sender = Background::node(&lab, 1, &format!("1 --peer 2@127.0.0.1:{two} {options}"));
+    let _drained = sender.lines();
+    let line = format!("2 --peer 1@127.0.0.1:{one} {options} --metrics {metrics} --json");
+    let mut away = Background::node(&lab, 2, &line);
+    let mut own_events = away.lines();
+    let mut watch = Background::start(&lab, "watch-network --kind warning --json", "watching");
+    let mut follower = Background::follow(&lab, "2");
+    let mut lines = follower.lines();
+    send_numbers(&lab, "1 --replicas 1 --timeout 60s", 0..=0);
+    expect_numbers(&mut lines, 0..=0);
+
+    lab.ok("partition-network 1 2");
+    lab.until("list-peers 1", |list| list["peers"][0]["state"] == "dead");
+    send_numbers(&lab, "1", 1..=3_000);
+    lab.ok("heal-network");
+    let gap = parse(&lines.next("the gap"));
+    assert_eq!((&gap["event"], &gap["count"]), (&json!("gap"), &json!(2_000)), "{gap}");
+    expect_numbers(&mut lines, 2_001..=3_000);
+
+    for events in [&mut own_events, &mut watch.lines()] {
+        let event = parse(&events.until("a gap", |line| line.contains(r#""event":"gap""#)));
+        for field in ["origin", "first", "last", "count"] {
+            assert_eq!(event[field], gap[field], "{event}");
+        }
+    }
+    let status = &lab.json("status")["networks"][0]["delivery"]["nodes"];
+    assert_eq!([&status[0]["gap_messages"], &status[1]["gap_messages"]], [0, 2_000], "{status}");
+    assert!(lab.ok("status").contains("missed 2000 messages"));
+    let scraped = minreq::get(format!("http://127.0.0.1:{metrics}/metrics")).send().unwrap();
+    for (name, value) in [
+        ("gaps_total", 1),
+        ("gap_messages_total", 2_000),
+        ("late_messages_total", 0),
+        ("storage_failing", 0),
+    ] {
+        let series = format!("\ngossip_{name}{{node=\"2\"}} {value}\n");
+        assert!(scraped.as_str().unwrap().contains(&series), "{series}");
+    }
+    for command in [follower, watch, away, sender] {
+        command.end(Signal::KILL);
+    }
+}
+
+#[test]
+fn status_reports_the_storage_of_a_remote_node() {
+    let (near, far) = (Lab::new(), Lab::new());
+    near.ok("new-key my.key");
+    fs::copy(near.directory().join("my.key"), far.directory().join("my.key")).unwrap();
+    let join = format!("--join 127.0.0.1:{}", near.ports_origin() + 1);
+    let mut durable = far.command(&format!("run-node 2 {join} --data-dir data --key-file my.key"));
+    durable.args(["--listen", &format!("127.0.0.1:{}", far.ports_origin() + 1)]);
+    let memory = Background::node(&near, 1, &format!("1 {join}"));
+    let durable = Background::of(durable.stdout(Stdio::null()).spawn().unwrap(), "listens");
+    wait_for("both nodes to report", || {
+        let nodes = &near.json("status")["networks"][0]["delivery"]["nodes"];
+        nodes[0]["durable"] == false && nodes[1]["durable"] == true
+    });
+    assert_eq!(send_numbers(&far, "2", 1..=2_000)["count"], 2_000);
+    for node in [memory, durable] {
+        node.end(Signal::KILL);
+    }
+}

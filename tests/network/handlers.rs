@@ -1,0 +1,60 @@
+//! `follow-messages --exec`.
+
+use std::fs;
+use std::process::Command;
+
+use rustix::process::Signal;
+
+use crate::follow::{Background, followed, parse, send_numbers, texts};
+use crate::harness::{Lab, finish};
+
+fn exec(lab: &Lab, arguments: &str, script: &str) -> Command {
+    let mut command = lab.command(&format!("follow-messages 1 {arguments} --exec"));
+    command.arg(script);
+    command
+}
+
+#[test]
+fn a_failing_handler_is_repeated_and_holds_back_later_messages_and_the_cursor() {
+    let lab = Lab::new();
+    lab.start("circular -n 1");
+    for text in ["apple", "$(touch injected)", "plum"] {
+        lab.run_words(["send-message", "1", "--topic", "fruit", text]).ok(text);
+    }
+    let script = r#"echo "$GOSSIP_EVENT $GOSSIP_MESSAGE_ID $GOSSIP_MESSAGE_TOPIC $(cat)"
+        [ "$GOSSIP_MESSAGE_ID" != 1.2 ] || [ "$GOSSIP_ATTEMPT" = 3 ]"#;
+    let output = finish(exec(&lab, "-n 3", script).spawn().unwrap()).ok("--exec");
+    let second = "delivered 1.2 fruit $(touch injected)\n".repeat(3);
+    assert_eq!(output, format!("delivered 1.1 fruit apple\n{second}delivered 1.3 fruit plum\n"));
+    assert!(!lab.directory().join("injected").exists());
+
+    let mut stuck = exec(&lab, "--cursor cursor", r#"[ "$GOSSIP_MESSAGE_ID" = 1.1 ]"#);
+    assert_eq!(Background::of(stuck.spawn().unwrap(), "trying again").end(Signal::INT), Some(0));
+    assert_eq!(texts(&followed(&lab, "1 --cursor cursor -n 2")), ["$(touch injected)", "plum"]);
+}
+
+#[test]
+fn a_handler_that_hangs_is_killed_with_its_children_and_need_not_read_stdin() {
+    let lab = Lab::new();
+    lab.start("circular -n 1");
+    fs::write(lab.directory().join("large"), vec![0xff; 300_000]).unwrap();
+    lab.ok("send-message 1 --file large");
+    // A child that survived would keep the output open.
+    let script = r#"[ "$GOSSIP_ATTEMPT" != 1 ] || { tail -f /dev/null & wait; }"#;
+    let run = finish(exec(&lab, "-n 1 --exec-timeout 300ms", script).spawn().unwrap());
+    assert!(run.code == Some(0) && run.stderr.contains("timed out"), "{run:?}");
+
+    let output = finish(exec(&lab, "-n 1 --json", "echo noise; cmp large").spawn().unwrap());
+    assert_eq!(parse(&output.ok("--json"))["payload_bytes"], 300_000);
+    lab.run("follow-messages 1 --exec=").misuses("an empty command");
+}
+
+#[test]
+fn a_handler_also_runs_for_a_gap() {
+    let lab = Lab::new();
+    lab.start("circular -n 1 --limit messages-max=1000");
+    send_numbers(&lab, "1", 1..=1_005);
+    let script = "echo $GOSSIP_EVENT $GOSSIP_GAP_FIRST $GOSSIP_GAP_LAST $GOSSIP_GAP_COUNT $(cat)";
+    let output = finish(exec(&lab, "-n 1", script).spawn().unwrap()).ok("--exec");
+    assert_eq!(output, "gap 1.1 1.5 5\ndelivered 6\n");
+}
