@@ -65,7 +65,7 @@ Examples:
   gossip simulate random 5 -n 10000";
 
 /// Options that only `--help` shows, so that `-h` fits on a screen.
-const RARE: [&str; 20] = [
+const RARE: [&str; 23] = [
     "undirected",
     "largest_piece",
     "separator",
@@ -74,6 +74,9 @@ const RARE: [&str; 20] = [
     "encoding",
     "limits",
     "timing",
+    "retention_age",
+    "gap_timeout",
+    "handover_timeout",
     "repair",
     "overlay",
     "partners",

@@ -14,7 +14,7 @@ const MISTAKES: [(&[&str], &str); 44] = [
     (&["messages"], "did you mean get-messages"),
     (&["peers", "3"], "did you mean list-peers"),
     (&["sent-message", "8", "banana"], "did you mean send-message"),
-    (&["show-messages", "3"], "did you mean get-messages"),
+    (&["show-messages", "3"], "did you mean follow-messages"),
     (&["strat-network"], "did you mean start-network"),
     (&["bananas"], "`gossip --help` lists all commands"),
     (&["--version-please"], "`gossip --help` lists all commands and options"),

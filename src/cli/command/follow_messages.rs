@@ -94,7 +94,7 @@ fn shell_command(text: &str) -> Result<String, &'static str> {
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let opened = args.cursor.as_deref().map(|path| CursorFile::open(path, args.topic.as_ref()));
     let (file, saved) = opened.transpose()?.unzip();
-    let stop = Stop::watch(args.timeout, args.exec.is_none() || global.json)?;
+    let stop = Stop::watch(args.timeout)?;
     let mut consumer = Consumer {
         global,
         args,

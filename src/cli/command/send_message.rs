@@ -50,8 +50,8 @@ While senders are held for a slow peer, the command says so on stderr and waits 
 has caught up or is declared dead, or for --timeout, which is checked every two seconds.
 
 With --replicas, the command returns once K other nodes hold the message. Otherwise it still prints
-the id, and exits with 1 and the number reached. Lines of stdin are confirmed in batches, each with
-its own timeout, and the first batch that falls short stops the command.";
+the id, and exits with 1 and the number reached. For lines of stdin, the timeout starts again with
+each confirmed line, and the first that falls short stops the command.";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {

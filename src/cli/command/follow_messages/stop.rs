@@ -19,10 +19,10 @@ pub(super) struct Stop {
 }
 
 impl Stop {
-    pub(super) fn watch(timeout: Option<Duration>, uses_stdout: bool) -> Result<Self, Error> {
+    pub(super) fn watch(timeout: Option<Duration>) -> Result<Self, Error> {
         Ok(Self {
             interrupt: interrupt::watch()?,
-            reader_left: if uses_stdout { output::reader_left() } else { never() },
+            reader_left: output::reader_left(),
             has_reader_left: Cell::new(false),
             deadline: timeout.map(|timeout| clock::monotonic() + timeout),
         })

@@ -49,7 +49,8 @@ impl Wait<'_> {
         began: Monotonic,
     ) -> Option<Confirmation> {
         let wanted = self.options.replicas.filter(|_| !ids.is_empty())?;
-        let deadline = self.options.timeout.map_or(clock::monotonic() + TIMEOUT, |it| began + it);
+        let mut deadline =
+            self.options.timeout.map_or(clock::monotonic() + TIMEOUT, |it| began + it);
         let mut surveyor = (ids.len() > 1).then(|| self.surveyor(client, wanted)).flatten();
         let mut fewest = u64::MAX;
         for chunk in ids.chunks(PIPELINE_IDS) {
@@ -66,6 +67,8 @@ impl Wait<'_> {
                     return Some(Confirmation { replicas, result });
                 }
                 fewest = fewest.min(replicas);
+                // How many lines share a request must not decide whether they time out.
+                deadline = clock::monotonic() + self.options.timeout.unwrap_or(TIMEOUT);
             }
         }
         Some(Confirmation { replicas: fewest, result: Ok(()) })
