@@ -35,7 +35,7 @@ pub(crate) fn check_clean(outcome: &Outcome) -> Result<(), Error> {
     Err(Error::failed(
         format!("{} left, but not cleanly", nodes_text(&nodes)),
         reasons.join("; "),
-        "send any unconfirmed messages again from another node",
+        "send any unconfirmed messages again; after a disk error, fix it and start the node again",
     ))
 }
 

@@ -49,9 +49,7 @@ is on stdin, and the rest is in the environment:
 GOSSIP_TOPIC, GOSSIP_FROM, GOSSIP_CURSOR, GOSSIP_EXEC and GOSSIP_EXEC_TIMEOUT set those options.";
 
 #[derive(Debug, clap::Args)]
-#[command(mut_arg("topic", args::with_variable), mut_arg("from", args::with_variable))]
-#[command(mut_arg("cursor", args::with_variable), mut_arg("exec", args::with_variable))]
-#[command(mut_arg("exec_timeout", args::with_variable))]
+#[command(mut_args(with_variable))]
 pub(crate) struct Args {
     /// Node to follow: its number, its name, or `local`
     #[arg(value_name = "NODE", value_parser = node_choice::one)]
@@ -83,6 +81,14 @@ pub(crate) struct Args {
 enum Beginning {
     Start,
     Now,
+}
+
+/// Only the options that a service would set have a variable.
+fn with_variable(arg: clap::Arg) -> clap::Arg {
+    match arg.get_id().as_str() {
+        "topic" | "from" | "cursor" | "exec" | "exec_timeout" => args::with_variable(arg),
+        _ => arg,
+    }
 }
 
 /// An empty command, as from an unset shell variable, would succeed and discard every message.
