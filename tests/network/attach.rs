@@ -4,12 +4,19 @@ use gossip_node::{Builder, Handle, NodeId, read_key};
 use rustix::process::Signal;
 
 use crate::follow::{Background, parse};
-use crate::harness::{Lab, Lines, finish};
+use crate::harness::{Lab, Lines, PATIENCE, finish, wait_until};
 
 fn embed(lab: &Lab, number: u32) -> Handle {
-    let builder = Builder::new(read_key(lab.directory().join("my.key")).unwrap());
+    let key = read_key(lab.directory().join("my.key")).unwrap();
     let addr = ([127, 0, 0, 1], lab.ports_origin() + 1).into();
-    builder.number(NodeId(number)).listen(addr).control_port().spawn().unwrap()
+    let mut node = None;
+    // A child that another test's thread is spawning holds the earlier node's socket until its exec.
+    wait_until("the port to be free", PATIENCE, || {
+        let builder = Builder::new(key).number(NodeId(number)).listen(addr).control_port();
+        node = Some(builder.spawn().map_err(|error| error.to_string())?);
+        Ok(())
+    });
+    node.unwrap()
 }
 
 #[test]
