@@ -7,6 +7,7 @@ mod harness;
 
 mod api;
 mod cursor;
+mod data_dir;
 mod json;
 mod restored;
 mod surface;
