@@ -22,6 +22,8 @@ const STATE_HOME: &str = "target/bench/state";
 pub(crate) const REST: Duration = Duration::from_millis(1500);
 /// How soon a sleep notices Ctrl-C.
 const LOOK_INTERVAL: Duration = Duration::from_millis(50);
+/// How long [`Site::wait_until`] waits.
+const WAIT_MAX: Duration = Duration::from_secs(120);
 
 static INTERRUPTED: AtomicBool = AtomicBool::new(false);
 
@@ -64,6 +66,22 @@ impl Site {
             failure("no ports to measure on", &why, "end the programs that listen there")
         })?;
         Ok(Self { options, program, bare, state_home, ports_origin, _alone: alone })
+    }
+
+    /// Polls until a condition is met, or fails after two minutes.
+    pub(crate) fn wait_until(
+        &self,
+        what: &str,
+        mut is_met: impl FnMut() -> Outcome<bool>,
+    ) -> Outcome<()> {
+        let deadline = clock::monotonic() + WAIT_MAX;
+        while !is_met()? {
+            if clock::monotonic() > deadline {
+                return Err(format!("timed out waiting until {what}").into());
+            }
+            self.sleep(LOOK_INTERVAL)?;
+        }
+        Ok(())
     }
 
     /// Lets time pass, while nothing of the bench runs beside the nodes.

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use gossip::network::{CONTROL_TIMEOUT, StateDir};
 use gossip_node::control::cluster::ClusterClient;
+use gossip_node::control::payloads::PayloadClient;
 use gossip_node::control::{Request, Response, Token};
 use gossip_node::runtime::clock;
 use gossip_protocol::{PeerState, Query, Survey};
@@ -62,6 +63,12 @@ impl<'a> Cluster<'a> {
     /// A command line on one of the hosts.
     pub(crate) fn command(&self, host: u32, line: &str) -> Command {
         gossip_network::command(self.site, &format!("{line} --network {HOST_PREFIX}{host}"))
+    }
+
+    /// Connects to a host's control port.
+    pub(crate) fn connect(&self, host: u32) -> Outcome<PayloadClient> {
+        let record = state(self.site).load(&format!("{HOST_PREFIX}{host}"))?;
+        Ok(PayloadClient::connect(self.addr(host)?, &Token::of(&record.key), CONTROL_TIMEOUT)?)
     }
 
     /// The members and the links that both ends consider alive.

@@ -7,8 +7,11 @@
 //! The benchmarks are in `parts`. They drive a `gossip_network` or a `bare_network` through the
 //! interface in `load`, and add results to a `report`, which `table` prints and `compare` compares.
 //! The part `paths` runs `gossip_hosts` and a `tcp_flow` on a `testbed` of network namespaces.
+//! `durable` and `retention` run `embedded` nodes, and `serf` compares with a `serf_cluster`.
 
 mod compare;
+mod embedded;
+mod firewall;
 mod gossip_cluster;
 mod gossip_hosts;
 mod gossip_network;
@@ -16,16 +19,20 @@ mod load;
 mod namespace;
 mod options;
 mod report;
+mod serf_cluster;
 mod table;
 mod tcp_flow;
 mod testbed;
 mod parts {
     pub(super) mod cluster;
     pub(super) mod costs;
+    pub(super) mod durable;
     pub(super) mod import;
     pub(super) mod latency;
     pub(super) mod lossy;
     pub(super) mod paths;
+    pub(super) mod retention;
+    pub(super) mod serf;
     pub(super) mod throughput;
 }
 mod bare_network;
@@ -37,7 +44,7 @@ use std::process::ExitCode;
 use clap::Parser;
 use environment::Site;
 use options::Options;
-use parts::{cluster, costs, import, latency, lossy, paths, throughput};
+use parts::{cluster, costs, durable, import, latency, lossy, paths, retention, serf, throughput};
 use report::{Outcome, Report};
 
 fn main() -> ExitCode {
@@ -60,7 +67,12 @@ fn run(options: Options) -> Outcome<()> {
     let (commit, machine) = (system::commit(), system::machine());
     let mut report = Report { version: report::VERSION, commit, machine, figures: Vec::new() };
     if let Some(part) = &site.options.inside {
-        let measure = if part == "loss" { lossy::measure } else { paths::measure };
+        let measure = match part.as_str() {
+            "loss" => lossy::measure,
+            "paths" => paths::measure,
+            "serf" => serf::measure,
+            _ => retention::measure,
+        };
         let done = measure(&site, &mut report);
         return report.write(namespace::INNER_DOCUMENT.as_ref()).and(done);
     }
@@ -88,6 +100,9 @@ fn measure(site: &Site, report: &mut Report) -> Outcome<()> {
     cluster::join(site, report)?;
     cluster::queries(site, report)?;
     cluster::idle(site, report)?;
+    durable::measure(site, report)?;
+    retention::measure(site, report)?;
     lossy::measure(site, report)?;
+    serf::measure(site, report)?;
     paths::measure(site, report)
 }

@@ -1,7 +1,7 @@
-//! Runs the parts that need network namespaces in a second bench process.
+//! Runs the parts that need network namespaces, or a fresh heap, in a second bench process.
 //!
-//! That process has unnamed network, pid and mount namespaces. When it ends, however it does, the
-//! kernel ends every process it started. Its report brings the figures back.
+//! Its report brings the figures back. Its network, pid and mount namespaces are unnamed: when it
+//! ends, however it does, the kernel ends every process it started.
 
 use std::fs;
 use std::process::{Command, Stdio};
@@ -19,10 +19,20 @@ pub(crate) fn run_inside(part: &str, probe: &str, report: &mut Report) -> Outcom
         eprintln!("  next: run as root, and install util-linux, iproute2 and nftables");
         return Ok(());
     }
+    let mut inner = unshare();
+    inner.arg(std::env::current_exe()?);
+    run(inner, part, report)
+}
+
+/// Runs `part` in a second process without namespaces.
+pub(crate) fn run_apart(part: &str, report: &mut Report) -> Outcome<()> {
+    run(Command::new(std::env::current_exe()?), part, report)
+}
+
+fn run(mut inner: Command, part: &str, report: &mut Report) -> Outcome<()> {
     // An earlier run's figures must not pass for this one's.
     let _ = fs::remove_file(INNER_DOCUMENT);
-    let mut inner = unshare();
-    inner.arg(std::env::current_exe()?).args(std::env::args_os().skip(1)).args(["--inside", part]);
+    inner.args(std::env::args_os().skip(1)).args(["--inside", part]);
     let status = inner.stdin(Stdio::null()).status()?;
     if fs::exists(INNER_DOCUMENT)? {
         report.figures.extend(Report::read(INNER_DOCUMENT.as_ref())?.figures);

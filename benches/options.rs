@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Parser;
 
 /// The first component of each benchmark's name.
-const PARTS: [&str; 10] = [
+const PARTS: [&str; 13] = [
     "latency",
     "throughput",
     "memory",
@@ -14,7 +14,10 @@ const PARTS: [&str; 10] = [
     "simulate",
     "import",
     "cluster",
+    "durable",
+    "retention",
     "loss",
+    "serf",
     "paths",
 ];
 
@@ -49,7 +52,7 @@ pub(crate) struct Options {
     /// The gossip binary to measure [default: the one next to this program]
     #[arg(long, value_name = "FILE")]
     pub(crate) program: Option<PathBuf>,
-    /// Set where the bench runs itself in a network namespace, to the part that it runs there
+    /// Set where the bench runs itself in a second process, to the part that it runs there
     #[arg(long, hide = true, value_name = "PART")]
     pub(crate) inside: Option<String>,
 }
@@ -64,6 +67,11 @@ impl Options {
     pub(crate) fn wants(&self, figure: &str) -> bool {
         let is_meant = |only: &String| format!("{figure}/").starts_with(&format!("{only}/"));
         self.only.is_empty() || self.only.iter().any(is_meant)
+    }
+
+    /// Like [`Options::wants`], for a figure that a quick run leaves out unless it is asked for.
+    pub(crate) fn wants_slow(&self, figure: &str) -> bool {
+        self.wants(figure) && !(self.quick && self.only.is_empty())
     }
 
     /// The usual sizes that are wanted, and others that are asked for by name, each with its name.

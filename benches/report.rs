@@ -48,7 +48,7 @@ pub(crate) struct Figure {
     pub(crate) name: String,
     pub(crate) unit: String,
     pub(crate) ours: Rounds,
-    /// The bare forwarder's, or another reference in `paths` and `import`; empty if there is none.
+    /// The bare forwarder's, or the reference that the part names; empty if there is none.
     pub(crate) bare: Rounds,
     /// Other counts of the same runs, by name.
     pub(crate) notes: BTreeMap<String, f64>,

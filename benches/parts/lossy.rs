@@ -1,12 +1,12 @@
 //! How long messages take to all nodes where the kernel drops a share of all UDP datagrams on input.
 
-use std::process::Command;
 use std::time::Duration;
 
 use gossip_sim::topology::Kind;
 
 use super::latency::send_in_turn;
 use crate::environment::{REST, Site};
+use crate::firewall::drop_datagrams;
 use crate::gossip_network::Ours;
 use crate::load::{Network, RANDOM, Tally};
 use crate::namespace;
@@ -58,15 +58,4 @@ pub(crate) fn measure(site: &Site, report: &mut Report) -> Outcome<()> {
         report.note("repairs a message", tally.repairs as f64 / f64::from(nodes + MESSAGES));
     }
     Ok(())
-}
-
-/// Has the kernel drop a percentage of all datagrams, in this namespace.
-fn drop_datagrams(percent: u8) -> Outcome<()> {
-    let rules = format!(
-        "flush ruleset; add table inet bench; \
-         add chain inet bench input {{ type filter hook input priority 0; }}; \
-         add rule inet bench input meta l4proto udp numgen random mod 100 < {percent} drop"
-    );
-    let is_done = Command::new("nft").arg(rules).status()?.success();
-    if is_done { Ok(()) } else { Err("nft failed, see above".into()) }
 }

@@ -1,0 +1,145 @@
+//! A cluster of Serf agents on loopback, and a client for their MessagePack RPC.
+
+use std::io::{BufReader, Write};
+use std::net::{SocketAddr, TcpStream};
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
+
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use crate::environment::Site;
+use crate::report::Outcome;
+
+/// Agent N gossips on the site's port `GOSSIP_PORTS + N`, and has its RPC on `RPC_PORTS + N`.
+pub(crate) const GOSSIP_PORTS: u16 = 1_000;
+const RPC_PORTS: u16 = 1_500;
+
+pub(crate) struct SerfCluster<'a> {
+    site: &'a Site,
+    children: Vec<Child>,
+}
+
+impl<'a> SerfCluster<'a> {
+    /// Starts agents with the default options, and waits until each sees all as alive.
+    pub(crate) fn form(site: &'a Site, nodes: u16) -> Outcome<Self> {
+        let mut cluster = Self { site, children: Vec::new() };
+        for node in 1..=nodes {
+            let mut agent = Command::new("serf");
+            agent.args(["agent", "-profile=lan", &format!("-node=node-{node}")]);
+            agent.arg(format!("-bind={}", cluster.addr(GOSSIP_PORTS + node)));
+            agent.arg(format!("-rpc-addr={}", cluster.addr(RPC_PORTS + node)));
+            if node > 1 {
+                agent.arg(format!("-join={}", cluster.addr(GOSSIP_PORTS + 1)));
+            }
+            cluster.children.push(agent.stdin(Stdio::null()).stdout(Stdio::null()).spawn()?);
+            site.wait_until("a Serf agent answers", || Ok(cluster.connect(node).is_ok()))?;
+        }
+        for node in 1..=nodes {
+            let mut client = cluster.connect(node)?;
+            site.wait_until("Serf has formed a cluster", || {
+                Ok(client.alive()? == usize::from(nodes))
+            })?;
+        }
+        Ok(cluster)
+    }
+
+    pub(crate) fn connect(&self, node: u16) -> Outcome<SerfClient> {
+        let stream = TcpStream::connect(self.addr(RPC_PORTS + node))?;
+        stream.set_nodelay(true)?;
+        stream.set_read_timeout(Some(Duration::from_secs(10)))?;
+        let mut client = SerfClient { stream: BufReader::new(stream), sequence: 0 };
+        client.call("handshake", Some(json!({ "Version": 1 })))?;
+        Ok(client)
+    }
+
+    fn addr(&self, offset: u16) -> SocketAddr {
+        ([127, 0, 0, 1], self.site.ports_origin + offset).into()
+    }
+}
+
+impl Drop for SerfCluster<'_> {
+    fn drop(&mut self) {
+        for child in &mut self.children {
+            let _ = child.kill();
+            let _ = child.wait();
+        }
+    }
+}
+
+/// Each request and response is a header, followed by a body if the command has one.
+pub(crate) struct SerfClient {
+    stream: BufReader<TcpStream>,
+    sequence: u64,
+}
+
+impl SerfClient {
+    /// Broadcasts a user event. Coalescing is off, because it would delay and drop events.
+    pub(crate) fn send(&mut self, text: &str) -> Outcome<()> {
+        self.call("event", Some(json!({ "Name": "bench", "Payload": text, "Coalesce": false })))
+    }
+
+    /// Turns the connection into a stream of user events.
+    pub(crate) fn subscribe(&mut self) -> Outcome<()> {
+        self.call("stream", Some(json!({ "Type": "user" })))?;
+        Ok(self.stream.get_ref().set_read_timeout(None)?)
+    }
+
+    /// Returns the payload of the stream's next event.
+    pub(crate) fn next_event(&mut self) -> Outcome<String> {
+        self.read_header()?;
+        Ok(self.read::<Event>()?.payload)
+    }
+
+    fn alive(&mut self) -> Outcome<usize> {
+        self.call("members", None)?;
+        let body: Members = self.read()?;
+        Ok(body.members.iter().filter(|member| member.status == "alive").count())
+    }
+
+    fn call(&mut self, command: &str, body: Option<Value>) -> Outcome<()> {
+        self.sequence += 1;
+        let mut bytes = rmp_serde::to_vec(&json!({ "Command": command, "Seq": self.sequence }))?;
+        if let Some(body) = body {
+            bytes.extend(rmp_serde::to_vec(&body)?);
+        }
+        self.stream.get_mut().write_all(&bytes)?;
+        self.read_header()
+    }
+
+    fn read_header(&mut self) -> Outcome<()> {
+        match self.read::<Header>()?.error.as_str() {
+            "" => Ok(()),
+            error => Err(format!("Serf answered: {error}").into()),
+        }
+    }
+
+    fn read<T: DeserializeOwned>(&mut self) -> Outcome<T> {
+        Ok(rmp_serde::from_read(&mut self.stream)?)
+    }
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Header {
+    error: String,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Event {
+    payload: String,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Members {
+    members: Vec<Member>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Member {
+    status: String,
+}
