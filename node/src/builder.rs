@@ -2,16 +2,18 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use gossip_protocol::{
-    ClusterOptions, ClusterOptionsError, Config, ConfigError, DeliveryOptions, Incarnation, Key,
-    Limits, NodeId, PeerAddr, SlowPeers, Spreading, Start, Timing, incarnation_at,
+    ClusterOptions, ClusterOptionsError, Config, ConfigError, DeliveryOptions, Encryption,
+    Incarnation, Key, Keys, Limits, NodeId, PeerAddr, Security, SecurityError, SlowPeers,
+    Spreading, Start, Timing, incarnation_at,
 };
-use rustix::rand::{GetRandomFlags, getrandom};
 
 use crate::discovery::{self, ParseSeedError};
 use crate::handle::Handle;
+use crate::key::{self, read_keys};
 use crate::runtime::clock::Clock;
 use crate::runtime::{self, ClusterConfig, HANDOVER_TIMEOUT, Options, Runtime};
 
@@ -35,6 +37,9 @@ pub enum SpawnError {
     /// The name, the number of links or the advertised address is invalid.
     #[error(transparent)]
     Cluster(#[from] ClusterOptionsError),
+    /// The cluster label is invalid, or encryption is not compiled in.
+    #[error(transparent)]
+    Security(#[from] SecurityError),
     /// A socket or thread could not be created.
     #[error(transparent)]
     Runtime(#[from] runtime::Error),
@@ -56,8 +61,11 @@ pub enum SpawnError {
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct Builder {
-    /// Its number, start and seed are set at the end.
+    /// Its number, start, key and seed are set at the end.
     config: Config,
+    keys: Keys,
+    key_file: Option<PathBuf>,
+    security: Security,
     number: Option<NodeId>,
     first_number: Option<NodeId>,
     incarnation: Option<Incarnation>,
@@ -74,16 +82,24 @@ pub struct Builder {
     #[cfg(feature = "metrics")]
     metrics: Option<SocketAddr>,
     #[cfg(feature = "storage")]
-    data_dir: Option<std::path::PathBuf>,
+    data_dir: Option<PathBuf>,
 }
 
 impl Builder {
-    /// Begins with the network's key, which all its nodes share; see [`read_key`](crate::read_key).
-    pub fn new(key: Key) -> Self {
+    /// Begins with the network's [`Key`], which all its nodes share, or with several [`Keys`].
+    pub fn new(keys: impl Into<Keys>) -> Self {
         let mut cluster = ClusterOptions::default();
         cluster.fixed_neighbours = true;
         Self {
-            config: Config::new(NodeId(0), Start { incarnation: 0, nonce: [0; 16] }, key, 0),
+            config: Config::new(
+                NodeId(0),
+                Start { incarnation: 0, nonce: [0; 16] },
+                Key([0; 32]),
+                0,
+            ),
+            keys: keys.into(),
+            key_file: None,
+            security: Security::default(),
             number: None,
             first_number: None,
             incarnation: None,
@@ -102,6 +118,41 @@ impl Builder {
             #[cfg(feature = "storage")]
             data_dir: None,
         }
+    }
+
+    /// Begins with the keys in a file, as `gossip new-key` writes it. The node reloads the file when
+    /// it changes, so keys can be rotated without a restart.
+    ///
+    /// # Errors
+    ///
+    /// The same as [`read_keys`].
+    pub fn from_key_file(path: impl Into<PathBuf>) -> io::Result<Self> {
+        let path = path.into();
+        Ok(Self::new(read_keys(&path)?).watch_key_file(path))
+    }
+
+    /// Replaces the keys whenever this file has other ones; see [`Runtime::watch_key_file`].
+    pub fn watch_key_file(self, path: impl Into<PathBuf>) -> Self {
+        Self { key_file: Some(path.into()), ..self }
+    }
+
+    /// Encrypts all traffic. The node then links only with nodes that encrypt too.
+    #[cfg(feature = "encryption")]
+    pub fn encrypt(self) -> Self {
+        self.encryption(Encryption::Required)
+    }
+
+    /// Sets whether the node encrypts. Anything but the default, `Off`, needs the `encryption`
+    /// feature.
+    pub fn encryption(mut self, encryption: Encryption) -> Self {
+        self.security.encryption = encryption;
+        self
+    }
+
+    /// Sets the cluster's label. Nodes with different labels never link, even if they share a key.
+    pub fn cluster(mut self, label: impl Into<String>) -> Self {
+        self.security.label = Some(label.into());
+        self
     }
 
     /// Adds seeds through which to find the cluster, as `HOST[:PORT]`. They may include this node,
@@ -224,7 +275,7 @@ impl Builder {
     /// Keeps the node's number, peers, retained messages and read marks in a directory, which is
     /// created if it is missing.
     #[cfg(feature = "storage")]
-    pub fn data_dir(self, path: impl Into<std::path::PathBuf>) -> Self {
+    pub fn data_dir(self, path: impl Into<PathBuf>) -> Self {
         Self { data_dir: Some(path.into()), ..self }
     }
 
@@ -258,8 +309,9 @@ impl Builder {
         let node = self.number.or(self.first_number).unwrap_or_else(|| runtime::draw_number(seed));
         let incarnation = self.incarnation.unwrap_or_else(|| incarnation_at(self.clock.now().wall));
         let start = Start { incarnation, nonce: random()? };
-        let config = Config { node, start, seed, ..self.config.clone() };
+        let config = Config { node, start, seed, key: *self.keys.first(), ..self.config.clone() };
         config.validate()?;
+        self.security.validate()?;
 
         let parse = |seed: &String| seed.parse().map_err(|why| SpawnError::Seed(seed.clone(), why));
         let seeds = self.seeds.iter().map(parse).collect::<Result<_, _>>()?;
@@ -298,6 +350,11 @@ impl Builder {
         if let Some(addr) = self.metrics {
             runtime.serve_metrics(addr).map_err(|error| SpawnError::Metrics(addr, error))?;
         }
+        runtime.secure(self.security.clone())?;
+        runtime.set_keys(self.keys.clone());
+        if let Some(path) = &self.key_file {
+            runtime.watch_key_file(path)?;
+        }
         runtime.set_slow_peers(self.slow_peers);
         runtime.set_delivery(self.delivery);
         runtime.set_handover_timeout(self.handover_timeout);
@@ -305,10 +362,6 @@ impl Builder {
     }
 }
 
-/// Returns random bytes from the operating system, which fills up to 256 in one call.
 fn random<const N: usize>() -> Result<[u8; N], runtime::Error> {
-    let mut bytes = [0; N];
-    rustix::io::retry_on_intr(|| getrandom(&mut bytes[..], GetRandomFlags::empty()))
-        .map_err(|error| runtime::Error::Io("get random bytes", io::Error::from(error)))?;
-    Ok(bytes)
+    key::random().map_err(|error| runtime::Error::Io("get random bytes", error))
 }

@@ -6,8 +6,8 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use gossip_protocol::{
-    DeliveryStatus, FaultRule, MemberInfo, MessageId, ParseTopicError, Query, Refused, StartAt,
-    Status, Survey,
+    DeliveryStatus, FaultRule, Keys, MemberInfo, MessageId, ParseTopicError, Query, Refused,
+    SecurityStatus, StartAt, Status, Survey,
 };
 
 use crate::control::{SURVEY_TIMEOUTS, StorageFailure, Unanswered};
@@ -300,6 +300,27 @@ impl Handle {
     /// Fails if the node has stopped.
     pub fn delivery_status(&self) -> Result<DeliveryStatus, Error> {
         Ok(self.0.queue.call(|runtime| runtime.node.delivery_status())?)
+    }
+
+    /// Replaces the network keys: the first is used, and all are accepted. To rotate without
+    /// interruption, add the new key on every node, then put it first on every node, and then remove
+    /// the old one.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the node has stopped.
+    pub fn set_keys(&self, keys: impl Into<Keys>) -> Result<(), Error> {
+        let keys = keys.into();
+        Ok(self.0.queue.call(|runtime| runtime.set_keys(keys))?)
+    }
+
+    /// Returns the fingerprints of the node's keys, and the state of its encryption.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the node has stopped.
+    pub fn security_status(&self) -> Result<SecurityStatus, Error> {
+        Ok(self.0.queue.call(|runtime| runtime.node.security_status())?)
     }
 
     /// Replaces the rules by which the node drops or delays its outgoing datagrams, for testing.

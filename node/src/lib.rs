@@ -4,10 +4,10 @@
 //! any that are lost are reported as a gap.
 //!
 //! ```no_run
-//! use gossip_node::{Builder, Item, read_key};
+//! use gossip_node::{Builder, Item};
 //!
 //! # fn main() -> Result<(), Box<dyn std::error::Error>> {
-//! let node = Builder::new(read_key("cluster.key")?).join(["seed:7000"]).spawn()?;
+//! let node = Builder::from_key_file("cluster.key")?.join(["seed:7000"]).spawn()?;
 //! node.send("cache", b"user:42")?;
 //! for item in node.subscribe("cache")? {
 //!     match item {
@@ -28,6 +28,7 @@
 //!
 //! | Feature | Adds |
 //! |---|---|
+//! | `encryption` | `Builder::encrypt`: datagrams are encrypted as well as authenticated |
 //! | `storage` | `Builder::data_dir`: identity and messages survive restarts and crashes |
 //! | `control` | `Builder::control_port`, through which the `gossip` program can inspect the node, and its clients in [`control`] |
 //! | `metrics` | `Builder::metrics`: Prometheus metrics and health probes |
@@ -99,10 +100,11 @@ pub use control::StorageFailure;
 /// The sans-IO core, with the types of all further options and reports.
 pub use gossip_protocol as protocol;
 pub use gossip_protocol::{
-    Batch, Cursor, Gap, Item, Key, Limits, Message, MessageId, NodeId, Refused, Stamp, StartAt,
+    Batch, Cursor, Encryption, Gap, Item, Key, Keys, Limits, Message, MessageId, NodeId, Refused,
+    Stamp, StartAt,
 };
 pub use handle::{Error, Handle};
-pub use key::{parse_key, read_key};
+pub use key::{read_keys, read_keys_from};
 pub use runtime::readers::Reader;
 pub use runtime::shutdown::ShutdownError;
 #[cfg(feature = "storage")]

@@ -53,6 +53,7 @@ mod journal;
 mod metrics;
 pub(crate) mod readers;
 pub(crate) mod replicas;
+mod security;
 mod send_errors;
 pub(crate) mod shutdown;
 mod socket;
@@ -163,6 +164,9 @@ pub struct Runtime {
     /// Whether to yield the CPU after that.
     yields: bool,
     state: State,
+    secured: security::Secured,
+    #[cfg(feature = "control")]
+    tokens: crate::control::server::Tokens,
     handover_timeout: Duration,
     /// The messages that the handover did not place.
     unshared: Vec<MessageId>,
@@ -251,6 +255,9 @@ impl Runtime {
             fanned_out: false,
             yields: options.confirm_within.is_some(),
             state: State::Running,
+            secured: security::Secured::default(),
+            #[cfg(feature = "control")]
+            tokens: crate::control::Token::of(&options.config.key).into(),
             handover_timeout: HANDOVER_TIMEOUT,
             unshared: Vec::new(),
             #[cfg(feature = "control")]

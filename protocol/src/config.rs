@@ -7,6 +7,9 @@ use std::time::Duration;
 
 pub use cluster::{ClusterOptions, ClusterOptionsError};
 pub use delivery::DeliveryOptions;
+pub(crate) use keys::Wiped;
+pub use keys::{Keys, ParseKeysError};
+pub use security::{Encryption, Security, SecurityError};
 use serde::{Deserialize, Serialize};
 pub use slow_peers::SlowPeers;
 pub use spreading::{PartnerChoice, RoundPhase, Spreading, StrategyChoice};
@@ -15,6 +18,8 @@ use crate::ids::{NodeId, PeerAddr, Start};
 
 mod cluster;
 mod delivery;
+mod keys;
+mod security;
 mod slow_peers;
 mod spreading;
 

@@ -40,6 +40,8 @@ pub(crate) struct Effects {
     /// Allocated on first use, to keep simulated nodes small.
     pub(crate) transport_counters: Option<Box<TransportCounters>>,
     pub(crate) events: Vec<Event>,
+    /// Reused: the frames of an encrypted datagram.
+    pub(crate) plain: Vec<u8>,
 }
 
 /// Scratch memory that a node needs only between two flushes.
@@ -64,6 +66,7 @@ impl Effects {
             traffic: MessageTraffic::default(),
             transport_counters: None,
             events: Vec::new(),
+            plain: Vec::new(),
         }
     }
 
@@ -156,7 +159,7 @@ impl Effects {
             let addr_of = |node| addr_of(node).or_else(|| in_directory(node));
             Packing { config, now: *now, sessions, out, counters, traffic }.pack(outbox, addr_of);
         }
-        sessions.flush(out, counters);
+        sessions.flush(config, out, counters);
     }
 
     /// Adopts each of the buffers, unless the one it would replace is in use.
@@ -223,7 +226,8 @@ impl Effects {
     }
 
     pub(crate) fn send_discovery(&mut self, to: SocketAddr, discovery: &Discovery) {
-        self.sessions.send_sessionless(to, discovery.seal(&self.config.key), &mut self.counters);
+        let bytes = discovery.seal(self.sessions.first_key(&self.config));
+        self.sessions.send_sessionless(to, bytes, &mut self.counters);
     }
 
     /// Contacts another node that has this node's number. The younger of the two then reports

@@ -31,11 +31,13 @@ pub struct RumorSeen {
     pub repaired: bool,
 }
 
-/// Parses a datagram without verifying its tag. Handshakes have no frames.
+/// Parses a datagram without verifying its tag. Handshakes have no frames, and encrypted ones are
+/// left out; see [`Node::reveal`].
 pub(crate) fn parse(bytes: &[u8]) -> Option<(Header, Frames<'_>)> {
     let datagram = header::read(bytes).ok()?;
     let frames = match datagram.frames {
         [] => Frames::new(),
+        _ if matches!(datagram.header, Header::Encrypted { .. }) => Frames::new(),
         frames => frame::parse(datagram.header.sender(), frames)?,
     };
     Some((datagram.header, frames))
@@ -116,6 +118,7 @@ pub fn describe(bytes: &[u8]) -> String {
             format!("opening #{} {counter} {length} B:", sender.incarnation)
         }
         Header::Session { counter, .. } => format!("{counter} {length} B:"),
+        Header::Encrypted { counter, .. } => format!("{counter} {length} B: encrypted"),
     };
     for frame in &frames {
         let shown = match frame {
@@ -132,7 +135,31 @@ pub fn describe(bytes: &[u8]) -> String {
     text
 }
 
+/// An encrypted datagram as its sender knows it.
+#[derive(Clone, Debug)]
+pub struct Revealed {
+    /// The same frames in a clear datagram with an invalid tag, for the functions of this module.
+    pub clear: Vec<u8>,
+    /// A hash of the key.
+    pub key: [u8; 32],
+    /// The nonce.
+    pub nonce: u64,
+}
+
 impl Node {
+    /// Decrypts a datagram that this node has just flushed for `to`. Returns `None` for a clear one.
+    pub fn reveal(&self, to: NodeId, bytes: &[u8]) -> Option<Revealed> {
+        let datagram = header::read(bytes).ok()?;
+        let Header::Encrypted { sender, session, counter, .. } = datagram.header else {
+            return None;
+        };
+        let (frames, key) = self.fx.sessions.reveal(to, &datagram)?;
+        let mut clear = Vec::new();
+        header::write(&Header::Session { sender, session, counter }, &mut clear);
+        clear.extend(frames.into_iter().chain([0; header::TAG_BYTES]));
+        Some(Revealed { clear, key, nonce: counter })
+    }
+
     /// Returns whether the message is stored.
     pub fn holds(&self, id: MessageId) -> bool {
         self.broadcast.store.get(id).is_some()

@@ -130,6 +130,11 @@
 //! [`Timing::leave_timeout`] has expired. If a node just stops, its neighbours detect the failure
 //! within seconds.
 //!
+//! # Encryption and keys
+//!
+//! Datagrams are always authenticated. [`Node::secure`] also encrypts them, with the `encryption`
+//! feature, and [`Node::set_keys`] rotates the network key while the node runs.
+//!
 //! # Testing with faults
 //!
 //! Pass each flush through [`Faults`] to drop, delay, duplicate or corrupt datagrams.
@@ -171,8 +176,10 @@ pub use config::{
     MESSAGE_BYTES_MAX, PartnerChoice, RELAYS_MAX, RoundPhase, SlowPeers, Spreading, StrategyChoice,
     Timing, UDP_PAYLOAD_BYTES_MAX,
 };
+pub use config::{Encryption, Keys, ParseKeysError, Security, SecurityError};
 pub use ids::topic::{ParseTopicError, Topic};
 pub use report::delivery::{DeliveryStatus, Gap, Item, Message, Stamp};
+pub use report::security::SecurityStatus;
 pub use subscription::{Batch, Cursor, Position, StartAt, Subscription};
 // One encoding for datagrams and for what programs keep beside them.
 #[doc(hidden)]

@@ -35,6 +35,7 @@ mod delivery;
 mod driver_counts;
 mod persistence;
 mod report_once;
+mod security;
 mod transport;
 
 /// One node of a gossip network, as a state machine that performs no I/O.
@@ -135,6 +136,20 @@ impl Node {
         bytes: &[u8],
         early_send: Option<EarlySend<'_>>,
     ) {
+        // Taken out, because the frames borrow it.
+        let mut plain = std::mem::take(&mut self.fx.plain);
+        self.dispatch(now, from, bytes, &mut plain, early_send);
+        self.fx.plain = plain;
+    }
+
+    fn dispatch(
+        &mut self,
+        now: Now,
+        from: SocketAddr,
+        bytes: &[u8],
+        plain: &mut Vec<u8>,
+        early_send: Option<EarlySend<'_>>,
+    ) {
         self.fx.set_time(now);
         // First of all: a node that was stopped must not take its own absence for others' silence.
         self.membership.notice_own_absence(&self.fx);
@@ -151,7 +166,7 @@ impl Node {
         }
         let Effects { sessions, config, counters, .. } = &mut self.fx;
         let (lost, late) = (counters.datagrams_lost, counters.datagrams_late);
-        let datagram = match sessions.open(config, now.monotonic, from, bytes, counters) {
+        let datagram = match sessions.open(config, now.monotonic, from, bytes, plain, counters) {
             Ok(Some(datagram)) => datagram,
             // Of no concern to membership and broadcast.
             Ok(None) => return,
@@ -543,6 +558,8 @@ impl Node {
             Dropped::Outdated(known) => self.raise_incarnation(known),
             Dropped::NumberTaken => self.fx.events.push(Event::NumberTaken { addr: from }),
             Dropped::Key => self.report_once.on_other_key(&mut self.fx, from),
+            Dropped::Clear { is_persistent: true } => self.report_once.on_clear_text(from),
+            Dropped::EncryptionRequired => self.report_once.on_encryption_required(from),
             // From a peer that uses our version, it is a corrupted datagram.
             Dropped::Version if !self.membership.hears(from) => {
                 self.report_once.on_other_version(from, bytes[MAGIC.len()]);

@@ -12,6 +12,7 @@ use crate::time::Wall;
 mod aggregate;
 pub(crate) mod delivery;
 mod notice;
+pub(crate) mod security;
 mod sent;
 pub(crate) mod survey;
 pub(crate) mod traffic;

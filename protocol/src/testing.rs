@@ -6,6 +6,8 @@ mod bad_paths;
 mod broken_links;
 mod cluster_dice;
 mod dice;
+#[cfg(test)]
+mod encryption;
 pub mod fuzzing;
 #[cfg(test)]
 mod hostile_chunks;

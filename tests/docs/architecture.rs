@@ -19,8 +19,19 @@ const CRATES: [&str; 4] = [PROTOCOL, "node/src", "sim/src", "src"];
 const PURE: [&str; 4] = [PROTOCOL, "sim/src", "src/picture", "src/picture.rs"];
 
 /// The protocol's dependencies. None reads a clock, opens a socket or starts a thread.
-const PROTOCOL_DEPENDENCIES: [&str; 7] =
-    ["bincode", "blake3", "rand", "schemars", "serde", "smallvec", "thiserror"];
+const PROTOCOL_DEPENDENCIES: [&str; 11] = [
+    "bincode",
+    "blake3",
+    "chacha20poly1305",
+    "rand",
+    "schemars",
+    "serde",
+    "smallvec",
+    "snow",
+    "thiserror",
+    "x25519-dalek",
+    "zeroize",
+];
 
 /// The program's modules, and the others that each may use.
 const PROGRAM: [(&str, &[&str]); 6] = [

@@ -6,9 +6,11 @@ use std::collections::VecDeque;
 use std::io;
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::thread;
 use std::time::Duration;
+
+use gossip_protocol::Keys;
 
 use super::cluster::{self, ClusterService};
 use super::{Hello, RESPONSE_BYTES_MAX, Request, Response, Token, VERSION, frame};
@@ -55,7 +57,34 @@ pub fn spawn(
     token: Token,
     service: Arc<dyn Service>,
 ) -> io::Result<Accepting> {
-    spawn_services(listener, token, Services { node: service, cluster: None, payloads: None })
+    spawn_services(
+        listener,
+        token.into(),
+        Services { node: service, cluster: None, payloads: None },
+    )
+}
+
+/// The tokens that a control port accepts: one for each of the node's keys. Clones share them.
+#[derive(Clone, Debug)]
+pub(crate) struct Tokens(Arc<Mutex<Vec<Token>>>);
+
+impl From<Token> for Tokens {
+    fn from(token: Token) -> Self {
+        Self(Arc::new(Mutex::new(vec![token])))
+    }
+}
+
+impl Tokens {
+    pub(crate) fn set(&self, keys: &Keys) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) =
+            keys.iter().map(Token::of).collect();
+    }
+
+    fn contains(&self, token: &Token) -> bool {
+        let tokens = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        // `Hash` compares in constant time.
+        tokens.iter().any(|ours| blake3::Hash::from(ours.0) == blake3::Hash::from(token.0))
+    }
 }
 
 /// What a control port serves. The version in the [`Hello`] selects one.
@@ -69,7 +98,7 @@ pub(crate) struct Services {
 /// Like [`spawn`], for all kinds of connection.
 pub(crate) fn spawn_services(
     listener: TcpListener,
-    token: Token,
+    tokens: Tokens,
     services: Services,
 ) -> io::Result<Accepting> {
     let (mut pending, open, members) = (VecDeque::new(), Arc::new(()), Arc::new(()));
@@ -80,7 +109,7 @@ pub(crate) fn spawn_services(
         if Arc::strong_count(&open) <= threads_max {
             make_room(&mut pending);
             let members = Arc::downgrade(&members);
-            pending.extend(connection(stream, token, &services, &open, &members));
+            pending.extend(connection(stream, tokens.clone(), &services, &open, &members));
         }
     };
     Ok(Accepting { _listening: listen("control", listener, on_connection)? })
@@ -115,7 +144,7 @@ fn make_room(pending: &mut VecDeque<Unauthenticated>) {
 /// and the authenticated ones.
 fn connection(
     mut stream: TcpStream,
-    token: Token,
+    tokens: Tokens,
     services: &Services,
     open: &Arc<()>,
     members: &Weak<()>,
@@ -129,7 +158,7 @@ fn connection(
     let (services, open, members) = (services.clone(), Arc::clone(open), Weak::clone(members));
     let named = thread::Builder::new().name("connection".into()).stack_size(STACK_BYTES);
     named.spawn(move || {
-        let version = authenticate(&mut stream, token);
+        let version = authenticate(&mut stream, &tokens);
         let was_closed = is_decided.swap(true, Ordering::AcqRel);
         // On any error the connection closes, which the client reports.
         let _ = version.and_then(|version| match version {
@@ -173,12 +202,11 @@ fn serve_member(
 }
 
 /// Reads the [`Hello`], and returns its version if its token is right.
-fn authenticate(stream: &mut TcpStream, token: Token) -> io::Result<Option<u32>> {
+fn authenticate(stream: &mut TcpStream, tokens: &Tokens) -> io::Result<Option<u32>> {
     stream.set_read_timeout(Some(HELLO_TIMEOUT))?;
     let mut timed = frame::timed(stream, HELLO_TIMEOUT);
     let hello: Hello = frame::read_up_to(&mut timed, HELLO_BYTES_MAX)?;
-    // `Hash` compares in constant time.
-    Ok((blake3::Hash::from(hello.token.0) == blake3::Hash::from(token.0)).then_some(hello.version))
+    Ok(tokens.contains(&hello.token).then_some(hello.version))
 }
 
 /// Serves requests until the connection closes or sends an invalid frame.

@@ -221,6 +221,9 @@ impl Runtime {
         warn!(before = self.number.0, node = config.node.0, "continuing with a new node number");
 
         let mut node = Node::with_cluster(config, &cluster.settings.options, now);
+        if self.secured.apply(now, &mut node).is_err() {
+            return false;
+        }
         // Subscriptions and the data directory expect indexes to keep rising.
         let none = std::iter::empty::<(&[u8], bool)>();
         node.restore(now, None, self.node.stored().end, none).expect("a new node is empty");

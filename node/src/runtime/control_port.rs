@@ -20,7 +20,7 @@ use super::{Error, Runtime, State, bind_error, replicas};
 use crate::control::cluster::{ClusterService, PENDING_INTERVAL};
 use crate::control::payloads::{Excerpt, Permit, Permits, READ_WAIT};
 use crate::control::server::{self, PayloadService, ReadBatch, Sent, Service, Upload};
-use crate::control::{Request, Response, SURVEY_TIMEOUTS, Token, Unanswered};
+use crate::control::{Request, Response, SURVEY_TIMEOUTS, Unanswered};
 
 /// The most texts taken from a [`Request::Send`].
 const RELEASED_TEXTS_MAX: usize = 1_024;
@@ -69,7 +69,7 @@ impl Runtime {
             cluster: Some(Arc::clone(&port) as _),
             payloads: Some(port),
         };
-        let accepting = server::spawn_services(listener, Token::of(&config.key), services);
+        let accepting = server::spawn_services(listener, self.tokens.clone(), services);
         self.control =
             Some(accepting.map_err(|error| Error::Io("start the control thread", error))?);
         Ok(())

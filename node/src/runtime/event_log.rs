@@ -67,6 +67,8 @@ fn log(event: &Event, addr_of: &dyn Fn(NodeId) -> Option<SocketAddr>) {
             known, now, "raised the incarnation, because the clock was wrong at one of the starts"
         ),
         Event::NumberTaken { addr } => warn!(%addr, "an older node has the same number"),
-        Event::OtherKey { addr } => warn!(%addr, "ignoring a node that has a different key"),
+        Event::OtherKey { addr } => {
+            warn!(%addr, "ignoring a node that has a different key or cluster label")
+        }
     }
 }

@@ -80,10 +80,15 @@ impl Exporter {
         let answer = match path {
             "/metrics" => {
                 let read = self.queue.call(|Runtime { node, .. }| {
-                    (node.status(), node.transport_status(), node.delivery_status())
+                    (
+                        node.status(),
+                        node.transport_status(),
+                        node.delivery_status(),
+                        node.security_status(),
+                    )
                 });
-                read.map(|(status, transport, delivery)| {
-                    (OK, metrics::text(&status, &transport, &delivery))
+                read.map(|(status, transport, delivery, security)| {
+                    (OK, metrics::text(&status, &transport, &delivery, &security))
                 })
             }
             _ => self.queue.call(|runtime| runtime.node.is_ready()).map(|is_ready| match path {

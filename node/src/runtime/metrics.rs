@@ -1,6 +1,8 @@
 //! A node's status in the Prometheus text format.
 
-use gossip_protocol::{Counters, DeliveryStatus, PeerState, Status, TransportStatus};
+use gossip_protocol::{
+    Counters, DeliveryStatus, PeerState, SecurityStatus, Status, TransportStatus,
+};
 use prometheus_client::encoding::prometheus_text::encode;
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
@@ -11,6 +13,7 @@ pub(super) fn text(
     status: &Status,
     transport: &TransportStatus,
     delivery: &DeliveryStatus,
+    security: &SecurityStatus,
 ) -> String {
     let node = ("node".into(), status.node.to_string().into());
     let mut registry = Registry::with_prefix_and_labels("gossip", [node].into_iter());
@@ -65,6 +68,16 @@ pub(super) fn text(
             "1 while the node cannot write to its data directory and refuses new messages, otherwise 0",
             delivery.storage_error.is_some().into(),
         ),
+        (
+            "clear_neighbours",
+            "Neighbours to which this node sends clear text",
+            security.clear_neighbours,
+        ),
+        (
+            "key_file_failing",
+            "1 while the key file cannot be reloaded, otherwise 0",
+            security.key_error.is_some().into(),
+        ),
     ] {
         registry.register(name, help, ConstGauge::new(value));
     }
@@ -79,6 +92,16 @@ pub(super) fn text(
     }
     for (name, help, value) in [
         ("gaps", "Runs of one sender's messages that this node gave up waiting for", delivery.gaps),
+        (
+            "key_exchanges",
+            "Key exchanges completed, including those for rekeying",
+            security.key_exchanges,
+        ),
+        (
+            "dropped_clear",
+            "Datagrams of members dropped because they were not encrypted",
+            security.dropped_clear,
+        ),
         ("gap_messages", "Messages in those gaps", delivery.gap_messages),
         (
             "late_messages",

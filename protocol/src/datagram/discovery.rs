@@ -82,10 +82,13 @@ impl Discovery {
     }
 
     /// Decodes and authenticates a datagram.
-    pub(crate) fn open(bytes: &[u8], key: &Key) -> Result<Self, Dropped> {
+    pub(crate) fn open<'a>(
+        bytes: &[u8],
+        keys: impl IntoIterator<Item = &'a Key>,
+    ) -> Result<Self, Dropped> {
         let discovery = Self::parse(bytes).ok_or(Dropped::Malformed)?;
         match discovery {
-            _ if header::has_valid_tag(bytes, &key.0) => Ok(discovery),
+            _ if keys.into_iter().any(|key| header::has_valid_tag(bytes, &key.0)) => Ok(discovery),
             Self::Discover(_) => Err(Dropped::Key),
             Self::Identity(_) => Err(Dropped::Tag),
         }
@@ -133,20 +136,20 @@ mod tests {
         assert!(identity.len() <= discover.len(), "{} bytes", identity.len());
         let mut unpadded = discover[..DISCOVER_BYTES - TAG_BYTES - 1].to_vec();
         header::seal(&mut unpadded, 0, &KEY.0);
-        assert_eq!(Discovery::open(&unpadded, &KEY), Err(Dropped::Malformed));
+        assert_eq!(Discovery::open(&unpadded, [&KEY]), Err(Dropped::Malformed));
     }
 
     #[test]
     fn only_an_unchanged_datagram_with_the_network_key_is_accepted() {
         for datagram in datagrams() {
             let bytes = datagram.seal(&KEY);
-            assert_eq!(Discovery::open(&bytes, &KEY), Ok(datagram));
-            assert!(Discovery::open(&bytes, &Key([8; 32])).is_err());
+            assert_eq!(Discovery::open(&bytes, [&KEY]), Ok(datagram));
+            assert!(Discovery::open(&bytes, [&Key([8; 32])]).is_err());
             for index in 0..bytes.len() {
                 let mut changed = bytes.clone();
                 changed[index] ^= 1;
-                assert!(Discovery::open(&changed, &KEY).is_err(), "byte {index}");
-                assert!(Discovery::open(&bytes[..index], &KEY).is_err(), "{index} bytes");
+                assert!(Discovery::open(&changed, [&KEY]).is_err(), "byte {index}");
+                assert!(Discovery::open(&bytes[..index], [&KEY]).is_err(), "{index} bytes");
             }
         }
     }

@@ -6,18 +6,20 @@
 //! | welcome | `01`, sender, incarnation, receiver, initiator's nonce, responder's nonce | the session's key |
 //! | opening | `02`, sender, incarnation, both nonces, counter, frames | the session's key |
 //! | session | `03`, sender, session, counter, frames | the session's key |
+//! | encrypted | `06`, sender, session, key id, counter, encrypted frames | the AEAD key of that direction |
 //!
 //! | Field | Encoding | Bytes | Why it is there |
 //! |---|---|---|---|
 //! | magic | `67 c5` | 2 | tells our datagrams from others', for us and for packet dissectors |
 //! | version | `02` | 1 | any other is dropped and counted |
-//! | form | one of the four above | 1 | most datagrams are of the shortest form |
+//! | form | one of those above | 1 | most datagrams are of the shortest form |
 //! | sender, receiver | varints | 1–5 | the receiver looks up the session by the sender |
 //! | incarnation | varint | 1–9 | which start of the sender this is |
 //! | known | varint | 1–9 | the receiver's incarnation, as far as the sender knows: 0 for none. The receiver must not be an earlier one. To the sender's own number: the milliseconds that it has run |
 //! | elsewhere | option of an address | 1–21 | where the sender hears another node with the receiver's number |
 //! | nonces | raw | 16 each | what the session's key is made of: see [`super::sessions`] |
 //! | session | raw | 4 | which of two sessions with the sender, before any hash is spent |
+//! | key id | raw | 2 | which key exchange of the session gave the key |
 //! | counter | varint | 1–9 | counts up with each datagram of a session, so that each counts once |
 //! | tag | BLAKE3, keyed, over all before it, first 16 bytes | 16 | keeps strangers out, and other sessions |
 //!
@@ -59,6 +61,10 @@ pub(crate) struct Nonces {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SessionId(pub(crate) [u8; 4]);
 
+/// Tells the encryption keys of a session apart.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct KeyId(pub(crate) [u8; 2]);
+
 /// All that stands before the frames of a datagram.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Header {
@@ -76,6 +82,8 @@ pub(crate) enum Header {
     Opening { sender: Origin, nonces: Nonces, counter: u64 },
     /// 3: frames in a session that both ends have.
     Session { sender: NodeId, session: SessionId, counter: u64 },
+    /// 6: encrypted frames, or none to confirm a key exchange. The counter is the AEAD nonce.
+    Encrypted { sender: NodeId, session: SessionId, key: KeyId, counter: u64 },
 }
 
 impl Header {
@@ -85,7 +93,7 @@ impl Header {
             Self::Hello { sender, .. }
             | Self::Welcome { sender, .. }
             | Self::Opening { sender, .. } => sender.node,
-            Self::Session { sender, .. } => *sender,
+            Self::Session { sender, .. } | Self::Encrypted { sender, .. } => *sender,
         }
     }
 
@@ -93,7 +101,7 @@ impl Header {
     pub(crate) fn receiver(&self) -> Option<NodeId> {
         match self {
             Self::Hello { receiver, .. } | Self::Welcome { receiver, .. } => Some(*receiver),
-            Self::Opening { .. } | Self::Session { .. } => None,
+            Self::Opening { .. } | Self::Session { .. } | Self::Encrypted { .. } => None,
         }
     }
 }
@@ -127,6 +135,10 @@ pub(crate) enum Dropped {
     Stale,
     /// There is no room for another session.
     Refused,
+    /// It is not encrypted, which this node requires. A peer in transition sends a few such.
+    Clear { is_persistent: bool },
+    /// Its sender requires encryption, which this node has off.
+    EncryptionRequired,
 }
 
 impl Dropped {
@@ -137,7 +149,9 @@ impl Dropped {
             Self::Version => &mut counters.dropped_version,
             Self::Malformed => &mut counters.dropped_malformed,
             Self::Own | Self::NumberTaken => &mut counters.dropped_own,
-            Self::Session => &mut counters.dropped_session,
+            Self::Session | Self::Clear { .. } | Self::EncryptionRequired => {
+                &mut counters.dropped_session
+            }
             Self::Replayed => &mut counters.dropped_replayed,
             Self::Tag | Self::Key => &mut counters.dropped_tag,
             Self::Elsewhere => &mut counters.dropped_elsewhere,
@@ -156,7 +170,12 @@ pub(crate) struct Sealed<'a> {
     tag: &'a [u8; TAG_BYTES],
 }
 
-impl Sealed<'_> {
+impl<'a> Sealed<'a> {
+    /// The encoded header, the frames and the tag.
+    pub(crate) fn parts(&self) -> (&'a [u8], &'a [u8], &'a [u8; TAG_BYTES]) {
+        (&self.signed[..self.signed.len() - self.frames.len()], self.frames, self.tag)
+    }
+
     /// Whether the tag was made with this key.
     pub(crate) fn is_tagged(&self, key: &[u8; 32]) -> bool {
         tags_match(tag(self.signed, key), *self.tag)
@@ -193,7 +212,8 @@ pub(crate) fn read(bytes: &[u8]) -> Result<Sealed<'_>, Dropped> {
     let mut rest = Rest(&signed[MAGIC.len() + 1..]);
     let header = rest.header().ok_or(Dropped::Malformed)?;
     let frames = rest.0;
-    if header.receiver().is_none() == frames.is_empty() {
+    let is_encrypted = matches!(header, Header::Encrypted { .. });
+    if !is_encrypted && header.receiver().is_none() == frames.is_empty() {
         return Err(Dropped::Malformed);
     }
     Ok(Sealed { header, frames, signed, tag })
@@ -226,6 +246,12 @@ impl Rest<'_> {
             3 => Header::Session {
                 sender: self.node()?,
                 session: SessionId(self.raw()?),
+                counter: self.value()?,
+            },
+            6 => Header::Encrypted {
+                sender: self.node()?,
+                session: SessionId(self.raw()?),
+                key: KeyId(self.raw()?),
                 counter: self.value()?,
             },
             _ => return None,
@@ -293,6 +319,13 @@ pub(crate) fn write(header: &Header, to: &mut Vec<u8>) {
             to.push(3);
             codec::encode_into(sender, to);
             to.extend_from_slice(&session.0);
+            codec::encode_into(counter, to);
+        }
+        Header::Encrypted { sender, session, key, counter } => {
+            to.push(6);
+            codec::encode_into(sender, to);
+            to.extend_from_slice(&session.0);
+            to.extend_from_slice(&key.0);
             codec::encode_into(counter, to);
         }
     }

@@ -20,16 +20,19 @@
 //! created last, and receives in both. An initiator falls back to the previous session if the peer
 //! still uses it, since the opening may have been lost and its nonces may have expired. Sessions
 //! are invisible to membership and broadcast.
+//!
+//! Encryption adds a key exchange inside each session (`exchange`), and frames wait for that too.
 
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use handshake::same_place;
 use incoming::Incoming;
+use keyring::Keyring;
 use session::Session;
 use waiting::Waiting;
 
-use crate::config::{Config, Limits};
+use crate::config::{Config, Encryption, Key, Limits};
 use crate::datagram::extension::SUPPORTED;
 use crate::datagram::frame::Frames;
 use crate::datagram::header::{self, Dropped, Header, SessionId};
@@ -38,10 +41,15 @@ use crate::ids::{Incarnation, NodeId, Origin, PeerAddr};
 use crate::report::Counters;
 use crate::time::Monotonic;
 
+pub(crate) mod exchange;
 mod handshake;
 mod incoming;
+pub(crate) mod keyring;
+#[cfg_attr(not(feature = "encryption"), path = "sessions/noise_absent.rs")]
+mod noise;
 pub(crate) mod packing;
 mod replay_window;
+mod security;
 mod session;
 mod waiting;
 
@@ -84,6 +92,9 @@ pub(crate) struct Sessions {
     peers: Vec<Entry>,
     /// Answers to handshakes, for the next flush.
     replies: Vec<(PeerAddr, Vec<u8>)>,
+    steps: Vec<security::Unsent>,
+    /// `None` if the node has only the key of its configuration, and neither label nor encryption.
+    pub(crate) keyring: Option<Box<Keyring>>,
     /// Peers that there is a session with now, while frames wait for them.
     released: Vec<NodeId>,
     /// When this node started.
@@ -116,6 +127,8 @@ struct Meeting {
     /// When a hello may go again to where only a datagram came from.
     ask_elsewhere_from: Monotonic,
     waiting: Waiting,
+    /// Since when its frames have been refused for being in clear text.
+    clear_since: Option<Monotonic>,
 }
 
 impl Entry {
@@ -230,6 +243,8 @@ impl Sessions {
         let mut sessions = Self {
             peers: Vec::new(),
             replies: Vec::new(),
+            steps: Vec::new(),
+            keyring: None,
             released: Vec::new(),
             started: now,
             ask_own_number_from: Monotonic::default(),
@@ -299,13 +314,14 @@ impl Sessions {
     }
 
     /// Checks a datagram and takes it apart. `None` for one that is of no concern to the rest of
-    /// the node; no frames where a peer was met.
+    /// the node; no frames where a peer was met. Encrypted frames are decrypted into `plain`.
     pub(crate) fn open<'a>(
         &mut self,
         config: &Config,
         now: Monotonic,
         from: SocketAddr,
         bytes: &'a [u8],
+        plain: &'a mut Vec<u8>,
         counters: &mut Counters,
     ) -> Result<Option<Datagram<'a>>, Dropped> {
         let datagram = header::read(bytes)?;
@@ -320,10 +336,16 @@ impl Sessions {
                 let at = arrival.sessions.place(sender).or_else(|_| {
                     arrival.sessions.know_by_launch(config, now, sender).ok_or(Dropped::Session)
                 })?;
-                arrival.in_session(at, session, counter).map(Some)
+                let datagram = arrival.in_session(at, session, counter)?;
+                self.screen(now, session, datagram)
+            }
+            Header::Encrypted { sender, session, key, counter } => {
+                let at = arrival.sessions.place(sender).map_err(|_| Dropped::Session)?;
+                arrival.encrypted(at, session, (key, counter), plain)
             }
             Header::Opening { sender, nonces, counter } => {
-                arrival.opens(sender, nonces, counter).map(Some)
+                let (session, datagram) = arrival.opens(sender, nonces, counter)?;
+                self.screen(now, session, datagram)
             }
             Header::Hello { sender, receiver, known, elsewhere, initiator } => {
                 arrival.says_hello(sender, receiver, known, elsewhere, initiator).map(|()| None)
@@ -336,13 +358,26 @@ impl Sessions {
 
     /// Whether all frames that were to be sent were: none waits, as far as waiting makes sense.
     pub(crate) fn is_quiet(&self, now: Monotonic) -> bool {
-        self.replies.is_empty() && !self.peers.iter().any(|entry| entry.has_waiting(now))
+        self.replies.is_empty()
+            && self.steps.is_empty()
+            && !self.peers.iter().any(|entry| entry.has_waiting(now))
     }
 
     /// Whether nothing is to be sent by [`Sessions::release`] and [`Sessions::flush`].
     #[cfg(any(test, feature = "inspect"))]
     pub(crate) fn is_flushed(&self) -> bool {
-        self.replies.is_empty() && self.released.is_empty()
+        self.replies.is_empty() && self.steps.is_empty() && self.released.is_empty()
+    }
+
+    /// Has the frames and the summary that waited for a peer go out with the next flush.
+    fn on_usable(&mut self, at: usize, now: Monotonic) {
+        let entry = &mut self.peers[at];
+        if entry.has_waiting(now) {
+            self.released.push(entry.node);
+        }
+        if std::mem::take(&mut entry.meeting().waiting.summary) {
+            self.owed.push(entry.node);
+        }
     }
 
     /// Puts frames that no longer need to wait into the outbox.
@@ -358,7 +393,10 @@ impl Sessions {
 
     /// Appends hellos and welcomes. They go behind frames, which may show that there is no need of
     /// them.
-    pub(crate) fn flush(&mut self, out: &mut Outputs, counters: &mut Counters) {
+    pub(crate) fn flush(&mut self, config: &Config, out: &mut Outputs, counters: &mut Counters) {
+        if !self.steps.is_empty() {
+            self.flush_steps(config, out, counters);
+        }
         for (to, bytes) in std::mem::take(&mut self.replies) {
             outbox::count(false, bytes.len(), counters);
             out.push(to, &bytes);
@@ -382,7 +420,7 @@ impl Sessions {
         let silent = entry.heard().map(|session| now.since(session.heard));
         let suspect_after = config.timing.suspect_after;
         let (interval, waits) = match silent {
-            Some(silent) if silent < suspect_after => return Some(at),
+            Some(silent) if silent < suspect_after => return self.secure(at, now).then_some(at),
             // Not before a third session may be made: see `Entry::renew`.
             Some(silent) if silent < handshake::NONCE_LIFE_MAX.max(suspect_after * 4) => {
                 (HELLO_INTERVAL, false)
@@ -400,7 +438,7 @@ impl Sessions {
                 self.say_hello(config, now, there, known, None, counters);
             }
         }
-        (!waits).then_some(at)
+        (!waits && self.secure(at, now)).then_some(at)
     }
 
     /// Says hello to a peer, which is known as this incarnation, or as none: 0. If a node with its
@@ -417,16 +455,8 @@ impl Sessions {
         let initiator = handshake::initiator_nonce(config, to, now);
         let (sender, receiver) = (me(config), to.node);
         let hello = Header::Hello { sender, receiver, known, elsewhere, initiator };
-        self.reply(to, &hello, &config.key.0);
+        self.replies.push((to, sealed(&hello, self.first_key(config))));
         counters.hellos_sent += 1;
-    }
-
-    /// Has a handshake go out with the next flush.
-    fn reply(&mut self, to: PeerAddr, header: &Header, key: &[u8; 32]) {
-        let mut bytes = Vec::new();
-        header::write(header, &mut bytes);
-        header::seal(&mut bytes, 0, key);
-        self.replies.push((to, bytes));
     }
 
     /// This node goes on as another incarnation, so no session of the last one counts any more.
@@ -449,14 +479,13 @@ impl Sessions {
         out: &mut Outputs,
         frames: impl FnOnce(&mut Vec<u8>),
     ) -> usize {
-        let Entry { node, newest, .. } = &mut self.peers[at];
-        let session = newest.as_mut().expect("a place that frames may be sent to has a session");
+        let (node, is_required) = (self.peers[at].node, self.encryption() == Encryption::Required);
+        let session = self.peers[at].sending().filter(|it| !is_required || it.can_encrypt());
+        let session = session.expect("a place that frames may be sent to has a usable session");
         let start = out.bytes.len();
-        session.begin(config, &mut out.bytes);
-        frames(&mut out.bytes);
-        session.seal(&mut out.bytes, start);
+        session.seal(config, &mut out.bytes, frames);
         let range = start..out.bytes.len();
-        out.datagrams.push((PeerAddr { node: *node, addr: session.addr }, range.clone()));
+        out.datagrams.push((PeerAddr { node, addr: session.addr }, range.clone()));
         range.len()
     }
 
@@ -558,4 +587,12 @@ fn peers_max(limits: &Limits, directory: usize) -> usize {
 
 fn me(config: &Config) -> Origin {
     Origin { node: config.node, incarnation: config.start.incarnation }
+}
+
+/// Encodes and tags a datagram of the handshake.
+fn sealed(header: &Header, key: &Key) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    header::write(header, &mut bytes);
+    header::seal(&mut bytes, 0, &key.0);
+    bytes
 }

@@ -92,6 +92,7 @@ impl Node {
             Query::Status => QueryResult::Status(Box::new(self.status())),
             Query::Transport => QueryResult::Transport(Box::new(self.transport_status())),
             Query::Delivery => QueryResult::Delivery(self.delivery_status()),
+            Query::Security => QueryResult::Security(self.security_status()),
             Query::Numbered { node, sequence } => {
                 QueryResult::Numbered(self.numbered(node, sequence))
             }
@@ -113,7 +114,7 @@ impl Node {
     }
 
     pub(super) fn on_discovery(&mut self, from: SocketAddr, bytes: &[u8]) {
-        match Discovery::open(bytes, &self.fx.config.key) {
+        match Discovery::open(bytes, self.fx.sessions.keys(&self.fx.config).map(|(_, key)| key)) {
             Ok(Discovery::Discover(discover)) => {
                 self.membership.on_discover(&mut self.fx, from, &discover);
             }

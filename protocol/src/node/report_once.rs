@@ -26,6 +26,8 @@ enum Condition {
     OldPeer(SocketAddr),
     NoChunks(SocketAddr),
     NoTopics(SocketAddr),
+    ClearText(SocketAddr),
+    Encrypted(SocketAddr),
 }
 
 impl ReportOnce {
@@ -74,6 +76,18 @@ impl ReportOnce {
     pub(super) fn on_topics_unsupported(&mut self, addr: SocketAddr) {
         if self.insert_bounded(Condition::NoTopics(addr)) {
             self.notices.insert(0, Notice::TopicsUnsupported { addr });
+        }
+    }
+
+    pub(super) fn on_clear_text(&mut self, addr: SocketAddr) {
+        if self.insert_bounded(Condition::ClearText(addr)) {
+            self.notices.insert(0, Notice::PeerSendsClearText { addr });
+        }
+    }
+
+    pub(super) fn on_encryption_required(&mut self, addr: SocketAddr) {
+        if self.insert_bounded(Condition::Encrypted(addr)) {
+            self.notices.insert(0, Notice::PeerRequiresEncryption { addr });
         }
     }
 

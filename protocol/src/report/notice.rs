@@ -44,6 +44,20 @@ pub enum Notice {
         /// The peer's address.
         addr: SocketAddr,
     },
+    /// A peer has the key but does not encrypt, so this node, which requires it, ignores that peer.
+    /// Reported once per address, for at most 16 addresses.
+    #[non_exhaustive]
+    PeerSendsClearText {
+        /// The peer's address.
+        addr: SocketAddr,
+    },
+    /// A peer requires encryption, so it ignores this node, which has it off. Reported once per
+    /// address, for at most 16 addresses.
+    #[non_exhaustive]
+    PeerRequiresEncryption {
+        /// The peer's address.
+        addr: SocketAddr,
+    },
 }
 
 impl fmt::Display for Notice {
@@ -68,6 +82,15 @@ impl fmt::Display for Notice {
                 f,
                 "cannot send messages with a topic to the peer at {addr}, which runs an older \
                  release; upgrade it to have it receive and relay them"
+            ),
+            Self::PeerSendsClearText { addr } => write!(
+                f,
+                "ignores the peer at {addr}, which does not encrypt; turn encryption on there, and \
+                 upgrade it first if it runs an older release"
+            ),
+            Self::PeerRequiresEncryption { addr } => write!(
+                f,
+                "cannot link to the peer at {addr}, which requires encryption; turn it on here too"
             ),
             Self::QueriesUnsupported { addr } => write!(
                 f,

@@ -6,6 +6,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::delivery::DeliveryStatus;
+use super::security::SecurityStatus;
 use super::transport::TransportStatus;
 use super::{Holding, PeerInfo, Status};
 use crate::ids::{Incarnation, MessageId, NodeId};
@@ -42,6 +43,8 @@ pub enum Query {
     PayloadBytes(MessageId),
     /// [`Node::delivery_status`](crate::Node::delivery_status).
     Delivery,
+    /// [`Node::security_status`](crate::Node::security_status).
+    Security,
 }
 
 impl Query {
@@ -68,6 +71,8 @@ pub enum QueryResult {
     PayloadBytes(Option<u64>),
     /// For [`Query::Delivery`].
     Delivery(DeliveryStatus),
+    /// For [`Query::Security`].
+    Security(SecurityStatus),
 }
 
 /// A node's description of itself.

@@ -38,7 +38,7 @@ pub fn datagram(data: &[u8]) {
     let _ = inspect::parse(data);
     let (sealed, mut again) = (sealed(data), Vec::new());
     if let Some(discovery) = Discovery::parse(&sealed) {
-        assert_eq!(Discovery::open(&discovery.seal(&KEY), &KEY), Ok(discovery));
+        assert_eq!(Discovery::open(&discovery.seal(&KEY), [&KEY]), Ok(discovery));
     }
     if let [kind, body @ ..] = data {
         extension(NodeId(ME), u32::from(kind % 11), body);

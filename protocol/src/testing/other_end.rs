@@ -28,7 +28,7 @@ impl OtherEnd {
     pub(crate) fn hello(&mut self, now: Monotonic, to: PeerAddr) -> Vec<u8> {
         let (mut counters, mut out) = (Counters::default(), Outputs::default());
         self.sessions.say_hello(&self.config, now, to, 0, None, &mut counters);
-        self.sessions.flush(&mut out, &mut counters);
+        self.sessions.flush(&self.config, &mut out, &mut counters);
         out.bytes
     }
 
@@ -36,9 +36,9 @@ impl OtherEnd {
     pub(crate) fn hear(&mut self, now: Monotonic, from: SocketAddr, bytes: &[u8]) -> Vec<Vec<u8>> {
         let (mut counters, mut out) = (Counters::default(), Outputs::default());
         // A datagram that is dropped is none of this end's concern.
-        let _ = self.sessions.open(&self.config, now, from, bytes, &mut counters);
+        let _ = self.sessions.open(&self.config, now, from, bytes, &mut Vec::new(), &mut counters);
         self.sessions.release(now, &mut Outbox::default());
-        self.sessions.flush(&mut out, &mut counters);
+        self.sessions.flush(&self.config, &mut out, &mut counters);
         out.datagrams().map(|(_, bytes)| bytes.to_vec()).collect()
     }
 

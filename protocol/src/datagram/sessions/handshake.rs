@@ -12,7 +12,8 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use crate::config::{Config, Key};
+use super::keyring::KeySerial;
+use crate::config::{Config, Key, Wiped};
 use crate::datagram::header::{Nonce, Nonces, SessionId};
 use crate::ids::{Incarnation, NodeId, Origin, PeerAddr};
 use crate::time::Monotonic;
@@ -29,8 +30,10 @@ const LAUNCH: &[u8] = b"gossip-network 2026 launch v2";
 
 /// The key that tags the datagrams of one session, and the session's name.
 pub(super) struct Secret {
-    pub(super) key: [u8; 32],
+    pub(super) key: Wiped,
     pub(super) id: SessionId,
+    /// The network key that it is derived from.
+    pub(super) serial: KeySerial,
 }
 
 /// The nonce of a node that says hello.
@@ -94,10 +97,10 @@ pub(super) fn launched(
 
 fn secret(hasher: &blake3::Hasher) -> Secret {
     let mut reader = hasher.finalize_xof();
-    let (mut key, mut id) = ([0; 32], [0; 4]);
-    reader.fill(&mut key);
+    let (mut key, mut id) = (Wiped(Key([0; 32])), [0; 4]);
+    reader.fill(&mut key.0.0);
     reader.fill(&mut id);
-    Secret { key, id: SessionId(id) }
+    Secret { key, id: SessionId(id), serial: KeySerial::default() }
 }
 
 /// Whether both are the same place: an IPv6 socket shows an IPv4 address in another form.
@@ -180,14 +183,14 @@ mod tests {
         words.extend([2; 16]);
         let mut bytes = [0; 36];
         blake3::Hasher::new_keyed(&key.0).update(&words).finalize_xof().fill(&mut bytes);
-        assert_eq!((&secret.key[..], &secret.id.0[..]), bytes.split_at(32));
+        assert_eq!((&secret.key.0.0[..], &secret.id.0[..]), bytes.split_at(32));
         let launch = |a, b| launched(&key, &[5; 16], (NodeId(a), NodeId(b)), 1);
         let mut words = b"gossip-network 2026 launch v2".to_vec();
         words.extend([5; 16]);
         words.extend([8, 0, 0, 0, 9, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0]);
         blake3::Hasher::new_keyed(&key.0).update(&words).finalize_xof().fill(&mut bytes);
         for secret in [launch(8, 9), launch(9, 8)] {
-            assert_eq!((&secret.key[..], &secret.id.0[..]), bytes.split_at(32));
+            assert_eq!((&secret.key.0.0[..], &secret.id.0[..]), bytes.split_at(32));
         }
     }
 }

@@ -1,14 +1,16 @@
-//! Datagrams of the four forms, each judged before anything is kept.
+//! Datagrams of each form, judged before anything is kept.
 
 use std::net::SocketAddr;
 
-use super::handshake::same_place;
+use smallvec::SmallVec;
+
+use super::handshake::{Secret, same_place};
 use super::replay_window::Noted;
 use super::session::Session;
-use super::{Datagram, Entry, HELLO_INTERVAL, REPLIES_MAX, Sessions, handshake, me};
-use crate::config::Config;
+use super::{Datagram, Entry, HELLO_INTERVAL, REPLIES_MAX, Sessions, handshake, me, sealed};
+use crate::config::{Config, Wiped};
 use crate::datagram::frame::{self, Frames};
-use crate::datagram::header::{Dropped, Header, Nonce, Nonces, Sealed, SessionId};
+use crate::datagram::header::{Dropped, Header, KeyId, Nonce, Nonces, Sealed, SessionId};
 use crate::ids::{Incarnation, NodeId, Origin, PeerAddr};
 use crate::report::Counters;
 use crate::time::Monotonic;
@@ -31,6 +33,39 @@ impl<'a> Incoming<'a, '_> {
         id: SessionId,
         counter: u64,
     ) -> Result<Datagram<'a>, Dropped> {
+        let (now, from, datagram) = (self.now, self.from, self.datagram);
+        let (sender, noted) = self.take(at, id, |it| it.take(now, from, counter, &datagram))?;
+        self.frames(sender, noted, datagram.frames)
+    }
+
+    /// Encrypted frames, which `plain` receives. A datagram without any only confirms new keys.
+    pub(super) fn encrypted(
+        &mut self,
+        at: usize,
+        id: SessionId,
+        nonce: (KeyId, u64),
+        plain: &'a mut Vec<u8>,
+    ) -> Result<Option<Datagram<'a>>, Dropped> {
+        let (now, from, datagram) = (self.now, self.from, self.datagram);
+        let could_encrypt = self.sessions.can_encrypt(at);
+        let take =
+            |session: &mut Session| session.take_encrypted(now, from, nonce, &datagram, plain);
+        let (sender, (noted, confirms)) = self.take(at, id, take)?;
+        if let Some(ring) = self.sessions.keyring.as_mut().filter(|_| confirms) {
+            ring.key_exchanges += 1;
+        }
+        let has_first_keys = self.sessions.on_keys(at, now, could_encrypt);
+        let datagram = self.frames(sender, noted, plain)?;
+        Ok((has_first_keys || !datagram.frames.is_empty()).then_some(datagram))
+    }
+
+    /// Has `take` check the datagram in its session.
+    fn take<T>(
+        &mut self,
+        at: usize,
+        id: SessionId,
+        take: impl FnOnce(&mut Session) -> Result<T, Dropped>,
+    ) -> Result<(Origin, T), Dropped> {
         let entry = &mut self.sessions.peers[at];
         let node = entry.node;
         if entry.is_over(id) {
@@ -38,7 +73,7 @@ impl<'a> Incoming<'a, '_> {
         }
         let session = entry.session(id).ok_or(Dropped::Session)?;
         let incarnation = session.incarnation;
-        match session.take(self.now, self.from, counter, &self.datagram) {
+        match take(session) {
             Ok(noted) => {
                 // The peer uses the other session, and may never have got the first datagram of the
                 // newest.
@@ -49,7 +84,7 @@ impl<'a> Incoming<'a, '_> {
                 {
                     entry.swap();
                 }
-                self.frames(Origin { node, incarnation }, noted)
+                Ok((Origin { node, incarnation }, noted))
             }
             Err(reason) => {
                 if reason == Dropped::Elsewhere {
@@ -99,23 +134,50 @@ impl<'a> Incoming<'a, '_> {
         sender: Origin,
         nonces: Nonces,
         counter: u64,
-    ) -> Result<Datagram<'a>, Dropped> {
-        let Self { config, now, from, .. } = *self;
-        let secret = handshake::agreed(&config.key, sender, me(config), nonces);
+    ) -> Result<(SessionId, Datagram<'a>), Dropped> {
+        let Self { config, now, from, datagram, .. } = *self;
+        let secrets = self.secrets(sender, me(config), nonces);
         if let Ok(at) = self.sessions.place(sender.node)
-            && self.sessions.peers[at].session(secret.id).is_some()
+            && let Some(id) = secrets
+                .iter()
+                .map(|it| it.id)
+                .find(|id| self.sessions.peers[at].session(*id).is_some())
         {
-            return self.in_session(at, secret.id, counter);
+            return Ok((id, self.in_session(at, id, counter)?));
         }
         let there = PeerAddr { node: sender.node, addr: from };
         if !handshake::is_our_welcome(config, there, now, nonces) {
             return Err(Dropped::Session);
         }
+        let secret = self.tagging(secrets)?;
+        let id = secret.id;
         let mut session = Session::new(secret, sender.incarnation, from, None, now);
-        let noted = session.take(now, from, counter, &self.datagram)?;
-        let datagram = self.frames(sender, noted)?;
+        let noted = session.take(now, from, counter, &datagram)?;
+        let datagram = self.frames(sender, noted, datagram.frames)?;
         self.make(sender, session)?;
-        Ok(datagram)
+        Ok((id, datagram))
+    }
+
+    /// The session that these nonces give with each of the network keys.
+    fn secrets(
+        &self,
+        initiator: Origin,
+        responder: Origin,
+        nonces: Nonces,
+    ) -> SmallVec<[Secret; 2]> {
+        let agreed = |(serial, key)| Secret {
+            serial,
+            ..handshake::agreed(key, initiator, responder, nonces)
+        };
+        self.sessions.keys(self.config).map(agreed).collect()
+    }
+
+    /// The one with which the datagram is tagged.
+    fn tagging(&self, secrets: SmallVec<[Secret; 2]>) -> Result<Secret, Dropped> {
+        secrets
+            .into_iter()
+            .find(|secret| self.datagram.is_tagged(&secret.key.0.0))
+            .ok_or(Dropped::Tag)
     }
 
     /// A peer that has no session asks for one. It may be a recording, so nothing is kept but the
@@ -132,9 +194,8 @@ impl<'a> Incoming<'a, '_> {
         if receiver != config.node {
             return Err(Dropped::Session);
         }
-        if !self.datagram.is_tagged(&config.key.0) {
-            return Err(Dropped::Key);
-        }
+        let key = self.sessions.keys(config).find(|(_, key)| self.datagram.is_tagged(&key.0));
+        let key = Wiped(*key.ok_or(Dropped::Key)?.1);
         let there = PeerAddr { node: sender.node, addr: from };
         if sender.node == config.node && handshake::is_our_hello(config, there, now, initiator) {
             return Err(Dropped::Own);
@@ -172,9 +233,9 @@ impl<'a> Incoming<'a, '_> {
         if self.may_reply() {
             let responder = handshake::responder_nonce(config, there, now, initiator);
             let nonces = Nonces { initiator, responder };
-            let key = handshake::agreed(&config.key, sender, me(config), nonces).key;
+            let key = handshake::agreed(&key.0, sender, me(config), nonces).key;
             let welcome = Header::Welcome { sender: me(config), receiver: sender.node, nonces };
-            self.sessions.reply(there, &welcome, &key);
+            self.sessions.replies.push((there, sealed(&welcome, &key.0)));
             self.counters.welcomes_sent += 1;
         }
         Ok(())
@@ -193,10 +254,7 @@ impl<'a> Incoming<'a, '_> {
         {
             return Err(Dropped::Session);
         }
-        let secret = handshake::agreed(&config.key, me(config), sender, nonces);
-        if !self.datagram.is_tagged(&secret.key) {
-            return Err(Dropped::Tag);
-        }
+        let secret = self.tagging(self.secrets(me(config), sender, nonces))?;
         if sender.node == config.node {
             return Err(Dropped::NumberTaken);
         }
@@ -239,25 +297,28 @@ impl<'a> Incoming<'a, '_> {
             return Err(Dropped::Refused);
         }
         self.counters.sessions_made += 1;
-        if entry.has_waiting(self.now) {
-            self.sessions.released.push(peer.node);
-        }
-        if std::mem::take(&mut entry.meeting().waiting.summary) {
-            self.sessions.owed.push(peer.node);
-        }
+        self.sessions.on_usable(at, self.now);
         // Is it still where it was met? Then somebody passed on its handshake (RFC 9000, section
         // 9.3.3).
-        if let Some(home) = entry.meeting().home {
+        if let Some(home) = self.sessions.peers[at].meeting().home {
             self.say_hello(PeerAddr { node: peer.node, addr: home }, peer.incarnation, None);
         }
         Ok(())
     }
 
-    fn frames(&mut self, sender: Origin, noted: Noted) -> Result<Datagram<'a>, Dropped> {
+    fn frames(
+        &mut self,
+        sender: Origin,
+        noted: Noted,
+        bytes: &'a [u8],
+    ) -> Result<Datagram<'a>, Dropped> {
         let Noted { is_newest, lost, was_lost } = noted;
         self.counters.datagrams_late += u64::from(was_lost);
         self.counters.datagrams_lost += lost;
-        let frames = frame::parse(sender.node, self.datagram.frames).ok_or(Dropped::Malformed)?;
+        let frames = match bytes {
+            [] => Frames::new(),
+            _ => frame::parse(sender.node, bytes).ok_or(Dropped::Malformed)?,
+        };
         let Origin { node, incarnation } = sender;
         Ok(Datagram { sender: PeerAddr { node, addr: self.from }, incarnation, is_newest, frames })
     }

@@ -124,7 +124,9 @@ mod tests {
             let mut sessions = Sessions::new(&theirs, NOW);
             let (settings, mut counters) = (theirs.clone(), Counters::default());
             let bytes = &out.bytes[range.clone()];
-            let opened = sessions.open(&settings, NOW, addr(NodeId(1)), bytes, &mut counters);
+            let plain = &mut Vec::new();
+            let opened =
+                sessions.open(&settings, NOW, addr(NodeId(1)), bytes, plain, &mut counters);
             let frames = opened.unwrap().unwrap().frames;
             (to.node.0, format!("{frames:?}"), bytes.len())
         };

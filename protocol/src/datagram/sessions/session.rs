@@ -2,17 +2,22 @@
 
 use std::net::SocketAddr;
 
+use super::exchange::{Exchange, Step};
 use super::handshake::{Secret, same_place};
+use super::keyring::{KeySerial, Keyring};
 use super::replay_window::{Noted, ReplayWindow};
-use crate::config::Config;
-use crate::datagram::header::{Dropped, Header, Nonces, Sealed, SessionId};
+use crate::config::{Config, Wiped};
+use crate::datagram::header::{self, Dropped, Header, KeyId, Nonces, Sealed, SessionId};
 use crate::ids::{Incarnation, Origin};
 use crate::time::Monotonic;
 
 /// A session. Both ends have the same key: a datagram names its sender, and a node drops its own.
 #[derive(Debug)]
 pub(super) struct Session {
-    key: [u8; 32],
+    key: Wiped,
+    pub(super) serial: KeySerial,
+    /// Only if the node encrypts.
+    exchange: Option<Box<Exchange>>,
     id: SessionId,
     /// The peer's.
     pub(super) incarnation: Incarnation,
@@ -34,7 +39,7 @@ pub(super) struct Session {
 
 impl Session {
     pub(super) fn new(
-        Secret { key, id }: Secret,
+        Secret { key, id, serial }: Secret,
         incarnation: Incarnation,
         addr: SocketAddr,
         nonces: Option<Nonces>,
@@ -43,6 +48,8 @@ impl Session {
         let (window, nonces) = (ReplayWindow::default(), nonces.map(Box::new));
         Self {
             key,
+            serial,
+            exchange: None,
             id,
             incarnation,
             addr,
@@ -80,9 +87,35 @@ impl Session {
         if !self.window.admits(counter, now) {
             return Err(Dropped::Replayed);
         }
-        if !datagram.is_tagged(&self.key) {
+        if !datagram.is_tagged(&self.key.0.0) {
             return Err(Dropped::Tag);
         }
+        self.accept(now, from, counter)
+    }
+
+    /// Like [`Session::take`], and decrypts the frames into `plain`. Also returns whether the
+    /// datagram completes a key exchange.
+    pub(super) fn take_encrypted(
+        &mut self,
+        now: Monotonic,
+        from: SocketAddr,
+        (key, counter): (KeyId, u64),
+        datagram: &Sealed<'_>,
+        plain: &mut Vec<u8>,
+    ) -> Result<(Noted, bool), Dropped> {
+        if !self.window.admits(counter, now) {
+            return Err(Dropped::Replayed);
+        }
+        let generation =
+            self.exchange.as_ref().and_then(|it| it.decrypt(key, counter, datagram, plain));
+        let generation = generation.ok_or(Dropped::Tag)?;
+        let noted = self.accept(now, from, counter)?;
+        let exchange = self.exchange.as_mut();
+        let confirms = exchange.is_some_and(|it| it.on_received(now, generation, noted.is_newest));
+        Ok((noted, confirms))
+    }
+
+    fn accept(&mut self, now: Monotonic, from: SocketAddr, counter: u64) -> Result<Noted, Dropped> {
         // Not noted: should this be a copy from elsewhere, the original still counts.
         if !same_place(from, self.addr) {
             return Err(Dropped::Elsewhere);
@@ -96,9 +129,61 @@ impl Session {
         Ok(noted)
     }
 
-    /// Begins a datagram.
-    pub(super) fn begin(&mut self, config: &Config, to: &mut Vec<u8>) {
-        let (node, counter) = (config.node, self.sent);
+    pub(super) fn can_encrypt(&self) -> bool {
+        self.exchange.as_ref().is_some_and(|exchange| exchange.ciphers().is_some())
+    }
+
+    /// Returns the initiation of a key exchange if one is due.
+    pub(super) fn poll_exchange(&mut self, now: Monotonic, ring: &mut Keyring) -> Option<Step> {
+        self.exchange.get_or_insert_default().poll(now, &self.key, ring)
+    }
+
+    /// Handles the peer's step of a key exchange, and returns the reply.
+    pub(super) fn on_step(
+        &mut self,
+        now: Monotonic,
+        step: Step,
+        ring: &mut Keyring,
+    ) -> Option<Step> {
+        self.exchange.get_or_insert_default().on_step(now, step, &self.key, ring)
+    }
+
+    #[cfg(any(test, feature = "inspect"))]
+    pub(super) fn exchange(&self) -> Option<&Exchange> {
+        self.exchange.as_deref()
+    }
+
+    /// Appends a datagram, which is encrypted if the session has the keys for that.
+    pub(super) fn seal(
+        &mut self,
+        config: &Config,
+        to: &mut Vec<u8>,
+        frames: impl FnOnce(&mut Vec<u8>),
+    ) {
+        let Some(ciphers) = self.exchange.as_ref().and_then(|exchange| exchange.ciphers()) else {
+            return self.seal_clear(config, to, frames);
+        };
+        let (start, sender, counter) = (to.len(), config.node, self.sent);
+        self.sent += 1;
+        header::write(
+            &Header::Encrypted { sender, session: self.id, key: ciphers.id, counter },
+            to,
+        );
+        let header_bytes = to.len() - start;
+        frames(to);
+        let (header, frames) = to[start..].split_at_mut(header_bytes);
+        let tag = ciphers.encrypt(counter, header, frames);
+        to.extend_from_slice(&tag);
+    }
+
+    /// Appends a datagram that is only authenticated.
+    pub(super) fn seal_clear(
+        &mut self,
+        config: &Config,
+        to: &mut Vec<u8>,
+        frames: impl FnOnce(&mut Vec<u8>),
+    ) {
+        let (start, node, counter) = (to.len(), config.node, self.sent);
         self.sent += 1;
         let header = match self.nonces.as_deref() {
             None => Header::Session { sender: node, session: self.id, counter },
@@ -107,11 +192,8 @@ impl Session {
                 Header::Opening { sender, nonces, counter }
             }
         };
-        crate::datagram::header::write(&header, to);
-    }
-
-    /// Ends the datagram that began at `start`.
-    pub(super) fn seal(&self, to: &mut Vec<u8>, start: usize) {
-        crate::datagram::header::seal(to, start, &self.key);
+        header::write(&header, to);
+        frames(to);
+        header::seal(to, start, &self.key.0.0);
     }
 }

@@ -1,0 +1,125 @@
+//! A running node's encryption and keys, and the thread that reloads its key file.
+
+use std::convert::Infallible;
+use std::io::{self, ErrorKind};
+use std::path::Path;
+use std::sync::{Arc, Weak};
+use std::thread;
+use std::time::Duration;
+
+use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded, unbounded};
+use gossip_protocol::{Key, Keys, Node, Now, Security};
+
+use super::command_queue::CommandQueue;
+use super::{Error, Runtime};
+use crate::key::{random, read_keys};
+
+/// How often the key file is read. Comparing its content, rather than watching its inode, also
+/// follows a symbolic link that is swapped.
+const RELOAD_INTERVAL: Duration = Duration::from_millis(500);
+
+/// What the runtime needs to secure a node that replaces its present one.
+#[derive(Debug, Default)]
+pub(super) struct Secured {
+    security: Security,
+    keys: Option<Keys>,
+    watchers: Vec<Sender<Key>>,
+    /// The reloading thread ends when this is dropped.
+    reloading: Option<Sender<Infallible>>,
+}
+
+impl Secured {
+    pub(super) fn apply(&self, now: Now, node: &mut Node) -> io::Result<()> {
+        let secured = node.secure(&self.security, random()?);
+        secured.map_err(|error| io::Error::new(ErrorKind::InvalidInput, error))?;
+        if let Some(keys) = &self.keys {
+            node.set_keys(now, keys);
+        }
+        Ok(())
+    }
+}
+
+impl Runtime {
+    /// Sets the node's encryption and cluster label.
+    ///
+    /// # Errors
+    ///
+    /// Fails if `security` is invalid, or the system has no random bytes.
+    pub fn secure(&mut self, security: Security) -> Result<(), Error> {
+        self.secured.security = security;
+        let applied = self.secured.apply(self.clock.now(), &mut self.node);
+        applied.map_err(|error| Error::Io("secure the node", error))
+    }
+
+    /// Replaces the network keys; see [`Node::set_keys`]. The control port accepts the same ones.
+    pub fn set_keys(&mut self, keys: Keys) {
+        self.node.set_keys(self.clock.now(), &keys);
+        #[cfg(feature = "control")]
+        self.tokens.set(&keys);
+        if let Some(cluster) = &mut self.cluster {
+            cluster.config.key = *keys.first();
+        }
+        if let Some(before) = self.secured.keys.as_ref().filter(|before| **before != keys) {
+            tracing::info!(fingerprints = ?keys, "changed the keys; the first is in use");
+            if before.first() != keys.first() {
+                self.secured.watchers.retain(|watcher| watcher.send(*keys.first()).is_ok());
+            }
+        }
+        self.secured.keys = Some(keys);
+    }
+
+    /// Returns a channel that gets the key in use whenever it changes. It disconnects when the node
+    /// stops.
+    pub fn key_changes(&mut self) -> Receiver<Key> {
+        let (watcher, keys) = unbounded();
+        self.secured.watchers.push(watcher);
+        keys
+    }
+
+    /// Reloads the keys whenever this file changes. While it is missing or invalid, the keys from
+    /// before stay in force and the node reports that. A pipe or device is not reloaded.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the thread cannot be started.
+    pub fn watch_key_file(&mut self, path: &Path) -> Result<(), Error> {
+        if !path.is_file() {
+            return Ok(());
+        }
+        let io = |error| Error::Io("watch the key file", error);
+        let (path, keys) = (std::path::absolute(path).map_err(io)?, self.secured.keys.clone());
+        let (queue, (reloading, stopped)) = (Arc::downgrade(&self.queue), bounded(0));
+        let reload = move || reload(&path, keys, &queue, &stopped);
+        thread::Builder::new().name("keys".into()).spawn(reload).map_err(io)?;
+        self.secured.reloading = Some(reloading);
+        Ok(())
+    }
+}
+
+fn reload(
+    path: &Path,
+    keys: Option<Keys>,
+    queue: &Weak<CommandQueue>,
+    stopped: &Receiver<Infallible>,
+) {
+    let (mut applied, mut last_read) = (keys.map(Ok), None);
+    while stopped.recv_timeout(RELOAD_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+        let read = read_keys(path).map_err(|error| error.to_string());
+        // A file that is being written may look valid with a key missing, so wait until it is stable.
+        let is_stable = last_read.replace(read.clone()).as_ref() == Some(&read);
+        if !is_stable || applied.as_ref() == Some(&read) {
+            continue;
+        }
+        let (Some(queue), change) = (queue.upgrade(), read.clone()) else { return };
+        let submitted = queue.submit(|runtime| match change {
+            Ok(keys) => runtime.set_keys(keys),
+            Err(error) => {
+                tracing::error!("{error}; the keys from before stay in force");
+                runtime.node.report_key_error(error);
+            }
+        });
+        if submitted.is_ok() {
+            applied = Some(read);
+        }
+    }
+}

@@ -1,0 +1,116 @@
+//! A node's network keys: one in use, and others that it accepts during a rotation.
+
+use std::fmt;
+use std::str::FromStr;
+
+use zeroize::Zeroize;
+
+use super::Key;
+
+/// A key that is zeroed when it is dropped.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Wiped(pub(crate) Key);
+
+impl Drop for Wiped {
+    fn drop(&mut self) {
+        self.0.0.zeroize();
+    }
+}
+
+/// One to [`Keys::MAX`] network keys. A node uses the first and accepts all.
+///
+/// They are zeroed on drop, and `Debug` shows only their fingerprints. The text form has one key of
+/// 64 hexadecimal digits per line, and may have empty lines and comments that begin with `#`.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Keys(Vec<Wiped>);
+
+/// The text or list is not a valid [`Keys`]. The error never contains any of it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum ParseKeysError {
+    /// There is no key.
+    #[error("it contains no key")]
+    Empty,
+    /// The line with this number is not a key.
+    #[error("line {0} is not a key of 64 hexadecimal digits")]
+    Line(usize),
+    /// There are more than [`Keys::MAX`] keys.
+    #[error("it contains more than {} keys", Keys::MAX)]
+    TooMany,
+}
+
+impl Key {
+    /// Returns 16 hexadecimal digits that identify the key and reveal nothing about it.
+    #[must_use]
+    pub fn fingerprint(&self) -> String {
+        let hash = blake3::derive_key("gossip-network 2026 key fingerprint v1", &self.0);
+        blake3::Hash::from(hash).to_hex()[..16].to_owned()
+    }
+}
+
+impl Keys {
+    /// The most keys. A datagram of a handshake costs up to two hashes for each.
+    pub const MAX: usize = 16;
+
+    /// Collects keys in order, leaving out repetitions.
+    ///
+    /// # Errors
+    ///
+    /// Fails if there are none or too many.
+    pub fn new(keys: impl IntoIterator<Item = Key>) -> Result<Self, ParseKeysError> {
+        Self::collect(keys.into_iter().map(Ok))
+    }
+
+    fn collect(
+        keys: impl Iterator<Item = Result<Key, ParseKeysError>>,
+    ) -> Result<Self, ParseKeysError> {
+        // Growing would leave copies behind.
+        let mut all = Vec::with_capacity(Self::MAX);
+        for key in keys {
+            let key = Wiped(key?);
+            match () {
+                () if all.contains(&key) => {}
+                () if all.len() == Self::MAX => return Err(ParseKeysError::TooMany),
+                () => all.push(key),
+            }
+        }
+        if all.is_empty() { Err(ParseKeysError::Empty) } else { Ok(Self(all)) }
+    }
+
+    /// Returns the key in use.
+    #[must_use]
+    pub fn first(&self) -> &Key {
+        &self.0[0].0
+    }
+
+    /// Returns all keys, beginning with the one in use.
+    pub fn iter(&self) -> impl ExactSizeIterator<Item = &Key> {
+        self.0.iter().map(|key| &key.0)
+    }
+}
+
+impl From<Key> for Keys {
+    fn from(key: Key) -> Self {
+        Self(vec![Wiped(key)])
+    }
+}
+
+impl FromStr for Keys {
+    type Err = ParseKeysError;
+
+    fn from_str(text: &str) -> Result<Self, ParseKeysError> {
+        // Some editors begin a file with a byte order mark.
+        let lines = text.trim_start_matches('\u{feff}').lines().zip(1..);
+        Self::collect(lines.filter_map(|(line, number)| {
+            let digits = line.split('#').next().map(str::trim).filter(|it| !it.is_empty())?;
+            let key = blake3::Hash::from_hex(digits).map(|hash| Key(hash.into()));
+            Some(key.map_err(|_| ParseKeysError::Line(number)))
+        }))
+    }
+}
+
+impl fmt::Debug for Keys {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_list().entries(self.iter().map(Key::fingerprint)).finish()
+    }
+}

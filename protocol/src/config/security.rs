@@ -1,0 +1,86 @@
+//! Options for encryption and for telling clusters apart.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+/// Whether a node encrypts its datagrams. They are always authenticated.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[non_exhaustive]
+pub enum Encryption {
+    /// Everything is readable on the wire.
+    #[default]
+    Off,
+    /// For turning encryption on host by host: the node encrypts once a peer agrees to, and sends
+    /// and accepts clear text otherwise. This gives no confidentiality.
+    Transitional,
+    /// The node never sends or accepts frames in clear text.
+    Required,
+}
+
+/// The options for [`Node::secure`](crate::Node::secure).
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Security {
+    /// Whether to encrypt. Anything but `Off` needs the crate's `encryption` feature.
+    pub encryption: Encryption,
+    /// The cluster's label: 1 to [`Security::LABEL_BYTES_MAX`] bytes without control characters.
+    /// Nodes link only if they have the same label, or both have none. It is never transmitted.
+    pub label: Option<String>,
+    /// How long encryption keys are used before a new handshake replaces them; at least one second.
+    /// A shorter time exposes less traffic if a node's memory is read, and costs more CPU. The
+    /// default is two minutes, as in WireGuard.
+    pub rekey_after: Duration,
+}
+
+/// An invalid [`Security`] value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum SecurityError {
+    /// The label is empty, too long, or contains a control character.
+    #[error(
+        "a cluster label must have 1 to {} bytes and no control characters",
+        Security::LABEL_BYTES_MAX
+    )]
+    Label,
+    /// The time between handshakes is below one second.
+    #[error("the rekeying interval must be at least 1 s")]
+    RekeyAfter,
+    /// The crate was built without its `encryption` feature.
+    #[error("encryption needs the Cargo feature `encryption`")]
+    Unsupported,
+}
+
+impl Default for Security {
+    fn default() -> Self {
+        Self { encryption: Encryption::Off, label: None, rekey_after: Duration::from_secs(120) }
+    }
+}
+
+impl Security {
+    /// The maximum length of a label.
+    pub const LABEL_BYTES_MAX: usize = 255;
+
+    /// Checks the options.
+    ///
+    /// # Errors
+    ///
+    /// The first invalid value.
+    pub fn validate(&self) -> Result<(), SecurityError> {
+        let is_valid = |label: &str| {
+            (1..=Self::LABEL_BYTES_MAX).contains(&label.len()) && !label.contains(char::is_control)
+        };
+        if !self.label.as_deref().is_none_or(is_valid) {
+            return Err(SecurityError::Label);
+        }
+        if self.rekey_after < Duration::from_secs(1) {
+            return Err(SecurityError::RekeyAfter);
+        }
+        if self.encryption != Encryption::Off && !cfg!(feature = "encryption") {
+            return Err(SecurityError::Unsupported);
+        }
+        Ok(())
+    }
+}

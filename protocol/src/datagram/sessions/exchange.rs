@@ -1,0 +1,234 @@
+//! The key exchanges of one session, and the keys that they yield.
+//!
+//! A Noise handshake runs inside the session, so only a peer that has shown the network key and its
+//! address causes any public-key work, and a replay causes none. Either end may begin one, to get
+//! the first keys or to replace old ones. As in WireGuard, the responder sends with new keys only
+//! once the initiator has, and both keep the previous keys for datagrams that are still in flight.
+//!
+//! The session's counter is the nonce. It never goes back, and keys never leave their session.
+
+use std::time::Duration;
+
+use super::keyring::{Keyring, derive};
+use super::noise::{self, Ciphers, Initiator, Message};
+use crate::config::{Encryption, Wiped};
+use crate::datagram::frame::Frame;
+use crate::datagram::header::{KeyId, Sealed};
+use crate::time::Monotonic;
+
+/// The extension kinds of the two messages.
+pub(crate) const INITIATION: u32 = 11;
+pub(crate) const RESPONSE: u32 = 12;
+
+/// The least time between two initiations while frames wait for the keys, and while they need not.
+const RETRY_INTERVAL_WAITING: Duration = Duration::from_millis(50);
+const RETRY_INTERVAL: Duration = Duration::from_millis(200);
+/// In transition, a peer that ignores this many initiations is not asked again until rekeying.
+const TRANSITION_ATTEMPTS: u8 = 3;
+/// How long keys that neither end uses are kept.
+const UNUSED_KEPT: Duration = Duration::from_secs(30);
+/// Enough for both ends to rekey at once.
+const GENERATIONS_MAX: usize = 4;
+
+/// A datagram of the key exchange.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Step {
+    Initiation {
+        message: Message,
+        is_required: bool,
+    },
+    Response(Message),
+    /// An encrypted datagram without frames, which shows that the initiator has the keys.
+    Confirmation,
+}
+
+impl Step {
+    /// Returns the step if it is a datagram's only frame.
+    pub(crate) fn of(frames: &[Frame<'_>]) -> Option<Self> {
+        match *frames {
+            [Frame::Extension { kind: INITIATION, body }] => {
+                let (message, rest) = body.split_first_chunk()?;
+                Some(Self::Initiation { message: *message, is_required: rest.first()? & 1 == 1 })
+            }
+            [Frame::Extension { kind: RESPONSE, body }] => {
+                Some(Self::Response(*body.first_chunk()?))
+            }
+            _ => None,
+        }
+    }
+
+    /// Returns the kind and the body of its frame.
+    pub(super) fn encode(&self) -> Option<(u32, Vec<u8>)> {
+        match self {
+            Self::Initiation { message, is_required } => {
+                Some((INITIATION, [&message[..], &[u8::from(*is_required)]].concat()))
+            }
+            Self::Response(message) => Some((RESPONSE, message.to_vec())),
+            Self::Confirmation => None,
+        }
+    }
+}
+
+/// The keys of one handshake.
+struct Generation {
+    /// Counts up within the session.
+    number: u64,
+    ciphers: Ciphers,
+    /// At the responder until the keys are confirmed: both messages, to repeat a lost response.
+    unconfirmed: Option<(Message, Message)>,
+    made: Monotonic,
+    used: Monotonic,
+}
+
+/// The state of encryption in one session.
+#[derive(Default)]
+pub(super) struct Exchange {
+    generations: Vec<Generation>,
+    count: u64,
+    /// The generations that this end and the peer last sent with.
+    sending: Option<u64>,
+    receiving: Option<u64>,
+    pending: Option<(Initiator, Message)>,
+    asked_at: Option<Monotonic>,
+    attempts: u8,
+}
+
+impl std::fmt::Debug for Exchange {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Exchange").field("handshakes", &self.count).finish_non_exhaustive()
+    }
+}
+
+/// The pre-shared key. The session's key already binds the network key, the cluster label, and the
+/// numbers, incarnations and nonces of both ends.
+fn psk(session_key: &Wiped) -> Wiped {
+    derive("gossip-network 2026 noise psk v1", &[&session_key.0.0])
+}
+
+impl Exchange {
+    fn sending_generation(&self) -> Option<&Generation> {
+        self.generations.iter().find(|generation| Some(generation.number) == self.sending)
+    }
+
+    /// The keys to send with, once a handshake is complete.
+    pub(super) fn ciphers(&self) -> Option<&Ciphers> {
+        self.sending_generation().map(|generation| &generation.ciphers)
+    }
+
+    /// Drops old keys, and returns an initiation if one is due.
+    pub(super) fn poll(&mut self, now: Monotonic, key: &Wiped, ring: &mut Keyring) -> Option<Step> {
+        let current = [self.sending, self.receiving];
+        self.generations
+            .retain(|it| current.contains(&Some(it.number)) || now.since(it.used) < UNUSED_KEPT);
+        let (rekey_after, is_required) =
+            (ring.security.rekey_after, ring.security.encryption == Encryption::Required);
+        let interval = match self.sending_generation() {
+            Some(generation) if now.since(generation.made) < rekey_after => return None,
+            Some(_) => RETRY_INTERVAL,
+            None if is_required => RETRY_INTERVAL_WAITING,
+            None if self.attempts == TRANSITION_ATTEMPTS => rekey_after,
+            None => RETRY_INTERVAL,
+        };
+        if self.asked_at.is_some_and(|at| now.since(at) < interval) {
+            return None;
+        }
+        (self.asked_at, self.attempts) = (Some(now), self.attempts % TRANSITION_ATTEMPTS + 1);
+        // A repetition is the same message, so a late response still counts.
+        if self.pending.is_none() {
+            self.pending = Initiator::new(&psk(key), ring.draw_secret());
+        }
+        self.pending
+            .as_ref()
+            .map(|(_, message)| Step::Initiation { message: *message, is_required })
+    }
+
+    /// Handles a step of the peer, and returns the reply.
+    pub(super) fn on_step(
+        &mut self,
+        now: Monotonic,
+        step: Step,
+        key: &Wiped,
+        ring: &mut Keyring,
+    ) -> Option<Step> {
+        match step {
+            Step::Initiation { message, .. } => {
+                let mut earlier = self.generations.iter().filter_map(|it| it.unconfirmed);
+                if let Some((_, response)) = earlier.find(|(first, _)| *first == message) {
+                    return Some(Step::Response(response));
+                }
+                let (ciphers, response) = noise::respond(&psk(key), ring.draw_secret(), &message)?;
+                self.add(now, ciphers, Some((message, response)));
+                Some(Step::Response(response))
+            }
+            Step::Response(response) => {
+                let ciphers = self.pending.as_mut()?.0.finish(&response)?;
+                self.pending = None;
+                self.add(now, ciphers, None);
+                self.sending = Some(self.count);
+                ring.key_exchanges += 1;
+                Some(Step::Confirmation)
+            }
+            Step::Confirmation => None,
+        }
+    }
+
+    fn add(&mut self, now: Monotonic, ciphers: Ciphers, unconfirmed: Option<(Message, Message)>) {
+        let current = [self.sending, self.receiving];
+        if self.generations.len() >= GENERATIONS_MAX
+            && let Some(oldest) =
+                self.generations.iter().position(|it| !current.contains(&Some(it.number)))
+        {
+            self.generations.remove(oldest);
+        }
+        // Growing would leave copies of the keys behind.
+        self.generations.reserve_exact(GENERATIONS_MAX - self.generations.len());
+        self.count += 1;
+        self.generations.push(Generation {
+            number: self.count,
+            ciphers,
+            unconfirmed,
+            made: now,
+            used: now,
+        });
+    }
+
+    /// Decrypts a datagram's frames into `plain`, and returns the generation of its key.
+    pub(super) fn decrypt(
+        &self,
+        id: KeyId,
+        counter: u64,
+        datagram: &Sealed<'_>,
+        plain: &mut Vec<u8>,
+    ) -> Option<u64> {
+        let (header, frames, tag) = datagram.parts();
+        let mut candidates = self.generations.iter().filter(|it| it.ciphers.id == id);
+        let found = candidates.find(|generation| {
+            plain.clear();
+            plain.extend_from_slice(frames);
+            generation.ciphers.decrypt(counter, header, plain, tag)
+        });
+        found.map(|generation| generation.number)
+    }
+
+    /// Notes that a datagram with this generation was accepted. Returns whether that confirms it.
+    pub(super) fn on_received(&mut self, now: Monotonic, number: u64, is_newest: bool) -> bool {
+        let Some(generation) = self.generations.iter_mut().find(|it| it.number == number) else {
+            return false;
+        };
+        generation.used = now;
+        if is_newest {
+            self.receiving = Some(number);
+        }
+        let confirms = generation.unconfirmed.take().is_some();
+        if confirms {
+            self.sending = Some(number);
+        }
+        confirms
+    }
+
+    /// The keys with this id, for checks of what the node has sent.
+    #[cfg(any(test, feature = "inspect"))]
+    pub(super) fn with_id(&self, id: KeyId) -> impl Iterator<Item = &Ciphers> {
+        self.generations.iter().map(|it| &it.ciphers).filter(move |ciphers| ciphers.id == id)
+    }
+}

@@ -1,0 +1,105 @@
+//! A node's network keys, bound to its cluster label, and its source of ephemeral secrets.
+
+use zeroize::{Zeroize, Zeroizing};
+
+use crate::config::{Key, Keys, Security, Wiped};
+
+/// Names a network key at one node for as long as it has it. That of the configuration is 0.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct KeySerial(u32);
+
+/// Allocated only for a node that was given more than the key of its configuration.
+#[derive(Debug)]
+pub(crate) struct Keyring {
+    pub(crate) security: Security,
+    /// The one in use comes first.
+    keys: Vec<NetworkKey>,
+    last_serial: KeySerial,
+    entropy: Wiped,
+    pub(crate) key_error: Option<String>,
+    pub(crate) key_exchanges: u64,
+    pub(crate) dropped_clear: u64,
+}
+
+#[derive(Debug)]
+struct NetworkKey {
+    serial: KeySerial,
+    fingerprint: String,
+    /// The key that tags handshakes, which depends on the label too.
+    bound: Wiped,
+}
+
+/// Derives a key from `parts`, of which only the last may vary in length.
+pub(super) fn derive(context: &str, parts: &[&[u8]]) -> Wiped {
+    Wiped(Key(blake3::derive_key(context, &Zeroizing::new(parts.concat()))))
+}
+
+impl Keyring {
+    /// Begins with `key` alone.
+    pub(crate) fn new(security: &Security, key: &Key, entropy: Wiped) -> Self {
+        let mut ring = Self {
+            security: security.clone(),
+            keys: Vec::new(),
+            last_serial: KeySerial::default(),
+            entropy,
+            key_error: None,
+            key_exchanges: 0,
+            dropped_clear: 0,
+        };
+        ring.keys = vec![ring.bind(key, KeySerial::default())];
+        ring
+    }
+
+    fn bind(&self, key: &Key, serial: KeySerial) -> NetworkKey {
+        let with = |label: &str| {
+            derive("gossip-network 2026 cluster label v1", &[&key.0, label.as_bytes()])
+        };
+        let bound = self.security.label.as_deref().map_or_else(|| Wiped(*key), with);
+        NetworkKey { serial, fingerprint: key.fingerprint(), bound }
+    }
+
+    /// Replaces the keys. Those that stay keep their serials.
+    pub(super) fn set(&mut self, keys: &Keys) {
+        let mut all = Vec::with_capacity(keys.iter().len());
+        for key in keys.iter() {
+            let mut new = self.bind(key, KeySerial(self.last_serial.0.wrapping_add(1)));
+            match self.keys.iter().find(|old| old.bound == new.bound) {
+                Some(old) => new.serial = old.serial,
+                None => self.last_serial = new.serial,
+            }
+            all.push(new);
+        }
+        self.keys = all;
+    }
+
+    pub(super) fn keys(&self) -> impl Iterator<Item = (KeySerial, &Key)> {
+        self.keys.iter().map(|key| (key.serial, &key.bound.0))
+    }
+
+    pub(crate) fn has(&self, serial: KeySerial) -> bool {
+        self.keys.iter().any(|key| key.serial == serial)
+    }
+
+    pub(crate) fn fingerprints(&self) -> Vec<String> {
+        self.keys.iter().map(|key| key.fingerprint.clone()).collect()
+    }
+
+    /// Returns a new ephemeral secret. The state moves on, so it cannot reproduce earlier ones.
+    pub(super) fn draw_secret(&mut self) -> Wiped {
+        let secret = derive("gossip-network 2026 ephemeral key v1", &[&self.entropy.0.0]);
+        self.entropy = derive("gossip-network 2026 entropy ratchet v1", &[&self.entropy.0.0]);
+        secret
+    }
+}
+
+/// Replaces a key that was removed with a value that is just as secret, but is no network key.
+pub(crate) fn retire(key: &mut Key) {
+    *key = derive("gossip-network 2026 retired key v1", &[&key.0]).0;
+}
+
+/// Mixes in the start nonce, so that even a driver that repeats its entropy repeats no secret.
+pub(crate) fn seed_entropy(mut entropy: [u8; 32], nonce: &[u8; 16]) -> Wiped {
+    let seeded = derive("gossip-network 2026 entropy v1", &[&entropy, nonce]);
+    entropy.zeroize();
+    seeded
+}

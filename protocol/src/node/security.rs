@@ -1,0 +1,77 @@
+//! The node's interface for encryption, cluster labels and key rotation.
+
+use super::Node;
+use crate::config::{Keys, Security, SecurityError};
+use crate::datagram::sessions::keyring::{self, KeySerial, Keyring};
+use crate::effects::Effects;
+use crate::report::security::SecurityStatus;
+use crate::time::Now;
+
+impl Node {
+    /// Sets the node's encryption and cluster label. Call it once, before any other method.
+    ///
+    /// `entropy` must be secret random bytes from the operating system, drawn anew for every start.
+    /// All ephemeral keys derive from it, so never take it from [`Config::seed`](crate::Config).
+    ///
+    /// # Errors
+    ///
+    /// Fails, and changes nothing, if [`Security::validate`] does.
+    pub fn secure(&mut self, security: &Security, entropy: [u8; 32]) -> Result<(), SecurityError> {
+        security.validate()?;
+        let Effects { config, sessions, .. } = &mut self.fx;
+        let entropy = keyring::seed_entropy(entropy, &config.start.nonce);
+        sessions.keyring = Some(Box::new(Keyring::new(security, &config.key, entropy)));
+        Ok(())
+    }
+
+    /// Replaces the network keys, of which there is at first only [`Config::key`](crate::Config).
+    ///
+    /// The node uses the first key for new sessions, and accepts all. Sessions that were made with a
+    /// key that is no longer among them end, and their peers are contacted again at once. To rotate
+    /// without interruption, add the new key on every node, then put it first on every node, and
+    /// then remove the old one.
+    pub fn set_keys(&mut self, now: Now, keys: &Keys) {
+        self.fx.set_time(now);
+        let ring = self.keyring();
+        ring.key_error = None;
+        let has_configured_key = ring.has(KeySerial::default());
+        let Effects { config, sessions, counters, .. } = &mut self.fx;
+        if has_configured_key && !keys.iter().any(|key| *key == config.key) {
+            // From here on, it only makes the node's nonces unpredictable.
+            keyring::retire(&mut config.key);
+            config.launch = None;
+        }
+        sessions.set_keys(config, now.monotonic, keys, counters);
+    }
+
+    /// Records why the driver cannot load new keys, until the next [`Node::set_keys`].
+    pub fn report_key_error(&mut self, error: String) {
+        self.keyring().key_error = Some(error);
+    }
+
+    fn keyring(&mut self) -> &mut Keyring {
+        let Effects { config, sessions, .. } = &mut self.fx;
+        sessions.keyring.get_or_insert_with(|| {
+            // Without encryption, the entropy is never used.
+            let entropy = keyring::seed_entropy([0; 32], &config.start.nonce);
+            Box::new(Keyring::new(&Security::default(), &config.key, entropy))
+        })
+    }
+
+    /// Returns the fingerprints of the node's keys, and the state of its encryption.
+    #[must_use]
+    pub fn security_status(&self) -> SecurityStatus {
+        let Effects { config, sessions, .. } = &self.fx;
+        let ring = sessions.keyring.as_deref();
+        let clear = self.broadcast.links.alive().filter(|link| sessions.is_clear(link.node));
+        SecurityStatus {
+            encryption: sessions.encryption(),
+            fingerprints: ring
+                .map_or_else(|| vec![config.key.fingerprint()], Keyring::fingerprints),
+            key_error: ring.and_then(|ring| ring.key_error.clone()),
+            clear_neighbours: clear.count() as u64,
+            key_exchanges: ring.map_or(0, |ring| ring.key_exchanges),
+            dropped_clear: ring.map_or(0, |ring| ring.dropped_clear),
+        }
+    }
+}

@@ -1,0 +1,137 @@
+//! Encryption, cluster labels and key rotation between whole nodes.
+
+use std::time::Duration;
+
+use super::table::{KEY, Table};
+use crate::{Encryption, Event, Key, Keys, Notice, Security};
+
+const SECOND: Duration = Duration::from_secs(1);
+const NEW_KEY: Key = Key([8; 32]);
+
+fn secure(table: &mut Table, node: u32, encryption: Encryption, label: Option<&str>) {
+    let security = Security { encryption, label: label.map(String::from), rekey_after: SECOND * 5 };
+    table.node(node).secure(&security, [node as u8; 32]).unwrap();
+}
+
+/// A line of nodes that were started apart, so that each link takes a handshake.
+fn line(modes: &[Encryption]) -> Table {
+    let links: Vec<(u32, u32)> = (1..modes.len() as u32).map(|node| (node, node + 1)).collect();
+    let mut table = Table::with(modes.len() as u32, &links, |config| {
+        (config.launch, config.start.nonce) = (None, [config.node.0 as u8; 16]);
+    });
+    (1..).zip(modes).for_each(|(node, mode)| secure(&mut table, node, *mode, None));
+    table.recorded = Some(Vec::new());
+    table
+}
+
+fn is_readable(table: &Table, from: u32, text: &str) -> bool {
+    let sent = table.recorded.iter().flatten().filter(|(sender, ..)| *sender == from);
+    sent.flat_map(|(.., bytes)| bytes.windows(text.len())).any(|bytes| bytes == text.as_bytes())
+}
+
+/// Sends a message from each node every 20 ms, and returns how many.
+fn stream(table: &mut Table, time: Duration) -> u64 {
+    let (nodes, rounds) = (table.nodes.len() as u32, time.as_millis() as u64 / 20);
+    for _ in 0..rounds {
+        (1..=nodes).for_each(|node| _ = table.send(node, "banana"));
+        table.run(Duration::from_millis(20));
+    }
+    rounds * u64::from(nodes)
+}
+
+fn suspicions(table: &Table) -> usize {
+    table.told(|_, event| matches!(event, Event::PeerSuspected { .. }))
+}
+
+#[test]
+fn no_payload_is_readable_from_the_first_datagram_on_and_rekeying_loses_nothing() {
+    let mut launched = Table::ring(3);
+    (1..=3).for_each(|node| secure(&mut launched, node, Encryption::Required, None));
+    launched.recorded = Some(Vec::new());
+    for mut table in [launched, line(&[Encryption::Required; 3])] {
+        let mut sent = stream(&mut table, SECOND);
+        let (exchanges, lost) =
+            (table.node(1).security_status().key_exchanges, table.count(|c| c.dropped_tag));
+        sent += stream(&mut table, SECOND * 16);
+        table.run(SECOND);
+        assert!(
+            (1..=3).all(|node| table.held(node) == sent && !is_readable(&table, node, "banana"))
+        );
+        assert!(table.node(1).security_status().key_exchanges >= exchanges + 3);
+        assert_eq!(
+            (lost, table.count(|c| c.dropped_tag + c.datagrams_lost), suspicions(&table)),
+            (0, 0, 0)
+        );
+    }
+}
+
+#[test]
+fn a_node_in_transition_connects_both_kinds_and_encrypts_where_it_can() {
+    use Encryption::{Off, Required, Transitional};
+    let mut table = line(&[Off, Transitional, Transitional, Required]);
+    table.run(SECOND * 2);
+    let sent = stream(&mut table, SECOND);
+    table.run(SECOND);
+    assert!((1..=4).all(|node| table.held(node) == sent));
+    assert!(is_readable(&table, 2, "banana") && !is_readable(&table, 4, "banana"));
+    assert_eq!(
+        [1, 2, 3, 4].map(|node| table.node(node).security_status().clear_neighbours),
+        [1, 1, 0, 0]
+    );
+    assert!((1..=4).all(|node| table.node(node).next_notice().is_none()));
+}
+
+#[test]
+fn a_node_that_requires_encryption_never_falls_back_and_both_ends_say_why() {
+    let mut table = line(&[Encryption::Required, Encryption::Off]);
+    let sent = stream(&mut table, SECOND * 10);
+    assert_eq!((table.held(1), table.held(2)), (sent / 2, sent / 2));
+    assert!(!is_readable(&table, 1, "banana"));
+    assert!(matches!(table.node(1).next_notice(), Some(Notice::PeerSendsClearText { .. })));
+    assert!(matches!(table.node(2).next_notice(), Some(Notice::PeerRequiresEncryption { .. })));
+}
+
+#[test]
+fn only_nodes_with_the_same_label_link() {
+    for (labels, link) in [
+        ([Some("a"), Some("a")], true),
+        ([Some("a"), Some("b")], false),
+        ([Some("a"), None], false),
+    ] {
+        let mut table = line(&[Encryption::Off; 2]);
+        (1..)
+            .zip(labels)
+            .for_each(|(node, label)| secure(&mut table, node, Encryption::Off, label));
+        table.send(1, "banana");
+        table.run(SECOND * 3);
+        assert_eq!(table.held(2) == 1, link, "{labels:?}");
+        assert_eq!(table.told(|_, event| matches!(event, Event::OtherKey { .. })) == 0, link);
+    }
+}
+
+#[test]
+fn a_rotation_loses_nothing_and_then_shuts_out_the_old_key() {
+    for mode in [Encryption::Off, Encryption::Required] {
+        let mut table = line(&[mode; 4]);
+        let mut sent = stream(&mut table, SECOND * 8);
+        let set = |table: &mut Table, node, keys: &[Key]| {
+            let now = table.now();
+            table.node(node).set_keys(now, &Keys::new(keys.iter().copied()).unwrap());
+        };
+        for keys in [&[KEY, NEW_KEY][..], &[NEW_KEY, KEY], &[NEW_KEY]] {
+            for node in 1..=4 {
+                set(&mut table, node, keys);
+                sent += stream(&mut table, SECOND / 2);
+            }
+        }
+        table.run(SECOND * 2);
+        assert!((1..=4).all(|node| table.held(node) == sent), "{mode:?}");
+        assert_eq!(suspicions(&table), 0, "{mode:?}");
+
+        set(&mut table, 4, &[KEY]);
+        table.send(4, "stale");
+        table.run(SECOND * 5);
+        assert_eq!(table.held(3), sent);
+        assert!(table.told(|at, event| at == 3 && matches!(event, Event::OtherKey { .. })) > 0);
+    }
+}
