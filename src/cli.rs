@@ -18,6 +18,7 @@ mod event_stream;
 mod faults;
 mod help;
 mod interrupt;
+mod key_changes;
 mod key_file;
 pub mod launched;
 mod limit_options;

@@ -12,7 +12,7 @@ use std::time::Duration;
 use gossip_node::control::Token;
 use gossip_node::control::client::Client;
 use gossip_node::runtime::clock;
-use gossip_protocol::{Incarnation, Key, Limits, NodeId, PeerAddr, SlowPeers, Spreading, Timing};
+use gossip_protocol::{Incarnation, Key, Limits, NodeId, PeerAddr, Spreading, Timing};
 use gossip_sim::topology::file::Particulars;
 use gossip_sim::topology::{Graph, Kind};
 use rand::TryRng;
@@ -49,10 +49,11 @@ pub use host::node_log::{CappedLog, LOG_BYTES_MAX};
 pub use host::process_id::Holder;
 pub(crate) use host::process_id::is_attachment;
 use host::{limits, node_log, ports};
-pub(crate) use launcher::SKIP_SLOW_PEERS;
+pub(crate) use launcher::OPTIONS_FLAG;
 pub use reconfigure::Rewired;
 pub(crate) use state::NetworkDir;
 pub(crate) use state::join::Join;
+pub(crate) use state::options::NodeOptions;
 use state::place;
 pub use state::place::Elsewhere;
 pub(crate) use state::place::host as host_name;
@@ -261,7 +262,7 @@ impl StateDir {
         progress: &mut dyn FnMut(Progress),
         interrupted: &AtomicBool,
     ) -> Result<Record, Error> {
-        self.start_joining(spec, None, SlowPeers::default(), progress, interrupted)
+        self.start_joining(spec, None, &NodeOptions::default(), progress, interrupted)
     }
 
     /// Like [`StateDir::start`]. With `cluster`, the nodes use its key and join it.
@@ -269,7 +270,7 @@ impl StateDir {
         &self,
         spec: &StartSpec,
         cluster: Option<&(Join, Key)>,
-        slow_peers: SlowPeers,
+        options: &NodeOptions,
         progress: &mut dyn FnMut(Progress),
         interrupted: &AtomicBool,
     ) -> Result<Record, Error> {
@@ -296,7 +297,7 @@ impl StateDir {
             faults: &faults,
             metrics: spec.settings.metrics,
             join,
-            slow_peers,
+            options,
             interrupted,
             progress,
         };
@@ -313,7 +314,7 @@ impl StateDir {
                 nodes,
                 ..Record::new(&spec.name, key)
             };
-            dir.write_slow_peers(&record, slow_peers)?;
+            dir.write_options(&record, options)?;
             // Write the record before any node confirms, so that `stop` can find them all.
             dir.write(&record)?;
             launcher.confirm(&record.nodes, &key)?;

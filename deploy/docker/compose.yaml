@@ -16,6 +16,7 @@ services:
       # The service's name resolves to all of its containers.
       GOSSIP_JOIN: node
       GOSSIP_KEY_FILE: /keys/cluster.key
+      GOSSIP_ENCRYPT: "true"
       GOSSIP_DATA_DIR: /data
     # Each container gets a volume of its own at /data, which Compose keeps when it recreates it.
     volumes: ["keys:/keys:ro", /data]

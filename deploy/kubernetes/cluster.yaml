@@ -52,6 +52,7 @@ spec:
           env:
             - { name: GOSSIP_JOIN, value: gossip }
             - { name: GOSSIP_KEY_FILE, value: /keys/cluster.key }
+            - { name: GOSSIP_ENCRYPT, value: "true" }
             - { name: GOSSIP_DATA_DIR, value: /data }
             - { name: GOSSIP_METRICS, value: "0.0.0.0:9100" }
           ports:

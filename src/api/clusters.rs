@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use gossip_protocol::{NodeId, Status};
+use gossip_protocol::{NodeId, SecurityStatus, Status};
 use gossip_sim::analysis::trace::NodeState;
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -56,6 +56,9 @@ pub(crate) struct Member {
     /// How far the node's clock is ahead of this host's, give or take half of `rtt_us`; null if the
     /// node is local or did not answer.
     pub(crate) clock_offset_us: Option<i64>,
+    /// The node's keys and encryption. Only `list-members` has this, and only if the node is alive.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) security: Option<SecurityStatus>,
 }
 
 /// How a member responded.

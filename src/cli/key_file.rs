@@ -1,23 +1,20 @@
 //! Reads and writes key files.
 //!
-//! A key file is one line of 64 hexadecimal digits, so it is easy to inspect and to copy to another
-//! host.
+//! A key file has one key of 64 hexadecimal digits per line, so it is easy to inspect, to edit for a
+//! rotation, and to copy to another host.
 
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, Read, Write};
+use std::io::{self, Write};
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 
 use blake3::Hash; // 32 bytes, and their digits
-use gossip_node::parse_key;
-use gossip_protocol::Key;
+use gossip_node::read_keys_from;
+use gossip_protocol::{Key, Keys};
 use rustix::fs::{StatVfsMountFlags, fstatvfs};
 
 use super::error::reason;
 use super::{Error, output};
-
-/// The most bytes read from a key file.
-const KEY_FILE_BYTES_MAX: u64 = 1024;
 
 pub(crate) fn write(path: &Path, key: &Key) -> io::Result<()> {
     let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
@@ -30,43 +27,37 @@ pub(crate) fn write(path: &Path, key: &Key) -> io::Result<()> {
 }
 
 /// Reads a key file, with a warning if other users can read it. Any error has exit code 1.
-pub(crate) fn read(path: &Path) -> Result<Key, Error> {
+pub(crate) fn read(path: &Path) -> Result<Keys, Error> {
     read_or(path, Error::failed)
 }
 
 /// Like [`read`], but with exit code 2, which tells a service manager not to try again.
-pub(crate) fn read_for_service(path: &Path) -> Result<Key, Error> {
+pub(crate) fn read_for_service(path: &Path) -> Result<Keys, Error> {
     read_or(path, Error::usage)
 }
 
-fn read_or(path: &Path, error: fn(String, String, &'static str) -> Error) -> Result<Key, Error> {
-    let no_key = || {
-        error(
-            format!("there is no key in {}", path.display()),
-            "a key file must contain one line of 64 hexadecimal digits".into(),
-            "create one with `gossip new-key FILE`, and use the same file for every node",
-        )
-    };
-    let mut text = String::new();
-    let mut read = || -> io::Result<bool> {
+fn read_or(path: &Path, error: fn(String, String, &'static str) -> Error) -> Result<Keys, Error> {
+    let read = || -> io::Result<(Keys, bool)> {
         let file = File::open(path)?;
-        (&file).take(KEY_FILE_BYTES_MAX).read_to_string(&mut text)?;
-        should_be_closed(&file)
+        Ok((read_keys_from(&file)?, should_be_closed(&file)?))
     };
-    let is_open = read().map_err(|cause| match cause.kind() {
-        io::ErrorKind::InvalidData => no_key(),
+    let (keys, is_open) = read().map_err(|cause| match cause.kind() {
+        io::ErrorKind::InvalidData => error(
+            format!("there is no key in {}", path.display()),
+            format!("{cause}; a key file has one key of 64 hexadecimal digits per line"),
+            "create one with `gossip new-key FILE`, and use the same file for every node",
+        ),
         _ => error(
             format!("cannot read the key in {}", path.display()),
             reason(&cause),
             "check the path and its permissions, or use another one",
         ),
     })?;
-    let key = parse_key(&text).ok_or_else(no_key)?;
     if is_open {
         let path = path.display();
         output::note(&format!("warning: others can read the key in {path}; `chmod 600 {path}`"));
     }
-    Ok(key)
+    Ok(keys)
 }
 
 /// Whether others can read the file and `chmod` would help. A pipe or a device keeps nothing that
@@ -85,6 +76,10 @@ pub(crate) fn to_hex(key: &Key) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn parse_key(text: &str) -> Option<Key> {
+        read_keys_from(text.as_bytes()).ok().map(|keys| *keys.first())
+    }
 
     #[test]
     fn keys_read_back_as_they_were_written() {

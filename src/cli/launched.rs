@@ -15,7 +15,7 @@ use std::process::ExitCode;
 use gossip_node::runtime::{self, ClusterConfig, Options, Runtime};
 use gossip_node::{ShutdownError, discovery};
 use gossip_protocol::codec;
-use gossip_protocol::{Event, NodeId, SlowPeers};
+use gossip_protocol::{Event, Key, NodeId};
 use nix::sys::signal::{SigSet, Signal};
 use nix::unistd::close;
 use rustix::stdio::{dup2_stdin, dup2_stdout};
@@ -23,8 +23,8 @@ use rustix::stdio::{dup2_stdin, dup2_stdout};
 use crate::cli::error::not_listening;
 use crate::cli::render::events;
 use crate::cli::render::time::TimeZone;
-use crate::cli::{Error, output};
-use crate::network::{CappedLog, SKIP_SLOW_PEERS, Started, failed_exit};
+use crate::cli::{Error, key_changes, output};
+use crate::network::{CappedLog, NodeOptions, OPTIONS_FLAG, Started, StateDir, failed_exit};
 
 /// An upper bound on the configuration, far above any valid size.
 const SPEC_BYTES_MAX: u64 = 1 << 20;
@@ -88,7 +88,7 @@ fn prepare() -> Result<(NodeId, Runtime), Started> {
         |error| Started::Failed(format!("cannot decode the node's configuration: {error}"));
     let ((mut options, metrics), used): ((Options, Option<SocketAddr>), _) =
         codec::decode_prefix(&bytes).map_err(undecodable)?;
-    let node = options.config.node;
+    let (node, key) = (options.config.node, options.config.key);
     // A node that joins a cluster gets a further value, and must be reachable from other hosts.
     let bound = if used < bytes.len() {
         let cluster: ClusterConfig = codec::decode(&bytes[used..]).map_err(undecodable)?;
@@ -99,9 +99,7 @@ fn prepare() -> Result<(NodeId, Runtime), Started> {
     };
     match bound {
         Ok(mut runtime) => {
-            if env::args_os().any(|argument| argument == SKIP_SLOW_PEERS) {
-                runtime.set_slow_peers(SlowPeers::Skip);
-            }
+            apply_options(&mut runtime, key).map_err(Started::Failed)?;
             if let Some(addr) = metrics {
                 runtime
                     .serve_metrics(addr)
@@ -114,6 +112,31 @@ fn prepare() -> Result<(NodeId, Runtime), Started> {
         }
         Err(error) => Err(Started::Failed(error.to_string())),
     }
+}
+
+/// Applies the [`NodeOptions`] in the arguments, if there are any.
+fn apply_options(runtime: &mut Runtime, configured: Key) -> Result<(), String> {
+    let arguments: Vec<String> = env::args_os().map(|it| it.to_string_lossy().into()).collect();
+    // The launcher passes `--network NAME` before them.
+    let [.., network, last] = &arguments[..] else { return Ok(()) };
+    let Some(json) = last.strip_prefix(OPTIONS_FLAG) else { return Ok(()) };
+    let options: NodeOptions =
+        serde_json::from_str(json).map_err(|error| format!("invalid options: {error}"))?;
+    runtime.set_slow_peers(options.slow_peers);
+    runtime.secure(options.security).map_err(|error| error.to_string())?;
+    let Some(path) = options.key_file.filter(|path| path.is_file()) else { return Ok(()) };
+    runtime.set_keys(configured.into());
+    let changes = runtime.key_changes();
+    // The launcher confirms the node with the key in its configuration. If the file has changed
+    // since, or is unreadable, the first reload deals with that.
+    if let Ok(keys) = gossip_node::read_keys(&path)
+        && keys.iter().any(|key| *key == configured)
+    {
+        runtime.set_keys(keys);
+    }
+    runtime.watch_key_file(&path).map_err(|error| error.to_string())?;
+    let state = StateDir::from_env().map_err(|error| error.to_string())?;
+    key_changes::record(state, network.clone(), changes).map_err(|error| error.to_string())
 }
 
 fn answer(started: &Started) -> io::Result<()> {

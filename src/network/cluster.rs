@@ -8,7 +8,8 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use gossip_protocol::{
-    Answer, MemberInfo, MemberState, NodeId, PeerInfo, PeerState, Query, QueryResult, Survey,
+    Answer, MemberInfo, MemberState, NodeId, PeerInfo, PeerState, Query, QueryResult,
+    SecurityStatus, Survey,
 };
 use gossip_sim::analysis::trace::NodeState;
 
@@ -83,7 +84,18 @@ impl Cluster {
     /// Lists the members of any network, cluster or not.
     pub(crate) fn list(record: &Record, timeout: Duration) -> Self {
         let described = control::describe_all(record, CONTROL_TIMEOUT.max(timeout));
-        Self::of_descriptions(record, described).with_remote(record, Query::Members, timeout)
+        Self::of_descriptions(record, described).with_remote(record, Query::Security, timeout)
+    }
+
+    /// Returns the keys and the encryption of the members in a [`Cluster::list`] that report them.
+    pub(crate) fn security(&self, record: &Record) -> BTreeMap<NodeId, SecurityStatus> {
+        let answering = self.members().filter(|member| member.is_local && member.info.is_some());
+        let local = control::security_of(record, answering.map(|member| member.node));
+        let remote = self.remote().filter_map(|member| match member.result()? {
+            QueryResult::Security(status) => Some((member.node, status.clone())),
+            _ => None,
+        });
+        remote.chain(local).collect()
     }
 
     /// Asks only the local nodes of a cluster. Has no members if the network is not a cluster.

@@ -18,7 +18,7 @@ use crossbeam_channel::RecvTimeoutError;
 use gossip_node::control::{Request, Response};
 use gossip_node::runtime::{Options, clock};
 use gossip_protocol::codec;
-use gossip_protocol::{Config, FaultRule, Key, Monotonic, NodeId, SlowPeers};
+use gossip_protocol::{Config, FaultRule, Key, Monotonic, NodeId};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{MemfdFlags, memfd_create};
 use rustix::io::Errno;
@@ -26,8 +26,8 @@ use rustix::process::Signal;
 
 use super::state::NetworkDir;
 use super::{
-    Error, Join, NodeRecord, ProcessId, Progress, Started, fan_out, faults, limits, metrics_addr,
-    node_log, ports,
+    Error, Join, NodeOptions, NodeRecord, ProcessId, Progress, Started, fan_out, faults, limits,
+    metrics_addr, node_log, ports,
 };
 
 /// How long a process may take from its start to its answer, while up to 64 others start too.
@@ -54,9 +54,9 @@ const ANSWER_BYTES_MAX: usize = 64 << 10;
 /// How much of a node's log is shown when it could not start.
 const SAID_LINES_MAX: usize = 5;
 
-/// The argument that selects [`SlowPeers::Skip`] in a launched node. It is not part of the
-/// configuration on stdin, whose format is released.
-pub(crate) const SKIP_SLOW_PEERS: &str = "--slow-peers=skip";
+/// The argument that precedes the [`NodeOptions`] of a launched node, as JSON. They are not part of
+/// the configuration on stdin, whose format is released.
+pub(crate) const OPTIONS_FLAG: &str = "--options=";
 
 /// All that starting nodes needs.
 pub(super) struct Launcher<'a> {
@@ -68,7 +68,7 @@ pub(super) struct Launcher<'a> {
     pub(super) metrics: Option<SocketAddr>,
     /// The cluster that its nodes join, if any.
     pub(super) join: Option<&'a Join>,
-    pub(super) slow_peers: SlowPeers,
+    pub(super) options: &'a NodeOptions,
     pub(super) interrupted: &'a AtomicBool,
     pub(super) progress: &'a mut dyn FnMut(Progress),
 }
@@ -182,6 +182,10 @@ impl Launcher<'_> {
             codec::encode_into(&join.cluster_config(config.node), &mut spec);
         }
         let spec = in_memory(&spec).map_err(|error| self.not_spawned(error, total))?;
+        let options = Some(self.options).filter(|options| **options != NodeOptions::default());
+        let options = options.map(|options| {
+            OPTIONS_FLAG.to_owned() + &serde_json::to_string(options).expect("they are plain data")
+        });
         // No `pre_exec`: without it std starts processes without copying this one's memory. A group
         // of its own keeps Ctrl-C and the terminal's hangup from the node; the session is shared,
         // or nodes could not let one another go first (`runtime::step_back`).
@@ -189,7 +193,7 @@ impl Launcher<'_> {
             .process_group(0)
             // The name is only for a person who looks for the process.
             .args(["run-node", "--launched", "--network", &self.dir.name])
-            .args((self.slow_peers == SlowPeers::Skip).then_some(SKIP_SLOW_PEERS))
+            .args(options)
             .stdin(spec)
             .stdout(Stdio::piped())
             .stderr(log)
@@ -355,7 +359,7 @@ mod tests {
             faults: &[],
             metrics: None,
             join: None,
-            slow_peers: SlowPeers::Wait,
+            options: &NodeOptions::default(),
             interrupted: &interrupted,
             progress: &mut progress,
         };
@@ -462,7 +466,7 @@ mod tests {
             faults: &[],
             metrics: None,
             join: None,
-            slow_peers: SlowPeers::Wait,
+            options: &NodeOptions::default(),
             interrupted: &interrupted,
             progress: &mut |_| {},
         };

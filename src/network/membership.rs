@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::atomic::AtomicBool;
 
 use gossip_node::runtime::clock;
-use gossip_protocol::{Incarnation, Key, NodeId, PeerAddr, Start, Wall};
+use gossip_protocol::{Incarnation, Key, Keys, NodeId, PeerAddr, Start, Wall};
 
 use super::launcher::Launcher;
 use super::reconfigure::Gap;
@@ -23,16 +23,27 @@ impl StateDir {
     ///
     /// Fails if the network uses a different key or a node with this number is up.
     pub fn register(&self, name: &str, key: &Key, node: NodeRecord) -> Result<(), Error> {
+        self.register_with_keys(name, &(*key).into(), node)
+    }
+
+    /// Like [`StateDir::register`]. During a rotation, the nodes that are already registered may use
+    /// any of `keys`.
+    pub(crate) fn register_with_keys(
+        &self,
+        name: &str,
+        keys: &Keys,
+        node: NodeRecord,
+    ) -> Result<(), Error> {
         let dir = self.network(name)?;
         let _lock = dir.create_and_lock(&|| false)?;
         let mut record = match dir.read()? {
             Some(record) if record.any_up() => record,
             _ => {
                 dir.clear()?;
-                Record::new(name, *key)
+                Record::new(name, *keys.first())
             }
         };
-        if record.key != *key {
+        if !keys.iter().any(|key| *key == record.key) {
             return Err(Error::OtherKey(name.to_owned()));
         }
         if let Ok(there) = record.find(node.node)
@@ -41,6 +52,18 @@ impl StateDir {
             return Err(Error::NodeUp(node.node, there.process.pid));
         }
         record.put(node, clock::now().wall);
+        dir.write(&record)
+    }
+
+    /// Records the key that this process's node now uses, which commands need for its control port.
+    /// The other nodes of a rotation accept it too.
+    pub(crate) fn record_key(&self, name: &str, key: &Key) -> Result<(), Error> {
+        // A launched network has many nodes that all notice the same change.
+        if self.peek(name)?.is_some_and(|record| record.key == *key) {
+            return Ok(());
+        }
+        let (dir, _lock, mut record) = self.lock_running(name)?;
+        record.key = *key;
         dir.write(&record)
     }
 
@@ -159,7 +182,7 @@ fn start_one(
         faults,
         metrics: settings.metrics,
         join: join.as_ref(),
-        slow_peers: dir.read_slow_peers(&record)?,
+        options: &dir.read_options(&record)?,
         interrupted: &interrupted,
         progress,
     };

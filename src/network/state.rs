@@ -21,7 +21,7 @@ use super::{Error, Holder, Record, StateDir};
 mod drawn;
 pub(super) mod join;
 mod location;
-mod options;
+pub(super) mod options;
 pub(super) mod place;
 mod trusted_files;
 

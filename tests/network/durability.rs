@@ -68,7 +68,7 @@ fn start(lab: &Lab, host: u16, options: &str) -> Running {
 
 /// Returns a function that connects to the node of a host.
 fn connector(lab: &Lab) -> impl Fn(u16) -> Option<PayloadClient> + Copy + Send + use<> {
-    let token = Token::of(&gossip_node::read_key(lab.directory().join("my.key")).unwrap());
+    let token = Token::of(gossip_node::read_keys(lab.directory().join("my.key")).unwrap().first());
     let origin = lab.ports_origin();
     move |host| {
         PayloadClient::connect(([127, 0, 0, 1], origin + host).into(), &token, PATIENCE).ok()

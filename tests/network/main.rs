@@ -17,6 +17,7 @@ mod files;
 mod follow;
 mod handlers;
 mod hosts;
+mod keys;
 mod launch;
 mod launch_join;
 mod messages;

@@ -10,8 +10,8 @@
 use std::time::Duration;
 
 use gossip_protocol::{
-    Batch, DeliveryStatus, Event, Gap, Holding, MessageId, Position, Refused, Topic,
-    TrafficCounters, TransportStatus, Wall,
+    Batch, DeliveryStatus, Event, Gap, Holding, MessageId, Position, Refused, SecurityStatus,
+    Topic, TrafficCounters, TransportStatus, Wall,
 };
 use serde::{Deserialize, Serialize};
 
@@ -110,6 +110,8 @@ pub(super) enum PayloadRequest {
     Follow { topic: Option<Topic>, from_now: bool },
     /// Answered with `Batch`.
     Read,
+    /// Answered with `Security`.
+    Security,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -139,4 +141,5 @@ pub(super) enum PayloadResponse {
     Delivery(DeliveryStatus),
     Replicas(u64),
     Batch(Batch),
+    Security(SecurityStatus),
 }

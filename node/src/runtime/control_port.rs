@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use crossbeam_channel::{RecvTimeoutError, after};
 use gossip_protocol::{
-    Config, DeliveryStatus, Event, Holding, MemberInfo, MessageId, Query, Refused, StartAt, Survey,
-    Topic, TrafficCounters, TransportStatus,
+    Config, DeliveryStatus, Event, Holding, MemberInfo, MessageId, Query, Refused, SecurityStatus,
+    StartAt, Survey, Topic, TrafficCounters, TransportStatus,
 };
 
 use super::admission::{Patience, Texts};
@@ -248,6 +248,10 @@ impl PayloadService for ControlPort {
     fn follow(&self, topic: Option<Topic>, start: StartAt) -> Result<ReadBatch<'_>, Unanswered> {
         let mut reader = Reader::new(&self.queue, topic, start)?;
         Ok(Box::new(move || reader.read(READ_WAIT).ok_or(Unanswered::Closed)))
+    }
+
+    fn security(&self) -> Result<SecurityStatus, Unanswered> {
+        self.queue.call(|runtime| runtime.node.security_status())
     }
 
     fn delivery(&self) -> Result<DeliveryStatus, Unanswered> {

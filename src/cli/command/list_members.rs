@@ -1,5 +1,6 @@
 //! `gossip list-members`.
 
+use gossip_protocol::SecurityStatus;
 use gossip_sim::analysis::trace::NodeState;
 
 use crate::api::{self, MemberState};
@@ -20,8 +21,14 @@ A local node asks every member, over the links of the network. A member is alive
 was declared dead by its neighbours, or runs an unsupported earlier release. Members that left
 cleanly are not listed.
 
+`keys` has the start of each key's fingerprint, beginning with the key in use. Take the next step of
+a key rotation only when the list is complete and all members show the same.
+
 If a member does not answer or has lost all its neighbours, there may be further members behind it.
 The list is then printed as far as it is known, and the command exits with 1.";
+
+/// The digits of a fingerprint that the table shows.
+const FINGERPRINT_DIGITS: usize = 8;
 
 /// Prints the members, and fails if the list is partial.
 pub(crate) fn run(global: &Global, options: &SurveyOptions) -> Result<(), Error> {
@@ -32,6 +39,8 @@ pub(crate) fn run(global: &Global, options: &SurveyOptions) -> Result<(), Error>
         let label = record.particulars.labels.of(member.node.0);
         member.name = member.name.take().or(label.map(Into::into));
     }
+    let mut security = cluster.security(&record);
+    view.members.iter_mut().for_each(|member| member.security = security.remove(&member.node));
     let text = text(&view, output::style());
     output::answer(global, &api::MemberList { network: record.name, view }, &text)?;
     require_complete(&cluster, "the member list is partial")
@@ -53,14 +62,43 @@ fn text(view: &api::ClusterView, style: Style) -> String {
             shown(member.peer_count.map(|peers| peers.to_string())),
             shown(member.version.as_deref().map(escape::excerpt)),
             if member.local { "local" } else { "remote" }.into(),
+            shown(member.security.as_ref().map(|security| word(&security.encryption))),
+            shown(member.security.as_ref().map(keys_text)),
         ]
     };
-    let headings = [">node", "name", "address", "state", ">peers", "version", "host"];
+    let headings =
+        [">node", "name", "address", "state", ">peers", "version", "host", "encryption", "keys"];
     let alive = view.members.iter().filter(|member| member.state == MemberState::Alive).count();
     format!(
-        "{}\n{}, {alive} alive; the list is {}\n",
+        "{}\n{}, {alive} alive; the list is {}\n{}",
         table(headings, view.members.iter().map(row).collect()),
         count(view.members.len() as u64, "member"),
         if view.complete { "complete" } else { "partial" },
+        security_notes(view),
     )
+}
+
+fn keys_text(security: &SecurityStatus) -> String {
+    let starts =
+        security.fingerprints.iter().map(|it| it.chars().take(FINGERPRINT_DIGITS).collect());
+    escape::text(&starts.collect::<Vec<String>>().join(","))
+}
+
+/// The lines about what stands in the way of the next step of a rotation.
+fn security_notes(view: &api::ClusterView) -> String {
+    let all = || view.members.iter().filter_map(|it| Some((it.node, it.security.as_ref()?)));
+    let differ = |same: fn(&SecurityStatus, &SecurityStatus) -> bool| {
+        all().zip(all().skip(1)).any(|((_, a), (_, b))| !same(a, b))
+    };
+    let mut notes = String::new();
+    if differ(|a, b| a.fingerprints == b.fingerprints) {
+        notes.push_str("the members have different keys\n");
+    }
+    if differ(|a, b| a.encryption == b.encryption) {
+        notes.push_str("the members differ in encryption\n");
+    }
+    for (node, error) in all().filter_map(|(node, it)| Some((node, it.key_error.as_ref()?))) {
+        notes.push_str(&format!("node {node} keeps its earlier keys: {}\n", escape::text(error)));
+    }
+    notes
 }

@@ -11,15 +11,16 @@ use crossbeam_channel::Receiver;
 use gossip_node::Builder;
 use gossip_node::discovery::{ParseSeedError, SEEDS_MAX, Seed};
 use gossip_node::runtime::{self, Runtime};
-use gossip_protocol::{ClusterOptions, Incarnation, Key, NodeId, Origin, PartnerChoice, PeerAddr};
+use gossip_protocol::{ClusterOptions, Incarnation, Keys, NodeId, Origin, PartnerChoice, PeerAddr};
 use gossip_sim::topology::Kind;
 use nix::sys::signal::{SigSet, Signal};
 
 use crate::cli::args::node_choice::{self, NodeChoice};
+use crate::cli::args::security::SecurityChoice;
 use crate::cli::args::slow_peers::SlowPeersChoice;
 use crate::cli::args::strategy_options;
 use crate::cli::logging::{Log, LogLevel};
-use crate::cli::{Error, Global, args, interrupt, key_file, limit_options, output};
+use crate::cli::{Error, Global, args, interrupt, key_changes, key_file, limit_options, output};
 use crate::network::{self, NodeRecord, ProcessId, StateDir};
 
 mod error;
@@ -53,7 +54,7 @@ pub(crate) struct Args {
     /// Node number [default: the one in --data-dir, or random and drawn again if it is taken]
     #[arg(value_name = "N", value_parser = args::node)]
     node: Option<NodeId>,
-    /// File that contains the network key
+    /// File that contains the network key, or several during a rotation; reloaded when it changes
     #[arg(long, value_name = "FILE")]
     key_file: PathBuf,
     /// Seed through which to find the cluster; can be repeated
@@ -100,6 +101,8 @@ pub(crate) struct Args {
     incarnation: Option<Incarnation>,
     #[command(flatten)]
     policy: SlowPeersChoice,
+    #[command(flatten)]
+    security: SecurityChoice,
 
     #[command(flatten)]
     changes: limit_options::Changes,
@@ -142,7 +145,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let json = global.json || json_variable()?;
     let seed = args::seed(args.seed)?;
     let mut node = args.node.unwrap_or_else(|| runtime::draw_number(seed));
-    let (builder, key) = configure(args, node)?;
+    let (builder, keys) = configure(args, node)?;
     let state = StateDir::from_env()?;
     // Another node on this host may have been given the same seed.
     let is_taken = |node| state.load(&global.network).is_ok_and(|it| it.find_up(node).is_ok());
@@ -164,7 +167,11 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let process = ProcessId::current().map_err(|error| Error::no_proc(CANNOT_RUN, &error))?;
     let (addr, peers) = (runtime.local_addr(), args.peers.iter().map(|peer| peer.node).collect());
     let record = NodeRecord { node, addr, incarnation, process, removed: false, peers };
-    state.register(&global.network, &key, record)?;
+    state.register_with_keys(&global.network, &keys, record)?;
+    // The node has its own copy, which it zeroes when a key is removed.
+    drop(keys);
+    key_changes::record(state.clone(), global.network.clone(), runtime.key_changes())
+        .map_err(|error| Error::no_thread(CANNOT_RUN, &error))?;
     let mut registrar = None;
     if args.node.is_none() {
         // Leftover entries are harmless: their processes are visibly gone.
@@ -206,8 +213,8 @@ fn json_variable() -> Result<bool, Error> {
     }
 }
 
-/// Checks the options, and returns them with the key.
-fn configure(args: &Args, node: NodeId) -> Result<(Builder, Key), Error> {
+/// Checks the options, and returns them with the keys.
+fn configure(args: &Args, node: NodeId) -> Result<(Builder, Keys), Error> {
     if args.join.len() > SEEDS_MAX {
         let why = format!("it has {} seeds, but the limit is {SEEDS_MAX}", args.join.len());
         return Err(Error::usage(CANNOT_RUN, why, "use a host name that has several addresses"));
@@ -240,8 +247,10 @@ fn configure(args: &Args, node: NodeId) -> Result<(Builder, Key), Error> {
     strategy_options::warn(&settings.spreading);
     // Release 577b404 exits with 1 for the command lines that it accepts.
     let read = if args.is_for_cluster() { key_file::read_for_service } else { key_file::read };
-    let key = read(&args.key_file)?;
-    let mut builder = Builder::new(key)
+    let (keys, security) = (read(&args.key_file)?, args.security.security());
+    let mut builder = Builder::new(keys.clone())
+        .watch_key_file(&args.key_file)
+        .encryption(security.encryption)
         .join(&args.join)
         .peers(args.peers.iter().copied())
         .limits(settings.limits)
@@ -251,6 +260,7 @@ fn configure(args: &Args, node: NodeId) -> Result<(Builder, Key), Error> {
         .control_port();
     let name = args.name.clone().or_else(|| name(&network::host_name()).ok());
     builder = name.into_iter().fold(builder, Builder::name);
+    builder = security.label.into_iter().fold(builder, Builder::cluster);
     builder = args.node.into_iter().fold(builder, Builder::number);
     builder = args.incarnation.into_iter().fold(builder, Builder::incarnation);
     builder = args.listen.into_iter().fold(builder, Builder::listen);
@@ -261,7 +271,7 @@ fn configure(args: &Args, node: NodeId) -> Result<(Builder, Key), Error> {
     builder = args.retention_age.into_iter().fold(builder, Builder::retention_age);
     builder = args.gap_timeout.into_iter().fold(builder, Builder::gap_timeout);
     builder = args.handover_timeout.into_iter().fold(builder, Builder::handover_timeout);
-    Ok((builder, key))
+    Ok((builder, keys))
 }
 
 /// Writes each redrawn number to the state, on a separate thread because that takes a lock. The

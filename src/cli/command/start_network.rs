@@ -9,6 +9,7 @@ use gossip_sim::topology::Kind;
 use gossip_sim::topology::measure::Figures;
 
 use crate::api;
+use crate::cli::args::security::SecurityChoice;
 use crate::cli::args::slow_peers::SlowPeersChoice;
 use crate::cli::args::strategy_options;
 use crate::cli::args::topology_choice;
@@ -21,7 +22,7 @@ use crate::cli::{
     stop,
 };
 use crate::experiment::spreading::FULL_WATCHED_MAX;
-use crate::network::{self, Join, Record, StartSpec, StateDir};
+use crate::network::{self, Join, NodeOptions, Record, StartSpec, StateDir};
 use crate::picture::Picture;
 
 pub(crate) const USAGE: &str = "gossip start-network [TOPOLOGY] [OPTIONS]";
@@ -63,11 +64,13 @@ pub(crate) struct Args {
     /// on all addresses, are named HOSTNAME-1, HOSTNAME-2, ... and are numbered from a random base
     #[arg(long, value_name = "HOST[:PORT]", requires = "key_file")]
     join: Vec<Seed>,
-    /// File that contains the key of the cluster to join
+    /// File that contains the keys of the cluster to join; reloaded when it changes
     #[arg(long, value_name = "FILE", requires = "join")]
     key_file: Option<PathBuf>,
     #[command(flatten)]
     policy: SlowPeersChoice,
+    #[command(flatten)]
+    security: SecurityChoice,
 
     /// Stay in the foreground, stream events, and stop the network on Ctrl-C
     #[arg(long)]
@@ -167,7 +170,7 @@ fn cluster(args: &Args, spreading: &Spreading) -> Result<Option<(Join, Key)>, Er
             "add --partners neighbours",
         ));
     }
-    Ok(Some((Join::draw(args.join.clone())?, key_file::read(path)?)))
+    Ok(Some((Join::draw(args.join.clone())?, *key_file::read(path)?.first())))
 }
 
 /// The default port origin, the step to the next origin to try, and the last origin to try.
@@ -184,12 +187,19 @@ fn started(
     interrupt: &Interrupt,
 ) -> Result<Record, Error> {
     let state = StateDir::from_env()?;
-    let (may_move, slow_peers) = (args.ports_origin.is_none(), args.policy.slow_peers);
+    let may_move = args.ports_origin.is_none();
+    let key_file = args.key_file.as_ref().and_then(|path| std::path::absolute(path).ok());
+    let options = NodeOptions {
+        slow_peers: args.policy.slow_peers,
+        security: args.security.security(),
+        // The options are stored as JSON.
+        key_file: key_file.filter(|path| path.is_file() && path.to_str().is_some()),
+    };
     let mut taken = None;
     loop {
         let mut progress = Progress::of_nodes("starting");
         let mut show = |now: network::Progress| progress.show(now.done, now.total);
-        match state.start_joining(spec, cluster, slow_peers, &mut show, &interrupt.seen) {
+        match state.start_joining(spec, cluster, &options, &mut show, &interrupt.seen) {
             Err(error @ network::Error::PortTaken { .. })
                 if may_move && spec.ports_origin < PORTS_ORIGIN_MAX =>
             {

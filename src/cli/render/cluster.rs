@@ -39,6 +39,7 @@ fn member_json(member: &Member) -> api::Member {
         peer_count: member.peers.as_ref().map(|peers| peers.iter().filter(in_use).count()),
         rtt_us: remote.map(|answer| time::micros(answer.rtt)),
         clock_offset_us: remote.map(|answer| answer.clock_offset_ns / 1000),
+        security: None,
     }
 }
 

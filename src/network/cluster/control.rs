@@ -7,8 +7,9 @@ use std::time::Duration;
 use gossip_node::control::Token;
 use gossip_node::control::client::Client;
 use gossip_node::control::cluster::ClusterClient;
+use gossip_node::control::payloads::PayloadClient;
 use gossip_node::runtime::clock;
-use gossip_protocol::{MemberInfo, NodeId, PeerInfo, Query, Survey};
+use gossip_protocol::{MemberInfo, NodeId, PeerInfo, Query, SecurityStatus, Survey};
 
 use crate::network::query::{self, Diagnostic, Reply};
 use crate::network::{CONTROL_TIMEOUT, Record, fan_out, ports};
@@ -38,6 +39,26 @@ pub(super) fn describe_all(record: &Record, timeout: Duration) -> BTreeMap<NodeI
     let nodes = running.map(|node| (node.node, node.addr));
     let answers = fan_out::map(nodes, move |(node, addr)| (node, describe(addr, &token, timeout)));
     answers.iter().filter_map(|(node, answer)| Some((node, answer.ok()??))).collect()
+}
+
+/// Asks these local nodes for their keys and encryption.
+pub(super) fn security_of(
+    record: &Record,
+    nodes: impl Iterator<Item = NodeId>,
+) -> Vec<(NodeId, SecurityStatus)> {
+    let token = Token::of(&record.key);
+    let nodes =
+        nodes.filter_map(|node| Some((node, ports::control_addr(record.find(node).ok()?.addr))));
+    let ask = move |(node, addr)| {
+        Some((
+            node,
+            PayloadClient::connect(addr, &token, CONTROL_TIMEOUT)
+                .ok()?
+                .security_status()
+                .ok()??,
+        ))
+    };
+    fan_out::map(nodes, ask).iter().flatten().collect()
 }
 
 fn describe(addr: SocketAddr, token: &Token, timeout: Duration) -> Reply<Description> {

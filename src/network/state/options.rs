@@ -4,8 +4,9 @@
 
 use std::fs::{self, File};
 use std::io::Write;
+use std::path::PathBuf;
 
-use gossip_protocol::SlowPeers;
+use gossip_protocol::{Security, SlowPeers};
 use serde::{Deserialize, Serialize};
 
 use super::trusted_files::{open_to_write, read_file};
@@ -21,30 +22,42 @@ struct Options {
     version: u32,
     /// Identifies the network, because release 577b404 leaves the file behind when it stops one.
     started_at: u64,
-    slow_peers: SlowPeers,
+    #[serde(flatten)]
+    node: NodeOptions,
+}
+
+/// What every node of a network gets beside its configuration. It contains no secret.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct NodeOptions {
+    pub(crate) slow_peers: SlowPeers,
+    pub(crate) security: Security,
+    /// The absolute path of the key file to reload, for a network that joined a cluster.
+    pub(crate) key_file: Option<PathBuf>,
 }
 
 impl NetworkDir {
     /// Call it with the lock held, before the record is written.
-    pub(in crate::network) fn write_slow_peers(
+    pub(in crate::network) fn write_options(
         &self,
         record: &Record,
-        slow_peers: SlowPeers,
+        node: &NodeOptions,
     ) -> Result<(), Error> {
         let path = self.path.join(FILE);
-        if slow_peers == SlowPeers::default() {
+        if *node == NodeOptions::default() {
             return unless_gone(fs::remove_file(&path)).map_err(Error::state("remove", &path));
         }
-        let options = Options { version: VERSION, started_at: record.started_at, slow_peers };
+        let options =
+            Options { version: VERSION, started_at: record.started_at, node: node.clone() };
         let text = serde_json::to_vec(&options).expect("the options are plain data");
         let mut file = open_to_write(File::options().write(true).truncate(true), &path)?;
         file.write_all(&text).map_err(Error::state("write", &path))
     }
 
-    /// The choice with which the network was started.
-    pub(in crate::network) fn read_slow_peers(&self, record: &Record) -> Result<SlowPeers, Error> {
+    /// The options with which the network was started.
+    pub(in crate::network) fn read_options(&self, record: &Record) -> Result<NodeOptions, Error> {
         let path = self.path.join(FILE);
-        let Some((text, _)) = read_file(&path)? else { return Ok(SlowPeers::default()) };
+        let Some((text, _)) = read_file(&path)? else { return Ok(NodeOptions::default()) };
         let corrupt =
             |error| Error::StateBroken(path.clone(), format!("truncated or corrupt: {error}"));
         let Versioned { version } = serde_json::from_slice(&text).map_err(corrupt)?;
@@ -53,7 +66,7 @@ impl NetworkDir {
         }
         let options: Options = serde_json::from_slice(&text).map_err(corrupt)?;
         let is_current = options.started_at == record.started_at;
-        Ok(if is_current { options.slow_peers } else { SlowPeers::default() })
+        Ok(if is_current { options.node } else { NodeOptions::default() })
     }
 }
 
@@ -68,10 +81,14 @@ mod tests {
         let temp = TempDir::new();
         let record = record("default", &[ProcessId::current().unwrap()]);
         let dir = remember(&temp.state(), &record);
-        assert_eq!(dir.read_slow_peers(&record).unwrap(), SlowPeers::Wait);
-        dir.write_slow_peers(&record, SlowPeers::Skip).unwrap();
-        assert_eq!(dir.read_slow_peers(&record).unwrap(), SlowPeers::Skip);
+        assert_eq!(dir.read_options(&record).unwrap().slow_peers, SlowPeers::Wait);
+        dir.write_options(
+            &record,
+            &NodeOptions { slow_peers: SlowPeers::Skip, ..NodeOptions::default() },
+        )
+        .unwrap();
+        assert_eq!(dir.read_options(&record).unwrap().slow_peers, SlowPeers::Skip);
         let later = Record { started_at: record.started_at + 1, ..record };
-        assert_eq!(dir.read_slow_peers(&later).unwrap(), SlowPeers::Wait);
+        assert_eq!(dir.read_options(&later).unwrap().slow_peers, SlowPeers::Wait);
     }
 }

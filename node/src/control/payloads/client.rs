@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use crossbeam_channel::after;
 use gossip_protocol::{
-    DeliveryStatus, Holding, MESSAGE_BYTES_MAX, MessageId, Position, Refused, StartAt, Topic,
-    TrafficCounters, TransportStatus,
+    DeliveryStatus, Holding, MESSAGE_BYTES_MAX, MessageId, Position, Refused, SecurityStatus,
+    StartAt, Topic, TrafficCounters, TransportStatus,
 };
 
 use super::{
@@ -178,6 +178,21 @@ impl PayloadClient {
         }
         match self.exchange(&PayloadRequest::Delivery)? {
             PayloadResponse::Delivery(status) => Ok(Some(status)),
+            _ => Err(self.rubbish()),
+        }
+    }
+
+    /// Returns the node's key fingerprints and encryption, or `None` if it runs release 577b404.
+    ///
+    /// # Errors
+    ///
+    /// The same as [`Client::ask`].
+    pub fn security_status(&mut self) -> Result<Option<SecurityStatus>, Error> {
+        if self.is_old {
+            return Ok(None);
+        }
+        match self.exchange(&PayloadRequest::Security)? {
+            PayloadResponse::Security(status) => Ok(Some(status)),
             _ => Err(self.rubbish()),
         }
     }

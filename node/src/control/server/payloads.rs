@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use gossip_protocol::{
-    Batch, Cursor, DeliveryStatus, Holding, MessageId, Refused, StartAt, Topic, TrafficCounters,
-    TransportStatus,
+    Batch, Cursor, DeliveryStatus, Holding, MessageId, Refused, SecurityStatus, StartAt, Topic,
+    TrafficCounters, TransportStatus,
 };
 
 use super::{IDLE_TIMEOUT, SUBSCRIBER_TIMEOUT, Service};
@@ -64,6 +64,8 @@ pub(crate) trait PayloadService: Service {
 
     fn delivery(&self) -> Result<DeliveryStatus, Unanswered>;
 
+    fn security(&self) -> Result<SecurityStatus, Unanswered>;
+
     /// Like [`Service::answer`], without ever holding a large payload. [`Request::Send`] may be
     /// refused as in [`PayloadService::send`].
     fn excerpt(&self, request: Request) -> Result<Excerpt, Unanswered>;
@@ -102,6 +104,7 @@ pub(super) fn serve(stream: &mut TcpStream, service: &dyn PayloadService) -> io:
                     Err(failure) => PayloadResponse::StorageFailed(failure),
                 })
             }
+            PayloadRequest::Security => service.security().map(PayloadResponse::Security),
             PayloadRequest::Delivery => service.delivery().map(PayloadResponse::Delivery),
             PayloadRequest::Replicas { id, wanted, timeout } => service
                 .replicas(id, wanted, timeout.min(REPLICAS_WAIT_MAX))

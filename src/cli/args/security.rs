@@ -1,0 +1,47 @@
+//! `--encrypt` and `--cluster`, for the commands that start nodes.
+
+use gossip_protocol::{Encryption, Security};
+
+#[derive(Debug, clap::Args)]
+#[command(mut_args(with_variables))]
+pub(crate) struct SecurityChoice {
+    /// Encrypt all traffic, and link only with nodes that do. --encrypt=transitional also accepts
+    /// clear text, for turning encryption on host by host. Also set by GOSSIP_ENCRYPT=true
+    #[arg(long, value_name = "MODE", value_parser = mode, num_args = 0..=1, require_equals = true)]
+    #[arg(default_missing_value = "required")]
+    encrypt: Option<Encryption>,
+    /// Link only with nodes that have the same label, even if others share the key. Also set by
+    /// GOSSIP_CLUSTER
+    #[arg(long, value_name = "LABEL", value_parser = label)]
+    cluster: Option<String>,
+}
+
+impl SecurityChoice {
+    pub(crate) fn security(&self) -> Security {
+        let mut security = Security::default();
+        (security.encryption, security.label) =
+            (self.encrypt.unwrap_or_default(), self.cluster.clone());
+        security
+    }
+}
+
+/// This gets the other options of the command too.
+fn with_variables(arg: clap::Arg) -> clap::Arg {
+    let is_ours = ["encrypt", "cluster"].contains(&arg.get_id().as_str());
+    if is_ours { super::with_variable(arg) } else { arg }
+}
+
+fn mode(text: &str) -> Result<Encryption, &'static str> {
+    match text {
+        "required" | "true" | "1" => Ok(Encryption::Required),
+        "transitional" => Ok(Encryption::Transitional),
+        "off" | "false" | "0" => Ok(Encryption::Off),
+        _ => Err("expected required, transitional or off"),
+    }
+}
+
+fn label(text: &str) -> Result<String, String> {
+    let mut security = Security::default();
+    security.label = Some(text.to_owned());
+    security.validate().map(|()| text.to_owned()).map_err(|error| error.to_string())
+}

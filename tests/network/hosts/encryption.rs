@@ -1,0 +1,196 @@
+//! Encryption and key rotation on eight hosts, under a stream of messages.
+
+use std::fs;
+use std::io::Write;
+use std::os::unix::fs::symlink;
+use std::path::Path;
+use std::process::Stdio;
+use std::thread;
+use std::time::Duration;
+
+use crossbeam_channel::{RecvTimeoutError, bounded};
+use rustix::process::Signal;
+use serde_json::Value;
+
+use crate::harness::hosts::{Host, HostNode, Hosts, broadcast, with_hosts};
+use crate::harness::{Lines, finish, signal};
+
+const HOSTS: u8 = 8;
+const MESSAGES_MAX: usize = 20_000;
+
+/// Runs `during` while a host sends a message every 20 ms, and returns how many it sent.
+fn stream(host: &Host<'_>, during: impl FnOnce()) -> usize {
+    let mut command = host.command("send-message local -");
+    let mut sender = command.stdin(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap();
+    let (mut stdin, (running, ended)) = (sender.stdin.take().unwrap(), bounded::<()>(0));
+    let feed = move || {
+        let goes_on = |_: &usize| {
+            ended.recv_timeout(Duration::from_millis(20)) == Err(RecvTimeoutError::Timeout)
+        };
+        (0..MESSAGES_MAX)
+            .take_while(goes_on)
+            .map(|n| writeln!(stdin, "message {n}").unwrap())
+            .count()
+    };
+    let feeder = thread::Builder::new().name("feed".into()).spawn(feed).unwrap();
+    during();
+    drop(running);
+    let count = feeder.join().unwrap();
+    finish(sender).ok("the stream");
+    count
+}
+
+/// Waits until the list is complete and `holds` for every member's security.
+#[track_caller]
+fn until_all(host: &Host<'_>, holds: impl Fn(&Value) -> bool) -> Value {
+    let mut said = host.until("list-members", |said| {
+        let members = said["members"].as_array().unwrap();
+        members.len() == usize::from(HOSTS) && members.iter().all(|it| holds(&it["security"]))
+    });
+    said["members"][0]["security"].take()
+}
+
+#[track_caller]
+fn assert_nothing_lost(nodes: &mut [HostNode<'_>], count: usize) {
+    for node in nodes {
+        let said = node
+            .host
+            .until("show-network", |it| it["nodes"][0]["status"]["message_count"] == count);
+        assert_eq!(said["nodes"][0]["status"]["counters"]["peers_dead"], 0, "{said}");
+    }
+}
+
+/// Replaces a host's keys as Kubernetes does those of a Secret: by swapping a link to a directory.
+fn install_keys(directory: &Path, host: &Host<'_>, version: usize, text: &str) {
+    let secret = directory.join(format!("secret-{}", host.number));
+    fs::create_dir_all(secret.join(format!("v{version}"))).unwrap();
+    fs::write(secret.join(format!("v{version}/key")), text).unwrap();
+    symlink(format!("v{version}"), secret.join("next")).unwrap();
+    fs::rename(secret.join("next"), secret.join("data")).unwrap();
+    if version == 0 {
+        symlink("data/key", secret.join("key")).unwrap();
+    }
+}
+
+fn start_with_secret<'a>(host: &'a Host<'_>) -> HostNode<'a> {
+    let line = format!(
+        "run-node --join seeds --encrypt --key-file secret-{0}/key --data-dir data-{0}",
+        host.number
+    );
+    host.spawn(host.command(&line).arg("--json"))
+}
+
+#[test]
+fn a_rotation_loses_nothing_and_then_the_old_key_is_refused() {
+    with_hosts(|net| {
+        let (hosts, directory) = (net.add_many(HOSTS + 1), net.lab().directory());
+        net.resolve("seeds", hosts[..2].iter().map(Host::ipv4));
+        let [old, new] = [(); 2].map(|()| net.lab().ok("new-key -"));
+        hosts.iter().for_each(|host| install_keys(directory, host, 0, &old));
+        let (latecomer, hosts) = hosts.split_last().unwrap();
+        let mut nodes: Vec<_> = hosts.iter().map(start_with_secret).collect();
+        let first =
+            until_all(&hosts[0], |it| it["encryption"] == "required")["fingerprints"][0].take();
+        let follow = "follow-messages local --cursor cursor --count 1";
+        nodes[0].send("before");
+        assert_eq!(hosts[1].json(follow)["text"], "before");
+
+        let count = stream(&hosts[0], || {
+            let install = |version, text: &str| {
+                hosts.iter().for_each(|it| install_keys(directory, it, version, text))
+            };
+            install(1, "not a key\n");
+            until_all(&hosts[0], |it| {
+                it["key_error"].is_string() && it["fingerprints"][0] == first
+            });
+            install(2, &format!("{old}{new}"));
+            until_all(&hosts[0], |it| {
+                it["key_error"].is_null() && it["fingerprints"][1].is_string()
+            });
+            install(3, &format!("# the new key\r\n{new}\n{old}"));
+            until_all(&hosts[0], |it| it["fingerprints"][1] == first);
+            install(4, &new);
+            until_all(&hosts[0], |it| {
+                it["fingerprints"][0] != first && it["fingerprints"][1].is_null()
+            });
+        });
+        assert_nothing_lost(&mut nodes, count + 1);
+
+        nodes.remove(1).stop();
+        nodes.insert(1, start_with_secret(&hosts[1]));
+        assert_eq!(hosts[1].json(follow)["text"], "message 0");
+
+        let _outsider = start_with_secret(latecomer);
+        nodes[0].until_logged(&["different key", &latecomer.ipv4()]);
+        assert_eq!(latecomer.run("check-node").code, Some(1));
+    });
+}
+
+#[test]
+fn a_clear_cluster_turns_encryption_on_host_by_host_and_loses_nothing() {
+    with_hosts(|net| {
+        let hosts = net.add_many(HOSTS);
+        net.resolve("seeds", hosts[..3].iter().map(Host::ipv4));
+        let start =
+            |at: usize, option: &str| hosts[at].start(&format!("{} --join seeds {option}", at + 1));
+        let mut nodes: Vec<_> = (0..hosts.len()).map(|at| start(at, "")).collect();
+        let mut count = 0;
+        for mode in ["transitional", "required"] {
+            for at in 0..hosts.len() {
+                until_all(&hosts[at], Value::is_object);
+                assert_nothing_lost(&mut nodes[at..=at], count);
+                count += stream(&hosts[(at + 1) % hosts.len()], || {
+                    nodes.remove(at).stop();
+                    nodes.insert(at, start(at, &format!("--encrypt={mode}")));
+                    nodes[at].until_ready();
+                });
+            }
+            until_all(&hosts[0], |it| it["encryption"] == mode && it["clear_neighbours"] == 0);
+        }
+        assert_nothing_lost(&mut nodes, count);
+    });
+}
+
+/// Returns the packets of a cluster that sends short and large messages and lists its members.
+fn capture(net: &Hosts, hosts: &[Host<'_>], option: &str) -> Vec<u8> {
+    let mut dumpcap = net.lab().tool("dumpcap");
+    let file = format!("capture{option}.pcapng");
+    let mut dumpcap = dumpcap.args(["-i", "bridge0", "-w", &file]).spawn().unwrap();
+    let mut progress = Lines::of(dumpcap.stderr.take().unwrap());
+    progress.until("the capture to start", |line| line.starts_with("File:"));
+    let start = |host| Host::start(host, &format!("--join seeds --name secret-name {option}"));
+    let mut nodes: Vec<_> = hosts.iter().map(start).collect();
+    hosts[0].json("send-message local secret-text --topic secret-topic");
+    broadcast(&mut nodes, &"secret-chunk".repeat(1_000));
+    nodes.iter_mut().for_each(|node| drop(node.until_message("secret-text")));
+    hosts[1].until("list-members", |it| it["members"].as_array().unwrap().len() == hosts.len());
+    nodes.into_iter().for_each(HostNode::stop);
+
+    // Once this is in the file, so is everything before it.
+    let path = net.lab().directory().join(file);
+    crate::harness::wait_for("the capture to be written", || {
+        hosts[0]
+            .shell(&format!("bash -c 'echo end-of-capture > /dev/udp/{}/7000'", hosts[1].ipv4()));
+        contains(&fs::read(&path).unwrap(), "end-of-capture")
+    });
+    signal(dumpcap.id().try_into().unwrap(), Signal::TERM);
+    dumpcap.wait().unwrap();
+    fs::read(path).unwrap()
+}
+
+fn contains(bytes: &[u8], text: &str) -> bool {
+    bytes.windows(text.len()).any(|window| window == text.as_bytes())
+}
+
+#[test]
+fn a_capture_shows_payloads_topics_and_names_only_without_encryption() {
+    with_hosts(|net| {
+        let hosts = net.add_many(3);
+        net.resolve("seeds", [hosts[0].ipv4()]);
+        let [clear, encrypted] = ["", "--encrypt"].map(|option| capture(net, &hosts, option));
+        for text in ["secret-text", "secret-chunk", "secret-topic", "secret-name"] {
+            assert!(contains(&clear, text), "{text}");
+        }
+        assert!(!contains(&encrypted, "secret"));
+    });
+}

@@ -1,0 +1,63 @@
+//! Encryption, labels and key files of launched networks.
+
+use std::fs;
+
+use serde_json::Value;
+
+use crate::harness::{Lab, wait_for};
+
+fn all(lab: &Lab, count: usize, holds: impl Fn(&Value) -> bool) {
+    wait_for("all members to agree", || {
+        let said: Value =
+            serde_json::from_str(&lab.run("list-members --json").stdout).unwrap_or_default();
+        let members = said["members"].as_array();
+        members.is_some_and(|all| all.len() == count && all.iter().all(|it| holds(&it["security"])))
+    });
+}
+
+#[test]
+fn nodes_that_are_added_or_restarted_keep_the_encryption_and_the_label() {
+    let lab = Lab::new();
+    lab.start("circular -n 3 --encrypt --cluster blue");
+    lab.ok("add-node");
+    lab.ok("kill-node 2");
+    lab.ok("start-node 2");
+    lab.ok("send-message 2 banana");
+    lab.ok("wait-message last");
+    all(&lab, 4, |it| it["encryption"] == "required" && it["key_exchanges"].as_u64() > Some(0));
+}
+
+#[test]
+fn a_launched_network_follows_its_key_file_and_commands_keep_working() {
+    // Such nodes listen on all addresses.
+    crate::harness::namespace::inside(|| {
+        let lab = Lab::new();
+        let [old, new] = [(); 2].map(|()| lab.ok("new-key -"));
+        let path = lab.directory().join("my.key");
+        fs::write(&path, &old).unwrap();
+        let seed = lab.ports_origin() + 1;
+        lab.start(&format!("circular -n 3 --encrypt --join 127.0.0.1:{seed} --key-file my.key"));
+        let first = lab.record().key.fingerprint();
+        fs::write(&path, format!("{new}{old}")).unwrap();
+        all(&lab, 3, |it| it["fingerprints"][1] == first);
+        fs::write(&path, &new).unwrap();
+        all(&lab, 3, |it| it["fingerprints"][0] != first && it["fingerprints"][1].is_null());
+        lab.ok("add-node");
+        all(&lab, 4, |it| it["fingerprints"][0] != first);
+    });
+}
+
+#[test]
+fn invalid_options_and_key_files_are_refused_without_showing_a_key() {
+    let lab = Lab::new();
+    lab.run("start-network --encrypt=perhaps").misuses("an unknown mode");
+    lab.run_words(["start-network", "--cluster", "a\nb"]).misuses("a label with a line break");
+    let key = lab.ok("new-key -");
+    let too_many: String = (0..17).map(|number| format!("{number:064}\n")).collect();
+    for text in [format!("{key}{}", &key[1..]), too_many, "# nothing\n".into()] {
+        fs::write(lab.directory().join("my.key"), text).unwrap();
+        let error =
+            lab.run("run-node --listen 127.0.0.1:0 --key-file my.key").misuses("a bad key file");
+        assert!(!error.contains(&key[1..20]), "{error}");
+    }
+}
