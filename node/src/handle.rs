@@ -1,10 +1,12 @@
 //! The handle through which an application uses a running node.
 
+use std::convert::Infallible;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, OnceLock};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
+use crossbeam_channel::{Receiver, bounded};
 use gossip_protocol::{
     DeliveryStatus, FaultRule, Keys, MemberInfo, MessageId, ParseTopicError, Query, Refused,
     SecurityStatus, StartAt, Status, Survey,
@@ -12,7 +14,7 @@ use gossip_protocol::{
 
 use crate::control::{SURVEY_TIMEOUTS, StorageFailure, Unanswered};
 use crate::runtime::admission::{ADMISSION_TIMEOUT, Patience, Texts};
-use crate::runtime::command_queue::{ANSWER_TIMEOUT, CommandQueue, lock};
+use crate::runtime::command_queue::{ANSWER_TIMEOUT, CommandQueue};
 use crate::runtime::readers::Reader;
 use crate::runtime::shutdown::ShutdownError;
 use crate::runtime::{self, Runtime, Stopper, clock, replicas};
@@ -83,11 +85,12 @@ struct Shared {
     addr: SocketAddr,
     #[cfg(feature = "metrics")]
     metrics_addr: Option<SocketAddr>,
-    /// The socket loop's thread until it is joined, and its result after that.
-    thread: Mutex<(Option<LoopThread>, Result<(), ShutdownError>)>,
+    /// The socket loop's thread, for whoever waits first.
+    thread: Receiver<JoinHandle<()>>,
+    /// Disconnects when that thread ends. It sets `result` first, unless it panics.
+    ended: Receiver<Infallible>,
+    result: Arc<OnceLock<Result<(), ShutdownError>>>,
 }
-
-type LoopThread = JoinHandle<Result<(), runtime::Error>>;
 
 impl Runtime {
     /// Runs the node on a new thread.
@@ -99,11 +102,20 @@ impl Runtime {
         let (queue, stopper, addr) = (Arc::clone(&self.queue), self.stopper(), self.local_addr());
         #[cfg(feature = "metrics")]
         let metrics_addr = self.metrics_addr();
-        let thread =
-            thread::Builder::new().name("gossip".into()).spawn(|| self.run(&mut |_, _| {}));
-        let thread =
-            thread.map_err(|error| runtime::Error::Io("start the node's thread", error))?;
-        let thread = Mutex::new((Some(thread), Ok(())));
+        let (result, (running, ended)) = (Arc::new(OnceLock::new()), bounded(0));
+        let run = {
+            let result = Arc::clone(&result);
+            move || {
+                let _running = running;
+                result.get_or_init(|| self.run(&mut |_, _| {}).map_err(ShutdownError::from));
+            }
+        };
+        let spawned = thread::Builder::new().name("gossip".into()).spawn(run);
+        let spawned =
+            spawned.map_err(|error| runtime::Error::Io("start the node's thread", error))?;
+        let (keep, thread) = bounded(1);
+        // The channel is new, so it has room.
+        let _ = keep.try_send(spawned);
         Ok(Handle(Arc::new(Shared {
             queue,
             stopper,
@@ -111,6 +123,8 @@ impl Runtime {
             #[cfg(feature = "metrics")]
             metrics_addr,
             thread,
+            ended,
+            result,
         })))
     }
 }
@@ -372,20 +386,18 @@ impl Handle {
 
 impl Shared {
     fn join(&self) -> Result<(), ShutdownError> {
-        let (thread, result) = &mut *lock(&self.thread);
-        if let Some(thread) = thread.take() {
-            *result = match thread.join() {
-                Ok(ended) => ended.map_err(ShutdownError::from),
-                Err(_) => Err(ShutdownError::Failed("the node's thread panicked".into())),
-            };
-        }
-        result.clone()
+        let _ = self.ended.recv();
+        // A panic shows in the missing result.
+        let _ = self.thread.try_recv().map(JoinHandle::join);
+        let panicked = || Err(ShutdownError::Failed("the node's thread panicked".into()));
+        self.result.get().cloned().unwrap_or_else(panicked)
     }
 }
 
 impl Drop for Shared {
     fn drop(&mut self) {
-        if lock(&self.thread).0.is_some() {
+        // Unless somebody has waited for the result.
+        if !self.thread.is_empty() {
             self.stopper.stop();
             if let Err(error) = self.join() {
                 tracing::error!("the node did not stop cleanly: {error}");

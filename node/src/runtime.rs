@@ -165,15 +165,13 @@ pub struct Runtime {
     yields: bool,
     state: State,
     secured: security::Secured,
-    #[cfg(feature = "control")]
-    tokens: crate::control::server::Tokens,
     handover_timeout: Duration,
     /// The messages that the handover did not place.
     unshared: Vec<MessageId>,
     #[cfg(feature = "control")]
-    control: Option<crate::control::server::Accepting>,
+    control: Option<control_port::OpenPort>,
     #[cfg(feature = "metrics")]
-    exporters: std::sync::Mutex<Vec<crate::listener::Listening>>,
+    exporters: exporter::Exporters,
     #[cfg(feature = "storage")]
     journal: Option<Box<journal::Journal>>,
 }
@@ -256,14 +254,12 @@ impl Runtime {
             yields: options.confirm_within.is_some(),
             state: State::Running,
             secured: security::Secured::default(),
-            #[cfg(feature = "control")]
-            tokens: crate::control::Token::of(&options.config.key).into(),
             handover_timeout: HANDOVER_TIMEOUT,
             unshared: Vec::new(),
             #[cfg(feature = "control")]
             control: None,
             #[cfg(feature = "metrics")]
-            exporters: std::sync::Mutex::default(),
+            exporters: exporter::Exporters::default(),
             #[cfg(feature = "storage")]
             journal: None,
         })
@@ -363,6 +359,7 @@ impl Runtime {
         let now = self.clock.now();
         // Before the readers' requests are dropped: they continue with the stopped node.
         self.commands.close(self.node);
+        drop(self.readers);
         self.subscribers.finish(now.wall, clock::monotonic);
         ended.and(finished)
     }

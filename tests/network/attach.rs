@@ -1,13 +1,13 @@
 //! `attach-node`, with a node that is embedded in the test's own process.
 
-use gossip_node::{Builder, Handle, NodeId, read_key};
+use gossip_node::{Builder, Handle, NodeId, read_keys};
 use rustix::process::Signal;
 
 use crate::follow::{Background, parse};
 use crate::harness::{Lab, Lines, PATIENCE, finish, wait_until};
 
 fn embed(lab: &Lab, number: u32) -> Handle {
-    let key = read_key(lab.directory().join("my.key")).unwrap();
+    let key = read_keys(lab.directory().join("my.key")).unwrap();
     let addr = ([127, 0, 0, 1], lab.ports_origin() + 1).into();
     let mut node = None;
     // A child that another test's thread is spawning holds the earlier node's socket until its exec.

@@ -13,8 +13,8 @@ use gossip_node::{Builder, Key};
 use map::ConfigMap;
 
 fn main() -> Result<(), Box<dyn Error>> {
-    // In production, use `read_key`, and one node per host with the default address.
-    let builder = Builder::new(Key([7; 32])).listen("127.0.0.1:0".parse()?);
+    // In production, use `from_key_file`, and one node per host with the default address.
+    let builder = Builder::new(Key([7; 32])).encrypt().listen("127.0.0.1:0".parse()?);
     let first = builder.clone().spawn()?;
     let builder = builder.join([first.local_addr()]);
     let mut maps = Vec::new();

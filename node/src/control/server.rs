@@ -6,11 +6,11 @@ use std::collections::VecDeque;
 use std::io;
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::thread;
 use std::time::Duration;
 
-use gossip_protocol::Keys;
+use crossbeam_channel::{Receiver, never};
 
 use super::cluster::{self, ClusterService};
 use super::{Hello, RESPONSE_BYTES_MAX, Request, Response, Token, VERSION, frame};
@@ -59,33 +59,14 @@ pub fn spawn(
 ) -> io::Result<Accepting> {
     spawn_services(
         listener,
-        token.into(),
+        [token].into(),
+        never(),
         Services { node: service, cluster: None, payloads: None },
     )
 }
 
-/// The tokens that a control port accepts: one for each of the node's keys. Clones share them.
-#[derive(Clone, Debug)]
-pub(crate) struct Tokens(Arc<Mutex<Vec<Token>>>);
-
-impl From<Token> for Tokens {
-    fn from(token: Token) -> Self {
-        Self(Arc::new(Mutex::new(vec![token])))
-    }
-}
-
-impl Tokens {
-    pub(crate) fn set(&self, keys: &Keys) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) =
-            keys.iter().map(Token::of).collect();
-    }
-
-    fn contains(&self, token: &Token) -> bool {
-        let tokens = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        // `Hash` compares in constant time.
-        tokens.iter().any(|ours| blake3::Hash::from(ours.0) == blake3::Hash::from(token.0))
-    }
-}
+/// The tokens that a control port accepts: one for each of the node's keys.
+pub(crate) type Tokens = Arc<[Token]>;
 
 /// What a control port serves. The version in the [`Hello`] selects one.
 #[derive(Clone)]
@@ -95,16 +76,18 @@ pub(crate) struct Services {
     pub(crate) payloads: Option<Arc<dyn PayloadService>>,
 }
 
-/// Like [`spawn`], for all kinds of connection.
+/// Like [`spawn`], for all kinds of connection. Each of `new_tokens` replaces `tokens`.
 pub(crate) fn spawn_services(
     listener: TcpListener,
-    tokens: Tokens,
+    mut tokens: Tokens,
+    new_tokens: Receiver<Tokens>,
     services: Services,
 ) -> io::Result<Accepting> {
     let (mut pending, open, members) = (VecDeque::new(), Arc::new(()), Arc::new(()));
     // Allows for threads that are about to exit.
     let threads_max = services.node.connections_max() + 2 * STRANGERS_MAX;
     let on_connection = move |stream| {
+        new_tokens.try_iter().for_each(|new| tokens = new);
         // An evicted connection's thread may linger briefly. The dropped client retries.
         if Arc::strong_count(&open) <= threads_max {
             make_room(&mut pending);
@@ -206,7 +189,9 @@ fn authenticate(stream: &mut TcpStream, tokens: &Tokens) -> io::Result<Option<u3
     stream.set_read_timeout(Some(HELLO_TIMEOUT))?;
     let mut timed = frame::timed(stream, HELLO_TIMEOUT);
     let hello: Hello = frame::read_up_to(&mut timed, HELLO_BYTES_MAX)?;
-    Ok(tokens.contains(&hello.token).then_some(hello.version))
+    // `Hash` compares in constant time.
+    let is_given = |token: &Token| blake3::Hash::from(token.0) == blake3::Hash::from(hello.token.0);
+    Ok(tokens.iter().any(is_given).then_some(hello.version))
 }
 
 /// Serves requests until the connection closes or sends an invalid frame.

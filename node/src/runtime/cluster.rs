@@ -124,7 +124,9 @@ impl Runtime {
             let queue = Arc::downgrade(&self.queue);
             let report = move |resolved| {
                 let command = |runtime: &mut Self| runtime.on_resolved(resolved);
-                queue.upgrade().is_some_and(|queue| queue.submit(command).is_ok())
+                queue
+                    .upgrade()
+                    .is_some_and(|queue| queue.submit(command).is_ok() && !queue.is_stopped())
             };
             let resolver = Resolver::start(&cluster.settings.seeds, local, report);
             cluster.resolver =

@@ -2,7 +2,7 @@
 
 use std::net::{SocketAddr, UdpSocket};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
@@ -29,15 +29,17 @@ pub(super) type Command = Box<dyn FnOnce(&mut Runtime) + Send>;
 /// The sending side of the queue.
 pub(crate) struct CommandQueue {
     commands: Sender<Command>,
+    receiver: Receiver<Command>,
     /// A clone of the node's socket, until the loop stops.
-    wake: Mutex<Option<UdpSocket>>,
+    wake: Weak<UdpSocket>,
     /// The socket loop's own address.
     addr: SocketAddr,
     /// Whether a wake-up is already pending.
     waiting: AtomicBool,
     is_stopped: AtomicBool,
-    /// The node after the loop has stopped, so that subscriptions can finish.
-    stopped_node: Mutex<Option<Box<Node>>>,
+    /// The node after the loop has stopped, so that subscriptions can finish. They take turns with it.
+    stopped_node: (Sender<Box<Node>>, Receiver<Box<Node>>),
+    has_stopped_node: AtomicBool,
 }
 
 /// Omits the stopped node, or logging a handle would print every retained payload.
@@ -52,27 +54,25 @@ impl std::fmt::Debug for CommandQueue {
 /// The loop's side of the queue. Dropping it fails all waiting callers and releases the port.
 #[derive(Debug)]
 pub(super) struct Commands {
-    receiver: Receiver<Command>,
     queue: Arc<CommandQueue>,
-}
-
-/// Locks a mutex whose value stays valid even if a holder panicked.
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+    _wake: Arc<UdpSocket>,
 }
 
 impl CommandQueue {
     pub(super) fn new(wake: UdpSocket, addr: SocketAddr) -> (Arc<Self>, Commands) {
         let (commands, receiver) = bounded(COMMANDS_MAX);
+        let wake = Arc::new(wake);
         let queue = Arc::new(Self {
             commands,
-            wake: Mutex::new(Some(wake)),
+            receiver,
+            wake: Arc::downgrade(&wake),
             addr,
             waiting: AtomicBool::new(false),
             is_stopped: AtomicBool::new(false),
-            stopped_node: Mutex::new(None),
+            stopped_node: bounded(1),
+            has_stopped_node: AtomicBool::new(false),
         });
-        (Arc::clone(&queue), Commands { receiver, queue })
+        (Arc::clone(&queue), Commands { queue, _wake: wake })
     }
 
     /// Whether this is the socket loop's own address.
@@ -102,15 +102,27 @@ impl CommandQueue {
         }
     }
 
-    /// Queues a command and wakes the loop.
+    /// Queues a command and wakes the loop. If the loop has stopped, the command is dropped.
     pub(crate) fn submit(
         &self,
         command: impl FnOnce(&mut Runtime) + Send + 'static,
     ) -> Result<(), Unanswered> {
         let taken = self.commands.send_timeout(Box::new(command), ANSWER_TIMEOUT);
+        if self.is_stopped() {
+            // The loop may have run this one, and its reply then still counts.
+            self.discard_commands();
+        }
         self.wake();
-        taken
-            .map_err(|error| if error.is_timeout() { Unanswered::Busy } else { Unanswered::Closed })
+        taken.map_err(|_| Unanswered::Busy)
+    }
+
+    pub(super) fn is_stopped(&self) -> bool {
+        self.is_stopped.load(Ordering::SeqCst)
+    }
+
+    /// Drops the commands that the stopped loop will never run, which tells their callers.
+    fn discard_commands(&self) {
+        self.receiver.try_iter().for_each(drop);
     }
 
     /// Queues a command that replies later, and returns the channel of its reply.
@@ -140,7 +152,7 @@ impl CommandQueue {
     ) -> Result<T, Unanswered> {
         loop {
             let step = if self.has_waiting() { WAKE_RETRY_INTERVAL } else { STOP_CHECK_INTERVAL };
-            let was_stopped = self.is_stopped.load(Ordering::Acquire);
+            let was_stopped = self.is_stopped();
             match answer.recv_timeout(if was_stopped { Duration::ZERO } else { step.min(timeout) })
             {
                 Err(RecvTimeoutError::Timeout) if was_stopped => return Err(Unanswered::Closed),
@@ -175,33 +187,39 @@ impl CommandQueue {
 
     /// Calls `read` with the node once the loop has stopped. Returns `None` if it panicked.
     pub(crate) fn with_stopped_node<T>(&self, read: impl FnOnce(&Node) -> T) -> Option<T> {
-        lock(&self.stopped_node).as_deref().map(read)
+        let (give_back, take) = &self.stopped_node;
+        let has_node = self.has_stopped_node.load(Ordering::SeqCst);
+        let node = has_node.then(|| take.recv_timeout(ANSWER_TIMEOUT).ok()).flatten()?;
+        let result = read(&node);
+        // There is only one node, so the channel has room.
+        let _ = give_back.try_send(node);
+        Some(result)
     }
 
     /// Wakes the loop without blocking. If the send buffer is full, [`Self::wait`] tries again, and
     /// the loop wakes at its next deadline anyway.
     fn wake_loop(&self) {
-        if let Some(socket) = &*lock(&self.wake) {
-            let _ = sendto(socket, &[], SendFlags::DONTWAIT, &self.addr);
+        if let Some(socket) = self.wake.upgrade() {
+            let _ = sendto(&*socket, &[], SendFlags::DONTWAIT, &self.addr);
         }
     }
 }
 
 impl Commands {
     pub(super) fn take(&self) -> Option<Command> {
-        self.receiver.try_recv().ok()
+        self.queue.receiver.try_recv().ok()
     }
 
     pub(super) fn close(self, node: Node) {
-        *lock(&self.queue.stopped_node) = Some(Box::new(node));
+        let is_kept = self.queue.stopped_node.0.try_send(Box::new(node)).is_ok();
+        self.queue.has_stopped_node.store(is_kept, Ordering::SeqCst);
     }
 }
 
 impl Drop for Commands {
     fn drop(&mut self) {
-        self.queue.is_stopped.store(true, Ordering::Release);
-        self.receiver.try_iter().for_each(drop);
-        lock(&self.queue.wake).take();
+        self.queue.is_stopped.store(true, Ordering::SeqCst);
+        self.queue.discard_commands();
     }
 }
 

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use crossbeam_channel::{RecvTimeoutError, after};
+use crossbeam_channel::{RecvTimeoutError, Sender, after, unbounded};
 use gossip_protocol::{
-    Config, DeliveryStatus, Event, Holding, MemberInfo, MessageId, Query, Refused, SecurityStatus,
-    StartAt, Survey, Topic, TrafficCounters, TransportStatus,
+    Config, DeliveryStatus, Event, Holding, Keys, MemberInfo, MessageId, Query, Refused,
+    SecurityStatus, StartAt, Survey, Topic, TrafficCounters, TransportStatus,
 };
 
 use super::admission::{Patience, Texts};
@@ -20,7 +20,7 @@ use super::{Error, Runtime, State, bind_error, replicas};
 use crate::control::cluster::{ClusterService, PENDING_INTERVAL};
 use crate::control::payloads::{Excerpt, Permit, Permits, READ_WAIT};
 use crate::control::server::{self, PayloadService, ReadBatch, Sent, Service, Upload};
-use crate::control::{Request, Response, SURVEY_TIMEOUTS, Unanswered};
+use crate::control::{Request, Response, SURVEY_TIMEOUTS, Token, Unanswered};
 
 /// The most texts taken from a [`Request::Send`].
 const RELEASED_TEXTS_MAX: usize = 1_024;
@@ -48,6 +48,21 @@ struct ControlPort {
     downloads: Permits,
 }
 
+/// The loop's side of the control port, which closes when this is dropped.
+#[derive(Debug)]
+pub(super) struct OpenPort {
+    _accepting: server::Accepting,
+    replace: Sender<server::Tokens>,
+}
+
+impl OpenPort {
+    /// Accepts new connections only with the token of one of these keys.
+    pub(super) fn set_keys(&self, keys: &Keys) {
+        // The accepting thread lives as long as this does.
+        let _ = self.replace.send(keys.iter().map(Token::of).collect());
+    }
+}
+
 impl Runtime {
     /// Listens on loopback TCP, on the same port number as the UDP socket.
     pub(crate) fn open_control_port(&mut self, config: &Config) -> Result<(), Error> {
@@ -69,9 +84,10 @@ impl Runtime {
             cluster: Some(Arc::clone(&port) as _),
             payloads: Some(port),
         };
-        let accepting = server::spawn_services(listener, self.tokens.clone(), services);
-        self.control =
-            Some(accepting.map_err(|error| Error::Io("start the control thread", error))?);
+        let (tokens, (replace, new_tokens)) = ([Token::of(&config.key)].into(), unbounded());
+        let accepting = server::spawn_services(listener, tokens, new_tokens, services);
+        let _accepting = accepting.map_err(|error| Error::Io("start the control thread", error))?;
+        self.control = Some(OpenPort { _accepting, replace });
         Ok(())
     }
 

@@ -5,11 +5,13 @@
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::thread;
 use std::time::Duration;
 
-use super::command_queue::{CommandQueue, lock};
+use crossbeam_channel::{Receiver, Sender, unbounded};
+
+use super::command_queue::CommandQueue;
 use super::{Runtime, metrics};
 use crate::listener::{Listening, STACK_BYTES, listen, timed};
 
@@ -22,6 +24,20 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 
 const OK: &str = "200 OK";
 const UNAVAILABLE: &str = "503 Service Unavailable";
+
+/// The endpoints, which close when this is dropped. A channel holds them because the released
+/// [`Runtime::serve_metrics`] takes a shared reference.
+#[derive(Debug)]
+pub(super) struct Exporters {
+    listening: (Sender<Listening>, Receiver<Listening>),
+    first_addr: OnceLock<SocketAddr>,
+}
+
+impl Default for Exporters {
+    fn default() -> Self {
+        Self { listening: unbounded(), first_addr: OnceLock::new() }
+    }
+}
 
 struct Exporter {
     queue: Arc<CommandQueue>,
@@ -47,12 +63,15 @@ impl Runtime {
                 let _ = scrape.spawn(move || drop(exporter.serve(stream)));
             }
         };
-        lock(&self.exporters).push(listen("metrics", listener, on_connection)?);
+        let listening = listen("metrics", listener, on_connection)?;
+        self.exporters.first_addr.get_or_init(|| listening.addr());
+        // The receiver is right beside it.
+        let _ = self.exporters.listening.0.send(listening);
         Ok(())
     }
 
     pub(crate) fn metrics_addr(&self) -> Option<SocketAddr> {
-        lock(&self.exporters).first().map(Listening::addr)
+        self.exporters.first_addr.get().copied()
     }
 }
 

@@ -1,25 +1,47 @@
 //! Subscriptions that other threads read, one batch at a time.
 //!
-//! A reader asks the loop for its next batch, and the loop answers as soon as there is one. Nothing
-//! is queued for a reader that does not ask.
+//! A reader lends its subscription to the loop, which returns it with a batch as soon as there is
+//! one. Nothing is queued for a reader that does not ask.
 
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use crossbeam_channel::{Receiver, Sender};
+use crossbeam_channel::{Receiver, Sender, bounded};
 use gossip_protocol::{Batch, Monotonic, Node, Now, StartAt, Subscription, Topic, Wall};
 
-use super::command_queue::{CommandQueue, lock};
+use super::command_queue::{ANSWER_TIMEOUT, CommandQueue};
 use crate::control::Unanswered;
+
+/// Nothing more arrives at a stopped node, so there is no catch-up to wait for.
+const END_OF_TIME: Now = Now { monotonic: Monotonic(u64::MAX), wall: Wall(0) };
 
 /// A subscription that is read in batches; see [`Handle::reader`](crate::Handle::reader).
 #[derive(Debug)]
 pub struct Reader {
     queue: Arc<CommandQueue>,
-    /// Shared with the loop while a request is open.
-    subscription: Arc<Mutex<Subscription>>,
-    /// The reply to the open request. It outlasts a timeout, so that no batch is lost.
-    answer: Option<Receiver<Batch>>,
+    /// `None` while the loop has it. A loan outlasts a timeout, so that no batch is lost.
+    subscription: Option<Subscription>,
+    give_back: Sender<(Subscription, Batch)>,
+    returned: Receiver<(Subscription, Batch)>,
+    /// Shows the loop that the reader still exists.
+    alive: Arc<()>,
+}
+
+/// A subscription at the loop. It returns to its reader when this is dropped, whatever the reason.
+#[derive(Debug)]
+struct Loan {
+    subscription: Subscription,
+    batch: Batch,
+    give_back: Sender<(Subscription, Batch)>,
+    reader: Weak<()>,
+}
+
+impl Drop for Loan {
+    fn drop(&mut self) {
+        let returned = (std::mem::take(&mut self.subscription), std::mem::take(&mut self.batch));
+        // The reader may have been dropped.
+        let _ = self.give_back.try_send(returned);
+    }
 }
 
 impl Reader {
@@ -28,56 +50,50 @@ impl Reader {
         topic: Option<Topic>,
         start: StartAt,
     ) -> Result<Self, Unanswered> {
-        let subscription = queue.call(|runtime| runtime.node.subscribe(topic, start))?;
-        let subscription = Arc::new(Mutex::new(subscription));
-        Ok(Self { queue: Arc::clone(queue), subscription, answer: None })
+        let subscription = Some(queue.call(|runtime| runtime.node.subscribe(topic, start))?);
+        let (give_back, returned) = bounded(1);
+        Ok(Self {
+            queue: Arc::clone(queue),
+            subscription,
+            give_back,
+            returned,
+            alive: Arc::new(()),
+        })
     }
 
     /// Returns the next items, or an empty batch after `timeout`. Returns `None` once the node has
     /// stopped and everything that it stored has been read.
     pub fn read(&mut self, timeout: Duration) -> Option<Batch> {
-        match self.ask(timeout) {
-            Ok(batch) => Some(batch),
-            Err(Unanswered::Busy) => Some(Batch::default()),
-            Err(Unanswered::Closed) => {
-                // Nothing more will arrive, so there is no catch-up to wait for.
-                let end = Now { monotonic: Monotonic(u64::MAX), wall: Wall(0) };
-                let read = |node: &Node| node.read(end, &mut lock(&self.subscription));
-                self.queue.with_stopped_node(read).filter(|batch| !batch.is_empty())
-            }
+        if let Some(subscription) = self.subscription.take() {
+            let (give_back, reader) = (self.give_back.clone(), Arc::downgrade(&self.alive));
+            let loan = Loan { subscription, batch: Batch::default(), give_back, reader };
+            // If this fails, the loan returns at once.
+            let _ = self.queue.submit(|runtime| runtime.readers.0.push(loan));
         }
-    }
-
-    fn ask(&mut self, timeout: Duration) -> Result<Batch, Unanswered> {
-        let subscription = Arc::downgrade(&self.subscription);
-        let answer = match self.answer.take() {
-            Some(answer) => answer,
-            None => self
-                .queue
-                .request(|runtime, reply| runtime.readers.0.push((subscription, reply)))?,
+        let (subscription, batch) = match self.queue.wait(&self.returned, timeout) {
+            Ok(returned) => returned,
+            Err(Unanswered::Busy) => return Some(Batch::default()),
+            Err(Unanswered::Closed) => self.returned.recv_timeout(ANSWER_TIMEOUT).ok()?,
         };
-        let result = self.queue.wait(&answer, timeout);
-        self.answer = (result == Err(Unanswered::Busy)).then_some(answer);
-        result
+        let subscription = self.subscription.insert(subscription);
+        if !batch.is_empty() || !self.queue.is_stopped() {
+            return Some(batch);
+        }
+        let read = |node: &Node| node.read(END_OF_TIME, subscription);
+        self.queue.with_stopped_node(read).filter(|batch| !batch.is_empty())
     }
 }
 
-/// The open requests.
+/// The subscriptions whose readers wait.
 #[derive(Debug, Default)]
-pub(super) struct Readers(Vec<(Weak<Mutex<Subscription>>, Sender<Batch>)>);
+pub(super) struct Readers(Vec<Loan>);
 
 impl Readers {
     /// Answers the readers that have something to read.
     pub(super) fn serve(&mut self, now: Now, node: &Node) {
-        self.0.retain(|(subscription, reply)| {
-            let Some(subscription) = subscription.upgrade() else { return false };
-            let batch = node.read(now, &mut lock(&subscription));
-            if batch.is_empty() {
-                return true;
-            }
-            // The reader may just have been dropped.
-            let _ = reply.try_send(batch);
-            false
+        self.0.retain_mut(|loan| {
+            loan.batch = node.read(now, &mut loan.subscription);
+            loan.batch.is_empty() && loan.reader.strong_count() > 0
         });
     }
 }

@@ -55,7 +55,9 @@ impl Runtime {
     pub fn set_keys(&mut self, keys: Keys) {
         self.node.set_keys(self.clock.now(), &keys);
         #[cfg(feature = "control")]
-        self.tokens.set(&keys);
+        if let Some(control) = &self.control {
+            control.set_keys(&keys);
+        }
         if let Some(cluster) = &mut self.cluster {
             cluster.config.key = *keys.first();
         }

@@ -2,7 +2,6 @@
 
 use super::store::Store;
 use super::transport::Channel;
-use crate::config::WHOLE_BYTES_MAX;
 use crate::datagram::extension::CHUNKS;
 use crate::datagram::frame::Rumor;
 use crate::effects::Effects;
@@ -43,7 +42,7 @@ impl Form {
         Some(match Self::unchunked(fx, channel.node, rumor) {
             Some(form) => form,
             None if channel.supports_chunks(fx)? => Self::Manifest,
-            None if suits_every_release(rumor) => Self::Plain,
+            None if rumor.suits_every_release() => Self::Plain,
             None => Self::Impossible,
         })
     }
@@ -60,11 +59,6 @@ impl Form {
             Self::Bare | Self::Impossible => Rumor { payload: &[], ..rumor.plain() },
         }
     }
-}
-
-/// Returns whether a node of release 577b404 can receive this message.
-pub(super) fn suits_every_release(rumor: &Rumor<'_>) -> bool {
-    rumor.payload.len() <= WHOLE_BYTES_MAX && rumor.topic().is_empty()
 }
 
 /// Returns the stored messages that a peer cannot receive because it is too old.

@@ -10,7 +10,7 @@
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
-use crate::config::RELAYS_MAX;
+use crate::config::{RELAYS_MAX, WHOLE_BYTES_MAX};
 use crate::datagram::annotation::Annotation;
 use crate::datagram::codec;
 use crate::datagram::header::{HEADER_BYTES_MAX, TAG_BYTES};
@@ -359,6 +359,11 @@ impl<'a> Rumor<'a> {
 
     pub(crate) fn topic(&self) -> &'a str {
         Annotation::of(self.annotation).topic
+    }
+
+    /// Whether a node of release 577b404 can receive this message.
+    pub(crate) fn suits_every_release(&self) -> bool {
+        self.payload.len() <= WHOLE_BYTES_MAX && self.topic().is_empty()
     }
 
     /// The fields as they are encoded, and as a peer without annotations takes them.

@@ -4,12 +4,13 @@
 //! can therefore signal the application, and its pid need not be visible from here.
 
 use std::net::{Ipv4Addr, SocketAddr};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use gossip_node::control::client::{self, Client};
 use gossip_node::control::{Request, Response, Token};
-use gossip_protocol::{Key, NodeId};
+use gossip_node::read_keys;
+use gossip_protocol::{Keys, NodeId};
 
 use crate::api;
 use crate::cli::interrupt::{self, Interrupt};
@@ -36,7 +37,7 @@ pub(crate) struct Args {
     /// The node's port on this host
     #[arg(value_name = "PORT", value_parser = args::integer(1..=u16::MAX))]
     port: u16,
-    /// File that contains the network key
+    /// File that contains the network key; reloaded when it changes
     #[arg(long, value_name = "FILE", env = "GOSSIP_KEY_FILE", hide_env = true)]
     key_file: PathBuf,
 }
@@ -44,10 +45,11 @@ pub(crate) struct Args {
 /// Keeps the node recorded until a signal arrives or a command removes it.
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let process = ProcessId::current();
-    let attachment = Attachment {
+    let mut attachment = Attachment {
         global,
         addr: (Ipv4Addr::LOCALHOST, args.port).into(),
-        key: key_file::read(&args.key_file)?,
+        keys: key_file::read(&args.key_file)?,
+        key_file: &args.key_file,
         state: StateDir::from_env()?,
         process: process.map_err(|error| Error::no_proc("cannot attach a node", &error))?,
         interrupt: interrupt::watch()?,
@@ -62,6 +64,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         if !attachment.pause() {
             return Ok(());
         }
+        attachment.reload_keys();
         found = attachment.find().ok();
     }
 }
@@ -69,7 +72,8 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
 struct Attachment<'a> {
     global: &'a Global,
     addr: SocketAddr,
-    key: Key,
+    keys: Keys,
+    key_file: &'a Path,
     state: StateDir,
     process: ProcessId,
     interrupt: Interrupt,
@@ -78,7 +82,7 @@ struct Attachment<'a> {
 impl Attachment<'_> {
     fn find(&self) -> Result<(Client, NodeRecord), client::Error> {
         let Self { addr, process, .. } = *self;
-        let mut client = Client::connect(addr, &Token::of(&self.key), CONTROL_TIMEOUT)?;
+        let mut client = Client::connect(addr, &Token::of(self.keys.first()), CONTROL_TIMEOUT)?;
         let Response::Status(status) = client.ask(&Request::Status)? else {
             return Err(client::Error::Rubbish(addr));
         };
@@ -87,15 +91,18 @@ impl Attachment<'_> {
     }
 
     /// Records the node for as long as it answers. Returns whether to wait for its return.
-    fn keep(&self, mut client: Client, record: NodeRecord) -> Result<bool, Error> {
-        let (network, node) = (&self.global.network, record.node);
-        self.state.register(network, &self.key, record)?;
+    fn keep(&mut self, mut client: Client, record: NodeRecord) -> Result<bool, Error> {
+        let (network, node) = (&self.global.network.clone(), record.node);
+        self.state.register_with_keys(network, &self.keys, record)?;
         let document = api::NodeAttached { network: network.clone(), node, addr: self.addr };
         let text =
             format!("node {node} is attached to network {network}; press Ctrl-C to detach\n");
         let printed = output::answer(self.global, &document, &text);
         let mut is_lost = false;
         while printed.is_ok() && !is_lost && self.pause() && !self.is_removed(node) {
+            if self.reload_keys() {
+                self.state.record_key(network, self.keys.first())?;
+            }
             // The node may also have drawn another number.
             let answer = client.ask(&Request::Confirm);
             is_lost = !matches!(answer, Ok(Response::Ready { node: now, .. }) if now == node);
@@ -105,6 +112,16 @@ impl Attachment<'_> {
             output::note(&format!("lost node {node}; waiting for a node at {}", self.addr));
         }
         printed.map(|()| is_lost)
+    }
+
+    /// Follows a key rotation, once the node accepts the new first key. Returns whether it did.
+    fn reload_keys(&mut self) -> bool {
+        let keys = self.key_file.is_file().then(|| read_keys(self.key_file).ok()).flatten();
+        let connects = |keys: &Keys| {
+            Client::connect(self.addr, &Token::of(keys.first()), CONTROL_TIMEOUT).is_ok()
+        };
+        let changed = keys.filter(|keys| keys.first() != self.keys.first() && connects(keys));
+        changed.map(|keys| self.keys = keys).is_some()
     }
 
     fn is_removed(&self, node: NodeId) -> bool {

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use super::{Slot, Store};
-use crate::broadcast::form::suits_every_release;
 use crate::datagram::frame::Rumor;
 use crate::datagram::transfer::{CHUNK_BYTES, Manifest};
 use crate::ids::MessageId;
@@ -59,7 +58,7 @@ impl Store {
     }
 
     pub(super) fn note_form(&mut self, rumor: &Rumor<'_>) {
-        if !suits_every_release(rumor) {
+        if !rumor.suits_every_release() {
             self.large.get_or_insert_default().extended.insert(rumor.id);
         }
     }
