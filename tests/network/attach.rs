@@ -12,7 +12,7 @@ fn embed(lab: &Lab, number: u32) -> Handle {
     let mut node = None;
     // A child that another test's thread is spawning holds the earlier node's socket until its exec.
     wait_until("the port to be free", PATIENCE, || {
-        let builder = Builder::new(key).number(NodeId(number)).listen(addr).control_port();
+        let builder = Builder::new(key.clone()).number(NodeId(number)).listen(addr).control_port();
         node = Some(builder.spawn().map_err(|error| error.to_string())?);
         Ok(())
     });
