@@ -17,9 +17,13 @@ use crate::report::Outcome;
 
 /// The most requests to a node that wait for their answer: one that it deals with, and the next.
 const REQUESTS_MAX: usize = 2;
+/// The names of the networks.
+const CLEAR: &str = "default";
+const ENCRYPTED: &str = "encrypted";
 
 pub(crate) struct Ours<'a> {
     site: &'a Site,
+    name: &'static str,
     record: Record,
     lines: BTreeMap<u32, Line>,
     accepted: u64,
@@ -33,10 +37,26 @@ struct Line {
 
 impl<'a> Ours<'a> {
     pub(crate) fn start(site: &'a Site, kind: Kind, nodes: u32) -> Outcome<Self> {
-        let ports = format!("--ports-origin {}", site.ports_origin);
-        run(site, &format!("start-network {kind} --num-nodes {nodes} {ports} --seed {SEED}"))?;
-        let record = StateDir::at(&site.state_home.join("gossip")).load("default")?;
-        Ok(Self { site, record, lines: BTreeMap::new(), accepted: 0 })
+        Self::launch(site, CLEAR, kind, nodes, &format!("--ports-origin {}", site.ports_origin))
+    }
+
+    /// On the ports behind those of a clear network of the same size, so that both can run.
+    pub(crate) fn start_encrypted(site: &'a Site, kind: Kind, nodes: u32) -> Outcome<Self> {
+        let options = format!("--encrypt --ports-origin {}", u32::from(site.ports_origin) + nodes);
+        Self::launch(site, ENCRYPTED, kind, nodes, &options)
+    }
+
+    fn launch(
+        site: &'a Site,
+        name: &'static str,
+        kind: Kind,
+        nodes: u32,
+        options: &str,
+    ) -> Outcome<Self> {
+        let options = format!("--network {name} --seed {SEED} {options}");
+        run(site, &format!("start-network {kind} --num-nodes {nodes} {options}"))?;
+        let record = StateDir::at(&site.state_home.join("gossip")).load(name)?;
+        Ok(Self { site, name, record, lines: BTreeMap::new(), accepted: 0 })
     }
 
     fn ask(&self, node: u32, request: &Request) -> Outcome<Response> {
@@ -140,10 +160,22 @@ impl Network for Ours<'_> {
 
 impl Drop for Ours<'_> {
     fn drop(&mut self) {
-        if let Err(error) = run(self.site, "stop-network") {
+        if let Err(error) = stop(self.site, self.name) {
             eprintln!("error: {error}");
         }
     }
+}
+
+/// Stops the networks of a bench that was killed.
+pub(crate) fn stop_leftovers(site: &Site) {
+    for name in [CLEAR, ENCRYPTED] {
+        // Usually there is no such network, which is an error.
+        let _ = stop(site, name);
+    }
+}
+
+fn stop(site: &Site, name: &str) -> Outcome<()> {
+    run(site, &format!("stop-network --network {name}"))
 }
 
 /// A command line of the program, words split at spaces.

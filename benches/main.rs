@@ -27,6 +27,7 @@ mod parts {
     pub(super) mod cluster;
     pub(super) mod costs;
     pub(super) mod durable;
+    pub(super) mod encryption;
     pub(super) mod import;
     pub(super) mod latency;
     pub(super) mod lossy;
@@ -44,7 +45,9 @@ use std::process::ExitCode;
 use clap::Parser;
 use environment::Site;
 use options::Options;
-use parts::{cluster, costs, durable, import, latency, lossy, paths, retention, serf, throughput};
+use parts::{
+    cluster, costs, durable, encryption, import, latency, lossy, paths, retention, serf, throughput,
+};
 use report::{Outcome, Report};
 
 fn main() -> ExitCode {
@@ -76,8 +79,7 @@ fn run(options: Options) -> Outcome<()> {
         let done = measure(&site, &mut report);
         return report.write(namespace::INNER_DOCUMENT.as_ref()).and(done);
     }
-    // Of a bench that was killed. There is none otherwise, and that is the error.
-    let _ = gossip_network::run(&site, "stop-network");
+    gossip_network::stop_leftovers(&site);
     gossip_cluster::stop_leftovers(&site)?;
     let done = measure(&site, &mut report);
     // Figures taken before an interruption are worth having.
@@ -92,6 +94,7 @@ fn run(options: Options) -> Outcome<()> {
 fn measure(site: &Site, report: &mut Report) -> Outcome<()> {
     latency::measure(site, report)?;
     throughput::measure(site, report)?;
+    encryption::measure(site, report)?;
     costs::memory(site, report)?;
     costs::start_up(site, report)?;
     costs::command(site, report)?;

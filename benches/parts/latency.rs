@@ -11,18 +11,17 @@ use crate::gossip_network::Ours;
 use crate::load::{Network, RANDOM};
 use crate::report::{Outcome, Report, Rounds};
 
-const SHAPES: [(&str, Kind); 2] = [("ring", Kind::Circular), ("random", RANDOM)];
+pub(super) const SHAPES: [(&str, Kind); 2] = [("ring", Kind::Circular), ("random", RANDOM)];
 /// The nodes at which messages start, and the messages of a round that count.
-const ORIGINS: u32 = 8;
-const SENDS: u32 = 25;
+pub(super) const ORIGINS: u32 = 8;
+pub(super) const SENDS: u32 = 25;
 
 /// Each round has two new networks.
 pub(crate) fn measure(site: &Site, report: &mut Report) -> Outcome<()> {
     for (shape, kind) in SHAPES {
         let part = format!("latency/{shape}");
         for (nodes, name) in site.options.sizes(&part, &[32, 64, 128, 256], &[32, 128]) {
-            // Long enough on a busy machine.
-            let apart = Duration::from_millis(25 + u64::from(nodes / 5));
+            let apart = pause(nodes);
             let [mut times, mut bare_times] = [const { Rounds::new() }; 2];
             let mut copies = 0.0;
             for _ in 0..site.options.rounds_or(5, 2) {
@@ -41,6 +40,11 @@ pub(crate) fn measure(site: &Site, report: &mut Report) -> Outcome<()> {
         }
     }
     Ok(())
+}
+
+/// The time between two messages: long enough on a busy machine.
+pub(super) fn pause(nodes: u32) -> Duration {
+    Duration::from_millis(25 + u64::from(nodes / 5))
 }
 
 /// Sends one message at a time to each of the networks in turn: one from each of the origins to warm

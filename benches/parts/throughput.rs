@@ -17,16 +17,23 @@ const UP: f64 = 1.6;
 const DOWN: f64 = 0.9;
 /// A round starts this much above the rate of the one before.
 const ABOVE: f64 = 1.25;
-/// The first rate offered to ours and to bare, and the least.
-const GUESSES: [f64; 2] = [4_000.0, 1_000.0];
+/// The lowest rate that is offered.
 const RATE_MIN: f64 = 50.0;
 /// A network that accepts less than this share of the offer has slowed its senders down.
 const SATURATED: f64 = 0.93;
 
+/// The kind of network that is loaded.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Subject {
+    Clear,
+    Encrypted,
+    Bare,
+}
+
 /// One of the two, to be loaded again and again, a new network each time.
 struct Side<'a> {
     site: &'a Site,
-    is_ours: bool,
+    subject: Subject,
     nodes: u32,
     /// The number of nodes that get messages.
     fed: u32,
@@ -38,31 +45,44 @@ struct Side<'a> {
 }
 
 pub(crate) fn measure(site: &Site, report: &mut Report) -> Outcome<()> {
-    // The loads that look for the rate, and those that confirm it.
-    let seconds = if site.options.quick { [1.0, 1.0] } else { [2.0, 10.0] };
     for feed in ["one", "all"] {
         let part = format!("throughput/{feed}");
         for (nodes, name) in site.options.sizes(&part, &[32, 128], &[32]) {
             let fed = if feed == "one" { 1 } else { nodes };
-            let [mut ours, mut bare] = [true, false].map(|is_ours| Side {
-                site,
-                is_ours,
-                nodes,
-                fed,
-                rate: GUESSES[usize::from(!is_ours)],
-                rounds: Rounds::new(),
-                tally: Tally::default(),
-            });
-            for _ in 0..site.options.rounds_or(2, 1) {
-                ours.search(seconds)?;
-                bare.search(seconds)?;
-            }
-            report.add(name, MESSAGES_PER_SECOND, ours.rounds, bare.rounds);
-            let Tally { rumors, rumor_datagrams, repairs, .. } = ours.tally;
-            report.note("rumors per datagram", rumors as f64 / rumor_datagrams as f64);
-            report.note("repaired share of copies", repairs as f64 / rumors as f64);
+            compare(site, report, name, [Subject::Clear, Subject::Bare], nodes, fed)?;
         }
     }
+    Ok(())
+}
+
+/// Measures a subject and its reference in turn.
+pub(super) fn compare(
+    site: &Site,
+    report: &mut Report,
+    name: String,
+    subjects: [Subject; 2],
+    nodes: u32,
+    fed: u32,
+) -> Outcome<()> {
+    // The loads that look for the rate, and those that confirm it.
+    let seconds = if site.options.quick { [1.0, 1.0] } else { [2.0, 10.0] };
+    let [mut ours, mut reference] = subjects.map(|subject| Side {
+        site,
+        subject,
+        nodes,
+        fed,
+        rate: if matches!(subject, Subject::Bare) { 1_000.0 } else { 4_000.0 },
+        rounds: Rounds::new(),
+        tally: Tally::default(),
+    });
+    for _ in 0..site.options.rounds_or(2, 1) {
+        ours.search(seconds)?;
+        reference.search(seconds)?;
+    }
+    report.add(name, MESSAGES_PER_SECOND, ours.rounds, reference.rounds);
+    let Tally { rumors, rumor_datagrams, repairs, .. } = ours.tally;
+    report.note("rumors per datagram", rumors as f64 / rumor_datagrams as f64);
+    report.note("repaired share of copies", repairs as f64 / rumors as f64);
     Ok(())
 }
 
@@ -84,10 +104,13 @@ impl Side<'_> {
 
     /// Loads a new network: the messages accepted a second, if everything arrived when it should have.
     fn carried(&mut self, seconds: f64) -> Outcome<Option<f64>> {
-        let Self { site, nodes, fed, rate, .. } = *self;
-        let (who, mut network): (_, Box<dyn Network>) = match self.is_ours {
-            true => ("ours", Box::new(Ours::start(site, RANDOM, nodes)?)),
-            false => ("bare", Box::new(Bare::start(site, RANDOM, nodes)?)),
+        let Self { site, subject, nodes, fed, rate, .. } = *self;
+        let (who, mut network): (_, Box<dyn Network>) = match subject {
+            Subject::Clear => ("ours", Box::new(Ours::start(site, RANDOM, nodes)?)),
+            Subject::Encrypted => {
+                ("encrypted", Box::new(Ours::start_encrypted(site, RANDOM, nodes)?))
+            }
+            Subject::Bare => ("bare", Box::new(Bare::start(site, RANDOM, nodes)?)),
         };
         site.sleep(REST)?;
         let time = Duration::from_secs_f64(seconds);
