@@ -263,7 +263,11 @@ impl PayloadService for ControlPort {
 
     fn follow(&self, topic: Option<Topic>, start: StartAt) -> Result<ReadBatch<'_>, Unanswered> {
         let mut reader = Reader::new(&self.queue, topic, start)?;
-        Ok(Box::new(move || reader.read(READ_WAIT).ok_or(Unanswered::Closed)))
+        // The client can save its position only after the first batch.
+        let read = move || {
+            reader.take_start().or_else(|| reader.read(READ_WAIT)).ok_or(Unanswered::Closed)
+        };
+        Ok(Box::new(read))
     }
 
     fn security(&self) -> Result<SecurityStatus, Unanswered> {

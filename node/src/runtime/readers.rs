@@ -21,6 +21,8 @@ pub struct Reader {
     queue: Arc<CommandQueue>,
     /// `None` while the loop has it. A loan outlasts a timeout, so that no batch is lost.
     subscription: Option<Subscription>,
+    /// For [`StartAt::Now`], the batch that says where that is, until it is taken.
+    start: Option<Batch>,
     give_back: Sender<(Subscription, Batch)>,
     returned: Receiver<(Subscription, Batch)>,
     /// Shows the loop that the reader still exists.
@@ -50,20 +52,35 @@ impl Reader {
         topic: Option<Topic>,
         start: StartAt,
     ) -> Result<Self, Unanswered> {
-        let subscription = Some(queue.call(|runtime| runtime.node.subscribe(topic, start))?);
+        let (subscription, start) = queue.call(|runtime| {
+            let is_from_now = start == StartAt::Now;
+            let mut subscription = runtime.node.subscribe(topic, start);
+            let read = || runtime.node.read(runtime.clock.now(), &mut subscription);
+            let start = is_from_now.then(read);
+            (Some(subscription), start)
+        })?;
         let (give_back, returned) = bounded(1);
         Ok(Self {
             queue: Arc::clone(queue),
             subscription,
+            start,
             give_back,
             returned,
             alive: Arc::new(()),
         })
     }
 
+    /// Returns the first batch of [`StartAt::Now`] without waiting, even if it is empty.
+    pub(crate) fn take_start(&mut self) -> Option<Batch> {
+        self.start.take()
+    }
+
     /// Returns the next items, or an empty batch after `timeout`. Returns `None` once the node has
     /// stopped and everything that it stored has been read.
     pub fn read(&mut self, timeout: Duration) -> Option<Batch> {
+        if let Some(batch) = self.take_start().filter(|batch| !batch.is_empty()) {
+            return Some(batch);
+        }
         if let Some(subscription) = self.subscription.take() {
             let (give_back, reader) = (self.give_back.clone(), Arc::downgrade(&self.alive));
             let loan = Loan { subscription, batch: Batch::default(), give_back, reader };

@@ -229,7 +229,14 @@ impl Simulation {
         }
         subscriber.on_step(node, &checker.sent, &out.events);
         if !behaviour.stalled.contains(&Duration::from_nanos(time)) {
-            subscriber.read(node, member.now(time), behaviour, &checker.sent)?;
+            let Application { filter, keeps_items, .. } = &*behaviour;
+            subscriber.read(
+                node,
+                member.now(time),
+                filter.as_ref(),
+                *keeps_items,
+                &checker.sent,
+            )?;
             let resumed = checker.resumed.get(&member.id).copied().unwrap_or(0);
             subscriber.check_delay(node, time, resumed, is_audit)?;
         }

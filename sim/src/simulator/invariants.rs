@@ -8,7 +8,6 @@ use gossip_protocol::{
 };
 
 use super::member::Member;
-use super::subscriber::Stamp;
 use super::virtual_network::{Addresses, node_at};
 
 /// A node whose timer fires more often than this is busy-looping.
@@ -38,6 +37,9 @@ pub enum Checks {
     /// Only delivery invariants, which is faster for large networks.
     Deliveries,
 }
+
+/// The time of an order stamp, and its tie-break.
+pub(super) type Stamp = (u64, MessageId);
 
 /// One message that was accepted somewhere.
 #[derive(Debug)]

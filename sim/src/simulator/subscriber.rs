@@ -8,8 +8,7 @@ use gossip_protocol::{
     Subscription, Topic,
 };
 
-use super::application::Application;
-use super::invariants::Sent;
+use super::invariants::{Sent, Stamp};
 
 /// A sender's later messages wait this many gap timeouts for one that nobody offers.
 const TIMEOUTS_MAX: u32 = 2;
@@ -19,8 +18,6 @@ const EXTENDED_TIMEOUTS_MAX: u32 = 60 + TIMEOUTS_MAX;
 const CATCH_UP_MAX: Duration = Duration::from_secs(5);
 
 type AllSent = BTreeMap<MessageId, Sent>;
-/// The time of an order stamp, and its tie-break.
-pub(super) type Stamp = (u64, MessageId);
 
 /// The consumer of one subscription. It outlives the node.
 #[derive(Debug, Default)]
@@ -95,10 +92,10 @@ impl Subscriber {
         &mut self,
         node: &Node,
         now: Now,
-        behaviour: &Application,
+        filter: Option<&Topic>,
+        keeps_items: bool,
         sent: &AllSent,
     ) -> Result<(), String> {
-        let filter = behaviour.filter.as_ref();
         loop {
             let subscription = self.subscription.get_or_insert_with(|| {
                 let cursor = Cursor::from(self.positions.values().copied().collect::<Vec<_>>());
@@ -123,7 +120,7 @@ impl Subscriber {
                 let next = MessageId { sequence: position.id.sequence + 1, ..position.id };
                 self.advance(next, position, filter, sent)?;
             }
-            if behaviour.keeps_items {
+            if keeps_items {
                 self.items.extend(batch.items);
             }
         }
