@@ -53,6 +53,12 @@ pub struct Buffers {
     events: Vec<Event>,
 }
 
+impl Drop for Effects {
+    fn drop(&mut self) {
+        zeroize::Zeroize::zeroize(&mut self.config.key.0);
+    }
+}
+
 impl Effects {
     pub(crate) fn new(config: &Config, now: Now) -> Self {
         Self {
@@ -225,6 +231,7 @@ impl Effects {
         self.send_to(to, &Frame::Extension { kind, body: &body });
     }
 
+    /// Polls a seed, with the key in use.
     pub(crate) fn send_discovery(&mut self, to: SocketAddr, discovery: &Discovery) {
         let bytes = discovery.seal(self.sessions.first_key(&self.config));
         self.sessions.send_sessionless(to, bytes, &mut self.counters);

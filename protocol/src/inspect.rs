@@ -14,6 +14,7 @@ use crate::broadcast::store::Slot;
 use crate::datagram::discovery::Discovery;
 use crate::datagram::frame::{self, Frame, Frames};
 use crate::datagram::header::{self, Header};
+use crate::datagram::sessions::exchange::Step;
 use crate::datagram::transfer::TransferFrame;
 use crate::ids::link::Link;
 use crate::ids::{Incarnation, MessageId, NodeId, PeerAddr};
@@ -43,10 +44,22 @@ pub(crate) fn parse(bytes: &[u8]) -> Option<(Header, Frames<'_>)> {
     Some((datagram.header, frames))
 }
 
-/// Returns whether `bytes` is a valid datagram with frames, as opposed to a handshake.
+/// Returns whether `bytes` is a valid datagram of a session, as opposed to a handshake.
 #[must_use]
 pub fn has_frames(bytes: &[u8]) -> bool {
-    parse(bytes).is_some_and(|(_, frames)| !frames.is_empty())
+    parse(bytes).is_some_and(|(header, _)| header.receiver().is_none())
+}
+
+/// Returns whether a datagram is encrypted.
+#[must_use]
+pub fn is_encrypted(bytes: &[u8]) -> bool {
+    header::read(bytes).is_ok_and(|datagram| matches!(datagram.header, Header::Encrypted { .. }))
+}
+
+/// Returns whether a datagram has any frame in clear text, other than a key exchange.
+#[must_use]
+pub fn has_clear_text(bytes: &[u8]) -> bool {
+    parse(bytes).is_some_and(|(_, frames)| !frames.is_empty() && Step::of(&frames).is_none())
 }
 
 /// Returns whether a datagram contains an answer, an acknowledgement, or any part of a message.
@@ -62,7 +75,8 @@ pub fn answers(bytes: &[u8]) -> bool {
                 | Frame::Extension { .. }
         )
     };
-    parse(bytes).is_some_and(|(_, frames)| frames.iter().any(answers))
+    let is_initiation = |frames: &[_]| matches!(Step::of(frames), Some(Step::Initiation { .. }));
+    parse(bytes).is_some_and(|(_, frames)| frames.iter().any(answers) && !is_initiation(&frames))
 }
 
 /// Calls `see` for each copy of a message in a datagram, in order.
@@ -120,6 +134,11 @@ pub fn describe(bytes: &[u8]) -> String {
         Header::Session { counter, .. } => format!("{counter} {length} B:"),
         Header::Encrypted { counter, .. } => format!("{counter} {length} B: encrypted"),
     };
+    match Step::of(&frames) {
+        Some(Step::Initiation { .. }) => return text + " key initiation",
+        Some(_) => return text + " key response",
+        None => {}
+    }
     for frame in &frames {
         let shown = match frame {
             Frame::Rumor(rumor) => {
@@ -158,6 +177,11 @@ impl Node {
         header::write(&Header::Session { sender, session, counter }, &mut clear);
         clear.extend(frames.into_iter().chain([0; header::TAG_BYTES]));
         Some(Revealed { clear, key, nonce: counter })
+    }
+
+    /// Returns the peers that the node has sessions with.
+    pub fn session_peers(&self) -> impl Iterator<Item = NodeId> {
+        self.fx.sessions.nodes()
     }
 
     /// Returns whether the message is stored.

@@ -16,7 +16,7 @@ use crate::capabilities;
 use crate::config::{Config, RELAYS_MAX, StrategyChoice, WHOLE_BYTES_MAX};
 use crate::datagram::discovery;
 use crate::datagram::frame::{Frame, Rumor};
-use crate::datagram::header::{Dropped, MAGIC};
+use crate::datagram::header::{self, Dropped, MAGIC};
 use crate::datagram::outbox::Outputs;
 use crate::datagram::purpose::Purpose;
 use crate::datagram::transfer::{ANNOTATED, TransferFrame};
@@ -169,7 +169,10 @@ impl Node {
         let datagram = match sessions.open(config, now.monotonic, from, bytes, plain, counters) {
             Ok(Some(datagram)) => datagram,
             // Of no concern to membership and broadcast.
-            Ok(None) => return,
+            Ok(None) => {
+                self.last_was_in_session = header::read(bytes).is_ok_and(|it| it.is_in_session());
+                return;
+            }
             Err(reason) => return self.on_dropped(reason, from, bytes),
         };
         self.last_was_in_session = true;
@@ -322,6 +325,9 @@ impl Node {
         self.fx.set_time(now);
         self.membership.notice_own_absence(&self.fx);
         let membership_ticked = self.membership.tick(&mut self.fx);
+        if membership_ticked {
+            self.fx.sessions.expire_keys(now.monotonic);
+        }
         self.sync_layers();
         self.send_summaries(true);
         self.broadcast.tick(&mut self.fx, membership_ticked);

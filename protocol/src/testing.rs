@@ -33,6 +33,9 @@ pub(crate) mod table;
 mod transfer_dice;
 mod transfer_peers;
 
+/// For tests that check the key exchange against the library as others would use it.
+pub use snow;
+
 use crate::ids::{Incarnation, Start};
 pub use crate::inspect;
 

@@ -114,3 +114,55 @@ impl fmt::Debug for Keys {
         f.debug_list().entries(self.iter().map(Key::fingerprint)).finish()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+    use proptest::test_runner::RngSeed;
+
+    use super::*;
+
+    /// Few enough different keys for repetitions, and enough to exceed the limit.
+    fn lines() -> impl Strategy<Value = Vec<(Option<Key>, String)>> {
+        let key = prop::option::weighted(0.8, (0..24u8).prop_map(|n| Key([n * 11; 32])));
+        let line = (key, any::<bool>(), "[ \\t]{0,2}", "( ?#[^\\n]{0,70})?\\r?");
+        let line = line.prop_map(|(key, is_upper, blanks, comment)| {
+            let digits = key.map(|key| blake3::Hash::from(key.0).to_string()).unwrap_or_default();
+            let digits = if is_upper { digits.to_uppercase() } else { digits };
+            (key, format!("{blanks}{digits}{blanks}{comment}\n"))
+        });
+        prop::collection::vec(line, 0..48)
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..<_>::default() })]
+
+        #[test]
+        fn text_gives_its_keys_once_each_and_in_order(lines in lines(), mark in "\u{feff}?") {
+            let mut expected = Vec::new();
+            for key in lines.iter().filter_map(|(key, _)| *key) {
+                if !expected.contains(&key) {
+                    expected.push(key);
+                }
+            }
+            let expected = match expected.len() {
+                0 => Err(ParseKeysError::Empty),
+                1..=Keys::MAX => Ok(expected),
+                _ => Err(ParseKeysError::TooMany),
+            };
+            let text = lines.iter().fold(mark, |text, (_, line)| text + line);
+            let parsed = text.parse::<Keys>().map(|keys| keys.iter().copied().collect());
+            prop_assert_eq!(parsed, expected);
+        }
+
+        #[test]
+        fn a_line_that_is_no_key_is_reported_by_its_number_alone(
+            lines in lines(),
+            bad in "[0-9a-f]{1,63}|[0-9a-f]{65,130}|[0-9a-f]{31}[g-z+ ][0-9a-f]{32}|[0-9a-f]{62}ä",
+        ) {
+            let before = &lines[..lines.len().min(Keys::MAX)];
+            let text = before.iter().fold(String::new(), |text, (_, line)| text + line) + &bad;
+            prop_assert_eq!(text.parse::<Keys>(), Err(ParseKeysError::Line(before.len() + 1)));
+        }
+    }
+}

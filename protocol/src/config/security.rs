@@ -31,7 +31,7 @@ pub struct Security {
     pub label: Option<String>,
     /// How long encryption keys are used before a new handshake replaces them; at least one second.
     /// A shorter time exposes less traffic if a node's memory is read, and costs more CPU. The
-    /// default is two minutes, as in WireGuard.
+    /// default is two minutes, as in WireGuard. Keys that are not replaced expire one minute later.
     pub rekey_after: Duration,
 }
 

@@ -43,6 +43,8 @@ pub const TAG_BYTES: usize = 16;
 /// The longest header before frames: magic (2), version, form, sender (5), incarnation (9), nonces
 /// (32), counter (9).
 pub(crate) const HEADER_BYTES_MAX: usize = 59;
+/// The header of an encrypted datagram without its varints: magic, version, form, session, key id.
+const ENCRYPTED_FIXED_BYTES: usize = 10;
 /// The longest datagram that is taken apart. UDP carries no more, but other drivers might.
 const DATAGRAM_BYTES_MAX: usize = u16::MAX as usize;
 
@@ -171,14 +173,34 @@ pub(crate) struct Sealed<'a> {
 }
 
 impl<'a> Sealed<'a> {
-    /// The encoded header, the frames and the tag.
-    pub(crate) fn parts(&self) -> (&'a [u8], &'a [u8], &'a [u8; TAG_BYTES]) {
-        (&self.signed[..self.signed.len() - self.frames.len()], self.frames, self.tag)
+    /// The frames and the tag of an encrypted datagram, if its header is in the shortest form.
+    ///
+    /// A Noise transport message has no associated data. As in WireGuard, each field of the header
+    /// selects the key or is the nonce, so only its encoding could be changed unnoticed.
+    pub(crate) fn noise_message(&self) -> Option<(&'a [u8], &'a [u8; TAG_BYTES])> {
+        let Header::Encrypted { sender, counter, .. } = self.header else { return None };
+        let shortest =
+            ENCRYPTED_FIXED_BYTES + varint_bytes(sender.0.into()) + varint_bytes(counter);
+        (self.signed.len() - self.frames.len() == shortest).then_some((self.frames, self.tag))
+    }
+
+    /// Whether it is of a session, as opposed to a handshake.
+    pub(crate) fn is_in_session(&self) -> bool {
+        self.header.receiver().is_none()
     }
 
     /// Whether the tag was made with this key.
     pub(crate) fn is_tagged(&self, key: &[u8; 32]) -> bool {
         tags_match(tag(self.signed, key), *self.tag)
+    }
+}
+
+fn varint_bytes(number: u64) -> usize {
+    match number {
+        0..=250 => 1,
+        251..=0xffff => 3,
+        0x1_0000..=0xffff_ffff => 5,
+        _ => 9,
     }
 }
 
@@ -446,6 +468,16 @@ mod tests {
             prop_assert!(read(&bytes[..at]).is_err() || !read(&bytes[..at]).unwrap().is_tagged(&KEY));
             bytes[at] ^= 1 << bit;
             prop_assert!(read(&bytes).is_err() || !read(&bytes).unwrap().is_tagged(&KEY));
+        }
+
+        #[test]
+        fn every_encrypted_header_that_is_written_is_in_the_shortest_form(
+            sender in 1u32.., counter in any::<u64>(), shift in 0u32..64,
+        ) {
+            let (sender, counter) = (NodeId((sender >> (shift / 2)).max(1)), counter >> shift);
+            let (session, key) = (SessionId([1; 4]), KeyId([2; 2]));
+            let bytes = sealed(&Header::Encrypted { sender, session, key, counter }, &[9]);
+            prop_assert!(read(&bytes).unwrap().noise_message().is_some());
         }
 
         #[test]

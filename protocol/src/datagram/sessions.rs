@@ -28,7 +28,7 @@ use std::time::Duration;
 
 use handshake::same_place;
 use incoming::Incoming;
-use keyring::Keyring;
+use keyring::{KeySerial, Keyring};
 use session::Session;
 use waiting::Waiting;
 
@@ -46,7 +46,7 @@ mod handshake;
 mod incoming;
 pub(crate) mod keyring;
 #[cfg_attr(not(feature = "encryption"), path = "sessions/noise_absent.rs")]
-mod noise;
+pub(crate) mod noise;
 pub(crate) mod packing;
 mod replay_window;
 mod security;
@@ -69,6 +69,8 @@ const LAUNCH_LASTS: Duration = Duration::from_secs(10);
 const OVER_AFTER: Duration = Duration::from_secs(4);
 /// How long an unconfirmed session is preferred to a new one; less than its nonces are good.
 const OPENING_LASTS: Duration = Duration::from_secs(3);
+/// A peer cannot replace more sessions than this by changing keys while their nonces are good.
+const ENDED_MAX: usize = 8;
 /// The most answers to handshakes between two flushes.
 const REPLIES_MAX: usize = 64;
 
@@ -129,6 +131,31 @@ struct Meeting {
     waiting: Waiting,
     /// Since when its frames have been refused for being in clear text.
     clear_since: Option<Monotonic>,
+    ended: Vec<Ended>,
+}
+
+/// A session that ended with a change of keys, while a recording of its handshake is still valid.
+#[derive(Debug)]
+struct Ended {
+    id: SessionId,
+    made: Monotonic,
+}
+
+impl Ended {
+    fn of(session: &Session) -> Self {
+        Self { id: session.id(), made: session.made }
+    }
+
+    fn is_replayable(&self, now: Monotonic) -> bool {
+        now.since(self.made) < handshake::NONCE_LIFE_MAX
+    }
+}
+
+impl Meeting {
+    fn note_ended(&mut self, now: Monotonic, ended: Ended) {
+        self.ended.push(ended);
+        self.ended.retain(|ended| ended.is_replayable(now));
+    }
 }
 
 impl Entry {
@@ -196,7 +223,12 @@ impl Entry {
     /// When something last happened here.
     fn used(&self) -> Monotonic {
         let heard = self.heard().map(|session| session.heard);
-        heard.max(self.meeting.as_ref().and_then(|meeting| meeting.said_hello)).unwrap_or_default()
+        let said_hello = self.meeting.as_ref().and_then(|meeting| meeting.said_hello);
+        heard.max(said_hello).max(self.ended().map(|ended| ended.made).max()).unwrap_or_default()
+    }
+
+    fn ended(&self) -> impl Iterator<Item = &Ended> {
+        self.meeting.iter().flat_map(|meeting| &meeting.ended)
     }
 
     fn has_waiting(&self, now: Monotonic) -> bool {
@@ -211,8 +243,15 @@ impl Entry {
     }
 
     /// Takes in a new session. False if it must not be: a session that was used, and leaves while
-    /// its nonces are good, could be made again, and what it counted would count again.
+    /// its nonces are good, could be made again, and what it counted would count again. A peer
+    /// that has removed a key cannot wait that long, so then the session's id is remembered instead.
     fn renew(&mut self, mut session: Session) -> bool {
+        let now = session.made;
+        let replayable = || self.ended().filter(|ended| ended.is_replayable(now));
+        if replayable().any(|ended| ended.id == session.id()) {
+            return false;
+        }
+        let may_remember = replayable().count() < ENDED_MAX;
         let Some(newest) = &self.newest else {
             self.newest = Some(session);
             return true;
@@ -226,6 +265,13 @@ impl Entry {
             // All that an earlier incarnation sent is over, its nonces included.
             (self.before, self.meeting().home) = (None, Some(session.addr));
         } else if self.before.as_deref().is_none_or(may_go) {
+            self.before = self.newest.take().map(Box::new);
+        } else if let Some(before) = self.before.as_deref()
+            && [newest, before].iter().any(|other| other.serial != session.serial)
+            && may_remember
+        {
+            let ended = Ended::of(before);
+            self.meeting().note_ended(now, ended);
             self.before = self.newest.take().map(Box::new);
         } else if !newest.is_unused() {
             return false;
@@ -270,7 +316,9 @@ impl Sessions {
         now: Monotonic,
     ) {
         let ends = (config.node, peer.node);
-        let secret = handshake::launched(&config.key, launch, ends, incarnation);
+        let configured = self.keys(config).find(|(serial, _)| *serial == KeySerial::default());
+        let key = configured.map_or(&config.key, |(_, key)| key);
+        let secret = handshake::launched(key, launch, ends, incarnation);
         let mut session = Session::new(secret, incarnation, peer.addr, None, now);
         // One program launches them all.
         session.features = Some(SUPPORTED);

@@ -17,7 +17,7 @@ use super::Membership;
 use super::peers::{Changes, Peer, Standing};
 use super::seeds::{self, Seeds};
 use crate::config::ClusterOptions;
-use crate::datagram::discovery::{CONTACTS_MAX, Discover, Discovery, Identity};
+use crate::datagram::discovery::{CONTACTS_MAX, Discover, Identity};
 use crate::datagram::frame::Frame;
 use crate::effects::Effects;
 use crate::ids::link::LinkState;
@@ -158,22 +158,25 @@ impl Membership {
     }
 
     /// Answers a poll. Every node does, so that any member can be a seed.
-    pub(crate) fn on_discover(&mut self, fx: &mut Effects, from: SocketAddr, discover: &Discover) {
+    pub(crate) fn on_discover(
+        &mut self,
+        fx: &mut Effects,
+        discover: &Discover,
+    ) -> Option<Identity> {
         if self.leaving.is_some() {
-            return;
+            return None;
         }
         let alive = self.peers.iter().filter(|peer| peer.standing == Standing::Alive);
         let known = alive.map(Peer::public_addr).chain(self.sample.list.iter());
         let others = known.filter(|peer| peer.node != discover.sender.node);
-        let identity = Identity {
+        Some(Identity {
             sender: fx.me(),
             nonce: discover.nonce,
             instance: seeds::instance(fx),
             component: self.component(fx.now),
             wants_links: self.wants_links(),
             contacts: others.sample(&mut fx.rng, CONTACTS_MAX),
-        };
-        fx.send_discovery(from, &Discovery::Identity(identity));
+        })
     }
 
     /// Handles a seed's answer. Returns false if it was not expected.

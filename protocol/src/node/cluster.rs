@@ -7,7 +7,8 @@ use super::Node;
 use crate::config::{ClusterOptions, Config};
 use crate::datagram::discovery::Discovery;
 use crate::datagram::extension::{Extension, SUPPORTED};
-use crate::datagram::header::Dropped;
+use crate::datagram::header::{self, Dropped};
+use crate::effects::Effects;
 use crate::ids::{NodeId, PeerAddr};
 use crate::report::Holding;
 use crate::report::survey::{MemberInfo, Query, QueryResult, Survey, SurveyBusyError, SurveyId};
@@ -116,7 +117,9 @@ impl Node {
     pub(super) fn on_discovery(&mut self, from: SocketAddr, bytes: &[u8]) {
         match Discovery::open(bytes, self.fx.sessions.keys(&self.fx.config).map(|(_, key)| key)) {
             Ok(Discovery::Discover(discover)) => {
-                self.membership.on_discover(&mut self.fx, from, &discover);
+                if let Some(identity) = self.membership.on_discover(&mut self.fx, &discover) {
+                    self.answer_poll(from, bytes, &Discovery::Identity(identity));
+                }
             }
             Ok(Discovery::Identity(identity)) => {
                 if !self.membership.on_identity(&mut self.fx, &identity) {
@@ -126,6 +129,15 @@ impl Node {
                 self.send_summaries(false);
             }
             Err(reason) => self.on_dropped(reason, from, bytes),
+        }
+    }
+
+    /// Answers with the key of the poll, which may be the only one that its sender has.
+    fn answer_poll(&mut self, to: SocketAddr, poll: &[u8], answer: &Discovery) {
+        let Effects { sessions, config, counters, .. } = &mut self.fx;
+        let key = sessions.keys(config).find(|(_, key)| header::has_valid_tag(poll, &key.0));
+        if let Some(bytes) = key.map(|(_, key)| answer.seal(key)) {
+            sessions.send_sessionless(to, bytes, counters);
         }
     }
 

@@ -20,7 +20,7 @@ impl Node {
         security.validate()?;
         let Effects { config, sessions, .. } = &mut self.fx;
         let entropy = keyring::seed_entropy(entropy, &config.start.nonce);
-        sessions.keyring = Some(Box::new(Keyring::new(security, &config.key, entropy)));
+        sessions.set_keyring(config, Keyring::new(security, &config.key, entropy));
         Ok(())
     }
 

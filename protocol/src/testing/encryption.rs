@@ -2,8 +2,12 @@
 
 use std::time::Duration;
 
-use super::table::{KEY, Table};
-use crate::{Encryption, Event, Key, Keys, Notice, Security};
+use super::table::{KEY, MODES, Table, addr};
+use crate::{Encryption, Event, Key, Keys, NodeId, Notice, Security};
+
+mod rekeying;
+mod rotation;
+mod secrets;
 
 const SECOND: Duration = Duration::from_secs(1);
 const NEW_KEY: Key = Key([8; 32]);
@@ -11,6 +15,11 @@ const NEW_KEY: Key = Key([8; 32]);
 fn secure(table: &mut Table, node: u32, encryption: Encryption, label: Option<&str>) {
     let security = Security { encryption, label: label.map(String::from), rekey_after: SECOND * 5 };
     table.node(node).secure(&security, [node as u8; 32]).unwrap();
+}
+
+fn set(table: &mut Table, node: u32, keys: &[Key]) {
+    let now = table.now();
+    table.node(node).set_keys(now, &Keys::new(keys.iter().copied()).unwrap());
 }
 
 /// A line of nodes that were started apart, so that each link takes a handshake.
@@ -111,13 +120,9 @@ fn only_nodes_with_the_same_label_link() {
 
 #[test]
 fn a_rotation_loses_nothing_and_then_shuts_out_the_old_key() {
-    for mode in [Encryption::Off, Encryption::Required] {
+    for mode in MODES {
         let mut table = line(&[mode; 4]);
         let mut sent = stream(&mut table, SECOND * 8);
-        let set = |table: &mut Table, node, keys: &[Key]| {
-            let now = table.now();
-            table.node(node).set_keys(now, &Keys::new(keys.iter().copied()).unwrap());
-        };
         for keys in [&[KEY, NEW_KEY][..], &[NEW_KEY, KEY], &[NEW_KEY]] {
             for node in 1..=4 {
                 set(&mut table, node, keys);

@@ -15,8 +15,9 @@ use crate::datagram::discovery::Discovery;
 use crate::datagram::extension::Extension;
 use crate::datagram::faults::Faults;
 use crate::datagram::frame::Frame;
-use crate::datagram::header::{self, Header, Nonces, SessionId};
+use crate::datagram::header::{self, Header, KeyId, Nonces, SessionId};
 use crate::datagram::outbox::Outputs;
+use crate::datagram::sessions::exchange::Step;
 use crate::datagram::transfer::TransferFrame;
 use crate::ids::{Incarnation, MessageId, NodeId, Origin, PeerAddr, Start};
 use crate::inspect;
@@ -27,6 +28,10 @@ use crate::testing::dice::{Dice, ME, NODES, addr, put_frames};
 use crate::testing::other_end::OtherEnd;
 use crate::testing::transfer_peers::TransferPeers;
 use crate::time::{Monotonic, Now, Wall};
+
+mod key_exchange;
+
+pub use key_exchange::key_exchange;
 
 const KEY: Key = Key([7; 32]);
 /// The flood is the default, so it is drawn most often.
@@ -95,6 +100,7 @@ pub fn extensions_decoded(bytes: &[u8]) -> Vec<bool> {
     let is_decoded = |frame: &Frame<'_>| match frame {
         Frame::Extension { kind, body } => Some(
             Extension::decode(*kind, body).is_some()
+                || Step::of(std::slice::from_ref(frame)).is_some()
                 || TransferFrame::decode(header.sender(), *kind, body).is_some(),
         ),
         _ => None,
@@ -121,6 +127,10 @@ pub fn some_datagram(data: &[u8]) -> Vec<u8> {
         }
         1 => Header::Welcome { sender, receiver, nonces },
         2 | 3 => Header::Opening { sender, nonces, counter },
+        4 if dice.below(4) == 0 => {
+            let (session, key) = (SessionId([1; 4]), KeyId([dice.byte(); 2]));
+            Header::Encrypted { sender: sender.node, session, key, counter }
+        }
         _ => {
             let session = SessionId(std::array::from_fn(|_| dice.byte()));
             Header::Session { sender: sender.node, session, counter }
@@ -128,7 +138,7 @@ pub fn some_datagram(data: &[u8]) -> Vec<u8> {
     };
     let mut bytes = Vec::new();
     header::write(&header, &mut bytes);
-    if matches!(header, Header::Opening { .. } | Header::Session { .. }) {
+    if header.receiver().is_none() {
         put_frames(dice, node, &mut bytes);
     }
     header::seal(&mut bytes, 0, &KEY.0);

@@ -7,10 +7,10 @@ use std::time::Duration;
 use narrow_path::NarrowPath;
 
 use crate::broadcast::store::Arrival;
-use crate::config::{Config, Key};
-use crate::datagram::codec;
+use crate::config::{Config, Encryption, Key, Security};
 use crate::datagram::frame::{Frame, Rumor};
 use crate::datagram::outbox::Outputs;
+use crate::datagram::{codec, discovery};
 use crate::effects::Effects;
 use crate::ids::link::LinkId;
 use crate::ids::set::IdRange;
@@ -27,6 +27,8 @@ use crate::time::{Monotonic, Now, Wall};
 pub(crate) mod narrow_path;
 
 pub(crate) const KEY: Key = Key([7; 32]);
+/// The modes in which tests of sessions run.
+pub(crate) const MODES: [Encryption; 2] = [Encryption::Off, Encryption::Required];
 const LATENCY: Duration = Duration::from_millis(1);
 
 /// Where a node receives.
@@ -70,6 +72,7 @@ pub(crate) struct Table {
     pub(crate) homes: Vec<SocketAddr>,
     /// The datagrams sent, where a test wants their bytes.
     pub(crate) recorded: Option<Vec<(u32, u32, Vec<u8>)>>,
+    encryption: Encryption,
 }
 
 impl Table {
@@ -105,6 +108,7 @@ impl Table {
             sent: Vec::new(),
             homes: (1..=nodes).map(|node| addr(node).addr).collect(),
             recorded: None,
+            encryption: Encryption::Off,
         }
     }
 
@@ -112,6 +116,20 @@ impl Table {
     pub(crate) fn ring(nodes: u32) -> Self {
         let links: Vec<(u32, u32)> = (1..=nodes).map(|n| (n, n % nodes + 1)).collect();
         Self::with_links(nodes, &links)
+    }
+
+    /// Sets the encryption of all nodes, which have not run yet, and of their later starts.
+    pub(crate) fn secured(mut self, encryption: Encryption) -> Self {
+        self.encryption = encryption;
+        (1..=self.nodes.len() as u32).for_each(|node| self.secure(node));
+        self
+    }
+
+    fn secure(&mut self, node: u32) {
+        if self.encryption != Encryption::Off {
+            let security = Security { encryption: self.encryption, ..Security::default() };
+            self.node(node).secure(&security, [node as u8; 32]).unwrap();
+        }
     }
 
     pub(crate) fn node(&mut self, number: u32) -> &mut Node {
@@ -151,6 +169,7 @@ impl Table {
         let mut config = Config::new(NodeId(node), start(incarnation), KEY, u64::from(node) + 1000);
         config.neighbours = neighbours.iter().map(|n| addr(*n)).collect();
         self.nodes[node as usize - 1] = Some(Node::new(&config, self.now()));
+        self.secure(node);
     }
 
     /// Feeds a node frames of another, sealed as that would, be it killed or not. Nodes that have
@@ -250,7 +269,9 @@ impl Table {
                     recorded.push((number, to, bytes.to_vec()));
                 }
                 // Nobody receives at an address of an earlier life.
-                let (_, frames) = inspect::parse(bytes).unwrap();
+                let is_discovery = discovery::matches(bytes);
+                let frames =
+                    if is_discovery { <_>::default() } else { inspect::parse(bytes).unwrap().1 };
                 if !(self.passes)(number, to, &frames) || home.is_none() {
                     continue;
                 }

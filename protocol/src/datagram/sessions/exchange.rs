@@ -12,10 +12,13 @@ use std::time::Duration;
 use super::keyring::{Keyring, derive};
 use super::noise::{self, Ciphers, Initiator, Message};
 use crate::config::{Encryption, Wiped};
+use crate::datagram::codec;
 use crate::datagram::frame::Frame;
 use crate::datagram::header::{KeyId, Sealed};
 use crate::time::Monotonic;
 
+/// The kind of [`Frame::Extension`].
+const EXTENSION_FRAME: u32 = 23;
 /// The extension kinds of the two messages.
 pub(crate) const INITIATION: u32 = 11;
 pub(crate) const RESPONSE: u32 = 12;
@@ -27,6 +30,8 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 const TRANSITION_ATTEMPTS: u8 = 3;
 /// How long keys that neither end uses are kept.
 const UNUSED_KEPT: Duration = Duration::from_secs(30);
+/// How long keys outlive `rekey_after` if no exchange replaces them, as in WireGuard.
+const EXPIRY_MARGIN: Duration = Duration::from_secs(60);
 /// Enough for both ends to rekey at once.
 const GENERATIONS_MAX: usize = 4;
 
@@ -57,6 +62,12 @@ impl Step {
         }
     }
 
+    /// Whether encoded frames begin with a response.
+    pub(super) fn is_response(frames: &[u8]) -> bool {
+        let first = codec::decode_prefix(frames).map(|(frame, _)| frame);
+        first.is_ok_and(|kinds: (u32, u32)| kinds == (EXTENSION_FRAME, RESPONSE))
+    }
+
     /// Returns the kind and the body of its frame.
     pub(super) fn encode(&self) -> Option<(u32, Vec<u8>)> {
         match self {
@@ -73,9 +84,12 @@ impl Step {
 struct Generation {
     /// Counts up within the session.
     number: u64,
-    ciphers: Ciphers,
-    /// At the responder until the keys are confirmed: both messages, to repeat a lost response.
-    unconfirmed: Option<(Message, Message)>,
+    /// Boxed, because moving them within the list would leave copies behind.
+    ciphers: Box<Ciphers>,
+    /// At the responder: both messages, to recognise a repetition and to repeat a lost response.
+    messages: Option<(Message, Message)>,
+    /// Whether the peer is known to have the keys.
+    is_confirmed: bool,
     made: Monotonic,
     used: Monotonic,
 }
@@ -91,6 +105,8 @@ pub(super) struct Exchange {
     pending: Option<(Initiator, Message)>,
     asked_at: Option<Monotonic>,
     attempts: u8,
+    /// Whether nothing has been sent yet with keys that this end initiated.
+    pub(super) owes_confirmation: bool,
 }
 
 impl std::fmt::Debug for Exchange {
@@ -112,14 +128,25 @@ impl Exchange {
 
     /// The keys to send with, once a handshake is complete.
     pub(super) fn ciphers(&self) -> Option<&Ciphers> {
-        self.sending_generation().map(|generation| &generation.ciphers)
+        self.sending_generation().map(|generation| &*generation.ciphers)
     }
 
-    /// Drops old keys, and returns an initiation if one is due.
+    /// Zeroes old keys, so that neither silence nor blocking the exchange keeps them in memory.
+    pub(super) fn expire(&mut self, now: Monotonic, rekey_after: Duration) {
+        let (current, age_max) =
+            ([self.sending, self.receiving], rekey_after.saturating_add(EXPIRY_MARGIN));
+        self.generations.retain(|it| {
+            now.since(it.made) < age_max
+                && (current.contains(&Some(it.number)) || now.since(it.used) < UNUSED_KEPT)
+        });
+    }
+
+    pub(super) fn awaits_response(&self) -> bool {
+        self.pending.is_some()
+    }
+
+    /// Returns an initiation if one is due.
     pub(super) fn poll(&mut self, now: Monotonic, key: &Wiped, ring: &mut Keyring) -> Option<Step> {
-        let current = [self.sending, self.receiving];
-        self.generations
-            .retain(|it| current.contains(&Some(it.number)) || now.since(it.used) < UNUSED_KEPT);
         let (rekey_after, is_required) =
             (ring.security.rekey_after, ring.security.encryption == Encryption::Required);
         let interval = match self.sending_generation() {
@@ -152,19 +179,23 @@ impl Exchange {
     ) -> Option<Step> {
         match step {
             Step::Initiation { message, .. } => {
-                let mut earlier = self.generations.iter().filter_map(|it| it.unconfirmed);
-                if let Some((_, response)) = earlier.find(|(first, _)| *first == message) {
-                    return Some(Step::Response(response));
+                for earlier in &mut self.generations {
+                    if let Some((_, response)) = earlier.messages.filter(|it| it.0 == message) {
+                        earlier.used = now;
+                        return (!earlier.is_confirmed).then_some(Step::Response(response));
+                    }
                 }
                 let (ciphers, response) = noise::respond(&psk(key), ring.draw_secret(), &message)?;
                 self.add(now, ciphers, Some((message, response)));
+                // An exchange in the other direction would not finish any sooner.
+                self.asked_at = Some(now);
                 Some(Step::Response(response))
             }
             Step::Response(response) => {
                 let ciphers = self.pending.as_mut()?.0.finish(&response)?;
                 self.pending = None;
                 self.add(now, ciphers, None);
-                self.sending = Some(self.count);
+                (self.sending, self.owes_confirmation) = (Some(self.count), true);
                 ring.key_exchanges += 1;
                 Some(Step::Confirmation)
             }
@@ -172,7 +203,7 @@ impl Exchange {
         }
     }
 
-    fn add(&mut self, now: Monotonic, ciphers: Ciphers, unconfirmed: Option<(Message, Message)>) {
+    fn add(&mut self, now: Monotonic, ciphers: Ciphers, messages: Option<(Message, Message)>) {
         let current = [self.sending, self.receiving];
         if self.generations.len() >= GENERATIONS_MAX
             && let Some(oldest) =
@@ -180,13 +211,12 @@ impl Exchange {
         {
             self.generations.remove(oldest);
         }
-        // Growing would leave copies of the keys behind.
-        self.generations.reserve_exact(GENERATIONS_MAX - self.generations.len());
         self.count += 1;
         self.generations.push(Generation {
             number: self.count,
-            ciphers,
-            unconfirmed,
+            ciphers: Box::new(ciphers),
+            messages,
+            is_confirmed: messages.is_none(),
             made: now,
             used: now,
         });
@@ -200,12 +230,12 @@ impl Exchange {
         datagram: &Sealed<'_>,
         plain: &mut Vec<u8>,
     ) -> Option<u64> {
-        let (header, frames, tag) = datagram.parts();
+        let (frames, tag) = datagram.noise_message()?;
         let mut candidates = self.generations.iter().filter(|it| it.ciphers.id == id);
         let found = candidates.find(|generation| {
             plain.clear();
             plain.extend_from_slice(frames);
-            generation.ciphers.decrypt(counter, header, plain, tag)
+            generation.ciphers.decrypt(counter, plain, tag)
         });
         found.map(|generation| generation.number)
     }
@@ -219,9 +249,12 @@ impl Exchange {
         if is_newest {
             self.receiving = Some(number);
         }
-        let confirms = generation.unconfirmed.take().is_some();
+        let confirms = !std::mem::replace(&mut generation.is_confirmed, true);
         if confirms {
-            self.sending = Some(number);
+            // A late confirmation must not bring older keys back.
+            self.sending = self.sending.max(Some(number));
+            // Its secret would otherwise stay in memory until the next rekeying.
+            self.pending = None;
         }
         confirms
     }
@@ -229,6 +262,6 @@ impl Exchange {
     /// The keys with this id, for checks of what the node has sent.
     #[cfg(any(test, feature = "inspect"))]
     pub(super) fn with_id(&self, id: KeyId) -> impl Iterator<Item = &Ciphers> {
-        self.generations.iter().map(|it| &it.ciphers).filter(move |ciphers| ciphers.id == id)
+        self.generations.iter().map(|it| &*it.ciphers).filter(move |ciphers| ciphers.id == id)
     }
 }

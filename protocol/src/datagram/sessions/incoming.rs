@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 
 use smallvec::SmallVec;
 
+use super::exchange::{Exchange, Step};
 use super::handshake::{Secret, same_place};
 use super::replay_window::Noted;
 use super::session::Session;
@@ -68,12 +69,22 @@ impl<'a> Incoming<'a, '_> {
     ) -> Result<(Origin, T), Dropped> {
         let entry = &mut self.sessions.peers[at];
         let node = entry.node;
-        if entry.is_over(id) {
+        let is_over = entry.is_over(id);
+        let session = entry.session(id).ok_or(Dropped::Session)?;
+        // If each end sends in a session of its own, a response is all that it hears in that one.
+        if is_over
+            && !(session.exchange().is_some_and(Exchange::awaits_response)
+                && !matches!(self.datagram.header, Header::Encrypted { .. })
+                && Step::is_response(self.datagram.frames))
+        {
             return Err(Dropped::Session);
         }
-        let session = entry.session(id).ok_or(Dropped::Session)?;
-        let incarnation = session.incarnation;
+        let (incarnation, heard) = (session.incarnation, session.heard);
         match take(session) {
+            Ok(noted) if is_over => {
+                session.heard = heard;
+                Ok((Origin { node, incarnation }, noted))
+            }
             Ok(noted) => {
                 // The peer uses the other session, and may never have got the first datagram of the
                 // newest.

@@ -18,6 +18,17 @@ const PROLOGUE: &[u8] = b"gossip-network 2026 key exchange v1";
 /// Either message of the handshake: an ephemeral public key, and the tag of an empty payload.
 pub(crate) type Message = [u8; 48];
 
+#[cfg(test)]
+thread_local! {
+    /// The number of scalar multiplications on this thread.
+    pub(crate) static OPERATIONS: std::cell::Cell<u64> = const { std::cell::Cell::new(0) };
+}
+
+fn count_operation() {
+    #[cfg(test)]
+    OPERATIONS.set(OPERATIONS.get() + 1);
+}
+
 /// A handshake that waits for its response.
 pub(crate) struct Initiator(Box<HandshakeState>);
 
@@ -73,27 +84,15 @@ impl Ciphers {
     }
 
     /// Encrypts `frames` in place and returns the tag. No counter may be used twice.
-    pub(crate) fn encrypt(
-        &self,
-        counter: u64,
-        header: &[u8],
-        frames: &mut [u8],
-    ) -> [u8; TAG_BYTES] {
-        let tag =
-            aead(&self.sending).encrypt_inout_detached(&nonce(counter), header, frames.into());
+    pub(crate) fn encrypt(&self, counter: u64, frames: &mut [u8]) -> [u8; TAG_BYTES] {
+        let tag = aead(&self.sending).encrypt_inout_detached(&nonce(counter), &[], frames.into());
         tag.expect("a datagram is far shorter than the cipher's limit").into()
     }
 
     /// Decrypts `frames` in place if the tag is valid.
-    pub(crate) fn decrypt(
-        &self,
-        counter: u64,
-        header: &[u8],
-        frames: &mut [u8],
-        tag: &[u8; TAG_BYTES],
-    ) -> bool {
+    pub(crate) fn decrypt(&self, counter: u64, frames: &mut [u8], tag: &[u8; TAG_BYTES]) -> bool {
         let aead = aead(&self.receiving);
-        aead.decrypt_inout_detached(&nonce(counter), header, frames.into(), tag.into()).is_ok()
+        aead.decrypt_inout_detached(&nonce(counter), &[], frames.into(), tag.into()).is_ok()
     }
 
     /// Returns the ciphers of the other end, and a hash of the key with which this end sends.
@@ -170,6 +169,7 @@ impl Dh for X25519 {
     fn set(&mut self, secret: &[u8]) {
         if let Some(secret) = secret.first_chunk::<32>() {
             self.secret = (*secret).into();
+            count_operation();
             self.public = (&self.secret).into();
         }
     }
@@ -191,6 +191,7 @@ impl Dh for X25519 {
 
     fn dh(&self, public: &[u8], out: &mut [u8]) -> Result<(), Error> {
         let public = PublicKey::from(*public.first_chunk::<32>().ok_or(Error::Dh)?);
+        count_operation();
         let shared = self.secret.diffie_hellman(&public);
         // A point of low order would give a result that anyone knows.
         let out = out.first_chunk_mut().filter(|_| shared.was_contributory()).ok_or(Error::Dh)?;

@@ -30,11 +30,11 @@ pub(crate) fn respond(_: &Wiped, _: Wiped, _: &Message) -> Option<(Ciphers, Mess
 }
 
 impl Ciphers {
-    pub(crate) fn encrypt(&self, _: u64, _: &[u8], _: &mut [u8]) -> [u8; TAG_BYTES] {
+    pub(crate) fn encrypt(&self, _: u64, _: &mut [u8]) -> [u8; TAG_BYTES] {
         match self.never {}
     }
 
-    pub(crate) fn decrypt(&self, _: u64, _: &[u8], _: &mut [u8], _: &[u8; TAG_BYTES]) -> bool {
+    pub(crate) fn decrypt(&self, _: u64, _: &mut [u8], _: &[u8; TAG_BYTES]) -> bool {
         match self.never {}
     }
 

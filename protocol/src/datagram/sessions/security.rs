@@ -7,7 +7,7 @@ use super::exchange::Step;
 use super::handshake::same_place;
 use super::keyring::{KeySerial, Keyring};
 use super::session::Session;
-use super::{Datagram, Entry, Sessions};
+use super::{Datagram, Ended, Entry, REPLIES_MAX, Sessions};
 use crate::config::{Config, Encryption, Key, Keys};
 use crate::datagram::codec;
 use crate::datagram::frame::Frame;
@@ -32,17 +32,38 @@ pub(super) struct Unsent {
 }
 
 impl Entry {
-    /// The session for frames. While the newest one exchanges keys, its predecessor still serves.
-    pub(super) fn sending(&mut self) -> Option<&mut Session> {
-        let newest = self.newest.as_mut()?;
-        let serves = |before: &&mut Session| {
-            before.can_encrypt() && !newest.can_encrypt() && same_place(before.addr, newest.addr)
-        };
-        Some(self.before.as_deref_mut().filter(serves).unwrap_or(newest))
+    /// Whether the previous session carries frames while the newest one exchanges keys. It does not
+    /// if the peer has probably dropped it, or if replies in it would not count here.
+    fn sends_in_previous(&self) -> bool {
+        let (Some(newest), Some(before)) = (&self.newest, &self.before) else { return false };
+        before.can_encrypt()
+            && !newest.can_encrypt()
+            && before.serial == newest.serial
+            && same_place(before.addr, newest.addr)
+            && !self.is_over(before.id())
     }
 
-    fn can_encrypt(&mut self) -> bool {
-        self.sending().is_some_and(|session| session.can_encrypt())
+    /// The session for frames.
+    pub(super) fn sending(&mut self) -> Option<&mut Session> {
+        if self.sends_in_previous() { self.before.as_deref_mut() } else { self.newest.as_mut() }
+    }
+
+    fn can_encrypt(&self) -> bool {
+        self.newest.as_ref().is_some_and(Session::can_encrypt) || self.sends_in_previous()
+    }
+
+    /// Ends the sessions whose network key is gone.
+    fn retain_keys(&mut self, now: Monotonic, ring: &Keyring) {
+        let sessions = self.newest.iter().chain(self.before.as_deref());
+        let gone: Vec<_> = sessions.filter(|it| !ring.has(it.serial)).map(Ended::of).collect();
+        gone.into_iter().for_each(|ended| self.meeting().note_ended(now, ended));
+        // Assigning drops a session where it is, which zeroes its keys there.
+        if self.before.as_ref().is_some_and(|session| !ring.has(session.serial)) {
+            self.before = None;
+        }
+        if self.newest.as_ref().is_some_and(|session| !ring.has(session.serial)) {
+            self.newest = self.before.take().map(|session| *session);
+        }
     }
 }
 
@@ -66,10 +87,29 @@ impl Sessions {
 
     /// Whether frames to this peer go out in clear text.
     pub(crate) fn is_clear(&self, node: NodeId) -> bool {
-        let entry = self.place(node).ok().map(|at| &self.peers[at]);
-        let mut sessions =
-            entry.into_iter().flat_map(|it| it.newest.iter().chain(it.before.as_deref()));
-        self.encryption() != Encryption::Required && !sessions.any(Session::can_encrypt)
+        self.encryption() != Encryption::Required
+            && !self.place(node).is_ok_and(|at| self.can_encrypt(at))
+    }
+
+    /// Takes the options of a node that has not run yet, and binds its launch sessions to the label.
+    pub(crate) fn set_keyring(&mut self, config: &Config, ring: Keyring) {
+        self.keyring = Some(Box::new(ring));
+        let Some(launch) = &config.launch else { return };
+        for entry in std::mem::take(&mut self.peers) {
+            let Some(session) = &entry.newest else { continue };
+            let peer = PeerAddr { node: entry.node, addr: session.addr };
+            self.know(config, launch, peer, session.incarnation, session.made);
+        }
+    }
+
+    /// Zeroes the encryption keys that are too old.
+    pub(crate) fn expire_keys(&mut self, now: Monotonic) {
+        let Some(ring) = &self.keyring else { return };
+        for Entry { newest, before, .. } in &mut self.peers {
+            for session in newest.iter_mut().chain(before.as_deref_mut()) {
+                session.expire_keys(now, ring.security.rekey_after);
+            }
+        }
     }
 
     /// Starts or repeats a key exchange if it is due. Returns whether frames may be sent now.
@@ -100,6 +140,10 @@ impl Sessions {
                 return Err(Dropped::EncryptionRequired);
             }
             _ if encryption == Encryption::Off => return Ok(None),
+            // Lost, as on the way, before it costs any public-key work.
+            Some(Step::Initiation { .. }) if self.steps.len() >= REPLIES_MAX => {
+                return Err(Dropped::Refused);
+            }
             _ => {}
         }
         let at = self.place(datagram.sender.node).map_err(|_| Dropped::Session)?;
@@ -132,7 +176,7 @@ impl Sessions {
         is_new
     }
 
-    pub(super) fn can_encrypt(&mut self, at: usize) -> bool {
+    pub(super) fn can_encrypt(&self, at: usize) -> bool {
         self.peers[at].can_encrypt()
     }
 
@@ -151,6 +195,8 @@ impl Sessions {
                 Some((kind, body)) => session.seal_clear(config, &mut out.bytes, |datagram| {
                     codec::encode_into(&Frame::Extension { kind, body: &body }, datagram);
                 }),
+                // Frames in this flush have confirmed the keys already.
+                None if !session.owes_confirmation() => continue,
                 None => session.seal(config, &mut out.bytes, |_| ()),
             }
             outbox::count(false, out.bytes.len() - start, counters);
@@ -170,19 +216,16 @@ impl Sessions {
         ring.set(keys);
         let mut cut_off = Vec::new();
         for entry in &mut self.peers {
-            let in_use = entry.heard().filter(|session| now.since(session.heard) < IN_USE_WITHIN);
+            let ends_in_use =
+                |it: &&Session| now.since(it.heard) < IN_USE_WITHIN && !ring.has(it.serial);
+            let peer = entry.heard().filter(ends_in_use);
             let peer =
-                in_use.map(|it| (PeerAddr { node: entry.node, addr: it.addr }, it.incarnation));
-            // Assigning drops a session where it is, which zeroes its keys there.
-            if entry.before.as_ref().is_some_and(|session| !ring.has(session.serial)) {
-                entry.before = None;
-            }
-            if entry.newest.as_ref().is_some_and(|session| !ring.has(session.serial)) {
-                entry.newest = entry.before.take().map(|session| *session);
-            }
-            if let Some(peer) = peer.filter(|_| entry.newest.is_none()) {
+                peer.map(|it| (PeerAddr { node: entry.node, addr: it.addr }, it.incarnation));
+            entry.retain_keys(now, ring);
+            if let Some(peer) = peer {
                 // The peer keeps sending in the old session until a datagram opens the new one.
-                entry.meeting().waiting.summary = true;
+                let meeting = entry.meeting();
+                (meeting.waiting.summary, meeting.said_hello) = (true, Some(now));
                 cut_off.push(peer);
             }
         }
@@ -207,10 +250,24 @@ impl Sessions {
         let entry = &self.peers[self.place(to).ok()?];
         let session =
             entry.newest.iter().chain(entry.before.as_deref()).find(|it| it.id() == session)?;
-        let (header, frames, tag) = datagram.parts();
+        let (frames, tag) = datagram.noise_message()?;
         session.exchange()?.with_id(key).find_map(|ciphers| {
             let ((theirs, hash), mut plain) = (ciphers.mirrored(), frames.to_vec());
-            theirs.decrypt(counter, header, &mut plain, tag).then_some((plain, hash))
+            theirs.decrypt(counter, &mut plain, tag).then_some((plain, hash))
         })
+    }
+
+    /// The peers that there are sessions with.
+    #[cfg(any(test, feature = "inspect"))]
+    pub(crate) fn nodes(&self) -> impl Iterator<Item = NodeId> {
+        self.peers.iter().map(|entry| entry.node)
+    }
+
+    /// Tags any frames in the newest session with a peer, whether the node encrypts or not.
+    #[cfg(any(test, feature = "testing"))]
+    pub(crate) fn forge(&mut self, config: &Config, to: NodeId, frames: &[u8]) -> Option<Vec<u8>> {
+        let (at, mut bytes) = (self.place(to).ok()?, Vec::new());
+        self.peers[at].newest.as_mut()?.seal_clear(config, &mut bytes, |it| it.extend(frames));
+        Some(bytes)
     }
 }

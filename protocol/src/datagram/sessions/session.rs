@@ -1,6 +1,7 @@
 //! One session with one peer: its key, its counters, and where its datagrams come from.
 
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use super::exchange::{Exchange, Step};
 use super::handshake::{Secret, same_place};
@@ -148,9 +149,18 @@ impl Session {
         self.exchange.get_or_insert_default().on_step(now, step, &self.key, ring)
     }
 
-    #[cfg(any(test, feature = "inspect"))]
     pub(super) fn exchange(&self) -> Option<&Exchange> {
         self.exchange.as_deref()
+    }
+
+    pub(super) fn owes_confirmation(&self) -> bool {
+        self.can_encrypt() && self.exchange().is_some_and(|exchange| exchange.owes_confirmation)
+    }
+
+    pub(super) fn expire_keys(&mut self, now: Monotonic, rekey_after: Duration) {
+        if let Some(exchange) = &mut self.exchange {
+            exchange.expire(now, rekey_after);
+        }
     }
 
     /// Appends a datagram, which is encrypted if the session has the keys for that.
@@ -163,17 +173,19 @@ impl Session {
         let Some(ciphers) = self.exchange.as_ref().and_then(|exchange| exchange.ciphers()) else {
             return self.seal_clear(config, to, frames);
         };
-        let (start, sender, counter) = (to.len(), config.node, self.sent);
+        let (sender, counter) = (config.node, self.sent);
         self.sent += 1;
         header::write(
             &Header::Encrypted { sender, session: self.id, key: ciphers.id, counter },
             to,
         );
-        let header_bytes = to.len() - start;
+        let start = to.len();
         frames(to);
-        let (header, frames) = to[start..].split_at_mut(header_bytes);
-        let tag = ciphers.encrypt(counter, header, frames);
+        let tag = ciphers.encrypt(counter, &mut to[start..]);
         to.extend_from_slice(&tag);
+        if let Some(exchange) = &mut self.exchange {
+            exchange.owes_confirmation = false;
+        }
     }
 
     /// Appends a datagram that is only authenticated.

@@ -1,0 +1,97 @@
+//! The life of encryption keys: when they are agreed, replaced and forgotten.
+
+use super::*;
+use crate::datagram::frame::Frame;
+use crate::datagram::header::{self, Header};
+use crate::datagram::sessions::exchange::Step;
+
+/// The key ids in what a node has sent.
+fn key_ids(table: &Table, from: u32) -> Vec<[u8; 2]> {
+    let sent = table.recorded.iter().flatten().filter(|(sender, ..)| *sender == from);
+    let id = |(.., bytes): &(u32, u32, Vec<u8>)| match header::read(bytes).unwrap().header {
+        Header::Encrypted { key, .. } => Some(key.0),
+        _ => None,
+    };
+    let mut ids: Vec<_> = sent.filter_map(id).collect();
+    ids.dedup();
+    ids
+}
+
+/// Each end then sends in a session in which it hears nothing but the key exchange.
+#[test]
+fn both_ends_rekey_after_they_said_hello_at_once() {
+    let mut table = line(&[Encryption::Required; 2]);
+    stream(&mut table, SECOND * 22);
+    assert_eq!(table.count(|c| c.sessions_made), 4);
+    assert!((1..=2).all(|node| key_ids(&table, node).len() >= 5));
+    assert_eq!(table.count(|c| c.dropped_session), 0);
+}
+
+#[test]
+fn keys_expire_even_if_every_key_exchange_is_blocked() {
+    let mut table = line(&[Encryption::Required; 2]);
+    table.run(SECOND);
+    table.passes = Box::new(|_, _, frames| Step::of(frames).is_none());
+    table.run(SECOND * 60);
+    assert_eq!(suspicions(&table), 0);
+    table.run(SECOND * 7);
+    table.recorded = Some(Vec::new());
+    table.send(1, "banana");
+    table.run(SECOND);
+    assert!(key_ids(&table, 1).is_empty() && !is_readable(&table, 1, "banana"));
+    table.passes = Box::new(|_, _, _| true);
+    table.run(SECOND * 10);
+    assert_eq!(table.held(2), 1);
+}
+
+#[test]
+fn the_keys_of_a_session_that_is_no_longer_used_are_forgotten() {
+    let mut table = line(&[Encryption::Required; 2]);
+    stream(&mut table, SECOND);
+    let sent = table.recorded.iter().flatten().rfind(|(from, ..)| *from == 1).unwrap().2.clone();
+    table.kill(2);
+    assert!(table.node(1).reveal(NodeId(2), &sent).is_some());
+    table.run(SECOND * 70);
+    assert!(table.node(1).reveal(NodeId(2), &sent).is_none());
+}
+
+/// The peer would reply in the old session, which is over at this end.
+#[test]
+fn a_peer_that_is_contacted_after_a_long_silence_gets_its_reply_through() {
+    let mut table = Table::with(2, &[], |config| {
+        (config.launch, config.start.nonce) = (None, [config.node.0 as u8; 16]);
+        std::sync::Arc::make_mut(&mut config.spreading).healing = false;
+    })
+    .secured(Encryption::Required);
+    for _ in 0..3 {
+        let now = table.now();
+        table.node(1).fx.set_time(now);
+        table.node(1).fx.send_to(addr(2), &Frame::Probe { on_behalf_of: None });
+        table.run(SECOND * 15);
+    }
+    assert_eq!(table.count(|c| c.sessions_made), 6);
+    assert_eq!(table.count(|c| c.dropped_session), 0);
+}
+
+/// A host with several addresses must send its response from the one that was addressed.
+#[test]
+fn a_step_of_the_key_exchange_proves_the_address_of_its_sender() {
+    let mut table = Table::with_links(2, &[(1, 2)]).secured(Encryption::Required);
+    table.recorded = Some(Vec::new());
+    table.send(1, "banana");
+    table.flush_all();
+    let (.., initiation) = table.recorded.take().unwrap().swap_remove(0);
+    table.inject(2, 1, &initiation);
+    assert!(table.node(2).last_datagram_was_in_session());
+}
+
+/// The hello, the welcome, both messages of the key exchange, and the message.
+#[test]
+fn encryption_adds_one_round_trip_to_a_first_message() {
+    let mut table = line(&[Encryption::Required; 2]);
+    table.send(1, "banana");
+    table.run(Duration::from_millis(4));
+    assert_eq!(table.held(2), 0);
+    table.run(Duration::from_millis(1));
+    assert_eq!(table.held(2), 1);
+}

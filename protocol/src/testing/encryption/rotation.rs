@@ -1,0 +1,64 @@
+//! Key lists that change at awkward times, and that differ between nodes.
+
+use super::*;
+use crate::datagram::discovery::{Discover, Discovery};
+use crate::ids::Origin;
+
+/// The link already has two young sessions, and a third is usually refused.
+#[test]
+fn a_key_may_be_removed_right_after_a_handshake() {
+    for mode in MODES {
+        let mut table = line(&[mode; 2]);
+        let mut sent = stream(&mut table, SECOND / 10);
+        assert_eq!(table.count(|c| c.sessions_made), 4);
+        set(&mut table, 2, &[NEW_KEY, KEY]);
+        set(&mut table, 1, &[NEW_KEY]);
+        sent += stream(&mut table, SECOND);
+        table.run(SECOND / 2);
+        assert_eq!((table.held(1), table.held(2)), (sent, sent), "{mode:?}");
+        table.run(SECOND * 10);
+        assert_eq!((suspicions(&table), table.count(|c| c.limit_sessions_refused)), (0, 0));
+    }
+}
+
+/// Its nonces are still valid, so a recorded opening could make the session again.
+#[test]
+fn a_session_that_ended_with_its_key_does_not_return_with_that_key() {
+    for mode in MODES {
+        let mut table = line(&[mode; 2]);
+        (1..=2).for_each(|node| set(&mut table, node, &[NEW_KEY, KEY]));
+        stream(&mut table, SECOND / 10);
+        set(&mut table, 2, &[KEY]);
+        set(&mut table, 2, &[NEW_KEY, KEY]);
+        for (_, _, bytes) in table.recorded.take().unwrap().iter().filter(|sent| sent.0 == 1) {
+            table.inject(2, 1, bytes);
+            assert!(!table.node(2).last_datagram_was_in_session(), "{mode:?}");
+        }
+    }
+}
+
+#[test]
+fn a_seed_answers_with_the_key_that_it_was_asked_with() {
+    let mut table = Table::with_links(1, &[]);
+    table.recorded = Some(Vec::new());
+    set(&mut table, 1, &[KEY, NEW_KEY]);
+    for key in [KEY, NEW_KEY] {
+        let sender = Origin { node: NodeId(9), incarnation: 1 };
+        table.inject(1, 9, &Discovery::Discover(Discover { sender, nonce: [1; 16] }).seal(&key));
+        table.flush_all();
+        let (.., answer) = table.recorded.as_mut().unwrap().pop().unwrap();
+        assert!(Discovery::open(&answer, [&key]).is_ok());
+    }
+}
+
+#[test]
+fn labels_also_separate_nodes_that_were_launched_together() {
+    for (label, held) in [("a", 1), ("b", 0)] {
+        let mut table = Table::with_links(2, &[(1, 2)]);
+        secure(&mut table, 1, Encryption::Off, Some("a"));
+        secure(&mut table, 2, Encryption::Off, Some(label));
+        table.send(1, "banana");
+        table.run(Duration::from_millis(1));
+        assert_eq!(table.held(2), held);
+    }
+}

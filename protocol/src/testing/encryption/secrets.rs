@@ -1,0 +1,65 @@
+//! What a stranger cannot make a node do, and what a log cannot show.
+
+use super::*;
+use crate::datagram::header;
+use crate::datagram::sessions::noise::OPERATIONS;
+
+#[test]
+fn neither_a_stranger_nor_a_replay_causes_public_key_work() {
+    for mode in [Encryption::Transitional, Encryption::Required] {
+        let mut table = line(&[mode; 2]);
+        stream(&mut table, SECOND / 10);
+        let recorded = table.recorded.take().unwrap();
+        let before = OPERATIONS.get();
+        assert!(before > 0, "the counter works");
+        for (from, to, bytes) in &recorded {
+            // A fresh counter, so that only the tag stands in the way.
+            let mut sealed = header::read(bytes).unwrap();
+            if let header::Header::Opening { counter, .. }
+            | header::Header::Session { counter, .. } = &mut sealed.header
+            {
+                *counter += 1_000;
+            }
+            let mut forged = Vec::new();
+            header::write(&sealed.header, &mut forged);
+            forged.extend(sealed.frames);
+            header::seal(&mut forged, 0, &NEW_KEY.0);
+            for source in [*from, 66] {
+                table.inject(*to, source, bytes);
+                table.inject(*to, source, &forged);
+            }
+            table.flush_all();
+        }
+        assert_eq!(OPERATIONS.get(), before, "{mode:?}");
+
+        // The same recording means nothing to the node's next start, which has no session yet.
+        table.kill(1);
+        table.start(2, 2, &[]);
+        secure(&mut table, 2, mode, None);
+        for (from, _, bytes) in recorded.iter().filter(|(_, to, _)| *to == 2) {
+            table.inject(2, *from, bytes);
+            table.flush_all();
+        }
+        assert_eq!(OPERATIONS.get(), before, "{mode:?}");
+    }
+}
+
+/// Derived keys count too, so this looks for any array of 32 bytes, and any 64 hexadecimal digits.
+#[test]
+fn debug_output_contains_no_key() {
+    let mut table = line(&[Encryption::Required; 2]);
+    set(&mut table, 1, &[KEY, NEW_KEY]);
+    let keys = Keys::new([KEY, NEW_KEY]).unwrap();
+    let mut shown = format!("{keys:?} {:?} {:?}", Security::default(), "07".parse::<Keys>());
+    for _ in 0..200 {
+        table.run(Duration::from_millis(1));
+        let node = table.node(1);
+        shown += &format!("{node:?} {:?}", node.security_status());
+    }
+    assert!(shown.contains("Keyring") && shown.contains("handshakes: 1"));
+    let is_key = |list: &str| {
+        list.split(", ").count() == 32 && list.split(", ").all(|byte| byte.parse::<u8>().is_ok())
+    };
+    assert_eq!(shown.split(['[', ']']).find(|list| is_key(list)), None);
+    assert!(shown.split(|c: char| !c.is_ascii_hexdigit()).all(|digits| digits.len() < 64));
+}

@@ -1,0 +1,271 @@
+//! The fuzz target for the handshake, the key exchange and key rotation: two nodes, and a network
+//! that loses, repeats, reorders, alters and forges what they send.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use crate::config::{Config, Encryption, Key, Keys, Security};
+use crate::datagram::codec;
+use crate::datagram::frame::Frame;
+use crate::datagram::header::{self, TAG_BYTES};
+use crate::datagram::outbox::Outputs;
+use crate::datagram::sessions::exchange::{INITIATION, RESPONSE};
+use crate::effects::Effects;
+use crate::ids::{MessageId, NodeId, PeerAddr, Start};
+use crate::inspect;
+use crate::node::Node;
+use crate::report::Event;
+use crate::testing::dice::{Dice, addr};
+use crate::time::{Monotonic, Now, Wall};
+
+const KEYS: [Key; 2] = [Key([7; 32]), Key([8; 32])];
+const PAYLOAD: &[u8] = b"a secret payload";
+/// How many datagrams are kept in flight, and for replays.
+const KEPT_MAX: usize = 32;
+/// Longer than the life of keys that one end has lost, and than the pauses between probes.
+const RECOVERS_WITHIN: Duration = Duration::from_secs(120);
+
+/// Lets `data` decide what happens between two nodes. Neither may panic, repeat a nonce or deliver
+/// twice. One that requires encryption must neither send nor accept clear text. Afterwards they must
+/// exchange a message if their modes allow it. Returns the number of steps.
+pub fn key_exchange(data: &[u8]) -> u64 {
+    run(data).0
+}
+
+fn run(data: &[u8]) -> (u64, Pair) {
+    let dice = &mut Dice(data);
+    let (mut pair, mut steps) = (Pair::new(dice), 1);
+    while !dice.0.is_empty() {
+        pair.step(dice);
+        steps += 1;
+    }
+    pair.recover();
+    (steps, pair)
+}
+
+/// A node, and what it has delivered since it started.
+struct End {
+    node: Node,
+    encryption: Encryption,
+    delivered: BTreeSet<MessageId>,
+}
+
+/// A datagram and the index of its receiver.
+type Datagram = (usize, Vec<u8>);
+
+struct Pair {
+    ends: [End; 2],
+    now: Now,
+    starts: u64,
+    in_flight: Vec<Datagram>,
+    recorded: Vec<Datagram>,
+    nonces: BTreeSet<([u8; 32], u64)>,
+}
+
+fn peer(index: usize) -> PeerAddr {
+    PeerAddr { node: NodeId(index as u32 + 1), addr: addr(index as u8 + 1) }
+}
+
+impl End {
+    /// Every start has the same entropy, as with a faulty driver.
+    fn start(dice: &mut Dice<'_>, index: usize, incarnation: u64, now: Now) -> Self {
+        let nonce = (u128::from(incarnation) << 8 | index as u128).to_le_bytes();
+        let mut config = Config::new(peer(index).node, Start { incarnation, nonce }, KEYS[0], 1);
+        config.neighbours = vec![peer(1 - index)];
+        config.launch = (incarnation == 1 && dice.flag()).then_some([5; 16]);
+        let encryption = match dice.below(8) {
+            0..5 => Encryption::Required,
+            5..7 => Encryption::Transitional,
+            _ => Encryption::Off,
+        };
+        let rekey_after = Duration::from_secs([1, 3, 120][usize::from(dice.below(3))]);
+        let mut node = Node::new(&config, now);
+        node.secure(&Security { encryption, label: None, rekey_after }, [0; 32])
+            .expect("the options are valid");
+        Self { node, encryption, delivered: BTreeSet::new() }
+    }
+}
+
+impl Pair {
+    fn new(dice: &mut Dice<'_>) -> Self {
+        let now = Now { monotonic: Monotonic(1_000_000_000), wall: Wall(1) };
+        let ends = [0, 1].map(|index| End::start(dice, index, 1, now));
+        let (in_flight, recorded, nonces) = Default::default();
+        Self { ends, now, starts: 1, in_flight, recorded, nonces }
+    }
+
+    fn step(&mut self, dice: &mut Dice<'_>) {
+        let index = usize::from(dice.flag());
+        match dice.byte() {
+            0..70 => self.deliver_all(),
+            70..110 if !self.in_flight.is_empty() => {
+                let at = usize::from(dice.byte()) % self.in_flight.len();
+                let (to, bytes) = self.in_flight.remove(at);
+                if dice.below(4) > 0 {
+                    self.receive(to, peer(1 - to), &bytes);
+                }
+            }
+            110..140 => self.wait(Duration::from_millis(u64::from(dice.byte()) * 4)),
+            140..143 => self.wait(Duration::from_secs(dice.byte().into())),
+            143..170 => _ = self.ends[index].node.send_anyway(self.now, PAYLOAD, 1),
+            170..210 => self.replay(dice),
+            210..245 => self.forge(dice),
+            245..253 => {
+                let [old, new] = KEYS;
+                let lists = [&[old][..], &[old, new], &[new, old], &[new]];
+                self.set_keys(index, lists[usize::from(dice.below(4))]);
+            }
+            253.. => {
+                self.starts += 1;
+                self.ends[index] = End::start(dice, index, self.starts, self.now);
+            }
+            _ => {}
+        }
+        (0..2).for_each(|index| self.flush(index));
+    }
+
+    fn set_keys(&mut self, index: usize, keys: &[Key]) {
+        let keys = Keys::new(keys.iter().copied()).expect("one or two keys");
+        self.ends[index].node.set_keys(self.now, &keys);
+    }
+
+    fn wait(&mut self, time: Duration) {
+        self.now.monotonic = self.now.monotonic + time;
+        for index in 0..2 {
+            self.ends[index].node.tick(self.now);
+            self.flush(index);
+        }
+    }
+
+    fn deliver_all(&mut self) {
+        for (to, bytes) in std::mem::take(&mut self.in_flight) {
+            self.receive(to, peer(1 - to), &bytes);
+        }
+    }
+
+    fn recording(&self, dice: &mut Dice<'_>) -> Option<Datagram> {
+        self.recorded.get(usize::from(dice.byte()) % self.recorded.len().max(1)).cloned()
+    }
+
+    /// Repeats a datagram, perhaps altered, tagged with a network key, or reflected to its sender.
+    fn replay(&mut self, dice: &mut Dice<'_>) {
+        let Some((to, mut bytes)) = self.recording(dice) else { return };
+        mutate(dice, &mut bytes);
+        if dice.below(4) == 3 {
+            bytes.truncate(bytes.len().saturating_sub(TAG_BYTES));
+            header::seal(&mut bytes, 0, &KEYS[usize::from(dice.flag())].0);
+        }
+        let to = if dice.below(8) == 7 { 1 - to } else { to };
+        self.receive(to, peer(if dice.below(8) == 7 { 2 } else { 1 - to }), &bytes);
+    }
+
+    /// Sends a recorded or invented step of a key exchange with a valid tag and a fresh counter.
+    fn forge(&mut self, dice: &mut Dice<'_>) {
+        let steps =
+            self.recorded.iter().filter_map(|(_, bytes)| match inspect::parse(bytes)?.1[..] {
+                [Frame::Extension { kind: kind @ (INITIATION | RESPONSE), body }] => {
+                    Some((kind, body.to_vec()))
+                }
+                _ => None,
+            });
+        let recorded = steps.rev().nth(dice.below(4).into());
+        let (kind, mut body) = recorded.unwrap_or_else(|| (INITIATION, dice.bytes(49).to_vec()));
+        mutate(dice, &mut body);
+        let kind = if dice.below(8) == 7 { INITIATION + RESPONSE - kind } else { kind };
+        let mut frames = codec::encode(&Frame::Extension { kind, body: &body });
+        if dice.below(8) == 7 {
+            codec::encode_into(&Frame::Probe { on_behalf_of: None }, &mut frames);
+        }
+        let to = usize::from(dice.flag());
+        let Effects { sessions, config, .. } = &mut self.ends[1 - to].node.fx;
+        if let Some(bytes) = sessions.forge(config, peer(to).node, &frames) {
+            self.receive(to, peer(1 - to), &bytes);
+        }
+    }
+
+    fn receive(&mut self, to: usize, from: PeerAddr, bytes: &[u8]) {
+        let End { node, encryption, .. } = &mut self.ends[to];
+        node.receive(self.now, from.addr, bytes);
+        let is_refused = *encryption == Encryption::Required && inspect::has_clear_text(bytes);
+        assert!(!(is_refused && node.last_datagram_was_in_session()), "clear text was accepted");
+        self.flush(to);
+    }
+
+    /// Collects a node's output, and checks it.
+    fn flush(&mut self, index: usize) {
+        let (End { node, encryption, delivered }, to) = (&mut self.ends[index], peer(1 - index));
+        let mut out = Outputs::default();
+        node.flush(&mut out);
+        node.audit().expect("the audit passes");
+        for event in &out.events {
+            if let Event::Delivered { id, payload, .. } = event {
+                assert!(**payload == *PAYLOAD && delivered.insert(*id), "{id} again, or altered");
+            }
+        }
+        for (addr, bytes) in out.datagrams() {
+            if inspect::is_encrypted(bytes) {
+                let revealed = node.reveal(to.node, bytes).expect("the sender has the key");
+                assert!(self.nonces.insert((revealed.key, revealed.nonce)), "a nonce was reused");
+            }
+            let is_readable = inspect::has_clear_text(bytes)
+                || bytes.windows(PAYLOAD.len()).any(|part| part == PAYLOAD);
+            assert!(!(is_readable && *encryption == Encryption::Required), "clear text was sent");
+            let lists = [&mut self.in_flight, &mut self.recorded];
+            for list in lists.into_iter().filter(|_| addr == to.addr) {
+                list.push((1 - index, bytes.to_vec()));
+                list.drain(..list.len().saturating_sub(KEPT_MAX));
+            }
+        }
+    }
+
+    /// Ends all faults, and waits for a message to get through in each direction.
+    fn recover(&mut self) {
+        let modes = self.ends.each_ref().map(|end| end.encryption);
+        if modes.contains(&Encryption::Required) && modes.contains(&Encryption::Off) {
+            return;
+        }
+        (0..2).for_each(|index| self.set_keys(index, &KEYS));
+        let sent = [0, 1].map(|index| {
+            self.ends[index].node.send_anyway(self.now, PAYLOAD, 1).expect("a valid message")
+        });
+        let end = self.now.monotonic + RECOVERS_WITHIN;
+        while !(0..2).all(|index| self.ends[1 - index].delivered.contains(&sent[index])) {
+            assert!(self.now.monotonic < end, "the link does not recover");
+            self.wait(Duration::from_millis(100));
+            (0..8).for_each(|_| self.deliver_all());
+        }
+    }
+}
+
+/// Changes nothing half of the time.
+fn mutate(dice: &mut Dice<'_>, bytes: &mut Vec<u8>) {
+    let at = usize::from(dice.byte()) % bytes.len().max(1);
+    match dice.below(10) {
+        _ if bytes.is_empty() => {}
+        5 => bytes[at] ^= 1 << dice.below(8),
+        6 => bytes[at] = dice.byte(),
+        7 => bytes.truncate(at),
+        8 => bytes.insert(at, dice.byte()),
+        // In a step, this is a public key of low order.
+        9 => bytes.iter_mut().take(32).for_each(|byte| *byte = 0),
+        _ => {}
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rand::rngs::Xoshiro256PlusPlus;
+    use rand::{Rng, SeedableRng};
+
+    use super::*;
+
+    #[test]
+    fn random_input_reaches_rekeying() {
+        let keys_used = |seed| {
+            let mut data = vec![0; 2_000];
+            Xoshiro256PlusPlus::seed_from_u64(seed).fill_bytes(&mut data);
+            run(&data).1.nonces.iter().map(|(key, _)| key).collect::<BTreeSet<_>>().len()
+        };
+        assert!((0..10).map(keys_used).sum::<usize>() > 100);
+    }
+}
