@@ -15,7 +15,9 @@ use std::collections::VecDeque;
 use std::net::SocketAddr;
 
 use allocation_counter::measure;
-use gossip_protocol::{Config, Key, Monotonic, Node, NodeId, Now, Outputs, PeerAddr, Wall};
+use gossip_protocol::{
+    Config, Encryption, Key, Monotonic, Node, NodeId, Now, Outputs, PeerAddr, Security, Wall,
+};
 
 /// The node that is watched.
 const WATCHED: u32 = 1;
@@ -44,7 +46,7 @@ struct Allocations {
 }
 
 impl Table {
-    fn new(nodes: u32, relays: u8) -> Self {
+    fn new(nodes: u32, relays: u8, encryption: Encryption) -> Self {
         let node = |number| {
             let mut config = Config::new(
                 NodeId(number),
@@ -56,6 +58,9 @@ impl Table {
             let peer = |other| PeerAddr { node: NodeId(other), addr: addr(other) };
             config.neighbours = others.map(peer).collect();
             let mut node = Node::new(&config, now(1));
+            let mut security = Security::default();
+            security.encryption = encryption;
+            node.secure(&security, [number as u8; 32]).unwrap();
             node.tell_messages(false);
             node
         };
@@ -121,7 +126,7 @@ fn now(nanos: u64) -> Now {
 /// `new_max` the most allocations for a thousand new messages. The first thousand messages set up
 /// congestion control, whose timestamps and echoes count as duplicates.
 fn watch(links: u32, relays: u8, held: [u64; 2], new_max: u64) {
-    let mut table = Table::new(links + 1, relays);
+    let mut table = Table::new(links + 1, relays, Encryption::Off);
     for held in held {
         let so_far = table.nodes[WATCHED as usize - 1].status().messages;
         table.floods(held - so_far);
@@ -155,4 +160,16 @@ fn more_relays_or_a_few_more_neighbours_take_one_allocation() {
 #[test]
 fn with_many_neighbours_the_growth_of_the_store_comes_on_top_of_two() {
     watch(12, 1, [1_000, 2_000], 2_100);
+}
+
+#[test]
+fn encryption_allocates_nothing_more() {
+    let [clear, encrypted] = [Encryption::Off, Encryption::Required].map(|encryption| {
+        let mut table = Table::new(4, 1, encryption);
+        table.floods(1_000);
+        table.floods(1_000)
+    });
+    println!("clear: {clear:?}, encrypted: {encrypted:?}");
+    assert_eq!((encrypted.copies, encrypted.duplicates), (clear.copies, 0));
+    assert!(encrypted.new <= clear.new);
 }

@@ -45,6 +45,7 @@
 //! | Compare a result with a published model | [`analysis::theory::laws`] |
 //! | Show progress, stop early or capture packets | [`Running`](simulator::experiment::Running) |
 //! | Model an MTU, narrow links and their queues | [`Hosts`](simulator::Hosts) |
+//! | Encrypt, or rotate keys | [`set_security`](simulator::Simulation::set_security), [`set_keys`](simulator::Simulation::set_keys) |
 //! | Control nodes step by step | [`Simulation`](simulator::Simulation) |
 //!
 //! # Reproducibility

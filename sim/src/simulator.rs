@@ -39,6 +39,8 @@ mod invariants;
 mod member;
 mod pcapng;
 mod quiescence;
+mod secrecy;
+mod security;
 mod subscriber;
 mod virtual_network;
 
@@ -183,6 +185,8 @@ pub struct Simulation {
     out: Outputs,
     pool: departure::Pool,
     cluster: Option<cluster::Cluster>,
+    /// By node; only for those that were given any.
+    security: BTreeMap<u32, security::Settings>,
 }
 
 impl Simulation {
@@ -248,6 +252,7 @@ impl Simulation {
             out: Outputs::default(),
             pool: departure::Pool::default(),
             cluster: None,
+            security: BTreeMap::new(),
         }
     }
 
@@ -381,6 +386,7 @@ impl Simulation {
         let member = &mut members[at];
         let Some(node) = member.node.as_mut() else { return };
         node.flush(out);
+        checker.on_flush(*time, member.id, node, out);
         if node.traffic().for_messages() != sent {
             self.last_activity_at = *time;
         }

@@ -6,12 +6,13 @@
 use std::error::Error;
 use std::time::Duration;
 
-use gossip_protocol::{ClusterOptions, MemberState, Query};
+use gossip_protocol::{ClusterOptions, Keys, MemberState, Query};
 use gossip_sim::simulator::{Action, EARS, Life, Simulation};
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
 
 use super::cluster::waiting;
+use super::drawn_encryption;
 use super::harness::{check_delivered, loss, millis, secs};
 
 /// After a partition, a component notices within 10 s that its root is gone, and polls a seed
@@ -43,6 +44,7 @@ fn play(seed: u64) -> Result<(), Box<dyn Error>> {
     simulation.use_cluster_options(options);
     simulation.set_seeds(&seeds);
     simulation.listen();
+    let mut key_changes = draw_encryption(&mut simulation, seed).into_iter();
     for node in 1..=nodes {
         if rng.random_bool(0.7) {
             simulation.schedule(millis(rng.random_range(0..2_000)), Action::Start(node));
@@ -51,13 +53,28 @@ fn play(seed: u64) -> Result<(), Box<dyn Error>> {
     for _ in 0..rng.random_range(5..60) {
         simulation.run_for(millis(rng.random_range(0..1_500)))?;
         disturb(&mut simulation, &mut rng, &seeds)?;
+        key_changes.by_ref().take(3).for_each(|(node, keys)| simulation.set_keys(node, &keys));
     }
+    key_changes.for_each(|(node, keys)| simulation.set_keys(node, &keys));
     simulation.act(&Action::Heal);
     (1..=nodes).for_each(|node| simulation.resume(node));
     // Nodes that are leaving finish first. Then at least one seed runs.
     simulation.run_for(secs(2))?;
     simulation.start(seeds[rng.random_range(0..seeds.len())]);
     check(&mut simulation, links)
+}
+
+/// Secures a third of the clusters, and returns the changes of a key rotation. A generator of its
+/// own leaves the rest of the scenario as it is.
+fn draw_encryption(simulation: &mut Simulation, seed: u64) -> Vec<(u32, Keys)> {
+    let (rng, nodes) = (&mut Xoshiro256PlusPlus::seed_from_u64(!seed), simulation.nodes());
+    if FOUND.contains(&seed) || rng.random_range(0..3) > 0 {
+        return Vec::new();
+    }
+    for (node, security) in (1..).zip(drawn_encryption::security(rng, nodes)) {
+        simulation.set_security(node, &security).unwrap();
+    }
+    drawn_encryption::rotation(rng, nodes)
 }
 
 fn disturb(

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use gossip_protocol::{DeliveryOptions, Effect, FaultRule, Limits};
+use gossip_protocol::{DeliveryOptions, Effect, FaultRule, Keys, Limits, Security};
 use gossip_sim::simulator::{Action, Application, EARS, Hosts, Options};
 use gossip_sim::topology::{self, Graph, Kind};
 use rand::rngs::Xoshiro256PlusPlus;
@@ -20,6 +20,8 @@ pub(crate) struct Draw {
     pub(super) hosts: Option<Hosts>,
     pub(super) applications: Vec<Application>,
     pub(super) delivery: Option<DeliveryOptions>,
+    pub(super) security: Vec<Security>,
+    pub(super) key_changes: Vec<(Duration, (u32, Keys))>,
     faulty_for: Duration,
     actions: Vec<(Duration, Action)>,
     /// Which nodes are up, as far as the plan goes, in the order of its actions.
@@ -45,6 +47,8 @@ impl Draw {
             hosts: None,
             applications: vec![Application::default(); nodes as usize],
             delivery: None,
+            security: Vec::new(),
+            key_changes: Vec::new(),
             faulty_for,
             actions: Vec::new(),
             up: vec![true; nodes as usize],
@@ -67,9 +71,31 @@ impl Draw {
         hazards.iter().for_each(|hazard| hazard.draw(seed, &mut draw));
         // Stable: actions of the same time keep their order.
         draw.actions.sort_by_key(|(at, _)| *at);
-        let Self { options, hosts, applications, delivery, late, actions, .. } = draw;
+        let Self {
+            options,
+            hosts,
+            applications,
+            delivery,
+            security,
+            key_changes,
+            late,
+            actions,
+            ..
+        } = draw;
         let hazards = hazards.to_vec();
-        Plan { seed, hazards, options, hosts, applications, delivery, late, actions, faulty_for }
+        Plan {
+            seed,
+            hazards,
+            options,
+            hosts,
+            applications,
+            delivery,
+            security,
+            key_changes,
+            late,
+            actions,
+            faulty_for,
+        }
     }
 
     fn options(&mut self) -> Options {

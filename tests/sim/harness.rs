@@ -3,13 +3,26 @@
 use std::error::Error;
 use std::time::Duration;
 
-use gossip_protocol::{Effect, FaultRule, MessageId, NodeId};
+use gossip_protocol::{Effect, Encryption, FaultRule, MessageId, NodeId, Security};
 use gossip_sim::analysis::trace::{Faults, NodeState, Said, Trace};
 use gossip_sim::simulator::{Life, Options, Simulation};
 use gossip_sim::topology::{self, Graph, Kind};
 
 pub(crate) const RING: Kind = Kind::Circular;
 pub(crate) const RANDOM_3: Kind = Kind::Random { degree: Some(3) };
+/// For tests that run without and with encryption.
+pub(crate) const MODES: [Encryption; 2] = [Encryption::Off, Encryption::Required];
+
+pub(crate) fn security(encryption: Encryption) -> Security {
+    let mut security = Security::default();
+    security.encryption = encryption;
+    security
+}
+
+/// Gives all nodes these options, from their next start on.
+pub(crate) fn secure(simulation: &mut Simulation, security: &Security) {
+    (1..=simulation.nodes()).for_each(|node| simulation.set_security(node, security).unwrap());
+}
 
 pub(crate) const fn secs(seconds: u64) -> Duration {
     Duration::from_secs(seconds)

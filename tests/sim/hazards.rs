@@ -13,7 +13,7 @@ use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
 
 use super::draw::Draw;
-use super::{drawn_applications, drawn_hosts};
+use super::{drawn_applications, drawn_encryption, drawn_hosts};
 
 /// One hazard.
 #[derive(Clone, Copy, Debug)]
@@ -25,7 +25,7 @@ pub(crate) struct Hazard {
 }
 
 /// All of them. New ones come last: generators differ by the place.
-const ALL: [Hazard; 11] = [
+const ALL: [Hazard; 12] = [
     Hazard { name: "broken-links", one_in: 3, draw: break_links },
     Hazard { name: "links-made", one_in: 3, draw: make_links },
     Hazard { name: "least-limits", one_in: 6, draw: take_least_limits },
@@ -37,6 +37,7 @@ const ALL: [Hazard; 11] = [
     Hazard { name: "hosts", one_in: 4, draw: drawn_hosts::draw },
     Hazard { name: "subscribers", one_in: 1, draw: drawn_applications::draw_subscribers },
     Hazard { name: "applications", one_in: 2, draw: drawn_applications::draw },
+    Hazard { name: "encryption", one_in: 3, draw: drawn_encryption::draw },
 ];
 
 /// The hazards that are drawn: those that `GOSSIP_HAZARDS` names, or all.

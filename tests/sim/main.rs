@@ -13,7 +13,9 @@ mod cluster;
 mod delivery;
 mod draw;
 mod drawn_applications;
+mod drawn_encryption;
 mod drawn_hosts;
+mod encryption;
 mod flood;
 mod harness;
 mod hazards;
@@ -41,7 +43,7 @@ const SEEDS: std::ops::Range<u64> = 0..40;
 /// sample (4827), a copy too many over a link made anew (2007081).
 const FOUND: [u64; 10] = [44, 131, 165, 364, 1288, 1705, 1995, 2556, 4827, 2_007_081];
 
-/// The same with all hazards but hosts and applications: a helper that failed five times in a row (1350), a small closed ring that met nobody (106340), a
+/// The same with all hazards but hosts, applications and encryption: a helper that failed five times in a row (1350), a small closed ring that met nobody (106340), a
 /// node that forgot who had left (108959), others asked about a peer at an old address only (202931), two
 /// survivors whose heartbeats came in a hurry whenever they asked the dead for a link (307094), questions of a
 /// neighbour that hears nothing taken for a sign that its link works (1100051), a neighbour
@@ -78,9 +80,9 @@ fn run(seed: u64, hazards: &[Hazard]) {
 fn random_faults() {
     let Some(seed) = seed_asked_for() else {
         SEEDS.for_each(|seed| run(seed, &hazards::drawn()));
-        let hazards = hazards::drawn_except(&["applications"]);
+        let hazards = hazards::drawn_except(&["applications", "encryption"]);
         FOUND_WITH_HOSTS.into_iter().for_each(|seed| run(seed, &hazards));
-        let hazards = hazards::drawn_except(&["hosts", "applications"]);
+        let hazards = hazards::drawn_except(&["hosts", "applications", "encryption"]);
         FOUND_WITH_HAZARDS.into_iter().for_each(|seed| run(seed, &hazards));
         FOUND.into_iter().for_each(|seed| run(seed, &[]));
         return;

@@ -14,6 +14,7 @@ use super::harness::{graph, millis, secs};
 
 mod bad_links;
 mod congestion;
+mod encrypted;
 mod large_messages;
 mod slow_peers;
 mod subscriptions;

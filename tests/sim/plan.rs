@@ -8,7 +8,7 @@
 use std::error::Error;
 use std::time::Duration;
 
-use gossip_protocol::{DeliveryOptions, StrategyChoice};
+use gossip_protocol::{DeliveryOptions, Keys, Security, StrategyChoice};
 use gossip_sim::simulator::{Action, Application, Hosts, Options, Simulation};
 
 use super::draw::Draw;
@@ -51,6 +51,10 @@ pub(crate) struct Plan {
     pub(crate) applications: Vec<Application>,
     /// The gap timeout and the retention by age, if they are set.
     pub(crate) delivery: Option<DeliveryOptions>,
+    /// The encryption and label of each node, node 1 first; empty for the defaults.
+    pub(crate) security: Vec<Security>,
+    /// When which node gets which keys, by time.
+    pub(crate) key_changes: Vec<(Duration, (u32, Keys))>,
     /// The nodes that start later than the rest, by an action, or never.
     pub(crate) late: Vec<u32>,
     /// All actions by time.
@@ -136,6 +140,9 @@ impl Plan {
         for (node, application) in (1..).zip(&self.applications) {
             simulation.set_application(node, application.clone());
         }
+        for (node, security) in (1..).zip(&self.security) {
+            simulation.set_security(node, security).unwrap();
+        }
         if let Some(options) = self.delivery {
             simulation.set_delivery(options);
         }
@@ -155,7 +162,11 @@ impl Plan {
     }
 
     fn play(&self, simulation: &mut Simulation) -> Result<Outcome, Box<dyn Error>> {
-        simulation.run_for(self.faulty_for)?;
+        for (at, (node, keys)) in &self.key_changes {
+            simulation.run_for(*at - simulation.elapsed())?;
+            simulation.set_keys(*node, keys);
+        }
+        simulation.run_for(self.faulty_for - simulation.elapsed())?;
         if self.hosts.is_some() {
             simulation.set_hosts(|hosts| hosts.packet_loss = 0.0);
         }

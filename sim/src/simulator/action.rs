@@ -215,8 +215,10 @@ impl Simulation {
         let start = Start { incarnation, nonce };
         // Those that start at once are launched together, as all that they are told of.
         let is_launched = self.at == 0 && incarnation == 1 && node <= self.first_nodes;
+        let security = self.security.get(&node);
         let config = Config {
             node: number,
+            key: security.map_or(self.config.key, |settings| settings.first_key()),
             start,
             launch: is_launched.then_some(self.launch),
             seed,
@@ -226,9 +228,13 @@ impl Simulation {
         };
         member.set_faults(&self.config, &self.node_faults);
         let mut started = match &self.cluster {
-            Some(cluster) => cluster.start(config, member.now(self.at)),
+            Some(cluster) => cluster.start(config.clone(), member.now(self.at)),
             None => Node::new(&config, member.now(self.at)),
         };
+        if let Some(settings) = security {
+            settings.apply(&mut started, &config, member.now(self.at));
+            self.checker.on_start(member.id, settings.encryption());
+        }
         started.tell_messages(!member.is_silent);
         started.set_slow_peers(self.slow_peers);
         member.node = Some(Box::new(started));
@@ -270,6 +276,7 @@ impl Simulation {
             self.members[at].life = Life::Up;
             self.forgive(at);
             self.drain(at);
+            self.reload_keys(node);
             self.arm(at);
         }
     }

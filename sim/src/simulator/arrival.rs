@@ -2,7 +2,7 @@
 
 use gossip_protocol::{Node, NodeId, inspect};
 
-use super::{Event, Life, Simulation, eavesdropper, note};
+use super::{Event, Life, Simulation, eavesdropper, note, secrecy};
 
 /// The maximum number of datagrams read between flushes, as in the socket loop.
 const DRAIN_MAX: usize = 64;
@@ -22,6 +22,8 @@ impl Simulation {
                 let from = self.addresses.of(sender).into();
                 let mut counted = false;
                 let is_watched = self.eavesdropper.is_some();
+                let (is_strict, mut refused) =
+                    (self.checker.requires_encryption(member.id), Ok(()));
                 self.drive(to as usize, |node, now, out| {
                     let mut receive =
                         |node: &mut Node| node.receive_alone(now, from, bytes, out, &mut |_| ());
@@ -30,7 +32,11 @@ impl Simulation {
                     } else {
                         receive(node);
                     }
+                    if is_strict {
+                        refused = secrecy::check_refused(node, bytes);
+                    }
                 });
+                refused.unwrap_or_else(|what| self.checker.violated(at, NodeId(to + 1), what));
                 self.checker.carried(at, sender, NodeId(to + 1), bytes);
                 if counted {
                     self.note_counted(to as usize, bytes);
@@ -55,6 +61,8 @@ impl Simulation {
             let batch: Vec<_> = std::iter::from_fn(|| member.unbuffer()).take(DRAIN_MAX).collect();
             let (mut counted, addresses) = (Vec::new(), self.addresses);
             let is_watched = self.eavesdropper.is_some();
+            let id = member.id;
+            let (is_strict, mut refused) = (self.checker.requires_encryption(id), Ok(()));
             self.drive(at, |node, now, _| {
                 for (from, bytes) in &batch {
                     let from = addresses.of(NodeId(from + 1)).into();
@@ -64,8 +72,12 @@ impl Simulation {
                     } else if eavesdropper::counted(node, bytes, receive) {
                         counted.push(bytes);
                     }
+                    if is_strict && refused.is_ok() {
+                        refused = secrecy::check_refused(node, bytes);
+                    }
                 }
             });
+            refused.unwrap_or_else(|what| self.checker.violated(self.at, id, what));
             for (from, bytes) in &batch {
                 self.checker.carried(self.at, NodeId(from + 1), self.members[at].id, bytes);
             }

@@ -4,10 +4,12 @@ use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 use gossip_protocol::{
-    Event, MessageId, Node, NodeId, PeerState, StrategyChoice, Survey, Timing, Topic, Wall, inspect,
+    Encryption, Event, MessageId, Node, NodeId, Outputs, PeerState, StrategyChoice, Survey, Timing,
+    Topic, Wall, inspect,
 };
 
 use super::member::Member;
+use super::secrecy::Secrecy;
 use super::virtual_network::{Addresses, node_at};
 
 /// A node whose timer fires more often than this is busy-looping.
@@ -135,6 +137,9 @@ pub(super) struct Checker {
     carried: HashMap<(NodeId, NodeId), u64>,
     /// When members last went on after a pause.
     pub(super) resumed: HashMap<NodeId, u64>,
+    secrecy: Option<Box<Secrecy>>,
+    /// The address of each [`Event::OtherKey`], as a node.
+    pub(super) other_keys: Vec<NodeId>,
     pub(super) violation: Option<Violation>,
 }
 
@@ -149,6 +154,8 @@ impl Checker {
             held: 0,
             carried: HashMap::default(),
             resumed: HashMap::default(),
+            secrecy: None,
+            other_keys: Vec::new(),
             violation: None,
         }
     }
@@ -157,6 +164,25 @@ impl Checker {
     pub(super) fn violated(&mut self, at: u64, node: NodeId, what: impl Into<String>) {
         let violation = Violation { at: Duration::from_nanos(at), node, what: what.into() };
         self.violation.get_or_insert(violation);
+    }
+
+    /// Notes the encryption with which a member starts.
+    pub(super) fn on_start(&mut self, member: NodeId, encryption: Encryption) {
+        if self.checks == Checks::All && (encryption != Encryption::Off || self.secrecy.is_some()) {
+            self.secrecy.get_or_insert_default().on_start(member, encryption);
+        }
+    }
+
+    /// Whether a member has to be checked for accepting clear text.
+    pub(super) fn requires_encryption(&self, member: NodeId) -> bool {
+        self.secrecy.as_ref().is_some_and(|secrecy| secrecy.requires_encryption(member))
+    }
+
+    /// Checks the encryption of a node's output, before any fault changes or delays it.
+    pub(super) fn on_flush(&mut self, at: u64, member: NodeId, node: &Node, out: &Outputs) {
+        if let Some(Err(what)) = self.secrecy.as_mut().map(|it| it.on_flush(member, node, out)) {
+            self.violated(at, member, what);
+        }
     }
 
     /// Notes that a node accepted a message. Called before anything of it is sent.
@@ -212,6 +238,9 @@ impl Checker {
 
     /// Checks an event that a node emitted.
     pub(super) fn on_event(&mut self, at: u64, member: &Member, event: &Event) {
+        if let Event::OtherKey { addr } = event {
+            self.other_keys.extend(node_at(*addr));
+        }
         let Event::Delivered { id, payload, from, hops, .. } = event else { return };
         let Some(sent) = self.sent.get_mut(id) else {
             return self.violated(at, member.id, format!("delivered {id}, which nobody sent"));
@@ -293,7 +322,9 @@ impl Checker {
         }
         // A node that did not start yet counts as in its first life.
         let (lives, from) = (members[to.0 as usize - 1].lives.max(1), &members[from]);
-        inspect::rumors(bytes, |rumor| {
+        let encrypted = self.secrecy.as_ref().and_then(|secrecy| secrecy.contents(bytes));
+        let encrypted = encrypted.map(|contents| contents.rumors.clone());
+        let check = |rumor: inspect::RumorSeen| {
             let Some(sent) = self.sent.get_mut(&rumor.id) else {
                 return self.violated(at, from.id, format!("sent unknown message {}", rumor.id));
             };
@@ -309,7 +340,11 @@ impl Checker {
                 let what = format!("sent copy {copies} of {} to node {to}", rumor.id);
                 self.violated(at, from.id, what);
             }
-        });
+        };
+        match encrypted {
+            Some(rumors) => rumors.into_iter().for_each(check),
+            None => inspect::rumors(bytes, check),
+        }
     }
 
     /// Checks a node between two inputs.
@@ -327,7 +362,8 @@ impl Checker {
     pub(super) fn carried(&mut self, at: u64, from: NodeId, to: NodeId, bytes: &[u8]) {
         if self.checks == Checks::All {
             self.carried.insert((from, to), at);
-            if inspect::answers(bytes) {
+            let encrypted = self.secrecy.as_ref().and_then(|secrecy| secrecy.contents(bytes));
+            if encrypted.map_or_else(|| inspect::answers(bytes), |contents| contents.answers) {
                 self.carried.insert((to, from), at);
             }
         }

@@ -1,0 +1,115 @@
+//! The invariants of encryption, and what the other invariants need to know of encrypted datagrams.
+
+use std::collections::{BTreeSet, HashMap, HashSet};
+
+use gossip_protocol::inspect::{self, RumorSeen};
+use gossip_protocol::{Encryption, Node, NodeId, Outputs, TAG_BYTES};
+
+use super::virtual_network::node_at;
+
+/// What an encrypted datagram contains.
+#[derive(Debug)]
+pub(super) struct Contents {
+    pub(super) rumors: Vec<RumorSeen>,
+    /// See [`inspect::answers`].
+    pub(super) answers: bool,
+}
+
+/// Exists once a node has started with encryption.
+#[derive(Debug, Default)]
+pub(super) struct Secrecy {
+    /// The members whose current start requires encryption.
+    requiring: BTreeSet<NodeId>,
+    /// The hashes of all keys that any start of any node has used, each with its nonces.
+    nonces: HashMap<[u8; 32], HashSet<u64>>,
+    /// By tag. The sender's key may be gone by the time that a datagram leaves or arrives.
+    contents: HashMap<[u8; TAG_BYTES], Contents>,
+}
+
+impl Secrecy {
+    pub(super) fn on_start(&mut self, member: NodeId, encryption: Encryption) {
+        if encryption == Encryption::Required {
+            self.requiring.insert(member);
+        } else {
+            self.requiring.remove(&member);
+        }
+    }
+
+    pub(super) fn requires_encryption(&self, member: NodeId) -> bool {
+        self.requiring.contains(&member)
+    }
+
+    /// Checks the datagrams that a node has just flushed.
+    pub(super) fn on_flush(
+        &mut self,
+        member: NodeId,
+        node: &Node,
+        out: &Outputs,
+    ) -> Result<(), String> {
+        for (addr, bytes) in out.datagrams() {
+            if inspect::is_encrypted(bytes) {
+                // The peer at an address usually has that address's number.
+                let mut receivers = node_at(addr).into_iter().chain(node.session_peers());
+                let revealed = receivers.find_map(|to| node.reveal(to, bytes));
+                self.on_encrypted(bytes, &revealed.ok_or("encrypted with a key that it lacks")?)?;
+            } else if self.requires_encryption(member) && inspect::has_clear_text(bytes) {
+                return Err(format!("sent clear text: {}", inspect::describe(bytes)));
+            }
+        }
+        Ok(())
+    }
+
+    fn on_encrypted(&mut self, bytes: &[u8], revealed: &inspect::Revealed) -> Result<(), String> {
+        if !self.nonces.entry(revealed.key).or_default().insert(revealed.nonce) {
+            return Err(format!("used nonce {} twice with one key", revealed.nonce));
+        }
+        let mut rumors = Vec::new();
+        inspect::rumors(&revealed.clear, |rumor| rumors.push(rumor));
+        let contents = Contents { rumors, answers: inspect::answers(&revealed.clear) };
+        self.contents.extend(bytes.last_chunk().map(|tag| (*tag, contents)));
+        Ok(())
+    }
+
+    /// Returns `None` unless a node has encrypted this datagram.
+    pub(super) fn contents(&self, bytes: &[u8]) -> Option<&Contents> {
+        self.contents.get(bytes.last_chunk()?)
+    }
+}
+
+/// Checks a node that requires encryption and has just received `bytes`.
+pub(super) fn check_refused(node: &Node, bytes: &[u8]) -> Result<(), String> {
+    if node.last_datagram_was_in_session() && inspect::has_clear_text(bytes) {
+        return Err(format!("accepted clear text: {}", inspect::describe(bytes)));
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::simulator::{Options, Simulation};
+    use crate::topology::{self, Kind};
+
+    #[test]
+    fn a_repeated_nonce_is_a_violation() {
+        let mut secrecy = Secrecy::default();
+        let mut send = |key, nonce| {
+            let revealed = inspect::Revealed { clear: Vec::new(), key: [key; 32], nonce };
+            secrecy.on_encrypted(&[], &revealed).is_ok()
+        };
+        assert_eq!([send(1, 0), send(1, 1), send(2, 0), send(1, 0)], [true, true, true, false]);
+    }
+
+    /// The checker is told that a node requires encryption, which in fact has it off.
+    #[test]
+    fn sending_or_accepting_clear_text_is_a_violation() {
+        for (requiring, what) in [(1, "sent clear text"), (2, "accepted clear text")] {
+            let graph = topology::build(Kind::Line, 2, 1).unwrap().0;
+            let mut simulation = Simulation::new(Options::new(&graph, 1));
+            simulation.checker.on_start(NodeId(requiring), Encryption::Required);
+            simulation.send(1, "banana", 1).unwrap();
+            let violation = simulation.run_for(std::time::Duration::from_secs(1)).unwrap_err();
+            assert!(violation.what.starts_with(what), "{violation}");
+        }
+    }
+}

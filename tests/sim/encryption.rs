@@ -1,0 +1,126 @@
+//! Encrypted clusters: what a capture shows, rekeying, idle traffic and labels.
+
+use gossip_protocol::{ClusterOptions, Effect, Encryption, Query, Security};
+use gossip_sim::simulator::{Hosts, Options, Simulation};
+use gossip_sim::topology::Kind;
+
+use super::harness::{arrive, everywhere, graph, millis, secs, secure, security, send_paced};
+
+mod rollouts;
+
+const NODES: u32 = 8;
+
+/// Eight hosts that will join through the first three. None has started.
+fn hosts(seed: u64, packet_loss: f64) -> Simulation {
+    let mut options = Options::new(&graph(Kind::Line, NODES, seed), seed);
+    options.neighbours.iter_mut().for_each(Vec::clear);
+    options.latency = millis(1);
+    let mut hosts = Hosts::default();
+    hosts.packet_loss = packet_loss;
+    let mut simulation = Simulation::on_hosts(options, hosts);
+    simulation.set_seeds(&[1, 2, 3]);
+    simulation
+}
+
+fn form(mut simulation: Simulation, security: &Security) -> Simulation {
+    secure(&mut simulation, security);
+    (1..=NODES).for_each(|node| simulation.start(node));
+    simulation.run_for(secs(15)).unwrap();
+    assert_eq!(simulation.apart(), None);
+    simulation
+}
+
+fn key_exchanges(simulation: &Simulation) -> u64 {
+    (1..=NODES).map(|node| simulation.node(node).unwrap().security_status().key_exchanges).sum()
+}
+
+#[test]
+fn a_capture_contains_no_payload_topic_name_or_label() {
+    for (mode, is_readable) in [(Encryption::Off, true), (Encryption::Required, false)] {
+        let (mut simulation, mut options) = (hosts(1, 0.05), ClusterOptions::default());
+        options.name = Some("secret-name".into());
+        simulation.use_cluster_options(options);
+        simulation.capture();
+        let mut security = security(mode);
+        security.label = Some("secret-label".into());
+        let mut simulation = form(simulation, &security);
+        let ids = [1, 1_000].map(|times| {
+            let (topic, payload) = ("secret-topic".parse().unwrap(), "secret-text".repeat(times));
+            simulation.send_on(8, &topic, payload.as_bytes(), 1).unwrap()
+        });
+        arrive(&mut simulation, &ids, secs(10));
+        let survey = simulation.survey(1, Query::Members, secs(2)).unwrap().unwrap();
+        assert!(survey.is_complete());
+        let capture = simulation.take_captured();
+        let has = |text: &str| capture.windows(text.len()).any(|part| part == text.as_bytes());
+        assert_eq!(["secret-text", "secret-topic", "secret-name"].map(has), [is_readable; 3]);
+        assert!(!has("secret-label"));
+    }
+}
+
+#[test]
+fn rekeying_every_second_loses_nothing_under_loss_and_reordering() {
+    for seed in 1..=3 {
+        let mut security = security(Encryption::Required);
+        security.rekey_after = secs(1);
+        let mut simulation = form(hosts(seed, 0.0), &security);
+        let effect = Effect { loss: 0.1, duplicate: 0.05, jitter: millis(100), ..<_>::default() };
+        simulation.set_faults(everywhere(effect));
+        let before = key_exchanges(&simulation);
+        let ids = send_paced(&mut simulation, 400, millis(50));
+        arrive(&mut simulation, &ids, secs(10));
+        let (exchanges, counters) = (key_exchanges(&simulation) - before, simulation.counters());
+        let links: usize = (1..=NODES).map(|node| simulation.neighbours(node).len()).sum();
+        println!("seed {seed}: {exchanges} exchanges at {links} ends of links in 20 s");
+        assert!(exchanges >= 10 * links as u64);
+        assert_eq!((counters.dropped_tag, counters.peers_dead), (0, 0), "seed {seed}");
+    }
+}
+
+/// The bound is that of clear clusters, in every ten seconds, including those with rekeying.
+#[test]
+fn an_idle_cluster_stays_quiet() {
+    for seed in 1..=3 {
+        let mut simulation = form(hosts(seed, 0.0), &security(Encryption::Required));
+        let bound: f64 = (1..=NODES).map(|node| simulation.links(node) as f64 + 1.5).sum();
+        let mut highest = 0.0_f64;
+        for _ in 0..30 {
+            let before = simulation.traffic().datagrams;
+            simulation.run_for(secs(10)).unwrap();
+            highest = highest.max((simulation.traffic().datagrams - before) as f64 / 10.0);
+        }
+        println!("seed {seed}: up to {highest} datagrams per second, of at most {bound}");
+        assert!(highest <= bound);
+        assert_eq!((simulation.unrest(), simulation.counters().peers_suspected), (None, 0));
+    }
+}
+
+/// Node 4 of one cluster crashes, and another cluster starts a node with its address and number.
+#[test]
+fn labels_keep_apart_two_clusters_that_share_a_key() {
+    for mode in [Encryption::Off, Encryption::Required] {
+        for (labels, merge) in [([None; 2], true), ([Some("blue"), Some("green")], false)] {
+            let mut simulation = hosts(1, 0.0);
+            let start = |simulation: &mut Simulation, nodes: &[u32], label: Option<&str>| {
+                let mut security = security(mode);
+                security.label = label.map(String::from);
+                for node in nodes {
+                    simulation.set_security(*node, &security).unwrap();
+                    simulation.start(*node);
+                }
+            };
+            start(&mut simulation, &[1, 2, 3, 4], labels[0]);
+            simulation.run_for(secs(10)).unwrap();
+            simulation.crash(4);
+            // The seeds of the first cluster are left to it alone.
+            (1..=3).for_each(|node| simulation.pause(node));
+            simulation.set_seeds(&[5]);
+            (1..=3).for_each(|node| simulation.resume(node));
+            start(&mut simulation, &[4, 5, 6, 7, 8], labels[1]);
+            let ids = [1, 8].map(|node| simulation.send(node, "ours", 1).unwrap());
+            simulation.run_for(secs(60)).unwrap();
+            let expected = if merge { [8, 8] } else { [3, 5] };
+            assert_eq!(ids.map(|id| simulation.reached(id)), expected, "{mode:?}, {labels:?}");
+        }
+    }
+}

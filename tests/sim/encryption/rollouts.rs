@@ -1,0 +1,88 @@
+//! Key rotations and the move to encryption, host by host and under a stream of messages.
+
+use std::time::Duration;
+
+use gossip_protocol::{Encryption, MessageId};
+use gossip_sim::simulator::{Life, Simulation};
+
+use super::{NODES, form, hosts};
+use crate::drawn_encryption::rotation_steps;
+use crate::harness::{MODES, arrive, millis, secs, security};
+
+/// Sends 20 messages a second from the nodes in turn, except from one that is being restarted.
+fn stream(simulation: &mut Simulation, time: Duration, except: u32, ids: &mut Vec<MessageId>) {
+    for node in
+        (1..=NODES).filter(|node| *node != except).cycle().take(time.as_millis() as usize / 50)
+    {
+        ids.push(simulation.send(node, "a message", 1).unwrap());
+        simulation.run_for(millis(50)).unwrap();
+    }
+}
+
+#[test]
+fn a_rotation_loses_nothing_and_then_shuts_out_the_old_key() {
+    // Without a pause, all hosts take a step at the same moment.
+    let cases = [(0.0, millis(500)), (0.05, millis(500)), (0.05, millis(0))];
+    for (mode, (seed, (loss, pause))) in
+        MODES.into_iter().flat_map(|mode| (1..).zip(cases).map(move |case| (mode, case)))
+    {
+        let (mut simulation, mut ids) = (form(hosts(seed, loss), &security(mode)), Vec::new());
+        simulation.listen();
+        for keys in rotation_steps() {
+            for node in 1..=NODES {
+                simulation.set_keys(node, &keys);
+                stream(&mut simulation, pause, 0, &mut ids);
+            }
+            stream(&mut simulation, secs(1), 0, &mut ids);
+        }
+        stream(&mut simulation, secs(5), 0, &mut ids);
+        arrive(&mut simulation, &ids, secs(5));
+        let counters = simulation.counters();
+        println!(
+            "{mode:?}, loss {loss}: {} messages, {} suspected",
+            ids.len(),
+            counters.peers_suspected
+        );
+        assert_eq!(counters.peers_dead, 0, "{mode:?}, seed {seed}");
+
+        simulation.crash(8);
+        simulation.set_keys(8, &Simulation::KEY.into());
+        simulation.start(8);
+        let ids = [1, 8].map(|node| simulation.send(node, "afterwards", 1).unwrap());
+        simulation.run_for(secs(10)).unwrap();
+        assert_eq!(ids.map(|id| simulation.reached(id)), [7, 1]);
+        assert!(simulation.other_keys_reported(8) > 0);
+    }
+}
+
+#[test]
+fn two_rolling_restarts_turn_encryption_on_and_lose_nothing() {
+    for (seed, loss) in [(1, 0.0), (2, 0.05)] {
+        let mut simulation = form(hosts(seed, loss), &security(Encryption::Off));
+        simulation.listen();
+        let mut ids = Vec::new();
+        for mode in [Encryption::Transitional, Encryption::Required] {
+            for node in 1..=NODES {
+                stream(&mut simulation, millis(500), node, &mut ids);
+                simulation.set_security(node, &security(mode)).unwrap();
+                simulation.leave(node);
+                while simulation.life(node) == Life::Up {
+                    stream(&mut simulation, millis(50), node, &mut ids);
+                }
+                simulation.start(node);
+                stream(&mut simulation, secs(1), 0, &mut ids);
+            }
+            arrive(&mut simulation, &ids, secs(5));
+            for node in 1..=NODES {
+                let status = simulation.node(node).unwrap().security_status();
+                assert_eq!((status.encryption, status.clear_neighbours), (mode, 0), "seed {seed}");
+            }
+        }
+        simulation.run_for(secs(10)).unwrap();
+        assert_eq!(
+            (simulation.counters().peers_dead, simulation.apart()),
+            (0, None),
+            "seed {seed}"
+        );
+    }
+}

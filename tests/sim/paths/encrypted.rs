@@ -1,0 +1,79 @@
+//! Encrypted clusters on long, narrow and lossy paths. The bounds are those of `bad_links`.
+
+use std::time::Duration;
+
+use gossip_protocol::Encryption;
+use gossip_sim::simulator::{Shaper, Simulation};
+use gossip_sim::topology::Kind;
+
+use super::{LAN, SLOW, Setup, assert_within, delivered, send, time_to_all, time_until};
+use crate::drawn_encryption::rotation_steps;
+use crate::harness::{millis, secs, secure, security};
+
+/// Starts nodes that join through node 1, and rekey often enough for every test to see it.
+fn joining(Setup { mut options, hosts }: Setup) -> Simulation {
+    options.neighbours.iter_mut().for_each(Vec::clear);
+    let mut simulation = Simulation::on_hosts(options, hosts);
+    let mut security = security(Encryption::Required);
+    security.rekey_after = secs(20);
+    secure(&mut simulation, &security);
+    simulation.set_seeds(&[1]);
+    (1..=simulation.nodes()).for_each(|node| simulation.start(node));
+    simulation
+}
+
+fn time_to_form(simulation: &mut Simulation) -> Option<Duration> {
+    simulation.run_until(secs(120), millis(100), |s| s.apart().is_none()).unwrap()
+}
+
+#[test]
+fn a_cluster_forms_rotates_and_heals_at_an_rtt_of_2200_ms() {
+    for seed in 1..=6 {
+        let lost = [0.0, 0.05][seed as usize % 2];
+        let mut simulation = joining(Setup::seeded(Kind::Line, 8, millis(2_200), seed).loss(lost));
+        let formed = time_to_form(&mut simulation);
+        simulation.run_for(secs(60)).unwrap();
+        let id = send(&mut simulation, 8, 100);
+        let spread = time_to_all(&mut simulation, id, secs(60));
+        let dead = simulation.counters().peers_dead;
+        for keys in rotation_steps() {
+            (1..=8).for_each(|node| simulation.set_keys(node, &keys));
+            simulation.run_for(secs(1)).unwrap();
+        }
+        let id = send(&mut simulation, 8, 100);
+        let rotated = time_to_all(&mut simulation, id, secs(60));
+        simulation.run_for(secs(30)).unwrap();
+        let dead = (dead, simulation.counters().peers_dead);
+        [1, 2].into_iter().for_each(|node| simulation.crash(node));
+        simulation.run_for(secs(30)).unwrap();
+        simulation.start(1);
+        let healed = time_to_form(&mut simulation);
+        println!(
+            "loss {lost}: formed in {formed:?}, a message in {spread:?}, and in {rotated:?} after \
+             a rotation, {dead:?} declared dead, healed in {healed:?}"
+        );
+        [formed, healed].into_iter().for_each(|took| assert_within(took, secs(45)));
+        [spread, rotated].into_iter().for_each(|took| assert_within(took, secs(20)));
+        assert_eq!(dead, (0, 0), "seed {seed}");
+    }
+}
+
+#[test]
+fn large_messages_cross_lossy_and_narrow_links() {
+    let pair = || Setup::line(2, LAN);
+    for (setup, messages, bytes, bound) in [
+        (pair().loss(0.05), 50, 60_000, secs(3)),
+        (pair().uplinks(Shaper::new(64_000, 1_000_000)), 1, 60_000, secs(12)),
+        (pair().uplinks(Shaper::new(256_000, 10_000_000)), 20, 50_000, secs(45)),
+        (pair().behind(2, SLOW), 20, 50_000, secs(45)),
+    ] {
+        let mut simulation = joining(setup);
+        simulation.run_for(secs(15)).unwrap();
+        simulation.feed_bytes(1, messages, bytes);
+        let took =
+            time_until(&mut simulation, secs(120), |s| delivered(s, 2) == u64::from(messages));
+        println!("{messages} × {bytes} bytes: {took:?}");
+        assert_within(took, bound);
+        assert_eq!(simulation.counters().peers_dead, 0);
+    }
+}
