@@ -800,6 +800,11 @@ local function say_ack(ack)
   return ("acknowledges packets up to %s%s"):format(tostring(ack.largest.value), except)
 end
 
+-- A byte of flags, of which only bit 0 has a meaning.
+local lowest_bit = leaf(function(abbr, name)
+  return ProtoField.bool(abbr, name, 8, nil, 0x01)
+end, function(reader) return reader:byte() % 2 == 1 end, true)
+
 -- The kinds of extension. Each is described like a frame, and its fields are `gossip.NAME.PART` too.
 local extension_kind = frame
 local extensions = {
@@ -870,6 +875,16 @@ local extensions = {
     { "text", text },
     { "annotation", annotation(false) },
   }, function(e) return say_rumor(e) .. say_annotation(e) end, check_annotated),
+  [11] = extension_kind("key_initiation", {
+    { "ephemeral", raw(32) },
+    { "tag", raw(16) },
+    { "required", lowest_bit },
+  }, function(e)
+    return "starts a key exchange" .. (e.required.value and ", and requires encryption" or "")
+  end),
+  [12] = extension_kind("key_response", { { "ephemeral", raw(32) }, { "tag", raw(16) } }, function()
+    return "answers a key exchange"
+  end),
 }
 
 -- The body of an extension. Nodes skip an unknown kind, an invalid body and bytes after the known
@@ -1148,7 +1163,13 @@ local headers = {
     says = "identifies itself",
     bytes_min = 0,
   },
+  [6] = {
+    parts = { { "sender", node }, { "session", raw(4) }, { "key_id", raw(2) }, { "counter", u64 } },
+  },
 }
+
+-- All bytes up to the tag.
+local ciphertext = leaf(ProtoField.bytes, function(reader) reader:take(reader.upto - reader.at) end, true)
 
 local function read_header(datagram, reader)
   datagram.form = read(byte, reader)
@@ -1177,6 +1198,13 @@ local function read_datagram(datagram, reader)
   reader.upto = reader.upto - TAG_BYTES
   reader.wire.read_header(datagram, reader)
   reader.sender = datagram.sender.value
+  if datagram.key_id then
+    local length = reader.upto - reader.at
+    datagram.says = length == 0 and "confirms a key exchange" or ("sends %d encrypted bytes"):format(length)
+    datagram.started = reader.at
+    if length > 0 then datagram.encrypted = read(ciphertext, reader) end
+    return
+  end
   if datagram.bytes_min then
     local length = reader.upto + TAG_BYTES
     if length < datagram.bytes_min then refuse("a discover of only %d bytes", length) end
@@ -1320,13 +1348,14 @@ for kind, described in pairs(frames) do
 end
 fields["gossip.magic"] = ProtoField.uint16("gossip.magic", "Magic", base.HEX)
 fields["gossip.version"] = ProtoField.uint8("gossip.version", "Version")
-local forms = { [0] = "Hello", "Welcome", "Opening", "Session", "Discover", "Identity" }
+local forms = { [0] = "Hello", "Welcome", "Opening", "Session", "Discover", "Identity", "Encrypted" }
 fields["gossip.form"] = ProtoField.uint8("gossip.form", "Form", base.DEC, forms)
 for _, described in pairs(headers) do
   for _, part in ipairs(described.parts) do part[2].declare("gossip." .. part[1], part[1]) end
 end
 fields["gossip.kind"] =
   ProtoField.uint32("gossip.kind", "Kind", base.DEC, wire1.with_alias_labels(kinds))
+ciphertext.declare("gossip.encrypted", "encrypted frames")
 fields["gossip.tag"] = ProtoField.bytes("gossip.tag", "Tag")
 fields["gossip.transfer"] = ProtoField.string("gossip.transfer", "Transfer")
 
@@ -1402,7 +1431,9 @@ local SHOWN_IN_ORDER = {
   "initiator",
   "responder",
   "session",
+  "key_id",
   "counter",
+  "encrypted",
   "nonce",
   "identity",
 }

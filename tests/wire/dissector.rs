@@ -6,6 +6,7 @@
 mod annotations;
 mod capture;
 mod chunks;
+mod encryption;
 mod examples;
 mod mutated;
 mod released;

@@ -8,16 +8,19 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use gossip_protocol::{
-    ClusterOptions, Config, Counters, Event, MAGIC, Monotonic, Node, NodeId, Now, Outputs,
-    PeerAddr, Status, TAG_BYTES, UDP_PAYLOAD_BYTES_MAX, VERSION, Wall,
+    ClusterOptions, Config, Counters, Encryption, Event, MAGIC, Monotonic, Node, NodeId, Now,
+    Outputs, PeerAddr, Status, TAG_BYTES, UDP_PAYLOAD_BYTES_MAX, VERSION, Wall,
 };
 use proptest::prelude::*;
 
 mod hand;
+mod noise;
 
 use hand::{LAUNCH, Session, hex, key, varint};
 
 const DOCUMENT: &str = include_str!("../../docs/wire-format.md");
+/// For tests that run without and with encryption.
+const MODES: [Encryption; 2] = [Encryption::Off, Encryption::Required];
 
 fn addr(node: u32) -> SocketAddr {
     ([127, 0, 0, 1], u16::try_from(7000 + node).unwrap()).into()
@@ -85,10 +88,16 @@ impl Bench {
 
     /// The next datagram of these frames from a peer, which are given in hexadecimal digits.
     fn datagram(&mut self, from: u32, frames: &[&str]) -> Vec<u8> {
+        let (header, frames) = self.unsealed(from, frames);
+        self.sessions[&from].0.sealed(&header, &frames)
+    }
+
+    /// The header and the frames of that datagram.
+    fn unsealed(&mut self, from: u32, frames: &[&str]) -> (Vec<u8>, Vec<u8>) {
         let (session, sent, _) = self.sessions.get_mut(&from).unwrap();
         *sent += 1;
         let frames: Vec<u8> = frames.iter().flat_map(|frame| hex(frame)).collect();
-        session.datagram(from, *sent - 1, &frames)
+        (session.header(from, *sent - 1), frames)
     }
 
     /// Feeds frames from the address of their sender, and gives the frames sent in answer.
@@ -113,12 +122,12 @@ impl Bench {
         let mut sent = Vec::new();
         for (to, bytes) in self.out.datagrams() {
             let node = u32::from(to.port()).wrapping_sub(7000);
-            let session = self.sessions.get_mut(&node).filter(|_| matches!(bytes[3], 2 | 3));
+            let session = self.sessions.get_mut(&node).filter(|_| matches!(bytes[3], 2 | 3 | 6));
             let opened = session.map(|(session, _, sent)| {
                 *sent += 1;
                 session.opened(self.number, *sent - 1, bytes)
             });
-            sent.push((to, opened.unwrap_or(bytes).to_vec()));
+            sent.push((to, opened.unwrap_or_else(|| bytes.to_vec())));
         }
         sent
     }
@@ -533,6 +542,8 @@ mod annotations;
 mod asked_in_vain;
 
 mod discovery;
+
+mod encryption;
 
 mod handshake;
 

@@ -76,3 +76,12 @@ fn a_node_keeps_its_promises_under_any_input() {
         protocol::fuzzing::node(&data)
     });
 }
+
+#[test]
+fn a_key_exchange_keeps_its_promises_under_any_input() {
+    fuzz("a_key_exchange_keeps_its_promises_under_any_input", 50_000, |dice| {
+        let mut data = vec![0; dice.random_range(0..2_000)];
+        dice.fill_bytes(&mut data);
+        protocol::fuzzing::key_exchange(&data)
+    });
+}

@@ -18,6 +18,9 @@ fn some_datagram(dice: &mut Xoshiro256PlusPlus) -> Vec<u8> {
     if dice.random_bool(0.05) {
         return over_ipv6();
     }
+    if dice.random_bool(0.02) {
+        return key_exchange(dice);
+    }
     let mut choices = vec![0; dice.random_range(8..200)];
     dice.fill_bytes(&mut choices);
     fuzzing::some_datagram(&choices)
@@ -32,6 +35,13 @@ fn over_ipv6() -> Vec<u8> {
     bytes.extend([0xfb, 0x65, 0x1b, 1]);
     bytes.extend([0; 16]);
     bytes
+}
+
+/// An initiation or a response, with a body that is just too short, complete, or longer.
+fn key_exchange(dice: &mut Xoshiro256PlusPlus) -> Vec<u8> {
+    let (kind, length) = (dice.random_range(11..=12), dice.random_range(47..=50));
+    [&MAGIC[..], &HEADER, &[0x17, kind, length], &vec![dice.random(); usize::from(length) + 16]]
+        .concat()
 }
 
 /// Such a datagram after one or two accidents.
@@ -177,6 +187,8 @@ fn extensions_are_marked_as_skipped_if_a_node_skips_them() {
         "gossip.ping",
         "gossip.ack",
         "gossip.annotated",
+        "gossip.key_initiation",
+        "gossip.key_response",
     ];
     let rows = Pcap::of(&corpus).into_tshark(lab.directory()).fields("gossip", &fields);
     assert_eq!(rows.len(), corpus.len());

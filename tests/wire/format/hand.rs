@@ -1,6 +1,10 @@
 //! Datagrams made and taken apart by hand, from the document alone.
 
+use std::sync::Arc;
+
 use gossip_protocol::Key;
+
+use super::noise::Transport;
 
 /// The document's key: the bytes 00 to 1f.
 pub(crate) fn key() -> Key {
@@ -73,6 +77,8 @@ pub(crate) struct Session {
     pub(crate) key: [u8; 32],
     pub(crate) id: [u8; 4],
     nonces: [[u8; 16]; 2],
+    /// The keys of its latest key exchange.
+    pub(super) transport: Option<Arc<Transport>>,
 }
 
 impl Session {
@@ -83,7 +89,12 @@ impl Session {
         let mut bytes = [0; 36];
         hasher.finalize_xof().fill(&mut bytes);
         let (key, id) = bytes.split_at(32);
-        Self { key: key.try_into().unwrap(), id: id.try_into().unwrap(), nonces: [[0; 16]; 2] }
+        Self {
+            key: key.try_into().unwrap(),
+            id: id.try_into().unwrap(),
+            nonces: [[0; 16]; 2],
+            transport: None,
+        }
     }
 
     /// Of two nodes that were launched together, in their first incarnation.
@@ -109,11 +120,31 @@ impl Session {
         Self { nonces: [said, answered], ..Self::of(&words) }
     }
 
+    /// The header once both ends have the session: form 6 after a key exchange, and form 3 before.
+    pub(crate) fn header(&self, sender: u32, counter: u64) -> Vec<u8> {
+        let (form, key_id) = self.transport.as_ref().map_or((3, &[][..]), |it| (6, &it.id));
+        let (sender, counter) = (varint(sender.into()), varint(counter));
+        [&hex("67c5 02")[..], &[form], &sender, &self.id, key_id, &counter].concat()
+    }
+
+    /// Tags or encrypts any bytes behind a header from [`Session::header`].
+    pub(crate) fn sealed(&self, header: &[u8], frames: &[u8]) -> Vec<u8> {
+        let Some(transport) = &self.transport else {
+            return tagged(&self.key, [header, frames].concat());
+        };
+        let counter = *header.last().unwrap();
+        assert_eq!(header.len(), 12, "sender and counter take one byte each");
+        [header, &transport.encrypt(counter.into(), frames)].concat()
+    }
+
     /// Frames, once both ends have the session.
     pub(crate) fn datagram(&self, sender: u32, counter: u64, frames: &[u8]) -> Vec<u8> {
-        let header =
-            [&hex("67c5 02 03")[..], &varint(sender.into()), &self.id, &varint(counter)].concat();
-        tagged(&self.key, [&header, frames].concat())
+        self.sealed(&self.header(sender, counter), frames)
+    }
+
+    /// The same in clear text, even after a key exchange.
+    pub(crate) fn clear_datagram(&self, sender: u32, counter: u64, frames: &[u8]) -> Vec<u8> {
+        Self { transport: None, ..self.clone() }.datagram(sender, counter, frames)
     }
 
     /// Frames, while the other end may not have the session.
@@ -124,10 +155,14 @@ impl Session {
     }
 
     /// The frames of a datagram, which must be in order.
-    pub(crate) fn opened<'a>(&self, sender: u32, counter: u64, bytes: &'a [u8]) -> &'a [u8] {
-        let header = self.datagram(sender, counter, &[]).len() - 16;
+    pub(crate) fn opened(&self, sender: u32, counter: u64, bytes: &[u8]) -> Vec<u8> {
+        if let Some(transport) = self.transport.as_ref().filter(|_| bytes[3] == 6) {
+            let message = bytes.strip_prefix(&self.header(sender, counter)[..]).unwrap();
+            return transport.decrypt(counter, message);
+        }
+        let header = self.clear_datagram(sender, counter, &[]).len() - 16;
         let frames = &bytes[header..bytes.len() - 16];
-        assert_eq!(self.datagram(sender, counter, frames), bytes);
-        frames
+        assert_eq!(self.clear_datagram(sender, counter, frames), bytes);
+        frames.to_vec()
     }
 }

@@ -119,35 +119,39 @@ fn an_opening_counts_once_from_one_place_within_some_seconds() {
 
 #[test]
 fn a_datagram_counts_once() {
-    let mut bench = Bench::new().joined();
-    let rumor = bench.datagram(8, &[RUMOR]);
-    let probe = bench.datagram(8, &[PROBE]);
-    // Out of order is no matter.
-    assert_eq!(bench.feed_bytes(8, &probe), [(addr(8), hex(ANSWER))]);
-    assert_eq!(bench.feed_bytes(8, &rumor)[0], (addr(10), hex(RELAYED)));
-    for bytes in [&rumor, &probe] {
-        assert_eq!(bench.feed_bytes(8, bytes), []);
+    for mode in MODES {
+        let mut bench = Bench::new().secured(mode).joined();
+        let rumor = bench.datagram(8, &[RUMOR]);
+        let probe = bench.datagram(8, &[PROBE]);
+        // Out of order is no matter.
+        assert_eq!(bench.feed_bytes(8, &probe), [(addr(8), hex(ANSWER))]);
+        assert_eq!(bench.feed_bytes(8, &rumor)[0], (addr(10), hex(RELAYED)));
+        for bytes in [&rumor, &probe] {
+            assert_eq!(bench.feed_bytes(8, bytes), []);
+        }
+        assert_eq!(count(&bench, "dropped_replayed"), 2);
     }
-    assert_eq!(count(&bench, "dropped_replayed"), 2);
 }
 
 /// It was the answer to a request, of which 27 bytes drew megabytes to any address.
 #[test]
 fn a_request_from_another_address_draws_a_hello_and_nothing_else() {
-    let mut bench = Bench::new().joined();
-    bench.feed(8, RUMOR);
-    let want = bench.datagram(10, &["03 01 08 01 01 00"]);
-    let sent = bench.feed_bytes(66, &want);
-    let [(to, bytes)] = &sent[..] else { panic!("{sent:?}") };
-    assert_eq!(*to, addr(66));
-    said_hello(bytes, (10, 1));
-    assert!(bytes.len() <= 2 * want.len());
-    assert_eq!(bench.feed_bytes(66, &want), [], "one hello in a while");
-    assert_eq!(count(&bench, "dropped_elsewhere"), 2);
-    // The original still counts, and goes where it should.
-    assert_eq!(bench.feed_bytes(10, &want), [(addr(10), hex(REPAIRED))]);
-    assert_eq!(bench.feed_bytes(66, &want), []);
-    assert_eq!(count(&bench, "dropped_replayed"), 1);
+    for mode in MODES {
+        let mut bench = Bench::new().secured(mode).joined();
+        bench.feed(8, RUMOR);
+        let want = bench.datagram(10, &["03 01 08 01 01 00"]);
+        let sent = bench.feed_bytes(66, &want);
+        let [(to, bytes)] = &sent[..] else { panic!("{sent:?}") };
+        assert_eq!(*to, addr(66));
+        said_hello(bytes, (10, 1));
+        assert!(bytes.len() <= 2 * want.len());
+        assert_eq!(bench.feed_bytes(66, &want), [], "one hello in a while");
+        assert_eq!(count(&bench, "dropped_elsewhere"), 2);
+        // The original still counts, and goes where it should.
+        assert_eq!(bench.feed_bytes(10, &want), [(addr(10), hex(REPAIRED))]);
+        assert_eq!(bench.feed_bytes(66, &want), []);
+        assert_eq!(count(&bench, "dropped_replayed"), 1);
+    }
 }
 
 #[test]
@@ -307,8 +311,9 @@ proptest! {
     #[test]
     fn an_unproven_address_gets_at_most_three_times_what_it_sent(
         steps in prop::collection::vec((any::<prop::sample::Index>(), 66u32..68, 0u64..300), 1..60),
+        mode in prop::sample::select(&MODES),
     ) {
-        let mut bench = Bench::new().joined();
+        let mut bench = Bench::new().secured(mode).joined();
         bench.feed(8, RUMOR);
         let mut recorded = vec![
             hello((8, 1), (9, 0), [1; 16]),
@@ -316,6 +321,8 @@ proptest! {
             bench.datagram(8, &[PROBE]),
             bench.datagram(10, &["03 01 08 01 01 00"]),
             bench.datagram(8, &[LEAVE]),
+            // If it is encrypted, this is the shortest valid datagram.
+            bench.datagram(8, &[]),
         ];
         let sent = bench.feed_bytes(11, &recorded[1].clone());
         let session = welcomed(&sent[0].1, (9, 1), (11, 1), [2; 16]);

@@ -68,6 +68,21 @@ fn datagrams_with_another_tag_are_refused() {
 }
 
 #[test]
+fn an_encrypted_datagram_with_any_bit_changed_is_refused() {
+    let mut bench = Bench::new().secured(Encryption::Required).joined();
+    let good = bench.datagram(8, &[RUMOR]);
+    for (at, bit) in (0..good.len()).flat_map(|at| (0..8).map(move |bit| (at, bit))) {
+        let mut flipped = good.clone();
+        flipped[at] ^= 1 << bit;
+        // The header takes 12 bytes, and has counters of its own.
+        assert!(counter_for(&mut bench, &flipped) == "dropped_tag" || at < 12);
+    }
+    let tagged = hand::tagged(&Session::launched(8, 9).key, good[..good.len() - 16].to_vec());
+    assert_eq!(counter_for(&mut bench, &tagged), "dropped_tag");
+    assert_eq!(bench.feed_bytes(8, &good)[0], (addr(10), hex(RELAYED)));
+}
+
+#[test]
 fn datagrams_of_other_sessions_are_refused() {
     let good = next(&[RUMOR]);
     for at in 5..9 {
@@ -92,7 +107,8 @@ fn headers_that_break_the_format_are_refused() {
     let (nonce, padding) = ("77".repeat(16), "00".repeat(154));
     let identity = format!("67c5 02 05 08 01 {nonce} 0102030405060708 08 01 00 00 00");
     for (why, header) in [
-        ("a form that does not exist", "67c5 02 06 08 00000000 01 09"),
+        ("a form that does not exist", "67c5 02 07 08 00000000 01 09"),
+        ("an encrypted datagram without a counter", "67c5 02 06 08 00000000 abcd"),
         ("a session of node 0", "67c5 02 03 00 00000000 01 09"),
         ("a session without frames", "67c5 02 03 08 00000000 01"),
         ("a session that breaks off", "67c5 02 03 08 000000"),
@@ -179,10 +195,13 @@ fn frames_that_break_the_format_are_refused() {
         ("a round after the last", &HALF.replace("1e 03", "1e 1f")),
         ("an aggregation of node 0", &HALF.replace("14 08", "14 00")),
     ] {
-        let counter = counter_for(&mut Bench::new().joined(), &next(&[frames]));
-        assert_eq!(counter, "dropped_malformed", "{why}");
-        // One bad frame spoils the datagram: the good one before it is refused with it.
-        let counter = counter_for(&mut Bench::new().joined(), &next(&[RUMOR, frames]));
-        assert_eq!(counter, "dropped_malformed", "{why}, after a good frame");
+        for mode in MODES {
+            let mut bench = Bench::new().secured(mode).joined();
+            // One bad frame spoils the datagram: the good one before it is refused with it.
+            for frames in [&[frames][..], &[RUMOR, frames]] {
+                let bytes = bench.datagram(8, frames);
+                assert_eq!(counter_for(&mut bench, &bytes), "dropped_malformed", "{why}, {mode:?}");
+            }
+        }
     }
 }

@@ -7,9 +7,10 @@ use super::*;
 const ANSWER_BYTES_MAX: usize = (64 << 10) + UDP_PAYLOAD_BYTES_MAX + 32_768;
 
 /// A node that has something to lose: joined, with messages of its own and of others.
-fn busy() -> Bench {
-    let mut bench =
-        Bench::with(|config| config.limits_mut().packed_datagram_bytes_max = 8_192).joined();
+fn busy(mode: Encryption) -> Bench {
+    let mut bench = Bench::with(|config| config.limits_mut().packed_datagram_bytes_max = 8_192)
+        .secured(mode)
+        .joined();
     bench.feed(8, RUMOR);
     for _ in 0..5 {
         bench.node.send(at(0), &[b'x'; 30_000], 2).unwrap();
@@ -52,10 +53,20 @@ fn session_key() -> [u8; 32] {
     Session::launched(8, 9).key
 }
 
+/// Seals changed bytes of node 8 as its session would, or tags them if their `header` has changed.
+fn resealed(bench: &Bench, header: &[u8], bytes: Vec<u8>) -> Vec<u8> {
+    match bytes.strip_prefix(header) {
+        Some(frames) => bench.sessions[&8].0.sealed(header, frames),
+        None => hand::tagged(&session_key(), bytes),
+    }
+}
+
 proptest! {
     #[test]
-    fn a_changed_datagram_without_a_new_tag_is_refused(frames in frames(), changes in changes()) {
-        let mut bench = Bench::new().joined();
+    fn a_changed_datagram_without_a_new_tag_is_refused(
+        frames in frames(), changes in changes(), mode in prop::sample::select(&MODES),
+    ) {
+        let mut bench = Bench::new().secured(mode).joined();
         let good = bench.datagram(8, &frames);
         let bad = changes.into_iter().fold(good.clone(), |bytes, change| {
             if bytes.is_empty() { bytes } else { changed(bytes, change) }
@@ -69,16 +80,17 @@ proptest! {
     #[test]
     fn changed_datagrams_with_valid_tags_keep_a_node_within_its_limits(
         datagrams in prop::collection::vec((frames(), changes(), any::<bool>()), 1..12),
+        mode in prop::sample::select(&MODES),
     ) {
-        let mut bench = busy();
+        let mut bench = busy(mode);
         for (frames, changes, in_header) in datagrams {
-            let good = bench.datagram(8, &frames);
-            // The header takes ten bytes.
-            let (kept, body) = good[..good.len() - 16].split_at(if in_header { 3 } else { 10 });
+            let (header, frames) = bench.unsealed(8, &frames);
+            let good = [&header[..], &frames].concat();
+            let (kept, body) = good.split_at(if in_header { 3 } else { header.len() });
             let body = changes.into_iter().fold(body.to_vec(), |bytes, change| {
                 if bytes.is_empty() { bytes } else { changed(bytes, change) }
             });
-            let bad = hand::tagged(&session_key(), [kept, &body].concat());
+            let bad = resealed(&bench, &header, [kept, &body].concat());
             survives(&mut bench, &bad);
         }
         bench.pass(3_000);
@@ -88,30 +100,38 @@ proptest! {
     }
 
     #[test]
-    fn rubbish_with_a_tag_does_no_harm(body in prop::collection::vec(any::<u8>(), 0..400)) {
-        let mut bench = busy();
-        let good = bench.datagram(8, &[RUMOR]);
-        survives(&mut bench, &hand::tagged(&session_key(), [&good[..10], &body].concat()));
+    fn rubbish_with_a_tag_does_no_harm(
+        body in prop::collection::vec(any::<u8>(), 0..400), mode in prop::sample::select(&MODES),
+    ) {
+        let mut bench = busy(mode);
+        let (header, _) = bench.unsealed(8, &[]);
+        let bad = resealed(&bench, &header, [&header[..], &body].concat());
+        survives(&mut bench, &bad);
         for key in [session_key(), key().0] {
-            survives(&mut bench, &hand::tagged(&key, [&good[..3], &body].concat()));
+            survives(&mut bench, &hand::tagged(&key, [&header[..3], &body].concat()));
         }
     }
 }
 
 #[test]
 fn every_truncation_is_refused_or_harmless() {
-    for frame in ALL {
-        let length = Bench::new().joined().datagram(8, &[frame]).len();
-        for end in 0..length {
-            let mut bench = Bench::new().joined();
-            let good = bench.datagram(8, &[frame]);
-            let before = bench.state();
-            assert_eq!(bench.feed_bytes(8, &good[..end]), []);
-            assert_eq!(bench.state(), before, "{frame}, {end} bytes");
-            if end > 3 {
-                let mut bench = busy();
-                let good = bench.datagram(8, &[frame]);
-                survives(&mut bench, &hand::tagged(&session_key(), good[..end].to_vec()));
+    for mode in MODES {
+        for frame in ALL {
+            let (mut bench, mut target) = (Bench::new().secured(mode).joined(), busy(mode));
+            let (good, before) = (bench.datagram(8, &[frame]), bench.state());
+            for end in 0..good.len() {
+                assert_eq!(bench.feed_bytes(8, &good[..end]), []);
+                assert_eq!(bench.state(), before, "{frame}, {end} bytes");
+                if end > 3 {
+                    // Key exchanges would make a fresh node for each length too slow.
+                    if mode == Encryption::Off {
+                        target = busy(mode);
+                    }
+                    let (header, frames) = target.unsealed(8, &[frame]);
+                    let cut = [&header[..], &frames, &[0; TAG_BYTES]].concat()[..end].to_vec();
+                    let bad = resealed(&target, &header, cut);
+                    survives(&mut target, &bad);
+                }
             }
         }
     }
@@ -119,7 +139,7 @@ fn every_truncation_is_refused_or_harmless() {
 
 #[test]
 fn a_request_for_everything_is_answered_in_portions() {
-    let mut bench = busy();
+    let mut bench = busy(Encryption::Off);
     // Without chunks, node 10 gets the five messages of 30,000 bytes whole.
     bench.feed(10, "17 00 01 01");
     let (mut frames, mut portions) = (String::from("03 01 09 01 01 fc00ffff00"), Vec::new());

@@ -1,0 +1,68 @@
+//! The dissector's output for key exchanges and encrypted datagrams.
+
+use gossip_protocol::{Encryption, Security};
+use gossip_sim::simulator::{Options, Simulation};
+use gossip_sim::topology::{self, Kind};
+
+use super::chunks::extension;
+use super::examples::{bytes, datagram};
+use super::tshark::{Pcap, Tshark};
+use crate::harness::Lab;
+
+/// Its frames would be malformed if they were read as clear text.
+fn encrypted(length: usize) -> Vec<u8> {
+    bytes(&format!("67c5 02 06 09 01020304 abcd 07 {}", "ff".repeat(length + 16)))
+}
+
+#[test]
+fn headers_and_steps_are_shown_and_can_be_filtered_on() {
+    let lab = Lab::new();
+    let message = format!("{} {}", "11".repeat(32), "22".repeat(16));
+    let step = |kind, flags| datagram(&extension(kind, &format!("{message} {flags}")));
+    let cases = [
+        (step(11, "01"), "starts a key exchange, and requires encryption"),
+        (step(11, "fe 00"), "starts a key exchange"),
+        (step(12, ""), "answers a key exchange"),
+        (encrypted(0), "confirms a key exchange"),
+        (encrypted(30), "sends 30 encrypted bytes"),
+        (step(11, ""), "sends extension 11, which is skipped: it breaks off at byte 63"),
+    ];
+    let tshark = Pcap::of(cases.iter().map(|(bytes, _)| bytes)).into_tshark(lab.directory());
+    assert_eq!(tshark.info(), cases.map(|(_, says)| format!("node 9 {says}")));
+    let matching = |filter: &str| tshark.fields(filter, &["frame.number"]).concat().join(" ");
+    let header = "gossip.session == 01:02:03:04 && gossip.key_id == ab:cd && gossip.counter == 7";
+    assert_eq!(matching(&format!("gossip.form == 6 && {header}")), "4 5");
+    assert_eq!(matching("len(gossip.encrypted) == 30 || gossip.malformed"), "5");
+    assert_eq!(matching("gossip.key_initiation.required == 1"), "1");
+    assert_eq!(matching("gossip.key_response.ephemeral[0] == 11"), "3");
+}
+
+#[test]
+fn nothing_that_encrypting_nodes_send_is_malformed_or_skipped() {
+    let lab = Lab::new();
+    let graph = topology::build(Kind::Circular, 4, 1).unwrap().0;
+    let (mut simulation, mut security) =
+        (Simulation::waiting(Options::new(&graph, 1)), Security::default());
+    security.encryption = Encryption::Required;
+    simulation.capture();
+    for node in 1..=4 {
+        simulation.set_security(node, &security).unwrap();
+        simulation.start(node);
+    }
+    simulation.send(1, "banana", 1).unwrap();
+    simulation.run_for(std::time::Duration::from_secs(20)).unwrap();
+    let file = lab.directory().join("encrypted.pcapng");
+    std::fs::write(&file, simulation.take_captured()).unwrap();
+    let fields = [
+        "gossip.encrypted",
+        "gossip.key_initiation",
+        "gossip.key_response",
+        "gossip.malformed",
+        "gossip.extension.skipped",
+        "gossip.rumor",
+    ];
+    let rows = Tshark::new(lab.directory(), &file).fields("gossip", &fields);
+    assert_eq!(rows.len() as u64, simulation.traffic().datagrams);
+    let is_seen = std::array::from_fn(|column| rows.iter().any(|row| !row[column].is_empty()));
+    assert_eq!(is_seen, [true, true, true, false, false, false]);
+}

@@ -1,0 +1,132 @@
+//! The key exchange, encrypted datagrams and cluster labels, against plain snow.
+
+use gossip_protocol::Security;
+
+use super::noise::{Handshake, documented};
+use super::*;
+
+const INITIATION: &str = "17 0b 31";
+const RESPONSE: &str = "17 0c 30";
+
+impl Bench {
+    /// Sets the encryption of a node that has not run. Unless it is off, both neighbours initiate a
+    /// key exchange, which their next datagram confirms.
+    pub(super) fn secured(mut self, encryption: Encryption) -> Self {
+        if encryption != Encryption::Off {
+            self.secure(encryption, None);
+            [8, 10].into_iter().for_each(|node| self.initiate(node));
+        }
+        self
+    }
+
+    fn secure(&mut self, encryption: Encryption, label: Option<&str>) {
+        let mut security = Security::default();
+        (security.encryption, security.label) = (encryption, label.map(String::from));
+        self.node.secure(&security, [1; 32]).unwrap();
+    }
+
+    fn initiate(&mut self, node: u32) {
+        let mut handshake = Handshake::new(&self.sessions[&node].0.key, true);
+        let initiation = [&hex(documented(INITIATION))[..], &handshake.write(), &[1]].concat();
+        let sent = self.feed_clear(node, &initiation);
+        let [(_, response)] = &sent[..] else { panic!("{sent:?}") };
+        handshake.read(response.strip_prefix(&hex(documented(RESPONSE))[..]).unwrap());
+        self.use_keys(node, handshake);
+    }
+
+    fn use_keys(&mut self, node: u32, handshake: Handshake) {
+        self.sessions.get_mut(&node).unwrap().0.transport = Some(Arc::new(handshake.finish()));
+    }
+
+    fn feed_clear(&mut self, from: u32, frames: &[u8]) -> Vec<Sent> {
+        let (session, sent, _) = self.sessions.get_mut(&from).unwrap();
+        *sent += 1;
+        let bytes = session.clear_datagram(from, *sent - 1, frames);
+        self.feed_bytes(from, &bytes)
+    }
+
+    fn forms_sent(&self) -> Vec<u8> {
+        self.out.datagrams().map(|(_, bytes)| bytes[3]).collect()
+    }
+}
+
+#[test]
+fn a_node_responds_to_snow_and_relays_with_the_keys_of_each_link() {
+    let mut bench = Bench::new().secured(Encryption::Required).joined();
+    assert_eq!(bench.feed(8, RUMOR)[0], (addr(10), hex(RELAYED)));
+    assert!(bench.forms_sent().iter().all(|form| *form == 6));
+    assert_eq!(bench.node.security_status().key_exchanges, 2);
+}
+
+#[test]
+fn a_node_initiates_with_snow_and_confirms_the_keys() {
+    for (encryption, flags) in [(Encryption::Transitional, 0), (Encryption::Required, 1)] {
+        let mut bench = Bench::new();
+        bench.secure(encryption, None);
+        let (_, initiation) = bench.feed(8, PROBE).pop().unwrap();
+        let body = initiation.strip_prefix(&hex(INITIATION)[..]).unwrap();
+        assert_eq!(body[48..], [flags]);
+        let mut handshake = Handshake::new(&bench.sessions[&8].0.key, false);
+        handshake.read(&body[..48]);
+        let response = [&hex(RESPONSE)[..], &handshake.write()].concat();
+        bench.use_keys(8, handshake);
+        assert_eq!(bench.feed_clear(8, &response), [(addr(8), Vec::new())]);
+        assert_eq!(bench.feed(8, PROBE), [(addr(8), hex(ANSWER))]);
+        assert_eq!(bench.forms_sent(), [6]);
+    }
+}
+
+#[test]
+fn a_node_rekeys_after_two_minutes_and_the_old_keys_still_decrypt() {
+    let mut bench = Bench::new().secured(Encryption::Required).joined();
+    bench.now = 120_000;
+    let sent = bench.feed(8, PROBE);
+    let body = sent.iter().find_map(|(_, frames)| frames.strip_prefix(&hex(INITIATION)[..]));
+    let mut handshake = Handshake::new(&bench.sessions[&8].0.key, false);
+    handshake.read(&body.unwrap()[..48]);
+    let response = [&hex(RESPONSE)[..], &handshake.write()].concat();
+    let old = bench.datagram(8, &[PROBE]);
+    bench.use_keys(8, handshake);
+    bench.feed_clear(8, &response);
+    assert_eq!(bench.feed_bytes(8, &old), [(addr(8), hex(ANSWER))]);
+    assert_ne!(bench.out.datagrams().next().unwrap().1[9..11], old[9..11]);
+}
+
+#[test]
+fn clear_frames_with_a_valid_tag_are_refused_only_if_encryption_is_required() {
+    for (encryption, answers) in [(Encryption::Transitional, 1), (Encryption::Required, 0)] {
+        let mut bench = Bench::new().secured(encryption).joined();
+        assert_eq!(bench.feed_clear(8, &hex(PROBE)).len(), answers);
+        assert_eq!(bench.node.security_status().dropped_clear, 1 - answers as u64);
+    }
+}
+
+/// The header is not part of the Noise message, so it must have only one encoding.
+#[test]
+fn an_encrypted_header_with_a_longer_number_is_refused() {
+    let mut bench = Bench::new().secured(Encryption::Required).joined();
+    let good = bench.datagram(8, &[PROBE]);
+    for at in [4, 11] {
+        let longer = [&good[..at], &[0xfb, good[at], 0], &good[at + 1..]].concat();
+        assert_eq!(bench.feed_bytes(8, &longer), []);
+    }
+    assert_eq!(bench.feed_bytes(8, &good), [(addr(8), hex(ANSWER))]);
+}
+
+#[test]
+fn a_label_replaces_the_network_key_with_a_derived_one() {
+    let mut bench = Bench::new();
+    bench.secure(Encryption::Off, Some("blue"));
+    let unlabelled = hand::hello((11, 1), (9, 0), [0x77; 16]);
+    assert_eq!(bench.feed_bytes(11, &unlabelled), []);
+    let context = documented("gossip-network 2026 cluster label v1");
+    let derived = blake3::derive_key(context, &[&key().0[..], b"blue"].concat());
+    let hello = hand::tagged(&derived, unlabelled[..unlabelled.len() - TAG_BYTES].to_vec());
+    assert_eq!(bench.feed_bytes(11, &hello).len(), 1);
+}
+
+#[test]
+fn a_fingerprint_is_derived_as_documented() {
+    let hash = blake3::derive_key(documented("gossip-network 2026 key fingerprint v1"), &key().0);
+    assert_eq!(hex(&key().fingerprint()), hash[..8]);
+}

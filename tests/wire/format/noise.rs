@@ -1,0 +1,99 @@
+//! The other end of a key exchange: plain snow, set up from the document alone.
+
+use gossip_protocol::testing::snow::params::{CipherChoice, DHChoice, HashChoice};
+use gossip_protocol::testing::snow::resolvers::{
+    CryptoResolver, DefaultResolver, FallbackResolver,
+};
+use gossip_protocol::testing::snow::types::{Cipher, Dh, Hash, Random};
+use gossip_protocol::testing::snow::{Builder, Error, HandshakeState, StatelessTransportState};
+
+use super::examples_shown;
+
+/// A string that the document must show.
+pub(super) fn documented(text: &str) -> &str {
+    assert!(examples_shown::has(text), "docs/wire-format.md does not show {text}");
+    text
+}
+
+/// One end of a key exchange.
+pub(super) struct Handshake(HandshakeState);
+
+/// The result of a key exchange.
+#[derive(Debug)]
+pub(super) struct Transport {
+    pub(super) id: [u8; 2],
+    state: StatelessTransportState,
+}
+
+impl Handshake {
+    pub(super) fn new(session_key: &[u8; 32], is_initiator: bool) -> Self {
+        let psk = blake3::derive_key(documented("gossip-network 2026 noise psk v1"), session_key);
+        let pattern = documented("Noise_NNpsk0_25519_ChaChaPoly_BLAKE2s").parse().unwrap();
+        let resolver = FallbackResolver::new(Box::new(DefaultResolver), Box::new(FixedRandom));
+        let builder = Builder::with_resolver(pattern, Box::new(resolver));
+        let prologue = documented("gossip-network 2026 key exchange v1").as_bytes();
+        let builder = builder.prologue(prologue).unwrap().psk(0, &psk).unwrap();
+        Self(
+            if is_initiator { builder.build_initiator() } else { builder.build_responder() }
+                .unwrap(),
+        )
+    }
+
+    pub(super) fn write(&mut self) -> [u8; 48] {
+        let mut message = [0; 48];
+        assert_eq!(self.0.write_message(&[], &mut message), Ok(48));
+        message
+    }
+
+    pub(super) fn read(&mut self, message: &[u8]) {
+        assert_eq!(self.0.read_message(message, &mut []), Ok(0));
+    }
+
+    pub(super) fn finish(self) -> Transport {
+        let id = *self.0.get_handshake_hash().first_chunk().unwrap();
+        Transport { id, state: self.0.into_stateless_transport_mode().unwrap() }
+    }
+}
+
+impl Transport {
+    /// Returns the encrypted frames and the tag.
+    pub(super) fn encrypt(&self, counter: u64, frames: &[u8]) -> Vec<u8> {
+        let mut message = vec![0; frames.len() + 16];
+        self.state.write_message(counter, frames, &mut message).unwrap();
+        message
+    }
+
+    pub(super) fn decrypt(&self, counter: u64, message: &[u8]) -> Vec<u8> {
+        let mut frames = vec![0; message.len() - 16];
+        self.state.read_message(counter, message, &mut frames).unwrap();
+        frames
+    }
+}
+
+/// Supplies only randomness, which snow is built without.
+struct FixedRandom;
+
+impl Random for FixedRandom {
+    fn try_fill_bytes(&mut self, to: &mut [u8]) -> Result<(), Error> {
+        to.fill(0x42);
+        Ok(())
+    }
+}
+
+impl CryptoResolver for FixedRandom {
+    fn resolve_rng(&self) -> Option<Box<dyn Random>> {
+        Some(Box::new(Self))
+    }
+
+    fn resolve_dh(&self, _: &DHChoice) -> Option<Box<dyn Dh>> {
+        None
+    }
+
+    fn resolve_hash(&self, _: &HashChoice) -> Option<Box<dyn Hash>> {
+        None
+    }
+
+    fn resolve_cipher(&self, _: &CipherChoice) -> Option<Box<dyn Cipher>> {
+        None
+    }
+}
