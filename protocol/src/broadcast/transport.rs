@@ -40,6 +40,8 @@ const LIGHT_PERIOD: Duration = Duration::from_millis(500);
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 /// A channel to a peer that is no neighbour is dropped after this much silence.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
+/// Bounds how long messages wait for a capability probe after a long outage.
+const PROBE_BACKOFF_MAX: Duration = Duration::from_secs(30);
 /// Beyond this many queued copies for one peer, only its first copy of a message is queued.
 const QUEUED_REPEATS_MAX: usize = 65_536;
 
@@ -300,7 +302,7 @@ impl Channel {
         let Some((since, next)) = &mut self.probing else { return };
         if *next <= fx.now {
             let timeout = links.answer_timeout(self.node, &fx.config.timing);
-            *next = fx.now + timeout.max(fx.now.since(*since) / 4);
+            *next = fx.now + timeout.max((fx.now.since(*since) / 4).min(PROBE_BACKOFF_MAX));
             fx.send(self.node, &fx.capability_probe());
         }
         timer.at(*next);

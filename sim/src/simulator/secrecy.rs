@@ -86,6 +86,8 @@ pub(super) fn check_refused(node: &Node, bytes: &[u8]) -> Result<(), String> {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
     use crate::simulator::{Options, Simulation};
     use crate::topology::{self, Kind};
@@ -100,16 +102,18 @@ mod tests {
         assert_eq!([send(1, 0), send(1, 1), send(2, 0), send(1, 0)], [true, true, true, false]);
     }
 
-    /// The checker is told that a node requires encryption, which in fact has it off.
+    /// The checks of a node that requires encryption, applied to one that has it off.
     #[test]
     fn sending_or_accepting_clear_text_is_a_violation() {
-        for (requiring, what) in [(1, "sent clear text"), (2, "accepted clear text")] {
-            let graph = topology::build(Kind::Line, 2, 1).unwrap().0;
-            let mut simulation = Simulation::new(Options::new(&graph, 1));
-            simulation.checker.on_start(NodeId(requiring), Encryption::Required);
-            simulation.send(1, "banana", 1).unwrap();
-            let violation = simulation.run_for(std::time::Duration::from_secs(1)).unwrap_err();
-            assert!(violation.what.starts_with(what), "{violation}");
-        }
+        let graph = topology::build(Kind::Line, 2, 1).unwrap().0;
+        let mut simulation = Simulation::new(Options::new(&graph, 1));
+        simulation.listen();
+        simulation.run_for(Duration::from_secs(1)).unwrap();
+        let (_, to, bytes) = simulation.recorded().pop().unwrap();
+        assert!(check_refused(simulation.node(to + 1).unwrap(), &bytes).is_err());
+
+        simulation.checker.on_start(NodeId(1), Encryption::Required);
+        let violation = simulation.run_for(Duration::from_secs(3)).unwrap_err();
+        assert!(violation.what.starts_with("sent clear text"), "{violation}");
     }
 }

@@ -8,6 +8,8 @@ use snow::{Builder, Error, HandshakeState};
 use x25519_dalek::{PublicKey, StaticSecret};
 use zeroize::Zeroizing;
 
+#[cfg(test)]
+pub(crate) use self::tests::OPERATIONS;
 use crate::config::{Key, Wiped};
 use crate::datagram::header::{KeyId, TAG_BYTES};
 
@@ -17,17 +19,6 @@ const PROLOGUE: &[u8] = b"gossip-network 2026 key exchange v1";
 
 /// Either message of the handshake: an ephemeral public key, and the tag of an empty payload.
 pub(crate) type Message = [u8; 48];
-
-#[cfg(test)]
-thread_local! {
-    /// The number of scalar multiplications on this thread.
-    pub(crate) static OPERATIONS: std::cell::Cell<u64> = const { std::cell::Cell::new(0) };
-}
-
-fn count_operation() {
-    #[cfg(test)]
-    OPERATIONS.set(OPERATIONS.get() + 1);
-}
 
 /// A handshake that waits for its response.
 pub(crate) struct Initiator(Box<HandshakeState>);
@@ -169,7 +160,8 @@ impl Dh for X25519 {
     fn set(&mut self, secret: &[u8]) {
         if let Some(secret) = secret.first_chunk::<32>() {
             self.secret = (*secret).into();
-            count_operation();
+            #[cfg(test)]
+            OPERATIONS.set(OPERATIONS.get() + 1);
             self.public = (&self.secret).into();
         }
     }
@@ -191,11 +183,40 @@ impl Dh for X25519 {
 
     fn dh(&self, public: &[u8], out: &mut [u8]) -> Result<(), Error> {
         let public = PublicKey::from(*public.first_chunk::<32>().ok_or(Error::Dh)?);
-        count_operation();
+        #[cfg(test)]
+        OPERATIONS.set(OPERATIONS.get() + 1);
         let shared = self.secret.diffie_hellman(&public);
         // A point of low order would give a result that anyone knows.
         let out = out.first_chunk_mut().filter(|_| shared.was_contributory()).ok_or(Error::Dh)?;
         *out = *shared.as_bytes();
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    thread_local! {
+        /// The number of scalar multiplications on this thread.
+        pub(crate) static OPERATIONS: std::cell::Cell<u64> = const { std::cell::Cell::new(0) };
+    }
+
+    #[test]
+    fn a_wrong_response_leaves_the_handshake_usable() {
+        let key = |byte| Wiped(Key([byte; 32]));
+        let (mut initiator, first) = Initiator::new(&key(1), key(2)).unwrap();
+        assert!(respond(&key(9), key(3), &first).is_none(), "another pre-shared key");
+        let (theirs, response) = respond(&key(1), key(3), &first).unwrap();
+        for at in [0, 47] {
+            let mut wrong = response;
+            wrong[at] ^= 1;
+            assert!(initiator.finish(&wrong).is_none());
+        }
+        assert!(initiator.finish(&[0; 48]).is_none(), "a point of low order");
+        let (ours, mut frames) = (initiator.finish(&response).unwrap(), *b"banana");
+        let tag = ours.encrypt(7, &mut frames);
+        assert!(!ours.decrypt(7, &mut frames.clone(), &tag), "each direction has its own key");
+        assert!(theirs.decrypt(7, &mut frames, &tag) && frames == *b"banana");
     }
 }

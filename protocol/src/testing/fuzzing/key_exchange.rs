@@ -255,9 +255,18 @@ fn mutate(dice: &mut Dice<'_>, bytes: &mut Vec<u8>) {
 #[cfg(test)]
 mod tests {
     use rand::rngs::Xoshiro256PlusPlus;
-    use rand::{Rng, SeedableRng};
+    use rand::{Rng, RngExt, SeedableRng};
 
     use super::*;
+
+    /// A message waited for a capability probe whose backoff had grown without limit.
+    #[test]
+    fn a_link_recovers_after_a_long_outage() {
+        let mut rng = Xoshiro256PlusPlus::seed_from_u64(997);
+        let mut data = vec![0; rng.random_range(0..2_000)];
+        rng.fill_bytes(&mut data);
+        run(&data);
+    }
 
     #[test]
     fn random_input_reaches_rekeying() {
