@@ -62,7 +62,9 @@ impl Runtime {
             cluster.config.key = *keys.first();
         }
         if let Some(before) = self.secured.keys.as_ref().filter(|before| **before != keys) {
-            tracing::info!(fingerprints = ?keys, "changed the keys; the first is in use");
+            let fingerprints: Vec<_> =
+                keys.iter().map(|key| key.fingerprint().to_string()).collect();
+            tracing::info!(fingerprints = %fingerprints.join(","), "changed the keys; the first is in use");
             if before.first() != keys.first() {
                 self.secured.watchers.retain(|watcher| watcher.send(*keys.first()).is_ok());
             }

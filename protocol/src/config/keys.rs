@@ -100,7 +100,8 @@ impl FromStr for Keys {
 
     fn from_str(text: &str) -> Result<Self, ParseKeysError> {
         // Some editors begin a file with a byte order mark.
-        let lines = text.trim_start_matches('\u{feff}').lines().zip(1..);
+        let text = text.trim_start_matches('\u{feff}');
+        let lines = text.split(if text.contains('\n') { '\n' } else { '\r' }).zip(1..);
         Self::collect(lines.filter_map(|(line, number)| {
             let digits = line.split('#').next().map(str::trim).filter(|it| !it.is_empty())?;
             let key = blake3::Hash::from_hex(digits).map(|hash| Key(hash.into()));
@@ -132,6 +133,13 @@ mod tests {
             (key, format!("{blanks}{digits}{blanks}{comment}\n"))
         });
         prop::collection::vec(line, 0..48)
+    }
+
+    #[test]
+    fn lines_may_end_in_a_carriage_return_alone() {
+        let [old, new] = ["11", "22"].map(|digits| digits.repeat(32));
+        let keys: Keys = format!("# keys\r{old} # old\r{new}\r").parse().unwrap();
+        assert!(keys.iter().eq(&[Key([0x11; 32]), Key([0x22; 32])]));
     }
 
     proptest! {

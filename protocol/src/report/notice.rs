@@ -71,7 +71,7 @@ impl fmt::Display for Notice {
             Self::SilentSeed { addr } => write!(
                 f,
                 "gets no answer from the seed at {addr}; check that it is running version 0.1.1 or \
-                 later with the same key, and that no firewall blocks UDP"
+                 later with the same key and cluster label, and that no firewall blocks UDP"
             ),
             Self::LargeMessagesUnsupported { addr } => write!(
                 f,

@@ -5,8 +5,8 @@ use gossip_protocol::{Encryption, Security};
 #[derive(Debug, clap::Args)]
 #[command(mut_args(with_variables))]
 pub(crate) struct SecurityChoice {
-    /// Encrypt all traffic, and link only with nodes that do; --encrypt=transitional also accepts
-    /// clear text. Also set by GOSSIP_ENCRYPT=true
+    /// Encrypt all traffic; --encrypt=transitional also accepts clear text. Also set by
+    /// GOSSIP_ENCRYPT=true
     #[arg(long, value_name = "MODE", value_parser = mode, num_args = 0..=1, require_equals = true)]
     #[arg(default_missing_value = "required")]
     encrypt: Option<Encryption>,
