@@ -54,7 +54,7 @@ pub(crate) struct Args {
     /// Node number [default: the one in --data-dir, or random and drawn again if it is taken]
     #[arg(value_name = "N", value_parser = args::node)]
     node: Option<NodeId>,
-    /// File that contains the network key, or several during a rotation; reloaded when it changes
+    /// File with one or more network keys; reloaded when it changes
     #[arg(long, value_name = "FILE")]
     key_file: PathBuf,
     /// Seed through which to find the cluster; can be repeated
