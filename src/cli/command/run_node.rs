@@ -36,7 +36,7 @@ Create the key file with `gossip new-key`. The first example is the same on ever
 the seeds. The other commands also work with nodes started this way on this machine. Events go to
 stdout, and the log goes to stderr.
 
-On Ctrl-C, the node hands over the messages that no other node has, and leaves the network. If it
+On Ctrl-C, the node hands over its own unacknowledged messages, and leaves the network. If it
 cannot and has no --data-dir, it names them and exits with 1.
 
 Each option of this command can be set in the environment: GOSSIP_NODE for the number, GOSSIP_JOIN
@@ -84,7 +84,7 @@ pub(crate) struct Args {
     /// How long to wait for a message that no peer offers before reporting a gap [default: 5s]
     #[arg(long, value_name = "TIME", value_parser = time)]
     gap_timeout: Option<Duration>,
-    /// How long a stopping node tries to hand over messages that only it has [default: 8s]
+    /// How long a stopping node tries to hand over its own messages [default: 8s]
     #[arg(long, value_name = "TIME", value_parser = time)]
     handover_timeout: Option<Duration>,
     /// Serve /metrics, /health and /ready over HTTP: PORT on loopback, or IP:PORT
