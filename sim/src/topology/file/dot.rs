@@ -111,7 +111,7 @@ impl Operand {
     }
 
     fn nodes(&self) -> impl Iterator<Item = u32> {
-        (0..self.len()).map(|index| match self {
+        (0..self.len()).map(move |index| match self {
             Self::Node(node) => *node,
             Self::List(nodes) => nodes[index],
             Self::Subgraph(nodes) => nodes[index],
