@@ -305,14 +305,8 @@ fn one_module_knows_each_of_these() {
 #[test]
 fn no_lock_is_held_around_a_node() {
     let locks = ["Mutex", "RwLock", "RefCell", "Condvar"];
-    // The database calls its file backends through `&self`. They cannot name a node.
-    let is_backend = |code: &str| {
-        words(code).any(|word| word == "StorageBackend")
-            && !words(code).any(|word| ["Node", "Runtime"].contains(&word))
-    };
     let found: Vec<String> = code_sources()
         .iter()
-        .filter(|source| !is_backend(&source.code()))
         .filter(|source| words(&source.code()).any(|word| locks.contains(&word)))
         .map(|source| source.path.display().to_string())
         .collect();

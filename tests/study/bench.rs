@@ -154,7 +154,7 @@ fn options(line: &str) -> Result<Options, String> {
 #[test]
 fn options_that_mean_nothing_are_refused() {
     for (line, why) in [
-        ("--only growth", "the parts are latency, throughput"),
+        ("--only growth", "the parts are latency, throughput, encryption, memory"),
         ("--only latency,latenzy/ring", "invalid value 'latenzy/ring'"),
         ("--rounds many", "invalid value 'many'"),
         ("--compare a b c", "unexpected argument 'c'"),

@@ -4,8 +4,9 @@
 //! is closed after an I/O error.
 
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use crossbeam_channel::{Receiver, Sender, bounded};
 use redb::StorageBackend;
 
 use super::error::is_full;
@@ -13,13 +14,17 @@ use super::header;
 
 /// An open, locked database file.
 #[derive(Debug)]
-pub(super) struct Device(Backend);
+pub(super) struct Device {
+    backend: Backend,
+    /// Holds the first operation that ran out of space since the database was opened.
+    shortage: Receiver<Shortage>,
+}
 
 /// Seals each header that redb writes, and records where space ran out.
 #[derive(Debug, Clone)]
 struct Backend {
     file: Arc<dyn StorageBackend>,
-    shortage: Arc<Mutex<Option<Shortage>>>,
+    shortage: Sender<Shortage>,
 }
 
 /// An operation that failed for lack of space.
@@ -31,30 +36,32 @@ enum Shortage {
 
 impl Device {
     pub(super) fn new(file: Arc<dyn StorageBackend>) -> Self {
-        Self(Backend { file, shortage: Arc::default() })
+        let (sender, shortage) = bounded(1);
+        Self { backend: Backend { file, shortage: sender }, shortage }
     }
 
     pub(super) fn file(&self) -> &Arc<dyn StorageBackend> {
-        &self.0.file
+        &self.backend.file
     }
 
     /// Returns the backend for a new database handle. The previous one must have been dropped.
     pub(super) fn backend(&self) -> impl StorageBackend {
-        *self.0.shortage() = None;
-        self.0.clone()
+        let _ = self.shortage.try_recv();
+        self.backend.clone()
     }
 
-    /// Fails if the operation that last ran out of space still does. No stored data changes.
+    /// Fails if the operation that ran out of space still does. No stored data changes.
     pub(super) fn probe(&self) -> io::Result<()> {
-        let shortage = *self.0.shortage();
+        let Ok(shortage) = self.shortage.try_recv() else { return Ok(()) };
+        // It stays until a new database is opened.
+        let _ = self.backend.shortage.try_send(shortage);
         match shortage {
-            None => Ok(()),
-            Some(Shortage::Grow { len }) => self.0.set_len(len),
+            Shortage::Grow { len } => self.backend.set_len(len),
             // The file is sparse, so rewriting a byte allocates its block.
-            Some(Shortage::Write { last_offset }) => {
+            Shortage::Write { last_offset } => {
                 let mut byte = [0];
-                self.0.file.read(last_offset, &mut byte)?;
-                self.0.file.write(last_offset, &byte)
+                self.backend.file.read(last_offset, &mut byte)?;
+                self.backend.file.write(last_offset, &byte)
             }
         }
     }
@@ -63,18 +70,14 @@ impl Device {
 impl Drop for Device {
     fn drop(&mut self) {
         // This only releases the lock, which closing the descriptor does too, if later.
-        let _ = self.0.file.close();
+        let _ = self.backend.file.close();
     }
 }
 
 impl Backend {
-    fn shortage(&self) -> MutexGuard<'_, Option<Shortage>> {
-        self.shortage.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn on_error(&self, error: &io::Error, operation: Shortage) {
         if is_full(error) {
-            *self.shortage() = Some(operation);
+            let _ = self.shortage.try_send(operation);
         }
     }
 }

@@ -4,67 +4,81 @@
 //! writes stay in memory, so a file can be verified and refused without being modified.
 
 use std::io::{self, ErrorKind};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::iter;
+use std::sync::{Arc, OnceLock};
 
 use redb::StorageBackend;
 
 #[derive(Debug)]
 pub(super) struct Overlay {
     file: Arc<dyn StorageBackend>,
-    changes: Mutex<Changes>,
+    file_len: u64,
+    log: Log,
 }
 
+/// A list that grows through a shared reference, which is all that redb gives a backend.
+#[derive(Debug, Default)]
+struct Log(OnceLock<Box<(Change, Log)>>);
+
 #[derive(Debug)]
-struct Changes {
-    len: u64,
-    /// The lowest `len` so far. The file is hidden beyond it, since regrown space reads as zeros.
-    visible_len: u64,
-    /// Offsets and data, oldest first.
-    writes: Vec<(u64, Vec<u8>)>,
+enum Change {
+    Write { offset: u64, data: Vec<u8> },
+    SetLen(u64),
+}
+
+impl Log {
+    fn push(&self, change: Change) {
+        let (mut log, mut entry) = (self, Box::new((change, Self::default())));
+        while let Err(returned) = log.0.set(entry) {
+            (log, entry) = (&log.0.wait().1, returned);
+        }
+    }
+
+    /// Returns the changes, oldest first.
+    fn iter(&self) -> impl Iterator<Item = &Change> {
+        iter::successors(self.0.get(), |entry| entry.1.0.get()).map(|entry| &entry.0)
+    }
 }
 
 impl Overlay {
     pub(super) fn new(file: Arc<dyn StorageBackend>) -> io::Result<Self> {
-        let len = file.len()?;
-        let changes = Mutex::new(Changes { len, visible_len: len, writes: Vec::new() });
-        Ok(Self { file, changes })
-    }
-
-    fn changes(&self) -> MutexGuard<'_, Changes> {
-        self.changes.lock().unwrap_or_else(PoisonError::into_inner)
+        Ok(Self { file_len: file.len()?, file, log: Log::default() })
     }
 }
 
 impl StorageBackend for Overlay {
     fn len(&self) -> io::Result<u64> {
-        Ok(self.changes().len)
+        Ok(self.log.iter().fold(self.file_len, |len, change| match change {
+            Change::SetLen(new) => *new,
+            Change::Write { .. } => len,
+        }))
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        let changes = self.changes();
-        if bytes_below(changes.len, offset, out.len()) < out.len() {
+        let wanted = out.len();
+        if bytes_below(self.len()?, offset, wanted) < wanted {
             return Err(ErrorKind::UnexpectedEof.into());
         }
-        let (visible, hidden) =
-            out.split_at_mut(bytes_below(changes.visible_len, offset, out.len()));
-        self.file.read(offset, visible)?;
-        hidden.fill(0);
-        for (start, data) in &changes.writes {
-            let from = &data[bytes_below(offset, *start, data.len())..];
-            let skipped = bytes_below(*start, offset, out.len());
-            let shared = from.len().min(out.len() - skipped);
-            out[skipped..][..shared].copy_from_slice(&from[..shared]);
+        let (in_file, beyond) = out.split_at_mut(bytes_below(self.file_len, offset, wanted));
+        self.file.read(offset, in_file)?;
+        beyond.fill(0);
+        for change in self.log.iter() {
+            match change {
+                // Space that is cut off and grows again reads as zeros.
+                Change::SetLen(len) => out[bytes_below(*len, offset, wanted)..].fill(0),
+                Change::Write { offset: start, data } => {
+                    let from = &data[bytes_below(offset, *start, data.len())..];
+                    let skipped = bytes_below(*start, offset, wanted);
+                    let shared = from.len().min(wanted - skipped);
+                    out[skipped..][..shared].copy_from_slice(&from[..shared]);
+                }
+            }
         }
         Ok(())
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        let mut changes = self.changes();
-        changes.len = len;
-        changes.visible_len = changes.visible_len.min(len);
-        for (start, data) in &mut changes.writes {
-            data.truncate(bytes_below(len, *start, data.len()));
-        }
+        self.log.push(Change::SetLen(len));
         Ok(())
     }
 
@@ -73,7 +87,7 @@ impl StorageBackend for Overlay {
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        self.changes().writes.push((offset, data.to_vec()));
+        self.log.push(Change::Write { offset, data: data.to_vec() });
         Ok(())
     }
 }

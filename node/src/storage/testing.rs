@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicI32, AtomicU32, AtomicU64, AtomicUsize};
 use std::{env, fs, io, process};
 
 use rand::rngs::Xoshiro256PlusPlus;
@@ -23,7 +24,7 @@ pub(super) struct TempDir(pub(super) PathBuf);
 impl TempDir {
     pub(super) fn new() -> Self {
         static COUNT: AtomicU64 = AtomicU64::new(0);
-        let number = COUNT.fetch_add(1, Ordering::Relaxed);
+        let number = COUNT.fetch_add(1, Relaxed);
         let path = env::temp_dir().join(format!("gossip-storage-{}-{number}", process::id()));
         let _ = fs::remove_dir_all(&path);
         fs::create_dir(&path).unwrap();
@@ -57,14 +58,15 @@ impl Drop for TempDir {
 
 /// Controls the faults of a database file. Syncs are counted, and skipped for speed.
 #[derive(Debug, Default, Clone)]
-pub(super) struct Disk(Arc<Mutex<DiskState>>);
+pub(super) struct Disk(Arc<DiskState>);
 
 #[derive(Debug, Default)]
-pub(super) struct DiskState {
-    /// After this many more writes, resizes and syncs, all of them fail with the error.
-    pub(super) fail_after: Option<(u32, Errno)>,
-    pub(super) syncs: u32,
-    pub(super) bytes_read: usize,
+struct DiskState {
+    /// The error of all operations once none are left; 0 for a healthy disk.
+    errno: AtomicI32,
+    operations_left: AtomicU32,
+    syncs: AtomicU32,
+    bytes_read: AtomicUsize,
 }
 
 impl Disk {
@@ -72,15 +74,33 @@ impl Disk {
         DataDir::open_with(path, |file| Arc::new(FaultyFile { file, disk: self.clone() }))
     }
 
-    pub(super) fn state(&self) -> MutexGuard<'_, DiskState> {
-        self.0.lock().unwrap()
+    /// After this many more writes, resizes and syncs, all of them fail with the error.
+    pub(super) fn fail_after(&self, operations: u32, errno: Errno) {
+        self.0.operations_left.store(operations, Relaxed);
+        self.0.errno.store(errno.raw_os_error(), Relaxed);
+    }
+
+    pub(super) fn heal(&self) {
+        self.0.errno.store(0, Relaxed);
+    }
+
+    pub(super) fn operations_left(&self) -> u32 {
+        self.0.operations_left.load(Relaxed)
+    }
+
+    pub(super) fn take_syncs(&self) -> u32 {
+        self.0.syncs.swap(0, Relaxed)
+    }
+
+    pub(super) fn take_bytes_read(&self) -> usize {
+        self.0.bytes_read.swap(0, Relaxed)
     }
 
     fn on_operation(&self) -> io::Result<()> {
-        match &mut self.state().fail_after {
-            Some((0, errno)) => return Err((*errno).into()),
-            Some((left, _)) => *left -= 1,
-            None => {}
+        match (self.0.errno.load(Relaxed), self.operations_left()) {
+            (0, _) => {}
+            (errno, 0) => return Err(io::Error::from_raw_os_error(errno)),
+            (_, left) => self.0.operations_left.store(left - 1, Relaxed),
         }
         Ok(())
     }
@@ -98,7 +118,7 @@ impl StorageBackend for FaultyFile {
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        self.disk.state().bytes_read += out.len();
+        self.disk.0.bytes_read.fetch_add(out.len(), Relaxed);
         self.file.read(offset, out)
     }
 
@@ -108,7 +128,7 @@ impl StorageBackend for FaultyFile {
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        self.disk.state().syncs += 1;
+        self.disk.0.syncs.fetch_add(1, Relaxed);
         self.disk.on_operation()
     }
 

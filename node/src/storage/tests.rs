@@ -266,7 +266,7 @@ fn damage_after_a_crash_is_harmless_or_corrupt() {
 fn creation_survives_a_kill_at_any_step() {
     for operations in 0.. {
         let (dir, disk) = (TempDir::new(), Disk::default());
-        disk.state().fail_after = Some((operations, Errno::NOSPC));
+        disk.fail_after(operations, Errno::NOSPC);
         match disk.open(&dir.0) {
             Ok(_) => break,
             Err(error) => assert!(matches!(error, StorageError::Full { .. }), "{error:?}"),
@@ -285,10 +285,10 @@ fn recovery_and_closing_survive_a_kill_at_any_step() {
     for files in [crashed, closed] {
         for operations in 0.. {
             let (dir, disk) = (TempDir::with(&files), Disk::default());
-            disk.state().fail_after = Some((operations, Errno::IO));
+            disk.fail_after(operations, Errno::IO);
             drop(disk.open(&dir.0));
             assert!(dir.open().unwrap().1 == contents, "after {operations} operations");
-            if disk.state().fail_after.is_some_and(|(left, _)| left > 0) {
+            if disk.operations_left() > 0 {
                 break;
             }
         }
@@ -309,7 +309,7 @@ fn a_commit_that_fails_at_any_step_is_atomic_and_can_be_retried() {
         let (dir, disk) = (TempDir::with(&closed), Disk::default());
         let (mut data, _) = disk.open(&dir.0).unwrap();
         let errno = [Errno::NOSPC, Errno::DQUOT, Errno::FBIG, Errno::IO][operations as usize % 4];
-        disk.state().fail_after = Some((operations, errno));
+        disk.fail_after(operations, errno);
         if data.commit(&batch).is_ok() {
             break;
         }
@@ -319,7 +319,7 @@ fn a_commit_that_fails_at_any_step_is_atomic_and_can_be_retried() {
 
         // The same failure again, then one that interrupts the reopening or the second attempt.
         for left in [0, operations / 2] {
-            disk.state().fail_after = Some((left, errno));
+            disk.fail_after(left, errno);
             match data.commit(&batch) {
                 Err(StorageError::Io { .. }) if errno == Errno::IO => {}
                 Err(StorageError::Full { .. }) if errno != Errno::IO => {}
@@ -328,7 +328,7 @@ fn a_commit_that_fails_at_any_step_is_atomic_and_can_be_retried() {
         }
         assert!(matches!(dir.open(), Err(StorageError::Locked { .. })));
 
-        disk.state().fail_after = None;
+        disk.heal();
         data.commit(&batch).unwrap();
         drop(data);
         assert!(dir.open().unwrap().1 == after, "after {operations} operations");
@@ -345,11 +345,11 @@ fn a_retry_on_a_full_disk_does_not_scan_the_file() {
         let (mut data, _) = disk.open(&dir.0).unwrap();
         let batch =
             Batch { first: contents.end(), messages: vec![vec![1; bytes]], ..Batch::default() };
-        disk.state().fail_after = Some((0, Errno::NOSPC));
+        disk.fail_after(0, Errno::NOSPC);
         assert!(matches!(data.commit(&batch), Err(StorageError::Full { .. })));
-        disk.state().bytes_read = 0;
+        disk.take_bytes_read();
         assert!(matches!(data.commit(&batch), Err(StorageError::Full { .. })));
-        assert!(disk.state().bytes_read <= 1);
+        assert!(disk.take_bytes_read() <= 1);
     }
 }
 
@@ -363,7 +363,7 @@ fn a_stream_keeps_the_file_size_flat_with_two_syncs_per_commit() {
     let mut peaks = Vec::new();
     for _ in 0..10 {
         let mut peak = 0;
-        disk.state().syncs = 0;
+        disk.take_syncs();
         for _ in 0..RETAINED / BATCH {
             batch.prune = Some((batch.first.saturating_sub(RETAINED), vec![0; 40]));
             batch.read = (batch.first..batch.first + BATCH).collect();
@@ -374,5 +374,5 @@ fn a_stream_keeps_the_file_size_flat_with_two_syncs_per_commit() {
         peaks.push(peak);
     }
     assert!(peaks[9] <= peaks[1].max(peaks[2]), "{peaks:?}");
-    assert_eq!(u64::from(disk.state().syncs), 2 * RETAINED / BATCH);
+    assert_eq!(u64::from(disk.take_syncs()), 2 * RETAINED / BATCH);
 }
