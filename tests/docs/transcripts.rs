@@ -67,11 +67,35 @@ fn run(lab: &Lab, line: &str) -> Vec<String> {
     shell.args(["-c", &format!("exec 2>&1; {line}")]).current_dir(lab.directory());
     shell.env("PATH", path_to_program()).env("XDG_STATE_HOME", lab.state_home()).env("TZ", "UTC");
     shell.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let mut said = finish(shell.spawn().unwrap()).stdout;
-    for offset in 0..64 {
-        said = said.replace(&(origin + offset).to_string(), &(7000 + offset).to_string());
-    }
+    let said = finish(shell.spawn().unwrap()).stdout;
+    // A study prints no ports, and any of its figures may equal one.
+    let is_study = ["simulate", "compare-strategies", "run-experiment", "merge-results"]
+        .iter()
+        .any(|command| line.contains(&format!("gossip {command}")));
+    let said = if is_study { said } else { with_ports_from_7000(&said, origin) };
     said.lines().map(str::to_owned).collect()
+}
+
+fn is_seeded(command: &str) -> bool {
+    command.contains("--seed")
+        && ["gossip simulate", "gossip compare-strategies"].iter().any(|it| command.contains(it))
+}
+
+/// Replaces the lab's ports, but not the same digits within a longer number.
+fn with_ports_from_7000(text: &str, origin: u16) -> String {
+    let runs = text.as_bytes().chunk_by(|a, b| a.is_ascii_digit() == b.is_ascii_digit());
+    let shown = |run: &[u8]| {
+        let run = std::str::from_utf8(run).unwrap();
+        let offset = run.parse::<u16>().ok().and_then(|port| port.checked_sub(origin));
+        offset.filter(|it| *it < 64).map_or(run.to_owned(), |it| (7000 + it).to_string())
+    };
+    runs.map(shown).collect()
+}
+
+#[test]
+fn only_whole_port_numbers_are_replaced() {
+    let shown = with_ports_from_7000("127.0.0.1:28844 ➜ 288446 bytes, 128801", 28_800);
+    assert_eq!(shown, "127.0.0.1:7044 ➜ 288446 bytes, 128801");
 }
 
 /// A line without what differs from run to run. Nothing differs in a seeded simulation.
@@ -183,12 +207,10 @@ fn runs_as_written(document: &str, commands_min: usize) {
         if looks && std::mem::take(&mut is_late) {
             assert!(command.starts_with("sleep "), "{document} has to wait before `{command}`");
         }
-        let is_seeded = command.contains("--seed")
-            && ["gossip simulate", "gossip compare-strategies"].iter().any(|c| command.contains(c));
         let deadline = clock::now().monotonic + PATIENCE / 3;
         loop {
             let said = run(&lab, &command);
-            if matches(&said, &output, is_seeded) {
+            if matches(&said, &output, is_seeded(&command)) {
                 break;
             }
             assert!(
