@@ -74,6 +74,7 @@ pub struct Builder {
     seeds: Vec<String>,
     cluster: ClusterOptions,
     slow_peers: SlowPeers,
+    batch: Duration,
     delivery: DeliveryOptions,
     handover_timeout: Duration,
     clock: Clock,
@@ -108,6 +109,7 @@ impl Builder {
             seeds: Vec::new(),
             cluster,
             slow_peers: SlowPeers::default(),
+            batch: Duration::ZERO,
             delivery: DeliveryOptions::default(),
             handover_timeout: HANDOVER_TIMEOUT,
             clock: Clock::default(),
@@ -236,6 +238,12 @@ impl Builder {
         Self { slow_peers, ..self }
     }
 
+    /// Holds short messages for up to `time` on each link, so that they share datagrams. It is off
+    /// by default; see [`Node::set_batch`](gossip_protocol::Node::set_batch).
+    pub fn batch(self, time: Duration) -> Self {
+        Self { batch: time, ..self }
+    }
+
     /// Sets [`DeliveryOptions::gap_timeout`].
     pub fn gap_timeout(mut self, timeout: Duration) -> Self {
         self.delivery.gap_timeout = timeout;
@@ -356,6 +364,7 @@ impl Builder {
             runtime.watch_key_file(path)?;
         }
         runtime.set_slow_peers(self.slow_peers);
+        runtime.set_batch(self.batch);
         runtime.set_delivery(self.delivery);
         runtime.set_handover_timeout(self.handover_timeout);
         Ok(runtime)

@@ -296,6 +296,16 @@ impl Runtime {
         self.node.set_slow_peers(slow_peers);
     }
 
+    /// Sets the batch time; see [`Node::set_batch`].
+    pub fn set_batch(&mut self, time: Duration) {
+        self.node.set_batch(time);
+    }
+
+    /// Sets whether the node passes on the messages of others; see [`Node::set_relaying`].
+    pub fn set_relaying(&mut self, is_relaying: bool) {
+        self.node.set_relaying(is_relaying);
+    }
+
     /// Sets the gap timeout and the retention by age.
     pub fn set_delivery(&mut self, options: DeliveryOptions) {
         self.delivery = Some(options);

@@ -235,6 +235,9 @@ pub const UDP_PAYLOAD_BYTES_MAX: usize = 65_507;
 /// The highest relay limit (`--relays`): copies of one message that a node may send per link.
 pub const RELAYS_MAX: u8 = 16;
 
+/// The longest batch time; see [`Node::set_batch`](crate::Node::set_batch).
+pub const BATCH_MAX: Duration = Duration::from_secs(1);
+
 table! {
     /// Bounds on a node's memory and traffic.
     ///

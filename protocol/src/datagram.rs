@@ -2,6 +2,7 @@
 //! datagrams travel in. Nothing here decides what is sent. `faults` is no part of a node, but a stage that drivers may put behind it.
 
 pub(crate) mod annotation;
+pub(crate) mod batches;
 pub mod codec;
 pub(crate) mod discovery;
 pub(crate) mod extension;

@@ -2,24 +2,29 @@
 //! counters, the RNG, the time and the configuration.
 
 use std::net::{Ipv4Addr, SocketAddr};
+use std::time::Duration;
 
+use payload_pool::PayloadPool;
 use rand::SeedableRng;
 use rand::rngs::Xoshiro256PlusPlus;
 
 use crate::config::Config;
+use crate::datagram::batches::Batches;
 use crate::datagram::discovery::Discovery;
 use crate::datagram::extension::{CHUNKS, Extension};
 use crate::datagram::frame::{Frame, RUMOR_FIELDS_BYTES_MAX, Rumor};
 use crate::datagram::outbox::{Encoded, FRAME_BYTES_MAX, Outbox, Outputs, is_near};
 use crate::datagram::purpose::{MessageTraffic, Purpose};
 use crate::datagram::sessions::Sessions;
-use crate::datagram::sessions::packing::Packing;
+use crate::datagram::sessions::packing::{self, Packing};
 use crate::datagram::transfer::{Manifest, TransferFrame};
 use crate::ids::set::{self, IdRange};
 use crate::ids::{MessageId, NodeId, Origin, PeerAddr};
 use crate::report::transport::TransportCounters;
 use crate::report::{Counters, Event};
 use crate::time::{Monotonic, Now, Wall, round_trip};
+
+pub(crate) mod payload_pool;
 
 /// The size of an id frame without its ids: the frame type and the count.
 const IDS_OVERHEAD_BYTES: usize = 4;
@@ -34,6 +39,12 @@ pub(crate) struct Effects {
     pub(crate) config: Config,
     pub(crate) rng: Xoshiro256PlusPlus,
     pub(crate) outbox: Outbox,
+    /// Allocated if batching is on.
+    pub(crate) batches: Option<Box<Batches>>,
+    /// Whether the node passes on the messages of others.
+    pub(crate) is_relaying: bool,
+    /// Present while a driver of many nodes has lent it.
+    pub(crate) payloads: Option<Box<PayloadPool>>,
     pub(crate) sessions: Sessions,
     pub(crate) counters: Counters,
     pub(crate) traffic: MessageTraffic,
@@ -46,11 +57,14 @@ pub(crate) struct Effects {
 
 /// Scratch memory that a node needs only between two flushes.
 ///
+/// Nodes that use the same buffers also store each large payload only once between them.
+///
 /// See [`Node::lend_buffers`](crate::Node::lend_buffers).
 #[derive(Debug, Default)]
 pub struct Buffers {
     outbox: Outbox,
     events: Vec<Event>,
+    payloads: Option<Box<PayloadPool>>,
 }
 
 impl Drop for Effects {
@@ -67,6 +81,9 @@ impl Effects {
             rng: Xoshiro256PlusPlus::seed_from_u64(config.seed),
             config: Config { neighbours: Vec::new(), sample: Vec::new(), ..config.clone() },
             outbox: Outbox::default(),
+            batches: None,
+            is_relaying: true,
+            payloads: None,
             sessions: Sessions::new(config, now.monotonic),
             counters: Counters::default(),
             traffic: MessageTraffic::default(),
@@ -89,6 +106,21 @@ impl Effects {
     /// Returns this node's number and incarnation.
     pub(crate) fn me(&self) -> Origin {
         Origin { node: self.config.node, incarnation: self.config.start.incarnation }
+    }
+
+    /// Returns whether this node may send a message to others.
+    pub(crate) fn may_pass_on(&self, id: MessageId) -> bool {
+        self.is_relaying || id.origin.node == self.config.node
+    }
+
+    /// Returns how long frames may wait in a batch.
+    pub(crate) fn batch_time(&self) -> Duration {
+        self.batches.as_ref().map_or(Duration::ZERO, |batches| batches.time)
+    }
+
+    /// Returns when the next batch is due, or `None` if no frame waits in one.
+    pub(crate) fn batch_deadline(&self) -> Option<Monotonic> {
+        self.batches.as_ref()?.deadline()
     }
 
     /// Returns whether a peer is known to be on loopback, which carries datagrams of any size.
@@ -154,7 +186,14 @@ impl Effects {
         out: &mut Outputs,
     ) {
         out.events.append(&mut self.events);
-        let Self { config, now, outbox, sessions, counters, traffic, .. } = self;
+        let Self { config, now, outbox, sessions, counters, traffic, batches, .. } = self;
+        if let Some(batches) = batches {
+            let room = |node| packing::room(sessions.addr_of(node).is_some_and(is_near), config);
+            batches.exchange(*now, outbox, room);
+            if outbox.is_empty() {
+                outbox.reset();
+            }
+        }
         sessions.release(*now, outbox);
         // Most flushes find nothing to send.
         if !outbox.is_empty() {
@@ -169,7 +208,8 @@ impl Effects {
     }
 
     /// Adopts each of the buffers, unless the one it would replace is in use.
-    pub(crate) fn lend_buffers(&mut self, Buffers { outbox, events }: Buffers) {
+    pub(crate) fn lend_buffers(&mut self, Buffers { outbox, events, payloads }: Buffers) {
+        self.payloads = Some(payloads.unwrap_or_default());
         if self.outbox.is_empty() {
             self.outbox = outbox;
         }
@@ -181,8 +221,11 @@ impl Effects {
     /// Takes the scratch buffers.
     pub(crate) fn take_buffers(&mut self) -> Buffers {
         debug_assert!(self.outbox.is_empty(), "what waits is packed first");
-        let (outbox, events) = (&mut self.outbox, &mut self.events);
-        Buffers { outbox: std::mem::take(outbox).emptied(), events: std::mem::take(events) }
+        Buffers {
+            outbox: std::mem::take(&mut self.outbox).emptied(),
+            events: std::mem::take(&mut self.events),
+            payloads: self.payloads.take(),
+        }
     }
 
     /// Sends a control frame to a peer.

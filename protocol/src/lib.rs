@@ -171,12 +171,12 @@ mod time;
 
 pub use broadcast::store::RestoreError;
 pub use broadcast::strategy::StrategyError;
+pub use config::{BATCH_MAX, Encryption, Keys, ParseKeysError, Security, SecurityError};
 pub use config::{
     ClusterOptions, ClusterOptionsError, Config, ConfigError, DeliveryOptions, Key, Limits,
     MESSAGE_BYTES_MAX, PartnerChoice, RELAYS_MAX, RoundPhase, SlowPeers, Spreading, StrategyChoice,
     Timing, UDP_PAYLOAD_BYTES_MAX,
 };
-pub use config::{Encryption, Keys, ParseKeysError, Security, SecurityError};
 pub use ids::topic::{ParseTopicError, Topic};
 pub use report::delivery::{DeliveryStatus, Gap, Item, Message, Stamp};
 pub use report::security::SecurityStatus;

@@ -7,6 +7,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use report_once::ReportOnce;
 
@@ -356,6 +357,7 @@ impl Node {
             broadcast.deadline(),
             aggregation.deadline(),
             surveys,
+            self.fx.batch_deadline(),
         ])
     }
 
@@ -506,6 +508,7 @@ impl Node {
     /// [`Node::has_left`] returns `true`, so that they get the messages they still lack.
     pub fn leave(&mut self, now: Now) {
         self.fx.set_time(now);
+        self.set_batch(Duration::ZERO);
         self.membership.leave(&mut self.fx);
         self.sync_layers();
     }
@@ -520,7 +523,8 @@ impl Node {
     #[must_use]
     pub fn has_left(&self, now: Now) -> bool {
         let Some(by) = self.leaves_by() else { return false };
-        let (said_goodbye, is_over) = (self.fx.outbox.is_empty(), by <= now.monotonic);
+        let said_goodbye = self.fx.outbox.is_empty() && self.fx.batch_deadline().is_none();
+        let is_over = by <= now.monotonic;
         // Its goodbye may still wait for a session.
         let is_done = self.in_flight() == 0 && self.fx.sessions.is_quiet(now.monotonic);
         said_goodbye && (is_over || is_done)

@@ -18,7 +18,7 @@ pub(crate) use crate::experiment::value::{delay, fraction, merge_ranges, node};
 pub(crate) mod network_choice;
 pub(crate) mod node_choice;
 pub(crate) mod security;
-pub(crate) mod slow_peers;
+pub(crate) mod sending;
 pub(crate) mod strategy_options;
 pub(crate) mod timeout;
 pub(crate) mod topology_choice;

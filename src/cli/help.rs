@@ -65,7 +65,8 @@ Examples:
   gossip simulate random 5 -n 10000";
 
 /// Options that only `--help` shows, so that `-h` fits on a screen.
-const RARE: [&str; 23] = [
+const RARE: [&str; 24] = [
+    "batch",
     "undirected",
     "largest_piece",
     "separator",

@@ -99,7 +99,7 @@ fn prepare() -> Result<(NodeId, Runtime), Started> {
     };
     match bound {
         Ok(mut runtime) => {
-            apply_options(&mut runtime, key).map_err(Started::Failed)?;
+            apply_options(&mut runtime, node, key).map_err(Started::Failed)?;
             if let Some(addr) = metrics {
                 runtime
                     .serve_metrics(addr)
@@ -115,7 +115,7 @@ fn prepare() -> Result<(NodeId, Runtime), Started> {
 }
 
 /// Applies the [`NodeOptions`] in the arguments, if there are any.
-fn apply_options(runtime: &mut Runtime, configured: Key) -> Result<(), String> {
+fn apply_options(runtime: &mut Runtime, node: NodeId, configured: Key) -> Result<(), String> {
     let arguments: Vec<String> = env::args_os().map(|it| it.to_string_lossy().into()).collect();
     // The launcher passes `--network NAME` before them.
     let [.., network, last] = &arguments[..] else { return Ok(()) };
@@ -123,6 +123,8 @@ fn apply_options(runtime: &mut Runtime, configured: Key) -> Result<(), String> {
     let options: NodeOptions =
         serde_json::from_str(json).map_err(|error| format!("invalid options: {error}"))?;
     runtime.set_slow_peers(options.slow_peers);
+    runtime.set_batch(options.batch);
+    runtime.set_relaying(!options.non_relaying.contains(&node.0));
     runtime.secure(options.security).map_err(|error| error.to_string())?;
     let Some(path) = options.key_file.filter(|path| path.is_file()) else { return Ok(()) };
     runtime.set_keys(configured.into());

@@ -264,6 +264,8 @@ fn take_over(now: Now, old: &Node, new: &mut Node) {
     // Copies for a peer without a session are counted, but only wait.
     let had_session = status.counters.sessions_made > 0;
     new.set_value(status.value);
+    new.set_batch(old.batch());
+    new.set_relaying(old.is_relaying());
     new.set_slow_peers(old.transport_status().slow_peers);
     let own = own_messages(old, status.node);
     let evicted = status.counters.accepted.saturating_sub(own.len() as u64);

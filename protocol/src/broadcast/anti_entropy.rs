@@ -12,6 +12,7 @@
 //! everywhere. That difference is remembered as agreed. Accounts are sums, so it stays the same
 //! however many messages both sides receive afterwards.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
@@ -36,6 +37,8 @@ const RANGES_PER_FRAME_MAX: usize = 1_000;
 const FAR_LIST_BYTES_MAX: usize = (FRAME_BYTES_MAX - 80) / 2;
 /// The most known ids that the recent ones of a summary may be compared with.
 const RECENT_IDS_MAX: usize = 65_536;
+/// With batching, a message is presumed to be in transit for this many batch times longer.
+const BATCHED_HOPS: u32 = 8;
 /// Where the first page begins.
 const START: MessageId =
     MessageId { origin: crate::ids::Origin { node: NodeId(0), incarnation: 0 }, sequence: 0 };
@@ -78,9 +81,9 @@ impl Context<'_> {
         recent_window(self.fx, self.links, self.strategy)
     }
 
-    /// The stored messages that a peer cannot receive because it is too old. They are treated as
-    /// evicted, so that it does not request them again and again.
-    fn withheld_from(&self, node: NodeId) -> Option<&IdSet> {
+    /// The stored messages that a peer cannot get from here. They are treated as evicted, so that it
+    /// does not request them again and again.
+    fn withheld_from(&self, node: NodeId) -> Option<Cow<'_, IdSet>> {
         form::withheld_from(self.fx, self.store, node)
     }
 
@@ -346,7 +349,7 @@ fn recent_window(fx: &Effects, links: &Links, strategy: &dyn Strategy) -> Durati
     // come back. After a loss, that estimate is unreliable.
     let ack_time = links.rtt.ack.timeout(Duration::ZERO).unwrap_or_default();
     let ack_time = if links.watched > 0 { Duration::ZERO } else { ack_time };
-    let least = fx.config.timing.recent_window + strategy.pauses();
+    let least = fx.config.timing.recent_window + strategy.pauses() + fx.batch_time() * BATCHED_HOPS;
     least.max(ack_time.min(TRANSIT_TIME_MAX))
 }
 

@@ -1,5 +1,7 @@
 //! Chooses how a message goes to a peer, by its size and the peer's features.
 
+use std::borrow::Cow;
+
 use super::store::Store;
 use super::transport::Channel;
 use crate::datagram::extension::CHUNKS;
@@ -61,7 +63,20 @@ impl Form {
     }
 }
 
-/// Returns the stored messages that a peer cannot receive because it is too old.
-pub(super) fn withheld_from<'a>(fx: &Effects, store: &'a Store, node: NodeId) -> Option<&'a IdSet> {
-    store.extended().filter(|_| fx.sessions.supports(node, CHUNKS) == Some(false))
+/// Returns the stored messages that a peer cannot get from here: because it is too old, or because
+/// this node does not relay.
+pub(super) fn withheld_from<'a>(
+    fx: &Effects,
+    store: &'a Store,
+    node: NodeId,
+) -> Option<Cow<'a, IdSet>> {
+    let too_new = store.extended().filter(|_| fx.sessions.supports(node, CHUNKS) == Some(false));
+    if fx.is_relaying {
+        return too_new.map(Cow::Borrowed);
+    }
+    let mut withheld = too_new.cloned().unwrap_or_default();
+    for range in store.held().iter().filter(|range| !fx.may_pass_on(range.first_id())) {
+        withheld.insert_range(range.origin, range.first, range.first + range.more);
+    }
+    Some(Cow::Owned(withheld))
 }

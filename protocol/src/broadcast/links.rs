@@ -39,6 +39,8 @@ pub(crate) struct Links {
     /// Whether a sender has used most of its window. Acknowledgements that come back through the
     /// network may then be held up by a slow node, so the neighbours are asked directly.
     pub(crate) is_pressed: bool,
+    /// The batch time in microseconds, which peers are presumed to have too.
+    pub(crate) batch_us: u32,
     /// All nodes, if copies may go to any of them; see [`LinkId::unwatched`]. The nodes of one
     /// process share it, so it includes this node, at index `own_place`.
     directory: Arc<[PeerAddr]>,
@@ -177,10 +179,16 @@ impl Links {
     /// Returns how long a message may be in flight on a link before it is probed for.
     pub(crate) fn ack_timeout(&self, record: &LinkRecord, timing: &Timing) -> Duration {
         let timeout = record.in_flight.timeout(&self.rtt, self.watched > 0, timing);
+        // A probe ends the batch, so it comes early only if a sender is about to be held up.
         if !self.is_pressed {
-            return timeout;
+            return timeout + self.batch_delay();
         }
         timeout.min(record.in_flight.timeout(&self.rtt, true, timing).max(SLOW_AFTER))
+    }
+
+    /// Returns how much batching can add to the time from a copy to its acknowledgement.
+    pub(crate) fn batch_delay(&self) -> Duration {
+        Duration::from_micros(self.batch_us.into()) * 2
     }
 
     /// Records how long a copy took to be acknowledged.

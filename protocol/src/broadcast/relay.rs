@@ -16,6 +16,7 @@ use crate::datagram::annotation::Annotation;
 use crate::datagram::frame::Rumor;
 use crate::datagram::transfer::CHUNK_BYTES;
 use crate::effects::Effects;
+use crate::effects::payload_pool::SHARED_BYTES_MIN;
 use crate::ids::link::{LinkId, Sender};
 use crate::ids::set::IdRange;
 use crate::ids::{MessageId, NodeId};
@@ -90,7 +91,9 @@ impl Broadcast {
         // Nobody waits for partners that are no neighbours.
         let is_awaited = fx.config.spreading.repair && link == from.link;
         // A copy that goes back acknowledges this one, unless it has to wait in a queue.
-        let is_explicit = !self.recovery.acks.are_implicit || self.transport.has_backlog(from.node);
+        let is_explicit = !self.recovery.acks.are_implicit
+            || !fx.is_relaying
+            || self.transport.has_backlog(from.node);
         let has_payload = || !rumor.payload.is_empty() || self.store.knows(rumor.id);
         if is_awaited && is_explicit && has_payload() {
             self.recovery.acks.queue(from.node, rumor.id);
@@ -211,6 +214,11 @@ impl Broadcast {
         let (received_at, arrived, newest_link) = (fx.wall, fx.now, self.links.newest);
         let arrival = Arrival { rumor: *rumor, received_at, arrived, newest_link };
         let slot = self.store.insert(&arrival, passed);
+        if let Some(pool) = fx.payloads.as_mut().filter(|_| rumor.payload.len() >= SHARED_BYTES_MIN)
+        {
+            let shared = pool.share(rumor.id, rumor.payload);
+            self.store.update_at(slot, |record| record.share_payload(shared));
+        }
         fx.counters.delivered += 1;
         self.recovery.on_stored(fx, &mut self.store, &mut self.links, &mut self.flow, slot);
     }
@@ -231,7 +239,7 @@ impl Broadcast {
             copies.on(from).take_in(rumor.relays);
         }
         // A node that is catching up passes nothing on: summaries tell the neighbours.
-        if catching_up {
+        if catching_up || !fx.may_pass_on(rumor.id) {
             return Passed { copies, ..Passed::default() };
         }
         let turn = Turn {

@@ -99,7 +99,8 @@ impl Broadcast {
         }
         let payloads =
             AllPayloads { store: &mut self.store, downloads: self.downloads.as_deref_mut() };
-        let total = payloads.get(id).map(|it| it.payload.len().div_ceil(CHUNK_BYTES) as u32);
+        let available = payloads.get(id).filter(|_| fx.may_pass_on(id));
+        let total = available.map(|it| it.payload.len().div_ceil(CHUNK_BYTES) as u32);
         let is_new = total.and_then(|total| {
             let is_new = self.transport.on_fetch(fx, from.node, id, ChunkSet::of(total, ranges));
             fx.transport_counters().transfers_refused += u64::from(is_new.is_none());
@@ -177,7 +178,8 @@ impl Broadcast {
         let Self { downloads: Some(downloads), store, links, .. } = self else { return };
         let is_overtaken = |MessageId { origin, sequence }| {
             let later = IdRange { origin, first: sequence, more: u64::MAX - sequence };
-            fx.config.spreading.repair && store.known().common_with(later).next().is_some()
+            let is_announced = fx.config.spreading.repair && fx.is_relaying;
+            is_announced && store.known().common_with(later).next().is_some()
         };
         for (id, manifest, informed) in downloads.take_overtaken(fx.now, is_overtaken) {
             for to in links.alive().map(|link| link.node).filter(|to| !informed.contains(to)) {
@@ -197,7 +199,7 @@ impl Broadcast {
             return;
         };
         while let Some((id, manifest, sources)) = downloads.start_next(fx, links) {
-            if recovery.repair.is_catching_up() {
+            if recovery.repair.is_catching_up() || !fx.is_relaying {
                 continue;
             }
             let onward = links.partners_up_to(links.newest);

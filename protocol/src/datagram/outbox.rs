@@ -72,9 +72,16 @@ pub(crate) struct Encoded {
     pub(super) rumor: bool,
     pub(super) summary: bool,
     pub(super) purpose: Purpose,
+    /// Whether it is a copy of a short message, an acknowledgement by id or a signal.
+    is_batched: bool,
 }
 
 impl Encoded {
+    /// Whether it may wait in a batch. Repairs are late already, and idle traffic has its own timers.
+    pub(super) fn may_wait(&self) -> bool {
+        self.is_batched && matches!(self.purpose, Purpose::Payload | Purpose::Signal)
+    }
+
     /// Overrides the purpose under which the frame is counted.
     pub(crate) fn with_purpose(self, purpose: Purpose) -> Self {
         Self { purpose, ..self }
@@ -100,6 +107,17 @@ pub(super) struct Item {
     pub(super) frame: Encoded,
     /// The first copy of a message, as far as this node knows.
     is_first: bool,
+}
+
+impl Item {
+    pub(super) fn receiver(&self) -> (NodeId, Option<SocketAddr>) {
+        (self.to, self.named)
+    }
+
+    /// Returns the item with its bytes moved to `start` of another buffer.
+    fn moved_to(self, start: usize) -> Self {
+        Self { frame: Encoded { start, end: start + self.frame.len(), ..self.frame }, ..self }
+    }
 }
 
 /// All frames since the last flush.
@@ -132,7 +150,9 @@ impl Outbox {
         codec::encode_into(frame, &mut self.bytes);
         let (rumor, summary) =
             (matches!(frame, Frame::Rumor(_)), matches!(frame, Frame::Summary(_)));
-        Encoded { start, end: self.bytes.len(), rumor, summary, purpose: Purpose::of(frame) }
+        let is_batched = matches!(frame, Frame::Rumor(_) | Frame::Got(_) | Frame::Signal { .. });
+        let (end, purpose) = (self.bytes.len(), Purpose::of(frame));
+        Encoded { start, end, rumor, summary, purpose, is_batched }
     }
 
     /// Encodes a rumor as `node` passes it on: one hop further, with `node` at the end of its
@@ -183,7 +203,8 @@ impl Outbox {
         self.bytes.extend_from_slice(&self.body);
         let has_payload = matches!(frame, TransferFrame::Chunk(_) | TransferFrame::Annotated(_));
         let purpose = if has_payload { Purpose::Payload } else { Purpose::Signal };
-        Encoded { start, end: self.bytes.len(), rumor: true, summary: false, purpose }
+        let is_batched = matches!(frame, TransferFrame::Annotated(_));
+        Encoded { start, end: self.bytes.len(), rumor: true, summary: false, purpose, is_batched }
     }
 
     /// Puts an encoded frame for one receiver.
@@ -200,7 +221,8 @@ impl Outbox {
     pub(crate) fn put_ahead(&mut self, to: NodeId, frames: &[u8], rumor: bool, purpose: Purpose) {
         let start = self.bytes.len();
         self.bytes.extend_from_slice(frames);
-        let frame = Encoded { start, end: self.bytes.len(), rumor, summary: false, purpose };
+        let end = self.bytes.len();
+        let frame = Encoded { start, end, rumor, summary: false, purpose, is_batched: false };
         self.items.insert(0, Item { to, named: None, frame, is_first: rumor });
     }
 
@@ -234,6 +256,31 @@ impl Outbox {
         self.items.push(Item { to, named, frame, is_first: false });
     }
 
+    /// Takes all items, grouped by receiver and otherwise in order. Their bytes stay here.
+    pub(super) fn take_items(&mut self) -> Vec<Item> {
+        self.items.sort_by_key(Item::receiver);
+        std::mem::take(&mut self.items)
+    }
+
+    /// Queues items again that [`Outbox::take_items`] returned.
+    pub(super) fn keep(&mut self, items: &[Item]) {
+        self.items.extend_from_slice(items);
+    }
+
+    /// Appends the bytes of an item to `buffer`, and returns the item as it is there.
+    pub(super) fn copy_to(&self, item: &Item, buffer: &mut Vec<u8>) -> Item {
+        let moved = item.moved_to(buffer.len());
+        buffer.extend_from_slice(item.frame.bytes(&self.bytes));
+        moved
+    }
+
+    /// Queues items that were copied to `buffer`.
+    pub(super) fn put_back(&mut self, items: &[Item], buffer: &[u8]) {
+        let offset = self.bytes.len();
+        self.bytes.extend_from_slice(buffer);
+        self.items.extend(items.iter().map(|item| item.moved_to(offset + item.frame.start)));
+    }
+
     /// Empties the outbox, calling `send` with each receiver, its frames and the buffer that holds
     /// their bytes. Frames for a node that `addr_of` cannot find are dropped.
     pub(super) fn drain(
@@ -242,11 +289,11 @@ impl Outbox {
         mut send: impl FnMut(PeerAddr, &[Item], &[u8]),
     ) {
         // The sort is stable: frames to one receiver keep their order.
-        self.items.sort_by_key(|item| (item.to, item.named));
+        self.items.sort_by_key(Item::receiver);
         // Receivers that wait for a message come first. For the others a copy is only an
         // acknowledgement.
         for first_copies in [true, false] {
-            let receivers = self.items.chunk_by(|a, b| (a.to, a.named) == (b.to, b.named));
+            let receivers = self.items.chunk_by(|a, b| a.receiver() == b.receiver());
             for items in receivers.filter(|items| items.iter().any(|i| i.is_first) == first_copies)
             {
                 let node = items[0].to;
@@ -254,6 +301,11 @@ impl Outbox {
                 send(PeerAddr { node, addr }, items, &self.bytes);
             }
         }
+        self.reset();
+    }
+
+    /// Discards all frames and starts the count of control bytes again.
+    pub(crate) fn reset(&mut self) {
         self.items.clear();
         self.bytes.clear();
         self.control_bytes = 0;

@@ -68,19 +68,25 @@ impl Node {
         self.membership.peers.iter().filter_map(info).collect()
     }
 
-    /// Returns whether datagrams were lost recently, or congestion control is pacing.
+    /// Returns whether datagrams were lost recently, congestion control is pacing, or a batch waits.
     ///
     /// If so, [`Node::deadline`] is about one RTT away, and a precise timer speeds up recovery.
     #[must_use]
     pub fn sees_losses(&self) -> bool {
-        self.broadcast.links.watched > 0 || self.broadcast.transport.deadline().is_some()
+        self.broadcast.links.watched > 0
+            || self.broadcast.transport.deadline().is_some()
+            || self.fx.batch_deadline().is_some()
     }
 
-    /// Returns whether copies are still to be sent, as replies to requests or by the strategy.
+    /// Returns whether copies are still to be sent, as replies to requests, by the strategy or in a
+    /// batch.
     #[must_use]
     pub fn owes_copies(&self) -> bool {
         let Broadcast { recovery, strategy, transport, .. } = &self.broadcast;
-        recovery.replies.is_pending() || strategy.is_spreading() || transport.is_sending()
+        recovery.replies.is_pending()
+            || strategy.is_spreading()
+            || transport.is_sending()
+            || self.fx.batch_deadline().is_some()
     }
 
     /// Returns the datagrams sent since the node started, by purpose.

@@ -1,16 +1,30 @@
-//! `--slow-peers`, for the commands that start nodes.
+//! `--slow-peers` and `--batch`, for the commands that start nodes.
+
+use std::time::Duration;
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
-use gossip_protocol::SlowPeers;
+use gossip_protocol::{BATCH_MAX, SlowPeers, parse_duration};
 
 #[derive(Debug, clap::Args)]
-#[command(mut_arg("slow_peers", super::with_variable))]
-pub(crate) struct SlowPeersChoice {
+#[command(mut_arg("slow_peers", super::with_variable), mut_arg("batch", super::with_variable))]
+pub(crate) struct SendingChoice {
     /// If a neighbour is about to fall out of retention: wait (hold senders until it catches up) or
     /// skip (let it miss messages). Also set by GOSSIP_SLOW_PEERS
     #[arg(long, value_name = "POLICY", value_parser = policy(), default_value = "wait")]
     #[arg(hide_possible_values = true)]
     pub(crate) slow_peers: SlowPeers,
+    /// Hold short messages this long on each link, so that they share datagrams; at most 1s. Also
+    /// set by GOSSIP_BATCH [default: off]
+    #[arg(long, value_name = "TIME", value_parser = batch)]
+    pub(crate) batch: Option<Duration>,
+}
+
+fn batch(text: &str) -> Result<Duration, String> {
+    match parse_duration(if text == "off" { "0ms" } else { text }) {
+        Ok(time) if time <= BATCH_MAX => Ok(time),
+        Ok(_) => Err(format!("the batch time must be at most {BATCH_MAX:?}")),
+        Err(error) => Err(error.to_string()),
+    }
 }
 
 fn policy() -> impl TypedValueParser<Value = SlowPeers> {

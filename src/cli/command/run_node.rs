@@ -17,7 +17,7 @@ use nix::sys::signal::{SigSet, Signal};
 
 use crate::cli::args::node_choice::{self, NodeChoice};
 use crate::cli::args::security::SecurityChoice;
-use crate::cli::args::slow_peers::SlowPeersChoice;
+use crate::cli::args::sending::SendingChoice;
 use crate::cli::args::strategy_options;
 use crate::cli::logging::{Log, LogLevel};
 use crate::cli::{Error, Global, args, interrupt, key_changes, key_file, limit_options, output};
@@ -100,7 +100,7 @@ pub(crate) struct Args {
     #[arg(long, value_name = "I", value_parser = args::integer::<u64>(1..=INCARNATION_MAX))]
     incarnation: Option<Incarnation>,
     #[command(flatten)]
-    policy: SlowPeersChoice,
+    sending: SendingChoice,
     #[command(flatten)]
     security: SecurityChoice,
 
@@ -256,7 +256,8 @@ fn configure(args: &Args, node: NodeId) -> Result<(Builder, Keys), Error> {
         .limits(settings.limits)
         .timing(settings.timing)
         .spreading(settings.spreading)
-        .slow_peers(args.policy.slow_peers)
+        .slow_peers(args.sending.slow_peers)
+        .batch(args.sending.batch.unwrap_or_default())
         .control_port();
     let name = args.name.clone().or_else(|| name(&network::host_name()).ok());
     builder = name.into_iter().fold(builder, Builder::name);

@@ -10,7 +10,7 @@ use gossip_sim::topology::measure::Figures;
 
 use crate::api;
 use crate::cli::args::security::SecurityChoice;
-use crate::cli::args::slow_peers::SlowPeersChoice;
+use crate::cli::args::sending::SendingChoice;
 use crate::cli::args::strategy_options;
 use crate::cli::args::topology_choice;
 use crate::cli::interrupt::{self, Interrupt};
@@ -68,7 +68,7 @@ pub(crate) struct Args {
     #[arg(long, value_name = "FILE", requires = "join")]
     key_file: Option<PathBuf>,
     #[command(flatten)]
-    policy: SlowPeersChoice,
+    sending: SendingChoice,
     #[command(flatten)]
     security: SecurityChoice,
 
@@ -190,7 +190,9 @@ fn started(
     let may_move = args.ports_origin.is_none();
     let key_file = args.key_file.as_ref().and_then(|path| std::path::absolute(path).ok());
     let options = NodeOptions {
-        slow_peers: args.policy.slow_peers,
+        slow_peers: args.sending.slow_peers,
+        batch: args.sending.batch.unwrap_or_default(),
+        non_relaying: Vec::new(),
         security: args.security.security(),
         // The options are stored as JSON.
         key_file: key_file.filter(|path| path.is_file() && path.to_str().is_some()),

@@ -5,6 +5,7 @@
 use std::fs::{self, File};
 use std::io::Write;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use gossip_protocol::{Security, SlowPeers};
 use serde::{Deserialize, Serialize};
@@ -31,6 +32,9 @@ struct Options {
 #[serde(default)]
 pub(crate) struct NodeOptions {
     pub(crate) slow_peers: SlowPeers,
+    pub(crate) batch: Duration,
+    /// The nodes that pass on no messages of others.
+    pub(crate) non_relaying: Vec<u32>,
     pub(crate) security: Security,
     /// The absolute path of the key file to reload, for a network that joined a cluster.
     pub(crate) key_file: Option<PathBuf>,

@@ -82,7 +82,7 @@ impl PassedOver {
             let (mut ids, mut bytes) = (Vec::new(), 0);
             for slot in backlog.first..end {
                 store.update_at(Slot(slot), |record| {
-                    if record.copies.on(link.id).offer() {
+                    if fx.may_pass_on(record.id) && record.copies.on(link.id).offer() {
                         record.copied = fx.now;
                         ids.push(record.id);
                         bytes += record.in_flight_bytes();

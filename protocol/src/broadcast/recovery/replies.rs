@@ -79,10 +79,11 @@ impl Replies {
             lost += u64::from(is_lost == Some(true));
             is_lost != Some(false)
         };
-        let is_early = |id: &MessageId| may_arrive_otherwise(fx, spread, from, *id);
-        let (early, ids): (Vec<MessageId>, Vec<MessageId>) =
-            ids.filter(is_needed).partition(is_early);
-        fx.send_ids(from.node, Frame::Lacks, set::to_ranges(early));
+        let is_declined =
+            |id: &MessageId| !fx.may_pass_on(*id) || may_arrive_otherwise(fx, spread, from, *id);
+        let (declined, ids): (Vec<MessageId>, Vec<MessageId>) =
+            ids.filter(is_needed).partition(is_declined);
+        fx.send_ids(from.node, Frame::Lacks, set::to_ranges(declined));
         let Self { queues, queued, stuck, .. } = self;
         let at = queues.iter().position(|(to, _)| *to == from.node).unwrap_or_else(|| {
             queues.push_back((from.node, VecDeque::new()));
@@ -209,7 +210,7 @@ fn may_arrive_otherwise(fx: &Effects, spread: &Spread<'_>, peer: Sender, id: Mes
         return true;
     }
     let RttEstimates { probe, ack } = links.rtt;
-    let rtt = probe.smoothed().or(ack.smoothed()).unwrap_or_default();
+    let rtt = probe.smoothed().or(ack.smoothed()).unwrap_or_default() + links.batch_delay();
     let transit_time = if is_stranger {
         (rtt * ROUND_TRIPS_TO_STRANGER).max(fx.config.timing.recent_window)
     } else if !is_flooding {

@@ -61,6 +61,9 @@ impl<'a> Copier<'a> {
                 self.components.signals.queue(to, signal, About { id, value });
                 continue;
             }
+            if !fx.may_pass_on(id) {
+                continue;
+            }
             let on_link = copies.on(link);
             on_link.sent = on_link.sent.saturating_add(1);
             let is_first = on_link.sent == 1 && on_link.ack == Ack::Open;

@@ -11,6 +11,7 @@ use crate::broadcast::links::copies::{Ack, Copies, LinkCopies};
 use crate::config::UDP_PAYLOAD_BYTES_MAX;
 use crate::datagram::frame::Rumor;
 use crate::datagram::path;
+use crate::effects::payload_pool::SharedPayload;
 use crate::ids::link::LinkId;
 use crate::ids::{MessageId, NodeId};
 use crate::report::{MessageInfo, PathInfo};
@@ -49,6 +50,8 @@ pub(crate) struct Record {
     /// The text and its annotation; then the paths: of the first copy, then of others, a shortest
     /// and a longest among them. Each is its hops and its length, in [`TRAIL_BYTES`], and its nodes.
     body: Body,
+    /// The payload, if simulated nodes share it. It is then not in `body`.
+    shared: Option<SharedPayload>,
 }
 
 /// Memory in the record for a text of a few words and the paths of three copies. A list of its own
@@ -126,17 +129,31 @@ impl Record {
             annotation_bytes: u16::try_from(annotation.len()).unwrap_or(u16::MAX),
             payload_bytes: u32::try_from(payload.len()).unwrap_or(u32::MAX),
             body,
+            shared: None,
         }
+    }
+
+    /// Replaces the record's own copy of the payload with an equal, shared one.
+    pub(crate) fn share_payload(&mut self, shared: SharedPayload) {
+        let start = self.annotation_start();
+        let mut body = Body::with_capacity(self.body.capacity() - start);
+        body.extend_from_slice(&self.body[start..]);
+        (self.body, self.shared) = (body, Some(shared));
     }
 
     /// The payload.
     pub(crate) fn payload(&self) -> &[u8] {
-        &self.body[..self.payload_bytes as usize]
+        self.shared.as_deref().map_or_else(|| &self.body[..self.annotation_start()], Vec::as_slice)
+    }
+
+    /// Where the annotation begins in the body.
+    fn annotation_start(&self) -> usize {
+        if self.shared.is_some() { 0 } else { self.payload_bytes as usize }
     }
 
     /// Where the paths begin in the body.
     fn paths_start(&self) -> usize {
-        self.payload_bytes as usize + usize::from(self.annotation_bytes)
+        self.annotation_start() + usize::from(self.annotation_bytes)
     }
 
     /// Whether it started at this node, and no peer is known to have it.
@@ -153,8 +170,8 @@ impl Record {
     pub(crate) fn first_copy(&self) -> Rumor<'_> {
         let Self { id, sent_at, relays, repaired, .. } = *self;
         let (hops, path) = self.first_path();
-        let (payload, annotation) =
-            self.body[..self.paths_start()].split_at(self.payload_bytes as usize);
+        let payload = self.payload();
+        let annotation = &self.body[self.annotation_start()..self.paths_start()];
         Rumor { id, sent_at, relays, repaired, hops, path, payload, annotation }
     }
 
@@ -162,7 +179,8 @@ impl Record {
     pub(crate) fn first_copy_mut(&mut self) -> (Rumor<'_>, &mut Copies) {
         let Self { id, sent_at, relays, repaired, .. } = *self;
         let (content, paths) = self.body.split_at(self.paths_start());
-        let (payload, annotation) = content.split_at(self.payload_bytes as usize);
+        let (payload, annotation) = content.split_at(self.annotation_start());
+        let payload = self.shared.as_deref().map_or(payload, Vec::as_slice);
         let (hops, path) = Trail::read(paths).map_or((0, &[][..]), |(t, _)| (t.hops, t.nodes));
         (Rumor { id, sent_at, relays, repaired, hops, path, payload, annotation }, &mut self.copies)
     }
@@ -281,7 +299,9 @@ impl Record {
     pub(crate) fn bytes(&self) -> usize {
         // A short body is in the record itself, and counted with it.
         let body = if self.body.spilled() { self.body.capacity() } else { 0 };
-        size_of::<Self>() + Origins::ENTRY_BYTES + body + self.copies.heap_bytes()
+        // A real node would have its own copy.
+        let shared = self.shared.as_ref().map_or(0, |payload| payload.len());
+        size_of::<Self>() + Origins::ENTRY_BYTES + body + shared + self.copies.heap_bytes()
     }
 
     /// The message as people see it; its paths end with `node`.

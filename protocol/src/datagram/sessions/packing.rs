@@ -63,11 +63,16 @@ impl Packing<'_> {
     }
 }
 
+/// Returns the bytes of frames that are packed into one datagram.
+pub(crate) fn room(is_near: bool, config: &Config) -> usize {
+    let path_max = if is_near { UDP_PAYLOAD_BYTES_MAX } else { REMOTE_BYTES_MAX };
+    let bytes_max = config.limits.packed_datagram_bytes_max.min(path_max);
+    bytes_max.saturating_sub(HEADER_BYTES_MAX + TAG_BYTES)
+}
+
 /// Returns how many of `items` fit into one datagram; at least one.
 fn fitting(items: &[Item], to: SocketAddr, config: &Config) -> usize {
-    let path_max = if is_near(to) { UDP_PAYLOAD_BYTES_MAX } else { REMOTE_BYTES_MAX };
-    let bytes_max = config.limits.packed_datagram_bytes_max.min(path_max);
-    let mut bytes = HEADER_BYTES_MAX + TAG_BYTES;
+    let (bytes_max, mut bytes) = (room(is_near(to), config), 0);
     let fits = items.iter().take_while(|item| {
         bytes += item.frame.len();
         bytes <= bytes_max
