@@ -123,6 +123,12 @@ impl Convergence {
         self.reports.iter().any(|one| one.under_way > 0)
     }
 
+    /// Whether mass may be on its way to a dead node. Its sender takes it back later, which ends any
+    /// agreement that was reached without it.
+    pub(super) fn may_reclaim(&self) -> bool {
+        !self.silent.is_empty() && self.is_in_flight()
+    }
+
     /// The result, if all nodes agree.
     fn answer(&self) -> Option<f64> {
         let estimate = self.reports.first()?.holds.estimate().filter(|_| self.agrees())?;

@@ -39,7 +39,7 @@ pub(super) fn run(
                     "`gossip list-networks` shows the running networks",
                 ));
             }
-            if state.agrees() {
+            if state.agrees() && !state.may_reclaim() {
                 break;
             }
             // Polling loads the nodes, so back off as time passes.
