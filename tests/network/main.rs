@@ -6,6 +6,7 @@
 mod harness;
 
 mod attach;
+mod batching;
 mod cluster;
 mod commands;
 mod confirmed_sends;

@@ -1,0 +1,51 @@
+//! `--batch` on real nodes.
+
+use crate::harness::{Lab, finish};
+
+const MESSAGES: usize = 5;
+
+/// The datagrams with copies that a node has sent.
+fn datagrams(lab: &Lab, node: usize) -> u64 {
+    let network = lab.json("show-network");
+    network["nodes"][node - 1]["status"]["counters"]["rumor_datagrams_sent"].as_u64().unwrap()
+}
+
+#[test]
+fn batched_messages_share_datagrams_and_a_leaving_node_sends_its_batch() {
+    let lab = Lab::new();
+    let line = format!("start-network line -n 3 --ports-origin {}", lab.ports_origin());
+    finish(lab.command(&line).env("GOSSIP_BATCH", "1s").spawn().unwrap()).ok(&line);
+    // It must apply to a node that starts later, too.
+    lab.ok("kill-node 1");
+    lab.ok("start-node 1");
+    lab.ok("send-message 1 apple");
+    lab.until_messages(3, 1);
+
+    // A slow machine may spread a series over several batches, so one series of many is enough.
+    let mut sent = 1;
+    loop {
+        let before = datagrams(&lab, 1);
+        for _ in 0..MESSAGES {
+            lab.ok("send-message 1 banana");
+        }
+        sent += MESSAGES;
+        lab.until_messages(3, sent);
+        if datagrams(&lab, 1) - before < MESSAGES as u64 {
+            break;
+        }
+        assert!(sent < 20 * MESSAGES, "every message had a datagram of its own");
+    }
+
+    lab.ok("send-message 1 cherry");
+    lab.ok("remove-node 1");
+    lab.until_messages(3, sent + 1);
+}
+
+#[test]
+fn a_batch_time_above_the_limit_is_refused() {
+    let lab = Lab::new();
+    for value in ["1001ms", "100", "soon"] {
+        let run = lab.run(&format!("start-network --batch {value}"));
+        assert!(run.code == Some(2) && run.stderr.contains("--batch"), "{run:?}");
+    }
+}
