@@ -16,6 +16,7 @@
 local MAGIC, VERSION, TAG_BYTES = string.char(0x67, 0xc5), 2, 16
 local RELAYS_MAX = 16
 local ABOUT_MAX = 36
+local SIGNAL_DATA_BYTES_MAX = 1024
 local ROUND_MS_MIN, ROUND_MS_MAX, ROUNDS_MAX = 10, 1000, 1000
 -- The default of `suspect-after`: a longer silence is shown.
 local HEARD_LATELY_MS = 2000
@@ -614,7 +615,7 @@ local function has_bit(number, bit)
 end
 
 -- The feature bits of a capabilities frame, by position.
-local feature_names = { [0] = "queries", [1] = "chunks" }
+local feature_names = { [0] = "queries", [1] = "chunks", [2] = "signals" }
 
 local features = {
   declare = function(abbr, name)
@@ -635,10 +636,11 @@ local features = {
 }
 
 local function say_capabilities(e)
+  local more = e.features.signals and ", and custom signals" or ""
   if e.features.queries then
-    return e.features.chunks and "supports queries and chunks" or "supports queries"
+    return (e.features.chunks and "supports queries and chunks" or "supports queries") .. more
   end
-  return e.features.chunks and "supports chunks but no queries" or "supports no queries"
+  return (e.features.chunks and "supports chunks but no queries" or "supports no queries") .. more
 end
 
 local function chunks_in(bytes)
@@ -884,6 +886,19 @@ local extensions = {
   end),
   [12] = extension_kind("key_response", { { "ephemeral", raw(32) }, { "tag", raw(16) } }, function()
     return "answers a key exchange"
+  end),
+  [13] = extension_kind("custom_signal", {
+    { "strategy", raw(4) },
+    { "signal", byte },
+    { "about", list(about) },
+    { "data", byte_list },
+  }, function(e)
+    local content = e.data.count > 0 and ("with %d bytes"):format(e.data.count)
+      or "about " .. enumerated(e.about, "nothing")
+    return ("sends custom signal %d %s"):format(e.signal.value, content)
+  end, function(e)
+    if #e.about > ABOUT_MAX then refuse("a signal about %d messages", #e.about) end
+    if e.data.count > SIGNAL_DATA_BYTES_MAX then refuse("a signal with %d bytes", e.data.count) end
   end),
 }
 

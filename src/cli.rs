@@ -29,6 +29,7 @@ mod node_changes;
 mod node_value;
 mod output;
 mod plot;
+pub(crate) mod program;
 mod progress;
 mod render;
 mod stop;
@@ -37,7 +38,7 @@ mod study;
 mod test_record;
 mod verbose;
 
-use args::network_choice;
+use args::{network_choice, strategy_options};
 use command::{
     add_node, aggregate_network, attach_node, compare_strategies, follow_messages, get_messages,
     heal_network, inject_faults, kill_node, list_faults, list_members, list_networks, list_peers,
@@ -192,6 +193,7 @@ enum Command {
     /// Compare strategies under the same conditions
     #[command(after_help = compare_strategies::EXAMPLES)]
     #[command(override_usage = compare_strategies::USAGE)]
+    #[command(mut_arg("strategies", |arg| arg.default_value(strategy_options::names())))]
     CompareStrategies(compare_strategies::Args),
     /// Run an experiment file and write tables and a report
     #[command(after_help = run_experiment::EXAMPLES)]
@@ -317,6 +319,9 @@ pub fn run(cli: &Cli) -> Result<(), Error> {
     if cli.command.uses_nodes(&global) && OldNetwork::named(&global.network).is_some() {
         return Err(Error::old_network(&global.network));
     }
+    if matches!(cli.command, Command::AddNode(_) | Command::StartNode(_)) {
+        strategy_options::check_available(&global.network)?;
+    }
     if let Some(remark) = cli.command.local_only_remark() {
         cluster_view::note_local_only(&global.network, remark);
     }
@@ -429,13 +434,17 @@ fn dispatch(command: &Command, global: &Global) -> Result<(), Error> {
 
 /// Installs a panic hook that prints one line and no backtrace.
 pub fn write_panics_on_one_line() {
-    std::panic::set_hook(Box::new(|panic| {
+    blame_panics_on("gossip");
+}
+
+fn blame_panics_on(suspects: &'static str) {
+    std::panic::set_hook(Box::new(move |panic| {
         let payload = panic.payload();
         let owned = payload.downcast_ref::<String>().map(String::as_str);
         let text =
             owned.or_else(|| payload.downcast_ref::<&str>().copied()).unwrap_or("no message");
         let place = panic.location().map(ToString::to_string).unwrap_or_default();
-        output::error(&format!("error: internal error (a bug in gossip) at {place}: {text}"));
+        output::error(&format!("error: internal error (a bug in {suspects}) at {place}: {text}"));
     }));
 }
 

@@ -6,7 +6,9 @@
 //! - [`gossip_sim`] has topologies, the simulator and the analysis.
 //! - [`gossip_protocol`] is the sans-IO node that both drive.
 //!
-//! `docs/architecture.md` has the module map.
+//! To study a broadcast strategy of your own, implement [`strategy::Strategy`] and call
+//! [`main_with`]. `docs/custom-strategy.md` is the tutorial, and `docs/architecture.md` has
+//! the module map.
 
 mod api;
 pub mod cli;
@@ -15,4 +17,6 @@ mod experiment;
 pub mod network;
 pub mod picture;
 
+pub use cli::program::main_with;
 pub use compat::paths::*;
+pub use gossip_protocol::strategy;

@@ -108,6 +108,7 @@ pub struct Settings {
     /// Protocol intervals and timeouts.
     pub timing: Timing,
     /// The broadcast strategy and its options.
+    #[serde(deserialize_with = "state::strategies::spreading")]
     pub spreading: Spreading,
     /// The base address for metrics: node N listens on its port plus N.
     #[serde(default)]

@@ -138,7 +138,8 @@ pub enum Request {
     Link(Vec<PeerAddr>),
     /// Links to these peers, then drops all other links.
     Rewire(Vec<PeerAddr>),
-    /// Changes the broadcast strategy.
+    /// Changes the broadcast strategy. A node that lacks it closes the connection; a
+    /// `ClusterClient` can ask first.
     SetStrategy(StrategyChoice),
     /// Replaces the fault rules for outgoing datagrams.
     SetFaults(Vec<FaultRule>),

@@ -72,6 +72,11 @@
 //! # }
 //! ```
 //!
+//! # Strategies
+//!
+//! Messages are flooded by default. [`Builder::spreading`] selects another [`strategy`], which may be
+//! one that your program has [registered](strategy::register). All nodes must use the same one.
+//!
 //! # Shutting down
 //!
 //! [`Handle::shutdown`] hands over the messages that only this node has, leaves the network and
@@ -101,7 +106,7 @@ pub use control::StorageFailure;
 pub use gossip_protocol as protocol;
 pub use gossip_protocol::{
     Batch, Cursor, Encryption, Gap, Item, Key, Keys, Limits, Message, MessageId, NodeId, Refused,
-    Stamp, StartAt,
+    Stamp, StartAt, strategy,
 };
 pub use handle::{Error, Handle};
 pub use key::{read_keys, read_keys_from};

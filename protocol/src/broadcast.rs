@@ -10,7 +10,7 @@
 //!
 //! | Component | Responsibility |
 //! |---|---|
-//! | [`Strategy`] | Chooses the links that get a copy of a message |
+//! | [`Strategy`](strategy::Strategy) | Chooses the links that get a copy of a message |
 //! | [`Signals`] | Batches the control messages of the strategy |
 //! | [`AntiEntropy`] | Compares message ids with peers to find what is missing |
 //! | [`Recovery`] | Acknowledges copies, probes for lost ones, and repairs them |
@@ -31,7 +31,7 @@ use links::Links;
 use recovery::Recovery;
 use signals::Signals;
 use store::Store;
-use strategy::Strategy;
+use strategy::Instance;
 use transport::Transport;
 
 use crate::config::{Config, WHOLE_BYTES_MAX};
@@ -56,7 +56,7 @@ mod recovery;
 mod relay;
 mod signals;
 pub(crate) mod store;
-pub(crate) mod strategy;
+pub mod strategy;
 mod strategy_driver;
 mod transfer;
 mod transmit;
@@ -69,7 +69,7 @@ pub(crate) use flow_control::send_window::window_max;
 pub(crate) struct Broadcast {
     pub(crate) store: Store,
     pub(crate) links: Links,
-    pub(crate) strategy: Box<dyn Strategy>,
+    pub(crate) strategy: Instance,
     signals: Signals,
     pub(crate) anti_entropy: AntiEntropy,
     pub(crate) recovery: Recovery,
@@ -96,15 +96,12 @@ impl Broadcast {
         broadcast
     }
 
-    /// Switches to a new instance of the configured strategy.
+    /// Switches to a new instance of the configured strategy, and to the kind of acknowledgement
+    /// that it needs.
     pub(crate) fn begin_strategy(&mut self, config: &Config) {
-        self.set_strategy(config.spreading.strategy.make(config.spreading.rounds));
-    }
-
-    /// Switches to `strategy`, and to the kind of acknowledgement that it needs.
-    pub(crate) fn set_strategy(&mut self, strategy: Box<dyn Strategy>) {
-        self.recovery.acks.are_implicit = strategy.copies_come_back();
-        self.strategy = strategy;
+        self.strategy = Instance::new(config.spreading.strategy.make(config.spreading.rounds));
+        self.recovery.acks.are_implicit = self.strategy.handlers.acknowledges_with_copies();
+        self.signals.on_strategy_changed();
     }
 
     /// Applies a link change from membership.
@@ -182,7 +179,7 @@ impl Broadcast {
         self.start_downloads(fx);
         let Self { store, links, flow, transport, .. } = self;
         self.recovery.flush(fx, store, links, flow, transport);
-        self.signals.flush(fx);
+        self.signals.flush(fx, &*self.strategy.handlers);
         self.transmit(fx);
         if self.history.is_fetching && self.missing() == 0 {
             self.history.on_fetched(self.store.messages.end);
@@ -297,6 +294,6 @@ impl Broadcast {
     ) -> (&'a mut AntiEntropy, Context<'a>) {
         let Self { store, links, strategy, anti_entropy, recovery, .. } = self;
         let repair = &mut recovery.repair;
-        (anti_entropy, Context { fx, store, links, strategy: &**strategy, repair })
+        (anti_entropy, Context { fx, store, links, strategy, repair })
     }
 }

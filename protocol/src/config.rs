@@ -12,7 +12,7 @@ pub use keys::{Keys, ParseKeysError};
 pub use security::{Encryption, Security, SecurityError};
 use serde::{Deserialize, Serialize};
 pub use slow_peers::SlowPeers;
-pub use spreading::{PartnerChoice, RoundPhase, Spreading, StrategyChoice};
+pub use spreading::{PARAMETERS_MAX, PartnerChoice, RoundPhase, Spreading, StrategyChoice};
 
 use crate::ids::{NodeId, PeerAddr, Start};
 

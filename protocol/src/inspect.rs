@@ -276,7 +276,7 @@ impl Node {
             memory_of(numbers),
             memory_of(peers),
             memory_of(self.broadcast.links.iter().as_slice()),
-            memory_of(&*self.broadcast.strategy),
+            memory_of(&*self.broadcast.strategy.handlers),
         ]
     }
 

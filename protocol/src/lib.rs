@@ -135,6 +135,11 @@
 //! Datagrams are always authenticated. [`Node::secure`] also encrypts them, with the `encryption`
 //! feature, and [`Node::set_keys`] rotates the network key while the node runs.
 //!
+//! # Custom strategies
+//!
+//! A [`strategy`] decides which links carry a message. Six are built in, and you can register your
+//! own.
+//!
 //! # Testing with faults
 //!
 //! Pass each flush through [`Faults`] to drop, delay, duplicate or corrupt datagrams.
@@ -170,7 +175,7 @@ pub mod testing;
 mod time;
 
 pub use broadcast::store::RestoreError;
-pub use broadcast::strategy::StrategyError;
+pub use broadcast::strategy::{self, StrategyError};
 pub use config::{BATCH_MAX, Encryption, Keys, ParseKeysError, Security, SecurityError};
 pub use config::{
     ClusterOptions, ClusterOptionsError, Config, ConfigError, DeliveryOptions, Key, Limits,

@@ -374,6 +374,11 @@ impl Node {
                 self.report_once.on_chunks_unsupported(addr);
             }
         }
+        if let Some(addr) =
+            broadcast.take_peer_without_signals().and_then(|it| fx.sessions.addr_of(it))
+        {
+            self.report_once.on_signals_unsupported(addr);
+        }
         fx.flush(|node| membership.addr_of(node), out);
     }
 

@@ -5,9 +5,12 @@ mod bad_paths;
 #[cfg(test)]
 mod broken_links;
 mod cluster_dice;
+#[cfg(test)]
+mod custom_strategies;
 mod dice;
 #[cfg(test)]
 mod encryption;
+mod erratic;
 pub mod fuzzing;
 #[cfg(test)]
 mod hostile_chunks;
@@ -24,8 +27,6 @@ mod regressions;
 mod restoring;
 #[cfg(test)]
 mod rules;
-#[cfg(test)]
-mod seventh_strategy;
 #[cfg(test)]
 mod subscriptions;
 #[cfg(test)]

@@ -58,7 +58,7 @@ pub struct History {
     /// Incidents that ended by this time may have been discarded.
     pub forgotten: Wall,
     /// Earlier strategies, each with the time at which it was replaced.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "super::state::strategies::history")]
     pub strategies: Vec<(Wall, StrategyChoice)>,
 }
 

@@ -3,6 +3,9 @@
 //! A ring is ordered by node number, and overlay repair preserves that order. So the position of a
 //! new or restarted node is known, and the two nodes on either side drop their direct link.
 
+use std::collections::BTreeMap;
+
+use gossip_node::control::cluster::ClusterClient;
 use gossip_node::control::{Request, Response};
 use gossip_node::runtime::clock;
 use gossip_protocol::{NodeId, PeerAddr, PeerState, Spreading, StrategyChoice, Wall};
@@ -66,8 +69,26 @@ impl StateDir {
 }
 
 impl StateDir {
+    /// Returns the running nodes whose programs lack a strategy, each with its reason. Nodes that do
+    /// not answer are left out.
+    pub(crate) fn strategy_refusals(
+        &self,
+        name: &str,
+        strategy: StrategyChoice,
+    ) -> Result<BTreeMap<NodeId, String>, Error> {
+        if strategy.is_built_in() {
+            return Ok(BTreeMap::new());
+        }
+        let record = self.load(name)?;
+        let running = record.nodes.iter().filter(|node| record.is_running(node));
+        Ok(record.ask_each_with(running, ClusterClient::connect, move |client| match client {
+            Some(client) => client.strategy_refusal(strategy),
+            None => Ok(Some("its release has no custom strategies".into())),
+        }))
+    }
+
     /// Sets the broadcast strategy of all nodes, including those started later. Returns the nodes
-    /// that did not acknowledge the change.
+    /// that did not acknowledge the change, which includes those that lack the strategy.
     ///
     /// # Errors
     ///

@@ -23,6 +23,7 @@ pub(super) mod join;
 mod location;
 pub(super) mod options;
 pub(super) mod place;
+pub(super) mod strategies;
 mod trusted_files;
 
 use trusted_files::{

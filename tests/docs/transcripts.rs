@@ -9,7 +9,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use crate::harness::{Lab, PATIENCE, finish, path_to_program};
+use crate::harness::{Lab, PATIENCE, example, finish, path_to_program};
 use gossip_node::runtime::clock;
 
 fn root() -> &'static Path {
@@ -61,10 +61,16 @@ fn steps(document: &str) -> Vec<Step> {
 /// Runs a command line as it stands, on the lab's ports; gives what it prints on either way out.
 fn run(lab: &Lab, line: &str) -> Vec<String> {
     let origin = lab.ports_origin();
-    let line = line
+    // The program of the tutorial on custom strategies.
+    let own = line.strip_prefix("hush ").map(|rest| format!("gossip {rest}"));
+    let line = own
+        .as_deref()
+        .unwrap_or(line)
         .replace("gossip start-network", &format!("gossip start-network --ports-origin {origin}"));
+    let program = own.map(|_| format!("'{}'", example("hush").display()));
+    let script = program.map_or(line.clone(), |program| line.replacen("gossip", &program, 1));
     let mut shell = Command::new("sh");
-    shell.args(["-c", &format!("exec 2>&1; {line}")]).current_dir(lab.directory());
+    shell.args(["-c", &format!("exec 2>&1; {script}")]).current_dir(lab.directory());
     shell.env("PATH", path_to_program()).env("XDG_STATE_HOME", lab.state_home()).env("TZ", "UTC");
     shell.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let said = finish(shell.spawn().unwrap()).stdout;
@@ -78,7 +84,14 @@ fn run(lab: &Lab, line: &str) -> Vec<String> {
 
 fn is_seeded(command: &str) -> bool {
     command.contains("--seed")
-        && ["gossip simulate", "gossip compare-strategies"].iter().any(|it| command.contains(it))
+        && [
+            "gossip simulate",
+            "gossip compare-strategies",
+            "hush simulate",
+            "hush compare-strategies",
+        ]
+        .iter()
+        .any(|it| command.contains(it))
 }
 
 /// Replaces the lab's ports, but not the same digits within a longer number.
@@ -271,6 +284,18 @@ fn the_page_on_aggregation_runs_as_written() {
 #[test]
 fn the_exercises_run_as_written() {
     runs_as_written("docs/exercises.md", 18);
+}
+
+#[test]
+fn the_tutorial_on_strategies_runs_as_written() {
+    runs_as_written("docs/custom-strategy.md", 6);
+}
+
+#[test]
+fn the_tutorial_on_strategies_shows_its_whole_example() {
+    let example = read("examples/hush.rs");
+    assert!(example.lines().count() < 80);
+    assert!(read("docs/custom-strategy.md").contains(&format!("```rust\n{example}```")));
 }
 
 #[test]

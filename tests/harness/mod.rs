@@ -39,6 +39,27 @@ pub(crate) fn path_to_program() -> String {
     format!("{}:{}", program.display(), std::env::var("PATH").unwrap())
 }
 
+/// The executable of an example, which Cargo builds with all tests but not with selected ones.
+pub(crate) fn example(name: &str) -> PathBuf {
+    let program = Path::new(env!("CARGO_BIN_EXE_gossip"));
+    let path = program.with_file_name("examples").join(name);
+    let modified = |path: &Path| fs::metadata(path).and_then(|it| it.modified()).ok();
+    // Cargo lists the sources of an executable beside it.
+    let sources = fs::read_to_string(path.with_extension("d")).unwrap_or_default();
+    let sources = sources.split_whitespace().skip(1).map(Path::new);
+    if modified(&path).is_none() || sources.map(modified).max().flatten() > modified(&path) {
+        let mut cargo = Command::new(env!("CARGO"));
+        cargo.args(["build", "--frozen", "--workspace", "--example", name]);
+        let profile = program.parent().unwrap().file_name().unwrap();
+        if profile != "debug" {
+            cargo.arg("--profile").arg(profile);
+        }
+        let output = cargo.current_dir(env!("CARGO_MANIFEST_DIR")).output().unwrap();
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    }
+    path
+}
+
 /// A place of its own to run the program in.
 pub(crate) struct Lab {
     directory: PathBuf,

@@ -30,6 +30,9 @@ mod soak;
 mod strategies;
 mod surveys;
 mod traced;
+#[path = "../../examples/hush.rs"]
+#[expect(dead_code, reason = "its main function is for the program")]
+mod tutorial;
 
 use hazards::Hazard;
 use plan::Plan;
@@ -117,6 +120,17 @@ fn random_faults_whatever_the_strategy() {
             if let Err(failure) = plan.run() {
                 panic!("{failure}");
             }
+        }
+    }
+}
+
+#[test]
+fn random_faults_with_the_strategy_of_the_tutorial() {
+    for seed in SEEDS.take(20) {
+        let mut plan = Plan::random(seed, &hazards::drawn());
+        plan.options.spreading.strategy = plan::strategy_named("hush");
+        if let Err(failure) = plan.run() {
+            panic!("{failure}");
         }
     }
 }

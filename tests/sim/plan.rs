@@ -107,7 +107,14 @@ impl Failure {
 /// The strategy that `GOSSIP_STRATEGY` names, or the flood.
 pub(crate) fn strategy_asked_for() -> StrategyChoice {
     let text = std::env::var("GOSSIP_STRATEGY").unwrap_or_default();
-    if text.is_empty() { StrategyChoice::default() } else { text.parse().expect("a strategy") }
+    if text.is_empty() { StrategyChoice::default() } else { strategy_named(&text) }
+}
+
+/// A built-in strategy, or that of the tutorial.
+pub(crate) fn strategy_named(text: &str) -> StrategyChoice {
+    // It fails from the second time on.
+    let _ = gossip_protocol::strategy::register(super::tutorial::factory());
+    text.parse().expect("a strategy")
 }
 
 impl Plan {

@@ -8,6 +8,7 @@ mod harness;
 mod aggregate;
 mod bench;
 mod comparison;
+mod custom_strategy;
 mod experiments;
 mod page;
 mod simulate;

@@ -215,7 +215,7 @@ const ECHO: &str = "16 00";
 const ADVERTISED: &str = "0f 01 09 00 cb007109 fb581b 01";
 const CAPABILITY_PROBE: &str = "0b 01 09 00 00000000 00";
 const OLD_ANSWER: &str = "0c 01 09 00 00000000 00";
-const CAPABILITIES: &str = "17 00 01 03";
+const CAPABILITIES: &str = "17 00 01 07";
 const UNKNOWN_EXTENSION: &str = "17 63 02 abcd";
 const REQUEST: &str = "17 01 08 02 08 09 07 05 00 01 00";
 const REQUEST_FOR_10: &str = "17 01 09 03 08 09 0a 07 05 00 01 00";
@@ -228,8 +228,10 @@ const REFUSED: &str = "17 06 04 08 01 01 00";
 const LAST_CHUNK: &str = "17 07 0d 03 01 08 01 01 02 06 62616e616e61";
 const PING: &str = "17 08 01 04";
 const ACK: &str = "17 09 12 03 fe f9ffffffffffffffffffffffffffffff";
+const CUSTOM_SIGNAL: &str = "17 0d 0b 9796546c 05 01 08 01 01 02 00";
+const CUSTOM_DATA: &str = "17 0d 09 9796546c 06 00 02 abcd";
 
-const ALL: [&str; 50] = [
+const ALL: [&str; 52] = [
     RUMOR,
     RELAYED,
     REPAIRED,
@@ -280,6 +282,8 @@ const ALL: [&str; 50] = [
     LAST_CHUNK,
     PING,
     ACK,
+    CUSTOM_SIGNAL,
+    CUSTOM_DATA,
 ];
 
 pub(crate) mod examples_shown;
@@ -541,6 +545,7 @@ mod annotations;
 
 mod asked_in_vain;
 
+mod custom_signals;
 mod discovery;
 
 mod encryption;

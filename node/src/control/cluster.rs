@@ -10,7 +10,7 @@ use std::thread;
 use std::time::Duration;
 
 use crossbeam_channel::after;
-use gossip_protocol::{Member, MemberInfo, MemberState, Query, Survey};
+use gossip_protocol::{Member, MemberInfo, MemberState, Query, StrategyChoice, Survey};
 use serde::{Deserialize, Serialize};
 
 use super::client::{Client, Error};
@@ -36,6 +36,8 @@ pub(super) enum ClusterRequest {
     Member,
     /// Answered with any number of `Pending`, one `Member` for each, and `End`.
     Survey { query: Query, timeout: Duration },
+    /// Answered with `StrategyRefusal`. It is text, because the node may fail to parse it.
+    CheckStrategy(String),
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -48,6 +50,7 @@ pub(super) enum ClusterResponse {
     },
     /// The request failed and may be repeated on this connection.
     Busy,
+    StrategyRefusal(Option<String>),
 }
 
 /// A connection to one node, for queries about its cluster. Every request has a timeout.
@@ -86,6 +89,24 @@ impl ClusterClient {
             ClusterResponse::Info(info) => Ok(*info),
             ClusterResponse::Busy => Err(Error::Busy(self.0.addr)),
             _ => Err(Error::Rubbish(self.0.addr)),
+        }
+    }
+
+    /// Returns why the node cannot run a strategy, or `None` if it can. Ask before sending a custom
+    /// one in [`Request::SetStrategy`](super::Request::SetStrategy).
+    ///
+    /// # Errors
+    ///
+    /// The same as [`Client::ask`].
+    pub fn strategy_refusal(&mut self, strategy: StrategyChoice) -> Result<Option<String>, Error> {
+        self.0.write(&ClusterRequest::CheckStrategy(strategy.to_string()))?;
+        match self.0.read_frame() {
+            Ok(ClusterResponse::StrategyRefusal(reason)) => Ok(reason),
+            Ok(_) => Err(Error::Rubbish(self.0.addr)),
+            // Earlier releases close the connection on an unknown request.
+            Err(Error::Closed(_)) => Ok((!strategy.is_built_in())
+                .then(|| "its release has no custom strategies, or it is stopping".into())),
+            Err(error) => Err(error),
         }
     }
 
@@ -161,6 +182,10 @@ pub(super) fn serve(stream: &mut TcpStream, service: &dyn ClusterService) -> io:
                 let survey =
                     service.survey(query, timeout.min(SURVEY_TIMEOUT_MAX), &mut keep_alive);
                 survey.map(|survey| write_survey(stream, survey))
+            }
+            ClusterRequest::CheckStrategy(text) => {
+                let reason = text.parse::<StrategyChoice>().err().map(|error| error.to_string());
+                Ok(frame::write(stream, &ClusterResponse::StrategyRefusal(reason)))
             }
         };
         match answered {

@@ -7,4 +7,5 @@ mod harness;
 mod options;
 mod sending;
 mod shutdown;
+mod strategies;
 mod subscriptions;

@@ -21,7 +21,7 @@ use super::links::Links;
 use super::recovery::repair::Repair;
 use super::recovery::replies::TRANSIT_TIME_MAX;
 use super::store::Store;
-use super::strategy::Strategy;
+use super::strategy::Instance;
 use crate::datagram::frame::{Frame, Offer, Page, Ranges, Summary};
 use crate::datagram::outbox::FRAME_BYTES_MAX;
 use crate::effects::Effects;
@@ -72,7 +72,7 @@ pub(super) struct Context<'a> {
     pub(super) fx: &'a mut Effects,
     pub(super) store: &'a Store,
     pub(super) links: &'a Links,
-    pub(super) strategy: &'a dyn Strategy,
+    pub(super) strategy: &'a Instance,
     pub(super) repair: &'a mut Repair,
 }
 
@@ -98,7 +98,7 @@ impl AntiEntropy {
         &mut self,
         fx: &Effects,
         links: &Links,
-        strategy: &dyn Strategy,
+        strategy: &Instance,
         id: MessageId,
     ) {
         self.expire_recent(fx.now - recent_window(fx, links, strategy));
@@ -344,12 +344,13 @@ pub(super) fn evicted_in(listing: &Ranges) -> Option<&[IdRange]> {
 }
 
 /// Returns how long a message may be in transit before its absence counts as a difference.
-fn recent_window(fx: &Effects, links: &Links, strategy: &dyn Strategy) -> Duration {
+fn recent_window(fx: &Effects, links: &Links, strategy: &Instance) -> Duration {
     // On a large ring with slow links, a message takes seconds to reach everyone and as long to
     // come back. After a loss, that estimate is unreliable.
     let ack_time = links.rtt.ack.timeout(Duration::ZERO).unwrap_or_default();
     let ack_time = if links.watched > 0 { Duration::ZERO } else { ack_time };
-    let least = fx.config.timing.recent_window + strategy.pauses() + fx.batch_time() * BATCHED_HOPS;
+    let least =
+        fx.config.timing.recent_window + strategy.max_delay() + fx.batch_time() * BATCHED_HOPS;
     least.max(ack_time.min(TRANSIT_TIME_MAX))
 }
 

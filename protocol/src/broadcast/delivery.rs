@@ -49,7 +49,7 @@ impl Broadcast {
         let options = self.delivery.as_ref().map(|it| it.options).unwrap_or_default();
         let rtt = self.links.probe_rtt(fx.config.node).smoothed().unwrap_or_default();
         let least = options.gap_timeout.max(GAP_TIMEOUT_MIN).max(rtt * GAP_ROUND_TRIPS);
-        least.saturating_add(self.strategy.pauses())
+        least.saturating_add(self.strategy.max_delay())
     }
 
     /// Notes that a message exists, and with it all earlier ones of its sender.

@@ -9,9 +9,10 @@ use copier::{Components, Copier};
 use smallvec::SmallVec;
 
 use super::Broadcast;
-use super::links::copies::{Copies, LinkCopies};
+use super::links::copies::Copies;
 use super::store::{self, Arrival, Found, Passed, Slot};
-use super::strategy::{Acts, CopyKind, Turn};
+use super::strategy::{CopyKind, Message, Output};
+use super::strategy_driver::{Cause, context};
 use crate::datagram::annotation::Annotation;
 use crate::datagram::frame::Rumor;
 use crate::datagram::transfer::CHUNK_BYTES;
@@ -53,7 +54,7 @@ impl Broadcast {
             fx.events.push(Event::Accepted { id, payload: payload.into() });
         }
         self.record(fx, &rumor, passed);
-        self.anti_entropy.on_relayed(fx, &self.links, &*self.strategy, id);
+        self.anti_entropy.on_relayed(fx, &self.links, &self.strategy, id);
         self.evict(fx);
         id
     }
@@ -103,10 +104,9 @@ impl Broadcast {
             // An evicted or refused message neither returns nor is passed on.
             Found::Gone => {
                 fx.counters.rumors_duplicate += 1;
-                if let Some(signal) = self.strategy.answer_to_evicted() {
-                    self.signals.queue(from.node, signal, rumor.id.into());
-                }
-                return;
+                return self.run_strategy(fx, Cause::Response, |strategy, cx| {
+                    strategy.on_stale_copy(cx, rumor.id, link);
+                });
             }
             Found::Unknown => {}
         }
@@ -204,7 +204,7 @@ impl Broadcast {
         }
         // A message that is not passed on is not on its way to the neighbours.
         if !catching_up {
-            self.anti_entropy.on_relayed(fx, &self.links, &*self.strategy, rumor.id);
+            self.anti_entropy.on_relayed(fx, &self.links, &self.strategy, rumor.id);
         }
         self.evict(fx);
     }
@@ -231,8 +231,8 @@ impl Broadcast {
         from: Option<LinkId>,
         catching_up: bool,
     ) -> Passed {
-        let Self { links, strategy, signals, transport, recovery, .. } = self;
-        let (mut copies, mut acts) = (Copies::default(), Acts::new());
+        let Self { store, links, strategy, signals, transport, recovery, .. } = self;
+        let (mut copies, mut output) = (Copies::default(), Output::default());
         // One allocation at most, however many links there are.
         copies.reserve(links.len());
         if let Some(from) = from {
@@ -242,30 +242,46 @@ impl Broadcast {
         if catching_up || !fx.may_pass_on(rumor.id) {
             return Passed { copies, ..Passed::default() };
         }
-        let turn = Turn {
-            id: rumor.id,
-            now: fx.now(),
-            age: Duration::ZERO,
-            hops: rumor.hops,
-            relays: rumor.relays,
-            copies: &copies,
-            links: &mut links.partners_up_to(links.newest),
-            rng: &mut fx.rng,
-            acts: &mut acts,
-        };
+        let content = (rumor.id, rumor.payload.len(), rumor.relays);
+        let message =
+            Message::new(content, (rumor.hops, Duration::ZERO), &copies, (links, links.newest));
+        let cx = &mut context(fx, (links, store), Some(rumor.id), &mut output);
         match from {
-            None => strategy.on_publish(turn),
-            Some(from) => strategy.on_copy(turn, from, CopyKind::First),
+            None => strategy.handlers.on_publish(cx, &message),
+            Some(from) => strategy.handlers.on_copy(cx, &message, from, CopyKind::First),
         }
+        output.remove_repeats();
         let components = Components { links, transport, signals, acks: &mut recovery.acks };
         let mut copier = Copier::new(rumor, components);
-        copier.execute(fx, acts, &mut copies, |_| ());
-        Passed { copies, sent: copier.sent, bytes: copier.bytes }
+        copier.execute(fx, output.subject.iter().copied(), &mut copies, |_| ());
+        let passed = Passed { copies, sent: copier.sent, bytes: copier.bytes };
+        if !output.is_only_about_subject() {
+            self.execute(fx, Cause::Initiative, &mut output);
+        }
+        passed
     }
 
     /// Passes on a later copy of a message, if that counts.
     fn pass_on_again(&mut self, fx: &mut Effects, rumor: &Rumor<'_>, slot: Slot, from: LinkId) {
         let Self { store, links, strategy, signals, transport, recovery, .. } = self;
+        let Some(record) = store.at(slot) else { return };
+        // The limit of the first copy holds: a later copy may claim another.
+        let (sent_there, received) =
+            record.copies.get(from).map_or((0, 0), |copies| (copies.sent, copies.received));
+        let (counts, is_full) = (received < record.relays, sent_there >= record.relays);
+        // A node that became a neighbour later hears of it by repair, if at all. Only a flood is
+        // known to be finished with all links; see below.
+        let is_unknown = record.newest_link == LinkId::NONE && !recovery.acks.are_implicit;
+        let newest = if is_unknown { links.newest } else { record.newest_link };
+        let content = (record.id, record.payload().len(), record.relays);
+        let arrival = (rumor.hops, fx.now.since(record.arrived));
+        let message = Message::new(content, arrival, &record.copies, (links, newest));
+        let mut output = Output::default();
+        let kind = if counts { CopyKind::Duplicate } else { CopyKind::Excess };
+        let cx = &mut context(fx, (links, store), Some(record.id), &mut output);
+        strategy.handlers.on_copy(cx, &message, from, kind);
+        output.remove_repeats();
+
         let mut first: SmallVec<[LinkId; 4]> = SmallVec::new();
         let outcome = store.update_at(slot, |record| {
             let acknowledged = record.acknowledges(from);
@@ -273,41 +289,27 @@ impl Broadcast {
             let is_short = record.payload().len() <= CHUNK_BYTES;
             let is_timed = is_short && record.is_timed_by(from, rumor.repaired);
             let since = is_timed.then_some(record.arrived);
-            // The limit of the first copy holds: a later copy may claim another.
-            let relays = record.relays;
-            let counts = record.copies.on(from).take_in(relays);
-            let mut acts = Acts::new();
-            let turn = Turn {
-                id: record.id,
-                now: fx.now(),
-                age: fx.now.since(record.arrived),
-                hops: rumor.hops,
-                relays,
-                copies: &record.copies,
-                // A node that became a neighbour later hears of it by repair, if at all.
-                links: &mut links.partners_up_to(record.newest_link),
-                rng: &mut fx.rng,
-                acts: &mut acts,
-            };
-            strategy.on_copy(turn, from, if counts { CopyKind::Again } else { CopyKind::Beyond });
-            // The payload, too, is that of the first copy. This one may have come without.
-            let (Rumor { payload, sent_at, annotation, .. }, copies) = record.first_copy_mut();
-            let whole = Rumor { payload, sent_at, annotation, ..*rumor };
-            let components = Components { links, transport, signals, acks: &mut recovery.acks };
-            let mut copier = Copier::new(&whole, components);
-            // Seldom any: a node that has just caught up passed nothing on before.
-            copier.execute(fx, acts, copies, |link| first.push(link));
-            let Copier { sent, bytes, .. } = copier;
-            // All others had as many copies as they may get. With that link they are all: the
-            // duplicates to come need not look at any. A hub gets one from each neighbour.
-            let is_full = |copies: &LinkCopies| copies.sent >= record.relays;
-            if counts && sent == 0 && record.copies.get(from).is_some_and(is_full) {
+            record.copies.on(from).take_in(record.relays);
+            let (mut sent, mut bytes) = (0, 0);
+            if !output.subject.is_empty() {
+                // The payload, too, is that of the first copy. This one may have come without.
+                let (Rumor { payload, sent_at, annotation, .. }, copies) = record.first_copy_mut();
+                let whole = Rumor { payload, sent_at, annotation, ..*rumor };
+                let components = Components { links, transport, signals, acks: &mut recovery.acks };
+                let mut copier = Copier::new(&whole, components);
+                // Seldom any: a node that has just caught up passed nothing on before.
+                copier.execute(fx, output.subject.iter().copied(), copies, |link| first.push(link));
+                (sent, bytes) = (copier.sent, copier.bytes);
+            }
+            // In a flood, all others had as many copies as they may get. With that link they are
+            // all: the duplicates to come need not look at any. A hub gets one from each neighbour.
+            if counts && sent == 0 && is_full {
                 record.newest_link = LinkId::NONE;
             }
             if !first.is_empty() {
                 record.copied = fx.now;
             }
-            record.copies_sent += sent;
+            record.copies_sent = record.copies_sent.saturating_add(sent);
             record.bytes_sent += bytes;
             let kept = record.note_copy(counts, rumor.hops, rumor.path, fx.config.limits.paths_max);
             (kept, acknowledged.then(|| record.in_flight_bytes()), since, is_short)
@@ -330,6 +332,9 @@ impl Broadcast {
             self.recovery.probes.on_copies_sent(fx, &self.store, &mut self.links, slot, |copies| {
                 first.binary_search(&copies.link).is_ok()
             });
+        }
+        if !output.is_only_about_subject() {
+            self.execute(fx, Cause::Initiative, &mut output);
         }
     }
 

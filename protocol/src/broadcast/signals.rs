@@ -2,94 +2,159 @@
 
 use std::collections::VecDeque;
 
+use custom::CustomSignals;
+
+use super::strategy::{Kind, SignalKind, Strategy};
+use crate::datagram::extension::CustomSignal;
 use crate::datagram::frame::{ABOUT_MAX, About, Frame, Signal};
+use crate::datagram::purpose::Purpose;
 use crate::effects::Effects;
 use crate::ids::{MessageId, NodeId};
 use crate::report::What;
 use crate::time::Monotonic;
 
+mod custom;
+
 /// The most signals kept for traces, at 40 bytes each: a few hundred messages on a tree.
 pub(super) const HISTORY_MAX: usize = 1_024;
+/// The most signals that wait for a flush, which is more than its control frames have room for.
+const QUEUED_MAX: usize = 65_536;
 
 /// Batches outgoing signals and remembers the latest for traces.
 #[derive(Debug, Default)]
 pub(super) struct Signals {
     /// Signals about single messages, for the next flush.
-    queued: Vec<(NodeId, Signal, About)>,
+    queued: Vec<(NodeId, SignalKind, About)>,
     /// Allocated with the first signal.
-    history: Option<Box<History>>,
-    /// The bytes of copies sent in response to signals since the last flush.
+    sender: Option<Box<Sender>>,
+    /// The bytes of copies of stored messages since the last flush: in response to signals, and on
+    /// the strategy's own initiative.
     pub(super) response_bytes: u64,
+    pub(super) initiative_bytes: u64,
 }
 
 impl Signals {
     /// Queues a signal, to be sent in one frame with others of its kind.
-    pub(super) fn queue(&mut self, to: NodeId, signal: Signal, about: About) {
-        self.queued.push((to, signal, about));
+    pub(super) fn queue(&mut self, fx: &mut Effects, to: NodeId, kind: SignalKind, about: About) {
+        if self.queued.len() < QUEUED_MAX {
+            self.queued.push((to, kind, about));
+        } else {
+            fx.counters.limit_control_dropped += 1;
+        }
     }
 
     /// Sends a signal in a frame of its own.
-    pub(super) fn send(&mut self, fx: &mut Effects, to: NodeId, signal: Signal, about: Vec<About>) {
-        self.history.get_or_insert_default().send(fx, to, signal, about);
+    pub(super) fn send(
+        &mut self,
+        fx: &mut Effects,
+        strategy: &dyn Strategy,
+        to: (NodeId, SignalKind),
+        about: Vec<About>,
+        data: Vec<u8>,
+    ) {
+        self.sender.get_or_insert_default().send(fx, strategy, to, about, data);
     }
 
-    /// Sends the queued signals and resets the response budget.
-    pub(super) fn flush(&mut self, fx: &mut Effects) {
-        self.response_bytes = 0;
+    /// Sends the queued signals and resets the budgets.
+    pub(super) fn flush(&mut self, fx: &mut Effects, strategy: &dyn Strategy) {
+        (self.response_bytes, self.initiative_bytes) = (0, 0);
+        if let Some(sender) = &mut self.sender {
+            sender.custom.flush(fx);
+        }
         if self.queued.is_empty() {
             return;
         }
-        let history = self.history.get_or_insert_default();
+        let sender = self.sender.get_or_insert_default();
         self.queued.sort_unstable();
         for same in self.queued.chunk_by(|a, b| (a.0, a.1) == (b.0, b.1)) {
-            let (to, signal, _) = same[0];
+            let (to, kind, _) = same[0];
             for batch in same.chunks(ABOUT_MAX) {
-                history.send(fx, to, signal, batch.iter().map(|(.., about)| *about).collect());
+                let about = batch.iter().map(|(.., about)| *about).collect();
+                sender.send(fx, strategy, (to, kind), about, Vec::new());
             }
         }
         self.queued.clear();
     }
 
+    /// Drops the queued custom signals, which would otherwise get the next strategy's tag.
+    pub(super) fn on_strategy_changed(&mut self) {
+        self.queued.retain(|(_, kind, _)| matches!(kind.0, Kind::Standard(_)));
+    }
+
+    /// Takes a peer that could not be sent a custom signal, because its release has none.
+    pub(super) fn take_too_old(&mut self) -> Option<NodeId> {
+        self.sender.as_mut()?.custom.too_old.take()
+    }
+
     /// Returns the receiver and kind of each remembered signal about a message.
     pub(super) fn sent_about(&self, id: MessageId) -> impl Iterator<Item = (NodeId, What)> {
-        let all = self.history.iter().flat_map(|history| &history.list);
+        let all = self.sender.iter().flat_map(|sender| &sender.history);
         all.filter(move |(_, about, ..)| *about == id).map(|(_, _, to, what)| (*to, *what))
     }
 
     /// Returns whether every signal sent since `start` is remembered.
     pub(super) fn is_complete_since(&self, start: Monotonic) -> bool {
-        self.history.as_ref().and_then(|history| history.forgotten).is_none_or(|at| at < start)
+        self.sender.as_ref().and_then(|sender| sender.forgotten).is_none_or(|at| at < start)
     }
 }
 
-/// The latest signals about single messages that this node sent.
+/// Turns signals into frames.
 #[derive(Debug, Default)]
-struct History {
-    list: VecDeque<(Monotonic, MessageId, NodeId, What)>,
-    /// The time of the newest entry that was dropped.
+struct Sender {
+    custom: CustomSignals,
+    /// The latest signals about single messages.
+    history: VecDeque<(Monotonic, MessageId, NodeId, What)>,
+    /// The time of the newest entry that was dropped from the history.
     forgotten: Option<Monotonic>,
 }
 
-impl History {
-    fn send(&mut self, fx: &mut Effects, to: NodeId, signal: Signal, about: Vec<About>) {
-        fx.counters.signals_sent += 1;
-        self.record(fx.now, to, signal, &about);
-        fx.send(to, &Frame::Signal { signal, about });
+impl Sender {
+    fn send(
+        &mut self,
+        fx: &mut Effects,
+        strategy: &dyn Strategy,
+        (to, kind): (NodeId, SignalKind),
+        about: Vec<About>,
+        data: Vec<u8>,
+    ) {
+        match kind.0 {
+            Kind::Standard(signal) => {
+                fx.counters.signals_sent += 1;
+                self.record(fx.now, to, traced(signal), &about);
+                fx.send(to, &Frame::Signal { signal, about });
+            }
+            Kind::Custom(number) => {
+                let Some(tag) = fx.config.spreading.strategy.tag() else { return };
+                let is_idle = about.is_empty() && strategy.polls_when_idle();
+                let purpose = if is_idle { Purpose::Idle } else { Purpose::Signal };
+                // The other kinds would falsify the counts of copies, and the tree.
+                let what = strategy.trace_as(number).filter(|what| {
+                    matches!(what, What::Announcement | What::Request | What::Graft | What::Prune)
+                });
+                let signal = CustomSignal { strategy: tag, number, about: about.clone(), data };
+                if self.custom.send(fx, to, purpose, signal) {
+                    self.record(fx.now, to, what, &about);
+                }
+            }
+        }
     }
 
-    fn record(&mut self, now: Monotonic, to: NodeId, signal: Signal, about: &[About]) {
-        let what = match signal {
-            Signal::Announce => What::Announcement,
-            Signal::Ask => What::Request,
-            Signal::Graft => What::Graft,
-            Signal::Prune => What::Prune,
-            // These say what spreads, not how.
-            Signal::Call | Signal::News | Signal::Known | Signal::Answer | Signal::Unwanted => {
-                return;
-            }
-        };
-        self.list.extend(about.iter().map(|about| (now, about.id, to, what)));
-        let spare = self.list.len().saturating_sub(HISTORY_MAX);
-        self.forgotten = self.list.drain(..spare).next_back().map(|(at, ..)| at).or(self.forgotten);
+    fn record(&mut self, now: Monotonic, to: NodeId, what: Option<What>, about: &[About]) {
+        let Some(what) = what else { return };
+        self.history.extend(about.iter().map(|about| (now, about.id, to, what)));
+        let spare = self.history.len().saturating_sub(HISTORY_MAX);
+        let dropped = self.history.drain(..spare).next_back();
+        self.forgotten = dropped.map(|(at, ..)| at).or(self.forgotten);
+    }
+}
+
+fn traced(signal: Signal) -> Option<What> {
+    match signal {
+        Signal::Announce => Some(What::Announcement),
+        Signal::Ask => Some(What::Request),
+        Signal::Graft => Some(What::Graft),
+        Signal::Prune => Some(What::Prune),
+        // These say what spreads, not how.
+        Signal::Call | Signal::News | Signal::Known | Signal::Answer | Signal::Unwanted => None,
     }
 }

@@ -1,210 +1,228 @@
 //! Broadcast strategies, which decide who gets a copy of a message and when.
 //!
-//! A strategy is a pure state machine that receives inputs and returns [`Act`]s. It knows nothing
-//! about frames, storage or addresses; the rest of `broadcast` turns its actions into frames.
-//! Recovering from loss is the job of repair. With repair disabled, a node sends only what its
-//! strategy decides.
+//! To write one, implement [`Strategy`], describe it with a [`Factory`] and [`register`] that. Its
+//! name then parses as a [`StrategyChoice`], like those of the built-in strategies, which use the
+//! same API.
 //!
-//! To add a strategy, define an [`Entry`] in a new file and list it in [`ALL`].
+//! ```
+//! use gossip_protocol::Spreading;
+//! use gossip_protocol::strategy::{self, Context, CopyKind, Factory, LinkId, Message, Strategy};
+//!
+//! /// Relays a new message on each link with a fixed probability.
+//! #[derive(Debug)]
+//! struct Coin {
+//!     probability: f64,
+//! }
+//!
+//! impl Strategy for Coin {
+//!     fn on_publish(&mut self, cx: &mut Context<'_>, message: &Message<'_>) {
+//!         for link in cx.links() {
+//!             cx.send_copy(link, message.id());
+//!         }
+//!     }
+//!
+//!     fn on_copy(&mut self, cx: &mut Context<'_>, message: &Message<'_>, from: LinkId, kind: CopyKind) {
+//!         if kind == CopyKind::First {
+//!             for link in cx.links() {
+//!                 if link != from && cx.rng().chance(self.probability) {
+//!                     cx.send_copy(link, message.id());
+//!                 }
+//!             }
+//!         }
+//!     }
+//! }
+//!
+//! strategy::register(Factory::new("coin", "relay on each link with probability p", |settings| {
+//!     Coin { probability: settings.fraction("p", 0.7) }
+//! }))?;
+//! let spreading = Spreading { strategy: "coin:p=60%".parse()?, ..Spreading::default() };
+//! assert_eq!(spreading.strategy.to_string(), "coin:p=0.6");
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+//!
+//! # What the node does for a strategy
+//!
+//! A strategy sees message ids and links, and no frames, payloads or addresses. The node stores and
+//! delivers each message once, splits large ones, paces copies and omits the payload if the peer has
+//! it. With [repair](crate::Spreading::repair) on, it also delivers whatever the strategy misses or
+//! the network loses. With repair off, it sends only what the strategy decides.
+//!
+//! # What a strategy must do
+//!
+//! - **Be deterministic.** Take the time and all randomness from the [`Context`], and do not
+//!   iterate over a `HashMap`. Otherwise a seed does not reproduce a simulation.
+//! - **Expect loss.** Copies and signals may be lost, duplicated or reordered, and a peer may run
+//!   another strategy while a network switches.
+//! - **Bound its own state.** Links go down without notice; see [`Context::has_link`].
+//! - **Neither block nor panic.** It runs on the node's thread, and a panic ends the node.
+//!
+//! # Limits
+//!
+//! Actions on links that are down, and copies of messages that are not stored, are ignored. Other
+//! mistakes are bounded:
+//!
+//! | What | Limit | Beyond it |
+//! |---|---|---|
+//! | Copies of one message on one link | One per call | Ignored |
+//! | Actions in one call | [`ACTIONS_MAX`], plus two per link | Dropped¹ |
+//! | Signals per flush | 128 KiB, with other control frames | Dropped¹ |
+//! | Data in a signal | [`SIGNAL_DATA_BYTES_MAX`] | Dropped¹ |
+//! | Copies in reply to signals, per flush | [`repair_reply_bytes_max`](crate::Limits::repair_reply_bytes_max), or 16 times that without repair | Dropped² |
+//! | Other copies of stored messages, per flush | Twice [`retained_bytes_max`](crate::Limits::retained_bytes_max) | Dropped² |
+//! | Calls of [`Strategy::on_timer`] | 1,000 per second, after a burst of 100 | Delayed |
+//! | [`Strategy::max_delay`] | One hour | Reduced |
+//!
+//! Counted in ¹[`limit_control_dropped`](crate::Counters::limit_control_dropped) and
+//! ²[`limit_repair_replies_cut`](crate::Counters::limit_repair_replies_cut).
 
 use std::fmt::Debug;
 use std::time::Duration;
 
-use choice::Entry;
 pub use choice::StrategyError;
-use rand::rngs::Xoshiro256PlusPlus;
-use smallvec::SmallVec;
+pub use context::{ACTIONS_MAX, Context, Message};
+pub(crate) use context::{Action, Messages, Output, Partners, Peers};
+pub(crate) use instance::Instance;
+pub(crate) use registry::is_registered_tag;
+pub use registry::{Factory, NAME_BYTES_MAX, RegisterError, STRATEGIES_MAX, all, register};
+pub use rng::Rng;
+pub use rounds::Rounds;
+pub use settings::Settings;
+pub(crate) use signal::Kind;
+pub use signal::{Signal, SignalKind};
 
-use super::links::copies::Copies;
-use crate::config::{RoundPhase, StrategyChoice};
-use crate::datagram::frame::{About, Signal};
-use crate::ids::MessageId;
-use crate::ids::link::LinkId;
-use crate::time::timers::below;
-use crate::time::{Monotonic, Now};
+pub use crate::config::{PARAMETERS_MAX, RoundPhase, StrategyChoice};
+pub use crate::datagram::extension::SIGNAL_DATA_BYTES_MAX;
+pub use crate::datagram::frame::{ABOUT_MAX, About};
+pub use crate::ids::link::LinkId;
+pub use crate::ids::{MessageId, NodeId};
+pub use crate::report::What;
+pub use crate::time::{Monotonic, Now};
 
 mod choice;
+mod context;
 mod flood;
+mod instance;
 mod mesh;
 mod mongering;
 mod plumtree;
 mod push;
 mod push_pull;
+mod registry;
+mod rng;
 mod rounds;
+mod settings;
+mod signal;
 
-/// All strategies.
-const ALL: [&Entry; 6] = [
-    &flood::ENTRY,
-    &push::ENTRY,
-    &mongering::ENTRY,
-    &push_pull::ENTRY,
-    &plumtree::ENTRY,
-    &mesh::ENTRY,
-];
+/// Decides which links carry a copy of a message, and when. Each node has its own instance.
+///
+/// The node calls a handler for each input, and executes the actions that the handler requested from
+/// the [`Context`] when it returns. Only [`on_publish`](Self::on_publish) and
+/// [`on_copy`](Self::on_copy) are required. See the [module documentation](self) for an example.
+pub trait Strategy: Debug + Send {
+    /// Handles a message that originates at this node.
+    fn on_publish(&mut self, cx: &mut Context<'_>, message: &Message<'_>);
 
-/// A strategy's actions. Heap-allocated only if a node has very many links.
-pub(crate) type Acts = SmallVec<[Act; 16]>;
+    /// Handles a copy that arrived on the link `from`, whether a strategy or repair sent it.
+    ///
+    /// It is not called for old messages that a node fetches while it catches up.
+    fn on_copy(
+        &mut self,
+        cx: &mut Context<'_>,
+        message: &Message<'_>,
+        from: LinkId,
+        kind: CopyKind,
+    );
 
-/// One thing that a strategy can have the node do about a message.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Act {
-    /// Send a copy of the message over this link.
-    Copy(LinkId),
-    /// Tell the strategy at the other end of this link something about the message, and a number
-    /// with it.
-    Tell(LinkId, Signal, u32),
-}
-
-/// A copy that came in.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum CopyKind {
-    /// The message was unknown here.
-    First,
-    /// It was known.
-    Again,
-    /// It was known, and this link had carried as many copies as the relays limit allows.
-    Beyond,
-}
-
-/// What a strategy sees of a message when it is asked about it.
-pub(crate) struct Turn<'a> {
-    pub(crate) id: MessageId,
-    pub(crate) now: Now,
-    /// How long the message has been here.
-    pub(crate) age: Duration,
-    /// The links that the copy at hand crossed; 0 where the message starts.
-    pub(crate) hops: u32,
-    /// How many copies of the message a node may send on each link.
-    pub(crate) relays: u8,
-    /// The copies that went over each link so far, the one that just came in included.
-    pub(crate) copies: &'a Copies,
-    /// The links that may get a copy, in the order of their ids.
-    pub(crate) links: &'a mut dyn Iterator<Item = LinkId>,
-    /// The only source of randomness.
-    pub(crate) rng: &'a mut Xoshiro256PlusPlus,
-    /// The answer. Empty at first.
-    pub(crate) acts: &'a mut Acts,
-}
-
-/// What a strategy sees when it acts by itself.
-pub(crate) struct Moment<'a> {
-    pub(crate) now: Now,
-    pub(crate) partners: &'a dyn Partners,
-    pub(crate) messages: &'a dyn Messages,
-    /// The only source of randomness.
-    pub(crate) rng: &'a mut Xoshiro256PlusPlus,
-    /// The answer about single messages. Empty at first. Of messages that are not held, no copies
-    /// are sent.
-    pub(crate) acts: &'a mut Vec<(MessageId, Act)>,
-    /// What else to tell neighbours, each with a list of its own. Empty at first.
-    pub(crate) signals: &'a mut Vec<(LinkId, Signal, Vec<About>)>,
-}
-
-/// All links that may be used, in the order of their ids.
-pub(crate) trait Partners {
-    /// How many there are.
-    fn count(&self) -> usize;
-
-    /// One of them, by its place.
-    fn at(&self, place: usize) -> LinkId;
-
-    /// Whether this is one of them.
-    fn has(&self, link: LinkId) -> bool;
-}
-
-impl<'a> dyn Partners + 'a {
-    /// All of them.
-    pub(super) fn iter(&self) -> impl Iterator<Item = LinkId> {
-        (0..self.count()).map(|place| self.at(place))
+    /// Handles a signal from the strategy at the other end of a link. Ignore unexpected kinds.
+    fn on_signal(&mut self, cx: &mut Context<'_>, from: LinkId, signal: &Signal<'_>) {
+        let _ = (cx, from, signal);
     }
 
-    /// One of them, at random.
-    pub(crate) fn draw(&self, rng: &mut Xoshiro256PlusPlus) -> Option<LinkId> {
-        (self.count() > 0).then(|| self.at(below(rng, self.count())))
-    }
-}
-
-/// What a strategy may know of the messages here.
-pub(crate) trait Messages {
-    /// Whether a message is being fetched or came, though it may be gone.
-    fn is_known(&self, id: MessageId) -> bool;
-
-    /// Whether a message can be sent.
-    fn is_held(&self, id: MessageId) -> bool;
-}
-
-/// Decides how copies of messages find their way.
-pub(crate) trait Strategy: Debug + Send {
-    /// A message starts here.
-    fn on_publish(&mut self, turn: Turn<'_>);
-
-    /// A copy came in over a link.
-    fn on_copy(&mut self, turn: Turn<'_>, from: LinkId, kind: CopyKind);
-
-    /// What a neighbour is told that sent a copy of a message which is known here, and not held any
-    /// more.
-    fn answer_to_evicted(&self) -> Option<Signal> {
-        None
+    /// Handles the expiry of the [`deadline`](Self::deadline), which it should clear or advance.
+    fn on_timer(&mut self, cx: &mut Context<'_>) {
+        let _ = cx;
     }
 
-    /// Whether a neighbour that gets a copy sends one back, unless it has no other neighbour. That
-    /// copy acknowledges the message. Otherwise each copy is acknowledged by its id.
-    fn copies_come_back(&self) -> bool {
-        false
+    /// Handles a copy of a message that this node has evicted or refused, and cannot relay.
+    fn on_stale_copy(&mut self, cx: &mut Context<'_>, id: MessageId, from: LinkId) {
+        let _ = (cx, id, from);
     }
 
-    /// The strategy of the neighbour at the other end of a link told something about some messages,
-    /// or about none.
-    fn on_signal(&mut self, _moment: Moment<'_>, _from: LinkId, _signal: Signal, _about: &[About]) {
-    }
-
-    /// The time of [`Strategy::deadline`] has come.
-    fn on_timer(&mut self, _moment: Moment<'_>) {}
-
-    /// When it next wants to act by itself.
+    /// Returns when [`on_timer`](Self::on_timer) is due. It is called after every input, so it
+    /// should be cheap. To run at the start, return `Monotonic(0)`.
     fn deadline(&self) -> Option<Monotonic> {
         None
     }
 
-    /// Whether it keeps some links for copies, as a tree or a mesh does, and this is one of them
-    /// for a message.
-    fn is_eager(&self, _id: MessageId, _link: LinkId) -> bool {
-        false
-    }
-
-    /// Whether the chunks of a large message are offered on a link while they still arrive. On
-    /// other links a message is relayed once it is complete.
-    fn relays_chunks(&self, id: MessageId, link: LinkId) -> bool {
-        self.is_eager(id, link)
-    }
-
-    /// Whether it has copies to send later. Simulators ask.
+    /// Returns whether the strategy may still send copies of the messages that it has seen.
+    ///
+    /// A strategy that delays copies must implement this, or measurements end too early.
     fn is_spreading(&self) -> bool {
         false
     }
 
-    /// Whether it calls neighbours in each round, also where there is nothing to spread.
-    fn calls_at_rest(&self) -> bool {
-        false
-    }
-
-    /// Whether it learns from messages how to spread later ones.
-    fn learns(&self) -> bool {
-        false
-    }
-
-    /// How long a message may take to everybody for the pauses that this strategy makes. Nobody
-    /// takes it for missing before.
-    fn pauses(&self) -> Duration {
+    /// Returns how long the strategy's timers may delay a message on its way to all nodes.
+    ///
+    /// Repair waits this much longer before it treats a message as missing. If the value is too
+    /// small, repair delivers messages that the strategy was about to send.
+    fn max_delay(&self) -> Duration {
         Duration::ZERO
+    }
+
+    /// Returns whether a link belongs to the tree or mesh of a message. Traces show such links.
+    fn is_eager(&self, id: MessageId, link: LinkId) -> bool {
+        let _ = (id, link);
+        false
+    }
+
+    /// Returns whether a large message is offered on a link while its chunks still arrive, before
+    /// [`on_copy`](Self::on_copy) is called. By default, that happens on eager links.
+    fn relays_chunks(&self, id: MessageId, link: LinkId) -> bool {
+        self.is_eager(id, link)
+    }
+
+    /// Returns how traces show the [custom signal](SignalKind::custom) with this number: as an
+    /// announcement, request, graft or prune. By default they omit it.
+    fn trace_as(&self, signal: u8) -> Option<What> {
+        let _ = signal;
+        None
+    }
+
+    /// Returns whether the strategy relays every copy on all other
+    /// [pending links](Message::pending_links), as a flood does.
+    ///
+    /// A copy then returns on each link and acknowledges the message, so the node sends no separate
+    /// acknowledgements. This is read once, at the start.
+    fn acknowledges_with_copies(&self) -> bool {
+        false
+    }
+
+    /// Returns whether the strategy sends signals periodically, even with no message to spread.
+    ///
+    /// Its custom signals then count as idle traffic unless they name a message, and measurements
+    /// do not wait for them to end.
+    fn polls_when_idle(&self) -> bool {
+        false
+    }
+
+    /// Returns whether earlier messages change the routes of later ones. Measurements then begin
+    /// with a warm-up.
+    fn learns_routes(&self) -> bool {
+        false
     }
 }
 
-impl Default for Box<dyn Strategy> {
-    /// The flood.
-    fn default() -> Self {
-        StrategyChoice::default().make(RoundPhase::default())
-    }
+/// How an incoming copy relates to the earlier ones of its message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum CopyKind {
+    /// The message is new to this node.
+    First,
+    /// The node already has the message.
+    Duplicate,
+    /// The node already has the message, and this link has delivered as many copies as
+    /// [`Message::relays`] allows.
+    Excess,
 }
 
 #[cfg(test)]

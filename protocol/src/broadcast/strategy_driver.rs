@@ -4,104 +4,157 @@
 use std::collections::BTreeMap;
 
 use super::Broadcast;
+use super::links::Links;
 use super::relay::copier::{Components, Copier};
 use super::store::{Found, Store};
-use super::strategy::{Act, Messages, Moment, Partners, Strategy};
-use crate::datagram::frame::{About, Signal};
+use super::strategy::{
+    Action, Context, Kind, Messages, Output, Partners, Peers, Signal, SignalKind, Strategy,
+};
+use crate::datagram::extension::CustomSignal;
+use crate::datagram::frame::{self, About};
 use crate::effects::Effects;
-use crate::ids::link::Sender;
+use crate::ids::link::{LinkId, Sender};
 use crate::ids::{MessageId, NodeId};
 use crate::report::{Sent, What};
 
 /// With repair off, the budget for responses to signals is this many times larger.
 const BUDGET_FACTOR_WITHOUT_REPAIR: usize = 16;
 
+/// Why a strategy sends copies of stored messages. Each cause has a budget of bytes per flush, plus
+/// one message, so that neither a peer nor a faulty strategy can make this node send without bound.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Cause {
+    Response,
+    Initiative,
+}
+
 impl Messages for Store {
     fn is_known(&self, id: MessageId) -> bool {
         self.knows(id) || self.is_arriving(id)
     }
 
-    fn is_held(&self, id: MessageId) -> bool {
+    fn is_stored(&self, id: MessageId) -> bool {
         matches!(self.find(id), Found::Held(_))
     }
 }
 
+impl Peers for Links {
+    fn peer(&self, link: LinkId) -> Option<NodeId> {
+        self.node(link)
+    }
+}
+
+/// Creates the context for one call of the strategy.
+pub(super) fn context<'a>(
+    fx: &'a mut Effects,
+    (links, store): (&'a Links, &'a Store),
+    subject: Option<MessageId>,
+    output: &'a mut Output,
+) -> Context<'a> {
+    Context::new((fx.config.node, fx.now()), (links, store), &mut fx.rng, subject, output)
+}
+
 impl Broadcast {
-    /// Passes a peer's signal to the strategy.
+    /// Passes a peer's standard signal to the strategy.
     pub(crate) fn on_signal(
         &mut self,
         fx: &mut Effects,
         from: Sender,
-        signal: Signal,
+        signal: frame::Signal,
         about: &[About],
     ) {
+        self.pass_signal(fx, from, &Signal::new(SignalKind(Kind::Standard(signal)), about, &[]));
+    }
+
+    /// Passes a peer's custom signal to the strategy, unless it belongs to another one.
+    pub(crate) fn on_custom_signal(&mut self, fx: &mut Effects, from: Sender, it: &CustomSignal) {
+        if fx.config.spreading.strategy.tag() == Some(it.strategy) {
+            let signal = Signal::new(SignalKind::custom(it.number), &it.about, &it.data);
+            self.pass_signal(fx, from, &signal);
+        }
+    }
+
+    fn pass_signal(&mut self, fx: &mut Effects, from: Sender, signal: &Signal<'_>) {
         // The sender may not know yet that its link is down.
         let link = self.links.way_to(from);
         if self.links.has(link) {
-            // Without repair nothing brings what is left out.
-            let more = if fx.config.spreading.repair { 1 } else { BUDGET_FACTOR_WITHOUT_REPAIR };
-            let most = fx.config.limits.repair_reply_bytes_max.saturating_mul(more);
-            self.run_strategy(fx, Some(most), |strategy, moment| {
-                strategy.on_signal(moment, link, signal, about)
-            });
+            self.run_strategy(fx, Cause::Response, |it, cx| it.on_signal(cx, link, signal));
         }
+    }
+
+    /// Takes a peer that could not be sent a custom signal, because its release has none.
+    pub(crate) fn take_peer_without_signals(&mut self) -> Option<NodeId> {
+        self.signals.take_too_old()
     }
 
     /// Runs the strategy if its deadline has passed.
     pub(super) fn tick_strategy(&mut self, fx: &mut Effects) {
         if self.strategy.deadline().is_some_and(|deadline| deadline <= fx.now) {
-            self.run_strategy(fx, None, |strategy, moment| strategy.on_timer(moment));
+            self.run_strategy(fx, Cause::Initiative, |strategy, cx| strategy.on_timer(cx));
+            self.strategy.on_timer_ran(fx.now);
         }
     }
 
-    /// Calls the strategy and executes its actions. `budget` limits the bytes of copies per flush,
-    /// plus one message, so that a peer's signals cannot make this node send without bound.
-    fn run_strategy(
+    /// Calls the strategy and executes its actions.
+    pub(super) fn run_strategy(
         &mut self,
         fx: &mut Effects,
-        budget: Option<usize>,
-        ask: impl FnOnce(&mut dyn Strategy, Moment<'_>),
+        cause: Cause,
+        call: impl FnOnce(&mut dyn Strategy, &mut Context<'_>),
     ) {
-        let (mut acts, mut signals) = (Vec::new(), Vec::new());
-        let moment = Moment {
-            now: fx.now(),
-            partners: &self.links,
-            messages: &self.store,
-            rng: &mut fx.rng,
-            acts: &mut acts,
-            signals: &mut signals,
-        };
-        ask(&mut *self.strategy, moment);
-        for of_message in acts.chunk_by(|(a, _), (b, _)| a == b) {
-            if budget.is_some_and(|most| self.signals.response_bytes > most as u64) {
+        let mut output = Output::default();
+        let cx = &mut context(fx, (&self.links, &self.store), None, &mut output);
+        call(&mut *self.strategy.handlers, cx);
+        output.remove_repeats();
+        self.execute(fx, cause, &mut output);
+    }
+
+    /// Executes all actions except those about the message on the relay path.
+    pub(super) fn execute(&mut self, fx: &mut Effects, cause: Cause, output: &mut Output) {
+        fx.counters.limit_control_dropped += output.dropped;
+        for of_message in output.stored.chunk_by(|(a, _), (b, _)| a == b) {
+            let (spent, budget) = self.budget(fx, cause);
+            if *spent > budget as u64 {
                 fx.counters.limit_repair_replies_cut += 1;
                 break;
             }
             let before = fx.counters.rumor_bytes_sent;
             self.send_copies(fx, of_message);
-            if budget.is_some() {
-                self.signals.response_bytes += fx.counters.rumor_bytes_sent - before;
-            }
+            *self.budget(fx, cause).0 += fx.counters.rumor_bytes_sent - before;
         }
-        let node = |link| self.links.node(link);
-        for (id, act) in acts {
-            if let Act::Tell(link, signal, value) = act
-                && let Some(to) = node(link)
+        for &(id, action) in &output.stored {
+            if let Action::Signal(link, kind, value) = action
+                && let Some(to) = self.links.node(link)
             {
-                self.signals.queue(to, signal, About { id, value });
+                self.signals.queue(fx, to, kind, About { id, value });
             }
         }
-        for (link, signal, about) in signals {
-            if let Some(to) = node(link) {
-                self.signals.send(fx, to, signal, about);
+        for (link, kind, about, data) in output.frames.drain(..) {
+            if let Some(to) = self.links.node(link) {
+                self.signals.send(fx, &*self.strategy.handlers, (to, kind), about, data);
+            }
+        }
+    }
+
+    /// Returns the bytes spent since the last flush, and the most that may be.
+    fn budget(&mut self, fx: &Effects, cause: Cause) -> (&mut u64, usize) {
+        let (limits, signals) = (&fx.config.limits, &mut self.signals);
+        // Without repair nothing brings what is left out.
+        let more = if fx.config.spreading.repair { 1 } else { BUDGET_FACTOR_WITHOUT_REPAIR };
+        match cause {
+            Cause::Response => {
+                (&mut signals.response_bytes, limits.repair_reply_bytes_max.saturating_mul(more))
+            }
+            Cause::Initiative => {
+                (&mut signals.initiative_bytes, limits.retained_bytes_max.saturating_mul(2))
             }
         }
     }
 
     /// Sends copies of a stored message.
-    fn send_copies(&mut self, fx: &mut Effects, acts: &[(MessageId, Act)]) {
-        let Some((id, _)) = acts.first() else { return };
-        let copies = acts.iter().map(|(_, act)| *act).filter(|act| !matches!(act, Act::Tell(..)));
+    fn send_copies(&mut self, fx: &mut Effects, actions: &[(MessageId, Action)]) {
+        let Some((id, _)) = actions.first() else { return };
+        let copies = actions.iter().map(|(_, it)| *it).filter(|it| matches!(it, Action::Copy(_)));
         let Found::Held(slot) = self.store.find(*id) else { return };
         let Self { store, links, signals, transport, recovery, .. } = self;
         let mut first = Vec::new();
@@ -145,8 +198,8 @@ impl Broadcast {
         for signal in self.signals.sent_about(id) {
             *sent.entry(signal).or_default() += 1;
         }
-        let partners: &dyn Partners = &self.links;
-        let eager = partners.iter().filter(|link| self.strategy.is_eager(id, *link));
+        let partners = (0..self.links.count()).map(|index| self.links.at(index));
+        let eager = partners.filter(|link| self.strategy.handlers.is_eager(id, *link));
         sent.extend(eager.filter_map(|link| Some(((self.links.node(link)?, What::Eager), 1))));
         let list = sent.into_iter().filter(|(_, count)| *count > 0);
         Sent { list: list.map(|((to, what), count)| (to, what, count)).collect(), is_all }
@@ -191,7 +244,9 @@ mod tests {
         // Of what was long ago, a node knows some, and that it is not all.
         let node = table.node(2);
         let others = vec![About::from(second); HISTORY_MAX];
-        node.broadcast.signals.send(&mut node.fx, NodeId(9), Signal::Prune, others);
+        let Broadcast { signals, strategy, .. } = &mut node.broadcast;
+        let to = (NodeId(9), SignalKind::PRUNE);
+        signals.send(&mut node.fx, &*strategy.handlers, to, others, Vec::new());
         let told = [(one, What::Eager, 1), (three, What::Text, 1)];
         assert_eq!(sent(&mut table, 2, first), Sent { list: told.into(), is_all: false });
         table.kill(3);

@@ -203,7 +203,7 @@ impl Broadcast {
                 continue;
             }
             let onward = links.partners_up_to(links.newest);
-            for link in onward.filter(|link| strategy.relays_chunks(id, *link)) {
+            for link in onward.filter(|link| strategy.handlers.relays_chunks(id, *link)) {
                 let to = links.node(link).filter(|to| !sources.contains(to));
                 if let Some(to) = to.filter(|to| fx.sessions.supports(*to, CHUNKS) == Some(true)) {
                     fx.send_transfer(to, &TransferFrame::Announce { id, manifest });

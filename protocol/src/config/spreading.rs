@@ -56,12 +56,12 @@ impl Default for Spreading {
 }
 
 /// The most parameters of a strategy.
-const PARAMETERS_MAX: usize = 6;
+pub const PARAMETERS_MAX: usize = 8;
 
 /// A strategy with its parameter values, parsed from and displayed as `NAME[:KEY=VALUE,…]`.
 ///
-/// The strategies are `flood`, `push`, `mongering`, `push-pull`, `tree` and `mesh`; see
-/// [`parameters`](Self::parameters). Durations use the syntax of
+/// The built-in strategies are `flood`, `push`, `mongering`, `push-pull`, `tree` and `mesh`, and a
+/// program can add others; see [`parameters`](Self::parameters). Durations use the syntax of
 /// [`parse_duration`](crate::parse_duration) and must be whole milliseconds, as in
 /// `mongering:mode=pull,round=1.5s`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -8,6 +8,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::datagram::codec;
+use crate::datagram::frame::{ABOUT_MAX, About};
 use crate::ids::NodeId;
 use crate::time::{Monotonic, Wall};
 
@@ -15,8 +16,10 @@ use crate::time::{Monotonic, Wall};
 pub(crate) const QUERIES: u8 = 1;
 /// The feature bit for large messages in chunks, and for annotated copies; see [`super::transfer`].
 pub(crate) const CHUNKS: u8 = 2;
+/// The feature bit for custom signals.
+pub(crate) const SIGNALS: u8 = 4;
 /// All features of this release.
-pub(crate) const SUPPORTED: u8 = QUERIES | CHUNKS;
+pub(crate) const SUPPORTED: u8 = QUERIES | CHUNKS | SIGNALS;
 
 /// The maximum number of nodes on a route, including both ends.
 pub(crate) const ROUTE_NODES_MAX: usize = 32;
@@ -24,6 +27,12 @@ pub(crate) const ROUTE_NODES_MAX: usize = 32;
 pub(crate) const QUERY_BYTES_MAX: usize = 256;
 /// The size of a page of an answer. With the longest route, it still fits a 1,200-byte datagram.
 pub(crate) const PAGE_BYTES: usize = 896;
+
+/// The most bytes of data in a custom signal, chosen so that it always fits in one packet.
+pub const SIGNAL_DATA_BYTES_MAX: usize = 1_024;
+
+/// The first bytes of the BLAKE3 hash of a strategy's name.
+pub(crate) type StrategyTag = [u8; 4];
 
 /// A decoded extension frame.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,6 +43,17 @@ pub(crate) enum Extension {
     Request(Request),
     /// 2: the answer, on its way back to the first node of its route.
     Response(Response),
+    /// 13: a signal that a strategy defines itself.
+    Signal(CustomSignal),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct CustomSignal {
+    pub(crate) strategy: StrategyTag,
+    /// Its kind, among those of that strategy.
+    pub(crate) number: u8,
+    pub(crate) about: Vec<About>,
+    pub(crate) data: Vec<u8>,
 }
 
 /// What a request and its responses have in common.
@@ -91,6 +111,7 @@ impl Extension {
             Self::Capabilities(features) => (0, codec::encode(features)),
             Self::Request(request) => (1, codec::encode(request)),
             Self::Response(response) => (2, codec::encode(response)),
+            Self::Signal(signal) => (13, codec::encode(signal)),
         }
     }
 
@@ -103,6 +124,7 @@ impl Extension {
             0 => Self::Capabilities(prefix(body)?),
             1 => Self::Request(prefix(body)?),
             2 => Self::Response(prefix(body)?),
+            13 => Self::Signal(prefix(body)?),
             _ => return None,
         };
         extension.is_valid().then_some(extension)
@@ -111,6 +133,9 @@ impl Extension {
     fn is_valid(&self) -> bool {
         let (envelope, fits) = match self {
             Self::Capabilities(_) => return true,
+            Self::Signal(CustomSignal { about, data, .. }) => {
+                return about.len() <= ABOUT_MAX && data.len() <= SIGNAL_DATA_BYTES_MAX;
+            }
             Self::Request(request) => (&request.envelope, request.query.len() <= QUERY_BYTES_MAX),
             Self::Response(Response { envelope, outcome: Outcome::Page(page) }) => {
                 (envelope, (1..=PAGE_BYTES).contains(&page.bytes.len()))
@@ -129,6 +154,7 @@ mod tests {
     use super::*;
     use crate::datagram::frame::Frame;
     use crate::datagram::outbox::FRAME_BYTES_MAX;
+    use crate::ids::MessageId;
 
     fn response(route: Vec<NodeId>) -> Extension {
         let (length, offset, bytes) = (u32::MAX, u32::MAX, vec![255; PAGE_BYTES]);
@@ -143,6 +169,23 @@ mod tests {
         let (kind, body) = largest.encode();
         assert!(codec::encode(&Frame::Extension { kind, body: &body }).len() <= FRAME_BYTES_MAX);
         assert_eq!(Extension::decode(kind, &body), Some(largest));
+    }
+
+    #[test]
+    fn the_largest_signals_fit_any_path_and_larger_ones_are_skipped() {
+        let about = About { id: MessageId::new(u32::MAX, u64::MAX, u64::MAX), value: u32::MAX };
+        let encoded = |ids, bytes| {
+            let (about, data) = (vec![about; ids], vec![255; bytes]);
+            Extension::Signal(CustomSignal { strategy: [255; 4], number: 255, about, data })
+                .encode()
+        };
+        for (kind, body) in [encoded(ABOUT_MAX, 0), encoded(0, SIGNAL_DATA_BYTES_MAX)] {
+            let frame = codec::encode(&Frame::Extension { kind, body: &body });
+            assert!(frame.len() <= FRAME_BYTES_MAX && Extension::decode(kind, &body).is_some());
+        }
+        for (kind, body) in [encoded(ABOUT_MAX + 1, 0), encoded(0, SIGNAL_DATA_BYTES_MAX + 1)] {
+            assert_eq!(Extension::decode(kind, &body), None);
+        }
     }
 
     #[test]

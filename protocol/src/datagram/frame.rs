@@ -130,12 +130,13 @@ pub(crate) enum Signal {
     Unwanted,
 }
 
-/// A message that a signal is about.
+/// A message that a signal names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct About {
-    pub(crate) id: MessageId,
-    /// What it means depends on the signal; mostly nothing.
-    pub(crate) value: u32,
+pub struct About {
+    /// The message.
+    pub id: MessageId,
+    /// A number whose meaning depends on the signal, such as a hop count. It is 0 by default.
+    pub value: u32,
 }
 
 impl From<MessageId> for About {

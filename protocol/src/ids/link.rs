@@ -7,7 +7,7 @@ use super::NodeId;
 /// Ids only grow and none is used twice. So what was counted on a link says nothing about the next
 /// link to the same peer, after it restarted or after the link was given up and made anew.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) struct LinkId(pub(crate) u32);
+pub struct LinkId(pub(crate) u32);
 
 impl LinkId {
     /// Before all links: ids begin at 1.

@@ -84,7 +84,7 @@ impl Node {
     pub fn owes_copies(&self) -> bool {
         let Broadcast { recovery, strategy, transport, .. } = &self.broadcast;
         recovery.replies.is_pending()
-            || strategy.is_spreading()
+            || strategy.handlers.is_spreading()
             || transport.is_sending()
             || self.fx.batch_deadline().is_some()
     }

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::Node;
+use crate::broadcast::strategy::is_registered_tag;
 use crate::config::{ClusterOptions, Config};
 use crate::datagram::discovery::Discovery;
 use crate::datagram::extension::{Extension, SUPPORTED};
@@ -173,6 +174,14 @@ impl Node {
         };
         match extension {
             Extension::Capabilities(features) => self.on_features(from.node, features),
+            Extension::Signal(signal) if !is_registered_tag(signal.strategy) => {
+                self.report_once.on_unknown_strategy(from.addr);
+            }
+            Extension::Signal(signal) => {
+                if let Some(sender) = self.membership.sender(from.node) {
+                    self.broadcast.on_custom_signal(&mut self.fx, sender, &signal);
+                }
+            }
             Extension::Response(response) => {
                 self.surveys.get_or_insert_default().on_response(&mut self.fx, from.node, response);
             }

@@ -26,6 +26,8 @@ enum Condition {
     OldPeer(SocketAddr),
     NoChunks(SocketAddr),
     NoTopics(SocketAddr),
+    NoSignals(SocketAddr),
+    UnknownStrategy(SocketAddr),
     ClearText(SocketAddr),
     Encrypted(SocketAddr),
 }
@@ -76,6 +78,18 @@ impl ReportOnce {
     pub(super) fn on_topics_unsupported(&mut self, addr: SocketAddr) {
         if self.insert_bounded(Condition::NoTopics(addr)) {
             self.notices.insert(0, Notice::TopicsUnsupported { addr });
+        }
+    }
+
+    pub(super) fn on_signals_unsupported(&mut self, addr: SocketAddr) {
+        if self.insert_bounded(Condition::NoSignals(addr)) {
+            self.notices.insert(0, Notice::SignalsUnsupported { addr });
+        }
+    }
+
+    pub(super) fn on_unknown_strategy(&mut self, addr: SocketAddr) {
+        if self.insert_bounded(Condition::UnknownStrategy(addr)) {
+            self.notices.insert(0, Notice::UnknownStrategy { addr });
         }
     }
 

@@ -58,6 +58,20 @@ pub enum Notice {
         /// The peer's address.
         addr: SocketAddr,
     },
+    /// A peer runs a release without custom signals, so it does not get those of this node's
+    /// strategy. Reported once per address, for at most 16 addresses.
+    #[non_exhaustive]
+    SignalsUnsupported {
+        /// The peer's address.
+        addr: SocketAddr,
+    },
+    /// A peer sends the custom signals of a strategy that this program lacks. They are ignored.
+    /// Reported once per address, for at most 16 addresses.
+    #[non_exhaustive]
+    UnknownStrategy {
+        /// The peer's address.
+        addr: SocketAddr,
+    },
 }
 
 impl fmt::Display for Notice {
@@ -82,6 +96,16 @@ impl fmt::Display for Notice {
                 f,
                 "cannot send messages with a topic to the peer at {addr}, which runs an older \
                  release; upgrade it to have it receive and relay them"
+            ),
+            Self::SignalsUnsupported { addr } => write!(
+                f,
+                "cannot send its strategy's signals to the peer at {addr}, which runs an older \
+                 release; run the same program on all nodes"
+            ),
+            Self::UnknownStrategy { addr } => write!(
+                f,
+                "ignores the signals of the peer at {addr}, which uses a strategy that this \
+                 program lacks; run the same program on all nodes"
             ),
             Self::PeerSendsClearText { addr } => write!(
                 f,

@@ -6,14 +6,15 @@ use crate::config::ClusterOptions;
 use crate::datagram::codec;
 use crate::datagram::discovery::{CONTACTS_MAX, Discover, Discovery, Identity};
 use crate::datagram::extension::{
-    Envelope, Extension, Outcome, PAGE_BYTES, Page, QUERY_BYTES_MAX, ROUTE_NODES_MAX, Request,
-    Response,
+    CustomSignal, Envelope, Extension, Outcome, PAGE_BYTES, Page, QUERY_BYTES_MAX, ROUTE_NODES_MAX,
+    Request, Response, SIGNAL_DATA_BYTES_MAX,
 };
-use crate::datagram::frame::{Component, Frame};
+use crate::datagram::frame::{About, Component, Frame};
 use crate::ids::{NodeId, Origin, PeerAddr};
 use crate::report::survey::{MemberInfo, Query, QueryResult};
 use crate::report::{PeerInfo, PeerState};
 use crate::testing::dice::{Dice, ME, NODES, addr};
+use crate::testing::erratic;
 use crate::time::{Monotonic, Wall};
 
 impl Dice<'_> {
@@ -76,7 +77,8 @@ impl Dice<'_> {
 
     /// Appends an extension frame for the node under test, which runs the surveys with these ids.
     pub(super) fn put_extension(&mut self, sender: NodeId, surveys: &[u64], to: &mut Vec<u8>) {
-        let extension = match self.below(6) {
+        let extension = match self.below(7) {
+            6 => Extension::Signal(self.custom_signal()),
             0 => Extension::Capabilities(self.odd_number()),
             1 | 2 => Extension::Request(self.request(sender)),
             _ => Extension::Response(self.response(sender, surveys)),
@@ -94,6 +96,18 @@ impl Dice<'_> {
             _ => {}
         }
         codec::encode_into(&Frame::Extension { kind, body: &body }, to);
+    }
+
+    /// Mostly a signal of the strategy that the node under test may run.
+    fn custom_signal(&mut self) -> CustomSignal {
+        let own = erratic::register().tag().filter(|_| self.below(4) > 0);
+        let data_bytes = [0, 3, SIGNAL_DATA_BYTES_MAX, SIGNAL_DATA_BYTES_MAX + 1];
+        CustomSignal {
+            strategy: own.unwrap_or_else(|| self.odd_u32().to_le_bytes()),
+            number: self.byte(),
+            about: self.several(6, |dice| About { id: dice.message(), value: dice.odd_u32() }),
+            data: vec![7; data_bytes[usize::from(self.below(4))]],
+        }
     }
 
     fn one_of<T: Copy>(&mut self, items: &[T]) -> Option<T> {

@@ -25,6 +25,7 @@ use crate::node::Node;
 use crate::report::survey::MemberState;
 use crate::report::{Event, MessageQuery, Which};
 use crate::testing::dice::{Dice, ME, NODES, addr, put_frames};
+use crate::testing::erratic;
 use crate::testing::other_end::OtherEnd;
 use crate::testing::transfer_peers::TransferPeers;
 use crate::time::{Monotonic, Now, Wall};
@@ -35,8 +36,8 @@ pub use key_exchange::key_exchange;
 
 const KEY: Key = Key([7; 32]);
 /// The flood is the default, so it is drawn most often.
-const STRATEGIES: [&str; 8] =
-    ["flood", "flood", "flood", "tree", "mesh", "push", "mongering", "push-pull"];
+const STRATEGIES: [&str; 9] =
+    ["flood", "flood", "flood", "tree", "mesh", "push", "mongering", "push-pull", erratic::NAME];
 
 /// A datagram is refused or read; what is read is written and read again the same.
 pub fn datagram(data: &[u8]) {
@@ -46,7 +47,7 @@ pub fn datagram(data: &[u8]) {
         assert_eq!(Discovery::open(&discovery.seal(&KEY), [&KEY]), Ok(discovery));
     }
     if let [kind, body @ ..] = data {
-        extension(NodeId(ME), u32::from(kind % 11), body);
+        extension(NodeId(ME), u32::from(kind % 14), body);
     }
     let Some((read, frames)) = inspect::parse(&sealed) else { return };
     header::write(&read, &mut again);
@@ -210,6 +211,7 @@ impl Lab {
         limits.contacts_max = 5;
         limits.delayed_datagrams_max = 50;
         limits.aggregations_max = 3;
+        erratic::register();
         let strategy = STRATEGIES[usize::from(dice.byte()) % STRATEGIES.len()];
         Arc::make_mut(&mut config.spreading).strategy = strategy.parse().expect("a strategy");
         let now = Now { monotonic: Monotonic(dice.odd_number()), wall: Wall(dice.odd_number()) };

@@ -1,13 +1,14 @@
 //! The flags for how messages spread: `--strategy`, `--repair`, `--overlay`, `--partners` and
 //! `--round-phase`.
 
+use gossip_protocol::strategy::all;
 use gossip_protocol::{PartnerChoice, RoundPhase, Spreading, StrategyChoice, StrategyError};
 use gossip_sim::topology::Kind;
 
 use crate::api;
-use crate::cli::output;
+use crate::cli::{Error, output};
 use crate::experiment::spreading::SpreadingSpec;
-use crate::network::Record;
+use crate::network::{Record, StateDir};
 
 /// The strategy and its switches.
 #[derive(Clone, Copy, Debug, Default, clap::Args)]
@@ -73,27 +74,31 @@ enum Overlay {
     Fixed,
 }
 
-/// The name and summary of each strategy.
-pub(crate) const ABOUT: [(&str, &str); 6] = [
-    ("flood", "forward each new message to every neighbour except its sender"),
-    ("push", "forward each new message to a few random neighbours"),
-    (
-        "mongering",
-        "rumor mongering: contact a node each round until a stop rule applies (Demers et al. 1987)",
-    ),
-    (
-        "push-pull",
-        "exchange rumors both ways each round, until a counter expires (Karp et al. 2000)",
-    ),
-    ("tree", "forward along a spanning tree that earlier messages build (Plumtree, 2007)"),
-    ("mesh", "forward to mesh neighbours, and announce to the others (gossipsub)"),
-];
+/// The names of all strategies, separated by commas.
+pub(crate) fn names() -> String {
+    all().map(|choice| choice.name()).collect::<Vec<_>>().join(",")
+}
+
+/// Fails if a network uses a strategy that this program lacks, so that it cannot start a node of it.
+pub(crate) fn check_available(network: &str) -> Result<(), Error> {
+    // The command reports a record that cannot be read.
+    let Ok(record) = StateDir::from_env()?.load(network) else { return Ok(()) };
+    let strategy = record.settings.spreading.strategy;
+    let Err(reason) = self::strategy(&strategy.to_string()) else { return Ok(()) };
+    Err(Error::failed(
+        format!("cannot start a node of network {network}"),
+        format!("it uses {strategy}, which this program cannot run: {reason}"),
+        format!(
+            "use the program that started the network, or run `gossip set-strategy flood \
+             --network {network}` first"
+        ),
+    ))
+}
 
 /// The page `gossip help strategies`.
 pub(crate) fn listing() -> String {
-    let one = |(name, about): (&str, &str)| {
-        let parameters = strategy(name).map(|choice| choice.parameters());
-        let lines = parameters.unwrap_or_default();
+    let one = |choice: StrategyChoice| {
+        let (name, about, lines) = (choice.name(), choice.summary(), choice.parameters());
         let lines: String = lines.iter().map(|line| format!("      {line}\n")).collect();
         format!("  {name}\n      {about}\n{lines}")
     };
@@ -102,7 +107,7 @@ pub(crate) fn listing() -> String {
          mongering:mode=pull,round=50ms:\n{}\n\
          Repair later delivers what a strategy misses; use --repair off to see the strategy alone. \
          `gossip compare-strategies` compares them under the same conditions.",
-        ABOUT.map(one).concat()
+        all().map(one).collect::<String>()
     )
 }
 

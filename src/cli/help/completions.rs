@@ -8,11 +8,11 @@ use std::iter;
 use clap::{Arg, Command};
 use clap_complete::engine::{ArgValueCandidates, CompletionCandidate};
 use clap_complete::env::{CompleteEnv, Shells};
-use gossip_protocol::MessageId;
+use gossip_protocol::{MessageId, strategy};
 use gossip_sim::topology::kind;
 
 use super::topics::TOPICS;
-use crate::cli::args::{network_choice, strategy_options};
+use crate::cli::args::network_choice;
 use crate::cli::render::payload::Payload;
 use crate::cli::render::{escape, links_text};
 use crate::cli::{Error, output};
@@ -80,7 +80,7 @@ fn completed(command: &str, arg: Arg) -> Arg {
         }
         ("trace-message", "ids") | ("wait-message" | "get-messages", "id") => with(arg, messages),
         (_, "topology") => with(arg, || named(kind::ALL.iter().map(|one| (one.name, one.about)))),
-        (_, "strategy") => with(arg, || named(strategy_options::ABOUT)),
+        (_, "strategy") => with(arg, || named(strategy::all().map(|it| (it.name(), it.summary())))),
         ("help", "topic") => with(arg, topics),
         _ => arg,
     }

@@ -189,6 +189,7 @@ fn extensions_are_marked_as_skipped_if_a_node_skips_them() {
         "gossip.annotated",
         "gossip.key_initiation",
         "gossip.key_response",
+        "gossip.custom_signal",
     ];
     let rows = Pcap::of(&corpus).into_tshark(lab.directory()).fields("gossip", &fields);
     assert_eq!(rows.len(), corpus.len());

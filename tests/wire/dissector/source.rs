@@ -110,6 +110,7 @@ fn its_constants_are_those_of_the_code() {
         ("TAG_BYTES", TAG_BYTES.to_string()),
         ("RELAYS_MAX", RELAYS_MAX.to_string()),
         ("ABOUT_MAX", ABOUT_MAX.to_string()),
+        private("extension.rs", "SIGNAL_DATA_BYTES_MAX"),
         ("ROUND_MS_MIN", ROUND_MS_MIN.to_string()),
         ("ROUND_MS_MAX", ROUND_MS_MAX.to_string()),
         ("ROUNDS_MAX", ROUNDS_MAX.to_string()),

@@ -5,7 +5,7 @@ use crate::broadcast::links::copies::{Ack, Copies};
 use crate::broadcast::links::{LinkRecord, Links};
 use crate::broadcast::recovery::acks::Acks;
 use crate::broadcast::signals::Signals;
-use crate::broadcast::strategy::Act;
+use crate::broadcast::strategy::Action;
 use crate::broadcast::transport::{Queued, Transport};
 use crate::datagram::frame::{About, Rumor};
 use crate::datagram::outbox::Encoded;
@@ -49,16 +49,16 @@ impl<'a> Copier<'a> {
     pub(in crate::broadcast) fn execute(
         &mut self,
         fx: &mut Effects,
-        acts: impl IntoIterator<Item = Act>,
+        acts: impl IntoIterator<Item = Action>,
         copies: &mut Copies,
         mut on_first: impl FnMut(LinkId),
     ) {
         let (id, repair) = (self.rumor.id, fx.config.spreading.repair);
         for act in acts {
-            let (Act::Copy(link) | Act::Tell(link, ..)) = act;
+            let (Action::Copy(link) | Action::Signal(link, ..)) = act;
             let Some(to) = self.components.links.node(link) else { continue };
-            if let Act::Tell(_, signal, value) = act {
-                self.components.signals.queue(to, signal, About { id, value });
+            if let Action::Signal(_, kind, value) = act {
+                self.components.signals.queue(fx, to, kind, About { id, value });
                 continue;
             }
             if !fx.may_pass_on(id) {

@@ -4,108 +4,17 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
-use super::{ALL, Strategy};
-use crate::config::{RoundPhase, StrategyChoice};
-use crate::time::duration::parse_duration;
+use super::registry::{self, Entry};
+use super::settings::{AUTO, Parameter, Settings, Values, millis};
+use super::{Context, CopyKind, Message, Strategy};
+use crate::config::{PARAMETERS_MAX, RoundPhase, StrategyChoice};
+use crate::datagram::extension::StrategyTag;
+use crate::ids::link::LinkId;
 
-/// A strategy's name, parameters and constructor.
-pub(super) struct Entry {
-    pub(super) name: &'static str,
-    pub(super) parameters: &'static [Parameter],
-    /// Changes values that contradict each other to those that the strategy runs with.
-    pub(super) reconcile: Option<fn(&mut [u32])>,
-    /// Creates the strategy from its parameter values.
-    pub(super) make: fn(&[u32], RoundPhase) -> Box<dyn Strategy>,
-}
-
-/// A strategy parameter. The strategy's module documents its meaning and its default.
-pub(super) struct Parameter {
-    pub(super) name: &'static str,
-    pub(super) default: u32,
-    pub(super) values: Values,
-}
-
-impl Parameter {
-    fn described(&self) -> String {
-        let Self { name, values, default } = self;
-        format!("{name} {} (default {})", values.described(), values.text(*default))
-    }
-}
-
-/// The stored value of a duration that the strategy chooses itself.
-pub(super) const AUTO: u32 = 0;
-
-/// The values that a parameter accepts. All are stored as `u32`.
-pub(super) enum Values {
-    /// An integer in this inclusive range.
-    Numbers(u32, u32),
-    /// A duration in this inclusive range of whole milliseconds.
-    Times(u32, u32),
-    /// The same, or `auto`, which is stored as [`AUTO`].
-    TimesOrAuto(u32, u32),
-    /// One of these names, stored as its index.
-    Names(&'static [&'static str]),
-}
-
-impl Values {
-    pub(super) const YES_OR_NO: Self = Self::Names(&["no", "yes"]);
-
-    /// Parses a value. Returns `None` if it is invalid, out of range or would have to be rounded.
-    fn read(&self, text: &str) -> Option<u32> {
-        let within = |value: u32, min, max| (min..=max).contains(&value).then_some(value);
-        match *self {
-            Self::Numbers(min, max) => within(text.parse().ok()?, min, max),
-            Self::Names(names) => {
-                names.iter().position(|name| *name == text).and_then(|at| at.try_into().ok())
-            }
-            Self::TimesOrAuto(..) if text == "auto" => Some(AUTO),
-            Self::Times(min, max) | Self::TimesOrAuto(min, max) => {
-                let duration = parse_duration(text).ok()?;
-                let value = u32::try_from(duration.as_millis()).ok()?;
-                within(value, min, max).filter(|value| millis(*value) == duration)
-            }
-        }
-    }
-
-    /// Formats a value so that it parses back.
-    fn text(&self, value: u32) -> String {
-        match self {
-            Self::Numbers(..) => value.to_string(),
-            Self::TimesOrAuto(..) if value == AUTO => "auto".into(),
-            Self::Times(..) | Self::TimesOrAuto(..) => match value.is_multiple_of(1_000) {
-                true => format!("{}s", value / 1_000),
-                false => format!("{value}ms"),
-            },
-            Self::Names(names) => names.get(value as usize).copied().unwrap_or_default().into(),
-        }
-    }
-
-    /// Describes the accepted values, for help texts.
-    fn described(&self) -> String {
-        match *self {
-            Self::Numbers(min, max) | Self::Times(min, max) => {
-                format!("from {} to {}", self.text(min), self.text(max))
-            }
-            Self::TimesOrAuto(min, max) => format!("{} or auto", Self::Times(min, max).described()),
-            Self::Names(names) => names.join(" or "),
-        }
-    }
-
-    /// Describes the accepted values, for error messages.
-    fn expected(&self) -> String {
-        let values = self.described();
-        match self {
-            Self::Numbers(..) => format!("expected an integer {values}"),
-            Self::Times(..) => {
-                format!("expected a duration {values} in whole milliseconds, such as 250ms or 1.5s")
-            }
-            Self::TimesOrAuto(min, max) => {
-                format!("{}, or auto", Self::Times(*min, *max).expected())
-            }
-            Self::Names(_) => format!("expected {values}"),
-        }
-    }
-}
+/// The index of a strategy that this program lacks. Its first value is the index of its text.
+const UNAVAILABLE: u8 = u8::MAX;
+/// The longest text of such a strategy, which is above that of any valid one.
+const TEXT_BYTES_MAX: usize = 1_024;
 
 /// The error returned when parsing an invalid [`StrategyChoice`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -137,35 +46,79 @@ pub enum StrategyError {
 }
 
 impl StrategyChoice {
-    /// Creates one node's instance of the strategy.
-    pub(crate) fn make(&self, phase: RoundPhase) -> Box<dyn Strategy> {
-        (self.entry().make)(&self.values[..self.entry().parameters.len()], phase)
+    /// Parses a specification that another program may have written, for example in a record.
+    ///
+    /// If this program lacks the strategy or rejects its parameters, the result is a placeholder
+    /// that displays and serializes as `text`, and is not [available](Self::is_available). A node
+    /// that is given a placeholder relays nothing, and leaves all messages to repair.
+    ///
+    /// # Errors
+    ///
+    /// Fails like [`FromStr`] if no program could have written the text, or if this process has
+    /// made placeholders for 1,024 other texts.
+    pub fn from_stored(text: &str) -> Result<Self, StrategyError> {
+        text.parse().or_else(|error| {
+            let is_plausible = text.len() <= TEXT_BYTES_MAX
+                && registry::is_name(text.split(':').next().unwrap_or_default())
+                && text.chars().all(|c| c.is_ascii_alphanumeric() || ":,=.-".contains(c));
+            let mut values = [0; PARAMETERS_MAX];
+            values[0] =
+                is_plausible.then(|| registry::keep_unavailable(text)).flatten().ok_or(error)?;
+            Ok(Self { strategy: UNAVAILABLE, values })
+        })
+    }
+
+    /// Returns whether this program can run the strategy, which is false only for a placeholder
+    /// from [`from_stored`](Self::from_stored).
+    #[must_use]
+    pub fn is_available(&self) -> bool {
+        self.entry().is_some()
+    }
+
+    /// Returns whether every program has the strategy, without registering it.
+    #[must_use]
+    pub fn is_built_in(&self) -> bool {
+        registry::is_built_in(self.strategy)
+    }
+
+    /// Returns the strategy's name, without parameters.
+    #[must_use]
+    pub fn name(&self) -> &'static str {
+        let stored = || registry::unavailable(self.values[0]).split(':').next().unwrap_or_default();
+        self.entry().map_or_else(stored, |entry| entry.factory.name)
+    }
+
+    /// Returns a one-line description of the strategy, which is empty if it is not available.
+    #[must_use]
+    pub fn summary(&self) -> &'static str {
+        self.entry().map_or("", |entry| entry.factory.summary)
     }
 
     /// Returns whether nodes contact a partner every round, even with no message to spread.
     #[must_use]
     pub fn calls_at_rest(&self) -> bool {
-        self.make(RoundPhase::default()).calls_at_rest()
+        self.make(RoundPhase::default()).polls_when_idle()
     }
 
     /// Returns whether the strategy adapts its routes based on earlier messages.
     #[must_use]
     pub fn learns(&self) -> bool {
-        self.make(RoundPhase::default()).learns()
+        self.make(RoundPhase::default()).learns_routes()
     }
 
     /// Returns the round length, if the strategy has a `round` parameter.
     #[must_use]
     pub fn round(&self) -> Option<Duration> {
-        let parameters = self.entry().parameters.iter().zip(self.values);
-        let mut rounds = parameters.filter(|(parameter, _)| parameter.name == "round");
-        rounds.next().map(|(_, millis)| Duration::from_millis(millis.into()))
+        let is_round =
+            |it: &Parameter| it.name == "round" && matches!(it.values, Values::Durations(..));
+        let (_, value) = self.settings().find(|(parameter, _)| is_round(parameter))?;
+        (value > 0).then(|| millis(value))
     }
 
     /// Describes each parameter, for example `fanout from 1 to 1000 (default 3)`.
     #[must_use]
     pub fn parameters(&self) -> Vec<String> {
-        self.entry().parameters.iter().map(Parameter::described).collect()
+        self.settings().map(|(parameter, _)| parameter.described()).collect()
     }
 
     /// Returns a specification with the values that it runs with, if they differ from the given
@@ -176,8 +129,8 @@ impl StrategyChoice {
         let (name, parameters) = text.split_once(':')?;
         let correct = |given: &str| {
             let (key, value) = given.split_once('=')?;
-            let mut all = choice.entry().parameters.iter().zip(choice.values);
-            let (Parameter { values, .. }, used) = all.find(|(it, _)| it.name == key)?;
+            let (Parameter { values, .. }, used) =
+                choice.settings().find(|(it, _)| it.name == key)?;
             (values.read(value) != Some(used)).then(|| format!("{key}={}", values.text(used)))
         };
         let parts = parameters.split(',').map(|given| correct(given).unwrap_or(given.into()));
@@ -185,24 +138,62 @@ impl StrategyChoice {
         (corrected != text).then_some(corrected)
     }
 
-    fn entry(&self) -> &'static Entry {
-        ALL[usize::from(self.strategy)]
+    /// Creates one node's instance of the strategy.
+    pub(crate) fn make(&self, phase: RoundPhase) -> Box<dyn Strategy> {
+        let Some(entry) = self.entry() else { return Box::new(Unavailable) };
+        (entry.factory.build)(&mut Settings::reading(&entry.parameters, self.values, phase))
     }
 
-    fn by_default(strategy: u8) -> Self {
+    /// Returns what identifies the strategy in its custom signals.
+    pub(crate) fn tag(&self) -> Option<StrategyTag> {
+        self.entry().map(|entry| entry.tag)
+    }
+
+    pub(super) fn by_default(strategy: u8) -> Self {
+        Self::declared(strategy).reconciled()
+    }
+
+    /// Returns the strategy with the defaults as they are declared.
+    fn declared(strategy: u8) -> Self {
         let mut choice = Self { strategy, values: Default::default() };
-        let parameters = choice.entry().parameters;
-        for (value, parameter) in choice.values.iter_mut().zip(parameters) {
-            *value = parameter.default;
+        for (index, (parameter, _)) in choice.settings().enumerate() {
+            choice.values[index] = parameter.default;
         }
         choice
     }
+
+    /// Replaces values that contradict each other with those that the strategy runs with.
+    fn reconciled(self) -> Self {
+        let Some(entry) = self.entry() else { return self };
+        let mut settings = Settings::reading(&entry.parameters, self.values, RoundPhase::default());
+        (entry.factory.build)(&mut settings);
+        Self { values: settings.values, ..self }
+    }
+
+    fn entry(&self) -> Option<&'static Entry> {
+        registry::entry(self.strategy)
+    }
+
+    /// Returns each parameter with its value.
+    fn settings(&self) -> impl Iterator<Item = (&'static Parameter, u32)> + use<> {
+        self.entry().into_iter().flat_map(|entry| &entry.parameters).zip(self.values)
+    }
+}
+
+/// Stands in for a strategy that this program lacks.
+#[derive(Debug)]
+struct Unavailable;
+
+impl Strategy for Unavailable {
+    fn on_publish(&mut self, _: &mut Context<'_>, _: &Message<'_>) {}
+
+    fn on_copy(&mut self, _: &mut Context<'_>, _: &Message<'_>, _: LinkId, _: CopyKind) {}
 }
 
 impl Default for StrategyChoice {
     /// Returns `flood`.
     fn default() -> Self {
-        Self::by_default(0)
+        Self { strategy: 0, values: Default::default() }
     }
 }
 
@@ -211,27 +202,21 @@ impl FromStr for StrategyChoice {
 
     fn from_str(text: &str) -> Result<Self, StrategyError> {
         let (name, parameters) = text.split_once(':').unwrap_or((text, ""));
-        let found = (0..).zip(ALL).find(|(_, entry)| entry.name.eq_ignore_ascii_case(name));
+        let found = registry::entries().find(|(_, it)| it.factory.name.eq_ignore_ascii_case(name));
         let (strategy, entry) =
             found.ok_or_else(|| StrategyError::Unknown { name: name.into() })?;
-        let mut choice = Self::by_default(strategy);
+        let mut choice = Self::declared(strategy);
+        let strategy = entry.factory.name;
         for text in parameters.split(',').filter(|text| !text.is_empty()) {
             let (key, value) = text.split_once('=').unwrap_or((text, ""));
             let at = entry.parameters.iter().position(|parameter| parameter.name == key);
-            let unknown = || StrategyError::Parameter { strategy: entry.name, text: key.into() };
+            let unknown = || StrategyError::Parameter { strategy, text: key.into() };
             let at = at.ok_or_else(unknown)?;
             let Parameter { name, values, .. } = &entry.parameters[at];
-            let refused = || StrategyError::Value {
-                strategy: entry.name,
-                parameter: name,
-                text: value.into(),
-            };
+            let refused = || StrategyError::Value { strategy, parameter: name, text: value.into() };
             choice.values[at] = values.read(value).ok_or_else(refused)?;
         }
-        if let Some(reconcile) = entry.reconcile {
-            reconcile(&mut choice.values[..entry.parameters.len()]);
-        }
-        Ok(choice)
+        Ok(choice.reconciled())
     }
 }
 
@@ -240,11 +225,14 @@ impl fmt::Display for StrategyChoice {
     /// that are `auto`, a value that nodes of release 577b404 would reject. The alternate form,
     /// `{:#}`, has those too.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.entry().name)?;
-        let all = self.entry().parameters.iter().zip(self.values);
+        if !self.is_available() {
+            return f.write_str(registry::unavailable(self.values[0]));
+        }
+        f.write_str(self.name())?;
         let shows_auto = f.alternate();
-        let shown = all.filter(|(parameter, value)| {
-            shows_auto || !matches!((&parameter.values, *value), (Values::TimesOrAuto(..), AUTO))
+        let shown = self.settings().filter(|(parameter, value)| {
+            shows_auto
+                || !matches!((&parameter.values, *value), (Values::DurationsOrAuto(..), AUTO))
         });
         for (at, (parameter, value)) in shown.enumerate() {
             let value = parameter.values.text(value);
@@ -268,13 +256,8 @@ impl TryFrom<String> for StrategyChoice {
     }
 }
 
-/// Converts the stored value of a duration parameter.
-pub(super) fn millis(value: u32) -> Duration {
-    Duration::from_millis(value.into())
-}
-
 fn names() -> String {
-    ALL.map(|entry| entry.name).join(", ")
+    registry::entries().map(|(_, entry)| entry.factory.name).collect::<Vec<_>>().join(", ")
 }
 
 /// Lists a strategy's parameters, for error messages.
@@ -294,13 +277,14 @@ fn expected(strategy: &str, name: &str) -> String {
 }
 
 fn parameters_of(strategy: &str) -> &'static [Parameter] {
-    let entry = ALL.into_iter().find(|entry| entry.name == strategy);
-    entry.map_or(&[], |entry| entry.parameters)
+    let entry = registry::entries().find(|(_, entry)| entry.factory.name == strategy);
+    entry.map_or(&[], |(_, entry)| &entry.parameters)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::time::duration::parse_duration;
 
     #[test]
     fn a_displayed_strategy_parses_back() {
@@ -353,13 +337,17 @@ mod tests {
     }
 
     #[test]
-    fn every_whole_millisecond_parses_exactly() {
-        let values = Values::Times(1, 60_000);
-        for ms in 1..=60_000 {
-            let seconds = format!("{}.{:03}s", ms / 1_000, ms % 1_000);
-            for text in [format!("{ms}ms"), seconds, values.text(ms)] {
-                assert_eq!(values.read(&text), Some(ms), "{text}");
-            }
+    fn a_stored_strategy_that_is_missing_keeps_its_text() {
+        for text in ["shout", "shout:volume=11,p=0.5", "push:depth=2"] {
+            let choice = StrategyChoice::from_stored(text).unwrap();
+            assert!(!choice.is_available() && !choice.is_built_in());
+            assert_eq!((choice.to_string(), text.starts_with(choice.name())), (text.into(), true));
+            assert_eq!(StrategyChoice::from_stored(text), Ok(choice));
+            assert!(text.parse::<StrategyChoice>().is_err());
+        }
+        assert_eq!(StrategyChoice::from_stored("push"), "push".parse());
+        for text in ["", "a b", "shout:\x1b[2J", &format!("shout:{}", "x".repeat(TEXT_BYTES_MAX))] {
+            assert!(StrategyChoice::from_stored(text).is_err(), "{text:?}");
         }
     }
 

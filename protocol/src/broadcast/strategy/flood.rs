@@ -4,39 +4,45 @@
 //! With a limit of R, no link carries more than R copies in each direction, for a total of 2·|E|·R
 //! if every node has at least two links.
 
-use super::choice::Entry;
-use super::{Act, CopyKind, Strategy, Turn};
-use crate::ids::MessageId;
-use crate::ids::link::LinkId;
+use super::{Context, CopyKind, Factory, LinkId, Message, MessageId, Strategy};
 
-pub(super) const ENTRY: Entry =
-    Entry { name: "flood", parameters: &[], reconcile: None, make: |_, _| Box::new(Flood) };
+pub(super) fn factory() -> Factory {
+    Factory::new("flood", "forward each new message to every neighbour except its sender", |_| {
+        Flood
+    })
+}
 
 #[derive(Debug)]
 struct Flood;
 
-fn pass_on(turn: Turn<'_>, from: Option<LinkId>) {
-    let Turn { relays, copies, links, acts, .. } = turn;
-    let sent = |link| copies.get(link).map_or(0, |copies| copies.sent);
-    acts.extend(links.filter(|link| Some(*link) != from && sent(*link) < relays).map(Act::Copy));
+fn relay(cx: &mut Context<'_>, message: &Message<'_>, from: Option<LinkId>) {
+    for link in message.pending_links().filter(|link| Some(*link) != from) {
+        cx.send_copy(link, message.id());
+    }
 }
 
 impl Strategy for Flood {
-    fn on_publish(&mut self, turn: Turn<'_>) {
-        pass_on(turn, None);
+    fn on_publish(&mut self, cx: &mut Context<'_>, message: &Message<'_>) {
+        relay(cx, message, None);
     }
 
-    fn on_copy(&mut self, turn: Turn<'_>, from: LinkId, kind: CopyKind) {
-        if kind != CopyKind::Beyond {
-            pass_on(turn, Some(from));
+    fn on_copy(
+        &mut self,
+        cx: &mut Context<'_>,
+        message: &Message<'_>,
+        from: LinkId,
+        kind: CopyKind,
+    ) {
+        if kind != CopyKind::Excess {
+            relay(cx, message, Some(from));
         }
     }
 
-    fn copies_come_back(&self) -> bool {
+    fn relays_chunks(&self, _id: MessageId, _link: LinkId) -> bool {
         true
     }
 
-    fn relays_chunks(&self, _id: MessageId, _link: LinkId) -> bool {
+    fn acknowledges_with_copies(&self) -> bool {
         true
     }
 }

@@ -3,18 +3,20 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
-use std::time::Duration;
 
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};
 
-use super::{Act, Acts, CopyKind, Messages, Moment, Partners, Strategy, Turn};
+use super::{
+    Action, Context, CopyKind, Message, Messages, Output, Partners, Peers, Signal, SignalKind,
+    Strategy,
+};
 use crate::broadcast::links::copies::Copies;
 use crate::config::{RoundPhase, StrategyChoice};
-use crate::datagram::frame::{About, Signal};
-use crate::ids::MessageId;
+use crate::datagram::frame::About;
 use crate::ids::link::LinkId;
+use crate::ids::{MessageId, NodeId};
 use crate::time::{Monotonic, Now, Wall};
 
 const LATENCY: u64 = 1_000_000;
@@ -48,6 +50,12 @@ impl Partners for Neighbours {
     }
 }
 
+impl Peers for Neighbours {
+    fn peer(&self, link: LinkId) -> Option<NodeId> {
+        self.has(link).then_some(NodeId(link.0 + 1))
+    }
+}
+
 /// When each message came, over how many links, and its copies.
 #[derive(Default)]
 struct Held(BTreeMap<MessageId, (u64, u32, Copies)>);
@@ -57,7 +65,7 @@ impl Messages for Held {
         self.0.contains_key(&id)
     }
 
-    fn is_held(&self, id: MessageId) -> bool {
+    fn is_stored(&self, id: MessageId) -> bool {
         self.is_known(id)
     }
 }
@@ -66,7 +74,7 @@ impl Messages for Held {
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Happens {
     Copy { from: u32, id: MessageId, hops: u32 },
-    Told { from: u32, signal: Signal, about: Vec<About> },
+    Told { from: u32, signal: SignalKind, about: Vec<About> },
     Deadline,
 }
 
@@ -189,13 +197,13 @@ impl Ideal {
         self.now = at;
         match happens {
             Happens::Copy { from, id, hops } => self.copy(Some(LinkId(from)), node, id, hops),
-            Happens::Told { from, signal, about } => self.consult(node, |strategy, moment| {
-                strategy.on_signal(moment, LinkId(from), signal, &about);
+            Happens::Told { from, signal, about } => self.consult(node, |strategy, cx| {
+                strategy.on_signal(cx, LinkId(from), &Signal::new(signal, &about, &[]));
             }),
             Happens::Deadline => {
                 let strategy = &self.nodes[node as usize].strategy;
                 if strategy.deadline().is_some_and(|deadline| deadline.0 <= at) {
-                    self.consult(node, |strategy, moment| strategy.on_timer(moment));
+                    self.consult(node, |strategy, cx| strategy.on_timer(cx));
                 }
             }
         }
@@ -207,37 +215,31 @@ impl Ideal {
         let (now, relays) = (self.now(), self.relays);
         let Self { nodes, rng, .. } = self;
         let IdealNode { strategy, links, held, .. } = &mut nodes[at as usize];
-        let kind = if !held.is_known(id) { CopyKind::First } else { CopyKind::Again };
+        let kind = if !held.is_known(id) { CopyKind::First } else { CopyKind::Duplicate };
         let new = || (now.monotonic.0, hops, Copies::default());
-        let (first, _, copies) = held.0.entry(id).or_insert_with(new);
+        let (_, _, copies) = held.0.entry(id).or_insert_with(new);
         let counts = from.is_none_or(|from| copies.on(from).take_in(relays));
-        let mut acts = Acts::new();
-        let turn = Turn {
-            id,
-            now,
-            age: Duration::from_nanos(now.monotonic.0 - *first),
-            hops,
-            relays,
-            copies,
-            links: &mut links.0.iter().copied(),
-            rng,
-            acts: &mut acts,
-        };
+        let (first, _, copies) = &held.0[&id];
+        let age = now.monotonic.since(Monotonic(*first));
+        let message = Message::new((id, 1, relays), (hops, age), copies, (links, LinkId(u32::MAX)));
+        let mut output = Output::default();
+        let cx =
+            &mut Context::new((NodeId(at + 1), now), (links, held), rng, Some(id), &mut output);
         match from {
-            None => strategy.on_publish(turn),
+            None => strategy.on_publish(cx, &message),
             Some(from) => {
-                strategy.on_copy(turn, from, if counts { kind } else { CopyKind::Beyond })
+                strategy.on_copy(cx, &message, from, if counts { kind } else { CopyKind::Excess });
             }
         }
-        for act in acts {
-            self.carry_out(at, id, act);
+        for action in output.subject {
+            self.carry_out(at, id, action);
         }
         self.arm(at);
     }
 
-    fn carry_out(&mut self, from: u32, id: MessageId, act: Act) {
+    fn carry_out(&mut self, from: u32, id: MessageId, act: Action) {
         match act {
-            Act::Copy(LinkId(to)) => {
+            Action::Copy(LinkId(to)) => {
                 let held = &mut self.nodes[from as usize].held.0;
                 let Some((_, hops, copies)) = held.get_mut(&id) else { return };
                 let hops = *hops + 1;
@@ -248,30 +250,24 @@ impl Ideal {
                     self.schedule(self.now + LATENCY, to, Happens::Copy { from, id, hops });
                 }
             }
-            Act::Tell(LinkId(to), signal, value) => {
+            Action::Signal(LinkId(to), signal, value) => {
                 let about = vec![About { id, value }];
                 self.schedule(self.now + LATENCY, to, Happens::Told { from, signal, about });
             }
         }
     }
 
-    fn consult(&mut self, node: u32, ask: impl FnOnce(&mut dyn Strategy, Moment<'_>)) {
-        let now = self.now();
+    fn consult(&mut self, node: u32, ask: impl FnOnce(&mut dyn Strategy, &mut Context<'_>)) {
+        let (at, mut output) = ((NodeId(node + 1), self.now()), Output::default());
         let IdealNode { strategy, links, held, .. } = &mut self.nodes[node as usize];
-        let (mut acts, mut signals) = (Vec::new(), Vec::new());
-        let moment = Moment {
-            now,
-            partners: links,
-            messages: held,
-            rng: &mut self.rng,
-            acts: &mut acts,
-            signals: &mut signals,
-        };
-        ask(&mut **strategy, moment);
-        for (id, act) in acts {
-            self.carry_out(node, id, act);
+        ask(
+            &mut **strategy,
+            &mut Context::new(at, (links, held), &mut self.rng, None, &mut output),
+        );
+        for (id, action) in output.stored {
+            self.carry_out(node, id, action);
         }
-        for (LinkId(to), signal, about) in signals {
+        for (LinkId(to), signal, about, _) in output.frames {
             self.schedule(self.now + LATENCY, to, Happens::Told { from: node, signal, about });
         }
         self.arm(node);

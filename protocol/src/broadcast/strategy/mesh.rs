@@ -12,48 +12,34 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use rand::rngs::Xoshiro256PlusPlus;
-use rand::seq::IteratorRandom;
-
-use super::choice::{Entry, Parameter, Values, millis};
-use super::rounds::Rounds;
-use super::{Act, CopyKind, Moment, Strategy, Turn};
-use crate::datagram::frame::{ABOUT_MAX, About, Signal};
-use crate::ids::MessageId;
-use crate::ids::link::LinkId;
-use crate::time::Monotonic;
+use super::{
+    About, Context, CopyKind, Factory, LinkId, Message, MessageId, Monotonic, Rounds, Signal,
+    SignalKind, Strategy,
+};
 
 /// All defaults are those of the specification: D, D_low, D_high, D_lazy, heartbeat_interval.
-pub(super) const ENTRY: Entry = Entry {
-    name: "mesh",
-    parameters: &[
-        Parameter { name: "degree", default: 6, values: Values::Numbers(1, 1_000) },
-        Parameter { name: "low", default: 4, values: Values::Numbers(1, 1_000) },
-        Parameter { name: "high", default: 12, values: Values::Numbers(1, 1_000) },
-        Parameter { name: "lazy", default: 6, values: Values::Numbers(0, 1_000) },
-        Parameter { name: "heartbeat", default: 1_000, values: Values::Times(10, 60_000) },
-    ],
-    // Unless low <= degree <= high, heartbeats would graft and prune in turn.
-    reconcile: Some(|values| {
-        let [degree, low, high, ..] = values else { unreachable!("as declared") };
-        (*low, *high) = ((*low).min(*degree), (*high).max(*degree));
-    }),
-    make: |values, phase| {
-        let &[degree, low, high, lazy, heartbeat] = values else { unreachable!("as declared") };
-        Box::new(Mesh {
+pub(super) fn factory() -> Factory {
+    let summary = "forward to mesh neighbours, and announce to the others (gossipsub)";
+    Factory::new("mesh", summary, |settings| {
+        let ms = Duration::from_millis;
+        let degree = settings.integer("degree", 6, 1..=1_000);
+        Mesh {
             degree: degree as usize,
-            low: low as usize,
-            high: high as usize,
-            lazy: lazy as usize,
-            heartbeats: Rounds::new(millis(heartbeat), phase, true),
-            heartbeat: millis(heartbeat),
+            // Unless low <= degree <= high, heartbeats would graft and prune in turn.
+            low: settings.integer_clamped("low", 4, 1..=1_000, 1..=degree) as usize,
+            high: settings.integer_clamped("high", 12, 1..=1_000, degree..=1_000) as usize,
+            lazy: settings.integer("lazy", 6, 0..=1_000) as usize,
+            heartbeats: Rounds::starting_at_once(
+                settings.duration("heartbeat", ms(1_000), ms(10)..=ms(60_000)),
+                settings.round_phase(),
+            ),
             members: BTreeSet::new(),
             pruned: BTreeMap::new(),
             recent: VecDeque::from([Vec::new()]),
             asked: BTreeSet::new(),
-        })
-    },
-};
+        }
+    })
+}
 
 /// The heartbeats for which a message is announced, and those for which a pruned link is left
 /// alone: mcache_gossip, and the prune back-off of a minute.
@@ -72,7 +58,6 @@ struct Mesh {
     high: usize,
     lazy: usize,
     heartbeats: Rounds,
-    heartbeat: Duration,
     /// The links that get copies.
     members: BTreeSet<LinkId>,
     /// Links that were pruned, and until when none is grafted again.
@@ -85,51 +70,45 @@ struct Mesh {
 
 impl Mesh {
     /// Takes in as many random links as are missing.
-    fn graft(
-        &mut self,
-        links: impl Iterator<Item = LinkId>,
-        now: Monotonic,
-        rng: &mut Xoshiro256PlusPlus,
-    ) -> Vec<LinkId> {
-        let missing = self.degree.saturating_sub(self.members.len());
-        let may_be = |link: &LinkId| {
+    fn graft(&mut self, cx: &mut Context<'_>) -> Vec<LinkId> {
+        let (missing, now) = (self.degree.saturating_sub(self.members.len()), cx.now().monotonic);
+        let candidates = cx.links().filter(|link| {
             !self.members.contains(link) && self.pruned.get(link).is_none_or(|until| *until <= now)
-        };
-        let new = links.filter(may_be).sample(rng, missing);
+        });
+        let new = cx.rng().sample(candidates, missing);
         self.members.extend(&new);
         new
     }
 
-    fn pass_on(&mut self, turn: Turn<'_>, from: Option<LinkId>) {
-        let links: Vec<LinkId> = turn.links.collect();
+    fn relay(&mut self, cx: &mut Context<'_>, id: MessageId, from: Option<LinkId>) {
         // A message may come before the first heartbeat.
-        if !links.iter().any(|link| self.members.contains(link)) {
-            let new = self.graft(links.iter().copied(), turn.now.monotonic, turn.rng);
-            turn.acts.extend(new.into_iter().map(|link| Act::Tell(link, Signal::Graft, 0)));
+        if !cx.links().any(|link| self.members.contains(&link)) {
+            for link in self.graft(cx) {
+                cx.signal(link, SignalKind::GRAFT, id);
+            }
         }
-        let members =
-            links.iter().filter(|link| self.members.contains(link) && Some(**link) != from);
-        turn.acts.extend(members.map(|link| Act::Copy(*link)));
+        for link in cx.links().filter(|link| self.members.contains(link) && Some(*link) != from) {
+            cx.send_copy(link, id);
+        }
         if let Some(recent) = self.recent.back_mut() {
-            recent.push(turn.id);
+            recent.push(id);
         }
     }
 
     fn prune(&mut self, link: LinkId, now: Monotonic) {
         self.members.remove(&link);
-        self.pruned.insert(link, now + self.heartbeat * PRUNED_FOR);
+        self.pruned.insert(link, now + self.heartbeats.length() * PRUNED_FOR);
     }
 
-    /// Tells some neighbours that get no copies what came lately.
-    fn announce(&mut self, moment: &mut Moment<'_>) {
+    /// Announces the recent messages to some neighbours outside the mesh.
+    fn announce(&mut self, cx: &mut Context<'_>) {
         let newest = self.recent.iter().rev().take(ANNOUNCED_FOR).flatten();
         let recent: Vec<About> = newest.take(ANNOUNCED_MAX).copied().map(About::from).collect();
-        let others: Vec<LinkId> =
-            moment.partners.iter().filter(|link| !self.members.contains(link)).collect();
-        let told = self.lazy.max(others.len() / ANNOUNCED_TO);
-        for link in others.into_iter().sample(moment.rng, told) {
-            for part in recent.chunks(ABOUT_MAX) {
-                moment.signals.push((link, Signal::Announce, part.to_vec()));
+        let others: Vec<LinkId> = cx.links().filter(|link| !self.members.contains(link)).collect();
+        let amount = self.lazy.max(others.len() / ANNOUNCED_TO);
+        for link in cx.rng().sample(others, amount) {
+            if !recent.is_empty() {
+                cx.signal_list(link, SignalKind::ANNOUNCE, &recent);
             }
         }
         self.recent.push_back(Vec::new());
@@ -141,80 +120,85 @@ impl Mesh {
 }
 
 impl Strategy for Mesh {
-    fn on_publish(&mut self, turn: Turn<'_>) {
-        self.pass_on(turn, None);
+    fn on_publish(&mut self, cx: &mut Context<'_>, message: &Message<'_>) {
+        self.relay(cx, message.id(), None);
     }
 
-    fn on_copy(&mut self, turn: Turn<'_>, from: LinkId, kind: CopyKind) {
+    fn on_copy(
+        &mut self,
+        cx: &mut Context<'_>,
+        message: &Message<'_>,
+        from: LinkId,
+        kind: CopyKind,
+    ) {
         if kind == CopyKind::First {
-            self.pass_on(turn, Some(from));
+            self.relay(cx, message.id(), Some(from));
         }
     }
 
-    fn on_signal(&mut self, moment: Moment<'_>, from: LinkId, signal: Signal, about: &[About]) {
-        let now = moment.now.monotonic;
-        match signal {
-            Signal::Graft => {
+    fn on_signal(&mut self, cx: &mut Context<'_>, from: LinkId, signal: &Signal<'_>) {
+        let now = cx.now().monotonic;
+        match signal.kind() {
+            SignalKind::GRAFT => {
                 let is_pruned = self.pruned.get(&from).is_some_and(|until| *until > now);
                 let is_full = self.members.len() >= self.high && !self.members.contains(&from);
                 if is_pruned || is_full {
-                    moment.signals.push((from, Signal::Prune, Vec::new()));
+                    cx.signal_list(from, SignalKind::PRUNE, &[]);
                 } else {
                     self.members.insert(from);
                 }
             }
-            Signal::Prune => self.prune(from, now),
-            Signal::Announce => {
-                let lacks = |id: &MessageId| !moment.messages.is_known(*id);
-                let ids = about.iter().map(|about| about.id).filter(lacks);
-                let is_new =
-                    |id: &MessageId| self.asked.len() < ANNOUNCED_MAX && self.asked.insert(*id);
-                let ask = ids.filter(is_new);
-                moment.acts.extend(ask.map(|id| (id, Act::Tell(from, Signal::Ask, 0))));
+            SignalKind::PRUNE => self.prune(from, now),
+            SignalKind::ANNOUNCE => {
+                for id in signal.ids() {
+                    if !cx.is_known(id) && self.asked.len() < ANNOUNCED_MAX && self.asked.insert(id)
+                    {
+                        cx.signal(from, SignalKind::REQUEST, id);
+                    }
+                }
             }
-            Signal::Ask => {
-                moment.acts.extend(about.iter().map(|about| (about.id, Act::Copy(from))));
-            }
+            SignalKind::REQUEST => signal.ids().for_each(|id| cx.send_copy(from, id)),
             _ => {}
         }
     }
 
-    fn on_timer(&mut self, mut moment: Moment<'_>) {
-        let now = moment.now.monotonic;
-        if !self.heartbeats.begin(now) {
+    fn on_timer(&mut self, cx: &mut Context<'_>) {
+        if !self.heartbeats.begin(cx) {
             return;
         }
+        let now = cx.now().monotonic;
         self.asked.clear();
         self.pruned.retain(|_, until| *until > now);
-        self.members.retain(|link| moment.partners.has(*link));
+        self.members.retain(|link| cx.has_link(*link));
         if self.members.len() < self.low {
-            let new = self.graft(moment.partners.iter(), now, moment.rng);
-            moment.signals.extend(new.into_iter().map(|link| (link, Signal::Graft, Vec::new())));
+            for link in self.graft(cx) {
+                cx.signal_list(link, SignalKind::GRAFT, &[]);
+            }
         } else if self.members.len() > self.high {
             let spare = self.members.len() - self.degree;
-            for link in self.members.iter().copied().sample(moment.rng, spare) {
+            for link in cx.rng().sample(self.members.iter().copied(), spare) {
                 self.prune(link, now);
-                moment.signals.push((link, Signal::Prune, Vec::new()));
+                cx.signal_list(link, SignalKind::PRUNE, &[]);
             }
         }
-        self.announce(&mut moment);
-        self.heartbeats.go_on(moment.now, moment.rng);
+        self.announce(cx);
+        self.heartbeats.repeat(cx);
     }
 
     fn deadline(&self) -> Option<Monotonic> {
-        self.heartbeats.next
-    }
-
-    fn is_eager(&self, _id: MessageId, link: LinkId) -> bool {
-        self.members.contains(&link)
+        self.heartbeats.deadline()
     }
 
     fn is_spreading(&self) -> bool {
         self.recent.iter().any(|recent| !recent.is_empty())
     }
 
-    fn pauses(&self) -> Duration {
-        self.heartbeat * (ANNOUNCED_FOR as u32 + 1)
+    fn max_delay(&self) -> Duration {
+        self.heartbeats.length() * (ANNOUNCED_FOR as u32 + 1)
+    }
+
+    fn is_eager(&self, _id: MessageId, link: LinkId) -> bool {
+        self.members.contains(&link)
     }
 }
 

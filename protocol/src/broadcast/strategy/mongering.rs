@@ -18,51 +18,37 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use rand::rngs::Xoshiro256PlusPlus;
-
-use super::choice::{Entry, Parameter, Values, millis};
-use super::rounds::Rounds;
-use super::{Act, CopyKind, Moment, Strategy, Turn};
-use crate::config::RoundPhase;
-use crate::datagram::frame::{ABOUT_MAX, About, Signal};
-use crate::ids::MessageId;
-use crate::ids::link::LinkId;
-use crate::time::Monotonic;
-use crate::time::timers::below;
+use super::{
+    ABOUT_MAX, About, Context, CopyKind, Factory, LinkId, Message, MessageId, Monotonic, Rng,
+    Rounds, Signal, SignalKind, Strategy,
+};
 
 /// The defaults are the first line of the paper's first table: push, feedback, counter, k = 1. A
 /// round is a choice of this program.
-pub(super) const ENTRY: Entry = Entry {
-    name: "mongering",
-    parameters: &[
-        Parameter {
-            name: "mode",
-            default: 0,
-            values: Values::Names(&["push", "pull", "push-pull"]),
-        },
-        Parameter { name: "stop", default: 0, values: Values::Names(&["counter", "coin"]) },
-        Parameter { name: "feedback", default: 1, values: Values::YES_OR_NO },
-        Parameter { name: "digest", default: 0, values: Values::YES_OR_NO },
-        Parameter { name: "k", default: 1, values: Values::Numbers(1, 1_000) },
-        Parameter { name: "round", default: 100, values: Values::Times(1, 60_000) },
-    ],
-    reconcile: None,
-    make: |values, phase| {
-        let &[mode, stop, feedback, digest, k, round] = values else { unreachable!("as declared") };
-        Box::new(Mongering {
-            pushes: mode != 1,
-            pulls: mode != 0,
-            by_coin: stop == 1,
-            feedback: feedback == 1,
-            digest: digest == 1,
-            k,
-            // Who asks for news begins by itself.
-            rounds: Rounds::new(millis(round), phase, mode != 0),
-            round: millis(round),
+pub(super) fn factory() -> Factory {
+    let summary =
+        "rumor mongering: contact a node each round until a stop rule applies (Demers et al. 1987)";
+    Factory::new("mongering", summary, |settings| {
+        let ms = Duration::from_millis;
+        let modes = [("push", (true, false)), ("pull", (false, true)), ("push-pull", (true, true))];
+        let (pushes, pulls) = settings.choice("mode", modes);
+        // A node that pulls needs no message to begin.
+        let rounds = if pulls { Rounds::starting_at_once } else { Rounds::new };
+        Mongering {
+            pushes,
+            pulls,
+            by_coin: settings.choice("stop", [("counter", false), ("coin", true)]),
+            feedback: settings.boolean("feedback", true),
+            digest: settings.boolean("digest", false),
+            k: settings.integer("k", 1, 1..=1_000),
+            rounds: rounds(
+                settings.duration("round", ms(100), ms(1)..=ms(60_000)),
+                settings.round_phase(),
+            ),
             news: BTreeMap::new(),
-        })
-    },
-};
+        }
+    })
+}
 
 /// Most who ever hear of a message by themselves do within as many rounds: the last of a thousand
 /// nodes after 17, or 32 with a coin.
@@ -77,7 +63,6 @@ struct Mongering {
     digest: bool,
     k: u32,
     rounds: Rounds,
-    round: Duration,
     /// The messages that this node spreads; with digests, all that it heard of lately.
     news: BTreeMap<MessageId, Interest>,
 }
@@ -105,19 +90,19 @@ impl Interest {
 }
 
 impl Mongering {
-    fn begin(&mut self, turn: &mut Turn<'_>) {
-        let is_fresh = self.rounds.phase == RoundPhase::Aligned;
-        self.news.insert(turn.id, Interest { is_fresh, ..Interest::default() });
-        self.rounds.wake(turn.now, turn.rng);
+    fn begin(&mut self, cx: &mut Context<'_>, id: MessageId) {
+        let is_fresh = self.rounds.are_aligned();
+        self.news.insert(id, Interest { is_fresh, ..Interest::default() });
+        self.rounds.wake(cx);
     }
 
     /// Draws the conclusions from the last round; says whether the interest in a message lasts.
-    fn lasts(&self, interest: &mut Interest, rng: &mut Xoshiro256PlusPlus) -> bool {
+    fn lasts(&self, interest: &mut Interest, rng: &mut Rng<'_>) -> bool {
         interest.is_fresh = false;
         interest.rounds += 1;
         let useful = std::mem::take(&mut interest.useful);
         let needless = std::mem::take(&mut interest.needless);
-        if useful && self.rounds.phase == RoundPhase::Aligned {
+        if useful && self.rounds.are_aligned() {
             interest.counted = 0;
         }
         // Where nobody answers, no round would ever count.
@@ -125,7 +110,7 @@ impl Mongering {
             return true;
         }
         interest.counted += 1;
-        if self.by_coin { below(rng, self.k as usize) > 0 } else { interest.counted < self.k }
+        if self.by_coin { rng.below(self.k as usize) > 0 } else { interest.counted < self.k }
     }
 
     /// The messages that a call names: with digests, the newest that this node has, as many as fit.
@@ -139,95 +124,105 @@ impl Mongering {
     }
 
     /// Sends a partner what this node spreads, but for what the partner is known to have.
-    fn send(&mut self, to: LinkId, known: &[About], acts: &mut Vec<(MessageId, Act)>) {
+    fn send(&mut self, cx: &mut Context<'_>, to: LinkId, known: &[About]) {
         for (id, interest) in self.news.iter_mut().filter(|(_, interest)| interest.is_spread()) {
             if known.iter().any(|known| known.id == *id) {
                 interest.needless = true;
                 continue;
             }
             interest.needless |= !self.feedback;
-            acts.push((*id, Act::Copy(to)));
+            cx.send_copy(to, *id);
         }
     }
 }
 
 impl Strategy for Mongering {
-    fn on_publish(&mut self, mut turn: Turn<'_>) {
-        self.begin(&mut turn);
+    fn on_publish(&mut self, cx: &mut Context<'_>, message: &Message<'_>) {
+        self.begin(cx, message.id());
     }
 
-    fn on_copy(&mut self, mut turn: Turn<'_>, from: LinkId, kind: CopyKind) {
-        let is_news =
-            kind == CopyKind::First || self.rounds.is_of_this_round(turn.now, turn.age, turn.rng);
+    fn on_copy(
+        &mut self,
+        cx: &mut Context<'_>,
+        message: &Message<'_>,
+        from: LinkId,
+        kind: CopyKind,
+    ) {
+        // In aligned rounds, a node answers from what it knew at the start of the round.
+        let is_news = kind == CopyKind::First
+            || (self.rounds.are_aligned() && message.age() <= self.rounds.elapsed(cx));
         if self.feedback {
-            let signal = if is_news { Signal::News } else { Signal::Known };
-            turn.acts.push(Act::Tell(from, signal, 0));
+            let feedback = if is_news { SignalKind::NEWS } else { SignalKind::KNOWN };
+            cx.signal(from, feedback, message.id());
         }
         if kind == CopyKind::First {
-            self.begin(&mut turn);
+            self.begin(cx, message.id());
         }
     }
 
-    fn answer_to_evicted(&self) -> Option<Signal> {
-        self.feedback.then_some(Signal::Known)
-    }
-
-    fn on_signal(&mut self, moment: Moment<'_>, from: LinkId, signal: Signal, about: &[About]) {
-        if signal == Signal::Call {
-            return self.send(from, about, moment.acts);
-        }
-        for About { id, .. } in about {
-            let Some(interest) = self.news.get_mut(id) else { continue };
-            interest.useful |= signal == Signal::News;
-            interest.needless |= signal == Signal::Known;
+    fn on_stale_copy(&mut self, cx: &mut Context<'_>, id: MessageId, from: LinkId) {
+        if self.feedback {
+            cx.signal(from, SignalKind::KNOWN, id);
         }
     }
 
-    fn on_timer(&mut self, moment: Moment<'_>) {
-        if !self.rounds.begin(moment.now.monotonic) {
+    fn on_signal(&mut self, cx: &mut Context<'_>, from: LinkId, signal: &Signal<'_>) {
+        if signal.kind() == SignalKind::CALL {
+            return self.send(cx, from, signal.about());
+        }
+        for id in signal.ids() {
+            let Some(interest) = self.news.get_mut(&id) else { continue };
+            interest.useful |= signal.kind() == SignalKind::NEWS;
+            interest.needless |= signal.kind() == SignalKind::KNOWN;
+        }
+    }
+
+    fn on_timer(&mut self, cx: &mut Context<'_>) {
+        if !self.rounds.begin(cx) {
             return;
         }
         let mut news = std::mem::take(&mut self.news);
         news.retain(|id, interest| {
-            interest.is_over |= !self.lasts(interest, moment.rng);
+            interest.is_over |= !self.lasts(interest, cx.rng());
             let is_told = !interest.is_over || (self.digest && interest.rounds < 2 * ROUNDS_MAX);
-            is_told && moment.messages.is_held(*id)
+            is_told && cx.is_stored(*id)
         });
         self.news = news;
-        if let Some(partner) = moment.partners.draw(moment.rng) {
-            if self.pushes {
-                self.send(partner, &[], moment.acts);
-            }
+        if let Some(partner) = cx.random_link() {
+            // Before the copies, which may reach the limit on actions.
             if self.pulls {
-                moment.signals.push((partner, Signal::Call, self.known()));
+                cx.signal_list(partner, SignalKind::CALL, &self.known());
+            }
+            if self.pushes {
+                self.send(cx, partner, &[]);
             }
         }
         if self.pulls || !self.news.is_empty() {
-            self.rounds.go_on(moment.now, moment.rng);
+            self.rounds.repeat(cx);
         }
     }
 
     fn deadline(&self) -> Option<Monotonic> {
-        self.rounds.next
+        self.rounds.deadline()
     }
 
     fn is_spreading(&self) -> bool {
         self.news.values().any(|interest| !interest.is_over)
     }
 
-    fn calls_at_rest(&self) -> bool {
-        self.pulls
+    fn max_delay(&self) -> Duration {
+        self.rounds.length() * ROUNDS_MAX
     }
 
-    fn pauses(&self) -> Duration {
-        self.round * ROUNDS_MAX
+    fn polls_when_idle(&self) -> bool {
+        self.pulls
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::super::ideal::{Course, courses, mean};
-    use super::*;
+    use crate::config::RoundPhase;
 
     const NODES: f64 = 1_000.0;
 

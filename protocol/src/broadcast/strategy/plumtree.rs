@@ -21,44 +21,39 @@ use std::time::Duration;
 use smallvec::SmallVec;
 use timeouts::GraftTimeouts;
 
-use super::choice::{AUTO, Entry, Parameter, Values};
-use super::{Act, CopyKind, Moment, Strategy, Turn};
-use crate::datagram::frame::{About, Signal};
-use crate::ids::link::LinkId;
-use crate::ids::{MessageId, NodeId};
+use super::{
+    About, Context, CopyKind, Factory, LinkId, Message, MessageId, Monotonic, NodeId, Now, Signal,
+    SignalKind, Strategy,
+};
 use crate::time::timers::Due;
-use crate::time::{Monotonic, Now};
 
 mod timeouts;
 
 /// The paper prunes on the first duplicate, and leaves the timeouts to the deployment.
-pub(super) const ENTRY: Entry = Entry {
-    name: "tree",
-    parameters: &[
-        Parameter { name: "prune-after", default: 1, values: Values::Numbers(1, 100) },
-        Parameter { name: "graft-timeout", default: AUTO, values: Values::TimesOrAuto(1, 60_000) },
-        Parameter { name: "graft-retry", default: AUTO, values: Values::TimesOrAuto(1, 60_000) },
-        Parameter { name: "optimisation", default: 0, values: Values::Numbers(0, 1_000) },
-        Parameter {
-            name: "roots",
-            default: 0,
-            values: Values::Names(&["shared", "per-source", "separate"]),
-        },
-    ],
-    reconcile: None,
-    make: |values, _| {
-        Box::new(PlumTree {
-            prune_after: values[0],
-            timeouts: GraftTimeouts::new(values[1], values[2]),
-            optimisation: values[3],
-            roots: [Roots::Shared, Roots::PerSource, Roots::Separate][values[4] as usize],
+pub(super) fn factory() -> Factory {
+    let summary = "forward along a spanning tree that earlier messages build (Plumtree, 2007)";
+    Factory::new("tree", summary, |settings| {
+        let timeouts = || Duration::from_millis(1)..=Duration::from_secs(60);
+        let roots = [
+            ("shared", Roots::Shared),
+            ("per-source", Roots::PerSource),
+            ("separate", Roots::Separate),
+        ];
+        PlumTree {
+            prune_after: settings.integer("prune-after", 1, 1..=100),
+            timeouts: GraftTimeouts::new(
+                settings.duration_or_auto("graft-timeout", timeouts()),
+                settings.duration_or_auto("graft-retry", timeouts()),
+            ),
+            optimisation: settings.integer("optimisation", 0, 0..=1_000),
+            roots: settings.choice("roots", roots),
             shared: Branches::default(),
             trees: BTreeMap::new(),
             announced: BTreeMap::new(),
             due: Due::default(),
-        })
-    },
-};
+        }
+    })
+}
 
 /// The most trees that are remembered: one for each of as many nodes that send. The tree of another
 /// begins anew.
@@ -129,35 +124,35 @@ impl PlumTree {
 
     /// Sends copies along the tree, and announcements elsewhere. Nothing goes back to where the
     /// message came from.
-    fn pass_on(&mut self, turn: &mut Turn<'_>, from: Option<LinkId>) {
-        self.timeouts.on_relayed(turn.id, turn.now.monotonic);
-        let (branches, hops) = (self.branches(turn.id), turn.hops);
-        let others = turn.links.filter(|link| Some(*link) != from);
-        turn.acts.extend(others.map(|link| {
+    fn relay(&mut self, cx: &mut Context<'_>, message: &Message<'_>, from: Option<LinkId>) {
+        let id = message.id();
+        self.timeouts.on_relayed(id, cx.now().monotonic);
+        let branches = self.branches(id);
+        for link in cx.links().filter(|link| Some(*link) != from) {
             if branches.lazy.contains(&link) {
-                Act::Tell(link, Signal::Announce, hops)
+                cx.signal(link, SignalKind::ANNOUNCE, About { id, value: message.hops() });
             } else {
-                Act::Copy(link)
+                cx.send_copy(link, id);
             }
-        }));
+        }
     }
 
     /// A message came over a link: was it announced over a shorter way? Then that way replaces this
     /// one.
-    fn optimise(&mut self, turn: &mut Turn<'_>, from: LinkId) {
-        let Some(announced) = self.announced.remove(&turn.id) else { return };
+    fn optimise(&mut self, cx: &mut Context<'_>, message: &Message<'_>, from: LinkId) {
+        let Some(announced) = self.announced.remove(&message.id()) else { return };
         let shortest = announced.by.iter().min_by_key(|(_, hops)| *hops);
         // The next first message comes from elsewhere.
-        let is_worth_it = self.optimisation > 0 && !self.is_first_of_sender(turn.id);
+        let is_worth_it = self.optimisation > 0 && !self.is_first_of_sender(message.id());
         let Some(&(link, hops)) = shortest.filter(|_| is_worth_it) else { return };
         // An announcement has one link yet to cross.
         let over_it = hops.saturating_add(1);
-        if link != from && over_it.saturating_add(self.optimisation) <= turn.hops {
-            let branches = self.branches(turn.id);
+        if link != from && over_it.saturating_add(self.optimisation) <= message.hops() {
+            let branches = self.branches(message.id());
             branches.lazy.remove(&link);
             branches.lazy.insert(from);
-            turn.acts
-                .extend([Act::Tell(link, Signal::Graft, 0), Act::Tell(from, Signal::Prune, 0)]);
+            cx.signal(link, SignalKind::GRAFT, message.id());
+            cx.signal(from, SignalKind::PRUNE, message.id());
         }
     }
 
@@ -176,51 +171,57 @@ impl PlumTree {
 }
 
 impl Strategy for PlumTree {
-    fn on_publish(&mut self, mut turn: Turn<'_>) {
-        self.pass_on(&mut turn, None);
+    fn on_publish(&mut self, cx: &mut Context<'_>, message: &Message<'_>) {
+        self.relay(cx, message, None);
     }
 
-    fn on_copy(&mut self, mut turn: Turn<'_>, from: LinkId, kind: CopyKind) {
-        self.timeouts.on_copy(turn.id, from, turn.now.monotonic);
+    fn on_copy(
+        &mut self,
+        cx: &mut Context<'_>,
+        message: &Message<'_>,
+        from: LinkId,
+        kind: CopyKind,
+    ) {
+        self.timeouts.on_copy(message.id(), from, cx.now().monotonic);
         if kind == CopyKind::First {
-            let branches = self.branches(turn.id);
+            let branches = self.branches(message.id());
             branches.lazy.remove(&from);
             branches.needless.remove(&from);
-            self.pass_on(&mut turn, Some(from));
-            return self.optimise(&mut turn, from);
+            self.relay(cx, message, Some(from));
+            return self.optimise(cx, message, from);
         }
-        if kind == CopyKind::Beyond {
+        if kind == CopyKind::Excess {
             // The message came from there before, by repair: the copy is late, not needless.
             return;
         }
         let prune_after = self.prune_after;
-        let branches = self.branches(turn.id);
+        let branches = self.branches(message.id());
         let needless = branches.needless.entry(from).or_default();
         *needless += 1;
         if *needless >= prune_after {
             branches.needless.remove(&from);
             branches.lazy.insert(from);
-            turn.acts.push(Act::Tell(from, Signal::Prune, 0));
+            cx.signal(from, SignalKind::PRUNE, message.id());
         }
     }
 
-    fn on_signal(&mut self, moment: Moment<'_>, from: LinkId, signal: Signal, about: &[About]) {
-        for about in about {
-            match signal {
-                Signal::Prune => {
-                    self.timeouts.on_prune(about.id, moment.now.monotonic);
+    fn on_signal(&mut self, cx: &mut Context<'_>, from: LinkId, signal: &Signal<'_>) {
+        for about in signal.about() {
+            match signal.kind() {
+                SignalKind::PRUNE => {
+                    self.timeouts.on_prune(about.id, cx.now().monotonic);
                     self.branches(about.id).lazy.insert(from);
                 }
-                Signal::Graft => {
+                SignalKind::GRAFT => {
                     self.branches(about.id).lazy.remove(&from);
                     // With 1, the message is asked for as well.
                     if about.value == 1 {
                         self.timeouts.on_relayed_late(about.id);
-                        moment.acts.push((about.id, Act::Copy(from)));
+                        cx.send_copy(from, about.id);
                     }
                 }
-                Signal::Announce if !moment.messages.is_known(about.id) => {
-                    self.on_announcement(moment.now, from, about);
+                SignalKind::ANNOUNCE if !cx.is_known(about.id) => {
+                    self.on_announcement(cx.now(), from, about);
                 }
                 _ => {}
             }
@@ -228,8 +229,8 @@ impl Strategy for PlumTree {
     }
 
     /// Grafts the links over which messages were announced that did not come.
-    fn on_timer(&mut self, moment: Moment<'_>) {
-        let now = moment.now.monotonic;
+    fn on_timer(&mut self, cx: &mut Context<'_>) {
+        let now = cx.now().monotonic;
         if !self.due.take_if_over(now) {
             return;
         }
@@ -240,13 +241,13 @@ impl Strategy for PlumTree {
                 return true;
             }
             // A link that is gone is no way.
-            announced.by.retain(|(link, _)| moment.partners.has(*link));
-            if moment.messages.is_known(*id) || announced.by.is_empty() {
+            announced.by.retain(|(link, _)| cx.has_link(*link));
+            if cx.is_known(*id) || announced.by.is_empty() {
                 return false;
             }
             let (link, _) = announced.by.remove(0);
             self.branches(*id).lazy.remove(&link);
-            moment.acts.push((*id, Act::Tell(link, Signal::Graft, 1)));
+            cx.signal(link, SignalKind::GRAFT, About { id: *id, value: 1 });
             self.timeouts.on_graft_sent(*id, link, now);
             announced.due = now + self.timeouts.retry();
             self.due.at(announced.due);
@@ -255,8 +256,8 @@ impl Strategy for PlumTree {
         self.announced = announced;
         // Links that are gone do not come back.
         for branches in self.trees.values_mut().chain([&mut self.shared]) {
-            branches.lazy.retain(|link| moment.partners.has(*link));
-            branches.needless.retain(|link, _| moment.partners.has(*link));
+            branches.lazy.retain(|link| cx.has_link(*link));
+            branches.needless.retain(|link, _| cx.has_link(*link));
         }
     }
 
@@ -269,7 +270,7 @@ impl Strategy for PlumTree {
         !own.unwrap_or(&self.shared).lazy.contains(&link)
     }
 
-    fn learns(&self) -> bool {
+    fn learns_routes(&self) -> bool {
         true
     }
 
@@ -277,7 +278,7 @@ impl Strategy for PlumTree {
         !self.announced.is_empty()
     }
 
-    fn pauses(&self) -> Duration {
+    fn max_delay(&self) -> Duration {
         self.timeouts.recovery_time()
     }
 }

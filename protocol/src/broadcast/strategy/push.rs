@@ -5,18 +5,14 @@
 //! %. Reaching every node with probability e^(−e^(−c)) takes f(1 − p) = ln n + c (Kermarrec,
 //! Massoulié, Ganesh 2003).
 
-use super::choice::{Entry, Parameter, Values};
-use super::{Act, CopyKind, Strategy, Turn};
-use crate::ids::link::LinkId;
-use crate::time::timers::below;
+use super::{Context, CopyKind, Factory, LinkId, Message, Strategy};
 
 /// 3 is what most texts begin with: enough to see a message spread, and too few to reach everybody.
-pub(super) const ENTRY: Entry = Entry {
-    name: "push",
-    parameters: &[Parameter { name: "fanout", default: 3, values: Values::Numbers(1, 1_000) }],
-    reconcile: None,
-    make: |values, _| Box::new(Push { fanout: values[0] as usize }),
-};
+pub(super) fn factory() -> Factory {
+    Factory::new("push", "forward each new message to a few random neighbours", |settings| Push {
+        fanout: settings.integer("fanout", 3, 1..=1_000) as usize,
+    })
+}
 
 #[derive(Debug)]
 struct Push {
@@ -24,31 +20,23 @@ struct Push {
     fanout: usize,
 }
 
-impl Push {
-    /// Draws the partners in one pass, each set of them equally likely (algorithm R, Vitter 1985).
-    fn infect(&self, turn: Turn<'_>) {
-        let Turn { links, rng, acts, .. } = turn;
-        for (before, link) in links.enumerate() {
-            if before < self.fanout {
-                acts.push(Act::Copy(link));
-                continue;
-            }
-            let place = below(rng, before + 1);
-            if place < self.fanout {
-                acts[place] = Act::Copy(link);
-            }
+impl Strategy for Push {
+    fn on_publish(&mut self, cx: &mut Context<'_>, message: &Message<'_>) {
+        let links = cx.links();
+        for link in cx.rng().sample(links, self.fanout) {
+            cx.send_copy(link, message.id());
         }
     }
-}
 
-impl Strategy for Push {
-    fn on_publish(&mut self, turn: Turn<'_>) {
-        self.infect(turn);
-    }
-
-    fn on_copy(&mut self, turn: Turn<'_>, _from: LinkId, kind: CopyKind) {
+    fn on_copy(
+        &mut self,
+        cx: &mut Context<'_>,
+        message: &Message<'_>,
+        _from: LinkId,
+        kind: CopyKind,
+    ) {
         if kind == CopyKind::First {
-            self.infect(turn);
+            self.on_publish(cx, message);
         }
     }
 }

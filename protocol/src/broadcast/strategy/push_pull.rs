@@ -14,33 +14,28 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::choice::{Entry, Parameter, Values, millis};
-use super::rounds::Rounds;
-use super::{Act, CopyKind, Messages, Moment, Strategy, Turn};
-use crate::config::RoundPhase;
-use crate::datagram::frame::{ABOUT_MAX, About, Signal};
-use crate::ids::MessageId;
-use crate::ids::link::LinkId;
-use crate::time::Monotonic;
+use super::{
+    ABOUT_MAX, About, Context, CopyKind, Factory, LinkId, Message, MessageId, Monotonic, Rounds,
+    Signal, SignalKind, Strategy,
+};
 
 /// With 3 a thousand nodes are reached in nearly all runs, and ten thousand. A round is a choice of
 /// this program.
-pub(super) const ENTRY: Entry = Entry {
-    name: "push-pull",
-    parameters: &[
-        Parameter { name: "counter", default: 3, values: Values::Numbers(1, 100) },
-        Parameter { name: "round", default: 100, values: Values::Times(1, 60_000) },
-    ],
-    reconcile: None,
-    make: |values, phase| {
-        Box::new(PushPull {
-            highest: values[0],
-            rounds: Rounds::new(millis(values[1]), phase, true),
-            round: millis(values[1]),
+pub(super) fn factory() -> Factory {
+    let summary =
+        "exchange rumors both ways each round, until a counter expires (Karp et al. 2000)";
+    Factory::new("push-pull", summary, |settings| {
+        let ms = Duration::from_millis;
+        PushPull {
+            highest: settings.integer("counter", 3, 1..=100),
+            rounds: Rounds::starting_at_once(
+                settings.duration("round", ms(100), ms(1)..=ms(60_000)),
+                settings.round_phase(),
+            ),
             spread: BTreeMap::new(),
-        })
-    },
-};
+        }
+    })
+}
 
 /// No message is spread by one node for longer: a million nodes are reached in fewer rounds.
 /// Counters alone may take for ever where so many messages are spread at a time that partners
@@ -51,7 +46,6 @@ const ROUNDS_MAX: u32 = 20;
 struct PushPull {
     highest: u32,
     rounds: Rounds,
-    round: Duration,
     /// The messages that this node spreads.
     spread: BTreeMap<MessageId, Count>,
 }
@@ -72,11 +66,11 @@ struct Count {
 }
 
 impl PushPull {
-    fn begin(&mut self, turn: &mut Turn<'_>) {
+    fn begin(&mut self, id: MessageId) {
         // Where nodes have no round in common, a message is passed on to whoever calls.
-        let is_fresh = self.rounds.phase == RoundPhase::Aligned;
+        let is_fresh = self.rounds.are_aligned();
         let count = Count { count: 1, ahead: 0, met_last: false, is_fresh, rounds: 0 };
-        self.spread.insert(turn.id, count);
+        self.spread.insert(id, count);
     }
 
     /// Draws the conclusions from the last round. False once a message is no longer spread.
@@ -95,15 +89,15 @@ impl PushPull {
     }
 
     /// All that this node spreads goes to a partner. Gives how far it has counted.
-    fn send(&self, to: LinkId, acts: &mut Vec<(MessageId, Act)>) -> Vec<About> {
+    fn send(&self, cx: &mut Context<'_>, to: LinkId) -> Vec<About> {
         let all = || self.spread.iter().filter(|(_, count)| !count.is_fresh);
-        acts.extend(all().map(|(id, _)| (*id, Act::Copy(to))));
+        all().for_each(|(id, _)| cx.send_copy(to, *id));
         all().map(|(id, count)| About { id: *id, value: count.count }).take(ABOUT_MAX).collect()
     }
 
     /// What a caller spreads, and this node has spread long enough.
-    fn is_over(&self, messages: &dyn Messages, theirs: &[About]) -> Vec<About> {
-        let is_over = |id: &MessageId| messages.is_known(*id) && !self.spread.contains_key(id);
+    fn is_over(&self, cx: &Context<'_>, theirs: &[About]) -> Vec<About> {
+        let is_over = |id: &MessageId| cx.is_known(*id) && !self.spread.contains_key(id);
         let over = theirs.iter().map(|their| their.id).filter(is_over);
         over.map(|id| About { id, value: self.highest + 1 }).collect()
     }
@@ -120,61 +114,61 @@ impl PushPull {
 }
 
 impl Strategy for PushPull {
-    fn on_publish(&mut self, mut turn: Turn<'_>) {
-        self.begin(&mut turn);
+    fn on_publish(&mut self, _cx: &mut Context<'_>, message: &Message<'_>) {
+        self.begin(message.id());
     }
 
-    fn on_copy(&mut self, mut turn: Turn<'_>, _from: LinkId, kind: CopyKind) {
+    fn on_copy(&mut self, _: &mut Context<'_>, message: &Message<'_>, _: LinkId, kind: CopyKind) {
         if kind == CopyKind::First {
-            self.begin(&mut turn);
+            self.begin(message.id());
         }
     }
 
-    fn on_signal(&mut self, moment: Moment<'_>, from: LinkId, signal: Signal, about: &[About]) {
-        if signal == Signal::Call {
-            let mut counts = self.is_over(moment.messages, about);
-            counts.extend(self.send(from, moment.acts));
+    fn on_signal(&mut self, cx: &mut Context<'_>, from: LinkId, signal: &Signal<'_>) {
+        if signal.kind() == SignalKind::CALL {
+            let mut counts = self.is_over(cx, signal.about());
+            counts.extend(self.send(cx, from));
             counts.truncate(ABOUT_MAX);
-            moment.signals.push((from, Signal::Answer, counts));
+            cx.signal_list(from, SignalKind::ANSWER, &counts);
         }
-        self.compare(about);
+        self.compare(signal.about());
     }
 
-    fn on_timer(&mut self, moment: Moment<'_>) {
-        if !self.rounds.begin(moment.now.monotonic) {
+    fn on_timer(&mut self, cx: &mut Context<'_>) {
+        if !self.rounds.begin(cx) {
             return;
         }
         let mut spread = std::mem::take(&mut self.spread);
-        spread.retain(|id, count| self.count(count) && moment.messages.is_held(*id));
+        spread.retain(|id, count| self.count(count) && cx.is_stored(*id));
         self.spread = spread;
-        if let Some(partner) = moment.partners.draw(moment.rng) {
-            let counts = self.send(partner, moment.acts);
-            moment.signals.push((partner, Signal::Call, counts));
+        if let Some(partner) = cx.random_link() {
+            let counts = self.send(cx, partner);
+            cx.signal_list(partner, SignalKind::CALL, &counts);
         }
-        self.rounds.go_on(moment.now, moment.rng);
+        self.rounds.repeat(cx);
     }
 
     fn deadline(&self) -> Option<Monotonic> {
-        self.rounds.next
+        self.rounds.deadline()
     }
 
     fn is_spreading(&self) -> bool {
         !self.spread.is_empty()
     }
 
-    fn calls_at_rest(&self) -> bool {
-        true
+    fn max_delay(&self) -> Duration {
+        self.rounds.length() * ROUNDS_MAX
     }
 
-    fn pauses(&self) -> Duration {
-        self.round * ROUNDS_MAX
+    fn polls_when_idle(&self) -> bool {
+        true
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::super::ideal::{courses, mean};
-    use super::*;
+    use crate::config::RoundPhase;
 
     /// Karp et al. 2000 give log₃ n + log₂ ln n rounds, here 9.1, and n ln ln n copies but for a
     /// factor.

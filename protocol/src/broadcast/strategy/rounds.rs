@@ -2,69 +2,86 @@
 
 use std::time::Duration;
 
-use rand::Rng;
-
+use super::context::Context;
 use crate::config::RoundPhase;
-use crate::time::timers::between;
-use crate::time::{Monotonic, Now};
+use crate::time::Monotonic;
 
-/// The rounds of one node, one after the other without a gap. It acts at the start of those that it
-/// has something to do in.
+/// A timer for a strategy that works in rounds, which follows the network's [`RoundPhase`].
+///
+/// Rounds follow each other without a gap, but the timer fires only at the start of those that were
+/// scheduled. Return [`deadline`](Self::deadline) from the strategy's own, and start `on_timer` with
+/// [`begin`](Self::begin).
 #[derive(Debug)]
-pub(super) struct Rounds {
-    every: Duration,
-    pub(super) phase: RoundPhase,
-    /// Some round began here, where nodes have a phase of their own.
+pub struct Rounds {
+    length: Duration,
+    phase: RoundPhase,
+    /// The start of some round, if the node has a phase of its own.
     began: Option<Monotonic>,
-    /// The start of the next round in which there is something to do.
-    pub(super) next: Option<Monotonic>,
+    next: Option<Monotonic>,
 }
 
 impl Rounds {
-    /// Rounds of this length. Says whether the node acts before anything wakes it.
-    pub(super) fn new(every: Duration, phase: RoundPhase, at_once: bool) -> Self {
-        Self { every, phase, began: None, next: at_once.then(Monotonic::default) }
+    /// Creates a timer with no round scheduled. A round lasts at least 1 ms and at most a day.
+    #[must_use]
+    pub fn new(length: Duration, phase: RoundPhase) -> Self {
+        let length = length.clamp(Duration::from_millis(1), Duration::from_secs(86_400));
+        Self { length, phase, began: None, next: None }
     }
 
-    /// There is something to do in the next round.
-    pub(super) fn wake(&mut self, now: Now, rng: &mut impl Rng) {
+    /// Like [`Rounds::new`], but the timer first fires as soon as the node starts.
+    #[must_use]
+    pub fn starting_at_once(length: Duration, phase: RoundPhase) -> Self {
+        Self { next: Some(Monotonic(0)), ..Self::new(length, phase) }
+    }
+
+    /// Returns the length of a round.
+    #[must_use]
+    pub fn length(&self) -> Duration {
+        self.length
+    }
+
+    /// Returns whether all nodes begin their rounds together.
+    #[must_use]
+    pub fn are_aligned(&self) -> bool {
+        self.phase == RoundPhase::Aligned
+    }
+
+    /// Returns the start of the scheduled round.
+    #[must_use]
+    pub fn deadline(&self) -> Option<Monotonic> {
+        self.next
+    }
+
+    /// Schedules the next round, unless one is scheduled. Call it when there is new work.
+    pub fn wake(&mut self, cx: &mut Context<'_>) {
         if self.next.is_none() {
-            let left = self.every - self.elapsed(now, rng);
-            self.next = Some(now.monotonic + left);
+            let left = self.length - self.elapsed(cx);
+            self.next = Some(cx.now().monotonic + left);
         }
     }
 
-    /// A round begins; says whether it does, for the caller may be early.
-    pub(super) fn begin(&mut self, now: Monotonic) -> bool {
-        let begins = self.next.is_some_and(|next| next <= now);
-        if begins {
-            self.next = None;
-        }
-        begins
+    /// Returns whether the scheduled round has begun, and if so clears the deadline.
+    pub fn begin(&mut self, cx: &Context<'_>) -> bool {
+        self.next.take_if(|next| *next <= cx.now().monotonic).is_some()
     }
 
-    /// There is something to do in the round after the one that just began.
-    pub(super) fn go_on(&mut self, now: Now, rng: &mut impl Rng) {
-        let elapsed = self.elapsed(now, rng);
-        // The wall clock may show the very end of the last round still.
-        let is_early = elapsed * 16 > self.every * 15;
-        let left = self.every - elapsed + if is_early { self.every } else { Duration::ZERO };
-        self.next = Some(now.monotonic + left);
+    /// Schedules the round after the one that has just begun.
+    pub fn repeat(&mut self, cx: &mut Context<'_>) {
+        let elapsed = self.elapsed(cx);
+        // The wall clock may still show the very end of the last round.
+        let is_early = elapsed * 16 > self.length * 15;
+        let left = self.length - elapsed + if is_early { self.length } else { Duration::ZERO };
+        self.next = Some(cx.now().monotonic + left);
     }
 
-    /// Whether what came in this long ago came in the present round, and all nodes have the same.
-    pub(super) fn is_of_this_round(&mut self, now: Now, age: Duration, rng: &mut impl Rng) -> bool {
-        self.phase == RoundPhase::Aligned && age <= self.elapsed(now, rng)
-    }
-
-    /// How long ago the present round began.
-    fn elapsed(&mut self, now: Now, rng: &mut impl Rng) -> Duration {
-        let nanos = u64::try_from(self.every.as_nanos()).unwrap_or(u64::MAX);
+    /// Returns the time since the current round began.
+    pub fn elapsed(&mut self, cx: &mut Context<'_>) -> Duration {
+        let (now, nanos) = (cx.now(), u64::try_from(self.length.as_nanos()).unwrap_or(u64::MAX));
         Duration::from_nanos(match self.phase {
             // The same for all nodes whose clocks agree.
             RoundPhase::Aligned => now.wall.0 % nanos,
             RoundPhase::Random => {
-                let began = || now.monotonic - between(rng, Duration::ZERO, self.every);
+                let began = || now.monotonic - cx.rng().duration_below(self.length);
                 (now.monotonic.0 - self.began.get_or_insert_with(began).0) % nanos
             }
         })

@@ -8,7 +8,6 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use crate::broadcast::strategy::choice::{AUTO, millis};
 use crate::ids::MessageId;
 use crate::ids::link::LinkId;
 use crate::time::Monotonic;
@@ -46,12 +45,11 @@ pub(super) struct GraftTimeouts {
 }
 
 impl GraftTimeouts {
-    /// Takes the stored values of `graft-timeout` and `graft-retry`.
-    pub(super) fn new(first: u32, retry: u32) -> Self {
-        let fixed = |value| (value != AUTO).then(|| millis(value));
+    /// Takes `graft-timeout` and `graft-retry`, which are `None` for `auto`.
+    pub(super) fn new(fixed_first: Option<Duration>, fixed_retry: Option<Duration>) -> Self {
         Self {
-            fixed_first: fixed(first),
-            fixed_retry: fixed(retry),
+            fixed_first,
+            fixed_retry,
             rtt: RoundTrip::default(),
             relayed: VecDeque::new(),
             graft: None,
@@ -124,6 +122,7 @@ mod tests {
     use super::*;
 
     const MS: Duration = Duration::from_millis(1);
+    const AUTO: Option<Duration> = None;
 
     fn at(ms: u32) -> Monotonic {
         Monotonic::default() + MS * ms
@@ -133,7 +132,11 @@ mod tests {
         MessageId::new(1, 1, sequence.into())
     }
 
-    fn after_a_prune(first: u32, retry: u32, rtt_ms: u32) -> [Duration; 2] {
+    fn after_a_prune(
+        first: Option<Duration>,
+        retry: Option<Duration>,
+        rtt_ms: u32,
+    ) -> [Duration; 2] {
         let mut timeouts = GraftTimeouts::new(first, retry);
         timeouts.on_relayed(id(1), at(0));
         timeouts.on_prune(id(1), at(rtt_ms));
@@ -145,8 +148,8 @@ mod tests {
         assert_eq!(after_a_prune(AUTO, AUTO, 200), [MS * 800, MS * 400]);
         assert_eq!(after_a_prune(AUTO, AUTO, 2), [FIRST_MIN, RETRY_MIN]);
         assert_eq!(after_a_prune(AUTO, AUTO, 60_000), [FIRST_MIN, RETRY_MIN]);
-        assert_eq!(after_a_prune(30, AUTO, 200), [MS * 30, MS * 400]);
-        assert_eq!(after_a_prune(AUTO, 7, 200), [MS * 800, MS * 7]);
+        assert_eq!(after_a_prune(Some(MS * 30), AUTO, 200), [MS * 30, MS * 400]);
+        assert_eq!(after_a_prune(AUTO, Some(MS * 7), 200), [MS * 800, MS * 7]);
     }
 
     #[test]

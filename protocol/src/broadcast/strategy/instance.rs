@@ -1,0 +1,49 @@
+//! A node's instance of its strategy, with bounds on the times that the strategy reports.
+
+use std::time::Duration;
+
+use super::Strategy;
+use crate::config::{RoundPhase, StrategyChoice};
+use crate::time::Monotonic;
+
+/// The timer runs at most once per interval on average, and in bursts of this much credit.
+const TIMER_INTERVAL: Duration = Duration::from_millis(1);
+const TIMER_CREDIT: Duration = Duration::from_millis(100);
+/// Above the longest delay of a built-in strategy, which is 20 minutes.
+const DELAY_MAX: Duration = Duration::from_secs(3_600);
+
+#[derive(Debug)]
+pub(crate) struct Instance {
+    pub(crate) handlers: Box<dyn Strategy>,
+    /// The earliest time at which the timer may run again.
+    timer_allowed: Monotonic,
+}
+
+impl Instance {
+    pub(crate) fn new(handlers: Box<dyn Strategy>) -> Self {
+        Self { handlers, timer_allowed: Monotonic(0) }
+    }
+
+    pub(crate) fn deadline(&self) -> Option<Monotonic> {
+        self.handlers.deadline().map(|deadline| deadline.max(self.timer_allowed))
+    }
+
+    /// Charges for a run of the timer. A deadline that is still due uses up all credit, so that the
+    /// node's own deadline advances.
+    pub(crate) fn on_timer_ran(&mut self, now: Monotonic) {
+        let is_stuck = self.handlers.deadline().is_some_and(|deadline| deadline <= now);
+        let earliest = if is_stuck { now } else { now - TIMER_CREDIT };
+        self.timer_allowed = self.timer_allowed.max(earliest) + TIMER_INTERVAL;
+    }
+
+    pub(crate) fn max_delay(&self) -> Duration {
+        self.handlers.max_delay().min(DELAY_MAX)
+    }
+}
+
+impl Default for Instance {
+    /// The flood.
+    fn default() -> Self {
+        Self::new(StrategyChoice::default().make(RoundPhase::default()))
+    }
+}

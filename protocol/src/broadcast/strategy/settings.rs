@@ -1,0 +1,307 @@
+//! Typed strategy parameters: their declaration, and the text form of their values.
+
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use crate::config::{PARAMETERS_MAX, RoundPhase};
+use crate::time::duration::parse_duration;
+
+/// The settings from which a [`Factory`](super::Factory) builds a strategy.
+///
+/// Reading a parameter also declares it. On registration the factory runs once with the defaults,
+/// and the names, types and ranges that it reads become the strategy's syntax and help text. So a
+/// factory must read all its parameters every time, each once, and at most [`PARAMETERS_MAX`].
+///
+/// ```
+/// # use std::time::Duration;
+/// # use gossip_protocol::strategy::Settings;
+/// #[derive(Clone, Copy)]
+/// enum Mode { Push, Pull }
+///
+/// # fn build(settings: &mut Settings<'_>) {
+/// let ms = Duration::from_millis;
+/// let fanout: u32 = settings.integer("fanout", 3, 1..=100);
+/// let round: Duration = settings.duration("round", ms(100), ms(1)..=ms(60_000));
+/// let feedback: bool = settings.boolean("feedback", true);
+/// let mode: Mode = settings.choice("mode", [("push", Mode::Push), ("pull", Mode::Pull)]);
+/// # }
+/// ```
+#[derive(Debug)]
+pub struct Settings<'a> {
+    mode: Mode<'a>,
+    pub(super) values: [u32; PARAMETERS_MAX],
+    phase: RoundPhase,
+}
+
+#[derive(Debug)]
+enum Mode<'a> {
+    Declaring(&'a mut Vec<Parameter>),
+    Reading(&'a [Parameter]),
+}
+
+impl<'a> Settings<'a> {
+    /// Returns defaults, and appends each parameter that is read to `declared`.
+    pub(super) fn declaring(declared: &'a mut Vec<Parameter>) -> Self {
+        let values = [0; PARAMETERS_MAX];
+        Self { mode: Mode::Declaring(declared), values, phase: RoundPhase::default() }
+    }
+
+    pub(super) fn reading(
+        parameters: &'a [Parameter],
+        values: [u32; PARAMETERS_MAX],
+        phase: RoundPhase,
+    ) -> Self {
+        Self { mode: Mode::Reading(parameters), values, phase }
+    }
+
+    /// Reads an integer within `range`.
+    pub fn integer(&mut self, name: &'static str, default: u32, range: RangeInclusive<u32>) -> u32 {
+        self.read(name, Some(default), || Some(Values::Integers(*range.start(), *range.end())))
+    }
+
+    /// Reads a number from 0 to 1, such as a probability, written as `0.25` or `25%`. It has at
+    /// most six decimal places, to which the default is rounded.
+    pub fn fraction(&mut self, name: &'static str, default: f64) -> f64 {
+        let default = (0.0..=1.0).contains(&default).then(|| (default * ONE).round() as u32);
+        f64::from(self.read(name, default, || Some(Values::Fractions))) / ONE
+    }
+
+    /// Reads a duration within `range`, written as `250ms` or `1.5s`. The value, the default and the
+    /// bounds are whole milliseconds, up to 49 days.
+    ///
+    /// If a duration is called `round`, measurements count aligned rounds of that length.
+    pub fn duration(
+        &mut self,
+        name: &'static str,
+        default: Duration,
+        range: RangeInclusive<Duration>,
+    ) -> Duration {
+        let values = || Some(Values::Durations(whole(*range.start())?, whole(*range.end())?));
+        millis(self.read(name, whole(default), values))
+    }
+
+    /// Reads a duration within `range`, which must not include zero, or `None` for the default,
+    /// `auto`. Use it for a time that the strategy can estimate.
+    pub fn duration_or_auto(
+        &mut self,
+        name: &'static str,
+        range: RangeInclusive<Duration>,
+    ) -> Option<Duration> {
+        let values = || {
+            let min = whole(*range.start()).filter(|min| *min != AUTO)?;
+            Some(Values::DurationsOrAuto(min, whole(*range.end()).filter(|max| min <= *max)?))
+        };
+        Some(self.read(name, Some(AUTO), values)).filter(|value| *value != AUTO).map(millis)
+    }
+
+    /// Reads `yes` or `no`.
+    pub fn boolean(&mut self, name: &'static str, default: bool) -> bool {
+        self.read(name, Some(default.into()), || Some(Values::Names(vec!["no", "yes"]))) == 1
+    }
+
+    /// Reads one of the names in `choices`, and returns its value. The first is the default.
+    pub fn choice<T: Copy, const N: usize>(
+        &mut self,
+        name: &'static str,
+        choices: [(&'static str, T); N],
+    ) -> T {
+        const { assert!(N > 0, "a choice needs at least one value") };
+        let names = || Some(Values::Names(choices.iter().map(|(name, _)| *name).collect()));
+        choices.get(self.read(name, Some(0), names) as usize).unwrap_or(&choices[0]).1
+    }
+
+    /// Reads an integer within `range`, and then moves it into `consistent`, which may depend on
+    /// other parameters. The user is warned, and results show the value that was used.
+    pub fn integer_clamped(
+        &mut self,
+        name: &'static str,
+        default: u32,
+        range: RangeInclusive<u32>,
+        consistent: RangeInclusive<u32>,
+    ) -> u32 {
+        let clamp = |value: u32, to: &RangeInclusive<u32>| value.max(*to.start()).min(*to.end());
+        let value = clamp(clamp(self.integer(name, default, range.clone()), &consistent), &range);
+        if let Some(stored) = self.index_of(name).and_then(|index| self.values.get_mut(index)) {
+            *stored = value;
+        }
+        value
+    }
+
+    /// Returns when rounds begin in this network, for [`Rounds`](super::Rounds).
+    #[must_use]
+    pub fn round_phase(&self) -> RoundPhase {
+        self.phase
+    }
+
+    /// `default` and `values` are `None` if they cannot be represented, which fails registration.
+    fn read(
+        &mut self,
+        name: &'static str,
+        default: Option<u32>,
+        values: impl FnOnce() -> Option<Values>,
+    ) -> u32 {
+        let stored = match &mut self.mode {
+            Mode::Declaring(declared) => {
+                let values = default.and(values()).unwrap_or(Values::Names(Vec::new()));
+                declared.push(Parameter { name, default: default.unwrap_or(0), values });
+                None
+            }
+            Mode::Reading(_) => self.index_of(name).map(|index| self.values[index]),
+        };
+        stored.or(default).unwrap_or(0)
+    }
+
+    fn index_of(&self, name: &str) -> Option<usize> {
+        let Mode::Reading(parameters) = self.mode else { return None };
+        parameters.iter().position(|parameter| parameter.name == name)
+    }
+}
+
+/// A declared parameter.
+#[derive(Debug)]
+pub(super) struct Parameter {
+    pub(super) name: &'static str,
+    pub(super) default: u32,
+    pub(super) values: Values,
+}
+
+impl Parameter {
+    pub(super) fn described(&self) -> String {
+        let Self { name, values, default } = self;
+        format!("{name} {} (default {})", values.described(), values.text(*default))
+    }
+
+    /// Returns whether the default is one of the values.
+    pub(super) fn has_valid_default(&self) -> bool {
+        self.values.read(&self.values.text(self.default)) == Some(self.default)
+    }
+}
+
+/// The stored value of a duration that the strategy chooses itself.
+pub(super) const AUTO: u32 = 0;
+/// The stored value of the fraction 1.
+const ONE: f64 = 1e6;
+
+/// The values that a parameter accepts. All are stored as `u32`.
+#[derive(Debug)]
+pub(super) enum Values {
+    /// An integer in this inclusive range.
+    Integers(u32, u32),
+    /// A number from 0 to 1, stored in millionths.
+    Fractions,
+    /// A duration in this inclusive range of whole milliseconds.
+    Durations(u32, u32),
+    /// The same, or `auto`, which is stored as [`AUTO`].
+    DurationsOrAuto(u32, u32),
+    /// One of these names, stored as its index.
+    Names(Vec<&'static str>),
+}
+
+impl Values {
+    /// Parses a value. Returns `None` if it is invalid, out of range or would have to be rounded.
+    pub(super) fn read(&self, text: &str) -> Option<u32> {
+        let within = |value: u32, min, max| (min..=max).contains(&value).then_some(value);
+        match *self {
+            Self::Integers(min, max) => within(text.parse().ok()?, min, max),
+            Self::Fractions => {
+                let (number, unit) = text.strip_suffix('%').map_or((text, ONE), |it| (it, 1e4));
+                let value = number.parse::<f64>().ok()? * unit;
+                let is_exact = (value - value.round()).abs() < 1e-6;
+                (is_exact && (0.0..=ONE).contains(&value)).then(|| value.round() as u32)
+            }
+            Self::Names(ref names) => {
+                names.iter().position(|name| *name == text).and_then(|at| at.try_into().ok())
+            }
+            Self::DurationsOrAuto(..) if text == "auto" => Some(AUTO),
+            Self::Durations(min, max) | Self::DurationsOrAuto(min, max) => {
+                within(whole(parse_duration(text).ok()?)?, min, max)
+            }
+        }
+    }
+
+    /// Formats a value so that it parses back.
+    pub(super) fn text(&self, value: u32) -> String {
+        match self {
+            Self::Integers(..) => value.to_string(),
+            Self::Fractions => (f64::from(value) / ONE).to_string(),
+            Self::DurationsOrAuto(..) if value == AUTO => "auto".into(),
+            Self::Durations(..) | Self::DurationsOrAuto(..) => match value.is_multiple_of(1_000) {
+                true => format!("{}s", value / 1_000),
+                false => format!("{value}ms"),
+            },
+            Self::Names(names) => names.get(value as usize).copied().unwrap_or_default().into(),
+        }
+    }
+
+    /// Describes the accepted values, for help texts.
+    fn described(&self) -> String {
+        match *self {
+            Self::Integers(min, max) | Self::Durations(min, max) => {
+                format!("from {} to {}", self.text(min), self.text(max))
+            }
+            Self::Fractions => "from 0 to 1".into(),
+            Self::DurationsOrAuto(min, max) => {
+                format!("{} or auto", Self::Durations(min, max).described())
+            }
+            Self::Names(ref names) => names.join(" or "),
+        }
+    }
+
+    /// Describes the accepted values, for error messages.
+    pub(super) fn expected(&self) -> String {
+        let values = self.described();
+        match self {
+            Self::Integers(..) => format!("expected an integer {values}"),
+            Self::Fractions => format!(
+                "expected a number {values} with at most six decimal places, such as 0.25 or 25%"
+            ),
+            Self::Durations(..) => {
+                format!("expected a duration {values} in whole milliseconds, such as 250ms or 1.5s")
+            }
+            Self::DurationsOrAuto(min, max) => {
+                format!("{}, or auto", Self::Durations(*min, *max).expected())
+            }
+            Self::Names(_) => format!("expected {values}"),
+        }
+    }
+}
+
+/// Converts the stored value of a duration.
+pub(super) fn millis(value: u32) -> Duration {
+    Duration::from_millis(value.into())
+}
+
+/// The inverse of [`millis`].
+fn whole(duration: Duration) -> Option<u32> {
+    u32::try_from(duration.as_millis()).ok().filter(|value| millis(*value) == duration)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_whole_millisecond_parses_exactly() {
+        let values = Values::Durations(1, 60_000);
+        for ms in 1..=60_000 {
+            let seconds = format!("{}.{:03}s", ms / 1_000, ms % 1_000);
+            for text in [format!("{ms}ms"), seconds, values.text(ms)] {
+                assert_eq!(values.read(&text), Some(ms), "{text}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_fraction_parses_exactly_or_not_at_all() {
+        let values = Values::Fractions;
+        for millionths in (0..=1_000_000).step_by(37).chain([1, 1_000_000]) {
+            let percent = format!("{}.{:04}%", millionths / 10_000, millionths % 10_000);
+            for text in [percent, values.text(millionths)] {
+                assert_eq!(values.read(&text), Some(millionths), "{text}");
+            }
+        }
+        for text in ["", "%", "-0.1", "1.1", "101%", "NaN", "inf", "0.0000005", "half"] {
+            assert_eq!(values.read(text), None, "{text}");
+        }
+    }
+}

@@ -1,0 +1,334 @@
+//! Registered strategies on whole nodes: their signals, and the bounds on their mistakes.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::datagram::frame::Frame;
+use crate::report::{Holding, Notice};
+use crate::strategy::{
+    self, ACTIONS_MAX, Context, CopyKind, Factory, LinkId, Message, MessageId, Monotonic, NodeId,
+    RegisterError, Settings, Signal, SignalKind, Strategy, StrategyChoice, What,
+};
+use crate::testing::table::{Table, addr};
+
+const SECOND: Duration = Duration::from_secs(1);
+const OFFER: SignalKind = SignalKind::custom(0);
+const ACCEPT: SignalKind = SignalKind::custom(1);
+
+/// A strategy made of functions.
+#[derive(Clone, Copy, Debug)]
+struct Script {
+    on_message: fn(&mut Context<'_>, MessageId),
+    on_signal: fn(&mut Context<'_>, LinkId, &Signal<'_>),
+    /// Returns the next deadline. The first is at the start.
+    on_timer: fn(&mut Context<'_>) -> Option<Monotonic>,
+    deadline: Option<Monotonic>,
+}
+
+const SILENT: Script = Script {
+    on_message: |_, _| (),
+    on_signal: |_, _, _| (),
+    on_timer: |_| None,
+    deadline: Some(Monotonic(0)),
+};
+
+/// Offers each message, and sends it to those who accept.
+const OFFERING: Script = Script {
+    on_message: |cx, id| cx.links().for_each(|link| cx.signal(link, OFFER, id)),
+    on_signal: |cx, from, signal| {
+        for id in signal.ids() {
+            match signal.kind() {
+                OFFER if !cx.is_known(id) => cx.signal(from, ACCEPT, id),
+                ACCEPT => cx.send_copy(from, id),
+                _ => {}
+            }
+        }
+    },
+    ..SILENT
+};
+
+impl Strategy for Script {
+    fn on_publish(&mut self, cx: &mut Context<'_>, message: &Message<'_>) {
+        (self.on_message)(cx, message.id());
+    }
+
+    fn on_copy(&mut self, cx: &mut Context<'_>, message: &Message<'_>, _: LinkId, kind: CopyKind) {
+        if kind == CopyKind::First {
+            (self.on_message)(cx, message.id());
+        }
+    }
+
+    fn on_signal(&mut self, cx: &mut Context<'_>, from: LinkId, signal: &Signal<'_>) {
+        (self.on_signal)(cx, from, signal);
+    }
+
+    fn on_timer(&mut self, cx: &mut Context<'_>) {
+        self.deadline = (self.on_timer)(cx);
+    }
+
+    fn deadline(&self) -> Option<Monotonic> {
+        self.deadline
+    }
+
+    fn max_delay(&self) -> Duration {
+        if self.deadline.is_some() { Duration::MAX } else { Duration::ZERO }
+    }
+
+    fn trace_as(&self, signal: u8) -> Option<What> {
+        Some(if signal == 0 { What::Announcement } else { What::Text })
+    }
+}
+
+fn registered(name: &'static str, script: Script) -> StrategyChoice {
+    strategy::register(Factory::new(name, "a test", move |_| script)).unwrap()
+}
+
+/// A line of nodes.
+fn line(nodes: u32, strategy: StrategyChoice, repair: bool) -> Table {
+    let links: Vec<(u32, u32)> = (1..nodes).map(|node| (node, node + 1)).collect();
+    let mut table = Table::with(nodes, &links, |config| {
+        let spreading = Arc::make_mut(&mut config.spreading);
+        (spreading.strategy, spreading.repair) = (strategy, repair);
+    });
+    table.run(SECOND);
+    table
+}
+
+fn reached(table: &mut Table) -> u64 {
+    (1..=table.nodes.len() as u32).map(|node| table.held(node)).sum()
+}
+
+#[test]
+fn repair_delivers_what_a_strategy_does_not() {
+    let silent = registered("silent", SILENT);
+    for strategy in [silent, StrategyChoice::from_stored("missing").unwrap()] {
+        for (repair, expected) in [(false, 1), (true, 4)] {
+            let mut table = line(4, strategy, repair);
+            table.send(1, "banana");
+            table.run(10 * SECOND);
+            assert_eq!((reached(&mut table), table.count(|it| it.rumors_sent)), (expected, 0));
+        }
+    }
+}
+
+#[test]
+fn custom_signals_arrive_and_are_traced_but_never_as_copies() {
+    let mut table = line(3, registered("offering", OFFERING), false);
+    let id = table.send(1, "banana");
+    table.run(SECOND);
+    assert_eq!((reached(&mut table), table.count(|it| it.rumors_sent)), (3, 2));
+    assert_eq!(table.count(|it| it.signals_sent), 4 + 2);
+    let Holding::Held(_, sent) = table.node(2).holding(id) else { panic!("it was delivered") };
+    let (one, three) = (NodeId(1), NodeId(3));
+    let offers = What::Announcement;
+    assert_eq!(sent.list, [(one, offers, 1), (three, What::Text, 1), (three, offers, 1)]);
+}
+
+#[test]
+fn a_signal_carries_data_up_to_the_limit() {
+    let script = Script {
+        on_message: |cx, _| {
+            for link in cx.links() {
+                cx.signal_data(link, OFFER, &[9; 1_024]);
+                cx.signal_data(link, OFFER, &[9; 1_025]);
+                cx.signal_data(link, SignalKind::GRAFT, &[9]);
+            }
+        },
+        on_signal: |cx, from, signal| match signal.kind() {
+            OFFER if signal.data() == [9; 1_024] => cx.signal_list(from, ACCEPT, &[]),
+            ACCEPT => cx.send_copy(from, MessageId::new(1, 1, 1)),
+            _ => panic!("{signal:?}"),
+        },
+        ..SILENT
+    };
+    let mut table = line(2, registered("with-data", script), false);
+    table.send(1, "banana");
+    table.run(SECOND);
+    assert_eq!(
+        (reached(&mut table), table.node(1).status().counters.limit_control_dropped),
+        (2, 2)
+    );
+}
+
+#[test]
+fn the_same_number_in_two_strategies_is_not_the_same_signal() {
+    let [one, other] = ["twin-a", "twin-b"].map(|name| registered(name, OFFERING));
+    let mut table = line(2, one, false);
+    let now = table.now();
+    table.node(2).set_strategy(now, other);
+    table.send(1, "banana");
+    table.run(SECOND);
+    assert_eq!((reached(&mut table), table.node(2).next_notice()), (1, None));
+
+    // Nor is a signal that was queued before a switch.
+    let now = table.now();
+    table.node(1).send(now, b"cherry", 1).unwrap();
+    table.node(1).set_strategy(now, other);
+    table.run(SECOND);
+    assert_eq!(table.held(2), 0);
+    table.send(1, "damson");
+    table.run(SECOND);
+    assert_eq!(table.held(2), 1);
+}
+
+#[test]
+fn a_signal_of_an_unknown_strategy_is_reported_once() {
+    let mut table = line(2, StrategyChoice::default(), true);
+    for _ in 0..2 {
+        table.feed(2, 1, &[Frame::Extension { kind: 13, body: &[1, 2, 3, 4, 0, 0, 0] }]);
+    }
+    assert_eq!(table.node(2).next_notice(), Some(Notice::UnknownStrategy { addr: addr(1).addr }));
+    assert_eq!(table.node(2).next_notice(), None);
+}
+
+#[test]
+fn an_old_peer_gets_no_custom_signal_and_is_reported_once() {
+    let mut table = line(2, registered("too-new", OFFERING), true);
+    table.node(1).fx.sessions.set_features(NodeId(2), 0);
+    table.passes = Box::new(|from, _, frames| {
+        assert!(from == 2 || !frames.iter().any(|it| matches!(it, Frame::Extension { .. })));
+        true
+    });
+    for text in ["apple", "banana"] {
+        table.send(1, text);
+        table.run(5 * SECOND);
+    }
+    assert_eq!(table.held(2), 2);
+    let notice = Notice::SignalsUnsupported { addr: addr(2).addr };
+    assert_eq!([(); 2].map(|()| table.node(1).next_notice()), [Some(notice), None]);
+}
+
+#[test]
+fn a_signal_waits_until_the_features_of_its_receiver_are_known() {
+    let offering = registered("probing", OFFERING);
+    let mut table = line(2, offering, false);
+    table.kill(2);
+    table.start(2, 2, &[1]);
+    let now = table.now();
+    table.node(2).set_strategy(now, offering);
+    table.latency = Duration::from_millis(150);
+    table.run(5 * SECOND);
+    assert_eq!(table.node(1).fx.sessions.supports(NodeId(2), u8::MAX), None);
+    table.send(1, "banana");
+    table.run(2 * SECOND);
+    assert_eq!((table.held(2), table.count(|it| it.rumors_sent)), (1, 1));
+}
+
+#[test]
+fn bad_links_unknown_messages_and_repeats_are_ignored() {
+    let script = Script {
+        on_message: |cx, id| {
+            for link in cx.links().chain([LinkId::default(), LinkId(77)]).cycle().take(300) {
+                cx.send_copy(link, id);
+                cx.send_copy(link, MessageId::new(9, 9, 9));
+            }
+        },
+        ..SILENT
+    };
+    let mut table = line(3, registered("careless", script), false);
+    table.send(1, "banana");
+    table.run(SECOND);
+    assert_eq!((reached(&mut table), table.count(|it| it.rumors_sent)), (3, 4));
+}
+
+#[test]
+fn a_huge_output_is_cut_and_counted() {
+    let script = Script {
+        on_message: |cx, id| {
+            for link in cx.links().cycle().take(5 * ACTIONS_MAX) {
+                cx.signal(link, OFFER, id);
+                cx.signal_data(link, OFFER, &[0; 100]);
+            }
+        },
+        ..SILENT
+    };
+    let mut table = line(2, registered("verbose", script), false);
+    table.send(1, "banana");
+    table.run(SECOND);
+    let counters = table.node(1).status().counters;
+    assert!(counters.bytes_sent < 150_000, "{}", counters.bytes_sent);
+    assert!(counters.limit_control_dropped > 9 * ACTIONS_MAX as u64);
+    assert_eq!(table.neighbours(1), [2]);
+}
+
+#[test]
+fn a_timer_that_is_always_due_runs_once_per_millisecond() {
+    fn call(cx: &mut Context<'_>) -> Monotonic {
+        cx.links().for_each(|link| cx.signal_list(link, SignalKind::CALL, &[]));
+        cx.now().monotonic
+    }
+    let past = Script { on_timer: |cx| Some(call(cx) - SECOND), ..SILENT };
+    let soon = Script { on_timer: |cx| Some(call(cx) + Duration::from_nanos(1)), ..SILENT };
+    for (name, script) in [("stuck", past), ("hasty", soon)] {
+        let mut table = line(2, registered(name, script), true);
+        let calls = table.node(1).status().counters.signals_sent;
+        assert!((990..=1_101).contains(&calls), "{name}: {calls}");
+        // This uses its delay, which is the longest possible.
+        table.send(1, "banana");
+        table.run(SECOND);
+    }
+}
+
+#[test]
+fn parameters_are_typed_and_display_as_they_parse() {
+    let ms = Duration::from_millis;
+    let factory = Factory::new("typed", "a test", move |settings| {
+        let read = (
+            settings.integer("n", 2, 1..=9),
+            settings.fraction("p", 0.5),
+            settings.duration("round", ms(10), ms(0)..=ms(500)),
+            settings.duration_or_auto("wait", ms(1)..=ms(500)),
+            settings.boolean("on", false),
+            settings.choice("side", [("left", 'l'), ("right", 'r')]),
+        );
+        let expected =
+            [(2, 0.5, ms(10), None, false, 'l'), (9, 0.125, ms(0), Some(ms(7)), true, 'r')];
+        assert!(expected.contains(&read), "{read:?}");
+        SILENT
+    });
+    let default = strategy::register(factory).unwrap();
+    assert_eq!(format!("{default:#}"), "typed:n=2,p=0.5,round=10ms,wait=auto,on=no,side=left");
+    let choice: StrategyChoice =
+        "typed:side=right,on=yes,wait=7ms,round=0ms,p=12.5%,n=9".parse().unwrap();
+    assert_eq!(choice.to_string(), "typed:n=9,p=0.125,round=0s,wait=7ms,on=yes,side=right");
+    assert_eq!(choice.to_string().parse(), Ok(choice));
+    assert_eq!((default.round(), choice.round()), (Some(ms(10)), None));
+    assert!(strategy::all().any(|it| it == default) && !default.is_built_in());
+    assert!("typed:p=2".parse::<StrategyChoice>().unwrap_err().to_string().contains("0 to 1"));
+}
+
+#[test]
+fn an_invalid_factory_is_refused_and_leaves_nothing() {
+    use RegisterError as E;
+    const MS: Duration = Duration::from_millis(1);
+    fn refused<T: 'static>(name: &'static str, read: fn(&mut Settings<'_>) -> T) -> E {
+        let build = move |settings: &mut Settings<'_>| (read(settings), SILENT).1;
+        strategy::register(Factory::new(name, "a test", build)).unwrap_err()
+    }
+    for name in ["", "Flood", "a:b", "a,b", "a b", "9", "ä", "a23456789-123456789-123456789-123"] {
+        assert_eq!(refused(name, |_| ()), E::InvalidName { strategy: name, name });
+    }
+    assert_eq!(refused("mesh", |_| ()), E::Duplicate { strategy: "mesh", other: "mesh" });
+    let strategy = "invalid";
+    let error = refused(strategy, |it| it.boolean("a=b", true));
+    assert_eq!(error, E::InvalidName { strategy, name: "a=b" });
+    let twice = E::DeclaredTwice { strategy, name: "x" };
+    assert_eq!(refused(strategy, |it| (it.boolean("x", true), it.fraction("x", 0.0))), twice);
+    assert_eq!(refused(strategy, |it| it.choice("y", [("x", 1), ("x", 2)])), twice);
+    let error = refused(strategy, |it| {
+        ["a", "b", "c", "d", "e", "f", "g", "h", "i"].map(|name| it.boolean(name, true))
+    });
+    assert_eq!(error, E::TooManyParameters { strategy, count: 9 });
+    for error in [
+        refused(strategy, |it| it.integer("x", 0, 1..=9)),
+        refused(strategy, |it| it.fraction("x", f64::NAN)),
+        refused(strategy, |it| it.duration("x", MS / 2, Duration::ZERO..=MS)),
+        refused(strategy, |it| it.duration("x", MS, MS..=Duration::MAX)),
+        refused(strategy, |it| it.duration_or_auto("x", Duration::ZERO..=MS)),
+    ] {
+        assert_eq!(error, E::InvalidParameter { strategy, parameter: "x" });
+    }
+    let error = strategy::register(Factory::new(strategy, "two\nlines", |_| SILENT));
+    assert_eq!(error, Err(E::InvalidSummary { strategy }));
+    assert!(strategy.parse::<StrategyChoice>().is_err());
+}

@@ -1,0 +1,95 @@
+//! A program with a strategy of its own, and what the stock program makes of its networks.
+
+use std::fs;
+
+use serde_json::Value;
+
+use crate::harness::{Lab, Run, example, finish};
+
+fn hush(lab: &Lab, line: &str) -> Run {
+    finish(lab.tool(example("hush")).args(line.split_whitespace()).spawn().unwrap())
+}
+
+fn hush_json(lab: &Lab, line: &str) -> Value {
+    serde_json::from_str(&hush(lab, &format!("{line} --json")).ok(line)).unwrap()
+}
+
+#[test]
+fn it_is_compared_with_the_flood_on_both_backends() {
+    let lab = Lab::new();
+    let line = format!(
+        "compare-strategies full -n 12 --world both --strategies flood,hush:fanout=1,wait=300ms \
+         --repair off --runs 1 --seed 1 --ports-origin {}",
+        lab.ports_origin()
+    );
+    let json = hush_json(&lab, &line);
+    let cases = json["cases"].as_array().unwrap();
+    assert_eq!(cases.len(), 4);
+    for case in cases {
+        let mean = |metric: &str| case["figures"][metric]["mean"].as_f64().unwrap();
+        assert_eq!(mean("coverage"), 1.0, "{case}");
+        if case["values"]["strategy"] != "flood" {
+            // Without its signals it would send a payload on each of the 66 links.
+            assert!(mean("payloads_per_node") * 12.0 < 66.0, "{case}");
+        }
+    }
+    lab.until_empty();
+}
+
+#[test]
+fn help_and_defaults_include_it() {
+    let lab = Lab::new();
+    let help = hush(&lab, "help strategies").ok("help");
+    assert!(help.contains("  hush\n") && help.contains("wait from 1ms to 1s"), "{help}");
+    let json = hush_json(&lab, "compare-strategies random 4 -n 20 --runs 1");
+    assert_eq!(json["cases"][6]["values"]["strategy"], "hush");
+    assert!(hush(&lab, "simulate --strategy hush:wait=2s").misuses("wait").contains("1ms to 1s"));
+    assert!(lab.run("simulate --strategy hush").misuses("stock").contains("unknown strategy"));
+}
+
+#[test]
+fn the_stock_program_refuses_its_experiments_and_results() {
+    let lab = Lab::new();
+    let text = "num-nodes = 20\nstrategy = [\"flood\", \"hush:fanout=1\"]\nseeds = 2\n";
+    fs::write(lab.directory().join("own.toml"), text).unwrap();
+    assert_eq!(hush_json(&lab, "run-experiment own.toml")["cases"].as_array().unwrap().len(), 2);
+    for line in ["run-experiment own.toml", "merge-results own-results --out merged"] {
+        let run = lab.run(line);
+        assert!(run.code == Some(2) && run.stderr.contains("unknown strategy \"hush\""), "{run:?}");
+    }
+}
+
+#[test]
+fn the_stock_program_shows_and_stops_its_network_but_starts_no_node() {
+    let lab = Lab::new();
+    let (origin, strategy) = (lab.ports_origin(), "hush:fanout=1,wait=20ms");
+    hush(&lab, &format!("start-network -n 5 --strategy {strategy} --ports-origin {origin}"))
+        .ok("start");
+    hush(&lab, "add-node").ok("add");
+    lab.ok("send-message 1 banana");
+    lab.until_messages(6, 1);
+    for trace in [lab.ok("trace-message last"), hush(&lab, "trace-message last").ok("trace")] {
+        assert!(trace.contains(strategy), "{trace}");
+    }
+    hush(&lab, "trace-message last --html page.html").ok("page");
+    assert!(fs::read_to_string(lab.directory().join("page.html")).unwrap().contains("banana"));
+
+    // This rewrites the record.
+    lab.ok("kill-node 2");
+    assert_eq!(lab.json("show-network")["spreading"]["strategy"], strategy);
+    for line in ["add-node", "start-node 2"] {
+        assert!(lab.fails(line).contains("unknown strategy \"hush\""));
+    }
+    lab.ok("set-strategy flood");
+    lab.ok("start-node 2");
+    assert!(lab.ok("trace-message last").contains(strategy));
+
+    // Only node 2 runs the stock program.
+    let error = hush(&lab, "set-strategy hush").fails("set-strategy");
+    assert!(error.contains("node 2 cannot use") && error.contains("unknown strategy"), "{error}");
+    assert_eq!(lab.json("show-network")["spreading"]["strategy"], "flood");
+    lab.ok("remove-node 2");
+    hush(&lab, "set-strategy hush").ok("set-strategy");
+    lab.ok("stop-network");
+    lab.until_empty();
+}

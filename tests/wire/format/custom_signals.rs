@@ -1,0 +1,56 @@
+//! The signals that a strategy defines itself.
+
+use gossip_protocol::strategy::{
+    self, About, Context, CopyKind, Factory, LinkId, Message, Signal, SignalKind, Strategy,
+};
+
+use super::large_messages::assert_sent;
+use super::*;
+
+/// Sends signal 5 about each message, and returns the data of signal 6.
+#[derive(Debug)]
+struct Example;
+
+impl Strategy for Example {
+    fn on_publish(&mut self, _: &mut Context<'_>, _: &Message<'_>) {}
+
+    fn on_copy(&mut self, cx: &mut Context<'_>, message: &Message<'_>, from: LinkId, _: CopyKind) {
+        for link in cx.links().filter(|link| *link != from) {
+            cx.signal(link, SignalKind::custom(5), About { id: message.id(), value: 2 });
+        }
+    }
+
+    fn on_signal(&mut self, cx: &mut Context<'_>, from: LinkId, signal: &Signal<'_>) {
+        if signal.kind() == SignalKind::custom(6) {
+            cx.signal_data(from, signal.kind(), signal.data());
+        }
+    }
+}
+
+fn with_example(mut bench: Bench) -> Bench {
+    // It fails if another test of this process has registered it.
+    let _ = strategy::register(Factory::new("example", "a test", |_| Example));
+    bench.node.set_strategy(at(0), "example".parse().unwrap());
+    bench
+}
+
+#[test]
+fn a_signal_names_its_strategy_by_a_hash() {
+    assert_eq!(hex(CUSTOM_SIGNAL)[3..7], blake3::hash(b"example").as_bytes()[..4]);
+    let mut bench = with_example(Bench::new());
+    assert_sent(&bench.feed(8, RUMOR), 10, CUSTOM_SIGNAL);
+    assert_eq!(bench.feed(8, CUSTOM_DATA), [(addr(8), hex(CUSTOM_DATA))]);
+    assert_eq!(bench.feed(8, "17 0d 09 00000000 06 00 02 abcd"), []);
+    assert_eq!(Bench::new().feed(8, CUSTOM_DATA), []);
+}
+
+#[test]
+fn only_a_peer_with_the_feature_gets_a_signal() {
+    for (reply, is_sent) in [(CAPABILITIES, true), ("17 00 01 03", false), (OLD_ANSWER, false)] {
+        let mut bench = with_example(Bench::unacquainted());
+        assert_sent(&bench.feed(8, RUMOR), 10, CAPABILITY_PROBE);
+        let sent = [bench.feed(10, reply), bench.pass(1_000)].concat();
+        let extensions: Vec<_> = sent.into_iter().filter(|(_, frame)| frame[0] == 23).collect();
+        assert_eq!(extensions, Vec::from_iter(is_sent.then(|| (addr(10), hex(CUSTOM_SIGNAL)))));
+    }
+}
