@@ -22,6 +22,7 @@ mod limits;
 mod memory;
 pub(crate) mod notice;
 mod observer;
+pub(crate) mod overrides;
 mod processes;
 pub(crate) mod replay;
 mod runner;
@@ -35,6 +36,7 @@ pub(crate) mod timeline;
 pub(crate) mod topology;
 pub(crate) mod trace;
 pub(crate) mod value;
+pub(crate) mod workload;
 
 pub(crate) use case::{Backend, Case, PlannedRun, Run, Shortfall, check_seeds};
 pub(crate) use comparison::Comparison;

@@ -4,6 +4,7 @@
 //! starts new nodes, so no congestion window is warm.
 
 mod bulk;
+mod prediction;
 mod texts;
 
 use std::collections::BTreeMap;
@@ -13,12 +14,12 @@ use gossip_protocol::Wall;
 use crate::environment::Site;
 use crate::report::{MEGABITS_PER_SECOND, Outcome, Report, Rounds};
 use crate::{namespace, tcp_flow, testbed};
-use Target::{AtMost, RatioAtLeast, RatioAtMost};
+use Target::{AtMost, RatioAtLeast, RatioAtMost, RatioWithin};
 use bulk::Bottleneck::{Router, Sender};
 
 const PART: &str = "paths";
 
-const MEASUREMENTS: [Measurement; 21] = [
+const MEASUREMENTS: [Measurement; 24] = [
     Measurement::new("lossy", "s", texts::lossy).target(AtMost(3.0)),
     Measurement::new("shallow-queue", "s", texts::shallow_queue).target(AtMost(2.0)),
     Measurement::new("deep-queue", "s", texts::deep_queue).long(),
@@ -40,6 +41,9 @@ const MEASUREMENTS: [Measurement; 21] = [
     Measurement::new("short/8", "ms", |site| bulk::short(site, 8)).target(AtMost(100.0)).long(),
     Measurement::new("unshaped/0", "s", |site| bulk::unshaped(site, 0)),
     Measurement::new("unshaped/50", "s", |site| bulk::unshaped(site, 50)).long(),
+    Measurement::predicted("predicted/equal", prediction::equal),
+    Measurement::predicted("predicted/classes", prediction::classes).long(),
+    Measurement::predicted("predicted/long-rtt", prediction::long_rtt).long(),
 ];
 
 struct Measurement {
@@ -57,6 +61,8 @@ enum Target {
     AtMost(f64),
     RatioAtMost(f64),
     RatioAtLeast(f64),
+    /// The most that the ratio differs from 1.
+    RatioWithin(f64),
 }
 
 /// The results of one round. `values` is empty if a message did not arrive in time.
@@ -100,6 +106,10 @@ impl Measurement {
         Self::new(name, MEGABITS_PER_SECOND, run).target(RatioAtLeast(ratio_min))
     }
 
+    const fn predicted(name: &'static str, run: fn(&Site) -> Outcome<Round>) -> Self {
+        Self::new(name, "s", run).target(RatioWithin(0.25))
+    }
+
     const fn target(self, target: Target) -> Self {
         Self { target: Some(target), ..self }
     }
@@ -130,6 +140,7 @@ impl Measurement {
             AtMost(bound) => ("target: at most", bound),
             RatioAtMost(bound) => ("target: ratio at most", bound),
             RatioAtLeast(bound) => ("target: ratio at least", bound),
+            RatioWithin(bound) => ("target: ratio off 1 by at most", bound),
         }));
         report.add(name, self.unit, ours, reference);
         for (note, value) in notes {

@@ -39,6 +39,7 @@
 //! |---|---|
 //! | Choose a strategy or disable repair | [`Experiment::spreading`](simulator::experiment::Experiment::spreading) |
 //! | Crash nodes or partition the network | [`Incident`](simulator::experiment::Incident) |
+//! | Set message sizes, bandwidths, regions or churn | [`Workload`](simulator::experiment::Workload) |
 //! | Read a graph from a file | [`topology::file::import`] |
 //! | List the available metrics | [`metrics`](analysis::run_metrics::metrics) |
 //! | Get costs per message, and intervals | [`RunMetrics`](analysis::run_metrics::RunMetrics), [`Summary`](analysis::run_metrics::Summary) |

@@ -8,7 +8,7 @@
 //! Use [`experiment`] to measure broadcasts, or drive a [`Simulation`] directly for other
 //! scenarios. Nodes are numbered from 1; most methods panic on a number that does not exist.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -39,6 +39,7 @@ mod invariants;
 mod member;
 mod pcapng;
 mod quiescence;
+mod regions;
 mod secrecy;
 mod security;
 mod subscriber;
@@ -58,6 +59,7 @@ pub use invariants::{Checks, Violation};
 pub use member::Life;
 use member::Member;
 use pcapng::Capture;
+pub use regions::Regions;
 pub use virtual_network::Traffic;
 use virtual_network::{Addresses, Network};
 
@@ -147,6 +149,11 @@ pub struct Simulation {
     /// The paths between hosts; `None` on loopback.
     paths: Option<Box<Paths>>,
     slow_peers: SlowPeers,
+    batch: Duration,
+    /// The nodes that relay nothing after their next start.
+    non_relaying: BTreeSet<u32>,
+    /// The size to which [`Action::Send`] cuts or pads its text.
+    payload_bytes: Option<usize>,
     /// The part that the configurations of all nodes share.
     config: Config,
     checker: Checker,
@@ -219,6 +226,9 @@ impl Simulation {
             addresses,
             paths,
             slow_peers: SlowPeers::default(),
+            batch: Duration::ZERO,
+            non_relaying: BTreeSet::new(),
+            payload_bytes: None,
             config: Config {
                 directory: match options.spreading.partners {
                     PartnerChoice::Neighbours => Arc::default(),
@@ -588,6 +598,11 @@ impl Simulation {
     /// Replaces the network's fault rules. An empty list removes them.
     pub fn set_faults(&mut self, rules: Vec<FaultRule>) {
         self.network.rules = rules;
+    }
+
+    /// Takes latencies from regions, except on links that have their own. `None` removes them.
+    pub fn set_regions(&mut self, regions: Option<Regions>) {
+        self.network.regions = regions;
     }
 }
 

@@ -41,6 +41,83 @@ pub(crate) struct Conditions {
     pub(crate) greetings_left_out: bool,
     /// The time after which the run ends, complete or not.
     pub(crate) time_limit_us: u64,
+    /// Message size, bandwidths, regions, churn and node settings.
+    pub(crate) workload: Workload,
+}
+
+/// What a run sends and what it runs on.
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct Workload {
+    /// The size of each payload; null for short texts.
+    pub(crate) payload_bytes: Option<usize>,
+    /// The classes of `--uplink`; empty without it.
+    pub(crate) uplink: Vec<BandwidthClass>,
+    /// The classes of `--downlink`; empty without it.
+    pub(crate) downlink: Vec<BandwidthClass>,
+    /// The number of nodes with bandwidths in the topology file. These apply in a direction that
+    /// has no classes.
+    pub(crate) file_host_count: usize,
+    /// The regions, whose latencies replace `delay_us`; null if there are none.
+    pub(crate) regions: Option<Regions>,
+    /// Random crashes and restarts; null if there are none.
+    pub(crate) churn: Option<Churn>,
+    /// The nodes that pass on no messages but their own; null if all relay.
+    pub(crate) non_relaying: Option<NodeSelection>,
+    /// How long nodes hold frames; 0 if they do not.
+    pub(crate) batch_us: u64,
+    /// The limits that differ from their defaults.
+    pub(crate) limits: BTreeMap<String, u64>,
+    /// The timings that differ from their defaults. The names of durations end in `_us`.
+    pub(crate) timing: BTreeMap<String, u64>,
+}
+
+/// Nodes that have the same bandwidth.
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct BandwidthClass {
+    /// The bandwidth of each, including IP and UDP headers; null if unlimited.
+    pub(crate) bits_per_second: Option<u64>,
+    /// The nodes.
+    pub(crate) selection: NodeSelection,
+}
+
+/// Specific nodes, or a random selection that depends on the graph seed.
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct NodeSelection {
+    /// The fraction of the nodes that no other class lists, from 0 to 1; null for specific nodes.
+    pub(crate) share: Option<f64>,
+    /// Inclusive ranges of node numbers; null for a random selection.
+    pub(crate) ranges: Option<NodeRanges>,
+}
+
+/// Groups of nodes, and the latencies between them.
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct Regions {
+    /// The name of each region.
+    pub(crate) names: Vec<String>,
+    /// One-way latencies, by sender and then receiver, in the order of `names`.
+    pub(crate) latencies_us: Vec<Vec<u64>>,
+    /// Which nodes are in which region.
+    pub(crate) placement: Vec<RegionClass>,
+}
+
+/// Nodes that are in the same region.
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct RegionClass {
+    /// The region's name.
+    pub(crate) region: String,
+    /// The nodes.
+    pub(crate) selection: NodeSelection,
+}
+
+/// Random crashes and restarts. A single run lists them in `incidents`.
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct Churn {
+    /// The crashes per running node and second.
+    pub(crate) rate_per_second: f64,
+    /// The time from a crash to the restart.
+    pub(crate) downtime_us: u64,
+    /// How long nodes keep crashing, from the start of measuring.
+    pub(crate) period_us: u64,
 }
 
 /// One simulated run.
@@ -317,6 +394,8 @@ pub(crate) struct Case {
     pub(crate) values: BTreeMap<String, String>,
     /// The strategy with all its parameters, and its switches.
     pub(crate) spreading: Spreading,
+    /// Message size, bandwidths, regions, churn and node settings.
+    pub(crate) workload: Workload,
     /// The number of completed runs.
     pub(crate) run_count: usize,
     /// Each metric's mean; null if no run has the metric.

@@ -130,6 +130,7 @@ pub(super) fn command() -> Command {
         let is_rare = RARE.contains(&id) || (is_fault && !COMMON_FAULTS.contains(&id));
         // A value name such as `on|off` already lists the possible values.
         let says_values = option.get_value_names().is_some_and(|names| names[0].contains('|'));
+        let is_rare = is_rare || option.is_hide_short_help_set();
         option.hide_short_help(is_rare).hide_possible_values(says_values)
     };
     // `-h` shows only the first examples; `--help` shows the full text.

@@ -1,19 +1,18 @@
 //! `--limit NAME=VALUE` and `--timing NAME=VALUE`, which override a node's limits and timings.
-//!
-//! The names are the fields of [`Limits`] and [`Timing`], with hyphens. They are set through serde,
-//! so a new field becomes an option automatically.
 
 use std::time::Duration;
 
 use gossip_protocol::{ConfigError, Limits, PartnerChoice, Timing};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde_json::{Map, Value, json};
+use serde_json::Value;
 
 use crate::cli::args::strategy_options;
 use crate::cli::render::time::exact;
 use crate::cli::{Error, output};
 use crate::compat::settings as compat;
+use crate::experiment::overrides::{self, LimitsError, fields};
+use crate::experiment::value::ValueError;
 use crate::network::Settings;
 
 /// The options that override a node's limits and timings.
@@ -86,31 +85,38 @@ impl Changes {
     }
 
     fn limits(&self, nodes: u32) -> Result<Limits, Error> {
-        let limits: Limits = changed("limit", &Limits::default(), &self.limits)?;
+        let limits: Limits = changed("limit", Limits::default(), &self.limits)?;
         let limits = compat::raise_limits(limits, nodes, output::warn);
-        limits.validate_for(nodes).map_err(|error| contradiction(&error))?;
-        let ranges = limits.id_ranges_max;
-        if (ranges as u64) < u64::from(nodes) {
-            let why = format!(
-                "id-ranges-max is {ranges} and there are {nodes} nodes: each sender needs \
-                 at least one range, or its messages are refused"
-            );
-            let next = "raise id-ranges-max well above the number of nodes";
-            return Err(Error::usage("invalid limits", why, next));
-        }
+        overrides::check_limits(&limits, nodes)?;
         Ok(limits)
     }
 
     fn timing(&self) -> Result<Timing, Error> {
-        let timing: Timing = changed("timing", &Timing::default(), &self.timing)?;
+        let timing: Timing = changed("timing", Timing::default(), &self.timing)?;
         let timing = compat::raise_intervals(timing, output::warn);
         timing.validate().map_err(|error| contradiction(&error))?;
         Ok(timing)
     }
 }
 
+impl From<LimitsError> for Error {
+    fn from(error: LimitsError) -> Self {
+        match error {
+            LimitsError::Config(error) => contradiction(&error),
+            LimitsError::IdRanges { ranges, nodes } => Self::usage(
+                "invalid limits",
+                format!(
+                    "id-ranges-max is {ranges} and there are {nodes} nodes: each sender needs \
+                     at least one range, or its messages are refused"
+                ),
+                "raise id-ranges-max well above the number of nodes",
+            ),
+        }
+    }
+}
+
 /// Converts a validation error, spelling field names as they appear on the command line.
-fn contradiction(error: &ConfigError) -> Error {
+pub(super) fn contradiction(error: &ConfigError) -> Error {
     let intervals = |why, next| Error::usage("invalid timings", why, next);
     let mut why = hyphened(&error.to_string());
     let next = match *error {
@@ -172,56 +178,30 @@ pub(crate) fn listing() -> String {
 }
 
 /// Converts a field name to its command-line spelling.
-fn hyphened(name: &str) -> String {
+pub(super) fn hyphened(name: &str) -> String {
     name.replace('_', "-")
 }
 
 /// Returns `defaults` with `changes` applied.
 fn changed<T: Serialize + DeserializeOwned>(
     option: &str,
-    defaults: &T,
+    defaults: T,
     changes: &[String],
 ) -> Result<T, Error> {
-    let mut fields = fields(defaults);
-    for change in &compat::rename(option, changes, output::warn) {
-        apply(&mut fields, change).map_err(|why| {
+    compat::rename(option, changes, output::warn).iter().try_fold(defaults, |settings, change| {
+        overrides::apply(&settings, change).map_err(|why| {
             let what = format!("invalid value '{change}' for '--{option}'");
-            let next = "`gossip help limits` lists all names and their defaults";
-            Error::usage(what, why, next)
-        })?;
-    }
-    serde_json::from_value(Value::Object(fields)).map_err(|error| {
-        Error::usage(
-            format!("invalid value for '--{option}'"),
-            error.to_string(),
-            "use smaller values",
-        )
+            let next = match why {
+                ValueError::Field(_) => "use a smaller value",
+                _ => "`gossip help limits` lists all names and their defaults",
+            };
+            Error::usage(what, why.to_string(), next)
+        })
     })
 }
 
-fn apply(fields: &mut Map<String, Value>, change: &str) -> Result<(), String> {
-    let (name, value) = change.split_once('=').ok_or("expected NAME=VALUE".to_string())?;
-    let field = fields.get_mut(&name.replace('-', "_"));
-    let field = field.ok_or_else(|| format!("unknown name '{name}'"))?;
-    *field = if field.is_object() {
-        let span = span(value).ok_or("expected a positive duration, such as 250ms or 1.5s")?;
-        json!(span)
-    } else {
-        let number = value.replace('_', "").parse::<u64>().ok().filter(|number| *number > 0);
-        json!(number.ok_or("expected a positive integer")?)
-    };
-    Ok(())
-}
-
-/// Returns the fields of a struct by name.
-fn fields(of: &impl Serialize) -> Map<String, Value> {
-    match serde_json::to_value(of) {
-        Ok(Value::Object(fields)) => fields,
-        _ => Map::new(),
-    }
-}
-
-fn shown(value: &Value) -> String {
+/// A field's value as the options take it.
+pub(super) fn shown(value: &Value) -> String {
     serde_json::from_value(value.clone()).map_or_else(|_| value.to_string(), exact)
 }
 
@@ -233,6 +213,7 @@ pub(crate) fn span(text: &str) -> Option<Duration> {
 #[cfg(test)]
 mod tests {
     use gossip_protocol::Counters;
+    use serde_json::json;
 
     use super::*;
 

@@ -18,3 +18,6 @@ pub(crate) mod setup;
 mod sweep_plots;
 mod terminal;
 mod theory_notes;
+mod workload;
+mod workload_error;
+mod workload_options;

@@ -4,11 +4,11 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use gossip_protocol::MessageId;
+use gossip_protocol::{MessageId, Timing};
 use gossip_sim::analysis::run_metrics::RunMetrics;
-use gossip_sim::simulator::experiment::Experiment;
+use gossip_sim::simulator::experiment::{Experiment, IdleWindow, Workload};
 
-use super::error::Error;
+use super::error::{Error, WorkloadError};
 use super::memory;
 use super::scenario::Scenario;
 use super::topology::BuiltTopology;
@@ -18,6 +18,8 @@ use super::topology::BuiltTopology;
 const IDLE_RUNS: u64 = 3;
 /// From this size on, one run averages over enough nodes, and idling costs seconds.
 const SINGLE_IDLE_RUN_NODES: u32 = 1_000;
+/// Idle traffic is not measured if changed timings would make that take longer.
+const IDLE_WINDOW_MAX: Duration = Duration::from_secs(60);
 
 /// A scenario that is ready to run.
 #[derive(Debug)]
@@ -95,15 +97,16 @@ impl Case {
     /// Builds the topology for the first `seed`, and validates the scenario.
     pub(crate) fn new(
         values: Vec<String>,
-        scenario: Scenario,
+        mut scenario: Scenario,
         backend: Backend,
         seed: u64,
     ) -> Result<Self, Error> {
+        scenario.workload.read_regions()?;
         let topology = Arc::new(scenario.build_topology(seed)?);
         Self::with_topology(topology, values, scenario, backend, seed)
     }
 
-    /// Like [`Self::new`], with a topology that is already built.
+    /// Like [`Self::new`], with a topology that is already built and regions that are already read.
     pub(super) fn with_topology(
         topology: Arc<BuiltTopology>,
         values: Vec<String>,
@@ -112,7 +115,10 @@ impl Case {
         seed: u64,
     ) -> Result<Self, Error> {
         memory::check(&scenario, &topology)?;
-        scenario.experiment(&topology, seed)?;
+        scenario.workload.check(&scenario.experiment(&topology, seed)?, topology.nodes())?;
+        if scenario.workload.regions.is_some() && scenario.timeline.has_delay() {
+            return Err(WorkloadError::RegionsWithDelay.into());
+        }
         let is_delayed = backend == Backend::Simulator || scenario.timeline.has_delay();
         let (hop_times, first_seed) = (Arc::default(), seed);
         Ok(Self { values, scenario, topology, backend, hop_times, is_delayed, first_seed })
@@ -127,6 +133,24 @@ impl Case {
     pub(crate) fn measures_idle(&self, seed: u64) -> bool {
         let runs = if self.topology.nodes() < SINGLE_IDLE_RUN_NODES { IDLE_RUNS } else { 1 };
         seed.wrapping_sub(self.first_seed) < runs
+    }
+
+    /// When the run with this seed measures idle traffic, if it does.
+    pub(super) fn idle_window(
+        &self,
+        seed: u64,
+        experiment: &Experiment,
+        workload: &Workload,
+    ) -> Option<IdleWindow> {
+        let window = IdleWindow::with_workload(experiment, workload);
+        let is_short = workload.timing == Timing::default()
+            || window.settle + window.length <= IDLE_WINDOW_MAX;
+        (is_short && self.measures_idle(seed)).then_some(window)
+    }
+
+    /// The workload of the run that has these parameters.
+    pub(crate) fn workload(&self, experiment: &Experiment) -> Workload {
+        self.scenario.workload.resolve(experiment, &self.topology)
     }
 
     /// The parameters of the run with this seed.

@@ -18,7 +18,7 @@ pub(crate) struct Comparison<'a> {
     groups: Vec<Vec<&'a Run>>,
     /// The metrics that a model predicts.
     pub(crate) predictions: Vec<Prediction>,
-    /// The shape of each case's graph, unless it varies with the seed.
+    /// The shape of each case's graph, if models can apply to it.
     pub(crate) shapes: Vec<Option<Shape>>,
 }
 
@@ -90,8 +90,12 @@ impl<'a> Comparison<'a> {
     }
 }
 
-/// The shape of a case's graph. No model applies if the links or degrees vary with the seed.
+/// The shape of a case's graph. No model applies if the links or degrees vary with the seed, or
+/// under a workload.
 fn shape(case: &Case) -> Result<Option<Shape>, Error> {
+    if !case.scenario.workload.is_default(&case.topology) {
+        return Ok(None);
+    }
     let of = |graph: &Graph| (graph.edge_count(), measure::degrees(graph));
     let (links, (degree_min, degree_max)) = of(&case.topology.graph);
     let other_graph = case.topology.graph_for(case.experiment(0)?.seeds.graph)?;

@@ -4,9 +4,12 @@ use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use gossip_protocol::ConfigError;
 use gossip_sim::simulator::Violation;
 use gossip_sim::topology::{self, file::ImportError, kind::KindError};
 
+use super::overrides::LimitsError;
+use super::workload::latency_matrix::MatrixError;
 use crate::network::{self, query::QueryError, trace::TraceError};
 
 /// Why an experiment cannot be read, run or stored.
@@ -16,6 +19,12 @@ pub(crate) enum Error {
     Topology(TopologyError),
     /// The scenario's options contradict each other.
     Scenario(ScenarioError),
+    /// The workload does not fit the scenario.
+    Workload(WorkloadError),
+    /// The file at `path` is not a latency matrix.
+    Regions { path: PathBuf, error: MatrixError },
+    /// Processes cannot apply an option.
+    Unsupported(Unsupported),
     /// The experiment file is invalid. `line` counts from 1, and is known if one key is at fault.
     File { path: PathBuf, line: Option<usize>, error: Box<FileError> },
     /// A results folder cannot be used.
@@ -23,9 +32,9 @@ pub(crate) enum Error {
     /// A table in a results folder is damaged or ambiguous. `line` counts from 1.
     Table { path: PathBuf, line: Option<usize>, error: TableError },
     /// A file is neither at `path` in the working directory nor `beside` the experiment file.
-    InputNotFound { path: PathBuf, beside: PathBuf },
+    InputNotFound { kind: InputKind, path: PathBuf, beside: PathBuf },
     /// With the file at `path`, the experiment's inputs exceed their limit.
-    InputsTooLarge { path: PathBuf, bytes_max: u64 },
+    InputsTooLarge { kind: InputKind, path: PathBuf, bytes_max: u64 },
     /// A file cannot be read or written. `action` is a verb phrase that the path completes.
     Io { action: &'static str, path: PathBuf, error: io::Error },
     /// The last of `count` consecutive seeds would overflow.
@@ -54,6 +63,13 @@ pub(crate) enum Error {
     Query(QueryError),
     /// The trace of a message cannot be gathered from the nodes.
     Trace(TraceError),
+}
+
+/// What an input file holds.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum InputKind {
+    Topology,
+    Regions,
 }
 
 /// Why a topology cannot be built or read. `file` is the path as given, or `stdin`.
@@ -90,6 +106,55 @@ pub(crate) enum ScenarioError {
     Rewire(topology::Error),
 }
 
+/// A contradiction between a workload and the rest of its scenario.
+#[derive(Debug)]
+pub(crate) enum WorkloadError {
+    Limits(LimitsError),
+    Timing(ConfigError),
+    /// The nodes accept no message of this size.
+    Size {
+        bytes: usize,
+        bytes_max: usize,
+    },
+    /// The option `key` names a node that does not exist.
+    UnknownNode {
+        key: &'static str,
+        node: u32,
+        nodes: u32,
+    },
+    /// The placement names a region that the matrix lacks.
+    UnknownRegion {
+        name: String,
+        known: Vec<String>,
+    },
+    /// The placement leaves nodes without a region.
+    UnplacedNodes,
+    /// Both regions and a delay set the latency.
+    RegionsWithDelay,
+    /// Churn is expected to cause this many crashes, which is above the limit.
+    TooManyCrashes(u64),
+    /// The last node may restart at `end`, when the run is over.
+    ChurnAfterLimit {
+        end: Duration,
+        limit: Duration,
+    },
+}
+
+/// What only the simulator can apply.
+#[derive(Debug)]
+pub(crate) enum Unsupported {
+    /// The option or GML attribute with this name limits a host's bandwidth.
+    Bandwidth(&'static str),
+    /// There are `regions` regions, and the fault rules of a network suffice for `max`.
+    RegionCount { regions: usize, max: usize },
+    /// Regions, together with added nodes.
+    RegionsWithAdd,
+    /// Regions, together with a topology file that has latencies.
+    RegionsWithLinkLatencies,
+    /// The limit with this name would evict messages before they are traced.
+    Eviction { limit: &'static str, needed: u64 },
+}
+
 /// A mistake in an experiment file.
 #[derive(Debug)]
 pub(crate) enum FileError {
@@ -119,7 +184,7 @@ pub(crate) enum FileError {
     Conflict { values: Vec<String>, reason: String },
     /// `hop-times = "measured"` is set without `world = "both"`.
     MeasuredHopsNeedBothWorlds,
-    /// `hop-times = "measured"` is set with a round-based strategy or a pause.
+    /// `hop-times = "measured"` is set with something else that delays a hop.
     MeasuredHopsWithWaits,
     /// The `[[expect]]` table for `metric` is invalid.
     Expectation { metric: String, error: ExpectationError },
@@ -263,6 +328,12 @@ impl From<TopologyError> for Error {
 impl From<ScenarioError> for Error {
     fn from(error: ScenarioError) -> Self {
         Self::Scenario(error)
+    }
+}
+
+impl From<WorkloadError> for Error {
+    fn from(error: WorkloadError) -> Self {
+        Self::Workload(error)
     }
 }
 

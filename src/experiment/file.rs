@@ -17,7 +17,8 @@ use super::notice::Notice;
 use super::shard::Shard;
 use super::sweep::{Parameter, Sweep};
 use super::text::{Text, line_at};
-use super::{memory, scenario, timeline, value};
+use super::workload::{self, OVERRIDE_KEYS};
+use super::{memory, processes, scenario, value};
 
 /// The name of the copy in a results folder.
 pub(crate) const EXPERIMENT: &str = "experiment.toml";
@@ -155,7 +156,12 @@ impl ExperimentFile {
             cases.iter_mut().for_each(Case::match_simulated_delay);
         }
         let waits = |Case { scenario, .. }: &Case| {
-            scenario.strategy.round().is_some() || scenario.timeline.has_pause()
+            scenario.strategy.round().is_some()
+                || scenario.timeline.has_pause()
+                || scenario.workload.regions.is_some()
+                || scenario.workload.churn().is_some()
+                || scenario.workload.is_large()
+                || !scenario.workload.batch.is_zero()
         };
         if let Some(key) = measured.as_ref().filter(|_| cases.iter().any(waits)) {
             return Err(locate(mistake(key, FileError::MeasuredHopsWithWaits)));
@@ -202,12 +208,14 @@ impl ExperimentFile {
         Some(PlannedRun { number, case, seed: self.seed + number % seeds })
     }
 
-    /// The runs of one shard. Fails if their results would not fit in memory.
+    /// The runs of one shard. Fails if their results would not fit in memory, or if processes
+    /// cannot run a case.
     pub(crate) fn plan_shard(&self, shard: Shard) -> Result<Vec<PlannedRun>, Error> {
         if self.measures_hop_times && shard != Shard::ALL {
             return Err(Error::ShardWithMeasuredHops);
         }
         self.check_memory(shard)?;
+        self.cases.iter().try_for_each(processes::check)?;
         Ok(shard.numbers().map_while(|number| self.planned(number)).collect())
     }
 
@@ -253,6 +261,12 @@ fn sweep(text: &str) -> Result<Sweep, Mistake> {
             "world" => sweep.backends = backends(value)?,
             "events" => sweep.parameters.extend(events(value)?),
             name if HEADER_KEYS.contains(&name) => {}
+            name if OVERRIDE_KEYS.contains(&name) && value.get_ref().is_table() => {
+                for (inner, value) in value.get_ref().as_table().into_iter().flatten() {
+                    let name = format!("{name}.{}", inner.get_ref());
+                    sweep.parameters.push(values(&name, inner, value, None)?);
+                }
+            }
             _ => sweep.parameters.push(parameter(key, value, None)?),
         }
     }
@@ -260,7 +274,7 @@ fn sweep(text: &str) -> Result<Sweep, Mistake> {
     Ok(sweep)
 }
 
-/// The product of the lengths of the lists in a table and in its events.
+/// The product of the lengths of the lists in a table, its events and its overrides.
 fn combinations(table: &DeTable) -> u64 {
     let of_event = |event: &Spanned<DeValue>| event.get_ref().as_table().map_or(1, combinations);
     let lengths =
@@ -269,6 +283,7 @@ fn combinations(table: &DeTable) -> u64 {
                 all.iter().map(of_event).fold(1, u64::saturating_mul)
             }
             (key, DeValue::Array(list)) if key != "expect" => list.len().max(1) as u64,
+            (key, DeValue::Table(names)) if OVERRIDE_KEYS.contains(&key) => combinations(names),
             _ => 1,
         });
     lengths.fold(1, u64::saturating_mul)
@@ -297,6 +312,10 @@ fn events(events: &Spanned<DeValue>) -> Result<Vec<Parameter>, Mistake> {
         }
         let at = time.first().map(|(_, time)| scalar("at", time)).transpose()?;
         for (key, value) in faults {
+            // A workload holds for the whole run.
+            if workload::KEYS.contains(&key.get_ref().as_ref()) {
+                return Err(mistake(key, FileError::InvalidEvent));
+            }
             let parameter = parameter(key, value, at.clone());
             // An invalid time fails each fault of its table. Blame the time, on its own line.
             if let (Err(_), Some(at)) = (&parameter, &at)
@@ -318,11 +337,20 @@ fn parameter(
     at: Option<String>,
 ) -> Result<Parameter, Mistake> {
     let name: &str = key.get_ref();
-    let scenario_keys = || scenario::KEYS.into_iter().chain(timeline::fault_keys());
-    if !scenario_keys().any(|known| known == name) {
-        let known = HEADER_KEYS.into_iter().chain(scenario_keys()).collect();
+    if !scenario::keys().any(|known| known == name) {
+        let known = HEADER_KEYS.into_iter().chain(scenario::keys()).collect();
         return Err(mistake(key, FileError::UnknownKey { key: name.into(), known }));
     }
+    values(name, key, value, at)
+}
+
+/// Like [`parameter`], for a `name` that is known. `key` is its place in the file.
+fn values(
+    name: &str,
+    key: &Spanned<Cow<str>>,
+    value: &Spanned<DeValue>,
+    at: Option<String>,
+) -> Result<Parameter, Mistake> {
     let values: Vec<String> = match value.get_ref() {
         DeValue::Array(list) => list.iter().map(|it| scalar(name, it)).collect::<Result<_, _>>()?,
         _ => vec![scalar(name, value)?],

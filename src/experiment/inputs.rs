@@ -9,10 +9,11 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use super::error::{Error, FolderError};
+use super::error::{Error, FolderError, InputKind};
 use super::notice::Notice;
-use super::text::Text;
+use super::text::{self, Text};
 use super::topology;
+use super::workload::latency_matrix;
 
 /// The name of the [`Manifest`] in a results folder.
 pub(super) const MANIFEST: &str = "inputs.json";
@@ -22,6 +23,25 @@ const MANIFEST_VERSION: u32 = 1;
 const MANIFEST_BYTES_MAX: u64 = 16 << 20;
 /// The most bytes in all input files of an experiment.
 const BYTES_MAX: u64 = 1 << 30;
+
+impl InputKind {
+    /// A verb phrase that the file's path completes.
+    pub(crate) fn action(self) -> &'static str {
+        match self {
+            Self::Topology => "read a topology from",
+            Self::Regions => "read regions from",
+        }
+    }
+
+    /// Reads a file, within the size limit of this kind.
+    pub(super) fn read(self, path: &Path) -> Result<Vec<u8>, Error> {
+        match self {
+            Self::Topology => Ok(topology::read_bytes(path)?),
+            Self::Regions => text::read_bytes(path, latency_matrix::BYTES_MAX)
+                .map_err(|error| Error::io(self.action(), path, error)),
+        }
+    }
+}
 
 /// One input file.
 #[derive(Debug)]
@@ -78,7 +98,7 @@ impl Inputs {
     }
 
     /// Returns the file that the experiment calls `name`, reading it on first use.
-    pub(super) fn load(&mut self, name: &str) -> Result<&Input, Error> {
+    pub(super) fn load(&mut self, kind: InputKind, name: &str) -> Result<&Input, Error> {
         if let Some(index) = self.files.iter().position(|file| file.record.path == name) {
             return Ok(&self.files[index]);
         }
@@ -86,13 +106,13 @@ impl Inputs {
         let (path, bytes) = match stored {
             Some(record) => {
                 let path = self.directory.join(&record.copy);
-                self.check_size(&path)?;
+                self.check_size(kind, &path)?;
                 (path, record.read_copy(&self.directory)?)
             }
             None => {
-                let path = self.locate(Path::new(name))?;
-                self.check_size(&path)?;
-                let bytes = topology::read_bytes(&path)?;
+                let path = self.locate(kind, Path::new(name))?;
+                self.check_size(kind, &path)?;
+                let bytes = kind.read(&path)?;
                 (path, bytes)
             }
         };
@@ -104,16 +124,16 @@ impl Inputs {
     }
 
     /// The working directory comes first, as it does for the same topology on the command line.
-    fn locate(&mut self, path: &Path) -> Result<PathBuf, Error> {
+    fn locate(&mut self, kind: InputKind, path: &Path) -> Result<PathBuf, Error> {
         let beside = self.directory.join(path);
         if path == Path::new("-") || beside == path {
             return Ok(path.into());
         }
         match (path.exists(), beside.exists()) {
-            (false, false) => Err(Error::InputNotFound { path: path.into(), beside }),
+            (false, false) => Err(Error::InputNotFound { kind, path: path.into(), beside }),
             (false, true) => Ok(beside),
             (true, is_beside) => {
-                let hash_of = |path| topology::read_bytes(path).ok().map(|bytes| hash(&bytes));
+                let hash_of = |path| kind.read(path).ok().map(|bytes| hash(&bytes));
                 if is_beside && path.is_file() && hash_of(path) != hash_of(&beside) {
                     self.notices.push(Notice::Shadowed { used: path.into(), ignored: beside });
                 }
@@ -123,11 +143,11 @@ impl Inputs {
     }
 
     /// Checks that another file fits the limit for all together. One file has its own limit.
-    fn check_size(&self, path: &Path) -> Result<(), Error> {
+    fn check_size(&self, kind: InputKind, path: &Path) -> Result<(), Error> {
         let loaded: u64 = self.files.iter().map(|file| file.bytes.len() as u64).sum();
         let size = fs::metadata(path).map_or(0, |metadata| metadata.len());
         match loaded > 0 && loaded + size > BYTES_MAX {
-            true => Err(Error::InputsTooLarge { path: path.into(), bytes_max: BYTES_MAX }),
+            true => Err(Error::InputsTooLarge { kind, path: path.into(), bytes_max: BYTES_MAX }),
             false => Ok(()),
         }
     }

@@ -8,11 +8,14 @@ use procfs::{Current, Meminfo};
 use super::error::Error;
 use super::scenario::{NODES_DEFAULT, Scenario};
 use super::topology::BuiltTopology;
+use super::workload::Bandwidths;
 
 /// Approximate sizes of a node, of one end of a link, and of one message at one node.
 const NODE_BYTES: u64 = 1_200;
 const LINK_END_BYTES: u64 = 1_200;
 const MESSAGE_BYTES: u64 = 550;
+/// From this size on, simulated nodes share one copy of a payload.
+const SHARED_BYTES_MIN: u64 = 512;
 /// Approximate sizes of a session with a peer, and of one message's copy count in it.
 const SESSION_BYTES: u64 = 400;
 const COPIES_BYTES: u64 = 8;
@@ -32,7 +35,7 @@ pub(super) fn check_nodes(scenario: &Scenario) -> Result<(), Error> {
         return Ok(());
     }
     let nodes = scenario.num_nodes.unwrap_or(NODES_DEFAULT);
-    check_run(scenario, nodes, u64::from(nodes) * node_bytes(scenario))
+    check_run(scenario, nodes, nodes_bytes(scenario, nodes))
 }
 
 fn check_run(scenario: &Scenario, nodes: u32, needed_bytes: u64) -> Result<(), Error> {
@@ -63,8 +66,32 @@ fn fits(bytes: u64) -> bool {
     reserve().is_ok() && (bytes <= NEGLIGIBLE_BYTES || bytes <= available_bytes())
 }
 
-fn node_bytes(scenario: &Scenario) -> u64 {
-    NODE_BYTES + messages(scenario) * MESSAGE_BYTES
+/// The memory of `nodes` nodes, without their links.
+fn nodes_bytes(scenario: &Scenario, nodes: u32) -> u64 {
+    let (workload, messages) = (&scenario.workload, messages(scenario));
+    let (size, retained) =
+        (workload.size.unwrap_or(0) as u64, workload.limits.retained_bytes_max as u64);
+    let payloads = retained.min(messages * size);
+    let (shared, own) = if size < SHARED_BYTES_MIN { (0, payloads) } else { (payloads, 0) };
+    // Each node has its own copy of a large message until it is complete.
+    let incomplete = match workload.is_large() {
+        true => (overlapping(scenario, nodes) * size).min((retained / 2).max(2 * size)),
+        false => 0,
+    };
+    let node = NODE_BYTES + messages * MESSAGE_BYTES + own + incomplete + incomplete / 8;
+    shared + u64::from(nodes) * node
+}
+
+/// Roughly how many large messages spread at once. Each takes about log₂ n hops, and each hop two
+/// round trips and a transfer at the lowest bandwidth.
+fn overlapping(scenario: &Scenario, nodes: u32) -> u64 {
+    let workload = &scenario.workload;
+    let latency = workload.matrix().map_or(scenario.timeline.delay_max(), |it| it.range().1);
+    let classes = workload.uplink.iter().chain(&workload.downlink).flat_map(Bandwidths::iter);
+    let bits = workload.size.unwrap_or(0) as f64 * 8.0;
+    let transfer = classes.filter_map(|it| it.value).min().map_or(0.0, |it| bits / it.get() as f64);
+    let spread = f64::from(nodes).log2() * (4.0 * latency.as_secs_f64() + transfer);
+    ((spread / scenario.interval.as_secs_f64()).ceil() as u64).min(scenario.messages.into())
 }
 
 /// The approximate memory of one run.
@@ -76,7 +103,7 @@ pub(super) fn needed_bytes(scenario: &Scenario, topology: &BuiltTopology) -> u64
         false => 0,
     };
     sessions
-        + nodes * node_bytes(scenario)
+        + nodes_bytes(scenario, topology.nodes())
         + 2 * topology.graph.edge_count() as u64 * LINK_END_BYTES
 }
 

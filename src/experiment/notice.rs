@@ -14,6 +14,8 @@ pub(crate) enum Notice {
     UndelayedRuns { folder: PathBuf },
     /// The folder's runs of `tree` predate the graft timeouts that follow the RTT.
     FixedGraftTimeouts { folder: PathBuf },
+    /// The folder's runs predate the host bandwidths of topology files.
+    IgnoredHostBandwidths { folder: PathBuf },
     /// A table lacks these columns, so their values are unknown.
     MissingColumns { path: PathBuf, columns: Vec<String> },
     /// Some runs in the folder have a truncated row or lack messages, and count as not done.

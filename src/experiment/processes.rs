@@ -2,38 +2,44 @@
 //! time, and stops the network.
 //!
 //! The nodes drop and delay their own datagrams, as with `inject-faults`. No delay is added unless
-//! the scenario sets one or the case is compared with the simulator.
+//! the scenario sets one or has regions, or the case is compared with the simulator.
 
 use std::collections::BTreeMap;
 use std::env;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use gossip_node::control::payloads::{PayloadClient, SendError};
 use gossip_node::control::{Request, Response};
 use gossip_node::runtime::clock;
-use gossip_protocol::{Effect, FaultRule, Limits, MessageId, Monotonic, NodeId};
-use gossip_sim::analysis::accounting::{Accounting, IdleRate, anti_entropy_wait};
+use gossip_protocol::{Effect, FaultRule, MessageId, Monotonic, NodeId};
+use gossip_sim::analysis::accounting::{Accounting, IdleRate};
 use gossip_sim::analysis::metrics::{Cost, Delivery, Message, Spread};
 use gossip_sim::analysis::run_metrics::RunMetrics;
 use gossip_sim::analysis::statistics::Proportion;
 use gossip_sim::analysis::summary::Account;
 use gossip_sim::analysis::trace::Trace;
 use gossip_sim::simulator::Action;
-use gossip_sim::simulator::experiment::{Experiment, IdleWindow, Plan};
+use gossip_sim::simulator::experiment::{Experiment, IdleWindow, Plan, Workload};
 use gossip_sim::topology::Graph;
 use gossip_sim::topology::file::Particulars;
 use gossip_sim::topology::file::link_traits::LinkTraits;
 use procfs::process::Process;
 use rustix::process::{WaitOptions, wait};
 use snapshot::Snapshot;
+pub(super) use workload::check;
 
 use super::case::{Backend, Case, PlannedRun, Run, Shortfall};
 use super::error::Error;
 use super::observer::Observer;
 use super::topology::complement;
-use crate::network::{self, Fault, Record, Settings, StartSpec, StateDir, query, trace};
+use crate::network::query::QueryError;
+use crate::network::{
+    self, Fault, NodeOptions, Record, Settings, StartSpec, StateDir, query, trace,
+};
 
 mod snapshot;
+mod workload;
 
 /// The port origins to try, `PORTS_STEP` apart.
 const PORTS: std::ops::Range<u16> = 21_000..31_000;
@@ -89,11 +95,11 @@ fn run_one(
     ports_origin: Option<u16>,
 ) -> Result<Run, Error> {
     let experiment = case.experiment(planned.seed)?;
-    let mut network = Network::start(case, &experiment, observer, ports_origin)?;
+    let workload = case.workload(&experiment);
+    let mut network = Network::start(case, &experiment, &workload, observer, ports_origin)?;
     network.set_links(experiment.latency, vec![everywhere(experiment.effect)])?;
-    let plan = Plan::of(&experiment, case.topology.nodes());
-    // As in the simulator, only strategies that learn need a warm-up.
-    for node in plan.warm_up.iter().filter(|_| case.scenario.strategy.learns()) {
+    let plan = Plan::with_workload(&experiment, &workload, case.topology.nodes());
+    for node in plan.warm_up.iter().filter(|_| workload.sends_warm_up(&experiment)) {
         network.send(*node, "warm-up", experiment.relays)?;
         network.wait_until_quiet(&experiment);
     }
@@ -106,8 +112,10 @@ fn run_one(
     let traces = network.traces()?;
     let (account, mut accounting) = network.account(&traces);
     accounting.is_complete &= is_quiet;
-    if is_quiet && case.measures_idle(planned.seed) {
-        accounting.idle = network.measure_idle(IdleWindow::of(&experiment));
+    if let Some(window) =
+        case.idle_window(planned.seed, &experiment, &workload).filter(|_| is_quiet)
+    {
+        accounting.idle = network.measure_idle(window);
     }
     let metrics = RunMetrics::of(account, &accounting, &experiment.spreading);
     let hop_times_us = traces.iter().map(Trace::hop_times_us).collect();
@@ -118,6 +126,10 @@ fn run_one(
         reached: it.reached,
         nodes: it.nodes,
     });
+    let refused = plan.messages.saturating_sub(network.sent.len() as u32);
+    let after = clock::now().monotonic.since(network.began);
+    let shortfall =
+        shortfall.or((refused > 0).then_some(Shortfall::Unsent { after, messages: refused }));
     Ok(Run { planned, metrics, shortfall, hop_times_us })
 }
 
@@ -127,6 +139,11 @@ struct Network<'a> {
     name: String,
     record: Record,
     observer: &'a dyn Observer,
+    workload: &'a Workload,
+    /// The delays between regions, which last for the whole run.
+    region_rules: Vec<FaultRule>,
+    /// The longest wait for a node's send window.
+    time_limit: Duration,
     /// Whether `latency` is added to each datagram.
     is_delayed: bool,
     latency: Duration,
@@ -154,6 +171,7 @@ impl<'a> Network<'a> {
     fn start(
         case: &Case,
         experiment: &Experiment,
+        workload: &'a Workload,
         observer: &'a dyn Observer,
         ports_origin: Option<u16>,
     ) -> Result<Self, Error> {
@@ -176,18 +194,27 @@ impl<'a> Network<'a> {
                 seed: experiment.seeds.noise,
                 program: program()?,
                 settings: Settings {
-                    limits: Limits::default(),
+                    limits: workload.limits.clone(),
+                    timing: workload.timing.clone(),
                     spreading: experiment.spreading,
                     ..Settings::default()
                 },
             })
         };
+        let options = NodeOptions {
+            batch: workload.batch,
+            non_relaying: workload.non_relaying.clone(),
+            ..NodeOptions::default()
+        };
+        let regions = workload.regions.as_ref();
+        let region_rules = regions.map(|it| workload::region_rules(it, case.topology.nodes()));
         let free = || PORTS.step_by(PORTS_STEP).collect();
         let mut tries =
             ports_origin.map_or_else(free, |origin| vec![origin]).into_iter().peekable();
         let record = loop {
             let origin = tries.next().expect("the loop ends with the last");
-            match state.start(&spec(origin)?, &mut |_| {}, observer.cancellation()) {
+            let cancellation = observer.cancellation();
+            match state.start_joining(&spec(origin)?, None, &options, &mut |_| {}, cancellation) {
                 Err(network::Error::PortTaken { .. }) if tries.peek().is_some() => {}
                 started => break started?,
             }
@@ -197,7 +224,10 @@ impl<'a> Network<'a> {
             name,
             record,
             observer,
-            is_delayed: case.is_delayed && !has_latencies,
+            workload,
+            region_rules: region_rules.unwrap_or_default(),
+            time_limit: experiment.within,
+            is_delayed: case.is_delayed && !has_latencies && regions.is_none(),
             latency: Duration::ZERO,
             began: clock::now().monotonic,
             before: Snapshot::default(),
@@ -214,7 +244,7 @@ impl<'a> Network<'a> {
         self.state.heal(&self.name, None)?;
         let delay = if self.is_delayed { latency } else { Duration::ZERO };
         let delayed = everywhere(Effect { delay, ..Effect::default() });
-        let rules = rules.into_iter().chain([delayed]);
+        let rules = rules.into_iter().chain([delayed]).chain(self.region_rules.iter().cloned());
         let rules = rules.filter(|rule| rule.effect != Effect::default()).map(Fault::Effect);
         for fault in rules.chain(self.partitions.iter().cloned()) {
             self.state.inject_fault(&self.name, fault)?;
@@ -238,16 +268,49 @@ impl<'a> Network<'a> {
     }
 
     fn send(&mut self, node: u32, text: &str, relays: u8) -> Result<(), Error> {
-        let request = Request::Send { texts: vec![text.into()], relays };
         let after = clock::now().monotonic.since(self.began);
-        let ids = query::one(&self.record, NodeId(node), |client| match client.ask(&request)? {
-            Response::Sent { ids, .. } => Ok(Some(ids)),
-            _ => Ok(None),
-        })
-        .map_err(Error::Query)?;
+        let ids = match self.workload.payload_bytes {
+            Some(_) => self.send_payload(NodeId(node), &self.workload.payload(text), relays),
+            None => self.send_text(NodeId(node), text, relays),
+        };
+        let ids = ids.map_err(Error::Query)?;
         self.all_sent += ids.len() as u64;
         self.sent.extend(ids.into_iter().map(|id| (after, id)));
         Ok(())
+    }
+
+    fn send_text(
+        &self,
+        node: NodeId,
+        text: &str,
+        relays: u8,
+    ) -> Result<Vec<MessageId>, QueryError> {
+        let request = Request::Send { texts: vec![text.into()], relays };
+        query::one(&self.record, node, |client| match client.ask(&request)? {
+            Response::Sent { ids, .. } => Ok(Some(ids)),
+            _ => Ok(None),
+        })
+    }
+
+    /// Waits for the send window, up to the time limit. Returns no id if the node refuses.
+    fn send_payload(
+        &self,
+        node: NodeId,
+        payload: &[u8],
+        relays: u8,
+    ) -> Result<Vec<MessageId>, QueryError> {
+        let mut keep_waiting = || {
+            !self.observer.is_cancelled()
+                && clock::now().monotonic.since(self.began) < self.time_limit
+        };
+        query::one_with(&self.record, node, PayloadClient::connect, |client| {
+            match client.send(payload, relays, &mut keep_waiting) {
+                Ok(id) => Ok(Some(vec![id])),
+                Err(SendError::Refused(_)) => Ok(Some(Vec::new())),
+                Err(SendError::Control(error)) => Err(error),
+                Err(_) => Ok(None),
+            }
+        })
     }
 
     fn act(&mut self, action: &Action) -> Result<(), Error> {
@@ -308,7 +371,8 @@ impl<'a> Network<'a> {
     fn wait_until_quiet(&self, experiment: &Experiment) -> bool {
         let began = clock::now().monotonic;
         let own = experiment.links.iter().filter_map(|(_, it)| Some(it.latency? + it.jitter));
-        let latency = own.fold(self.latency, Duration::max);
+        let of_regions = self.region_rules.iter().map(|rule| rule.effect.delay);
+        let latency = own.chain(of_regions).fold(self.latency, Duration::max) + self.workload.batch;
         let slowest = latency + experiment.effect.jitter + experiment.effect.delay;
         let quiet_period = POLL_INTERVAL.max(slowest * 4);
         let (mut last, mut differences, mut settles_at) = (None, 0, began);
@@ -317,7 +381,8 @@ impl<'a> Network<'a> {
             let sent = Some(now.traffic().for_messages());
             let (time, found) = (clock::now().monotonic, now.counters().summaries_differing);
             if found != differences {
-                (differences, settles_at) = (found, time + anti_entropy_wait());
+                (differences, settles_at) =
+                    (found, time + self.workload.timing.summary_interval_max);
             }
             let is_quiet = !now.is_busy() && last == sent && time >= settles_at;
             let is_everywhere = now.nodes.values().all(|node| node.messages >= self.all_sent);

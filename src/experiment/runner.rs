@@ -36,6 +36,7 @@ impl Runner<'_> {
     pub(crate) fn collect(self, cases: &[Case], runs: &[PlannedRun]) -> Result<Vec<Run>, Error> {
         let messages = runs.iter().map(|run| u64::from(cases[run.case].scenario.messages));
         memory::check_results(runs.len() as u64, messages.sum())?;
+        cases.iter().try_for_each(processes::check)?;
         let mut completed = Vec::new();
         self.for_each(cases, runs, |run| {
             completed.push(run);

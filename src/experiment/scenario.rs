@@ -11,9 +11,10 @@ use serde::Deserialize;
 use super::error::{Error, ScenarioError};
 use super::inputs::Input;
 use super::spreading::SpreadingSpec;
-use super::timeline::{Schedule, Timeline};
+use super::timeline::{self, Schedule, Timeline};
 use super::topology::{BuiltTopology, TopologySpec};
 use super::value::{self, deserializers, integer, keyword};
+use super::workload::{self, WorkloadSpec};
 
 /// The number of nodes unless the scenario or a topology file says otherwise.
 pub(crate) const NODES_DEFAULT: u32 = 1_000;
@@ -24,8 +25,8 @@ pub(crate) const MESSAGES: RangeInclusive<u32> = 1..=100_000;
 /// The valid values of [`Scenario::warm_up`].
 pub(crate) const WARM_UP: RangeInclusive<u32> = 0..=100_000;
 
-/// The keys of a scenario, apart from those of its [`Timeline`].
-pub(crate) const KEYS: [&str; 22] = [
+/// The keys of a scenario, apart from those of its [`WorkloadSpec`] and [`Timeline`].
+const KEYS: [&str; 22] = [
     "strategy",
     "topology",
     "undirected",
@@ -49,6 +50,11 @@ pub(crate) const KEYS: [&str; 22] = [
     "graph-seed",
     "noise-seed",
 ];
+
+/// All keys of a scenario except `at`.
+pub(crate) fn keys() -> impl Iterator<Item = &'static str> {
+    KEYS.into_iter().chain(workload::KEYS).chain(timeline::fault_keys())
+}
 
 /// The network, workload and faults of a run, for either backend.
 ///
@@ -95,6 +101,9 @@ pub(crate) struct Scenario {
     /// Fixes partners, timers, losses and delays across runs.
     #[serde(deserialize_with = "seed")]
     pub(crate) noise_seed: Option<u64>,
+    /// Message size, node settings, bandwidths, regions and churn.
+    #[serde(flatten)]
+    pub(crate) workload: WorkloadSpec,
     /// Faults and events. It takes all remaining keys, so it must be the last flattened field.
     #[serde(flatten)]
     pub(crate) timeline: Timeline,
@@ -127,12 +136,18 @@ impl Default for Scenario {
             time_limit: Duration::from_secs(60),
             graph_seed: None,
             noise_seed: None,
+            workload: WorkloadSpec::default(),
             timeline: Timeline::default(),
         }
     }
 }
 
 impl Scenario {
+    /// Whether every node must get every message. A node may be cut off by non-relaying ones.
+    pub(crate) fn promises_delivery(&self) -> bool {
+        self.spreading.repair && self.workload.non_relaying.is_none()
+    }
+
     /// The seeds of a run: derived from `seed`, except for those that the scenario fixes.
     fn seeds(&self, seed: u64) -> Seeds {
         let derived = Seeds::drawn_from(seed);

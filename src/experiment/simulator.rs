@@ -25,15 +25,16 @@ pub(super) fn run(
 ) -> Result<Option<Run>, Error> {
     let experiment = case.experiment(planned.seed)?;
     let graph = case.topology.graph_for(experiment.seeds.graph)?;
-    let mut running = experiment.begin(&graph);
+    let workload = case.workload(&experiment);
+    let mut running = experiment.begin_with(&graph, &workload);
     let outcome = drive(&mut running, planned.seed, observer, |running| {
         let (done, total) = running.progress();
         on_progress(done * PROGRESS_MAX / total.max(1));
         Ok::<_, Error>(())
     })?;
     let mut accounting = running.accounting();
-    if outcome.ending == Ending::Quiet && case.measures_idle(planned.seed) {
-        let window = IdleWindow::of(&experiment);
+    let idle_window = case.idle_window(planned.seed, &experiment, &workload);
+    if let Some(window) = idle_window.filter(|_| outcome.ending == Ending::Quiet) {
         accounting.idle = measure_idle(&mut running.into_simulation(), window, observer)
             .map_err(|violation| Error::Violation { seed: planned.seed, violation })?;
     }

@@ -9,11 +9,12 @@ use serde::Deserialize;
 use serde::de::value::{Error as DeError, MapDeserializer};
 
 use super::case::{Backend, Case};
-use super::error::{Error, FileError, Limit};
-use super::inputs::{self, Inputs};
+use super::error::{Error, FileError, InputKind, Limit};
+use super::inputs::{self, Input, Inputs};
 use super::memory;
 use super::scenario::{NODES_DEFAULT, Scenario};
 use super::topology::BuiltTopology;
+use super::workload::RegionSource;
 
 /// The keys that [`Scenario::build_topology`] depends on.
 const TOPOLOGY_KEYS: [&str; 12] = [
@@ -34,6 +35,7 @@ const TOPOLOGY_KEYS: [&str; 12] = [
 /// A key of a [`Scenario`] with one or more values. With several, it is an axis of the sweep.
 #[derive(Debug)]
 pub(super) struct Parameter {
+    /// `limit.NAME` and `timing.NAME` set one limit or timing.
     pub(super) key: String,
     /// As written: they also label the cases in the results.
     pub(super) values: Vec<String>,
@@ -61,10 +63,22 @@ impl Parameter {
             // `false` leaves any key unset, so that a list can compare with and without it.
             // An unset `header` would be detected instead.
             (key, "false") if key != "header" => return Vec::new(),
-            (key, _) => vec![(key.into(), value.into())],
+            (key, _) => match key.split_once('.') {
+                Some((key, name)) => vec![(key.into(), format!("{name}={value}"))],
+                None => vec![(key.into(), value.into())],
+            },
         };
         entries.extend(self.at.iter().map(|at| ("at".into(), at.clone())));
         entries
+    }
+
+    /// How the results show `value`: as written, but a latency matrix on one line.
+    fn label(&self, value: &str) -> String {
+        if self.key != "regions" {
+            return value.into();
+        }
+        let words = |line: &str| line.split_whitespace().collect::<Vec<_>>().join(" ");
+        value.trim().lines().map(words).collect::<Vec<_>>().join(" / ")
     }
 
     fn is_axis(&self) -> bool {
@@ -141,15 +155,24 @@ impl Sweep {
         let mut cases = Vec::new();
         // Thousands of cases may share one topology.
         let mut topologies: BTreeMap<Vec<&str>, Arc<BuiltTopology>> = BTreeMap::new();
-        for Combination { scenario, values, topology_key } in combinations {
+        let mut matrices: BTreeMap<String, RegionSource> = BTreeMap::new();
+        for Combination { mut scenario, values, topology_key } in combinations {
             let topology = match topologies.get(&topology_key) {
                 Some(topology) => Arc::clone(topology),
                 None => {
-                    let input = scenario.topology.file().map(|name| inputs.load(name));
+                    let input =
+                        scenario.topology.file().map(|name| inputs.load(InputKind::Topology, name));
                     Arc::new(scenario.build_topology_from(input.transpose()?, seed)?)
                 }
             };
             topologies.insert(topology_key, Arc::clone(&topology));
+            if let Some(name) = scenario.workload.regions_file() {
+                if !matrices.contains_key(name) {
+                    let Input { path, bytes, .. } = inputs.load(InputKind::Regions, name)?;
+                    matrices.insert(name.into(), RegionSource::parse(path, bytes)?);
+                }
+                scenario.workload.regions = Some(matrices[name].clone());
+            }
             for backend in &self.backends {
                 let mut values = values.clone();
                 values.extend((self.backends.len() > 1).then(|| backend.to_string()));
@@ -178,7 +201,7 @@ impl Sweep {
             stride /= parameter.values.len();
             let value = &parameter.values[number / stride % parameter.values.len()];
             entries.extend(parameter.entries(value));
-            values.extend(parameter.is_axis().then(|| value.clone()));
+            values.extend(parameter.is_axis().then(|| parameter.label(value)));
             topology_key.extend(TOPOLOGY_KEYS.contains(&&*parameter.key).then_some(&**value));
         }
         match scenario(entries) {

@@ -20,22 +20,7 @@ impl Text {
     /// Reads a file. Fails with [`io::ErrorKind::FileTooLarge`] if it has more than `bytes_max`
     /// bytes, without reading it if its size is known.
     pub(super) fn read(path: &Path, bytes_max: u64) -> io::Result<Self> {
-        let too_large = || {
-            let why = format!("the file is larger than the limit of {} MiB", bytes_max >> 20);
-            io::Error::new(io::ErrorKind::FileTooLarge, why)
-        };
-        let file = File::open(path)?;
-        let size = file.metadata()?.len();
-        if size > bytes_max {
-            return Err(too_large());
-        }
-        let mut bytes = Vec::new();
-        bytes.try_reserve_exact(usize::try_from(size).unwrap_or(usize::MAX))?;
-        // Pipes and devices report a size of 0.
-        if file.take(bytes_max.saturating_add(1)).read_to_end(&mut bytes)? as u64 > bytes_max {
-            return Err(too_large());
-        }
-        Ok(Self::decode(bytes))
+        read_bytes(path, bytes_max).map(Self::decode)
     }
 
     pub(super) fn decode(bytes: Vec<u8>) -> Self {
@@ -54,6 +39,26 @@ impl Text {
         }
         Self { content, is_verbatim: !is_marked && !is_lossy, is_lossy }
     }
+}
+
+/// Like [`Text::read`], without decoding.
+pub(super) fn read_bytes(path: &Path, bytes_max: u64) -> io::Result<Vec<u8>> {
+    let too_large = || {
+        let why = format!("the file is larger than the limit of {} MiB", bytes_max >> 20);
+        io::Error::new(io::ErrorKind::FileTooLarge, why)
+    };
+    let file = File::open(path)?;
+    let size = file.metadata()?.len();
+    if size > bytes_max {
+        return Err(too_large());
+    }
+    let mut bytes = Vec::new();
+    bytes.try_reserve_exact(usize::try_from(size).unwrap_or(usize::MAX))?;
+    // Pipes and devices report a size of 0.
+    if file.take(bytes_max.saturating_add(1)).read_to_end(&mut bytes)? as u64 > bytes_max {
+        return Err(too_large());
+    }
+    Ok(bytes)
 }
 
 /// The number of the line that contains the byte at `offset`, counted from 1.

@@ -108,6 +108,12 @@ impl Timeline {
         self.0.iter().any(|entry| matches!(entry, Entry::Delay(_)))
     }
 
+    /// The longest delay that links have at any time.
+    pub(super) fn delay_max(&self) -> Duration {
+        let delay = |entry: &Entry| if let Entry::Delay(delay) = entry { *delay } else { LATENCY };
+        self.0.iter().map(delay).fold(LATENCY, Duration::max)
+    }
+
     /// Whether any node is paused.
     pub(crate) fn has_pause(&self) -> bool {
         self.0.iter().any(|entry| matches!(entry, Entry::Incident(Incident::Pause(_))))

@@ -6,6 +6,7 @@ use std::os::fd::AsFd;
 use std::path::Path;
 
 use gossip_protocol::{NodeRanges, PartnerChoice};
+use gossip_sim::topology::file::link_traits::HostBandwidth;
 use gossip_sim::topology::file::{
     self, Columns, Dialect, Encoding, ImportOptions, Imported, Limit, Particulars, Separator, Told,
     Warning,
@@ -81,6 +82,8 @@ pub(crate) struct BuiltTopology {
     pub(crate) graph: Graph,
     /// Labels and link properties from a file.
     pub(crate) particulars: Particulars,
+    /// Host bandwidths from a file, by node number.
+    pub(crate) hosts: Vec<(u32, HostBandwidth)>,
     /// Who receives copies.
     pub(crate) partners: PartnerChoice,
     /// The kind of `graph`. It is sparser than `kind` for a full topology with global partners.
@@ -154,7 +157,7 @@ impl TopologySpec {
             notes.push(Note::Sparse { degree: if spreading.healing { WATCHED } else { 2 } });
         }
         let (kind, particulars) = (kind.for_nodes(nodes), Particulars::default());
-        Ok(BuiltTopology { kind, graph, particulars, partners, watched, notes })
+        Ok(BuiltTopology { kind, graph, particulars, hosts: Vec::new(), partners, watched, notes })
     }
 
     /// Builds the topology from the contents of the file at `path`.
@@ -167,7 +170,7 @@ impl TopologySpec {
     ) -> Result<BuiltTopology, TopologyError> {
         let (file, partners) = (file_name(path), spreading.partners(Kind::FromFile, 0));
         let name = path.file_name().map_or(file.clone(), |name| name.to_string_lossy().into());
-        let Imported { graph, particulars, dialect, changes, warnings, .. } =
+        let Imported { graph, particulars, hosts, dialect, changes, warnings, .. } =
             file::import(bytes, &name, &self.import_options())
                 .map_err(|error| TopologyError::Parse { file: file.clone(), error })?;
         let mut notes = vec![Note::Read { file: file.clone(), dialect }];
@@ -176,7 +179,8 @@ impl TopologySpec {
         let warned = |warning| Note::Warning { file: file.clone(), warning };
         notes.extend(warnings.into_iter().map(warned));
         let kind = Kind::FromFile;
-        let topology = BuiltTopology { kind, graph, particulars, partners, watched: kind, notes };
+        let topology =
+            BuiltTopology { kind, graph, particulars, hosts, partners, watched: kind, notes };
         let found = topology.nodes();
         match nodes {
             Some(requested) if requested != found => {

@@ -9,6 +9,8 @@ use gossip_sim::simulator::experiment::Chosen;
 use gossip_sim::topology::Bounds;
 use serde::{Deserialize, Deserializer, de};
 
+use super::workload::latency_matrix::MatrixError;
+
 /// The longest injected delay: no request waits longer for its response.
 const DELAY_MAX: Duration = Duration::from_secs(60);
 /// The longest simulated time.
@@ -30,7 +32,7 @@ pub(crate) enum ValueError {
     #[error("expected a positive duration with a unit, such as 200us, 50ms, 1.5s or 2min")]
     Duration,
     #[error("must be at most {0}")]
-    DurationTooLong(&'static str),
+    TooLarge(&'static str),
     #[error("expected a node number, starting at 1")]
     Node,
     #[error("expected node numbers and ranges starting at 1, such as 1-8,12")]
@@ -45,6 +47,37 @@ pub(crate) enum ValueError {
     Topology,
     #[error(transparent)]
     Strategy(#[from] StrategyError),
+    #[error("expected a positive size, such as 500B, 50kB or 4MiB")]
+    Size,
+    #[error(
+        "expected a bandwidth of at least 10kbit, such as 50Mbit, or classes such as 10Mbit:20%,1Gbit"
+    )]
+    Bandwidth,
+    #[error("expected region names, each with optional nodes, such as eu:50%,us:1-8,asia")]
+    Region,
+    #[error("must have at most {0} classes")]
+    ClassCount(usize),
+    #[error("the percentages add up to more than 100%")]
+    ClassesExceedAll,
+    #[error("node {0} is in two classes")]
+    ClassesOverlap(u32),
+    #[error("expected the path of a CSV file")]
+    Path,
+    #[error(transparent)]
+    Matrix(#[from] MatrixError),
+    #[error("expected a percentage of the nodes per s, min or h, such as 1%/s")]
+    Churn,
+    #[error("expected NAME=VALUE")]
+    Override,
+    #[error("unknown name '{0}'")]
+    UnknownName(String),
+    #[error("expected a positive duration, such as 250ms or 1.5s")]
+    PositiveDuration,
+    #[error("expected a positive integer")]
+    PositiveInteger,
+    /// The value does not fit the field's type.
+    #[error(transparent)]
+    Field(serde_json::Error),
 }
 
 /// Parses an integer within `range`.
@@ -95,7 +128,7 @@ pub(crate) fn simulated_time(text: &str) -> Result<Duration, ValueError> {
 fn duration(text: &str, max: Duration, max_text: &'static str) -> Result<Duration, ValueError> {
     match parse_duration(text).ok().filter(|duration| !duration.is_zero()) {
         Some(duration) if duration <= max => Ok(duration),
-        Some(_) => Err(ValueError::DurationTooLong(max_text)),
+        Some(_) => Err(ValueError::TooLarge(max_text)),
         None => Err(ValueError::Duration),
     }
 }

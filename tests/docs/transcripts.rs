@@ -267,6 +267,11 @@ fn the_page_on_the_simulator_runs_as_written() {
 }
 
 #[test]
+fn the_page_on_workloads_runs_as_written() {
+    runs_as_written("docs/workloads.md", 1);
+}
+
+#[test]
 fn the_page_on_comparisons_runs_as_written() {
     runs_as_written("docs/comparison.md", 1);
 }

@@ -22,6 +22,7 @@ pub(crate) struct Draw {
     pub(super) delivery: Option<DeliveryOptions>,
     pub(super) security: Vec<Security>,
     pub(super) key_changes: Vec<(Duration, (u32, Keys))>,
+    pub(super) batch: Duration,
     faulty_for: Duration,
     actions: Vec<(Duration, Action)>,
     /// Which nodes are up, as far as the plan goes, in the order of its actions.
@@ -49,6 +50,7 @@ impl Draw {
             delivery: None,
             security: Vec::new(),
             key_changes: Vec::new(),
+            batch: Duration::ZERO,
             faulty_for,
             actions: Vec::new(),
             up: vec![true; nodes as usize],
@@ -80,6 +82,7 @@ impl Draw {
             key_changes,
             late,
             actions,
+            batch,
             ..
         } = draw;
         let hazards = hazards.to_vec();
@@ -94,6 +97,7 @@ impl Draw {
             key_changes,
             late,
             actions,
+            batch,
             faulty_for,
         }
     }

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use gossip_protocol::Limits;
+use gossip_protocol::{BATCH_MAX, Limits};
 use gossip_sim::simulator::Action;
 use gossip_sim::topology::Bounds;
 use rand::rngs::Xoshiro256PlusPlus;
@@ -25,7 +25,7 @@ pub(crate) struct Hazard {
 }
 
 /// All of them. New ones come last: generators differ by the place.
-const ALL: [Hazard; 12] = [
+const ALL: [Hazard; 13] = [
     Hazard { name: "broken-links", one_in: 3, draw: break_links },
     Hazard { name: "links-made", one_in: 3, draw: make_links },
     Hazard { name: "least-limits", one_in: 6, draw: take_least_limits },
@@ -38,6 +38,7 @@ const ALL: [Hazard; 12] = [
     Hazard { name: "subscribers", one_in: 1, draw: drawn_applications::draw_subscribers },
     Hazard { name: "applications", one_in: 2, draw: drawn_applications::draw },
     Hazard { name: "encryption", one_in: 3, draw: drawn_encryption::draw },
+    Hazard { name: "batching", one_in: 4, draw: batch },
 ];
 
 /// The hazards that are drawn: those that `GOSSIP_HAZARDS` names, or all.
@@ -72,6 +73,11 @@ impl Hazard {
             (self.draw)(draw);
         }
     }
+}
+
+/// All nodes hold frames, for up to the longest time that they accept.
+fn batch(draw: &mut Draw) {
+    draw.batch = BATCH_MAX / [1, 10, 10, 100, 1_000][draw.below(5)];
 }
 
 /// Two nodes that stay up, if there are so many.

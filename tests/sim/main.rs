@@ -33,6 +33,7 @@ mod traced;
 #[path = "../../examples/hush.rs"]
 #[expect(dead_code, reason = "its main function is for the program")]
 mod tutorial;
+mod workloads;
 
 use hazards::Hazard;
 use plan::Plan;
@@ -83,9 +84,9 @@ fn run(seed: u64, hazards: &[Hazard]) {
 fn random_faults() {
     let Some(seed) = seed_asked_for() else {
         SEEDS.for_each(|seed| run(seed, &hazards::drawn()));
-        let hazards = hazards::drawn_except(&["applications", "encryption"]);
+        let hazards = hazards::drawn_except(&["applications", "encryption", "batching"]);
         FOUND_WITH_HOSTS.into_iter().for_each(|seed| run(seed, &hazards));
-        let hazards = hazards::drawn_except(&["hosts", "applications", "encryption"]);
+        let hazards = hazards::drawn_except(&["hosts", "applications", "encryption", "batching"]);
         FOUND_WITH_HAZARDS.into_iter().for_each(|seed| run(seed, &hazards));
         FOUND.into_iter().for_each(|seed| run(seed, &[]));
         return;

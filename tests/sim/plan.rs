@@ -59,6 +59,8 @@ pub(crate) struct Plan {
     pub(crate) late: Vec<u32>,
     /// All actions by time.
     pub(crate) actions: Vec<(Duration, Action)>,
+    /// How long all nodes hold frames.
+    pub(crate) batch: Duration,
     /// When faults are over.
     pub(crate) faulty_for: Duration,
 }
@@ -150,6 +152,7 @@ impl Plan {
         for (node, security) in (1..).zip(&self.security) {
             simulation.set_security(node, security).unwrap();
         }
+        simulation.set_batch(self.batch);
         if let Some(options) = self.delivery {
             simulation.set_delivery(options);
         }

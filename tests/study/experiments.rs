@@ -4,6 +4,7 @@ mod inputs;
 mod limits;
 mod reports;
 mod tables;
+mod workloads;
 
 use std::collections::BTreeSet;
 use std::fs;

@@ -8,11 +8,12 @@ use std::time::Duration;
 
 use gossip_protocol::{
     Config, FaultRule, Incarnation, Node, NodeId, NodeRanges, Now, SlowPeers, Start,
-    StrategyChoice, incarnation_at,
+    StrategyChoice, Timing, incarnation_at,
 };
 use rand::Rng;
 
 use super::eavesdropper::Recorded;
+use super::experiment::sized;
 use super::member::Member;
 use super::{Event, Life, Simulation, nanos, note};
 use crate::topology::{self, Bounds};
@@ -125,7 +126,7 @@ impl Simulation {
             Action::Send { node, text, relays } => {
                 if self.life(*node) == Life::Up {
                     // A node may refuse: while it leaves, for instance.
-                    let _ = self.send(*node, text, *relays);
+                    let _ = self.send_bytes(*node, &sized(text, self.payload_bytes), *relays);
                 }
             }
             Action::Start(node) => self.start(*node),
@@ -205,6 +206,7 @@ impl Simulation {
         member.starts += 1;
         member.lives += 1;
         member.life = Life::Up;
+        member.is_relaying = !self.non_relaying.contains(&node);
         let peers = |nodes: &[u32]| {
             let others = nodes.iter().filter(|node| **node != number.0);
             others.map(|node| self.addresses.peer(*node)).collect()
@@ -237,6 +239,8 @@ impl Simulation {
         }
         started.tell_messages(!member.is_silent);
         started.set_slow_peers(self.slow_peers);
+        started.set_batch(self.batch);
+        started.set_relaying(member.is_relaying);
         member.node = Some(Box::new(started));
         self.living += 1;
         self.start_application(at);
@@ -329,6 +333,34 @@ impl Simulation {
         for node in self.living() {
             self.ask(node, |_, _| ());
         }
+    }
+
+    /// Sets how long all nodes, including those that start later, hold frames: see
+    /// [`Node::set_batch`].
+    pub fn set_batch(&mut self, batch: Duration) {
+        self.batch = batch;
+        for node in self.members.iter_mut().filter_map(|member| member.node.as_mut()) {
+            node.set_batch(batch);
+        }
+        for node in self.living() {
+            self.ask(node, |_, _| ());
+        }
+    }
+
+    /// Sets whether a node passes on the messages of others, from its next start on: see
+    /// [`Node::set_relaying`]. The node may be one that has yet to be [added](Action::Add).
+    pub fn set_relaying(&mut self, node: u32, is_relaying: bool) {
+        if is_relaying {
+            self.non_relaying.remove(&node);
+        } else {
+            self.non_relaying.insert(node);
+        }
+    }
+
+    /// Sets the timeouts and intervals of the nodes that start from now on.
+    pub fn set_timing(&mut self, timing: Timing) {
+        self.checker.suspect_after = self.checker.suspect_after.max(timing.suspect_after);
+        self.config.timing = Arc::new(timing);
     }
 
     /// Sets the fault rules of all nodes, including those that start later.

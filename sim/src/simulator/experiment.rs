@@ -1,7 +1,8 @@
 //! Experiments that measure the coverage, latency and cost of broadcasts on a topology.
 //!
 //! [`Experiment::run`] runs to completion and returns an [`Outcome`]. [`Experiment::begin`] returns
-//! a [`Running`] experiment instead, for showing progress or stopping early.
+//! a [`Running`] experiment instead, for showing progress or stopping early. A [`Workload`] adds
+//! message sizes, bandwidths, regions and churn.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,16 +15,20 @@ use super::{Checks, Options, Simulation, Violation};
 use crate::topology::Graph;
 use crate::topology::file::link_traits::LinkTraits;
 
+mod churn;
 mod idle_window;
 mod incidents;
 mod outcome;
 mod running;
+mod workload;
 
 pub use crate::analysis::metrics::STEPS;
 pub use idle_window::IdleWindow;
 pub use incidents::{Chosen, Incident, Plan};
 pub use outcome::{Course, Outcome, REACHED};
 pub use running::{Ending, Running};
+pub(super) use workload::sized;
+pub use workload::{Churn, Workload};
 
 /// The network conditions and workload of a run. Times are relative to the end of the warm-up.
 #[derive(Clone, Debug)]
@@ -123,7 +128,16 @@ impl Experiment {
     ///
     /// Returns a [`Violation`] if the protocol breaks an invariant, which is a bug.
     pub fn run(&self, graph: &Graph) -> Result<Outcome, Violation> {
-        let mut running = self.begin(graph);
+        self.run_with(graph, &Workload::default())
+    }
+
+    /// Like [`Experiment::run`], under a workload.
+    ///
+    /// # Errors
+    ///
+    /// As [`Experiment::run`].
+    pub fn run_with(&self, graph: &Graph, workload: &Workload) -> Result<Outcome, Violation> {
+        let mut running = self.begin_with(graph, workload);
         loop {
             if let Some(ending) = running.go_on()? {
                 return Ok(running.outcome(ending));
@@ -150,6 +164,12 @@ impl Experiment {
     /// Prepares the experiment without running it.
     #[must_use]
     pub fn begin(&self, graph: &Graph) -> Running {
+        self.begin_with(graph, &Workload::default())
+    }
+
+    /// Like [`Experiment::begin`], under a workload.
+    #[must_use]
+    pub fn begin_with(&self, graph: &Graph, workload: &Workload) -> Running {
         let degree_max = graph.node_indices().map(|node| graph.neighbors(node).count()).max();
         let mut options = Options::new(graph, self.seeds.noise);
         options.latency = self.latency;
@@ -158,10 +178,18 @@ impl Experiment {
         options.spreading = self.spreading;
         options.checks = Checks::Deliveries;
         // As the launcher does: a hub may have more neighbours than the default allows.
-        let neighbours_max = Limits::default().neighbours_max.max(degree_max.unwrap_or(0) * 2);
-        options.limits = Arc::new(Limits { neighbours_max, ..Limits::default() });
-        let mut simulation = Simulation::waiting(options);
+        let neighbours_max = workload.limits.neighbours_max.max(degree_max.unwrap_or(0) * 2);
+        options.limits = Arc::new(Limits { neighbours_max, ..workload.limits.clone() });
+        let mut simulation = match &workload.hosts {
+            Some(hosts) => Simulation::on_hosts(options, hosts.clone()),
+            None => Simulation::waiting(options),
+        };
+        simulation.payload_bytes = workload.payload_bytes;
+        simulation.set_timing(workload.timing.clone());
+        simulation.set_batch(workload.batch);
+        simulation.set_regions(workload.regions.clone());
+        workload.non_relaying.iter().for_each(|node| simulation.set_relaying(*node, false));
         simulation.set_faults(incidents::everywhere(self.effect));
-        Running::new(self, simulation)
+        Running::new(self, workload, simulation)
     }
 }

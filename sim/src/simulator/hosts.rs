@@ -146,6 +146,8 @@ pub(super) struct Paths {
     /// The datagrams in transit that have lost no packet, each with its sender.
     intact: BTreeMap<u64, (NodeId, Vec<u8>)>,
     datagrams: u64,
+    /// The longest that a packet has spent in an uplink and the hosts' delays, and in a downlink.
+    longest_delays: (u64, u64),
     rng: Xoshiro256PlusPlus,
 }
 
@@ -206,9 +208,15 @@ impl Paths {
             queues: BTreeMap::new(),
             intact: BTreeMap::new(),
             datagrams: 0,
+            longest_delays: (0, 0),
             // Inverted, so that this stream differs from the simulation's own.
             rng: Xoshiro256PlusPlus::seed_from_u64(!seed),
         }
+    }
+
+    /// The most that hosts have added to the latency of a path so far, in nanoseconds.
+    pub(super) fn longest_delay(&self) -> u64 {
+        self.longest_delays.0 + self.longest_delays.1
     }
 
     /// Sends a datagram, and schedules its packets at the receiver's downlink. `decided` is what
@@ -235,6 +243,8 @@ impl Paths {
         let survivors: Vec<_> = sizes.filter_map(survives).collect();
         let Some(decided) = decided else { return false };
         let delay = nanos(decided.delay + sender.delay + receiver.delay);
+        let queued = survivors.last().map_or(0, |(departure, _)| departure - now);
+        self.longest_delays.0 = self.longest_delays.0.max(queued + delay - nanos(decided.delay));
         let is_intact = survivors.len() == count;
         for _ in 0..decided.copies {
             self.datagrams += 1;
@@ -256,6 +266,7 @@ impl Paths {
     fn receive(&mut self, now: u64, to: NodeId, packet: &Packet) -> Option<(u64, NodeId, Vec<u8>)> {
         let downlink = &mut self.queues.entry(to).or_default().1;
         let arrival = downlink.add(now, packet.bytes as usize, self.hosts.host_of(to.0).downlink);
+        self.longest_delays.1 = self.longest_delays.1.max(arrival.map_or(0, |at| at - now));
         if arrival.is_some() && !packet.is_last {
             return None;
         }

@@ -131,6 +131,8 @@ pub(super) struct Checker {
     /// Nodes double or change what they send, so copies cannot be counted.
     pub(super) nodes_tamper: bool,
     is_flood: bool,
+    /// The longest that any node waits before it suspects a neighbour.
+    pub(super) suspect_after: Duration,
     /// The messages that living members have, over all members.
     pub(super) held: u64,
     /// When a member last took in a datagram of another, by sender and receiver.
@@ -151,6 +153,7 @@ impl Checker {
             sent: BTreeMap::new(),
             nodes_tamper: false,
             is_flood: strategy == StrategyChoice::default(),
+            suspect_after: Timing::default().suspect_after,
             held: 0,
             carried: HashMap::default(),
             resumed: HashMap::default(),
@@ -296,8 +299,9 @@ impl Checker {
         }
     }
 
-    /// Checks a datagram on its way out: its size, and at most R flood copies on each link and
-    /// direction, for each pair of incarnations.
+    /// Checks a datagram on its way out: its size, that a non-relaying node sends only its own
+    /// messages, and at most R flood copies on each link and direction, for each pair of
+    /// incarnations.
     pub(super) fn on_send(
         &mut self,
         at: u64,
@@ -328,6 +332,10 @@ impl Checker {
             let Some(sent) = self.sent.get_mut(&rumor.id) else {
                 return self.violated(at, from.id, format!("sent unknown message {}", rumor.id));
             };
+            if !from.is_relaying && rumor.id.origin.node != from.number {
+                let what = format!("does not relay, but sent {} to node {to}", rumor.id);
+                return self.violated(at, from.id, what);
+            }
             // Other strategies than the flood may send a neighbour the same again.
             if rumor.repaired || !self.is_flood {
                 return;
@@ -376,7 +384,7 @@ impl Checker {
         let Some(node) = member.node.as_ref().filter(|_| self.checks == Checks::All) else {
             return;
         };
-        let (me, most) = (member.id, Timing::default().suspect_after);
+        let (me, most) = (member.id, self.suspect_after);
         for peer in node.awaited() {
             let Some(other) = node_at(peer.addr) else { continue };
             let worked = self.carried.get(&(me, other)).min(self.carried.get(&(other, me)));

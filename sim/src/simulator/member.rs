@@ -55,6 +55,8 @@ pub(super) struct Member {
     pub(super) lives: u32,
     /// Nobody listens to it: its messages are not told.
     pub(super) is_silent: bool,
+    /// Whether its node passes on the messages of others.
+    pub(super) is_relaying: bool,
     /// The neighbours it starts with, and the seed of the sample that it is told of.
     pub(super) neighbours: Box<[u32]>,
     pub(super) sample_seed: u64,
@@ -88,6 +90,7 @@ impl Member {
             starts: 0,
             lives: 0,
             is_silent: false,
+            is_relaying: true,
             neighbours: neighbours.into(),
             sample_seed: rng.next_u64(),
             leaving: false,

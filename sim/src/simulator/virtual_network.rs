@@ -11,7 +11,7 @@ use gossip_protocol::{
 use rand::RngExt;
 use rand::rngs::Xoshiro256PlusPlus;
 
-use super::nanos;
+use super::{Regions, nanos};
 use crate::topology::file::link_traits::LinkTraits;
 
 /// The first node's port; as the launcher counts them.
@@ -76,6 +76,8 @@ pub(super) struct Network {
     /// the one in use.
     pub(super) hop_times: Arc<[Vec<Duration>]>,
     hop_list: usize,
+    /// Latencies that take precedence over both.
+    pub(super) regions: Option<Regions>,
     /// When the last datagram with such a time gets to each node, in nanoseconds.
     last_arrivals: BTreeMap<NodeId, u64>,
     /// The links that have traits, each from its lower to its higher number.
@@ -113,6 +115,7 @@ impl Network {
             latency,
             hop_times: Arc::default(),
             hop_list: 0,
+            regions: None,
             last_arrivals: BTreeMap::new(),
             links: links.iter().copied().collect(),
             queues: BTreeMap::new(),
@@ -191,7 +194,8 @@ impl Network {
         let effects = self.rules.iter().filter(concerns).map(|rule| rule.effect).chain(of_link);
         let decided = decide(effects, bytes, &mut self.rng)?;
         let of_link = traits.and_then(|traits| traits.latency);
-        let latency = of_link.unwrap_or_else(|| self.hop_time(now, to));
+        let of_regions = || self.regions.as_ref()?.latency(from.0, to.0);
+        let latency = of_link.or_else(of_regions).unwrap_or_else(|| self.hop_time(now, to));
         let mut delay = decided.delay + latency;
         if let Some(bandwidth) = decided.bandwidth {
             let queue = self.queues.entry((from, to)).or_default();

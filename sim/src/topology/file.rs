@@ -43,7 +43,7 @@ pub use error::{Ambiguity, ImportError, Unread};
 pub use format::{Dialect, FileFormat, Format, Table};
 pub use label::Labels;
 pub use limits::{BYTES_MAX, Limit, STREAM_BYTES_MAX};
-use link_traits::LinkTraits;
+use link_traits::{HostBandwidth, LinkTraits};
 pub use notice::{Count, Told, Warning};
 pub use options::{Column, Columns, Encoding, ImportOptions, Leave, OptionError, Separator};
 
@@ -55,6 +55,8 @@ pub struct Imported {
     pub graph: Graph,
     /// Node labels and link properties.
     pub particulars: Particulars,
+    /// The bandwidths of the hosts that have any, by node number. Only GML has them.
+    pub hosts: Vec<(u32, HostBandwidth)>,
     /// How the file was read.
     pub dialect: Dialect,
     /// What was merged, converted or dropped to make the graph a network.
@@ -120,7 +122,7 @@ pub fn import(bytes: &[u8], name: &str, options: &ImportOptions) -> Result<Impor
     let built = builder.finish(options)?;
     let particulars = Particulars { file: name.into(), labels: built.labels, links: built.links };
     let (graph, changes, warnings) = (built.graph, built.changes, built.warnings);
-    Ok(Imported { graph, particulars, dialect, changes, warnings })
+    Ok(Imported { graph, particulars, hosts: built.hosts, dialect, changes, warnings })
 }
 
 /// Reads a topology from text. Prefer [`import`], which has more options, more precise errors, and
@@ -130,7 +132,7 @@ pub fn import(bytes: &[u8], name: &str, options: &ImportOptions) -> Result<Impor
 ///
 /// Fails when [`import`] does. Errors that [`Unread`] has no variant for become [`Unread::Syntax`].
 pub fn read(text: &str, file: &str, leave: Leave) -> Result<Network, Unread> {
-    let Imported { graph, particulars, dialect, changes: mut told, warnings } =
+    let Imported { graph, particulars, dialect, changes: mut told, warnings, .. } =
         import(text.as_bytes(), file, &leave.into())?;
     told.extend(warnings.iter().find_map(|warning| match warning {
         Warning::Direction(links) => Some(Told::Directed(*links)),

@@ -115,7 +115,10 @@ fn notes(topology: &BuiltTopology) -> impl Iterator<Item = String> {
             format!("warning: {file}: {change}")
         }
         Note::Changed { file, change } => format!("{file}: {change}"),
-        Note::Warning { file, warning: groups @ Warning::Groups(_) } => format!("{file}: {groups}"),
+        Note::Warning {
+            file,
+            warning: note @ (Warning::Groups(_) | Warning::HostBandwidths(_)),
+        } => format!("{file}: {note}"),
         Note::Warning { file, warning } => {
             let advice = match warning {
                 Warning::Direction(_) => "; --undirected confirms this",

@@ -14,7 +14,7 @@ use crate::cli::study::setup::Setup;
 use crate::cli::{Error, Global, args, interrupt, output};
 use crate::experiment::folder::runs_csv;
 use crate::experiment::{
-    Backend, Case, Comparison, PlannedRun, Run, Runner, SEEDS_MAX, check_seeds, value,
+    Backend, Case, Comparison, PlannedRun, Run, Runner, SEEDS_MAX, Scenario, check_seeds, value,
 };
 use crate::picture::results_page::{Block, Page};
 
@@ -30,7 +30,8 @@ Examples:
   gossip compare-strategies random 4 --loss 20% --messages 5 --csv compared.csv
 
 In each run, all strategies get the same graph, origins and seed for losses and delays. Strategies
-that learn routes, such as tree, get one unmeasured message first; see --warm-up.
+that learn routes, such as tree, get one unmeasured message first; see --warm-up. With a --size
+above 1,200 bytes all do, because it opens their congestion windows.
 
 Each mean has its 95% confidence interval below it: Wilson's for 'all got it', which counts the
 messages that reached every node, and otherwise Student's t.
@@ -151,9 +152,11 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
 /// One case per strategy and backend.
 fn cases(args: &Args, first: u64) -> Result<Vec<Case>, Error> {
     let mut cases = Vec::new();
+    let mut common = args.scenario.scenario(StrategyChoice::default());
+    common.workload.read_regions()?;
     for (name, strategy) in &args.strategies.0 {
         let name = strategy_options::as_run(name);
-        let mut scenario = args.scenario.scenario(*strategy);
+        let mut scenario = Scenario { strategy: *strategy, ..common.clone() };
         if args.world != Worlds::Simulated && !scenario.topology.is_file() {
             scenario.num_nodes.get_or_insert(PROCESSES_DEFAULT);
         }
@@ -226,7 +229,7 @@ fn verdict(cases: &[Case], runs: &[Run], planned: usize) -> Result<(), Error> {
     }
     for Run { planned, shortfall, .. } in runs {
         let case = &cases[planned.case];
-        if let Some(shortfall) = shortfall.filter(|_| case.scenario.spreading.repair) {
+        if let Some(shortfall) = shortfall.filter(|_| case.scenario.promises_delivery()) {
             let context = format!("with {} and seed {}, ", case.values[0], planned.seed);
             return Err(undelivered(&context, shortfall));
         }

@@ -21,7 +21,7 @@ Examples:
 
 `gossip help experiments` describes the file format.
 
-The results folder holds copies of the experiment and its topology files, runs.csv (one row per
+The results folder holds copies of the experiment and its input files, runs.csv (one row per
 run), messages.csv, results.json, report.md, and report.html, a self-contained page of charts and
 tables. In the simulator, the same files give the same runs.csv on any machine. After Ctrl-C or a
 crash, run the same command to resume.
@@ -38,6 +38,8 @@ values, and several lists make one case per combination:
   num-nodes = 1000
   loss = [\"0%\", \"20%\", \"40%\"]
   repair = \"off\"
+  size = [\"1kB\", \"50kB\"]
+  limit.in-flight-max = 64    # likewise timing.NAME
   seeds = 10                  # runs per case, starting at seed 1
   world = \"simulated\"         # or \"processes\", or \"both\"
 
@@ -51,7 +53,8 @@ values, and several lists make one case per combination:
   where = { loss = \"0%\" }
 
 With topology = \"file:my graph.csv\", the file is looked for in the working directory, and then
-beside the experiment file.";
+beside the experiment file. So is regions = \"latencies.csv\"; a string of several lines is the
+latency matrix itself.";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {

@@ -18,7 +18,7 @@ use crate::cli::{Error, Global, args, interrupt, output};
 use crate::compat;
 use crate::experiment::{
     self, Backend, Case, Observer, PlannedRun, Runner, SEEDS_MAX, check_seeds, simulator, trace,
-    value,
+    value, workload,
 };
 
 mod capture_file;
@@ -34,9 +34,11 @@ Examples:
   gossip simulate -n 10000
   gossip simulate circular -n 1000 --from 1 --delay 5ms --jitter 2ms
   gossip simulate powerlaw -n 5000 --messages 10 --loss 20% --seed 7
+  gossip simulate random 8 -n 200 --size 50kB --uplink 50Mbit --delay 40ms
   gossip simulate --messages 40 --interval 100ms --kill 10% --at 2s
   gossip simulate --messages 40 --interval 100ms --partition 50% --at 1s --heal --at 2s
   gossip simulate random 8 --strategy push --repair off --seeds 100
+  gossip simulate --messages 40 --interval 100ms --churn 1%/s --regions latencies.csv
   gossip simulate circular -n 16 --loss 10% --capture lossy.pcapng --html spread.html
   gossip simulate -n 1000000 --until covered
   gossip trace-message last --json | gossip simulate --replay - --html both.html
@@ -53,6 +55,11 @@ A fault applies from the start, or from the time of the --at directly after it. 
 such as 3,8-12, or a random percentage such as 10%. A run lasts at least until the last fault. A
 node that crashed without a message does not count as unreached.
 
+--uplink, --downlink and --placement take classes of nodes. Each is a value, with a list of nodes or
+a percentage of the unlisted nodes after a colon. Classes without either share the rest equally. The
+same percentages select the same nodes in both directions. A bandwidth puts each node on its own
+host, with datagrams of up to 1,200 bytes and queues of 100 ms.
+
 Coverage is the fraction of nodes that have a message. The last delivery hop is the depth of the
 tree of first copies. Relative message redundancy is m / (n - 1) - 1 for m copies with a payload
 and n nodes reached; it is 0 for a perfect tree.
@@ -61,7 +68,8 @@ and n nodes reached; it is 0 for a perfect tree.
 messages, and the noise: partners, timers, losses and delays. Use --graph-seed or --noise-seed to
 fix one of them while the rest varies.
 
-Exits with code 1 if a node lacks a message although repair is on, or if the run is interrupted.";
+Exits with code 1 if a node lacks a message although repair is on and all nodes relay, or if
+the run is interrupted.";
 
 /// The most nodes that `--dot` and `--html` draw.
 const DRAWN_MAX: u32 = 10_000;
@@ -125,6 +133,7 @@ pub(crate) struct Args {
     /// Replay the output of `trace-message --json` over the same links; - reads stdin. With --html,
     /// chart the real and the simulated coverage
     #[arg(long, value_name = "FILE", conflicts_with_all = REPLAYED)]
+    #[arg(conflicts_with_all = workload::KEYS)]
     replay: Option<PathBuf>,
     #[command(flatten)]
     pictures: Pictures,
@@ -176,7 +185,7 @@ fn run_once(
     let Setup { topology, experiment, .. } = &setup;
     let mut capture = args.capture.as_deref().map(CaptureFile::create).transpose()?;
     let mut progress = observer.on_start(Backend::Simulator);
-    let mut running = experiment.begin(&topology.graph);
+    let mut running = experiment.begin_with(&topology.graph, &case.workload(experiment));
     if capture.is_some() {
         running.capture();
     }
@@ -208,7 +217,7 @@ fn run_once(
         let elapsed = time::span(outcome.elapsed);
         return Err(interrupted(&format!("after {elapsed} of simulated time")));
     }
-    match simulator::shortfall(&outcome).filter(|_| experiment.spreading.repair) {
+    match simulator::shortfall(&outcome).filter(|_| case.scenario.promises_delivery()) {
         Some(shortfall) => Err(undelivered("", shortfall)),
         None => Ok(()),
     }
@@ -230,7 +239,7 @@ fn run_seeds(
         return Err(interrupted(&format!("after {} of {count} runs", runs.len())));
     }
     let failed = runs.iter().find_map(|run| Some((run.planned.seed, run.shortfall?)));
-    match failed.filter(|_| setup.experiment.spreading.repair) {
+    match failed.filter(|_| cases[0].scenario.promises_delivery()) {
         Some((seed, shortfall)) => Err(undelivered(&format!("with seed {seed}, "), shortfall)),
         None => Ok(()),
     }

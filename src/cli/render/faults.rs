@@ -47,7 +47,7 @@ pub(crate) fn effect_text(effect: &Effect) -> String {
 }
 
 /// `20%`, `0.5%`.
-fn percent(fraction: f64) -> String {
+pub(crate) fn percent(fraction: f64) -> String {
     let rounded = format!("{:.4}", fraction * 100.0);
     format!("{}%", rounded.trim_end_matches('0').trim_end_matches('.'))
 }

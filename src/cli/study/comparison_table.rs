@@ -165,6 +165,11 @@ impl Comparison<'_> {
             api::Case {
                 values: self.axes.iter().cloned().zip(case.values.iter().cloned()).collect(),
                 spreading: strategy_options::json(&spreading),
+                workload: super::workload::json(
+                    &scenario.workload,
+                    topology,
+                    scenario.interval * scenario.messages,
+                ),
                 run_count: self.measured(index).len(),
                 figures: metrics().map(figure).collect(),
             }

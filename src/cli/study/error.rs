@@ -17,6 +17,14 @@ impl From<experiment::Error> for Error {
         match error {
             E::Topology(error) => topology_error("simulate", error),
             E::Scenario(error) => error.into(),
+            E::Workload(error) => error.into(),
+            E::Unsupported(error) => error.into(),
+            E::Regions { path, error } => Self::usage(
+                format!("cannot read regions from {}", path.display()),
+                error.to_string(),
+                "write one-way latencies as a table with the lines `,eu,us`, `eu,10ms,45ms` and \
+                 `us,45ms,20ms`",
+            ),
             E::File { path, line, error } => {
                 let line = line.map_or(String::new(), |line| format!(", line {line}"));
                 let (why, next) = file_error(*error);
@@ -24,13 +32,13 @@ impl From<experiment::Error> for Error {
             }
             E::Folder { path, error } => folder_error(&path, &error),
             E::Table { path, line, error } => table_error(&path, line, &error),
-            E::InputNotFound { path, beside } => Self::failed(
-                format!("cannot read a topology from {}", path.display()),
+            E::InputNotFound { kind, path, beside } => Self::failed(
+                format!("cannot {} {}", kind.action(), path.display()),
                 format!("no such file in the working directory, nor at {}", beside.display()),
                 "put the file beside the experiment file, or correct its path",
             ),
-            E::InputsTooLarge { path, bytes_max } => Self::usage(
-                format!("cannot read a topology from {}", path.display()),
+            E::InputsTooLarge { kind, path, bytes_max } => Self::usage(
+                format!("cannot {} {}", kind.action(), path.display()),
                 format!("the experiment's files exceed the limit of {} MiB", bytes_max >> 20),
                 "split the experiment",
             ),
@@ -62,7 +70,7 @@ impl From<experiment::Error> for Error {
                     "it needs about {} MB of memory, more than is available",
                     needed_bytes >> 20
                 ),
-                "lower --num-nodes or --messages",
+                "lower --num-nodes, --messages or --size",
             ),
             E::ShardEnvironment { index, count } => Self::usage(
                 "cannot determine which shard to run",
@@ -197,8 +205,10 @@ fn file_error(error: FileError) -> (String, &'static str) {
             "hop-times = \"measured\" requires world = \"both\"".into()
         }
         FileError::MeasuredHopsWithWaits => {
-            next = "remove hop-times, or use neither round-based strategies nor pauses";
-            "hop-times = \"measured\" would count rounds and pauses as link delay".into()
+            next = "remove hop-times, or whichever of these the experiment has";
+            "hop-times = \"measured\" would count rounds and pauses as link delay, and likewise \
+             batch, churn, regions and the transfer of large messages"
+                .into()
         }
         FileError::Expectation { metric, error } => expectation_error(&metric, error),
     };

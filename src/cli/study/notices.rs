@@ -36,6 +36,11 @@ fn text(notice: &Notice) -> String {
              graft-retry=50ms; new runs follow the RTT, so on slow links use a new folder",
             folder.display()
         ),
+        Notice::IgnoredHostBandwidths { folder } => format!(
+            "{} is from an earlier release, which ignored the host bandwidths of topology files; \
+             new runs apply them, so use a new folder to compare them",
+            folder.display()
+        ),
         Notice::MissingColumns { path, columns } => format!(
             "{} has no column for {}; the values are unknown for its runs",
             path.display(),

@@ -6,6 +6,7 @@ use gossip_protocol::{RELAYS_MAX, StrategyChoice};
 use gossip_sim::simulator::experiment::Until;
 
 use super::fault_options::FaultOptions;
+use super::workload_options::WorkloadOptions;
 use crate::cli::args::strategy_options::Switches;
 use crate::cli::args::topology_choice::TopologyWords;
 use crate::experiment::scenario::{MESSAGES, NODES, WARM_UP};
@@ -39,6 +40,8 @@ pub(crate) struct ScenarioOptions {
     relays: u8,
     #[command(flatten)]
     switches: Switches,
+    #[command(flatten)]
+    workload: WorkloadOptions,
     #[command(flatten)]
     faults: FaultOptions,
     /// Stop when every node has every message (covered), or also wait until no copy is in flight
@@ -83,6 +86,7 @@ impl ScenarioOptions {
             time_limit: self.time_limit,
             graph_seed: self.graph_seed,
             noise_seed: self.noise_seed,
+            workload: self.workload.spec.clone(),
             timeline: self.faults.timeline.clone(),
         }
     }
@@ -96,7 +100,7 @@ mod tests {
 
     use super::*;
     use crate::cli::args::strategy_options::Strategy;
-    use crate::experiment::{scenario, timeline};
+    use crate::experiment::scenario;
 
     #[derive(Parser)]
     #[command(no_binary_name = true)]
@@ -116,7 +120,7 @@ mod tests {
     fn every_flag_is_a_key_with_the_same_default() {
         let command = Flags::command();
         let flags = command.get_arguments().map(|arg| arg.get_long().unwrap_or("topology"));
-        let keys = scenario::KEYS.into_iter().chain(timeline::KEYS.map(|(key, _)| key));
+        let keys = scenario::keys().chain(["at"]);
         assert_eq!(flags.collect::<BTreeSet<_>>(), keys.collect());
         assert_eq!(from_flags(""), toml::from_str::<Scenario>("").unwrap());
     }
@@ -126,7 +130,10 @@ mod tests {
         let flags = "random 4 --undirected --largest-piece -n 50 -m 2 --warm-up 3 --from 4 -r 2 \
                      --interval 1.5s --strategy push --repair off --overlay fixed --until covered \
                      --partners everybody --round-phase aligned --time-limit 2min --graph-seed 7 \
-                     --noise-seed 8 --loss 0.1 --kill 10% --heal --at 2s";
+                     --noise-seed 8 --size 50kB --uplink 1Mbit:1-4,2Mbit --downlink 3Mbit \
+                     --regions a.csv --placement a,b --churn 1%/s --downtime 2s --batch 5ms \
+                     --non-relaying 10% --limit paths-max=2 --timing probes=3 \
+                     --loss 0.1 --kill 10% --heal --at 2s";
         let toml = r#"
             topology = "random 4"
             undirected = true
@@ -146,6 +153,17 @@ mod tests {
             time-limit = "2min"
             graph-seed = 7
             noise-seed = 8
+            size = "50kB"
+            uplink = "1Mbit:1-4,2Mbit"
+            downlink = "3Mbit"
+            regions = "a.csv"
+            placement = "a,b"
+            churn = "1%/s"
+            downtime = "2s"
+            batch = "5ms"
+            non-relaying = 0.1
+            limit = "paths-max=2"
+            timing = "probes=3"
             loss = 0.1
             kill = "10%"
             heal = true

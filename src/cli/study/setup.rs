@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 
 use gossip_protocol::StrategyChoice;
-use gossip_sim::simulator::experiment::{Experiment, Until};
+use gossip_sim::simulator::experiment::{Churn, Experiment, Until};
 
+use super::workload;
 use crate::api;
 use crate::cli::Error;
 use crate::cli::args::strategy_options;
@@ -12,6 +13,7 @@ use crate::cli::render::count;
 use crate::cli::render::faults::effect_text;
 use crate::cli::render::time::{self, micros};
 use crate::experiment::topology::BuiltTopology;
+use crate::experiment::workload::WorkloadSpec;
 use crate::experiment::{Backend, Case};
 
 /// The network and conditions of a case's first run.
@@ -21,6 +23,7 @@ pub(crate) struct Setup<'a> {
     /// The seeds as text: `seed 7, graph seed 8`.
     pub(crate) seeds: String,
     pub(crate) experiment: Experiment,
+    pub(crate) workload: &'a WorkloadSpec,
     pub(crate) backend: Backend,
     /// Whether to say that repair is on, which the reader of a table may not expect.
     pub(crate) states_repair: bool,
@@ -47,7 +50,8 @@ impl<'a> Setup<'a> {
             seeds.extend(fixed.map(|seed| format!(", {name} seed {seed}")));
         }
         let experiment = case.experiment(seed)?;
-        Ok(Self { topology, seeds, experiment, backend: *backend, states_repair: false })
+        let workload = &scenario.workload;
+        Ok(Self { topology, seeds, experiment, workload, backend: *backend, states_repair: false })
     }
 
     /// The whole setup on one line.
@@ -88,9 +92,11 @@ impl<'a> Setup<'a> {
     /// How long a hop takes.
     fn hop(&self) -> String {
         let experiment = &self.experiment;
-        let latency = time::span(experiment.latency);
+        let regions = workload::regions(self.workload);
+        let is_undelayed = regions.is_none() && experiment.latency.is_zero();
+        let latency = regions.unwrap_or_else(|| time::span(experiment.latency));
         match self.backend {
-            Backend::Processes if experiment.latency.is_zero() => "processes".into(),
+            Backend::Processes if is_undelayed => "processes".into(),
             Backend::Processes => format!("processes, {latency} added per hop"),
             Backend::Simulator if experiment.hop_times.is_empty() => format!("{latency} per hop"),
             Backend::Simulator => "measured hop times".into(),
@@ -102,18 +108,25 @@ impl<'a> Setup<'a> {
         let Self { topology, experiment, .. } = self;
         let effect = effect_text(&experiment.effect);
         let warm_up = match experiment.warm_up {
-            0 if experiment.skips_greetings() => " without initial handshakes".into(),
+            0 if self.skips_greetings() => " without initial handshakes".into(),
             0 => String::new(),
             _ => " after a warm-up".into(),
         };
         format!(
-            "{}: {}{}{warm_up} on {} ({})",
+            "{}: {}{}{}{warm_up} on {} ({}{})",
             topology.text(),
             count(experiment.messages, "message"),
+            self.workload.size.map_or(String::new(), |it| format!(" of {}", workload::size(it))),
             experiment.from.map_or(String::new(), |node| format!(" from node {node}")),
             count(topology.nodes(), "node"),
             if effect.is_empty() { hop.to_owned() } else { format!("{hop}, {effect}") },
+            workload::conditions(self.workload, topology, Churn::period(experiment)),
         )
+    }
+
+    /// Whether links start established, without handshakes.
+    pub(crate) fn skips_greetings(&self) -> bool {
+        self.experiment.skips_greetings() && self.workload.is_default(self.topology)
     }
 
     /// The setup as JSON.
@@ -132,8 +145,9 @@ impl<'a> Setup<'a> {
             jitter_us: micros(experiment.effect.jitter),
             loss: experiment.effect.loss,
             until: if experiment.until == Until::Covered { "covered" } else { "quiet" },
-            greetings_left_out: experiment.skips_greetings(),
+            greetings_left_out: self.skips_greetings(),
             time_limit_us: micros(experiment.within),
+            workload: workload::json(self.workload, topology, Churn::period(experiment)),
         }
     }
 }

@@ -52,6 +52,9 @@ impl Stored {
         if cases().any(|case| format!("{:#}", case.scenario.strategy).contains("=auto")) {
             self.notices.push(Notice::FixedGraftTimeouts { folder: folder.into() });
         }
+        if cases().any(|case| !case.topology.hosts.is_empty()) {
+            self.notices.push(Notice::IgnoredHostBandwidths { folder: folder.into() });
+        }
         Ok(())
     }
 

@@ -2,8 +2,8 @@
 //! `file:my graph.gml --undirected` or `random 3 -n 50`. This lets those options differ between the
 //! topologies of one list.
 
+use crate::experiment::scenario;
 use crate::experiment::topology::FILE_PREFIX;
-use crate::experiment::{scenario, timeline};
 
 /// The flags that take no value.
 const SWITCHES: [&str; 3] = ["undirected", "largest-piece", "heal"];
@@ -42,7 +42,7 @@ fn flag(text: &str) -> Option<(&str, &str)> {
     };
     let end = long.find(|c: char| c == '=' || c.is_whitespace()).unwrap_or(long.len());
     let (key, after) = long.split_at(end);
-    let mut known = scenario::KEYS.into_iter().chain(timeline::fault_keys()).chain(["at"]);
+    let mut known = scenario::keys().chain(["at"]);
     known.any(|known| known == key).then_some((key, after))
 }
 

@@ -159,7 +159,7 @@ fn doubtful_declarations_cause_a_warning() {
         assert_eq!(read(file).warnings, [warning], "{file}");
     }
     for file in [
-        "graph [ node [ id 4 host_bandwidth_up \"1 Mbit\" ] ]",
+        "graph [ node [ id 4 bandwidth \"1 Mbit\" ] ]",
         "graph { latency=\"1 ms\"; x -- y }",
         &graphml(
             "<key id='k' attr.name='delay'/>",

@@ -2,9 +2,7 @@
 
 use std::time::Duration;
 
-use gossip_protocol::Timing;
-
-use super::{Experiment, Incident};
+use super::{Experiment, Incident, Workload};
 
 /// When to measure idle traffic, after the messages of a run have finished spreading.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,11 +19,20 @@ impl IdleWindow {
     /// The window for a run of this experiment.
     #[must_use]
     pub fn of(experiment: &Experiment) -> Self {
-        let timing = Timing::default();
+        Self::with_workload(experiment, &Workload::default())
+    }
+
+    /// Like [`IdleWindow::of`], under a workload.
+    #[must_use]
+    pub fn with_workload(experiment: &Experiment, workload: &Workload) -> Self {
+        let timing = &workload.timing;
         let (min, max) = (timing.summary_interval_min, timing.summary_interval_max);
         let intervals = std::iter::successors(Some(min), |interval| Some(*interval * 2));
         let back_off: Duration = intervals.take_while(|interval| *interval < max).sum();
         let (mut strategy, mut detection) = (experiment.spreading.strategy, Duration::ZERO);
+        if workload.churn.is_some() {
+            detection = 2 * timing.suspect_after;
+        }
         for (_, incident) in &experiment.incidents {
             match incident {
                 Incident::SetStrategy(later) => strategy = *later,

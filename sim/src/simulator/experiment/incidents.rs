@@ -9,7 +9,8 @@ use gossip_protocol::{Effect, FaultRule, NodeRanges, StrategyChoice};
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{Rng, RngExt, SeedableRng, seq};
 
-use super::Experiment;
+use super::churn::{ChurnSchedule, Step};
+use super::{Experiment, Workload};
 use crate::simulator::{Action, Life};
 use crate::topology::Bounds;
 
@@ -93,12 +94,20 @@ pub struct Plan {
     sender: Option<u32>,
     /// Chooses nodes; derived from the noise seed.
     rng: Xoshiro256PlusPlus,
+    churn: Option<ChurnSchedule>,
 }
 
 impl Plan {
     /// Plans an experiment on a network of `nodes` nodes.
     #[must_use]
     pub fn of(experiment: &Experiment, nodes: u32) -> Self {
+        Self::with_workload(experiment, &Workload::default(), nodes)
+    }
+
+    /// Like [`Plan::of`], with the workload's churn. Messages keep their short texts, which
+    /// [`Workload::payload`] expands when they are sent.
+    #[must_use]
+    pub fn with_workload(experiment: &Experiment, workload: &Workload, nodes: u32) -> Self {
         // The simulation begins with that very seed, and must not draw the same numbers.
         let rng = Xoshiro256PlusPlus::seed_from_u64(!experiment.seeds.noise);
         let lives = vec![Life::Up; nodes as usize];
@@ -111,6 +120,7 @@ impl Plan {
             lives,
             sender: experiment.from,
             rng,
+            churn: workload.churn.map(|churn| ChurnSchedule::new(churn, experiment, nodes)),
         };
         let mut incidents = experiment.incidents.clone();
         incidents.sort_by_key(|(after, _)| *after);
@@ -124,6 +134,7 @@ impl Plan {
             while let Some((at, incident)) = incidents.next_if(|(at, _)| *at <= after) {
                 plan.happen(at, incident);
             }
+            plan.churn_until(after);
             if let Some(node) = plan.origin(experiment.from, &mut origins) {
                 let text = format!("message {}", number + 1);
                 plan.actions.push((after, Action::Send { node, text, relays: experiment.relays }));
@@ -131,7 +142,31 @@ impl Plan {
             }
         }
         incidents.for_each(|(after, incident)| plan.happen(after, incident));
+        plan.churn_until(Duration::MAX);
         plan
+    }
+
+    /// Plans the crashes and restarts that churn causes up to this time.
+    fn churn_until(&mut self, until: Duration) {
+        let Some(churn) = &mut self.churn else { return };
+        while let Some((at, step)) = churn.next(until, self.lives.len() as u32) {
+            let only = |node| Chosen::Nodes(vec![(node, node)]);
+            let (node, life, action, incident) = match step {
+                Step::Crash(node) => {
+                    if self.lives[node as usize - 1] != Life::Up || self.sender == Some(node) {
+                        continue;
+                    }
+                    churn.on_crash(at, node);
+                    (node, Life::Crashed, Action::Crash(node), Incident::Kill(only(node)))
+                }
+                Step::Restart(node) => {
+                    (node, Life::Up, Action::Start(node), Incident::Start(only(node)))
+                }
+            };
+            self.lives[node as usize - 1] = life;
+            self.actions.push((at, action));
+            self.incidents.push((at, incident));
+        }
     }
 
     /// Where the next message starts: at the node named, or at any that is up.
@@ -146,6 +181,16 @@ impl Plan {
 
     fn happen(&mut self, after: Duration, incident: Incident) {
         use Life::{Crashed, Left, Paused, Up};
+        self.churn_until(after);
+        // A node that is killed or removed by name stays down, even if churn has just crashed it.
+        if let (
+            Some(churn),
+            Incident::Kill(Chosen::Nodes(named)) | Incident::Remove(Chosen::Nodes(named)),
+        ) = (&mut self.churn, &incident)
+        {
+            let last = self.lives.len() as u32;
+            named.iter().flat_map(|(a, b)| *a..=last.min(*b)).for_each(|node| churn.release(node));
+        }
         let incident = match incident {
             Incident::Kill(chosen) => {
                 Incident::Kill(self.turn(after, &chosen, (&[Up, Paused], Crashed), Action::Crash))
@@ -215,6 +260,7 @@ impl Plan {
         let nodes = self.choose(chosen, from);
         for node in &nodes {
             self.lives[*node as usize - 1] = to;
+            self.churn.iter_mut().for_each(|churn| churn.release(*node));
             self.actions.push((after, action(*node)));
         }
         Chosen::Nodes(ranges(&nodes))

@@ -4,8 +4,8 @@ use gossip_protocol::Volume;
 
 use super::incidents::Plan;
 use super::outcome::Before;
-use super::{Experiment, Outcome, Until};
-use crate::analysis::accounting::{Accounting, anti_entropy_wait};
+use super::{Experiment, Outcome, Until, Workload};
+use crate::analysis::accounting::Accounting;
 use crate::simulator::member::{Life, Member};
 use crate::simulator::{Action, Simulation, Violation, nanos};
 
@@ -41,7 +41,7 @@ pub struct Running {
     before: Option<Before>,
     until: Until,
     repair: bool,
-    learns: bool,
+    sends_warm_up: bool,
     skips_greetings: bool,
     relays: u8,
     within: u64,
@@ -52,16 +52,20 @@ pub struct Running {
 }
 
 impl Running {
-    pub(super) fn new(experiment: &Experiment, simulation: Simulation) -> Self {
+    pub(super) fn new(
+        experiment: &Experiment,
+        workload: &Workload,
+        simulation: Simulation,
+    ) -> Self {
         let mut running = Self {
-            plan: Plan::of(experiment, simulation.nodes()),
+            plan: Plan::with_workload(experiment, workload, simulation.nodes()),
             simulation,
             messages: experiment.messages,
             before: None,
             until: experiment.until,
             repair: experiment.spreading.repair,
-            learns: experiment.spreading.strategy.learns(),
-            skips_greetings: experiment.skips_greetings(),
+            sends_warm_up: workload.sends_warm_up(experiment),
+            skips_greetings: workload.skips_greetings(experiment),
             relays: experiment.relays,
             within: nanos(experiment.within),
             look_at: 0,
@@ -98,9 +102,9 @@ impl Running {
     }
 
     /// Sends the next warm-up message once the previous one has settled, and starts measuring after
-    /// the last. Non-adaptive strategies only wait for the handshakes.
+    /// the last. If there is nothing to warm up, it only waits for the handshakes.
     fn warm_up(&mut self) {
-        if !self.learns {
+        if !self.sends_warm_up {
             if self.simulation.at >= SETTLED_AFTER {
                 self.begin();
             }
@@ -229,8 +233,11 @@ impl Simulation {
             let Some(node) = &member.node else { return false };
             node.owes_copies() || (member.life == Life::Up && node.in_flight() > 0)
         };
-        self.at > self.last_activity_at + 2 * nanos(self.network.slowest)
-            && self.last_difference_at.is_none_or(|at| self.at > at + nanos(anti_entropy_wait()))
+        let on_hosts = self.paths.as_ref().map_or(0, |paths| paths.longest_delay());
+        let slowest = nanos(self.network.slowest + self.batch) + on_hosts;
+        let anti_entropy_wait = nanos(self.config.timing.summary_interval_max);
+        self.at > self.last_activity_at + 2 * slowest
+            && self.last_difference_at.is_none_or(|at| self.at > at + anti_entropy_wait)
             && !self.alive().any(is_busy)
     }
 }

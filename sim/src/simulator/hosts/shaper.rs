@@ -3,6 +3,10 @@
 use super::LinkTraffic;
 
 const NANOBITS_PER_BYTE: u128 = 8_000_000_000;
+/// The queue of an access link holds the traffic of this many nanoseconds.
+const ACCESS_QUEUE_NANOS: u64 = 100_000_000;
+/// Ten full packets: the initial congestion window of RFC 9002.
+const ACCESS_QUEUE_BYTES_MIN: u64 = 15_000;
 
 /// A rate limit with a finite queue. Sizes include IP and UDP headers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,6 +26,14 @@ impl Shaper {
     #[must_use]
     pub const fn new(bits_per_second: u64, queue_bytes: u64) -> Self {
         Self { bits_per_second, queue_bytes, burst_bytes: 0 }
+    }
+
+    /// Returns a shaper whose queue holds 100 ms of traffic, and at least 15,000 bytes. That is the
+    /// bandwidth-delay product of a typical Internet path, the usual size of a router's buffer.
+    #[must_use]
+    pub fn access_link(bits_per_second: u64) -> Self {
+        let queue_bytes = Self::new(bits_per_second, 0).bytes_in(ACCESS_QUEUE_NANOS);
+        Self::new(bits_per_second, queue_bytes.max(ACCESS_QUEUE_BYTES_MIN))
     }
 
     /// Returns the shaper with this burst.

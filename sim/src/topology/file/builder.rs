@@ -10,7 +10,7 @@ use super::error::{ImportError, Unread};
 use super::ids::Ids;
 use super::label::{Labels, excerpt, label};
 use super::limits::{LINKS_WITH_PROPERTIES_MAX, Limit};
-use super::link_traits::{self, LinkTraits, Properties};
+use super::link_traits::{self, HostBandwidth, LinkTraits, Properties};
 use super::notice::{Count, Told, Warning};
 use super::options::ImportOptions;
 use super::spelling;
@@ -26,6 +26,8 @@ const NO_PROPERTIES: u32 = u32::MAX;
 pub(super) struct Builder {
     ids: Ids,
     labels: BTreeMap<u32, String>,
+    hosts: BTreeMap<u32, HostBandwidth>,
+    invalid_host_bandwidths: usize,
     /// Nodes that contain other nodes.
     groups: BTreeSet<u32>,
     /// The number of nodes that were declared rather than just named by a link.
@@ -53,6 +55,7 @@ pub(super) struct Built {
     pub(super) graph: Graph,
     pub(super) labels: Labels,
     pub(super) links: Vec<((u32, u32), LinkTraits)>,
+    pub(super) hosts: Vec<(u32, HostBandwidth)>,
     pub(super) changes: Vec<Told>,
     pub(super) warnings: Vec<Warning>,
 }
@@ -78,6 +81,18 @@ impl Builder {
         let label = label(text);
         if !label.is_empty() {
             self.labels.insert(node, label);
+        }
+    }
+
+    /// Sets the bandwidths of a node's host, and counts those that are invalid.
+    pub(super) fn host(&mut self, node: u32, up: Option<&str>, down: Option<&str>) {
+        let [up, down] = [up, down].map(|text| {
+            let bandwidth = link_traits::parse_bandwidth(text?);
+            self.invalid_host_bandwidths += usize::from(bandwidth.is_none());
+            bandwidth
+        });
+        if up.or(down).is_some() {
+            self.hosts.entry(node).or_insert(HostBandwidth { up, down });
         }
     }
 
@@ -172,8 +187,9 @@ impl Builder {
         });
         let links = self.link_properties();
         let labels = self.labels(&order);
+        let hosts = self.hosts(&order);
         let graph = graph(order.len() as u32, self.links.into_iter().map(|it| it.ends).collect());
-        Ok(Built { graph, labels, links, changes: self.changes, warnings: self.warnings })
+        Ok(Built { graph, labels, links, hosts, changes: self.changes, warnings: self.warnings })
     }
 
     fn check_direction(&mut self, is_allowed: bool) -> Result<(), Unread> {
@@ -279,6 +295,16 @@ impl Builder {
         links.sort_unstable_by_key(|link| link.0);
         self.changes.extend((!links.is_empty()).then_some(Told::Traits(Count(links.len()))));
         links
+    }
+
+    /// The host bandwidths of `nodes`, by node number.
+    fn hosts(&mut self, nodes: &[u32]) -> Vec<(u32, HostBandwidth)> {
+        let of = |(number, node)| Some((number, *self.hosts.get(node)?));
+        let hosts: Vec<_> = (1..).zip(nodes).filter_map(of).collect();
+        let invalid = self.invalid_host_bandwidths;
+        self.warnings.extend((invalid > 0).then_some(Warning::InvalidHostBandwidths(invalid)));
+        self.warnings.extend((!hosts.is_empty()).then_some(Warning::HostBandwidths(hosts.len())));
+        hosts
     }
 
     /// The labels of `nodes`, or none if they would only repeat the node numbers.

@@ -72,12 +72,16 @@ fn nodes(parser: &mut Parser<'_>, builder: &mut Builder) -> Result<Direction, Re
 
 fn node(parser: &mut Parser<'_>, at: usize, builder: &mut Builder) -> Result<(), ReadError> {
     let (mut id, mut label, mut name, mut is_group) = (None, None, None, false);
+    let (mut up, mut down) = (None, None);
     while let Some(entry) = parser.entry()? {
         match entry.value {
             None => parser.skip(&entry)?,
             value if entry.is("id") => id = id.or(value),
             value if entry.is("label") => label = label.or(value),
             value if entry.is("name") => name = name.or(value),
+            // The Shadow network simulator has these.
+            value if entry.is("host_bandwidth_up") => up = up.or(value),
+            value if entry.is("host_bandwidth_down") => down = down.or(value),
             // An extension of the yEd editor.
             Some(value) if entry.is("isGroup") => is_group = is_true(value),
             Some(_) => builder.foreign_attribute("node", entry.key),
@@ -85,6 +89,7 @@ fn node(parser: &mut Parser<'_>, at: usize, builder: &mut Builder) -> Result<(),
     }
     let node = builder.declare(id.ok_or_else(|| ReadError::syntax(at, "the node has no id"))?)?;
     builder.label(node, &without_entities(label.or(name).unwrap_or_default()));
+    builder.host(node, up, down);
     if is_group {
         builder.group(node);
     }

@@ -1,5 +1,8 @@
-//! Link properties, named as in the Shadow network simulator: `latency`, `jitter`, `packet_loss`
-//! and `bandwidth`.
+//! Link properties and host bandwidths.
+//!
+//! The names are those of the Shadow network simulator: `latency`, `jitter` and `packet_loss` on
+//! edges, and `host_bandwidth_up` and `host_bandwidth_down` on nodes. Shadow has no counterpart of
+//! a link's `bandwidth`.
 
 use std::num::NonZeroU64;
 use std::time::Duration;
@@ -25,6 +28,30 @@ pub struct LinkTraits {
     pub loss: f64,
     /// The bandwidth per direction in bits per second; `None` is unlimited.
     pub bandwidth: Option<NonZeroU64>,
+}
+
+/// The bandwidths of a node's host in bits per second, shared by all its links.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct HostBandwidth {
+    /// The rate at which it can send; `None` is unlimited.
+    pub up: Option<NonZeroU64>,
+    /// The rate at which it can receive; `None` is unlimited.
+    pub down: Option<NonZeroU64>,
+}
+
+/// Parses a bandwidth such as `10 Mbit` or `1.5Gbit/s` into bits per second. Returns `None` if it
+/// has no unit or is below 10 kbit/s.
+#[must_use]
+pub fn parse_bandwidth(text: &str) -> Option<NonZeroU64> {
+    quantity(text).and_then(bandwidth)
+}
+
+/// Parses a latency of up to one minute, such as `10 ms`. A bare number has `default_unit`.
+#[must_use]
+pub fn parse_latency(text: &str, default_unit: &str) -> Option<Duration> {
+    let (number, unit) = quantity(text)?;
+    duration((number, if unit.is_empty() { default_unit } else { unit }))
 }
 
 /// A link property that a file can set.

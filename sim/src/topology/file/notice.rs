@@ -86,6 +86,12 @@ pub enum Warning {
         .0.join(", ")
     )]
     Unapplied(Vec<String>),
+    /// This many nodes have [host bandwidths](super::Imported::hosts), which need simulated hosts.
+    #[error("nodes with host bandwidths, which only simulated broadcasts apply: {0}")]
+    HostBandwidths(usize),
+    /// This many host bandwidths were ignored.
+    #[error("host bandwidths that were ignored: {0}; expected at least 10 kbit, such as 10 Mbit")]
+    InvalidHostBandwidths(usize),
     /// This many nodes only group other nodes, and were left out.
     #[error("groups without links of their own were left out: {0}")]
     Groups(usize),

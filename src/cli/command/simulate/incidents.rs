@@ -20,6 +20,18 @@ pub(crate) fn text(incidents: &[(Duration, Incident)]) -> String {
     incidents.iter().map(line).collect()
 }
 
+/// Like [`text`] for the `scheduled` events, with one line for the churn among `all` events.
+pub(crate) fn text_with_churn(
+    scheduled: &[(Duration, Incident)],
+    all: &[(Duration, Incident)],
+) -> String {
+    let kills = |incidents: &[(Duration, Incident)]| {
+        incidents.iter().filter(|(_, incident)| matches!(incident, Incident::Kill(_))).count()
+    };
+    let crashes = kills(all) - kills(scheduled);
+    format!("{}crashes through churn: {crashes}; --json lists them\n", text(scheduled))
+}
+
 fn describe(incident: &Incident) -> String {
     match incident {
         Incident::Kill(nodes) => format!("{} crash", nodes_text(nodes)),

@@ -48,7 +48,7 @@ impl Sent {
     /// A table of all traffic, by purpose.
     fn text(&self, setup: &Setup, outcome: &Outcome) -> String {
         let TrafficCounters { payload, signals, repair, idle, .. } = self.accounting.traffic;
-        let startup = if setup.experiment.skips_greetings() { ", excluding startup" } else { "" };
+        let startup = if setup.skips_greetings() { ", excluding startup" } else { "" };
         let parts = [
             ("payload".to_owned(), payload),
             ("signals, acknowledgements".to_owned(), signals),
@@ -92,7 +92,10 @@ pub(super) fn text(setup: &Setup, outcome: &Outcome, sent: &Sent) -> String {
         ),
     };
     let (curves, ending) = (curves(outcome), ending(outcome));
-    let events = incidents::text(&outcome.incidents);
+    let events = match setup.workload.churn() {
+        Some(_) => incidents::text_with_churn(&setup.experiment.incidents, &outcome.incidents),
+        None => incidents::text(&outcome.incidents),
+    };
     let traffic = sent.text(setup, outcome);
     format!("{}\n{events}\n{curves}{unsent}\n{rows}\n{traffic}\n{ending}\n", setup.headline())
 }
@@ -258,6 +261,7 @@ mod tests {
             kind,
             graph,
             particulars: Particulars::default(),
+            hosts: Vec::new(),
             partners: PartnerChoice::default(),
             watched: kind,
             notes: Vec::new(),
@@ -266,6 +270,7 @@ mod tests {
             topology,
             seeds: "seed 1".into(),
             experiment: experiment.clone(),
+            workload: &Default::default(),
             backend: Backend::Simulator,
             states_repair: false,
         };

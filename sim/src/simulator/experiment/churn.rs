@@ -1,0 +1,84 @@
+//! Draws the crashes and restarts of [`Churn`].
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use rand::rngs::Xoshiro256PlusPlus;
+use rand::{RngExt, SeedableRng};
+
+use super::{Churn, Experiment};
+
+/// Separates this random stream from the others that derive from the noise seed.
+const STREAM: u64 = u64::from_be_bytes(*b"churning");
+
+/// One step of churn.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Step {
+    /// The node crashes if it is eligible. Call [`ChurnSchedule::on_crash`] if so.
+    Crash(u32),
+    Restart(u32),
+}
+
+/// The steps to come, drawn one at a time.
+#[derive(Debug)]
+pub(super) struct ChurnSchedule {
+    churn: Churn,
+    period: Duration,
+    /// The time of the next crash; `None` after the period.
+    crash_at: Option<Duration>,
+    /// In order of time, because the downtime is fixed.
+    restarts: VecDeque<(Duration, u32)>,
+    /// When each node that is down through churn restarts.
+    down: BTreeMap<u32, Duration>,
+    rng: Xoshiro256PlusPlus,
+}
+
+impl ChurnSchedule {
+    pub(super) fn new(churn: Churn, experiment: &Experiment, nodes: u32) -> Self {
+        let mut schedule = Self {
+            churn,
+            period: Churn::period(experiment),
+            crash_at: None,
+            restarts: VecDeque::new(),
+            down: BTreeMap::new(),
+            rng: Xoshiro256PlusPlus::seed_from_u64(experiment.seeds.noise ^ STREAM),
+        };
+        schedule.draw_crash(Duration::ZERO, nodes);
+        schedule
+    }
+
+    /// Takes the next step, if it is due by `until`. Crashes are drawn over all `nodes`, running or
+    /// not, so skipping the others leaves each running node with the same rate.
+    pub(super) fn next(&mut self, until: Duration, nodes: u32) -> Option<(Duration, Step)> {
+        let limit = self.crash_at.map_or(until, |at| at.min(until));
+        while let Some((at, node)) = self.restarts.front().copied().filter(|(at, _)| *at <= limit) {
+            self.restarts.pop_front();
+            if self.down.get(&node) == Some(&at) {
+                self.down.remove(&node);
+                return Some((at, Step::Restart(node)));
+            }
+        }
+        let at = self.crash_at.filter(|at| *at <= until)?;
+        self.draw_crash(at, nodes);
+        Some((at, Step::Crash(self.rng.random_range(1..=nodes))))
+    }
+
+    pub(super) fn on_crash(&mut self, at: Duration, node: u32) {
+        let restart_at = at + self.churn.downtime;
+        self.restarts.push_back((restart_at, node));
+        self.down.insert(node, restart_at);
+    }
+
+    /// Cancels the restart of a node that an incident has taken over.
+    pub(super) fn release(&mut self, node: u32) {
+        self.down.remove(&node);
+    }
+
+    fn draw_crash(&mut self, after: Duration, nodes: u32) {
+        let rate = self.churn.rate_per_second * f64::from(nodes);
+        let seconds = -(1.0 - self.rng.random::<f64>()).ln() / rate;
+        // Whole microseconds hide the last digits of `ln`, which differ between platforms.
+        let wait = Duration::from_micros(((seconds * 1e6).round() as u64).max(1));
+        self.crash_at = Some(after + wait).filter(|at| rate > 0.0 && *at < self.period);
+    }
+}

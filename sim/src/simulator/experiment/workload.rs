@@ -1,0 +1,110 @@
+//! What an experiment sends and what it runs on, beyond the fields of [`Experiment`].
+
+use std::time::Duration;
+
+use gossip_protocol::{Limits, Timing};
+
+use super::Experiment;
+use crate::simulator::{Hosts, Regions};
+
+/// Message size, node settings, bandwidths, regions and churn; see [`Experiment::run_with`].
+///
+/// The default changes nothing.
+///
+/// ```
+/// use std::time::Duration;
+///
+/// use gossip_sim::simulator::experiment::{Experiment, Workload};
+/// use gossip_sim::simulator::{Hosts, Shaper};
+/// use gossip_sim::topology::{self, Kind};
+///
+/// let mut hosts = Hosts::default();
+/// hosts.host.uplink = Some(Shaper::access_link(8_000_000));
+/// let mut workload = Workload::default();
+/// workload.payload_bytes = Some(100_000);
+/// workload.hosts = Some(hosts);
+///
+/// let (graph, _) = topology::build(Kind::Line, 2, 1)?;
+/// let outcome = Experiment::default().run_with(&graph, &workload)?;
+/// assert!(outcome.everywhere_after > Some(Duration::from_millis(100)));
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
+#[derive(Clone, Debug, Default, PartialEq)]
+#[non_exhaustive]
+pub struct Workload {
+    /// The size of every payload, from 1 to [`Limits::message_bytes_max`]. Nodes refuse other
+    /// sizes, so such messages count as unsent. `None` sends short texts.
+    pub payload_bytes: Option<usize>,
+    /// The limits of every node. `neighbours_max` is raised to twice the largest degree.
+    pub limits: Limits,
+    /// The timeouts and intervals of every node.
+    pub timing: Timing,
+    /// How long nodes hold frames: see [`Node::set_batch`](gossip_protocol::Node::set_batch).
+    pub batch: Duration,
+    /// Puts each node on a host of its own. `None` keeps them on loopback.
+    pub hosts: Option<Hosts>,
+    /// Latencies that replace [`Experiment::latency`]. A link's own latency takes precedence.
+    pub regions: Option<Regions>,
+    /// The nodes that pass on no messages but their own.
+    pub non_relaying: Vec<u32>,
+    /// Random crashes and restarts.
+    pub churn: Option<Churn>,
+}
+
+/// Nodes crash at random, and restart with an empty store after a fixed time.
+///
+/// Each running node except a fixed origin crashes independently, as a Poisson process, during
+/// [`Churn::period`]. The times and nodes derive from the noise seed. They are reported as
+/// [`Incident::Kill`](super::Incident::Kill) and [`Incident::Start`](super::Incident::Start).
+#[derive(Clone, Copy, Debug, PartialEq)]
+#[non_exhaustive]
+pub struct Churn {
+    /// The crashes per running node and second: the inverse of the mean uptime.
+    pub rate_per_second: f64,
+    /// The time from a crash to the restart.
+    pub downtime: Duration,
+}
+
+impl Churn {
+    /// Returns churn with this rate and downtime.
+    #[must_use]
+    pub const fn new(rate_per_second: f64, downtime: Duration) -> Self {
+        Self { rate_per_second, downtime }
+    }
+
+    /// How long nodes keep crashing after the warm-up: one interval for each message.
+    #[must_use]
+    pub fn period(experiment: &Experiment) -> Duration {
+        experiment.interval * experiment.messages
+    }
+}
+
+impl Workload {
+    /// The payload of a planned message: its text, cut or padded to [`Workload::payload_bytes`].
+    #[must_use]
+    pub fn payload(&self, text: &str) -> Vec<u8> {
+        sized(text, self.payload_bytes)
+    }
+
+    /// Whether the warm-up sends its messages, instead of only waiting for the handshakes. It does
+    /// if the strategy learns routes, or if messages are large enough to open congestion windows.
+    #[must_use]
+    pub fn sends_warm_up(&self, experiment: &Experiment) -> bool {
+        let short = self.limits.short_text_bytes_max.min(Limits::default().short_text_bytes_max);
+        experiment.spreading.strategy.learns()
+            || self.payload_bytes.is_some_and(|bytes| bytes > short)
+    }
+
+    /// Like [`Experiment::skips_greetings`], which holds only for the default workload.
+    #[must_use]
+    pub fn skips_greetings(&self, experiment: &Experiment) -> bool {
+        experiment.skips_greetings() && *self == Self::default()
+    }
+}
+
+/// `text`, cut or padded with dots to `bytes`.
+pub(in crate::simulator) fn sized(text: &str, bytes: Option<usize>) -> Vec<u8> {
+    let mut payload = text.as_bytes().to_vec();
+    payload.resize(bytes.unwrap_or(text.len()), b'.');
+    payload
+}

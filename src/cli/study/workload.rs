@@ -1,0 +1,153 @@
+//! Describes a workload: in a headline, and as JSON.
+
+use std::num::NonZeroU64;
+use std::time::Duration;
+
+use gossip_sim::simulator::experiment::Chosen;
+use serde_json::{Map, Value};
+
+use crate::api;
+use crate::cli::limit_options::{hyphened, shown};
+use crate::cli::render::count;
+use crate::cli::render::faults::{percent, ranges};
+use crate::cli::render::time::{self, exact, micros};
+use crate::experiment::overrides::changed;
+use crate::experiment::topology::BuiltTopology;
+use crate::experiment::workload::{Bandwidths, Class, WorkloadSpec};
+
+/// With more ranges than this, nodes are counted instead of listed.
+const RANGES_MAX: usize = 4;
+
+/// A size in the largest unit that gives a whole number: `50 kB`, `4 MiB`, `1500 B`.
+pub(super) fn size(bytes: usize) -> String {
+    let units = [(1 << 20, "MiB"), (1_000_000, "MB"), (1_000, "kB"), (1 << 10, "KiB")];
+    let (per, unit) =
+        units.into_iter().find(|(per, _)| bytes.is_multiple_of(*per)).unwrap_or((1, "B"));
+    format!("{} {unit}", bytes / per)
+}
+
+/// `5 regions, 40ms to 130ms per hop`, if there are regions.
+pub(super) fn regions(workload: &WorkloadSpec) -> Option<String> {
+    let matrix = workload.matrix()?;
+    let latency = match matrix.range() {
+        (low, high) if low == high => time::span(low),
+        (low, high) => format!("{} to {}", time::span(low), time::span(high)),
+    };
+    Some(format!("{}, {latency}", count(matrix.names.len() as u64, "region")))
+}
+
+/// The bandwidths, the churn during `period`, and the nodes' settings, each after a comma.
+pub(super) fn conditions(
+    workload: &WorkloadSpec,
+    topology: &BuiltTopology,
+    period: Duration,
+) -> String {
+    let hosts = || topology.hosts.iter().map(|(_, host)| host);
+    let mut parts = Vec::new();
+    parts.extend(bandwidths("uplink", &workload.uplink, hosts().map(|host| host.up)));
+    parts.extend(bandwidths("downlink", &workload.downlink, hosts().map(|host| host.down)));
+    parts.extend(workload.churn().map(|churn| {
+        let (rate, downtime) = (percent(churn.rate_per_second), exact(churn.downtime));
+        format!("churn {rate}/s for {} with {downtime} downtime", exact(period))
+    }));
+    parts.extend(workload.non_relaying.iter().map(|it| format!("{} non-relaying", nodes(it))));
+    parts.extend((!workload.batch.is_zero()).then(|| format!("batch {}", exact(workload.batch))));
+    let overrides = changed(&workload.limits).into_iter().chain(changed(&workload.timing));
+    parts.extend(overrides.map(|(name, value)| format!("{}={}", hyphened(&name), shown(&value))));
+    parts.iter().map(|part| format!(", {part}")).collect()
+}
+
+/// The bandwidths in one direction: those of the option, or else those `in_file`.
+fn bandwidths(
+    direction: &str,
+    classes: &Option<Bandwidths>,
+    in_file: impl Iterator<Item = Option<NonZeroU64>>,
+) -> Option<String> {
+    let (rates, source): (Vec<_>, _) = match classes.as_ref().map(|it| it.iter().as_slice()) {
+        Some([Class { nodes: Chosen::Share(1.0), value }]) => (vec![*value], String::new()),
+        Some([class]) => (vec![class.value], format!(" at {}", nodes(&class.nodes))),
+        Some(all) => {
+            (all.iter().map(|it| it.value).collect(), format!(" in {} classes", all.len()))
+        }
+        None => (in_file.flatten().map(Some).collect(), " from the file".into()),
+    };
+    let order = |bits: &&Option<NonZeroU64>| bits.map_or(u64::MAX, NonZeroU64::get);
+    let (low, high) = (*rates.iter().min_by_key(order)?, *rates.iter().max_by_key(order)?);
+    let range = if low == high { rate(low) } else { format!("{} to {}", rate(low), rate(high)) };
+    Some(format!("{direction} {range}{source}"))
+}
+
+fn rate(bits_per_second: Option<NonZeroU64>) -> String {
+    let Some(bits) = bits_per_second.map(|bits| bits.get() as f64) else {
+        return "unlimited".into();
+    };
+    let (per, prefix) =
+        [(1e9, 'G'), (1e6, 'M')].into_iter().find(|it| bits >= it.0).unwrap_or((1e3, 'k'));
+    format!("{} {prefix}bit/s", (bits / per * 1e3).round() / 1e3)
+}
+
+fn nodes(nodes: &Chosen) -> String {
+    match nodes {
+        Chosen::Share(share) => format!("{} of nodes", percent(*share)),
+        Chosen::Nodes(nodes) if nodes.len() <= RANGES_MAX => format!("nodes {}", ranges(nodes)),
+        Chosen::Nodes(nodes) => count(nodes.iter().map(|(a, b)| b - a + 1).sum::<u32>(), "node"),
+    }
+}
+
+/// The workload as JSON. Churn lasts for `period`.
+pub(super) fn json(
+    workload: &WorkloadSpec,
+    topology: &BuiltTopology,
+    period: Duration,
+) -> api::Workload {
+    let bandwidths = |classes: &Option<Bandwidths>| {
+        let class = |class: &Class<Option<NonZeroU64>>| api::BandwidthClass {
+            bits_per_second: class.value.map(NonZeroU64::get),
+            selection: selection(&class.nodes),
+        };
+        classes.iter().flat_map(Bandwidths::iter).map(class).collect()
+    };
+    let regions = workload.matrix().zip(workload.region_classes()).map(|(matrix, classes)| {
+        let row = |row: &Vec<Duration>| row.iter().copied().map(micros).collect();
+        let class = |class: &Class<String>| api::RegionClass {
+            region: class.value.clone(),
+            selection: selection(&class.nodes),
+        };
+        api::Regions {
+            names: matrix.names.clone(),
+            latencies_us: matrix.latencies.iter().map(row).collect(),
+            placement: classes.iter().map(class).collect(),
+        }
+    });
+    api::Workload {
+        payload_bytes: workload.size,
+        uplink: bandwidths(&workload.uplink),
+        downlink: bandwidths(&workload.downlink),
+        file_host_count: topology.hosts.len(),
+        regions,
+        churn: workload.churn().map(|churn| api::Churn {
+            rate_per_second: churn.rate_per_second,
+            downtime_us: micros(churn.downtime),
+            period_us: micros(period),
+        }),
+        non_relaying: workload.non_relaying.as_ref().map(selection),
+        batch_us: micros(workload.batch),
+        limits: numbers(changed(&workload.limits)).collect(),
+        timing: numbers(changed(&workload.timing)).collect(),
+    }
+}
+
+fn selection(nodes: &Chosen) -> api::NodeSelection {
+    match nodes {
+        Chosen::Share(share) => api::NodeSelection { share: Some(*share), ranges: None },
+        Chosen::Nodes(ranges) => api::NodeSelection { share: None, ranges: Some(ranges.clone()) },
+    }
+}
+
+/// Converts durations to microseconds, with that unit in their names.
+fn numbers(fields: Map<String, Value>) -> impl Iterator<Item = (String, u64)> {
+    fields.into_iter().filter_map(|(name, value)| match value.as_u64() {
+        Some(number) => Some((name, number)),
+        None => Some((format!("{name}_us"), micros(serde_json::from_value(value).ok()?))),
+    })
+}

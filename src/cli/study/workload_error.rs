@@ -1,0 +1,102 @@
+//! Words the errors of a workload.
+
+use gossip_protocol::Limits;
+
+use crate::cli::render::time::exact;
+use crate::cli::render::{count, listing};
+use crate::cli::{Error, limit_options};
+use crate::experiment::error::{Unsupported, WorkloadError};
+use crate::experiment::workload::CRASHES_MAX;
+
+/// A large message must fit this many times into `retained_bytes_max`.
+const RETAINED_PER_BYTE: usize = 16;
+
+impl From<WorkloadError> for Error {
+    fn from(error: WorkloadError) -> Self {
+        match error {
+            WorkloadError::Limits(error) => error.into(),
+            WorkloadError::Timing(error) => limit_options::contradiction(&error),
+            WorkloadError::Size { bytes, bytes_max } => Self::usage(
+                format!("cannot send messages of {}", count(bytes as u64, "byte")),
+                format!("the nodes accept at most {bytes_max}"),
+                format!(
+                    "lower --size, or add `--limit text-bytes-max={bytes} --limit \
+                     retained-bytes-max={}`",
+                    (bytes * RETAINED_PER_BYTE).max(Limits::default().retained_bytes_max)
+                ),
+            ),
+            WorkloadError::UnknownNode { key, node, nodes } => Self::usage(
+                format!("--{key} names node {node}, which does not exist"),
+                format!("the network has {}, numbered from 1", count(nodes, "node")),
+                "choose other nodes, or raise --num-nodes",
+            ),
+            WorkloadError::UnknownRegion { name, known } => Self::usage(
+                format!("--placement names the unknown region '{name}'"),
+                format!("the regions are {}", listing(&known)),
+                "spell it as the header of the latency matrix does",
+            ),
+            WorkloadError::UnplacedNodes => Self::usage(
+                "--placement leaves nodes without a region",
+                "its percentages add up to less than 100%, and no region takes the rest",
+                "name a region without nodes or a percentage, as in eu:20%,us",
+            ),
+            WorkloadError::RegionsWithDelay => Self::usage(
+                "cannot use --regions with --delay",
+                "both set the latency of every link",
+                "remove one of them; --jitter adds to either",
+            ),
+            WorkloadError::TooManyCrashes(crashes) => Self::usage(
+                "--churn is too high for this run",
+                format!("it would crash about {crashes} nodes, and the limit is {CRASHES_MAX}"),
+                "lower --churn, --num-nodes, --messages or --interval",
+            ),
+            WorkloadError::ChurnAfterLimit { end, limit } => Self::usage(
+                "--churn outlasts the run",
+                format!(
+                    "nodes restart until {}, and the time limit is {}",
+                    exact(end),
+                    exact(limit)
+                ),
+                "raise --time-limit, or lower --downtime",
+            ),
+        }
+    }
+}
+
+impl From<Unsupported> for Error {
+    fn from(error: Unsupported) -> Self {
+        let (what, why, next) = match error {
+            Unsupported::Bandwidth(name) => (
+                name,
+                "they share one host, whose loopback interface has no bandwidth per node".into(),
+                "set uplink and downlink to unlimited".into(),
+            ),
+            Unsupported::RegionCount { regions, max } => (
+                "regions",
+                format!("there are {regions} regions, and their fault rules suffice for {max}"),
+                "merge regions".into(),
+            ),
+            Unsupported::RegionsWithAdd => (
+                "regions with add",
+                "their fault rules can only name nodes that exist".into(),
+                "remove one of the two".into(),
+            ),
+            Unsupported::RegionsWithLinkLatencies => (
+                "regions",
+                "the topology file has latencies too, and the two would add up".into(),
+                "remove one of the two".into(),
+            ),
+            Unsupported::Eviction { limit, needed } => (
+                limit,
+                "they would evict messages before the deliveries are read from their stores".into(),
+                format!("send fewer messages, or add `--limit {limit}={needed}`"),
+            ),
+        };
+        let (why, next): (String, String) = (why, next);
+        Self::usage(
+            format!("processes cannot apply {what}"),
+            why,
+            format!("{next}, or run in the simulator only (world simulated)"),
+        )
+    }
+}

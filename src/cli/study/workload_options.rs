@@ -1,0 +1,82 @@
+//! The flags that describe a [`WorkloadSpec`]: `--size 50kB --uplink 50Mbit`.
+//!
+//! They are built from its keys, so flags and experiment files share one parser.
+
+use clap::error::ErrorKind;
+use clap::{Arg, ArgAction, ArgMatches, Command};
+
+use crate::experiment::workload::{KEYS, OVERRIDE_KEYS, WorkloadSpec};
+
+/// The workload flags.
+#[derive(Debug, Default)]
+pub(crate) struct WorkloadOptions {
+    pub(crate) spec: WorkloadSpec,
+}
+
+/// The value name and help of a workload key.
+fn help(key: &str) -> (&'static str, &'static str) {
+    match key {
+        "size" => ("SIZE", "Payload size, such as 50kB or 1MiB [default: a short text]"),
+        "uplink" => (
+            "RATE",
+            "Upload bandwidth of each node, such as 50Mbit, or classes of nodes, such as \
+             10Mbit:20%,1Gbit:1-8,50Mbit [default: unlimited]",
+        ),
+        "downlink" => ("RATE", "Download bandwidth of each node, written like --uplink"),
+        "regions" => {
+            ("FILE.csv", "Matrix of one-way latencies between regions, instead of --delay")
+        }
+        "placement" => {
+            ("REGIONS", "Nodes of each region, such as eu:50%,us:1-8,asia [default: equal shares]")
+        }
+        "churn" => ("RATE", "Rate at which nodes crash while messages are sent, such as 1%/s"),
+        "downtime" => ("TIME", "Time until a node restarts after --churn crashed it [default: 5s]"),
+        "non-relaying" => {
+            ("NODES", "Nodes, or a percentage of all, that receive messages but pass none on")
+        }
+        "batch" => ("TIME", "Hold frames for up to this long, to send fewer datagrams; at most 1s"),
+        "limit" => ("NAME=VALUE", "Override a node limit; repeatable (see `gossip help limits`)"),
+        "timing" => (
+            "NAME=TIME",
+            "Override a node timeout or interval; repeatable (see `gossip help limits`)",
+        ),
+        _ => unreachable!("workload key {key} has no help"),
+    }
+}
+
+impl clap::Args for WorkloadOptions {
+    fn augment_args(command: Command) -> Command {
+        let arg = |key: &'static str| {
+            let (value_name, help) = help(key);
+            let validate =
+                move |text: &str| WorkloadSpec::default().set(key, text).map(|()| text.to_owned());
+            let action =
+                if OVERRIDE_KEYS.contains(&key) { ArgAction::Append } else { ArgAction::Set };
+            let arg = Arg::new(key).long(key).value_name(value_name).help(help);
+            arg.help_heading("Workload").hide_short_help(true).action(action).value_parser(validate)
+        };
+        command.args(KEYS.map(arg))
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        Self::augment_args(command)
+    }
+}
+
+impl clap::FromArgMatches for WorkloadOptions {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        let mut options = Self::default();
+        options.update_from_arg_matches(matches)?;
+        Ok(options)
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        for key in KEYS {
+            for text in matches.get_many::<String>(key).into_iter().flatten() {
+                let invalid = |error| clap::Error::raw(ErrorKind::ValueValidation, error);
+                self.spec.set(key, text).map_err(invalid)?;
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,322 @@
+//! The workload of a scenario: message size, node settings, bandwidths, regions and churn.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::num::NonZeroU64;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use gossip_protocol::{Limits, Timing};
+use gossip_sim::simulator::experiment::{Chosen, Churn, Experiment, Incident, Workload};
+use gossip_sim::simulator::{Host, Hosts, Regions, Shaper};
+use serde::de::{self, Deserialize, Deserializer, MapAccess, Visitor};
+
+use super::error::{Error, InputKind, WorkloadError};
+use super::overrides;
+use super::topology::BuiltTopology;
+use super::value::{self, Scalar, ValueError};
+
+mod classes;
+pub(crate) mod latency_matrix;
+mod syntax;
+
+pub(crate) use classes::{Class, Classes};
+pub(crate) use latency_matrix::LatencyMatrix;
+
+/// The keys of a workload, which are also the names of its flags.
+pub(crate) const KEYS: [&str; 11] = [
+    "size",
+    "uplink",
+    "downlink",
+    "regions",
+    "placement",
+    "churn",
+    "downtime",
+    "non-relaying",
+    "batch",
+    "limit",
+    "timing",
+];
+/// The keys that may be repeated, each time with another `NAME=VALUE`.
+pub(crate) const OVERRIDE_KEYS: [&str; 2] = ["limit", "timing"];
+
+/// How long a node stays down unless the scenario says otherwise. Its neighbours declare it dead
+/// after about 4 s.
+const DOWNTIME_DEFAULT: Duration = Duration::from_secs(5);
+/// The most crashes that churn may be expected to cause in a run.
+pub(crate) const CRASHES_MAX: u64 = 20_000;
+
+/// Separate the random streams that derive from the graph seed, so that a node's bandwidth says
+/// nothing about its region or whether it relays.
+const BANDWIDTH_STREAM: u64 = u64::from_be_bytes(*b"bitrates");
+const REGION_STREAM: u64 = u64::from_be_bytes(*b"regional");
+const RELAYING_STREAM: u64 = u64::from_be_bytes(*b"relaying");
+
+/// Bits per second by class of nodes; `None` is unlimited.
+pub(crate) type Bandwidths = Classes<Option<NonZeroU64>>;
+
+/// A [`Workload`] as the user describes it, before nodes are assigned to classes.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct WorkloadSpec {
+    /// The size of each payload in bytes.
+    pub(crate) size: Option<usize>,
+    pub(crate) uplink: Option<Bandwidths>,
+    pub(crate) downlink: Option<Bandwidths>,
+    pub(crate) regions: Option<RegionSource>,
+    /// The nodes of each region; `None` makes all regions the same size.
+    pub(crate) placement: Option<Classes<String>>,
+    /// The crashes per running node and second.
+    pub(crate) churn_per_second: f64,
+    pub(crate) downtime: Option<Duration>,
+    pub(crate) non_relaying: Option<Chosen>,
+    pub(crate) batch: Duration,
+    pub(crate) limits: Limits,
+    pub(crate) timing: Timing,
+}
+
+/// Where the latencies between regions come from.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum RegionSource {
+    /// A file that has yet to be read.
+    File(String),
+    Matrix(Arc<LatencyMatrix>),
+}
+
+impl WorkloadSpec {
+    /// Sets one of the [`KEYS`].
+    pub(crate) fn set(&mut self, key: &str, text: &str) -> Result<(), ValueError> {
+        match key {
+            "size" => self.size = Some(syntax::size(text)?),
+            "uplink" => self.uplink = Some(syntax::bandwidths(text)?),
+            "downlink" => self.downlink = Some(syntax::bandwidths(text)?),
+            "regions" => self.regions = Some(syntax::regions(text)?),
+            "placement" => self.placement = Some(syntax::placement(text)?),
+            "churn" => self.churn_per_second = syntax::churn(text)?,
+            "downtime" => self.downtime = Some(value::simulated_time(text)?),
+            "non-relaying" => {
+                let nodes = syntax::non_relaying(text)?;
+                self.non_relaying = (nodes != Chosen::Share(0.0)).then_some(nodes);
+            }
+            "batch" => self.batch = syntax::batch(text)?,
+            "limit" => self.limits = overrides::apply(&self.limits, text)?,
+            "timing" => self.timing = overrides::apply(&self.timing, text)?,
+            _ => return Err(ValueError::Keyword(KEYS.into())),
+        }
+        Ok(())
+    }
+
+    /// The path of the latency matrix, if it has yet to be read.
+    pub(super) fn regions_file(&self) -> Option<&str> {
+        if let Some(RegionSource::File(path)) = &self.regions { Some(path) } else { None }
+    }
+
+    /// Reads the latency matrix if it is in a file.
+    pub(crate) fn read_regions(&mut self) -> Result<(), Error> {
+        if let Some(path) = self.regions_file().map(Path::new) {
+            self.regions = Some(RegionSource::parse(path, &InputKind::Regions.read(path)?)?);
+        }
+        Ok(())
+    }
+
+    /// The latency matrix, once it has been read.
+    pub(crate) fn matrix(&self) -> Option<&LatencyMatrix> {
+        if let Some(RegionSource::Matrix(matrix)) = &self.regions { Some(matrix) } else { None }
+    }
+
+    /// The nodes of each region, if there are regions.
+    pub(crate) fn region_classes(&self) -> Option<Classes<String>> {
+        let names = self.matrix()?.names.iter().cloned();
+        Some(self.placement.clone().unwrap_or_else(|| Classes::equal(names)))
+    }
+
+    /// The churn, unless its rate is zero.
+    pub(crate) fn churn(&self) -> Option<Churn> {
+        let downtime = self.downtime.unwrap_or(DOWNTIME_DEFAULT);
+        (self.churn_per_second > 0.0).then_some(Churn::new(self.churn_per_second, downtime))
+    }
+
+    /// Whether payloads exceed a datagram between hosts, or a lower limit for whole copies.
+    pub(super) fn is_large(&self) -> bool {
+        self.size.is_some_and(|bytes| {
+            bytes > self.limits.short_text_bytes_max.min(Limits::default().short_text_bytes_max)
+        })
+    }
+
+    /// The option or attribute that limits a bandwidth, if any does. Nodes are then on hosts.
+    pub(crate) fn bandwidth_source(&self, topology: &BuiltTopology) -> Option<&'static str> {
+        let limits = |classes: &Bandwidths| classes.iter().any(|class| class.value.is_some());
+        let hosts = || topology.hosts.iter().map(|(_, host)| host);
+        let up = match &self.uplink {
+            Some(classes) => limits(classes).then_some("uplink"),
+            None => hosts().any(|host| host.up.is_some()).then_some("host_bandwidth_up"),
+        };
+        up.or_else(|| match &self.downlink {
+            Some(classes) => limits(classes).then_some("downlink"),
+            None => hosts().any(|host| host.down.is_some()).then_some("host_bandwidth_down"),
+        })
+    }
+
+    /// Whether runs are the same as without a workload.
+    pub(crate) fn is_default(&self, topology: &BuiltTopology) -> bool {
+        self.size.is_none()
+            && self.bandwidth_source(topology).is_none()
+            && self.regions.is_none()
+            && self.churn().is_none()
+            && self.non_relaying.is_none()
+            && self.batch.is_zero()
+            && (&self.limits, &self.timing) == (&Limits::default(), &Timing::default())
+    }
+
+    /// Validates the workload for an experiment that starts with `nodes` nodes.
+    pub(super) fn check(&self, experiment: &Experiment, nodes: u32) -> Result<(), WorkloadError> {
+        let nodes = with_added(experiment, nodes);
+        // The defaults are valid at any size.
+        if self.limits != Limits::default() {
+            let is_default = self.limits.id_ranges_max == Limits::default().id_ranges_max;
+            let senders =
+                if is_default { nodes.min(self.limits.id_ranges_max as u32) } else { nodes };
+            overrides::check_limits(&self.limits, senders).map_err(WorkloadError::Limits)?;
+        }
+        self.timing.validate().map_err(WorkloadError::Timing)?;
+        let bytes_max = self.limits.message_bytes_max();
+        if let Some(bytes) = self.size.filter(|bytes| *bytes > bytes_max) {
+            return Err(WorkloadError::Size { bytes, bytes_max });
+        }
+        let placement = self.region_classes();
+        for (key, last) in [
+            ("uplink", self.uplink.as_ref().and_then(Classes::last_named)),
+            ("downlink", self.downlink.as_ref().and_then(Classes::last_named)),
+            ("placement", placement.as_ref().and_then(Classes::last_named)),
+            ("non-relaying", self.non_relaying_class().and_then(|it| it.last_named())),
+        ] {
+            if let Some(node) = last.filter(|node| *node > nodes) {
+                return Err(WorkloadError::UnknownNode { key, node, nodes });
+            }
+        }
+        if let (Some(LatencyMatrix { names, .. }), Some(placement)) = (self.matrix(), placement) {
+            if let Some(class) = placement.iter().find(|class| !names.contains(&class.value)) {
+                let (name, known) = (class.value.clone(), names.clone());
+                return Err(WorkloadError::UnknownRegion { name, known });
+            }
+            if !placement.covers(nodes) {
+                return Err(WorkloadError::UnplacedNodes);
+            }
+        }
+        let Some(churn) = self.churn() else { return Ok(()) };
+        let period = Churn::period(experiment);
+        let crashes = (churn.rate_per_second * f64::from(nodes) * period.as_secs_f64()) as u64;
+        if crashes > CRASHES_MAX {
+            return Err(WorkloadError::TooManyCrashes(crashes));
+        }
+        match period + churn.downtime {
+            end if end >= experiment.within => {
+                Err(WorkloadError::ChurnAfterLimit { end, limit: experiment.within })
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Assigns the nodes to their classes, by the graph seed. [`Self::check`] has passed.
+    pub(super) fn resolve(&self, experiment: &Experiment, topology: &BuiltTopology) -> Workload {
+        let (nodes, seed) = (with_added(experiment, topology.nodes()), experiment.seeds.graph);
+        let mut workload = Workload::default();
+        (workload.payload_bytes, workload.batch) = (self.size, self.batch);
+        (workload.limits, workload.timing) = (self.limits.clone(), self.timing.clone());
+        workload.churn = self.churn();
+        if self.bandwidth_source(topology).is_some() {
+            workload.hosts = Some(self.hosts(topology, nodes, seed ^ BANDWIDTH_STREAM));
+        }
+        if let (Some(matrix), Some(classes)) = (self.matrix(), self.region_classes()) {
+            let index = |name: Option<&String>| {
+                matrix.names.iter().position(|it| Some(it) == name).expect("each node is placed")
+            };
+            let of_nodes = classes.assign(nodes, seed ^ REGION_STREAM).into_iter().map(index);
+            workload.regions =
+                Some(Regions::new(Arc::clone(&matrix.latencies), of_nodes.collect()));
+        }
+        if let Some(class) = self.non_relaying_class() {
+            let members = (1..).zip(class.assign(nodes, seed ^ RELAYING_STREAM));
+            workload.non_relaying = members.filter_map(|(node, it)| it.map(|()| node)).collect();
+        }
+        workload
+    }
+
+    fn non_relaying_class(&self) -> Option<Classes<()>> {
+        self.non_relaying.clone().map(|nodes| Classes::only((), nodes))
+    }
+
+    /// The hosts of the topology file, except in the directions that the options set.
+    fn hosts(&self, topology: &BuiltTopology, nodes: u32, seed: u64) -> Hosts {
+        let shaper = |bits: Option<NonZeroU64>| bits.map(|bits| Shaper::access_link(bits.get()));
+        let mut all = vec![Host::default(); nodes as usize];
+        for (node, bandwidth) in &topology.hosts {
+            let host = &mut all[*node as usize - 1];
+            (host.uplink, host.downlink) = (shaper(bandwidth.up), shaper(bandwidth.down));
+        }
+        let mut apply = |classes: &Option<Bandwidths>,
+                         link: fn(&mut Host) -> &mut Option<Shaper>| {
+            let assigned = classes.iter().flat_map(|classes| classes.assign(nodes, seed));
+            for (host, bits) in all.iter_mut().zip(assigned) {
+                *link(host) = shaper(bits.copied().flatten());
+            }
+        };
+        apply(&self.uplink, |host| &mut host.uplink);
+        apply(&self.downlink, |host| &mut host.downlink);
+        let mut hosts = Hosts::default();
+        hosts.host = all[0];
+        hosts.exceptions = (1..).zip(all).filter(|(_, host)| *host != hosts.host).collect();
+        hosts
+    }
+}
+
+impl RegionSource {
+    /// Parses the contents of the file at `path`.
+    pub(super) fn parse(path: &Path, bytes: &[u8]) -> Result<Self, Error> {
+        match LatencyMatrix::decode(bytes) {
+            Ok(matrix) => Ok(Self::Matrix(Arc::new(matrix))),
+            Err(error) => Err(Error::Regions { path: path.into(), error }),
+        }
+    }
+}
+
+/// The number of nodes after all events. Classes include the nodes that are added.
+fn with_added(experiment: &Experiment, nodes: u32) -> u32 {
+    let added = |(_, incident): &(_, Incident)| {
+        if let Incident::Add(count) = incident { *count } else { 0 }
+    };
+    experiment.incidents.iter().map(added).fold(nodes, u32::saturating_add)
+}
+
+/// Deserializes from a map of [`KEYS`], in which [`OVERRIDE_KEYS`] may be repeated.
+impl<'de> Deserialize<'de> for WorkloadSpec {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_struct("WorkloadSpec", &KEYS, WorkloadVisitor)
+    }
+}
+
+struct WorkloadVisitor;
+
+impl<'de> Visitor<'de> for WorkloadVisitor {
+    type Value = WorkloadSpec;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a map of workload options")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<WorkloadSpec, A::Error> {
+        let (mut spec, mut seen) = (WorkloadSpec::default(), BTreeSet::new());
+        while let Some((key, value)) = map.next_entry::<String, Scalar>()? {
+            let text = value.into_text();
+            spec.set(&key, &text).map_err(de::Error::custom)?;
+            let name = match text.split_once('=').filter(|_| OVERRIDE_KEYS.contains(&&*key)) {
+                Some((name, _)) => format!("{key}.{}", name.replace('_', "-")),
+                None => key,
+            };
+            if let Some(name) = seen.replace(name) {
+                return Err(de::Error::custom(format_args!("duplicate field `{name}`")));
+            }
+        }
+        Ok(spec)
+    }
+}

@@ -1,0 +1,173 @@
+//! The syntax of the workload's values.
+
+use std::num::NonZeroU64;
+use std::sync::Arc;
+use std::time::Duration;
+
+use gossip_protocol::{BATCH_MAX, MESSAGE_BYTES_MAX, parse_duration};
+use gossip_sim::simulator::experiment::Chosen;
+use gossip_sim::topology::file::link_traits::parse_bandwidth;
+
+use super::{Bandwidths, Classes, LatencyMatrix, RegionSource};
+use crate::experiment::topology::FILE_PREFIX;
+use crate::experiment::value::{self, ValueError};
+
+/// The highest bandwidth, in bits per second.
+const BANDWIDTH_MAX: u64 = 1_000_000_000_000;
+
+/// Parses a payload size such as `500`, `50kB` or `4MiB`.
+pub(crate) fn size(text: &str) -> Result<usize, ValueError> {
+    let (number, unit) =
+        text.split_at(text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len()));
+    let bytes_per_unit = match unit.trim_start().to_ascii_lowercase().as_str() {
+        "" | "b" if !number.contains('.') => 1.0,
+        "kb" => 1e3,
+        "mb" => 1e6,
+        "gb" => 1e9,
+        "kib" => 1_024.0,
+        "mib" => 1_048_576.0,
+        "gib" => 1_073_741_824.0,
+        _ => return Err(ValueError::Size),
+    };
+    match (number.parse::<f64>().map_err(|_| ValueError::Size)? * bytes_per_unit).round() as usize {
+        0 => Err(ValueError::Size),
+        bytes if bytes > MESSAGE_BYTES_MAX => Err(ValueError::TooLarge("16MiB")),
+        bytes => Ok(bytes),
+    }
+}
+
+/// Parses a batch time; `0` and `off` turn batching off.
+pub(crate) fn batch(text: &str) -> Result<Duration, ValueError> {
+    match parse_duration(text) {
+        Ok(batch) if batch > BATCH_MAX => Err(ValueError::TooLarge("1s")),
+        Ok(batch) => Ok(batch),
+        Err(_) if matches!(text, "0" | "off") => Ok(Duration::ZERO),
+        Err(_) => Err(ValueError::Duration),
+    }
+}
+
+/// Parses a bandwidth for all nodes, or [`Classes`] of them.
+pub(crate) fn bandwidths(text: &str) -> Result<Bandwidths, ValueError> {
+    Classes::parse(text, bandwidth)
+}
+
+fn bandwidth(text: &str) -> Result<Option<NonZeroU64>, ValueError> {
+    match parse_bandwidth(text) {
+        Some(bits) if bits.get() > BANDWIDTH_MAX => Err(ValueError::TooLarge("1Tbit")),
+        None if text != "unlimited" => Err(ValueError::Bandwidth),
+        bits => Ok(bits),
+    }
+}
+
+/// Parses the path of a latency matrix or, if the text has several lines, the matrix itself.
+pub(crate) fn regions(text: &str) -> Result<RegionSource, ValueError> {
+    if text.contains('\n') {
+        return Ok(RegionSource::Matrix(Arc::new(LatencyMatrix::parse(text)?)));
+    }
+    match text.strip_prefix(FILE_PREFIX).unwrap_or(text) {
+        "" | "-" => Err(ValueError::Path),
+        path => Ok(RegionSource::File(path.into())),
+    }
+}
+
+/// Parses [`Classes`] of region names.
+pub(crate) fn placement(text: &str) -> Result<Classes<String>, ValueError> {
+    Classes::parse(
+        text,
+        |name| if name.is_empty() { Err(ValueError::Region) } else { Ok(name.into()) },
+    )
+}
+
+/// Parses a rate such as `1%/s` or `10%/min` into a fraction per second.
+pub(crate) fn churn(text: &str) -> Result<f64, ValueError> {
+    let (share, unit) = text.split_once('/').unwrap_or((text, ""));
+    let seconds = match unit.trim() {
+        "s" => 1.0,
+        "min" => 60.0,
+        "h" => 3_600.0,
+        "" if matches!(text, "0" | "0%") => return Ok(0.0),
+        _ => return Err(ValueError::Churn),
+    };
+    match value::fraction(share.trim_end()) {
+        // Without the percent sign, `0.5/s` could mean half a node per second.
+        Ok(_) if !share.contains('%') => Err(ValueError::Churn),
+        Err(ValueError::Fraction) => Err(ValueError::Churn),
+        share => share.map(|share| share / seconds),
+    }
+}
+
+/// Parses node numbers, or a fraction of all nodes.
+pub(crate) fn non_relaying(text: &str) -> Result<Chosen, ValueError> {
+    value::fraction(text).map(Chosen::Share).or_else(|_| value::selection(text))
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+    use proptest::test_runner::{Config, RngSeed};
+
+    use super::*;
+
+    #[test]
+    fn a_size_has_a_decimal_or_binary_unit() {
+        let sizes =
+            ["1", "500B", "50kB", "50 KB", "1.5MB", "2KiB", "16MiB"].map(|it| size(it).unwrap());
+        assert_eq!(sizes, [1, 500, 50_000, 50_000, 1_500_000, 2_048, 16 << 20]);
+        for text in ["", "0", "0kB", "-1", "1.5", "kB", "50k", "1,5MB", "1e3", "5Mbit", "16777217"]
+        {
+            assert!(size(text).is_err(), "{text:?}");
+        }
+    }
+
+    #[test]
+    fn a_rate_of_churn_is_a_percentage_per_time() {
+        let rates = ["2%/s", "60% / min", "0"].map(|it| churn(it).unwrap());
+        assert_eq!(rates, [0.02, 0.01, 0.0]);
+        for text in ["", "1%", "5/s", "0.5/s", "101%/s", "1%/ms", "-1%/s", "%/s"] {
+            assert!(churn(text).is_err(), "{text:?}");
+        }
+    }
+
+    #[test]
+    fn bandwidths_and_batch_times_are_bounded() {
+        assert!(bandwidths("10kbit,1Tbit,unlimited").is_ok() && batch("1s").is_ok());
+        for text in ["50", "50MB", "50MB/s", "9kbit", "1.1Tbit", "1,5Mbit"] {
+            assert!(bandwidths(text).is_err(), "{text:?}");
+        }
+        assert_eq!(["0", "0ms", "off"].map(|it| batch(it).unwrap()), [Duration::ZERO; 3]);
+        assert!(batch("1001ms").is_err() && batch("100").is_err());
+    }
+
+    proptest! {
+        #![proptest_config(Config {
+            rng_seed: RngSeed::Fixed(39),
+            failure_persistence: None,
+            ..Config::default()
+        })]
+
+        #[test]
+        fn any_size_is_exact_in_any_unit(bytes in 1..=MESSAGE_BYTES_MAX) {
+            for (unit, per) in [("B", 1.0), ("kB", 1e3), ("MB", 1e6), ("MiB", 1_048_576.0)] {
+                prop_assert_eq!(size(&format!("{}{unit}", bytes as f64 / per)).unwrap(), bytes);
+            }
+        }
+
+        #[test]
+        fn any_accepted_value_is_within_its_limits(
+            parts in prop::collection::vec(
+                prop::sample::select(
+                    &["1", "0", "99999", ".", "e", "-", "%", "/", "s", "MB", "Gbit", " ", "µ", ":"][..],
+                ),
+                0..5,
+            ),
+        ) {
+            let text = parts.concat();
+            prop_assert!(size(&text).iter().all(|it| (1..=MESSAGE_BYTES_MAX).contains(it)));
+            prop_assert!(batch(&text).iter().all(|it| *it <= BATCH_MAX));
+            prop_assert!(churn(&text).iter().all(|it| (0.0..=1.0).contains(it)));
+            for class in bandwidths(&text).iter().flat_map(Classes::iter) {
+                prop_assert!(class.value.is_some_and(|it| it.get() <= BANDWIDTH_MAX));
+            }
+        }
+    }
+}
