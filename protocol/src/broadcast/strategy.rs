@@ -54,6 +54,8 @@
 //! - **Expect loss.** Copies and signals may be lost, duplicated or reordered, and a peer may run
 //!   another strategy while a network switches.
 //! - **Bound its own state.** Links go down without notice; see [`Context::has_link`].
+//! - **Let its signals die out.** The limits below hold for each node, not for a network in which
+//!   every signal causes several more.
 //! - **Neither block nor panic.** It runs on the node's thread, and a panic ends the node.
 //!
 //! # Limits
@@ -63,7 +65,7 @@
 //!
 //! | What | Limit | Beyond it |
 //! |---|---|---|
-//! | Copies of one message on one link | One per call | Ignored |
+//! | Copies of one message on one link | One per call, and 255 in all | Dropped, and counted² beyond 255 |
 //! | Actions in one call | [`ACTIONS_MAX`], plus two per link | Dropped¹ |
 //! | Signals per flush | 128 KiB, with other control frames | Dropped¹ |
 //! | Data in a signal | [`SIGNAL_DATA_BYTES_MAX`] | Dropped¹ |

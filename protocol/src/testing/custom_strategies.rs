@@ -232,6 +232,29 @@ fn bad_links_unknown_messages_and_repeats_are_ignored() {
 }
 
 #[test]
+fn relaying_every_duplicate_comes_to_an_end() {
+    #[derive(Debug)]
+    struct Echo;
+    impl Strategy for Echo {
+        fn on_publish(&mut self, cx: &mut Context<'_>, message: &Message<'_>) {
+            cx.links().for_each(|link| cx.send_copy(link, message.id()));
+        }
+
+        fn on_copy(&mut self, cx: &mut Context<'_>, message: &Message<'_>, _: LinkId, _: CopyKind) {
+            self.on_publish(cx, message);
+        }
+    }
+    let echo = strategy::register(Factory::new("echo", "a test", |_| Echo)).unwrap();
+    for repair in [false, true] {
+        let mut table = line(4, echo, repair);
+        table.send(1, "banana");
+        table.run(10 * SECOND);
+        assert!((255..=6 * 255).contains(&table.count(|it| it.rumors_sent)));
+        assert!(table.count(|it| it.limit_repair_replies_cut) > 0);
+    }
+}
+
+#[test]
 fn a_huge_output_is_cut_and_counted() {
     let script = Script {
         on_message: |cx, id| {

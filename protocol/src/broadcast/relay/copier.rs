@@ -65,7 +65,12 @@ impl<'a> Copier<'a> {
                 continue;
             }
             let on_link = copies.on(link);
-            on_link.sent = on_link.sent.saturating_add(1);
+            // A strategy that relays every duplicate would otherwise never stop.
+            let Some(sent) = on_link.sent.checked_add(1) else {
+                fx.counters.limit_repair_replies_cut += 1;
+                continue;
+            };
+            on_link.sent = sent;
             let is_first = on_link.sent == 1 && on_link.ack == Ack::Open;
             let is_bare = on_link.shows_message(repair);
             // Without acknowledgements there is no congestion control either.

@@ -20,7 +20,11 @@ const TEXT_BYTES_MAX: usize = 1_024;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum StrategyError {
     /// The strategy name is unknown.
-    #[error("unknown strategy {name:?}; expected one of {}", names())]
+    #[error(
+        "unknown strategy {name:?}; expected one of {} (a custom strategy is known only to the \
+         program that registers it)",
+        names()
+    )]
     Unknown {
         /// The rejected name.
         name: String,

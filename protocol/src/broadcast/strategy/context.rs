@@ -222,7 +222,7 @@ impl<'a> Message<'a> {
         self.relays
     }
 
-    /// Returns how many copies were sent on a link before this call, up to 255.
+    /// Returns how many copies were sent on a link before this call.
     #[must_use]
     pub fn copies_sent(&self, link: LinkId) -> u8 {
         self.copies.get(link).map_or(0, |copies| copies.sent)
