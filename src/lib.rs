@@ -20,3 +20,4 @@ pub mod picture;
 pub use cli::program::main_with;
 pub use compat::paths::*;
 pub use gossip_protocol::strategy;
+pub use gossip_sim::hostile;

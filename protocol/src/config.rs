@@ -397,7 +397,7 @@ const TEXTS_MIN: usize = 16;
 /// The approximate memory used by a message apart from its payload.
 const MESSAGE_OVERHEAD_BYTES: usize = 1_000;
 
-/// The smallest peer sample and request size with which the scenarios of `tests/sim/hazards.rs`
+/// The smallest peer sample and request size with which the scenarios of `sim/src/hostile`
 /// converge.
 const OTHERS_MIN: usize = 8;
 const REQUEST_MIN: usize = 16;

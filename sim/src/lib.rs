@@ -47,6 +47,7 @@
 //! | Show progress, stop early or capture packets | [`Running`](simulator::experiment::Running) |
 //! | Model an MTU, narrow links and their queues | [`Hosts`](simulator::Hosts) |
 //! | Encrypt, or rotate keys | [`set_security`](simulator::Simulation::set_security), [`set_keys`](simulator::Simulation::set_keys) |
+//! | Test a strategy under random faults | [`hostile::check`] |
 //! | Control nodes step by step | [`Simulation`](simulator::Simulation) |
 //!
 //! # Reproducibility
@@ -65,5 +66,6 @@
 //! [`Violation`](simulator::Violation) is a bug in the protocol, not in your experiment.
 
 pub mod analysis;
+pub mod hostile;
 pub mod simulator;
 pub mod topology;

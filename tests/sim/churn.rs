@@ -7,13 +7,14 @@ use std::error::Error;
 use std::time::Duration;
 
 use gossip_protocol::{ClusterOptions, Keys, MemberState, Query};
+use gossip_sim::hostile::plan::check_delivered;
 use gossip_sim::simulator::{Action, EARS, Life, Simulation};
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
 
 use super::cluster::waiting;
 use super::drawn_encryption;
-use super::harness::{check_delivered, loss, millis, secs};
+use super::harness::{loss, millis, secs};
 
 /// After a partition, a component notices within 10 s that its root is gone, and polls a seed
 /// within 5 s. It may take several polls to find one of the seeds that is in another component.

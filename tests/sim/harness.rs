@@ -1,6 +1,5 @@
 //! Simulated networks for the tests, and the questions that several tests ask of them.
 
-use std::error::Error;
 use std::time::Duration;
 
 use gossip_protocol::{Effect, Encryption, FaultRule, MessageId, NodeId, Security};
@@ -104,17 +103,6 @@ pub(crate) fn all_have(simulation: &Simulation, ids: &[MessageId]) -> bool {
 pub(crate) fn arrive(simulation: &mut Simulation, ids: &[MessageId], within: Duration) -> Duration {
     let took = simulation.run_until(within, millis(10), |s| all_have(s, ids)).unwrap();
     took.unwrap_or_else(|| panic!("not all have all after {within:?}: {:?}", simulation.lacking()))
-}
-
-/// Runs a network at rest until each subscriber has read every message or found it in a gap.
-pub(crate) fn check_delivered(
-    simulation: &mut Simulation,
-    allowance: Duration,
-) -> Result<(), Box<dyn Error>> {
-    // A comparison with a neighbour, and two gap timeouts with the pauses of any strategy.
-    let within = secs(30) + allowance;
-    simulation.run_until(within, millis(100), |s| s.undelivered().is_none())?;
-    simulation.undelivered().map_or(Ok(()), |what| Err(format!("at rest, {what}").into()))
 }
 
 /// The links of the living nodes on which both ends agree, each once.

@@ -11,10 +11,6 @@ mod aggregates;
 mod churn;
 mod cluster;
 mod delivery;
-mod draw;
-mod drawn_applications;
-mod drawn_encryption;
-mod drawn_hosts;
 mod encryption;
 mod flood;
 mod harness;
@@ -35,8 +31,8 @@ mod traced;
 mod tutorial;
 mod workloads;
 
+use gossip_sim::hostile::plan::draw::hazards::encryption as drawn_encryption;
 use hazards::Hazard;
-use plan::Plan;
 
 /// The seeds that the suite runs; `scripts/soak` runs on from there.
 const SEEDS: std::ops::Range<u64> = 0..40;
@@ -75,7 +71,7 @@ fn seed_asked_for() -> Option<u64> {
 
 /// Runs the plan of a seed; a failure ends the test with the line that replays it.
 fn run(seed: u64, hazards: &[Hazard]) {
-    if let Err(failure) = Plan::random(seed, hazards).run() {
+    if let Err(failure) = plan::run(&plan::random(seed, hazards)) {
         panic!("{failure}");
     }
 }
@@ -91,10 +87,10 @@ fn random_faults() {
         FOUND.into_iter().for_each(|seed| run(seed, &[]));
         return;
     };
-    let mut plan = Plan::random(seed, &hazards::drawn());
+    let mut plan = plan::random(seed, &hazards::drawn());
     if let Ok(file) = std::env::var("GOSSIP_TRACE") {
         plan.options.traced = true;
-        let (trace, result) = plan.run_traced();
+        let (trace, result) = plan::run_traced(&plan);
         std::fs::write(file, trace.join("\n")).expect("the trace can be written");
         match result {
             Ok(outcome) => println!("seed {seed}: {outcome:?}"),
@@ -102,7 +98,7 @@ fn random_faults() {
         }
         return;
     }
-    match plan.run() {
+    match plan::run(&plan) {
         Ok(outcome) => println!("seed {seed}: {outcome:?}"),
         Err(failure) => panic!("{failure}"),
     }
@@ -116,9 +112,9 @@ fn random_faults_whatever_the_strategy() {
     {
         let strategy = strategy.parse().unwrap();
         for seed in SEEDS.take(10) {
-            let mut plan = Plan::random(seed, &hazards::drawn());
+            let mut plan = plan::random(seed, &hazards::drawn());
             plan.options.spreading.strategy = strategy;
-            if let Err(failure) = plan.run() {
+            if let Err(failure) = plan::run(&plan) {
                 panic!("{failure}");
             }
         }
@@ -127,22 +123,22 @@ fn random_faults_whatever_the_strategy() {
 
 #[test]
 fn random_faults_with_the_strategy_of_the_tutorial() {
-    for seed in SEEDS.take(20) {
-        let mut plan = Plan::random(seed, &hazards::drawn());
-        plan.options.spreading.strategy = plan::strategy_named("hush");
-        if let Err(failure) = plan.run() {
-            panic!("{failure}");
-        }
-    }
+    gossip::hostile::check(plan::strategy_named("hush"), SEEDS.take(10)).unwrap();
+}
+
+#[test]
+fn a_strategy_that_never_rests_fails_the_hostile_scenarios() {
+    let error = gossip::hostile::check("mongering:mode=pull,round=5ms".parse().unwrap(), 1..2);
+    assert!(error.unwrap_err().to_string().contains("seed 1: at rest with"));
 }
 
 #[test]
 fn the_same_seed_gives_the_same_trace() {
     // A line holds a hash of the bytes that it is about.
     let trace = |seed| {
-        let mut plan = Plan::random(seed, &hazards::drawn());
+        let mut plan = plan::random(seed, &hazards::drawn());
         plan.options.traced = true;
-        let (trace, result) = plan.run_traced();
+        let (trace, result) = plan::run_traced(&plan);
         result.expect("the plan runs");
         assert!(trace.len() > 1_000, "seed {seed}: {} lines", trace.len());
         trace

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use super::hazards::{self, Hazard};
-use super::plan::{Failure, Outcome, Plan};
+use super::plan::{self, Failure, Outcome};
 use super::{SEEDS, churn};
 
 /// Runs seeds on all cores for as long as `GOSSIP_SOAK_SECONDS` says, from `GOSSIP_SOAK_FROM` on;
@@ -68,7 +68,7 @@ impl Soak {
     fn run_one(&self) {
         let seed = self.next.fetch_add(1, Ordering::Relaxed);
         // A panic inside the protocol is a failure of this seed as well.
-        let outcome = std::panic::catch_unwind(|| Plan::random(seed, &self.hazards).run());
+        let outcome = std::panic::catch_unwind(|| plan::run(&plan::random(seed, &self.hazards)));
         let outcome =
             outcome.unwrap_or_else(|_| Err(Failure::new(seed, &self.hazards, "panicked")));
         // Each seed also draws a cluster scenario.

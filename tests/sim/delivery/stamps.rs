@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use gossip_protocol::{Item, Message, Stamp, StartAt};
+use gossip_sim::hostile::plan::check_delivered;
 use gossip_sim::simulator::{Action, Life, Simulation};
 use gossip_sim::topology::Kind;
 use rand::rngs::Xoshiro256PlusPlus;
@@ -10,7 +11,7 @@ use rand::{RngExt, SeedableRng};
 
 use super::{set_application, take, texts};
 use crate::cluster::formed;
-use crate::harness::{RANDOM_3, arrive, check_delivered, loss, millis, secs, started};
+use crate::harness::{RANDOM_3, arrive, loss, millis, secs, started};
 
 const HOUR_MS: i64 = 3_600_000;
 

@@ -2,12 +2,11 @@
 
 use std::time::Duration;
 
-use gossip_sim::simulator::{Action, Host, Hosts, Shaper};
 use rand::RngExt;
 
-use super::draw::Draw;
-use super::harness::millis;
-use super::plan::Plan;
+use crate::hostile::plan::Plan;
+use crate::hostile::plan::draw::Draw;
+use crate::simulator::{Action, Host, Hosts, Shaper};
 
 /// The headers, id and path that accompany a short payload, and its acknowledgement.
 const MESSAGE_OVERHEAD_BYTES: usize = 150;
@@ -29,11 +28,11 @@ pub(super) fn draw(draw: &mut Draw) {
     }
     for _ in 0..draw.below(3) {
         let mut slow = host(draw, [128_000, 256_000, 1_000_000]);
-        slow.delay = millis([0, 0, 50, 300][draw.below(4)]);
+        slow.delay = Duration::from_millis([0, 0, 50, 300][draw.below(4)]);
         hosts.exceptions.insert(draw.node(), slow);
     }
     if draw.rng.random_bool(0.25) {
-        draw.options.latency = millis([100, 400, 1_100][draw.below(3)]);
+        draw.options.latency = Duration::from_millis([100, 400, 1_100][draw.below(3)]);
     }
     draw.hosts = Some(hosts);
     for _ in 0..=draw.below(6) {
@@ -64,7 +63,7 @@ fn host(draw: &mut Draw, rates: [u64; 3]) -> Host {
 
 /// How much longer than on loopback a plan may take: the time for all its messages to cross the
 /// slowest link, and for a message to be fetched hop by hop over the longest path.
-pub(super) fn allowance(plan: &Plan) -> Duration {
+pub(in crate::hostile) fn allowance(plan: &Plan) -> Duration {
     let Some(hosts) = &plan.hosts else { return Duration::ZERO };
     let all = || hosts.exceptions.values().chain([&hosts.host]);
     let bytes = plan.actions.iter().map(|(_, action)| match action {

@@ -3,24 +3,25 @@
 use std::time::Duration;
 
 use gossip_protocol::{Encryption, Key, Keys, Security};
-use gossip_sim::simulator::Simulation;
 use rand::RngExt;
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::seq::SliceRandom;
 
-use super::draw::Draw;
-use super::harness::secs;
+use crate::hostile::plan::draw::Draw;
+use crate::simulator::Simulation;
 
-pub(crate) const NEW_KEY: Key = Key([8; 32]);
+/// The key after a rotation.
+pub const NEW_KEY: Key = Key([8; 32]);
 
 /// The key lists of a rotation: add the new key, put it first, and remove the old one.
-pub(crate) fn rotation_steps() -> [Keys; 3] {
+pub fn rotation_steps() -> [Keys; 3] {
     let old = Simulation::KEY;
-    [&[old, NEW_KEY][..], &[NEW_KEY, old], &[NEW_KEY]].map(|keys| Keys::new(keys.to_vec()).unwrap())
+    [&[old, NEW_KEY][..], &[NEW_KEY, old], &[NEW_KEY]]
+        .map(|keys| Keys::new(keys.to_vec()).expect("one or two keys"))
 }
 
 /// The options of each node, node 1 first. Any two of them can link.
-pub(crate) fn security(rng: &mut Xoshiro256PlusPlus, nodes: u32) -> Vec<Security> {
+pub fn security(rng: &mut Xoshiro256PlusPlus, nodes: u32) -> Vec<Security> {
     use Encryption::{Off, Required, Transitional};
     let modes =
         [[Required; 2], [Required; 2], [Required, Transitional], [Transitional, Off], [Off; 2]];
@@ -28,7 +29,7 @@ pub(crate) fn security(rng: &mut Xoshiro256PlusPlus, nodes: u32) -> Vec<Security
     let mut security = Security::default();
     security.label = rng.random_bool(0.5).then(|| "drawn".into());
     // A shorter time would exceed the bound on idle traffic; `encryption` tests those.
-    security.rekey_after = secs([30, 120][rng.random_range(0..2)]);
+    security.rekey_after = Duration::from_secs([30, 120][rng.random_range(0..2)]);
     let mut draw = |_| {
         security.encryption = modes[rng.random_range(0..2)];
         security.clone()
@@ -37,7 +38,7 @@ pub(crate) fn security(rng: &mut Xoshiro256PlusPlus, nodes: u32) -> Vec<Security
 }
 
 /// The changes of a rotation, or none. Each step reaches all nodes before the next begins.
-pub(crate) fn rotation(rng: &mut Xoshiro256PlusPlus, nodes: u32) -> Vec<(u32, Keys)> {
+pub fn rotation(rng: &mut Xoshiro256PlusPlus, nodes: u32) -> Vec<(u32, Keys)> {
     let (mut changes, mut order) = (Vec::new(), (1..=nodes).collect::<Vec<_>>());
     if rng.random_bool(0.6) {
         for keys in rotation_steps() {
@@ -50,6 +51,10 @@ pub(crate) fn rotation(rng: &mut Xoshiro256PlusPlus, nodes: u32) -> Vec<(u32, Ke
 
 pub(super) fn draw(draw: &mut Draw) {
     draw.security = security(&mut draw.rng, draw.nodes);
+    // Without the `encryption` feature, only the keys change.
+    if draw.security.iter().any(|security| security.validate().is_err()) {
+        draw.security.clear();
+    }
     let changes = rotation(&mut draw.rng, draw.nodes);
     let mut times: Vec<Duration> = changes.iter().map(|_| draw.time()).collect();
     times.sort_unstable();

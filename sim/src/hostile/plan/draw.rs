@@ -3,26 +3,27 @@
 use std::time::Duration;
 
 use gossip_protocol::{DeliveryOptions, Effect, FaultRule, Keys, Limits, Security};
-use gossip_sim::simulator::{Action, Application, EARS, Hosts, Options};
-use gossip_sim::topology::{self, Graph, Kind};
+use hazards::{Hazard, least_of};
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
 
-use super::harness::{cut, partition};
-use super::hazards::{Hazard, least_of};
-use super::plan::Plan;
+use super::Plan;
+use crate::simulator::{Action, Application, EARS, Hosts, Options};
+use crate::topology::{self, Graph, Kind};
+
+pub mod hazards;
 
 /// A plan in the making.
-pub(crate) struct Draw {
-    pub(super) rng: Xoshiro256PlusPlus,
-    pub(super) nodes: u32,
-    pub(super) options: Options,
-    pub(super) hosts: Option<Hosts>,
-    pub(super) applications: Vec<Application>,
-    pub(super) delivery: Option<DeliveryOptions>,
-    pub(super) security: Vec<Security>,
-    pub(super) key_changes: Vec<(Duration, (u32, Keys))>,
-    pub(super) batch: Duration,
+pub(super) struct Draw {
+    rng: Xoshiro256PlusPlus,
+    nodes: u32,
+    options: Options,
+    hosts: Option<Hosts>,
+    applications: Vec<Application>,
+    delivery: Option<DeliveryOptions>,
+    security: Vec<Security>,
+    key_changes: Vec<(Duration, (u32, Keys))>,
+    batch: Duration,
     faulty_for: Duration,
     actions: Vec<(Duration, Action)>,
     /// Which nodes are up, as far as the plan goes, in the order of its actions.
@@ -35,7 +36,7 @@ pub(crate) struct Draw {
 
 impl Draw {
     /// The plan of a seed.
-    pub(crate) fn plan(seed: u64, hazards: &[Hazard]) -> Plan {
+    pub(super) fn plan(seed: u64, hazards: &[Hazard]) -> Plan {
         let mut rng = Xoshiro256PlusPlus::seed_from_u64(seed);
         // Small networks find bugs as well as large ones, and faster.
         let nodes =
@@ -145,21 +146,21 @@ impl Draw {
         }
     }
 
-    pub(super) fn below(&mut self, end: usize) -> usize {
+    fn below(&mut self, end: usize) -> usize {
         self.rng.random_range(0..end)
     }
 
-    pub(super) fn node(&mut self) -> u32 {
+    fn node(&mut self) -> u32 {
         self.rng.random_range(1..=self.nodes)
     }
 
     /// Some time while there are faults.
-    pub(super) fn time(&mut self) -> Duration {
+    fn time(&mut self) -> Duration {
         let end = u64::try_from(self.faulty_for.as_micros()).expect("a few seconds");
         Duration::from_micros(self.rng.random_range(0..end))
     }
 
-    pub(super) fn at(&mut self, at: Duration, action: Action) {
+    fn at(&mut self, at: Duration, action: Action) {
         // An action after the end of faults is done at their end.
         self.actions.push((at.min(self.faulty_for), action));
     }
@@ -269,7 +270,7 @@ impl Draw {
         (self.nodes as usize / 2).saturating_sub(down)
     }
 
-    pub(super) fn is_up(&self, node: u32) -> bool {
+    fn is_up(&self, node: u32) -> bool {
         self.up[node as usize - 1] && !self.late.contains(&node)
     }
 
@@ -317,10 +318,11 @@ impl Draw {
     fn cut_some(&mut self, at: Duration) {
         let middle = self.node();
         if self.rng.random_bool(0.5) {
-            self.cuts = partition(&[(1, middle)], &[(middle + 1, self.nodes)]);
+            let (low, high) = ((1, middle), (middle + 1, self.nodes));
+            self.cuts = vec![cut(low, high), cut(high, low)];
         } else {
             let (a, b) = (self.node(), self.node());
-            self.cuts.push(cut(&[(a, a)], &[(b, b)]));
+            self.cuts.push(cut((a, a), (b, b)));
         }
         self.tell_faults(at);
     }
@@ -357,4 +359,9 @@ impl Draw {
             self.at(end, Action::Send { node, text: "all is well".into(), relays: 1 });
         }
     }
+}
+
+/// Drops everything from one range of nodes to another.
+fn cut(from: (u32, u32), to: (u32, u32)) -> FaultRule {
+    FaultRule { from: vec![from], to: vec![to], effect: Effect { loss: 1.0, ..Effect::default() } }
 }

@@ -1,13 +1,14 @@
 //! The hazards that vary the applications on the nodes.
 
+use std::time::Duration;
+
 use gossip_protocol::{DeliveryOptions, Topic};
 use rand::RngExt;
 
-use super::draw::Draw;
-use super::harness::millis;
+use crate::hostile::plan::draw::Draw;
 
 fn topic(draw: &mut Draw) -> Topic {
-    ["", "", "a", &"long".repeat(63)][draw.below(4)].parse().unwrap()
+    ["", "", "a", &"long".repeat(63)][draw.below(4)].parse().expect("a valid topic")
 }
 
 /// Draws filters, stalls and lost cursors. None of these changes what the nodes do.
@@ -27,19 +28,20 @@ pub(super) fn draw(draw: &mut Draw) {
     let durable = [0.0, 0.5, 1.0][draw.below(3)];
     for at in 0..draw.applications.len() {
         let sends_on = topic(draw);
-        let save_interval = millis([0, 20, 2_000][draw.below(3)]);
+        let save_interval = Duration::from_millis([0, 20, 2_000][draw.below(3)]);
         let (replicas, hand_over_ms) = (draw.below(4), [0, 300, 2_000][draw.below(3)]);
         let application = &mut draw.applications[at];
         application.sends_on = sends_on;
         application.save_interval = draw.rng.random_bool(durable).then_some(save_interval);
-        (application.replicas, application.hand_over_timeout) = (replicas, millis(hand_over_ms));
+        (application.replicas, application.hand_over_timeout) =
+            (replicas, Duration::from_millis(hand_over_ms));
     }
     let mut options = DeliveryOptions::default();
     if draw.rng.random_bool(0.3) {
-        options.gap_timeout = millis(draw.rng.random_range(0..2_000));
+        options.gap_timeout = Duration::from_millis(draw.rng.random_range(0..2_000));
     }
     if draw.rng.random_bool(0.3) {
-        options.retention_age = Some(millis(draw.rng.random_range(1_000..20_000)));
+        options.retention_age = Some(Duration::from_millis(draw.rng.random_range(1_000..20_000)));
     }
     draw.delivery = Some(options);
 }

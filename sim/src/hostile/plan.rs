@@ -1,0 +1,236 @@
+//! Hostile scenarios drawn at random: a seed makes a plan, a plan makes a run.
+//!
+//! For a while everything goes wrong that can: loss, delay, duplication, reordering, flipped
+//! bits, cuts, partitions, crashes, restarts, pauses, late joiners, clock steps, rubbish. Then
+//! all faults are over, and within [`REST_WITHIN`] the network must be at rest as
+//! [`Simulation::unrest`] understands it, stay so, and be quiet.
+
+use std::error::Error;
+use std::time::Duration;
+
+use draw::Draw;
+use draw::hazards::{Hazard, hosts};
+use gossip_protocol::{DeliveryOptions, Keys, Security};
+
+use crate::simulator::{Action, Application, Hosts, Options, Simulation};
+
+pub mod draw;
+
+/// Each living node must have each message this long after the last fault; mostly a second is enough.
+const EVERYWHERE_WITHIN: Duration = Duration::from_secs(35);
+/// The network must be at rest this long after the last fault.
+///
+/// Nearly always that takes a second or two. Waits may add up: a node not yet heard from is waited
+/// for during 30 s; if a part of the overlay then closes upon itself, it takes some 40 s more to
+/// be sure of that. The dead are probed after an eighth of the time they have been dead for,
+/// which is at most 45 s.
+const REST_WITHIN: Duration = Duration::from_secs(90);
+/// And it must stay so, and be quiet, for this long.
+const QUIET_FOR: Duration = Duration::from_secs(10);
+/// No sender waits longer for its window. A neighbour that is gone is suspected after 2 s. One that does not
+/// hear this node any more says so 2 s later, in its next heartbeat, which comes within 1.25 s; every second one may be
+/// lost. Then back-pressure lasts for another 0.1 s, and it may take 1 s until the window is renewed.
+const HELD_UP_FOR: Duration = Duration::from_millis(2_000 + 2 * 1_250 + 100 + 1_000);
+/// How often to look whether all is well.
+const LOOK_EVERY: Duration = Duration::from_millis(100);
+/// The most datagrams a second that each end of a link sends in a network at rest.
+const IDLE_DATAGRAMS_PER_END: f64 = 1.0;
+
+/// A scenario.
+#[derive(Clone, Debug)]
+pub struct Plan {
+    /// The seed that it follows from.
+    pub seed: u64,
+    /// The hazards that may be in it.
+    pub hazards: Vec<Hazard>,
+    /// The network.
+    pub options: Options,
+    /// Its hosts; `None` on loopback. Their packet loss ends with the other faults.
+    pub hosts: Option<Hosts>,
+    /// The application of each node, node 1 first.
+    pub applications: Vec<Application>,
+    /// The gap timeout and the retention by age, if they are set.
+    pub delivery: Option<DeliveryOptions>,
+    /// The encryption and label of each node, node 1 first; empty for the defaults.
+    pub security: Vec<Security>,
+    /// When which node gets which keys, by time.
+    pub key_changes: Vec<(Duration, (u32, Keys))>,
+    /// The nodes that start later than the rest, by an action, or never.
+    pub late: Vec<u32>,
+    /// All actions by time.
+    pub actions: Vec<(Duration, Action)>,
+    /// How long all nodes hold frames.
+    pub batch: Duration,
+    /// When faults are over.
+    pub faulty_for: Duration,
+}
+
+/// The result of a run in which all promises held.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Outcome {
+    /// How many messages were accepted.
+    pub messages: usize,
+    /// How many datagrams were sent.
+    pub datagrams: u64,
+    /// How much time of the simulation it took.
+    pub elapsed: Duration,
+    /// How long after the last fault everything was everywhere.
+    pub everywhere_after: Duration,
+    /// How long after the last fault the network was at rest.
+    pub rest_after: Duration,
+    /// The longest time that a node which always had something to send accepted nothing.
+    pub held_up: Duration,
+}
+
+impl Plan {
+    /// The scenario of a seed, in which these hazards are drawn as well.
+    pub fn random(seed: u64, hazards: &[Hazard]) -> Self {
+        Draw::plan(seed, hazards)
+    }
+
+    /// Plays it, and checks all promises. Returns a line for everything that happened, if the
+    /// options say so, and the outcome or the promise that was broken.
+    pub fn run_traced(&self) -> (Vec<String>, Result<Outcome, String>) {
+        let mut simulation = match self.hosts.clone() {
+            Some(hosts) => Simulation::on_hosts(self.options.clone(), hosts),
+            None => Simulation::waiting(self.options.clone()),
+        };
+        for (node, application) in (1..).zip(&self.applications) {
+            simulation.set_application(node, application.clone());
+        }
+        for (node, security) in (1..).zip(&self.security) {
+            simulation.set_security(node, security).expect("only valid options are drawn");
+        }
+        simulation.set_batch(self.batch);
+        if let Some(options) = self.delivery {
+            simulation.set_delivery(options);
+        }
+        for node in (1..=simulation.nodes()).filter(|node| !self.late.contains(node)) {
+            simulation.start(node);
+        }
+        for (at, action) in &self.actions {
+            simulation.schedule(*at, action.clone());
+        }
+        let result = self.play(&mut simulation).map_err(|wrong| wrong.to_string());
+        (simulation.into_trace(), result)
+    }
+
+    fn play(&self, simulation: &mut Simulation) -> Result<Outcome, Box<dyn Error>> {
+        for (at, (node, keys)) in &self.key_changes {
+            simulation.run_for(*at - simulation.elapsed())?;
+            simulation.set_keys(*node, keys);
+        }
+        simulation.run_for(self.faulty_for - simulation.elapsed())?;
+        if self.hosts.is_some() {
+            simulation.set_hosts(|hosts| hosts.packet_loss = 0.0);
+        }
+        let allowance = hosts::allowance(self);
+        let everywhere_after = Self::get_everywhere(simulation, EVERYWHERE_WITHIN + allowance)?;
+        let rest_after =
+            everywhere_after + Self::come_to_rest(simulation, REST_WITHIN + allowance)?;
+        let datagrams = Self::datagrams_at_rest(simulation)?;
+        self.check_quiet(simulation, datagrams)?;
+        simulation.check_paths()?;
+        check_delivered(simulation, allowance)?;
+        // Nodes that retain little, or may have next to nothing in flight, wait for each other all the time: nothing need be broken.
+        let limits = &self.options.limits;
+        let has_room = limits.messages_max >= 1_000 && limits.in_flight_max >= 8;
+        if has_room && simulation.held_up() > HELD_UP_FOR + allowance {
+            return Err(format!("a sender was held up for {:?}", simulation.held_up()).into());
+        }
+        Ok(Outcome {
+            messages: simulation.sent(),
+            datagrams: simulation.traffic().datagrams,
+            elapsed: simulation.elapsed(),
+            everywhere_after,
+            rest_after,
+            held_up: simulation.held_up(),
+        })
+    }
+
+    /// Waits until all nodes have all messages: they are linked, and no neighbour has what another lacks.
+    fn get_everywhere(
+        simulation: &mut Simulation,
+        within: Duration,
+    ) -> Result<Duration, Box<dyn Error>> {
+        let amiss = |s: &Simulation| s.apart().or_else(|| s.lacking());
+        let took = simulation.run_until(within, LOOK_EVERY, |s| amiss(s).is_none())?;
+        took.ok_or_else(|| {
+            let amiss = amiss(simulation).unwrap_or_default();
+            format!("{amiss}, {within:?} after the last fault").into()
+        })
+    }
+
+    /// Waits until all is well, and stays so.
+    fn come_to_rest(
+        simulation: &mut Simulation,
+        within: Duration,
+    ) -> Result<Duration, Box<dyn Error>> {
+        let began = simulation.elapsed();
+        loop {
+            let left = within.saturating_sub(simulation.elapsed() - began);
+            let rest = simulation.run_until(left, LOOK_EVERY, |s| s.unrest().is_none())?;
+            if rest.is_none() {
+                let unrest = simulation.unrest().unwrap_or_default();
+                return Err(format!("{unrest}, {within:?} after the last fault").into());
+            }
+            let at_rest = simulation.elapsed();
+            // A node that was being waited for may still turn out to be dead.
+            simulation.run_for(QUIET_FOR)?;
+            match simulation.unrest() {
+                None => return Ok(at_rest - began),
+                Some(unrest) if left.is_zero() => {
+                    return Err(format!("at rest, and then {unrest}").into());
+                }
+                Some(_) => {}
+            }
+        }
+    }
+
+    /// The datagrams of a time in which nothing is delivered. Where little is retained, a shuffle may still bring messages
+    /// that all neighbours have evicted.
+    fn datagrams_at_rest(simulation: &mut Simulation) -> Result<u64, Box<dyn Error>> {
+        let mut calm_since = simulation.counters().delivered;
+        for _ in 0..REST_WITHIN.as_secs() / QUIET_FOR.as_secs() {
+            let before = simulation.traffic().datagrams;
+            simulation.run_for(QUIET_FOR)?;
+            let delivered = simulation.counters().delivered;
+            if std::mem::replace(&mut calm_since, delivered) == delivered {
+                return Ok(simulation.traffic().datagrams - before);
+            }
+        }
+        Err("at rest, and messages are still delivered".into())
+    }
+
+    /// At rest, a network sends a few datagrams per link and second: heartbeats from each end,
+    /// four in a shuffle, and probes of the dead.
+    fn check_quiet(&self, simulation: &Simulation, datagrams: u64) -> Result<(), String> {
+        let living = simulation.living();
+        let links: usize = living.iter().map(|node| simulation.links(*node)).sum();
+        // Each node shuffles every seven seconds on average, with itself as one of two. A node
+        // that lost all its neighbours asks another one every second.
+        // Strategies in which everybody calls somebody do so ten times a second, and are answered.
+        let calls = if self.options.spreading.strategy.calls_at_rest() { 20.0 } else { 0.0 };
+        let nodes = living.len() as f64 * (1.5 + calls);
+        // A heartbeat, the name of the component and the summary are three datagrams where they do not fit into one.
+        let is_packed = self.options.limits.packed_datagram_bytes_max >= 128;
+        let frames = if is_packed { 1.0 } else { 3.0 };
+        let most = (links as f64 * IDLE_DATAGRAMS_PER_END + nodes) * frames;
+        let rate = datagrams as f64 / QUIET_FOR.as_secs_f64();
+        if rate > most {
+            return Err(format!("at rest with {rate:.1} datagrams a second, of {most:.1} at most"));
+        }
+        Ok(())
+    }
+}
+
+/// Runs a network at rest until each subscriber has read every message or found it in a gap.
+pub fn check_delivered(
+    simulation: &mut Simulation,
+    allowance: Duration,
+) -> Result<(), Box<dyn Error>> {
+    // A comparison with a neighbour, and two gap timeouts with the pauses of any strategy.
+    let within = Duration::from_secs(30) + allowance;
+    simulation.run_until(within, LOOK_EVERY, |s| s.undelivered().is_none())?;
+    simulation.undelivered().map_or(Ok(()), |what| Err(format!("at rest, {what}").into()))
+}
