@@ -19,7 +19,7 @@ use bulk::Bottleneck::{Router, Sender};
 
 const PART: &str = "paths";
 
-const MEASUREMENTS: [Measurement; 24] = [
+const MEASUREMENTS: [Measurement; 25] = [
     Measurement::new("lossy", "s", texts::lossy).target(AtMost(3.0)),
     Measurement::new("shallow-queue", "s", texts::shallow_queue).target(AtMost(2.0)),
     Measurement::new("deep-queue", "s", texts::deep_queue).long(),
@@ -43,6 +43,7 @@ const MEASUREMENTS: [Measurement; 24] = [
     Measurement::new("unshaped/50", "s", |site| bulk::unshaped(site, 50)).long(),
     Measurement::predicted("predicted/equal", prediction::equal),
     Measurement::predicted("predicted/classes", prediction::classes).long(),
+    Measurement::predicted("predicted/classes-on-tree", prediction::classes_on_tree).long(),
     Measurement::predicted("predicted/long-rtt", prediction::long_rtt).long(),
 ];
 

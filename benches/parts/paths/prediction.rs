@@ -1,7 +1,6 @@
 //! The time to all for 1 MB on 8 shaped hosts: the simulator's prediction, against the real time.
 
 use gossip_sim::simulator::Shaper;
-use gossip_sim::topology::Kind;
 use serde_json::Value;
 
 use super::{Round, seconds};
@@ -15,7 +14,10 @@ use crate::testbed::{Path, Testbed};
 
 const BYTES: usize = 1_000_000;
 const HOSTS: usize = 8;
-const DEGREE: u32 = 4;
+/// Each node has several sources, and fetches from the first that announces the message.
+const MESH: Overlay = Overlay { topology: "random:4", options: "" };
+/// Each node has one source.
+const TREE: Overlay = Overlay { topology: "tree:2", options: "--overlay fixed" };
 /// The one-way latency through two veth pairs and a router, roughly.
 const VETH_DELAY_US: u32 = 50;
 /// `tbf` needs a burst of at least one packet. The simulator has none.
@@ -23,31 +25,52 @@ const BURST_BYTES: u32 = 3_000;
 /// The prediction is the mean of this many simulated runs.
 const SIMULATED_RUNS: u32 = 10;
 
+/// A topology, and the options that real and simulated nodes both get.
+#[derive(Clone, Copy)]
+struct Overlay {
+    topology: &'static str,
+    options: &'static str,
+}
+
 /// The uplink and downlink of a host, in Mbit/s.
 type Rates = [u64; 2];
 
 /// 20 Mbit/s in both directions.
 pub(super) fn equal(site: &Site) -> Outcome<Round> {
-    compare(site, [[20, 20]; HOSTS], 0)
+    compare(site, MESH, [[20, 20]; HOSTS], 0)
 }
 
 /// Every second host has a narrow uplink.
 pub(super) fn classes(site: &Site) -> Outcome<Round> {
-    compare(site, std::array::from_fn(|index| [[40, 40], [5, 20]][index % 2]), 0)
+    compare(site, MESH, alternating(), 0)
+}
+
+/// Like [`classes`], without a choice of sources.
+pub(super) fn classes_on_tree(site: &Site) -> Outcome<Round> {
+    compare(site, TREE, alternating(), 0)
 }
 
 /// Like [`equal`], with an RTT of 50 ms.
 pub(super) fn long_rtt(site: &Site) -> Outcome<Round> {
-    compare(site, [[20, 20]; HOSTS], 25)
+    compare(site, MESH, [[20, 20]; HOSTS], 25)
 }
 
-fn compare(site: &Site, rates: [Rates; HOSTS], delay_ms: u32) -> Outcome<Round> {
-    let Some(real) = measure(site, rates, delay_ms)? else { return Ok(Round::default()) };
-    let values = vec![predict(site, rates, delay_ms)?];
+fn alternating() -> [Rates; HOSTS] {
+    std::array::from_fn(|index| [[40, 40], [5, 20]][index % 2])
+}
+
+fn compare(site: &Site, overlay: Overlay, rates: [Rates; HOSTS], delay_ms: u32) -> Outcome<Round> {
+    let Some(real) = measure(site, overlay, rates, delay_ms)? else { return Ok(Round::default()) };
+    let values = vec![predict(site, overlay, rates, delay_ms)?];
     Ok(Round { values, reference: vec![real], ..Round::default() })
 }
 
-fn measure(site: &Site, rates: [Rates; HOSTS], delay_ms: u32) -> Outcome<Option<f64>> {
+fn measure(
+    site: &Site,
+    overlay: Overlay,
+    rates: [Rates; HOSTS],
+    delay_ms: u32,
+) -> Outcome<Option<f64>> {
     let queue = |megabits: u64| {
         let limit = Shaper::access_link(megabits * 1_000_000).queue_bytes;
         format!("tbf rate {megabits}mbit burst {BURST_BYTES} limit {limit}")
@@ -57,7 +80,7 @@ fn measure(site: &Site, rates: [Rates; HOSTS], delay_ms: u32) -> Outcome<Option<
         testbed.shape_uplink(host, &queue(up))?;
         testbed.shape_downlink(host, &queue(down))?;
     }
-    let mut nodes = Nodes::start(site, &testbed, Kind::Random { degree: Some(DEGREE) }, "")?;
+    let mut nodes = Nodes::start(site, &testbed, overlay.topology.parse()?, overlay.options)?;
     if delay_ms > 0 {
         let delay = format!("inject-faults --delay {delay_ms}ms");
         nodes.hosts().try_for_each(|host| nodes.run(host, &delay))?;
@@ -68,14 +91,15 @@ fn measure(site: &Site, rates: [Rates; HOSTS], delay_ms: u32) -> Outcome<Option<
 }
 
 /// Runs `gossip simulate` on the same graph.
-fn predict(site: &Site, rates: [Rates; HOSTS], delay_ms: u32) -> Outcome<f64> {
+fn predict(site: &Site, overlay: Overlay, rates: [Rates; HOSTS], delay_ms: u32) -> Outcome<f64> {
     let [uplink, downlink] = [0, 1].map(|direction| {
         let class = |(node, rates): (u32, Rates)| format!("{}Mbit:{node}", rates[direction]);
         (1..).zip(rates).map(class).collect::<Vec<_>>().join(",")
     });
     let delay_us = delay_ms * 1_000 + VETH_DELAY_US;
+    let Overlay { topology, options } = overlay;
     let line = format!(
-        "simulate random {DEGREE} -n {HOSTS} --graph-seed {SEED} --from 1 --size {BYTES} \
+        "simulate {topology} {options} -n {HOSTS} --graph-seed {SEED} --from 1 --size {BYTES} \
          --uplink {uplink} --downlink {downlink} --delay {delay_us}us --seed 1 \
          --seeds {SIMULATED_RUNS} --json"
     );
