@@ -53,6 +53,11 @@ impl clap::Args for WorkloadOptions {
             let action =
                 if OVERRIDE_KEYS.contains(&key) { ArgAction::Append } else { ArgAction::Set };
             let arg = Arg::new(key).long(key).value_name(value_name).help(help);
+            let arg = match key {
+                "placement" => arg.requires("regions"),
+                "downtime" => arg.requires("churn"),
+                _ => arg,
+            };
             arg.help_heading("Workload").hide_short_help(true).action(action).value_parser(validate)
         };
         command.args(KEYS.map(arg))

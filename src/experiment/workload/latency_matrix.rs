@@ -84,7 +84,13 @@ impl LatencyMatrix {
                 let (column, name) = pair[1].label();
                 pair[0].cells.iter().skip(column + 1).any(|cell| cell.eq_ignore_ascii_case(name))
             };
-            if let Some(header) = rows.windows(2).take(TITLE_ROWS_MAX + 1).position(is_header) {
+            let header = rows.windows(2).take(TITLE_ROWS_MAX + 1).position(is_header);
+            // Among rows of latencies, a number may match by chance.
+            let is_chance = |at: &usize| {
+                let is_number = parse_latency(rows[at + 1].label().1, "ms").is_some();
+                is_number && *at > 0 && rows[at - 1].cells.len() == rows[*at].cells.len()
+            };
+            if let Some(header) = header.filter(|at| !is_chance(at)) {
                 return Self::from_rows(text, &rows, header);
             }
         }
@@ -271,6 +277,7 @@ mod tests {
         for (text, expected) in [
             ("", "region names"),
             ("from,to,latency\neu,us,45ms", "region names"),
+            ("eu,us,region\n1,2,eu\n2,1,us", "region names"),
             (",eu,eu\neu,1,1", "line 1: the region 'eu' appears twice"),
             (",eu\neu,1\n\n\neu,2", "line 5: the region 'eu' appears twice"),
             (",eu,,us\neu,1,1,1", "column 3"),

@@ -161,6 +161,7 @@ fn contradictions_and_values_beyond_a_limit_are_refused() {
         ("--regions r.csv --delay 5ms", "--delay"),
         ("--regions r.csv --placement near,moon", "moon"),
         ("--regions r.csv --placement near:50%", "without a region"),
+        ("--placement near", "--regions"),
         ("--regions bad.csv", "line 3"),
         ("--churn 1%/s --downtime 1min", "--time-limit"),
         ("--churn 100%/s --interval 5h", "20000"),
