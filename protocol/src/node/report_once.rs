@@ -35,14 +35,14 @@ enum Condition {
 impl ReportOnce {
     /// Reports each limit that was hit for the first time.
     pub(super) fn check_limits(&mut self, fx: &mut Effects) {
-        for (name, count) in fx.counters.list() {
+        fx.counters.for_each(|name, count| {
             if name.starts_with("limit_")
                 && count > 0
                 && self.reported.insert(Condition::Limit(name))
             {
                 fx.events.push(Event::LimitHit { limit: name.into() });
             }
-        }
+        });
     }
 
     pub(super) fn on_other_key(&mut self, fx: &mut Effects, addr: SocketAddr) {

@@ -31,6 +31,14 @@ struct Entry {
     event: Event,
 }
 
+impl Entry {
+    /// Orders the entries of one slot as their fields do. One integer sorts much faster.
+    fn order_in_slot(&self) -> u128 {
+        let turn = self.turn.map_or(0, |turn| u64::from(turn) + 1);
+        u128::from((self.at % (1 << SLOT_BITS)) << 33 | turn) << 64 | u128::from(self.number)
+    }
+}
+
 /// The events to come.
 #[derive(Debug, Default)]
 pub(super) struct EventQueue {
@@ -85,7 +93,7 @@ impl EventQueue {
                 self.spare = over;
             }
             self.slot = slot;
-            self.now.sort_unstable_by_key(|entry| Reverse((entry.at, entry.turn, entry.number)));
+            self.now.sort_unstable_by_key(|entry| Reverse(entry.order_in_slot()));
         }
         let (ordered, added) = (self.now.last(), self.added.peek().map(|Reverse(added)| added));
         let is_added = ordered.is_none_or(|ordered| added.is_some_and(|added| added < ordered));

@@ -60,13 +60,11 @@ impl Figures {
         let mut farthest = 0;
         // A fixed seed: the same graph has the same figures.
         let drawn = index::sample(&mut Generator::seed_from_u64(1), nodes, measured);
-        for from in drawn {
-            for (to, hops) in hops(&neighbours, [from]).into_iter().enumerate() {
-                let hops = hops.unwrap_or(0);
-                sum += u64::from(hops);
-                if hops > diameter {
-                    (diameter, farthest) = (hops, to);
-                }
+        for sources in drawn.into_vec().chunks(u64::BITS as usize) {
+            let found = Distances::of(&neighbours, sources);
+            sum += found.sum;
+            if found.longest > diameter {
+                (diameter, farthest) = (found.longest, found.farthest);
             }
         }
         if measured < nodes {
@@ -90,6 +88,51 @@ impl Figures {
     #[must_use]
     pub fn degree_mean(&self) -> f64 {
         2.0 * self.links as f64 / self.nodes as f64
+    }
+}
+
+/// The shortest paths from some sources to all nodes.
+#[derive(Debug, Default, PartialEq, Eq)]
+struct Distances {
+    sum: u64,
+    longest: u32,
+    /// The lowest node at that distance from the first source that has one.
+    farthest: usize,
+}
+
+impl Distances {
+    /// Searches breadth-first from up to 64 sources at once, with one bit for each. Searches that
+    /// reach a node in the same step share the work from there on.
+    fn of(neighbours: &[Vec<usize>], sources: &[usize]) -> Self {
+        // For each node, the sources that have reached it, and those that did in this step.
+        let mut reached = vec![(0u64, 0u64); neighbours.len()];
+        let mut frontier: Vec<(usize, u64)> =
+            sources.iter().enumerate().map(|(bit, source)| (*source, 1 << bit)).collect();
+        frontier.iter().for_each(|(source, bit)| reached[*source].0 = *bit);
+        let (mut found, mut next) = (Self::default(), Vec::new());
+        loop {
+            for &(node, bits) in &frontier {
+                for &neighbour in &neighbours[node] {
+                    let (all, new) = &mut reached[neighbour];
+                    let added = bits & !*all;
+                    if added != 0 && *new == 0 {
+                        next.push(neighbour);
+                    }
+                    (*all, *new) = (*all | added, *new | added);
+                }
+            }
+            if next.is_empty() {
+                let first =
+                    frontier.iter().map(|(node, bits)| (bits.trailing_zeros(), *node)).min();
+                return Self { farthest: first.map_or(0, |(_, node)| node), ..found };
+            }
+            frontier.clear();
+            frontier
+                .extend(next.drain(..).map(|node| (node, std::mem::take(&mut reached[node].1))));
+            found.longest += 1;
+            let pairs: u64 = frontier.iter().map(|(_, bits)| u64::from(bits.count_ones())).sum();
+            found.sum += pairs * u64::from(found.longest);
+        }
     }
 }
 
@@ -164,6 +207,24 @@ mod tests {
         assert_eq!((star.diameter, star.mean_path), (2, 1.6));
         let single = figures(Kind::Circular, 1);
         assert_eq!((single.diameter, single.mean_path, single.degree_mean()), (0, 0.0, 0.0));
+    }
+
+    #[test]
+    fn a_search_from_many_sources_finds_what_single_searches_find() {
+        for kind in [Kind::Circular, Kind::Star, Kind::Line, Kind::Random { degree: Some(3) }] {
+            let neighbours = places(&built(kind, 150));
+            let sources: Vec<usize> = (0..64).map(|at| at * 37 % 150).collect();
+            let mut expected = Distances::default();
+            for source in &sources {
+                for (node, hops) in hops(&neighbours, [*source]).into_iter().flatten().enumerate() {
+                    expected.sum += u64::from(hops);
+                    if hops > expected.longest {
+                        (expected.longest, expected.farthest) = (hops, node);
+                    }
+                }
+            }
+            assert_eq!(Distances::of(&neighbours, &sources), expected, "{kind:?}");
+        }
     }
 
     #[test]

@@ -7,6 +7,8 @@
 
 use std::time::Duration;
 
+use smallvec::SmallVec;
+
 use super::Overlay;
 use crate::datagram::extension::CHUNKS;
 use crate::datagram::frame::{Beat, Frame, Neighbours};
@@ -186,7 +188,7 @@ impl Membership {
 
     /// Brings the list of links that neighbours are told up to date.
     pub(super) fn update_told(&mut self) {
-        let mut links: Vec<(usize, PeerAddr)> = self
+        let mut links: SmallVec<[(usize, PeerAddr); 8]> = self
             .peers
             .linked()
             .filter(|peer| peer.link_state().is_some())

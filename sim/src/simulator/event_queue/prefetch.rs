@@ -5,14 +5,15 @@
 
 use std::ops::Range;
 
+use gossip_protocol::Node;
 use gossip_protocol::inspect::memory_of;
 
 use crate::simulator::{Event, Simulation};
 
 /// The bytes that most processors fetch at a time.
 const CACHE_LINE_BYTES: usize = 64;
-/// The most that is fetched of one table. Of a hub's, an event needs little.
-const BYTES_MAX: usize = 2_560;
+/// The most that is fetched of one table: enough for a whole node. Of a hub's, an event needs little.
+const BYTES_MAX: usize = size_of::<Node>() + CACHE_LINE_BYTES;
 
 impl Simulation {
     /// In stages, an event apart: each fetches the memory that says where that of the next lies.
