@@ -138,6 +138,7 @@ impl Broadcast {
             fx.send_transfer(from.node, &TransferFrame::Fetch { id: chunk.id, chunks: Vec::new() });
         }
         if stored > 0 {
+            self.transport.on_payload_changed(chunk.id);
             self.deliver_if_complete(fx, chunk.id);
         }
     }
@@ -160,6 +161,7 @@ impl Broadcast {
     pub(super) fn cancel_download(&mut self, id: MessageId) {
         if self.downloads.as_mut().is_some_and(|downloads| downloads.remove(id).is_some()) {
             self.store.set_arriving(id, false);
+            self.transport.on_payload_changed(id);
         }
     }
 
@@ -168,6 +170,7 @@ impl Broadcast {
         let Some(downloads) = &mut self.downloads else { return };
         for id in std::mem::take(&mut downloads.orphaned) {
             self.store.set_arriving(id, false);
+            self.transport.on_payload_changed(id);
             self.anti_entropy.forget_agreements();
         }
     }

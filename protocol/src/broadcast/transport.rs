@@ -42,6 +42,8 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 const SILENCE_MAX: Duration = Duration::from_secs(30);
 /// Bounds how long messages wait for a capability probe after a long outage.
 const PROBE_BACKOFF_MAX: Duration = Duration::from_secs(30);
+/// An unchanged channel is still flushed this often, to notice that it is idle.
+const SKIP_MAX: Duration = Duration::from_millis(250);
 /// Beyond this many queued copies for one peer, only its first copy of a message is queued.
 const QUEUED_REPEATS_MAX: usize = 65_536;
 
@@ -82,6 +84,10 @@ pub(super) struct Channel {
     /// time of the next capability probe.
     probing: Option<(Monotonic, Monotonic)>,
     used_at: Monotonic,
+    /// The result of its last flush, which holds until `skip_until`. A change of its state resets
+    /// that time. A busy node has many channels, and most inputs concern one.
+    deadline: Option<Monotonic>,
+    skip_until: Monotonic,
 }
 
 impl Transport {
@@ -90,7 +96,7 @@ impl Transport {
     }
 
     fn get_mut(&mut self, node: NodeId) -> Option<&mut Channel> {
-        self.place(node).ok().map(|at| &mut self.channels[at])
+        self.place(node).ok().map(|at| self.channels[at].changed())
     }
 
     /// Returns the channel to a peer, creating it if necessary.
@@ -105,12 +111,14 @@ impl Transport {
                 is_blocked: false,
                 probing: None,
                 used_at: fx.now,
+                deadline: None,
+                skip_until: Monotonic(0),
             };
             self.channels.insert(at, channel);
             at
         });
         self.channels[at].used_at = fx.now;
-        &mut self.channels[at]
+        self.channels[at].changed()
     }
 
     /// Counts a short message that is about to be sent to one or more peers.
@@ -169,6 +177,13 @@ impl Transport {
         self.channel(fx, from).uploads.request(fx.now, id, chunks)
     }
 
+    /// Notes that chunks of a message have arrived, or that its download has ended.
+    pub(super) fn on_payload_changed(&mut self, id: MessageId) {
+        for channel in self.channels.iter_mut().filter(|channel| channel.uploads.contains(id)) {
+            channel.changed();
+        }
+    }
+
     pub(super) fn on_cancel(&mut self, from: NodeId, id: MessageId) {
         if let Some(channel) = self.get_mut(from) {
             channel.uploads.cancel(id);
@@ -212,8 +227,18 @@ impl Transport {
         let Self { channels, timer, first_packet, .. } = self;
         *timer = Due::default();
         channels.retain_mut(|channel| {
-            channel.flush(fx, links, payloads, timer);
-            let is_over = channel.is_over(fx.now, links);
+            let is_due = channel.skip_until <= fx.now;
+            if is_due {
+                let mut due = Due::default();
+                channel.flush(fx, links, payloads, &mut due);
+                // A reply to the capability probe does not pass through the channel.
+                let skip = if channel.probing.is_some() { Duration::ZERO } else { SKIP_MAX };
+                channel.deadline = due.earliest();
+                channel.skip_until =
+                    channel.deadline.map_or(fx.now + skip, |at| at.min(fx.now + skip));
+            }
+            channel.deadline.into_iter().for_each(|at| timer.at(at));
+            let is_over = is_due && channel.is_over(fx.now, links);
             if is_over {
                 *first_packet = channel.flight.next_packet.max(*first_packet);
             }
@@ -243,16 +268,22 @@ impl Transport {
 }
 
 impl Channel {
+    /// Makes the next flush look at the channel.
+    fn changed(&mut self) -> &mut Self {
+        self.skip_until = Monotonic(0);
+        self
+    }
+
     /// Whether a short message may be sent now. If not, the node wakes up when one may.
     pub(super) fn may_send(&mut self, now: Monotonic) -> bool {
-        let may_send = self.flight.may_send_short(now);
+        let may_send = self.changed().flight.may_send_short(now);
         self.is_blocked |= !may_send;
         may_send
     }
 
     /// Charges a short message to the window.
     pub(super) fn on_sent(&mut self, now: Monotonic, bytes: usize) {
-        self.used_at = now;
+        self.changed().used_at = now;
         self.flight.on_short_sent(now, bytes);
     }
 
@@ -260,7 +291,7 @@ impl Channel {
     pub(super) fn supports_chunks(&mut self, fx: &Effects) -> Option<bool> {
         let supports = fx.sessions.supports(self.node, CHUNKS);
         if supports.is_none() {
-            self.probing.get_or_insert((fx.now, fx.now));
+            self.changed().probing.get_or_insert((fx.now, fx.now));
         }
         supports
     }

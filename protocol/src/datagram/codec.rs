@@ -82,6 +82,11 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
     if used == bytes.len() { Ok(value) } else { Err(DecodeError::Trailing) }
 }
 
+/// Serializes a byte slice at once. The encoding is the same as serde's default, byte by byte.
+pub(crate) fn as_bytes<S: serde::Serializer>(bytes: &[u8], to: S) -> Result<S::Ok, S::Error> {
+    to.serialize_bytes(bytes)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -48,8 +48,10 @@ pub(crate) struct Rumor<'a> {
     /// The links it crossed when it arrives.
     pub(crate) hops: u32,
     /// The nodes it passed, origin first, sender last: see [`crate::datagram::path`].
+    #[serde(serialize_with = "codec::as_bytes")]
     pub(crate) path: &'a [u8],
     /// The payload. Empty where the receiver sent the message to the sender before.
+    #[serde(serialize_with = "codec::as_bytes")]
     pub(crate) payload: &'a [u8],
     /// An encoded [`Annotation`], or nothing. Only extension frames carry one.
     #[serde(skip)]

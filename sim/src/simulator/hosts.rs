@@ -14,8 +14,10 @@ use rand::{RngExt, SeedableRng};
 use super::event_queue::EventQueue;
 use super::{Event, Options, Simulation, nanos};
 
+mod intact;
 mod shaper;
 
+use intact::{Intact, Ticket};
 use shaper::Queue;
 pub use shaper::Shaper;
 
@@ -132,7 +134,8 @@ pub struct LinkTraffic {
 /// An IP packet on its way to a downlink.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Packet {
-    datagram: u64,
+    /// `None` if another packet of the datagram was lost.
+    datagram: Option<Ticket>,
     bytes: u32,
     is_last: bool,
 }
@@ -141,14 +144,20 @@ pub(super) struct Packet {
 #[derive(Debug)]
 pub(super) struct Paths {
     hosts: Hosts,
-    /// The uplink and downlink of each node that has used one.
-    queues: BTreeMap<NodeId, (Queue, Queue)>,
-    /// The datagrams in transit that have lost no packet, each with its sender.
-    intact: BTreeMap<u64, (NodeId, Vec<u8>)>,
-    datagrams: u64,
+    /// Indexed by node number, up to the highest that has sent or received.
+    ends: Vec<End>,
+    intact: Intact,
     /// The longest that a packet has spent in an uplink and the hosts' delays, and in a downlink.
     longest_delays: (u64, u64),
     rng: Xoshiro256PlusPlus,
+}
+
+/// One host, with its queues.
+#[derive(Debug, Default)]
+struct End {
+    host: Host,
+    uplink: Queue,
+    downlink: Queue,
 }
 
 impl Simulation {
@@ -175,8 +184,10 @@ impl Simulation {
     /// If the simulation is not [on hosts](Simulation::on_hosts), the MTU is below 68, or the loss
     /// is not between 0 and 1.
     pub fn set_hosts(&mut self, change: impl FnOnce(&mut Hosts)) {
-        let hosts = &mut self.paths.as_mut().expect("the simulation is on hosts").hosts;
+        let Paths { hosts, ends, .. } =
+            &mut **self.paths.as_mut().expect("the simulation is on hosts");
         change(hosts);
+        (0..).zip(ends).for_each(|(node, end)| end.host = hosts.host_of(node));
         assert!(hosts.mtu >= MTU_MIN, "the MTU must be at least {MTU_MIN}");
         assert!((0.0..=1.0).contains(&hosts.packet_loss), "the loss must be from 0 to 1");
     }
@@ -185,10 +196,10 @@ impl Simulation {
     /// [on hosts](Simulation::on_hosts).
     #[must_use]
     pub fn host_traffic(&self, node: u32) -> HostTraffic {
-        let queues = self.paths.as_ref().and_then(|paths| paths.queues.get(&NodeId(node)));
-        queues.map_or_else(HostTraffic::default, |(up, down)| HostTraffic {
-            uplink: up.traffic,
-            downlink: down.traffic,
+        let end = self.paths.as_ref().and_then(|paths| paths.ends.get(node as usize));
+        end.map_or_else(HostTraffic::default, |end| HostTraffic {
+            uplink: end.uplink.traffic,
+            downlink: end.downlink.traffic,
         })
     }
 
@@ -205,9 +216,8 @@ impl Paths {
     fn new(seed: u64) -> Self {
         Self {
             hosts: Hosts::default(),
-            queues: BTreeMap::new(),
-            intact: BTreeMap::new(),
-            datagrams: 0,
+            ends: Vec::new(),
+            intact: Intact::default(),
             longest_delays: (0, 0),
             // Inverted, so that this stream differs from the simulation's own.
             rng: Xoshiro256PlusPlus::seed_from_u64(!seed),
@@ -217,6 +227,12 @@ impl Paths {
     /// The most that hosts have added to the latency of a path so far, in nanoseconds.
     pub(super) fn longest_delay(&self) -> u64 {
         self.longest_delays.0 + self.longest_delays.1
+    }
+
+    fn end(&mut self, node: NodeId) -> &mut End {
+        let new = self.ends.len() as u32..=node.0;
+        self.ends.extend(new.map(|node| End { host: self.hosts.host_of(node), ..End::default() }));
+        &mut self.ends[node.0 as usize]
     }
 
     /// Sends a datagram, and schedules its packets at the receiver's downlink. `decided` is what
@@ -230,11 +246,11 @@ impl Paths {
         decided: Option<&Decision>,
         events: &mut EventQueue,
     ) -> bool {
-        let (sender, receiver) = (self.hosts.host_of(from.0), self.hosts.host_of(to.0));
+        let (sender, receiver) = (self.end(from).host, self.end(to).host);
         let sizes = packet_sizes(bytes.len(), self.hosts.mtu);
         let count = sizes.len();
         let is_filtered = count > 1 && self.hosts.drop_fragments;
-        let uplink = &mut self.queues.entry(from).or_default().0;
+        let uplink = &mut self.ends[from.0 as usize].uplink;
         let survives = |size| {
             let departure = uplink.add(now, size, sender.uplink)?;
             let is_lost = is_filtered || self.rng.random_bool(self.hosts.packet_loss);
@@ -247,14 +263,10 @@ impl Paths {
         self.longest_delays.0 = self.longest_delays.0.max(queued + delay - nanos(decided.delay));
         let is_intact = survivors.len() == count;
         for _ in 0..decided.copies {
-            self.datagrams += 1;
-            if is_intact {
-                let bytes = decided.changed.as_deref().unwrap_or(bytes);
-                self.intact.insert(self.datagrams, (from, bytes.to_vec()));
-            }
+            let bytes = decided.changed.as_deref().unwrap_or(bytes);
+            let datagram = is_intact.then(|| self.intact.insert(from, bytes.to_vec()));
             for (number, (departure, size)) in (1..).zip(&survivors) {
-                let (datagram, is_last) = (self.datagrams, number == count);
-                let packet = Packet { datagram, bytes: *size as u32, is_last };
+                let packet = Packet { datagram, bytes: *size as u32, is_last: number == count };
                 events.schedule(departure + delay, Some(to.0 - 1), Event::Packet(packet));
             }
         }
@@ -264,13 +276,13 @@ impl Paths {
     /// Queues a packet at a downlink. If it completes a datagram, returns its time of arrival, its
     /// sender and its bytes.
     fn receive(&mut self, now: u64, to: NodeId, packet: &Packet) -> Option<(u64, NodeId, Vec<u8>)> {
-        let downlink = &mut self.queues.entry(to).or_default().1;
-        let arrival = downlink.add(now, packet.bytes as usize, self.hosts.host_of(to.0).downlink);
+        let End { host, downlink, .. } = self.end(to);
+        let arrival = downlink.add(now, packet.bytes as usize, host.downlink);
         self.longest_delays.1 = self.longest_delays.1.max(arrival.map_or(0, |at| at - now));
         if arrival.is_some() && !packet.is_last {
             return None;
         }
-        let (from, bytes) = self.intact.remove(&packet.datagram)?;
+        let (from, bytes) = self.intact.remove(packet.datagram?)?;
         Some((arrival?, from, bytes))
     }
 }
@@ -338,9 +350,9 @@ mod tests {
         let host = Host::behind(Shaper::new(8_000_000, 2_000));
         let (times, paths) = arrivals(Hosts { host, ..Hosts::default() }, &[2, 3, 4], 972);
         assert_eq!(times, [3_000, 4_000]);
-        let received = paths.queues[&NodeId(1)].1.traffic;
+        let received = paths.ends[1].downlink.traffic;
         assert_eq!((received.bytes, received.dropped_packets), (2_000, 1));
-        assert_eq!(paths.queues[&NodeId(4)].0.traffic.bytes, 1_000);
+        assert_eq!(paths.ends[4].uplink.traffic.bytes, 1_000);
     }
 
     #[test]

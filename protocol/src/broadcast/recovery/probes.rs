@@ -269,7 +269,7 @@ pub(super) fn on_answer(store: &mut Store, links: &mut Links, link: LinkId) -> b
 
 /// Returns when the oldest message in flight on `link` was sent, or `None` if it has been probed.
 fn oldest_unprobed(store: &Store, links: &Links, link: LinkId) -> Option<Monotonic> {
-    let sent = &links.get(link)?.in_flight;
+    let sent = Some(&links.get(link)?.in_flight).filter(|sent| sent.messages > 0)?;
     let is_in_flight = |record: Option<&Record>| record.is_some_and(|it| it.acknowledges(link));
     let mut probed = sent.health.iter().flat_map(|health| health.probed());
     if probed.any(|id| is_in_flight(store.get(id))) {

@@ -18,15 +18,18 @@ const BYTES_MAX: usize = size_of::<Node>() + CACHE_LINE_BYTES;
 impl Simulation {
     /// In stages, an event apart: each fetches the memory that says where that of the next lies.
     pub(in crate::simulator) fn prefetch(&self) {
-        if let Some((place, event)) = self.queue.ahead(3) {
+        // A packet only passes a queue, and does not reach the node.
+        let ahead =
+            |by| self.queue.ahead(by).filter(|(_, event)| !matches!(event, Event::Packet(_)));
+        if let Some((place, event)) = ahead(3) {
             fetch(memory_of(&self.members[place as usize]));
             if let Event::Datagram { bytes, .. } = event {
                 fetch(memory_of(&**bytes));
             }
         }
         let node = |by| {
-            let (place, before) = (self.queue.ahead(by)?.0, self.queue.ahead(by - 1)?.0);
-            self.members[place as usize].node.as_deref().filter(|_| place != before)
+            let (place, before) = (ahead(by)?.0, ahead(by - 1).map(|(place, _)| place));
+            self.members[place as usize].node.as_deref().filter(|_| Some(place) != before)
         };
         node(2).map(memory_of).into_iter().for_each(fetch);
         node(1).iter().flat_map(|node| node.tables()).for_each(fetch);

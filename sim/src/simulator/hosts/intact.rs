@@ -1,0 +1,55 @@
+//! The datagrams in transit that have lost no packet.
+
+use std::num::NonZeroU32;
+
+use gossip_protocol::NodeId;
+
+/// Names one datagram. It matches no later one in the same slot.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Ticket {
+    slot: u32,
+    generation: NonZeroU32,
+}
+
+/// A slab: a large network has too many of them for a search tree to be fast.
+#[derive(Debug, Default)]
+pub(super) struct Intact {
+    slots: Vec<Slot>,
+    free: Vec<u32>,
+}
+
+#[derive(Debug)]
+struct Slot {
+    /// Changes when the datagram is removed.
+    generation: NonZeroU32,
+    from: NodeId,
+    bytes: Vec<u8>,
+}
+
+impl Intact {
+    pub(super) fn insert(&mut self, from: NodeId, bytes: Vec<u8>) -> Ticket {
+        let index = self.free.pop().unwrap_or_else(|| {
+            self.slots.push(Slot { generation: NonZeroU32::MIN, from, bytes: Vec::new() });
+            self.slots.len() as u32 - 1
+        });
+        let slot = &mut self.slots[index as usize];
+        (slot.from, slot.bytes) = (from, bytes);
+        Ticket { slot: index, generation: slot.generation }
+    }
+
+    /// Returns the sender and the bytes, unless the datagram was removed before.
+    pub(super) fn remove(&mut self, ticket: Ticket) -> Option<(NodeId, Vec<u8>)> {
+        let slot = &mut self.slots[ticket.slot as usize];
+        if slot.generation != ticket.generation {
+            return None;
+        }
+        slot.generation = slot.generation.checked_add(1).unwrap_or(NonZeroU32::MIN);
+        self.free.push(ticket.slot);
+        Some((slot.from, std::mem::take(&mut slot.bytes)))
+    }
+
+    #[cfg(test)]
+    pub(super) fn is_empty(&self) -> bool {
+        self.free.len() == self.slots.len()
+    }
+}
