@@ -43,6 +43,8 @@ pub(crate) struct Effects {
     pub(crate) batches: Option<Box<Batches>>,
     /// Whether the node passes on the messages of others.
     pub(crate) is_relaying: bool,
+    /// Whether the strategy sends payloads whole if they fit a UDP datagram.
+    pub(crate) pushes_payloads: bool,
     /// Present while a driver of many nodes has lent it.
     pub(crate) payloads: Option<Box<PayloadPool>>,
     pub(crate) sessions: Sessions,
@@ -83,6 +85,7 @@ impl Effects {
             outbox: Outbox::default(),
             batches: None,
             is_relaying: true,
+            pushes_payloads: false,
             payloads: None,
             sessions: Sessions::new(config, now.monotonic),
             counters: Counters::default(),

@@ -72,6 +72,7 @@ impl Node {
         let mut fx = Effects::new(config, now);
         let membership = Membership::new(config, &mut fx);
         let broadcast = Broadcast::new(config);
+        fx.pushes_payloads = broadcast.strategy.handlers.pushes_payloads();
         let (aggregation, report_once) = <(Aggregation, ReportOnce)>::default();
         let mut node = Self {
             fx,
@@ -505,6 +506,7 @@ impl Node {
         self.fx.set_time(now);
         Arc::make_mut(&mut self.fx.config.spreading).strategy = strategy;
         self.broadcast.begin_strategy(&self.fx.config);
+        self.fx.pushes_payloads = self.broadcast.strategy.handlers.pushes_payloads();
     }
 
     /// Starts a graceful shutdown.

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use super::store::Store;
 use super::transport::Channel;
+use crate::config::WHOLE_BYTES_MAX;
 use crate::datagram::extension::CHUNKS;
 use crate::datagram::frame::Rumor;
 use crate::effects::Effects;
@@ -28,20 +29,27 @@ pub(super) enum Form {
 impl Form {
     /// Returns the form if the message can go in one frame without asking for the peer's features.
     pub(super) fn unchunked(fx: &Effects, to: NodeId, rumor: &Rumor<'_>) -> Option<Self> {
+        Self::unchunked_if(fx, to, rumor, fx.pushes_payloads)
+    }
+
+    fn unchunked_if(fx: &Effects, to: NodeId, rumor: &Rumor<'_>, pushes: bool) -> Option<Self> {
+        let is_pushed = pushes && rumor.payload.len() <= WHOLE_BYTES_MAX;
         match () {
-            () if fx.needs_chunks(to, rumor) => None,
+            () if !is_pushed && fx.needs_chunks(to, rumor) => None,
             () if rumor.annotation.is_empty() || fx.takes_annotations(to)? => Some(Self::Whole),
             () => rumor.topic().is_empty().then_some(Self::Plain),
         }
     }
 
     /// Returns the form for a peer that lacks the payload, or `None` until its features are known.
+    /// A repair is never pushed, because the path may drop IP fragments.
     pub(super) fn for_channel(
         fx: &Effects,
         channel: &mut Channel,
         rumor: &Rumor<'_>,
+        is_repair: bool,
     ) -> Option<Self> {
-        Some(match Self::unchunked(fx, channel.node, rumor) {
+        Some(match Self::unchunked_if(fx, channel.node, rumor, fx.pushes_payloads && !is_repair) {
             Some(form) => form,
             None if channel.supports_chunks(fx)? => Self::Manifest,
             None if rumor.suits_every_release() => Self::Plain,

@@ -183,6 +183,15 @@ pub trait Strategy: Debug + Send {
         self.is_eager(id, link)
     }
 
+    /// Returns whether copies carry payloads of up to 60,000 bytes whole, as in protocols that run
+    /// over TCP. By default, a large payload is announced and each node fetches it once.
+    ///
+    /// This is for comparisons with such protocols. The datagrams exceed the MTU of real paths, so
+    /// one lost IP fragment loses the copy. Repair still uses chunks. It is read once, at the start.
+    fn pushes_payloads(&self) -> bool {
+        false
+    }
+
     /// Returns how traces show the [custom signal](SignalKind::custom) with this number: as an
     /// announcement, request, graft or prune. By default they omit it.
     fn trace_as(&self, signal: u8) -> Option<What> {

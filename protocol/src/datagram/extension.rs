@@ -34,6 +34,9 @@ pub const SIGNAL_DATA_BYTES_MAX: usize = 1_024;
 /// The first bytes of the BLAKE3 hash of a strategy's name.
 pub(crate) type StrategyTag = [u8; 4];
 
+/// The kind of [`Extension::Signal`].
+pub(crate) const CUSTOM_SIGNAL: u32 = 13;
+
 /// A decoded extension frame.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Extension {
@@ -111,7 +114,7 @@ impl Extension {
             Self::Capabilities(features) => (0, codec::encode(features)),
             Self::Request(request) => (1, codec::encode(request)),
             Self::Response(response) => (2, codec::encode(response)),
-            Self::Signal(signal) => (13, codec::encode(signal)),
+            Self::Signal(signal) => (CUSTOM_SIGNAL, codec::encode(signal)),
         }
     }
 
@@ -124,7 +127,7 @@ impl Extension {
             0 => Self::Capabilities(prefix(body)?),
             1 => Self::Request(prefix(body)?),
             2 => Self::Response(prefix(body)?),
-            13 => Self::Signal(prefix(body)?),
+            CUSTOM_SIGNAL => Self::Signal(prefix(body)?),
             _ => return None,
         };
         extension.is_valid().then_some(extension)

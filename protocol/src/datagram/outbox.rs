@@ -9,6 +9,7 @@ use std::ops::Range;
 
 use crate::config::{Config, UDP_PAYLOAD_BYTES_MAX};
 use crate::datagram::codec;
+use crate::datagram::extension::CUSTOM_SIGNAL;
 use crate::datagram::frame::{self, Frame, Rumor};
 use crate::datagram::header::{HEADER_BYTES_MAX, TAG_BYTES};
 use crate::datagram::path;
@@ -150,7 +151,10 @@ impl Outbox {
         codec::encode_into(frame, &mut self.bytes);
         let (rumor, summary) =
             (matches!(frame, Frame::Rumor(_)), matches!(frame, Frame::Summary(_)));
-        let is_batched = matches!(frame, Frame::Rumor(_) | Frame::Got(_) | Frame::Signal { .. });
+        let is_batched = match frame {
+            Frame::Extension { kind, .. } => *kind == CUSTOM_SIGNAL,
+            _ => matches!(frame, Frame::Rumor(_) | Frame::Got(_) | Frame::Signal { .. }),
+        };
         let (end, purpose) = (self.bytes.len(), Purpose::of(frame));
         Encoded { start, end, rumor, summary, purpose, is_batched }
     }

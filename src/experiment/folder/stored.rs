@@ -49,7 +49,11 @@ impl Stored {
         if cases().any(lacked_delay) {
             self.notices.push(Notice::UndelayedRuns { folder: folder.into() });
         }
-        if cases().any(|case| format!("{:#}", case.scenario.strategy).contains("=auto")) {
+        let has_auto_timeout = |case: &Case| {
+            let strategy = case.scenario.strategy;
+            strategy.name() == "tree" && format!("{strategy:#}").contains("=auto")
+        };
+        if cases().any(has_auto_timeout) {
             self.notices.push(Notice::FixedGraftTimeouts { folder: folder.into() });
         }
         if cases().any(|case| !case.topology.hosts.is_empty()) {

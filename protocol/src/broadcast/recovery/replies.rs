@@ -142,7 +142,7 @@ impl Replies {
                 {
                     let rumor = record.first_copy();
                     let may_send = channel.may_send(fx.now);
-                    let form = may_send.then(|| Form::for_channel(fx, channel, &rumor));
+                    let form = may_send.then(|| Form::for_channel(fx, channel, &rumor, true));
                     let Some(form) = form.flatten() else { return true };
                     let was_sent = record.repairs_sent > 0;
                     if form == Form::Impossible {

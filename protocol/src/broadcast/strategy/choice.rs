@@ -5,7 +5,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use super::registry::{self, Entry};
-use super::settings::{AUTO, Parameter, Settings, Values, millis};
+use super::settings::{Parameter, Settings, Values, millis};
 use super::{Context, CopyKind, Message, Strategy};
 use crate::config::{PARAMETERS_MAX, RoundPhase, StrategyChoice};
 use crate::datagram::extension::StrategyTag;
@@ -234,13 +234,10 @@ impl fmt::Display for StrategyChoice {
         }
         f.write_str(self.name())?;
         let shows_auto = f.alternate();
-        let shown = self.settings().filter(|(parameter, value)| {
-            shows_auto
-                || !matches!((&parameter.values, *value), (Values::DurationsOrAuto(..), AUTO))
-        });
-        for (at, (parameter, value)) in shown.enumerate() {
-            let value = parameter.values.text(value);
-            write!(f, "{}{}={value}", if at == 0 { ':' } else { ',' }, parameter.name)?;
+        let all = self.settings().map(|(it, value)| (it.name, it.values.text(value)));
+        let shown = all.filter(|(_, value)| shows_auto || value != "auto");
+        for (at, (name, value)) in shown.enumerate() {
+            write!(f, "{}{name}={value}", if at == 0 { ':' } else { ',' })?;
         }
         Ok(())
     }

@@ -5,6 +5,8 @@
 //! - `low`, `high`: each heartbeat grafts or prunes back to `degree` if outside these bounds.
 //! - `lazy`: how many other neighbours get an announcement of the last three heartbeats' messages.
 //! - `heartbeat`: the interval between heartbeats.
+//! - `large`: how large payloads travel. `auto` leaves it to the node, `push` sends them whole on
+//!   every mesh link, and `idontwant` skips the links that have declined (specification 1.2).
 //!
 //! A node requests announced messages that it lacks. Coverage is probabilistic; docs/strategies.md
 //! lists the differences from the specification.
@@ -12,10 +14,24 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
+use idontwant::{DECLINED_BYTES_MIN, Declines, IDONTWANT};
+
 use super::{
     About, Context, CopyKind, Factory, LinkId, Message, MessageId, Monotonic, Rounds, Signal,
     SignalKind, Strategy,
 };
+
+mod idontwant;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Large {
+    Fetch,
+    Push,
+    PushUnlessDeclined,
+}
+
+const LARGE: [(&str, Large); 3] =
+    [("auto", Large::Fetch), ("push", Large::Push), ("idontwant", Large::PushUnlessDeclined)];
 
 /// All defaults are those of the specification: D, D_low, D_high, D_lazy, heartbeat_interval.
 pub(super) fn factory() -> Factory {
@@ -33,6 +49,8 @@ pub(super) fn factory() -> Factory {
                 settings.duration("heartbeat", ms(1_000), ms(10)..=ms(60_000)),
                 settings.round_phase(),
             ),
+            large: settings.choice("large", LARGE),
+            declines: Declines::default(),
             members: BTreeSet::new(),
             pruned: BTreeMap::new(),
             recent: VecDeque::from([Vec::new()]),
@@ -58,6 +76,8 @@ struct Mesh {
     high: usize,
     lazy: usize,
     heartbeats: Rounds,
+    large: Large,
+    declines: Declines,
     /// The links that get copies.
     members: BTreeSet<LinkId>,
     /// Links that were pruned, and until when none is grafted again.
@@ -80,15 +100,20 @@ impl Mesh {
         new
     }
 
-    fn relay(&mut self, cx: &mut Context<'_>, id: MessageId, from: Option<LinkId>) {
+    fn relay(&mut self, cx: &mut Context<'_>, message: &Message<'_>, from: Option<LinkId>) {
+        let id = message.id();
         // A message may come before the first heartbeat.
         if !cx.links().any(|link| self.members.contains(&link)) {
             for link in self.graft(cx) {
                 cx.signal(link, SignalKind::GRAFT, id);
             }
         }
-        for link in cx.links().filter(|link| self.members.contains(link) && Some(*link) != from) {
-            cx.send_copy(link, id);
+        let onward = cx.links().filter(|link| self.members.contains(link) && Some(*link) != from);
+        let is_large = message.payload_bytes() >= DECLINED_BYTES_MIN;
+        if self.large == Large::PushUnlessDeclined && is_large && from.is_some() {
+            self.declines.relay(cx, id, onward);
+        } else {
+            onward.for_each(|link| cx.send_copy(link, id));
         }
         if let Some(recent) = self.recent.back_mut() {
             recent.push(id);
@@ -121,7 +146,7 @@ impl Mesh {
 
 impl Strategy for Mesh {
     fn on_publish(&mut self, cx: &mut Context<'_>, message: &Message<'_>) {
-        self.relay(cx, message.id(), None);
+        self.relay(cx, message, None);
     }
 
     fn on_copy(
@@ -132,7 +157,7 @@ impl Strategy for Mesh {
         kind: CopyKind,
     ) {
         if kind == CopyKind::First {
-            self.relay(cx, message.id(), Some(from));
+            self.relay(cx, message, Some(from));
         }
     }
 
@@ -158,14 +183,17 @@ impl Strategy for Mesh {
                 }
             }
             SignalKind::REQUEST => signal.ids().for_each(|id| cx.send_copy(from, id)),
+            IDONTWANT => signal.ids().for_each(|id| self.declines.on_declined(id, from)),
             _ => {}
         }
     }
 
     fn on_timer(&mut self, cx: &mut Context<'_>) {
+        self.declines.send_due(cx);
         if !self.heartbeats.begin(cx) {
             return;
         }
+        self.declines.on_heartbeat();
         let now = cx.now().monotonic;
         self.asked.clear();
         self.pruned.retain(|_, until| *until > now);
@@ -186,7 +214,7 @@ impl Strategy for Mesh {
     }
 
     fn deadline(&self) -> Option<Monotonic> {
-        self.heartbeats.deadline()
+        [self.heartbeats.deadline(), self.declines.deadline()].into_iter().flatten().min()
     }
 
     fn is_spreading(&self) -> bool {
@@ -199,6 +227,10 @@ impl Strategy for Mesh {
 
     fn is_eager(&self, _id: MessageId, link: LinkId) -> bool {
         self.members.contains(&link)
+    }
+
+    fn pushes_payloads(&self) -> bool {
+        self.large != Large::Fetch
     }
 }
 

@@ -1,7 +1,10 @@
+//! Tests of batching, free riders, pushed payloads and shared payloads.
+
 use std::sync::Arc;
 use std::time::Duration;
 
 use crate::config::BATCH_MAX;
+use crate::datagram::frame::Frame;
 use crate::effects::Buffers;
 use crate::testing::table::Table;
 
@@ -146,4 +149,22 @@ fn nodes_with_the_same_buffers_store_a_payload_once() {
     let mut address = |node| table.node(node).broadcast.store.get(id).unwrap().payload().as_ptr();
     assert_eq!(address(1), address(2));
     assert_eq!(table.node(2).message(id), alone.node(2).message(id));
+}
+
+#[test]
+fn a_pushed_payload_is_repaired_in_chunks_if_the_path_drops_fragments() {
+    for (drops_fragments, chunk_bytes) in [(false, 0), (true, 50_000)] {
+        let mut table = Table::with(2, &[(1, 2)], |config| {
+            Arc::make_mut(&mut config.spreading).strategy = "mesh:large=push".parse().unwrap();
+        });
+        let is_whole =
+            |frame: &Frame<'_>| matches!(frame, Frame::Rumor(it) if it.payload.len() > 1_200);
+        table.passes =
+            Box::new(move |_, _, frames| !(drops_fragments && frames.iter().any(is_whole)));
+        table.run(1_000 * MS);
+        table.send(1, &"x".repeat(50_000));
+        table.run(10_000 * MS);
+        assert_eq!(table.held(2), 1);
+        assert_eq!(table.node(2).transport_status().counters.chunk_bytes_received, chunk_bytes);
+    }
 }

@@ -1,0 +1,66 @@
+//! IDONTWANT (gossipsub 1.2): a node that receives a large message tells its mesh neighbours at
+//! once, so that they can skip their copies.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use super::super::{Context, LinkId, MessageId, Monotonic, SignalKind};
+
+pub(super) const IDONTWANT: SignalKind = SignalKind::custom(0);
+/// A shorter payload costs little more than the signals that might save it.
+pub(super) const DECLINED_BYTES_MIN: usize = 1_000;
+/// Copies follow this much later, or the signals would queue behind them in the uplink.
+const HEAD_START: Duration = Duration::from_millis(1);
+/// The most declines that are remembered per heartbeat.
+const DECLINES_MAX: usize = 65_536;
+
+#[derive(Debug, Default)]
+pub(super) struct Declines {
+    /// Those received since the last heartbeat, and in the interval before.
+    declined: [BTreeSet<(MessageId, LinkId)>; 2],
+    /// The copies that are sent when `due` has come.
+    waiting: Vec<(MessageId, LinkId)>,
+    due: Option<Monotonic>,
+}
+
+impl Declines {
+    /// Declines a message on `links`, and schedules its copies for them.
+    pub(super) fn relay(
+        &mut self,
+        cx: &mut Context<'_>,
+        id: MessageId,
+        links: impl Iterator<Item = LinkId>,
+    ) {
+        for link in links {
+            cx.signal(link, IDONTWANT, id);
+            self.waiting.push((id, link));
+        }
+        self.due.get_or_insert(cx.now().monotonic + HEAD_START);
+    }
+
+    pub(super) fn on_declined(&mut self, id: MessageId, link: LinkId) {
+        if self.declined[0].len() < DECLINES_MAX {
+            self.declined[0].insert((id, link));
+        }
+    }
+
+    /// Sends the scheduled copies that were not declined, if their time has come.
+    pub(super) fn send_due(&mut self, cx: &mut Context<'_>) {
+        if self.due.take_if(|due| *due <= cx.now().monotonic).is_none() {
+            return;
+        }
+        for (id, link) in self.waiting.drain(..) {
+            if !self.declined.iter().any(|declined| declined.contains(&(id, link))) {
+                cx.send_copy(link, id);
+            }
+        }
+    }
+
+    pub(super) fn on_heartbeat(&mut self) {
+        self.declined[1] = std::mem::take(&mut self.declined[0]);
+    }
+
+    pub(super) fn deadline(&self) -> Option<Monotonic> {
+        self.due
+    }
+}
