@@ -99,6 +99,7 @@ fn measure(site: &Site, report: &mut Report) -> Outcome<()> {
     costs::start_up(site, report)?;
     costs::command(site, report)?;
     costs::simulate(site, report)?;
+    costs::vac(site, report)?;
     import::measure(site, report)?;
     cluster::join(site, report)?;
     cluster::queries(site, report)?;

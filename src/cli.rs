@@ -193,7 +193,6 @@ enum Command {
     /// Compare strategies under the same conditions
     #[command(after_help = compare_strategies::EXAMPLES)]
     #[command(override_usage = compare_strategies::USAGE)]
-    #[command(mut_arg("strategies", |arg| arg.default_value(strategy_options::names())))]
     CompareStrategies(compare_strategies::Args),
     /// Run an experiment file and write tables and a report
     #[command(after_help = run_experiment::EXAMPLES)]

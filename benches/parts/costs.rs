@@ -19,6 +19,8 @@ pub(super) const QUIET: Duration = Duration::from_secs(8);
 pub(super) const WINDOW: Duration = Duration::from_secs(20);
 /// The commands of a round.
 const COMMANDS: usize = 10;
+/// The cases of `experiments/vac-gossipsub.toml`, in its order.
+const VAC_CASES: [&str; 3] = ["push", "idontwant", "fetch"];
 
 /// Memory, and what it costs to do nothing: nobody asks the nodes anything in the window.
 pub(crate) fn memory(site: &Site, report: &mut Report) -> Outcome<()> {
@@ -93,6 +95,34 @@ pub(crate) fn simulate(site: &Site, report: &mut Report) -> Outcome<()> {
         }
         report.add(name, "s", time, Rounds::new());
         report.add(format!("simulate memory/{nodes}"), "bytes/node", bytes, Rounds::new());
+    }
+    Ok(())
+}
+
+/// One run of each case of the Vac workload: its duration and its peak memory.
+pub(crate) fn vac(site: &Site, report: &mut Report) -> Outcome<()> {
+    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../experiments/vac-gossipsub.toml");
+    for (shard, case) in (1..).zip(VAC_CASES) {
+        let name = format!("simulate/vac/{case}");
+        if !site.options.wants_slow(&name) {
+            continue;
+        }
+        eprintln!("{name}");
+        let [mut time, mut memory] = [const { Rounds::new() }; 2];
+        for _ in 0..site.options.rounds_or(1, 1) {
+            let line = format!("run-experiment --seeds 1 --shard {shard}/{}", VAC_CASES.len());
+            let (mut command, out) =
+                (gossip_network::command(site, &line), site.state_home.join("vac"));
+            command.arg("--out").arg(&out).arg(file);
+            let measured = timed(|| peak_of(site, command));
+            let removed = std::fs::remove_dir_all(out);
+            let (seconds, peak) = measured?;
+            removed?;
+            time.push(vec![seconds]);
+            memory.push(vec![peak / 1e6]);
+        }
+        report.add(name, "s", time, Rounds::new());
+        report.add(format!("simulate memory/vac/{case}"), "MB", memory, Rounds::new());
     }
     Ok(())
 }

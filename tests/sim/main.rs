@@ -8,6 +8,7 @@
 )]
 
 mod aggregates;
+mod batching;
 mod churn;
 mod cluster;
 mod delivery;

@@ -6,15 +6,15 @@
 use gossip_protocol::{Spreading, TrafficCounters, Volume};
 
 use super::accounting::Accounting;
-use super::metrics::Cost;
-use super::statistics::{Estimate, Interval, Proportion};
+use super::metrics::{Cost, Message};
+use super::statistics::{Estimate, Interval, Method, Proportion, quantile};
 use super::summary::{Account, FIGURES, Figure, Measured, Unit, figure, place};
 
 /// Computes a metric; `None` if it is unknown or undefined.
 type Formula = fn(&Account, &Accounting) -> Option<f64>;
 
 /// The metrics that follow [`FIGURES`] in results files.
-const ADDED: [(Figure, Formula); 13] = [
+const ADDED: [(Figure, Formula); 15] = [
     (figure("repaired_share", "delivered by repair", Unit::Share), |_, it| it.repaired_share),
     (figure("payloads_per_node", "payloads per node", Unit::Number(2)), |run, it| {
         Some(
@@ -55,6 +55,15 @@ const ADDED: [(Figure, Formula); 13] = [
     (figure(IDLE_RATES[1], "idle bytes per node per second", Unit::Number(0)), |_, it| {
         Some(it.idle?.bytes)
     }),
+    (figure("median_time_to_100_us", "median time to 100 %", Unit::Time), |run, _| {
+        let to_all = |message: &Message| Some((*message.reached_after.last()?)?.as_nanos());
+        let micros = run.messages.iter().map(|message| Some(to_all(message)? as f64 / 1e3));
+        quantile(&micros.collect::<Option<Vec<f64>>>()?, 0.5, Method::Linear)
+    }),
+    (
+        figure("all_datagrams_per_message", "all datagrams per message", Unit::Number(1)),
+        |run, it| datagrams(run, it, TrafficCounters::total),
+    ),
 ];
 
 /// The names of the metrics that come from [`Accounting::idle`].

@@ -2,7 +2,7 @@
 //!
 //! For a while everything goes wrong that can: loss, delay, duplication, reordering, flipped
 //! bits, cuts, partitions, crashes, restarts, pauses, late joiners, clock steps, rubbish. Then
-//! all faults are over, and within [`REST_WITHIN`] the network must be at rest as
+//! all faults are over, and within 90 s the network must be at rest as
 //! [`Simulation::unrest`] understands it, stay so, and be quiet.
 
 use std::error::Error;

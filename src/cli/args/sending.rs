@@ -5,8 +5,13 @@ use std::time::Duration;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use gossip_protocol::{BATCH_MAX, SlowPeers, parse_duration};
 
+use super::with_variable;
+
+/// `mut_args` also sees the other options of the command.
+const IDS: [&str; 2] = ["slow_peers", "batch"];
+
 #[derive(Debug, clap::Args)]
-#[command(mut_arg("slow_peers", super::with_variable), mut_arg("batch", super::with_variable))]
+#[command(mut_args(|arg| if IDS.contains(&arg.get_id().as_str()) { with_variable(arg) } else { arg }))]
 pub(crate) struct SendingChoice {
     /// If a neighbour is about to fall out of retention: wait (hold senders until it catches up) or
     /// skip (let it miss messages). Also set by GOSSIP_SLOW_PEERS

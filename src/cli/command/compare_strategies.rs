@@ -51,7 +51,7 @@ pub(crate) struct Args {
     scenario: ScenarioOptions,
     /// Strategies to compare, with optional parameters as in push:fanout=4
     #[arg(long, value_name = "NAME,NAME…", value_parser = strategies)]
-    #[arg(default_value = "flood,push,mongering,push-pull,tree,mesh")]
+    #[arg(default_value = strategy_options::names())]
     strategies: Strategies,
     /// Run in the simulator, as processes on this machine, or both with the same link delay
     #[arg(long, value_name = "WHERE", default_value_t, value_enum)]

@@ -1,0 +1,59 @@
+//! What batching and IDONTWANT save, on smaller versions of the workloads in `experiments/`.
+
+use gossip_protocol::Spreading;
+use gossip_sim::simulator::experiment::{Experiment, Outcome, Seeds, Workload};
+use gossip_sim::simulator::{Host, Hosts, Shaper};
+use gossip_sim::topology::Kind;
+
+use super::harness::{graph, millis};
+
+fn run(experiment: &Experiment, workload: &Workload, degree: u32, nodes: u32) -> Outcome {
+    let graph = graph(Kind::Random { degree: Some(degree) }, nodes, experiment.seeds.graph);
+    let outcome = experiment.run_with(&graph, workload).unwrap();
+    assert!(outcome.everywhere_after.is_some());
+    outcome
+}
+
+#[test]
+fn batching_meets_the_bounds_of_gossip_glomers_and_a_plain_flood_does_not() {
+    for (batch, seed) in [(145, 1), (145, 2), (0, 1)] {
+        let experiment = Experiment {
+            seeds: Seeds::drawn_from(seed),
+            messages: 300,
+            warm_up: 1,
+            interval: millis(20),
+            latency: millis(100),
+            ..Experiment::default()
+        };
+        let mut workload = Workload::default();
+        workload.batch = millis(batch);
+        let outcome = run(&experiment, &workload, 10, 25);
+        assert_eq!(outcome.counters.datagrams_sent < 40 * 300, batch > 0);
+        assert_eq!(outcome.counters.repairs_sent, 0);
+        let to_all = outcome.messages.iter().map(|it| it.reached_after.last().unwrap().unwrap());
+        let mut to_all: Vec<_> = to_all.collect();
+        to_all.sort_unstable();
+        assert!(to_all[150] < millis(400) && to_all[299] < millis(600), "{to_all:?}");
+    }
+}
+
+#[test]
+fn idontwant_saves_some_duplicates_and_fetching_nearly_all() {
+    let payloads_per_delivery = ["push", "idontwant", "auto"].map(|large| {
+        let strategy = format!("mesh:large={large}").parse().unwrap();
+        let experiment = Experiment {
+            messages: 3,
+            warm_up: 1,
+            interval: millis(500),
+            latency: millis(5),
+            spreading: Spreading { strategy, ..Spreading::default() },
+            ..Experiment::default()
+        };
+        let (mut workload, mut hosts) = (Workload::default(), Hosts::default());
+        hosts.host = Host::behind(Shaper::new(20_000_000, 1_000_000));
+        (workload.hosts, workload.payload_bytes) = (Some(hosts), Some(20_000));
+        run(&experiment, &workload, 8, 30).counters.rumor_payloads_sent as f64 / (3.0 * 29.0)
+    });
+    let [push, idontwant, fetch] = payloads_per_delivery;
+    assert!(push > 4.0 && idontwant < 0.8 * push && fetch < 1.2, "{payloads_per_delivery:?}");
+}
