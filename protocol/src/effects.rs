@@ -29,6 +29,9 @@ pub(crate) mod payload_pool;
 /// The size of an id frame without its ids: the frame type and the count.
 const IDS_OVERHEAD_BYTES: usize = 4;
 
+/// A heartbeat may wait in a batch for this fraction of the time until its sender is suspected.
+const HEARTBEAT_SLACK_DIVISOR: u32 = 8;
+
 /// The state that all state machines of a node share.
 #[derive(Debug)]
 pub(crate) struct Effects {
@@ -192,7 +195,8 @@ impl Effects {
         let Self { config, now, outbox, sessions, counters, traffic, batches, .. } = self;
         if let Some(batches) = batches {
             let room = |node| packing::room(sessions.addr_of(node).is_some_and(is_near), config);
-            batches.exchange(*now, outbox, room);
+            let slack = config.timing.suspect_after / HEARTBEAT_SLACK_DIVISOR;
+            batches.exchange(*now, outbox, slack, room);
             if outbox.is_empty() {
                 outbox.reset();
             }

@@ -182,6 +182,8 @@ pub(crate) enum FileError {
     Limit { limit: Limit, found: u64 },
     /// Values that are valid separately conflict in the case with these axis `values`.
     Conflict { values: Vec<String>, reason: String },
+    /// `key` has no effect, because no case has `needed`.
+    Unused { key: &'static str, needed: &'static str },
     /// `hop-times = "measured"` is set without `world = "both"`.
     MeasuredHopsNeedBothWorlds,
     /// `hop-times = "measured"` is set with something else that delays a hop.

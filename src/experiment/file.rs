@@ -155,6 +155,7 @@ impl ExperimentFile {
         if sweep.backends.len() > 1 && measured.is_none() {
             cases.iter_mut().for_each(Case::match_simulated_delay);
         }
+        check_unused(&cases).map_err(in_file)?;
         let waits = |Case { scenario, .. }: &Case| {
             scenario.strategy.round().is_some()
                 || scenario.timeline.has_pause()
@@ -372,6 +373,18 @@ fn scalar(key: &str, value: &Spanned<DeValue>) -> Result<String, Mistake> {
         DeValue::Boolean(boolean) => Ok(boolean.to_string()),
         _ => Err(mistake(value, FileError::InvalidType { key: key.into() })),
     }
+}
+
+/// Fails if a key refines one that no case has. A sweep may leave that unset in some cases.
+fn check_unused(cases: &[Case]) -> Result<(), FileError> {
+    let workloads = || cases.iter().map(|case| &case.scenario.workload);
+    if workloads().any(|it| it.placement.is_some()) && workloads().all(|it| it.regions.is_none()) {
+        return Err(FileError::Unused { key: "placement", needed: "regions" });
+    }
+    if workloads().any(|it| it.downtime.is_some()) && workloads().all(|it| it.churn().is_none()) {
+        return Err(FileError::Unused { key: "downtime", needed: "churn" });
+    }
+    Ok(())
 }
 
 #[cfg(test)]

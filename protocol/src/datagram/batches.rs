@@ -1,13 +1,13 @@
 //! Batching: holds the frames about short messages for each peer, so that they share datagrams.
 //!
-//! Only copies, acknowledgements and signals wait. Any other frame leaves at once and takes the
-//! peer's batch along. Heartbeats, timestamps and chunks are therefore never delayed, so failure
-//! detection and congestion control measure the path and not the batch time.
+//! Copies, acknowledgements and signals wait. A heartbeat joins a batch that is nearly due. Any
+//! other frame leaves at once and takes the peer's batch along. Timestamps and chunks are therefore
+//! never delayed, so RTTs and congestion control measure the path and not the batch time.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::outbox::{Item, Outbox};
+use super::outbox::{Batching, Item, Outbox};
 use crate::ids::NodeId;
 use crate::time::Monotonic;
 
@@ -22,7 +22,7 @@ pub(crate) struct Batches {
     oldest: Option<Monotonic>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Batch {
     since: Monotonic,
     items: Vec<Item>,
@@ -31,11 +31,13 @@ struct Batch {
 
 impl Batches {
     /// Takes the frames that may wait out of `outbox`, and puts in the batches that are due or full.
-    /// `room` returns the bytes of frames that fit one datagram to a peer.
+    /// `room` returns the bytes of frames that fit one datagram to a peer. A heartbeat may wait for
+    /// up to `slack`.
     pub(crate) fn exchange(
         &mut self,
         now: Monotonic,
         outbox: &mut Outbox,
+        slack: Duration,
         room: impl Fn(NodeId) -> usize,
     ) {
         let is_due = |since: Monotonic| since + self.time <= now;
@@ -46,7 +48,8 @@ impl Batches {
         for items in new.chunk_by(|a, b| a.receiver() == b.receiver()) {
             let (to, named) = items[0].receiver();
             let bytes: usize = items.iter().map(|item| item.frame.len()).sum();
-            let may_wait = items.iter().all(|item| item.frame.may_wait()) && bytes <= room(to);
+            let is_urgent = items.iter().any(|item| item.frame.batching() == Batching::Ends);
+            let may_wait = named.is_none() && !is_urgent && bytes <= room(to);
             let is_full = |batch: &Batch| batch.bytes.len() + bytes > room(to);
             if named.is_none()
                 && (!may_wait || self.held.get(&to).is_some_and(is_full))
@@ -54,13 +57,26 @@ impl Batches {
             {
                 outbox.put_back(&batch.items, &batch.bytes);
             }
-            if named.is_some() || !may_wait {
+            if !may_wait {
                 outbox.keep(items);
                 continue;
             }
-            let empty = || Batch { since: now, items: Vec::new(), bytes: Vec::new() };
-            let batch = self.held.entry(to).or_insert_with(empty);
-            batch.items.extend(items.iter().map(|item| outbox.copy_to(item, &mut batch.bytes)));
+            let waits = |item: &Item| item.frame.batching() == Batching::Waits;
+            if items.iter().any(waits) {
+                self.held.entry(to).or_insert_with(|| Batch { since: now, ..Batch::default() });
+            }
+            let Some(batch) = self.held.get_mut(&to) else {
+                outbox.keep(items);
+                continue;
+            };
+            let leaves_soon = batch.since + self.time <= now + slack;
+            for item in items {
+                if leaves_soon || waits(item) {
+                    batch.items.push(outbox.copy_to(item, &mut batch.bytes));
+                } else {
+                    outbox.keep(&[*item]);
+                }
+            }
         }
         self.held.retain(|_, batch| {
             if is_due(batch.since) {

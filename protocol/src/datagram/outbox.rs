@@ -65,6 +65,17 @@ impl Outputs {
     }
 }
 
+/// What a frame does to the batch for its receiver, if batching is on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Batching {
+    /// It waits in the batch, or starts one.
+    Waits,
+    /// It joins a batch that leaves soon, and otherwise goes alone.
+    Joins,
+    /// It leaves at once, and takes the batch along.
+    Ends,
+}
+
 /// A frame, encoded, in the outbox's buffer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Encoded {
@@ -73,14 +84,16 @@ pub(crate) struct Encoded {
     pub(super) rumor: bool,
     pub(super) summary: bool,
     pub(super) purpose: Purpose,
-    /// Whether it is a copy of a short message, an acknowledgement by id or a signal.
-    is_batched: bool,
+    batching: Batching,
 }
 
 impl Encoded {
-    /// Whether it may wait in a batch. Repairs are late already, and idle traffic has its own timers.
-    pub(super) fn may_wait(&self) -> bool {
-        self.is_batched && matches!(self.purpose, Purpose::Payload | Purpose::Signal)
+    /// How it is batched. Repairs are late already, and idle signals follow timers of their own.
+    pub(super) fn batching(&self) -> Batching {
+        match (self.batching, self.purpose) {
+            (Batching::Waits, Purpose::Repair | Purpose::Idle) => Batching::Ends,
+            (batching, _) => batching,
+        }
     }
 
     /// Overrides the purpose under which the frame is counted.
@@ -151,12 +164,16 @@ impl Outbox {
         codec::encode_into(frame, &mut self.bytes);
         let (rumor, summary) =
             (matches!(frame, Frame::Rumor(_)), matches!(frame, Frame::Summary(_)));
-        let is_batched = match frame {
-            Frame::Extension { kind, .. } => *kind == CUSTOM_SIGNAL,
-            _ => matches!(frame, Frame::Rumor(_) | Frame::Got(_) | Frame::Signal { .. }),
+        let batching = match frame {
+            Frame::Rumor(_) | Frame::Got(_) | Frame::Signal { .. } => Batching::Waits,
+            Frame::Extension { kind: CUSTOM_SIGNAL, .. } => Batching::Waits,
+            Frame::Beat(_) | Frame::Summary(_) | Frame::Neighbours(_) | Frame::Component(_) => {
+                Batching::Joins
+            }
+            _ => Batching::Ends,
         };
         let (end, purpose) = (self.bytes.len(), Purpose::of(frame));
-        Encoded { start, end, rumor, summary, purpose, is_batched }
+        Encoded { start, end, rumor, summary, purpose, batching }
     }
 
     /// Encodes a rumor as `node` passes it on: one hop further, with `node` at the end of its
@@ -207,8 +224,9 @@ impl Outbox {
         self.bytes.extend_from_slice(&self.body);
         let has_payload = matches!(frame, TransferFrame::Chunk(_) | TransferFrame::Annotated(_));
         let purpose = if has_payload { Purpose::Payload } else { Purpose::Signal };
-        let is_batched = matches!(frame, TransferFrame::Annotated(_));
-        Encoded { start, end: self.bytes.len(), rumor: true, summary: false, purpose, is_batched }
+        let is_short = matches!(frame, TransferFrame::Annotated(_));
+        let batching = if is_short { Batching::Waits } else { Batching::Ends };
+        Encoded { start, end: self.bytes.len(), rumor: true, summary: false, purpose, batching }
     }
 
     /// Puts an encoded frame for one receiver.
@@ -226,7 +244,8 @@ impl Outbox {
         let start = self.bytes.len();
         self.bytes.extend_from_slice(frames);
         let end = self.bytes.len();
-        let frame = Encoded { start, end, rumor, summary: false, purpose, is_batched: false };
+        let frame =
+            Encoded { start, end, rumor, summary: false, purpose, batching: Batching::Ends };
         self.items.insert(0, Item { to, named: None, frame, is_first: rumor });
     }
 

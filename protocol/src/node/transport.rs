@@ -11,8 +11,8 @@ impl Node {
     /// Holds short messages and their acknowledgements for up to `time` on each link, so that they
     /// share datagrams. Zero, the default, turns batching off. Times above [`BATCH_MAX`] are capped.
     ///
-    /// A batch leaves early when it fills a datagram, or when another frame goes to that peer. All
-    /// nodes of a network should have the same time. [`Node::leave`] ends batching.
+    /// A batch leaves early when it fills a datagram, or when an urgent frame goes to that peer.
+    /// All nodes of a network should have the same time. [`Node::leave`] ends batching.
     pub fn set_batch(&mut self, time: Duration) {
         let time = time.min(BATCH_MAX);
         if time != self.batch() {

@@ -60,10 +60,9 @@ const ADDED: [(Figure, Formula); 15] = [
         let micros = run.messages.iter().map(|message| Some(to_all(message)? as f64 / 1e3));
         quantile(&micros.collect::<Option<Vec<f64>>>()?, 0.5, Method::Linear)
     }),
-    (
-        figure("all_datagrams_per_message", "all datagrams per message", Unit::Number(1)),
-        |run, it| datagrams(run, it, TrafficCounters::total),
-    ),
+    (figure("total_datagrams", "total datagrams", Unit::Number(0)), |_, it| {
+        it.is_complete.then_some(it.traffic.total().datagrams as f64)
+    }),
 ];
 
 /// The names of the metrics that come from [`Accounting::idle`].

@@ -82,7 +82,7 @@ pub(crate) fn names() -> String {
 /// Fails if a network uses a strategy that this program lacks, so that it cannot start a node of it.
 pub(crate) fn check_available(network: &str) -> Result<(), Error> {
     // The command reports a record that cannot be read.
-    let Ok(record) = StateDir::from_env()?.load(network) else { return Ok(()) };
+    let Ok(Some(record)) = StateDir::from_env()?.peek(network) else { return Ok(()) };
     let strategy = record.settings.spreading.strategy;
     let Err(reason) = self::strategy(&strategy.to_string()) else { return Ok(()) };
     Err(Error::failed(

@@ -185,6 +185,7 @@ fn file_error(error: FileError) -> (String, &'static str) {
         FileError::InvalidEvent => "each event must be an [[events]] table with a fault, such as \
                                     kill = \"10%\", and optionally a time, such as at = \"2s\""
             .into(),
+        FileError::Unused { key, needed } => format!("{key} has no effect without {needed}"),
         FileError::SeedCount { max } => {
             format!("seeds is the number of runs per case, and must be from 1 to {max}")
         }
@@ -289,8 +290,8 @@ pub(crate) fn undelivered(context: &str, shortfall: Shortfall) -> Error {
     Error::failed(
         "not every node has every message",
         format!("{context}{after}{detail}"),
-        "raise --time-limit, and make sure that the sending nodes are up; with --repair off, \
-         partial coverage is not an error",
+        "raise --time-limit, unless all nodes that had the message crashed first, which loses it; \
+         with --repair off, partial coverage is not an error",
     )
 }
 

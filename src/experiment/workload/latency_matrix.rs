@@ -87,8 +87,10 @@ impl LatencyMatrix {
             let header = rows.windows(2).take(TITLE_ROWS_MAX + 1).position(is_header);
             // Among rows of latencies, a number may match by chance.
             let is_chance = |at: &usize| {
-                let is_number = parse_latency(rows[at + 1].label().1, "ms").is_some();
-                is_number && *at > 0 && rows[at - 1].cells.len() == rows[*at].cells.len()
+                let is_number = |cell| parse_latency(cell, "ms").is_some();
+                let (column, name) = rows[at + 1].label();
+                let follows_row = *at > 0 && rows[at - 1].cells.len() == rows[*at].cells.len();
+                is_number(name) && (follows_row || is_number(rows[*at].cell(column)))
             };
             if let Some(header) = header.filter(|at| !is_chance(at)) {
                 return Self::from_rows(text, &rows, header);

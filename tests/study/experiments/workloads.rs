@@ -150,6 +150,7 @@ fn contradictions_and_values_beyond_a_limit_are_refused() {
     let lab = Lab::new();
     write(&lab, "r.csv", REGIONS);
     write(&lab, "bad.csv", &REGIONS.replace("50ms", "soon"));
+    write(&lab, "unnamed.csv", "5,50,80\n50,6,90\n80,90,7\n");
     for (options, part) in [
         ("--size 17MiB", "16MiB"),
         ("--size 5MB", "--limit text-bytes-max=5000000 --limit retained-bytes-max=80000000"),
@@ -163,6 +164,7 @@ fn contradictions_and_values_beyond_a_limit_are_refused() {
         ("--regions r.csv --placement near:50%", "without a region"),
         ("--placement near", "--regions"),
         ("--regions bad.csv", "line 3"),
+        ("--regions unnamed.csv", "region names"),
         ("--churn 1%/s --downtime 1min", "--time-limit"),
         ("--churn 100%/s --interval 5h", "20000"),
         ("--batch 5ms --replay r.csv", "--replay"),
@@ -180,6 +182,8 @@ fn contradictions_and_values_beyond_a_limit_are_refused() {
         ("limit.bananas = 3", "line 1"),
         ("limit.paths-max = 1\ntopology = \"ring --limit paths_max=2\"", "limit.paths-max"),
         ("[[events]]\nsize = \"1kB\"", "line 2"),
+        ("placement = \"near\"", "without regions"),
+        ("downtime = \"1s\"", "without churn"),
         ("batch = \"5ms\"\nworld = \"both\"\nhop-times = \"measured\"", "line 3"),
     ] {
         write(&lab, "a.toml", text);

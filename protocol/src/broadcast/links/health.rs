@@ -161,9 +161,10 @@ impl LinkHealth {
         default_ping_after(timing).saturating_sub(excess)
     }
 
-    /// Returns the messages that have a retry scheduled.
+    /// Returns the messages that have a retry scheduled. The latest come first, because they are
+    /// the likeliest to be still in flight.
     pub(crate) fn probed(&self) -> impl Iterator<Item = MessageId> {
-        self.retries.iter().map(|(_, id)| *id)
+        self.retries.iter().rev().map(|(_, id)| *id)
     }
 
     pub(super) fn next_retry(&self) -> Option<Monotonic> {

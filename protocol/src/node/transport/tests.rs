@@ -16,12 +16,6 @@ fn batching_pair() -> Table {
     let mut table = Table::with_links(2, &[(1, 2)]);
     (1..=2).for_each(|node| table.node(node).set_batch(100 * MS));
     table.run(10_000 * MS);
-    // Right after a heartbeat, so that the next one does not end a batch.
-    table.sent.clear();
-    while !table.sent.iter().any(|(from, ..)| *from == 1) {
-        table.run(MS);
-    }
-    table.run(5 * MS);
     table
 }
 
@@ -40,6 +34,19 @@ fn messages_within_the_batch_time_share_one_datagram_and_one_acknowledgement() {
     assert_eq!(table.node(1).in_flight(), 0);
     assert_eq!(table.node(1).traffic().for_messages().datagrams, 1);
     assert_eq!(table.node(2).traffic().for_messages().datagrams, 1);
+}
+
+#[test]
+fn the_first_heartbeats_do_not_end_a_batch() {
+    for batch in [100 * MS, BATCH_MAX / 2] {
+        let mut table = Table::with_links(2, &[(1, 2)]);
+        (1..=2).for_each(|node| table.node(node).set_batch(batch));
+        table.send(1, "banana");
+        table.run(batch - MS);
+        assert_eq!(table.held(2), 0);
+        table.run(3 * MS);
+        assert_eq!(table.held(2), 1);
+    }
 }
 
 #[test]
