@@ -19,7 +19,7 @@ use super::value::{self, Scalar, ValueError};
 
 mod classes;
 pub(crate) mod latency_matrix;
-mod syntax;
+pub(crate) mod syntax;
 
 pub(crate) use classes::{Class, Classes};
 pub(crate) use latency_matrix::LatencyMatrix;

@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
-use gossip_protocol::{BATCH_MAX, SlowPeers, parse_duration};
+use gossip_protocol::SlowPeers;
 
 use super::with_variable;
+use crate::experiment::workload::syntax::batch;
 
 /// `mut_args` also sees the other options of the command.
 const IDS: [&str; 2] = ["slow_peers", "batch"];
@@ -22,14 +23,6 @@ pub(crate) struct SendingChoice {
     /// set by GOSSIP_BATCH [default: off]
     #[arg(long, value_name = "TIME", value_parser = batch)]
     pub(crate) batch: Option<Duration>,
-}
-
-fn batch(text: &str) -> Result<Duration, String> {
-    match parse_duration(if text == "off" { "0ms" } else { text }) {
-        Ok(time) if time <= BATCH_MAX => Ok(time),
-        Ok(_) => Err(format!("the batch time must be at most {BATCH_MAX:?}")),
-        Err(error) => Err(error.to_string()),
-    }
 }
 
 fn policy() -> impl TypedValueParser<Value = SlowPeers> {
