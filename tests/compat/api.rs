@@ -42,3 +42,9 @@ macro_rules! implements {
 #[rustfmt::skip]
 #[path = "releases/577b404/api.rs"]
 mod release_577b404;
+
+#[allow(deprecated, reason = "a deprecated item still works")]
+#[allow(unused, non_snake_case, irrefutable_let_patterns, clippy::all, reason = "generated")]
+#[rustfmt::skip]
+#[path = "releases/dc9e2ea/api.rs"]
+mod release_dc9e2ea;

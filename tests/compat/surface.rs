@@ -86,6 +86,7 @@ macro_rules! release {
 
 release!(release_d697a66, "d697a66", D697A66_CONTRADICTIONS);
 release!(release_577b404, "577b404", []);
+release!(release_dc9e2ea, "dc9e2ea", []);
 
 fn release_directory(commit: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/compat/releases").join(commit)
