@@ -34,7 +34,7 @@ const PROTOCOL_DEPENDENCIES: [&str; 11] = [
 ];
 
 /// The program's modules, and the others that each may use.
-const PROGRAM: [(&str, &[&str]); 6] = [
+const PROGRAM_LAYERS: [(&str, &[&str]); 6] = [
     ("picture", &[]),
     ("network", &[]),
     ("experiment", &["compat", "network"]),
@@ -44,7 +44,7 @@ const PROGRAM: [(&str, &[&str]); 6] = [
 ];
 
 /// The same for the protocol. Only `node` connects membership, broadcast and aggregation.
-const PARTS: [(&str, &[&str]); 12] = [
+const PROTOCOL_LAYERS: [(&str, &[&str]); 12] = [
     ("time", &[]),
     ("ids", &["time"]),
     ("config", &["ids"]),
@@ -59,7 +59,7 @@ const PARTS: [(&str, &[&str]); 12] = [
     ("aggregation", &["datagram", "effects", "ids", "report", "time"]),
 ];
 
-/// Words that stand for sockets, threads, clocks, output, files, hidden randomness and locks.
+/// Identifiers that indicate sockets, threads, clocks, output, files, hidden randomness and locks.
 const IMPURE: [&str; 37] = [
     "UdpSocket",
     "TcpStream",
@@ -115,10 +115,10 @@ impl Source {
             .join("\n")
     }
 
-    /// Its top-level module in the crate with this source directory.
+    /// The file's top-level module in the crate whose sources are in `directory`.
     fn module(&self, directory: &str) -> String {
-        let below = self.path.strip_prefix(root().join(directory)).unwrap();
-        below.iter().next().unwrap().to_str().unwrap().trim_end_matches(".rs").to_owned()
+        let relative = self.path.strip_prefix(root().join(directory)).unwrap();
+        relative.iter().next().unwrap().to_str().unwrap().trim_end_matches(".rs").to_owned()
     }
 
     fn is_pure(&self) -> bool {
@@ -142,7 +142,7 @@ fn sources(directory: &str) -> Vec<Source> {
             found.push(Source { path, text });
         }
     }
-    assert!(!found.is_empty(), "nothing in {directory}");
+    assert!(!found.is_empty(), "no Rust files in {directory}");
     found
 }
 
@@ -150,22 +150,22 @@ fn code_sources() -> Vec<Source> {
     CRATES.into_iter().flat_map(sources).collect()
 }
 
-/// The words of a text.
+/// Splits text into identifiers and numbers.
 fn words(text: &str) -> impl Iterator<Item = &str> {
     text.split(|c: char| !c.is_alphanumeric() && c != '_').filter(|word| !word.is_empty())
 }
 
-/// Fails with everything that was found, not only the first.
+/// Fails with a list of all violations, if there are any.
 #[track_caller]
 fn assert_none(what: &str, found: &[String]) {
     assert!(found.is_empty(), "{what}:\n  {}", found.join("\n  "));
 }
 
 #[test]
-fn pure_modules_touch_nothing_outside() {
+fn pure_modules_have_no_side_effects() {
     let mut found = Vec::new();
     for source in code_sources().iter().filter(|source| source.is_pure()) {
-        // The macro is a constant, unlike the module.
+        // `env!` is evaluated at compile time, unlike `std::env`.
         let mut code = source.code().replace("env!(", "(");
         // Strategies are registered by name. A slot is written once, before any node can use it.
         if source.path.ends_with("strategy/registry.rs") {
@@ -179,12 +179,12 @@ fn pure_modules_touch_nothing_outside() {
             }
         }
     }
-    assert_none("pure modules use what has effects", &found);
+    assert_none("side effects in pure modules", &found);
 }
 
-/// The order of a hash map differs from run to run: such maps may be asked, never walked.
+/// Iteration order varies between runs, so pure code may use hash maps only for lookups.
 #[test]
-fn pure_modules_walk_no_hash_map() {
+fn pure_modules_never_iterate_hash_maps() {
     let mut found = Vec::new();
     for source in code_sources().iter().filter(|source| source.is_pure()) {
         let code = source.code();
@@ -195,14 +195,14 @@ fn pure_modules_walk_no_hash_map() {
             .filter_map(|name| words(name).last())
             .collect();
         for name in names {
-            for walk in ["iter", "keys", "values", "drain", "into_iter", "retain", "extract_if"] {
-                if code.contains(&format!("{name}.{walk}")) {
-                    found.push(format!("{}: {name}.{walk}", source.path.display()));
+            for method in ["iter", "keys", "values", "drain", "into_iter", "retain", "extract_if"] {
+                if code.contains(&format!("{name}.{method}")) {
+                    found.push(format!("{}: {name}.{method}", source.path.display()));
                 }
             }
         }
     }
-    assert_none("the order of these is not reproducible", &found);
+    assert_none("iteration over hash maps or sets", &found);
 }
 
 /// Checks each `crate::` path in a crate against `layers`. Modules in `top` may use any other.
@@ -230,17 +230,17 @@ fn assert_layers(directory: &str, layers: &[(&str, &[&str])], top: &[&str]) {
 }
 
 #[test]
-fn dependencies_in_the_program_point_one_way() {
-    assert_layers("src", &PROGRAM, &["lib", "main"]);
+fn program_respects_layers() {
+    assert_layers("src", &PROGRAM_LAYERS, &["lib", "main"]);
 }
 
 #[test]
-fn dependencies_in_the_protocol_point_one_way() {
-    assert_layers(PROTOCOL, &PARTS, &["inspect", "lib", "node", "testing"]);
+fn protocol_respects_layers() {
+    assert_layers(PROTOCOL, &PROTOCOL_LAYERS, &["inspect", "lib", "node", "testing"]);
 }
 
 #[test]
-fn the_experiment_engine_uses_no_terminal() {
+fn experiment_engine_uses_no_terminal() {
     let banned = ["clap", "indicatif", "println", "eprintln", "stdout", "stderr"];
     let files = sources("src/experiment").into_iter().chain(sources("src/experiment.rs"));
     let found: Vec<String> = files
@@ -260,7 +260,7 @@ fn dependency_tree(package: &str) -> String {
 }
 
 #[test]
-fn the_libraries_do_not_compile_the_dependencies_of_the_cli() {
+fn libraries_exclude_cli_dependencies() {
     for library in ["gossip-network-node", "gossip-network-sim"] {
         let tree = dependency_tree(library);
         let names: BTreeSet<&str> =
@@ -273,14 +273,14 @@ fn the_libraries_do_not_compile_the_dependencies_of_the_cli() {
 }
 
 #[test]
-fn the_program_enables_no_testing_feature() {
+fn program_excludes_testing_feature() {
     let tree = dependency_tree("gossip-network");
     assert!(tree.contains("inspect"), "{tree}");
     assert!(!tree.lines().any(|line| line.rsplit(' ').next().unwrap().contains("testing")));
 }
 
 #[test]
-fn the_protocol_depends_on_little() {
+fn protocol_dependencies_match_allowlist() {
     let manifest = fs::read_to_string(root().join("protocol/Cargo.toml")).unwrap();
     let (_, dependencies) = manifest.split_once("\n[dependencies]\n").unwrap();
     let lines = dependencies.lines().take_while(|line| !line.starts_with('['));
@@ -289,25 +289,29 @@ fn the_protocol_depends_on_little() {
         .filter_map(|line| line.split(['.', ' ']).next().filter(|name| !name.is_empty()))
         .collect();
     assert_eq!(names, PROTOCOL_DEPENDENCIES, "protocol/Cargo.toml");
-    assert_eq!(manifest.matches("dependencies").count(), 2, "these, and those of its tests");
+    assert_eq!(
+        manifest.matches("dependencies").count(),
+        2,
+        "expected only [dependencies] and [dev-dependencies]"
+    );
 }
 
 #[test]
-fn one_module_knows_each_of_these() {
+fn bincode_and_clocks_are_wrapped() {
     let mut found = Vec::new();
-    let known = [("bincode", "codec.rs"), ("Instant", "clock.rs"), ("SystemTime", "clock.rs")];
-    for (word, place) in known {
+    let wrappers = [("bincode", "codec.rs"), ("Instant", "clock.rs"), ("SystemTime", "clock.rs")];
+    for (word, file) in wrappers {
         for source in code_sources() {
-            if !source.path.ends_with(place) && words(&source.code()).any(|used| used == word) {
+            if !source.path.ends_with(file) && words(&source.code()).any(|used| used == word) {
                 found.push(format!("{}: {word}", source.path.display()));
             }
         }
     }
-    assert_none("known in more than one place", &found);
+    assert_none("used outside the module that wraps it", &found);
 }
 
 #[test]
-fn no_lock_is_held_around_a_node() {
+fn sources_use_no_locks() {
     let locks = ["Mutex", "RwLock", "RefCell", "Condvar"];
     let found: Vec<String> = code_sources()
         .iter()
@@ -318,7 +322,7 @@ fn no_lock_is_held_around_a_node() {
 }
 
 #[test]
-fn files_say_what_they_are() {
+fn files_have_doc_headers() {
     let found: Vec<String> = code_sources()
         .iter()
         .chain(&sources("tests"))
@@ -329,10 +333,10 @@ fn files_say_what_they_are() {
     assert_none("files without a header", &found);
 }
 
-/// Tests wait for what happens, with a deadline; and each of them runs.
+/// Tests must poll with a deadline instead of sleeping, and none may be disabled.
 #[test]
-fn tests_neither_sleep_nor_are_left_out() {
-    // Spelled in two parts, so that this file does not find itself.
+fn no_sleeping_or_ignored_tests() {
+    // The strings are split so that this file does not match them.
     let forbidden =
         [concat!("thread::", "sleep"), concat!("#[", "ignore"), concat!("park_", "timeout")];
     let mut found = Vec::new();
@@ -345,15 +349,15 @@ fn tests_neither_sleep_nor_are_left_out() {
         let used = forbidden.iter().filter(|word| tests.contains(**word));
         found.extend(used.map(|word| format!("{}: {word}", source.path.display())));
     }
-    assert_none("tests that wait for time to pass, or never run", &found);
+    assert_none("tests that sleep or are ignored", &found);
 }
 
 #[test]
-fn one_spelling_one_word() {
+fn no_american_spelling_or_placeholders() {
     let american = concat!("neigh", "bor");
     let mut found = Vec::new();
     for source in code_sources().iter().chain(&sources("tests")).chain(&sources("benches")) {
-        // Petgraph has a name of its own for them.
+        // Allow petgraph's method, which has the American spelling.
         let text = source.text.to_lowercase().replace(&format!(".{american}s("), "");
         let unfinished =
             ["todo!", "unimplemented!", "fixme"].iter().any(|word| text.contains(word));
@@ -370,11 +374,11 @@ fn one_spelling_one_word() {
             found.push(document.display().to_string());
         }
     }
-    assert_none("words that we write otherwise, or not at all", &found);
+    assert_none("American spelling or unfinished code", &found);
 }
 
 #[test]
-fn every_script_can_be_run_and_is_described() {
+fn scripts_are_executable_and_documented() {
     let described = fs::read_to_string(root().join("scripts/README.md")).unwrap();
     let mut names = BTreeSet::new();
     for entry in fs::read_dir(root().join("scripts")).unwrap() {
@@ -383,10 +387,10 @@ fn every_script_can_be_run_and_is_described() {
         if name == "README.md" || path.is_dir() {
             continue;
         }
-        // Wireshark reads it; nobody runs it.
+        // The dissector is loaded by Wireshark, not executed.
         if !name.ends_with(".lua") {
             let mode = fs::metadata(&path).unwrap().permissions().mode();
-            assert_eq!(mode & 0o111, 0o111, "scripts/{name} cannot be run");
+            assert_eq!(mode & 0o111, 0o111, "scripts/{name} is not executable");
             assert!(fs::read_to_string(&path).unwrap().starts_with("#!"), "scripts/{name}");
         }
         names.insert(name);
@@ -396,7 +400,7 @@ fn every_script_can_be_run_and_is_described() {
 }
 
 #[test]
-fn the_top_level_is_what_convention_wants() {
+fn no_unexpected_top_level_entries() {
     let expected = [
         "Cargo.toml",
         "Cargo.lock",
@@ -423,5 +427,5 @@ fn the_top_level_is_what_convention_wants() {
         .map(|entry| entry.unwrap().file_name().into_string().unwrap())
         .filter(|name| !name.starts_with('.') && !expected.contains(&name.as_str()))
         .collect();
-    assert_none("what does not belong to the top level", &found);
+    assert_none("unexpected top-level entries", &found);
 }

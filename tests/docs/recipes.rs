@@ -1,4 +1,4 @@
-//! The scripts of `docs/recipes.md` do what they say.
+//! Runs the scripts in `docs/recipes.md`.
 
 use crate::harness::{Lab, finish, namespace, path_to_program};
 
@@ -6,7 +6,7 @@ const RECIPES: &str = include_str!("../../docs/recipes.md");
 
 #[test]
 fn every_recipe_works() {
-    // They use the usual ports, which only in here are theirs.
+    // The recipes use the default ports, so they need their own network namespace.
     namespace::inside(|| {
         let recipes: Vec<&str> = RECIPES.split("\n## ").skip(1).collect();
         assert_eq!(recipes.len(), 12);

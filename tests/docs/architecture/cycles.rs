@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{CRATES, Source, assert_none, root, sources};
 
-/// The paths that a `use` names: `a::{b, c::{d, e}}` is `a::b`, `a::c::d` and `a::c::e`.
-fn expanded(tree: &str) -> Vec<String> {
+/// Expands a `use` tree: `a::{b, c::{d, e}}` becomes `a::b`, `a::c::d` and `a::c::e`.
+fn expand_use_tree(tree: &str) -> Vec<String> {
     let Some((before, rest)) = tree.split_once('{') else { return vec![tree.trim().to_owned()] };
     let inner = rest.rsplit_once('}').map_or(rest, |(inner, _)| inner);
     let mut depth = 0;
@@ -14,28 +14,28 @@ fn expanded(tree: &str) -> Vec<String> {
         c == ',' && depth == 0
     });
     let parts = parts.filter(|part| !part.trim().is_empty());
-    parts.flat_map(expanded).map(|path| format!("{}{path}", before.trim())).collect()
+    parts.flat_map(expand_use_tree).map(|path| format!("{}{path}", before.trim())).collect()
 }
 
 /// The module of a file in a source directory, such as `network::state`.
 fn module_path(source: &Source, directory: &str) -> Vec<String> {
-    let below = source.path.strip_prefix(root().join(directory)).unwrap().with_extension("");
-    below.iter().map(|part| part.to_str().unwrap().to_owned()).collect()
+    let relative = source.path.strip_prefix(root().join(directory)).unwrap().with_extension("");
+    relative.iter().map(|part| part.to_str().unwrap().to_owned()).collect()
 }
 
-/// The file that a path in the file `own` leads to; empty for other crates.
-fn file_of(own: &[String], path: &str, modules: &BTreeSet<Vec<String>>) -> Vec<String> {
-    let steps: Vec<&str> = path.split("::").collect();
-    let ups = steps.iter().take_while(|step| **step == "super").count();
-    let mut target = match steps.first() {
+/// Resolves a `use` path in module `own` to the module of a file. An external path gives `own`.
+fn resolve(own: &[String], path: &str, modules: &BTreeSet<Vec<String>>) -> Vec<String> {
+    let segments: Vec<&str> = path.split("::").collect();
+    let super_count = segments.iter().take_while(|segment| **segment == "super").count();
+    let mut target = match segments.first() {
         Some(&"crate") => Vec::new(),
-        _ => own[..own.len() - ups].to_vec(),
+        _ => own[..own.len() - super_count].to_vec(),
     };
     target.extend(
-        steps
+        segments
             .iter()
-            .filter(|step| !["crate", "super"].contains(step))
-            .map(|step| (*step).to_owned()),
+            .filter(|segment| !["crate", "super"].contains(segment))
+            .map(|segment| (*segment).to_owned()),
     );
     while !target.is_empty() && !modules.contains(&target) {
         target.pop();
@@ -43,9 +43,9 @@ fn file_of(own: &[String], path: &str, modules: &BTreeSet<Vec<String>>) -> Vec<S
     target
 }
 
-/// A module may use its ancestors, which hold what their children share.
+/// A module may use its ancestors, which hold shared definitions.
 #[test]
-fn there_are_no_import_cycles() {
+fn no_import_cycles() {
     CRATES.into_iter().for_each(assert_no_cycles);
 }
 
@@ -58,29 +58,31 @@ fn assert_no_cycles(directory: &str) {
         let own = module_path(file);
         let code = file.code();
         let trees = code.split(';').filter_map(|part| Some(part.rsplit_once("use ")?.1));
-        for path in trees.flat_map(expanded) {
-            let target = file_of(&own, &path, &modules);
+        for path in trees.flat_map(expand_use_tree) {
+            let target = resolve(&own, &path, &modules);
             if !own.starts_with(&target) {
                 uses.entry(own.clone()).or_default().insert(target);
             }
         }
     }
-    // A file that uses none of those left, or is used by none of them, is in no circle: such
-    // files are taken away, again and again.
-    let mut left = uses;
+    // Repeatedly remove the files that have no incoming or no outgoing import among those that
+    // remain. Any files left at the end are in a cycle or connect two cycles.
+    let mut remaining = uses;
     loop {
-        let used: BTreeSet<Vec<String>> = left.values().flatten().cloned().collect();
-        let all: BTreeSet<Vec<String>> = left.keys().cloned().collect();
-        left.retain(|file, uses| used.contains(file) && uses.iter().any(|one| all.contains(one)));
-        if left.len() == all.len() {
+        let used: BTreeSet<Vec<String>> = remaining.values().flatten().cloned().collect();
+        let all: BTreeSet<Vec<String>> = remaining.keys().cloned().collect();
+        remaining.retain(|file, uses| {
+            used.contains(file) && uses.iter().any(|module| all.contains(module))
+        });
+        if remaining.len() == all.len() {
             break;
         }
     }
-    let found: Vec<String> = left
+    let found: Vec<String> = remaining
         .iter()
         .map(|(file, used)| {
-            let used = used.iter().filter(|one| left.contains_key(*one));
-            let used: Vec<String> = used.map(|one| one.join("::")).collect();
+            let used = used.iter().filter(|module| remaining.contains_key(*module));
+            let used: Vec<String> = used.map(|module| module.join("::")).collect();
             format!("{} uses {}", file.join("::"), used.join(", "))
         })
         .collect();
