@@ -24,34 +24,34 @@ use crate::time::timers::Due;
 
 mod part;
 
-/// The other nodes that this one may turn to.
+/// The nodes that this node can exchange mass with.
 pub(crate) trait Others {
-    /// One of all that may be partners, at random.
+    /// Picks a random partner.
     fn draw(&self, rng: &mut Xoshiro256PlusPlus) -> Option<NodeId>;
 
     /// The neighbours.
     fn neighbours(&self) -> Vec<NodeId>;
 }
 
-/// The machine that takes part in aggregations.
+/// The state machine for all aggregations at one node.
 #[derive(Debug, Default)]
 pub(crate) struct Aggregation {
-    /// The value that this node brings in.
+    /// The value that this node contributes.
     pub(crate) value: f64,
-    /// Those that run, and those that were over a moment ago.
+    /// Running and recently finished aggregations.
     parts: BTreeMap<AggregationId, Part>,
-    /// How many started here.
+    /// The number of aggregations started at this node.
     started: u32,
     due: Due,
 }
 
 impl Aggregation {
-    /// Sets what this node brings into aggregations from now on.
+    /// Sets the value for future aggregations. A non-finite value becomes 0.
     pub(crate) fn set_value(&mut self, value: f64) {
         self.value = if value.is_finite() { value } else { 0.0 };
     }
 
-    /// Starts one; `None` if it cannot be, or if there are too many.
+    /// Starts an aggregation. Returns `None` if the task is invalid or the limit is reached.
     pub(crate) fn start(
         &mut self,
         fx: &mut Effects,
@@ -59,34 +59,34 @@ impl Aggregation {
         task: AggregationTask,
     ) -> Option<AggregationId> {
         let id = AggregationId { starter: fx.me(), number: self.started + 1 };
-        if !task.is_sound() || !self.take_part(fx, others, id, task, 0) {
+        if !task.is_sound() || !self.join(fx, others, id, task, 0) {
             return None;
         }
         self.started += 1;
         Some(id)
     }
 
-    /// How far an aggregation is here; `None` if this node does not know it, or no more.
+    /// The local progress of an aggregation, or `None` if it is unknown or has expired.
     pub(crate) fn progress(&self, id: AggregationId) -> Option<AggregationInfo> {
         self.parts.get(&id).map(Part::progress)
     }
 
-    /// This node calls nobody for it any more.
+    /// Stops initiating exchanges for an aggregation.
     pub(crate) fn end(&mut self, id: AggregationId) {
         if let Some(part) = self.parts.get_mut(&id) {
             part.end();
         }
     }
 
-    /// How many there are.
+    /// The number of running and recently finished aggregations.
     #[cfg(any(test, feature = "inspect"))]
     pub(crate) fn len(&self) -> usize {
         self.parts.len()
     }
 
-    /// Takes part in an aggregation that is in this round, and tells the neighbours. False if there
-    /// are too many.
-    fn take_part(
+    /// Joins an aggregation at `round`, and notifies the neighbours. Returns false if the limit is
+    /// reached.
+    fn join(
         &mut self,
         fx: &mut Effects,
         others: &dyn Others,
@@ -108,7 +108,7 @@ impl Aggregation {
         true
     }
 
-    /// A partner shares what it holds, answers, or tells that there is an aggregation.
+    /// Handles a partner's half, its reply, or the announcement of an aggregation.
     pub(crate) fn on_share(
         &mut self,
         fx: &mut Effects,
@@ -117,9 +117,9 @@ impl Aggregation {
         share: &Share,
     ) {
         let is_new = !self.parts.contains_key(&share.id);
-        // One that is over is not begun again because some node slept through its end.
+        // A node that was paused past the end of an aggregation must not restart it here.
         let may_join = share.round < share.task.rounds && share.step != Step::Answer;
-        if is_new && !(may_join && self.take_part(fx, others, share.id, share.task, share.round)) {
+        if is_new && !(may_join && self.join(fx, others, share.id, share.task, share.round)) {
             return;
         }
         if let Some(part) = self.parts.get_mut(&share.id).filter(|part| part.task == share.task) {
@@ -128,12 +128,12 @@ impl Aggregation {
         }
     }
 
-    /// Does what is due.
+    /// Runs expired timers.
     pub(crate) fn tick(&mut self, fx: &mut Effects, others: &dyn Others) {
         if !self.due.take_if_over(fx.now) {
             return;
         }
-        self.parts.retain(|_, part| !part.is_forgotten(fx.now));
+        self.parts.retain(|_, part| !part.is_expired(fx.now));
         for part in self.parts.values_mut() {
             part.tick(fx, others);
             self.due.at(part.due());
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn every_node_knows_how_many_there_are_and_forgets_it_some_time_later() {
+    fn count_converges_then_expires() {
         let mut table = Table::ring(5);
         table.run(Duration::from_secs(1));
         assert_eq!(table.node(3).aggregation.deadline(), None);
@@ -185,24 +185,20 @@ mod tests {
     }
 
     #[test]
-    fn a_flood_of_aggregations_is_bounded() {
+    fn aggregations_are_bounded() {
         let mut table =
             Table::with(2, &[(1, 2)], |config| config.limits_mut().aggregations_max = 3);
         let starts: Vec<bool> = (0..5).map(|_| start(&mut table, COUNT).is_some()).collect();
         assert_eq!(starts, [true, true, true, false, false]);
-        assert_eq!(
-            start(&mut table, AggregationTask { rounds: 0, ..COUNT }),
-            None,
-            "without a round"
-        );
+        assert_eq!(start(&mut table, AggregationTask { rounds: 0, ..COUNT }), None, "zero rounds");
         table.run(Duration::from_millis(5));
         assert_eq!(table.node(2).aggregation.len(), 3);
         assert_eq!(table.count(|counters| counters.limit_aggregations_refused), 2);
     }
 
-    /// Its sender gets it back, as if it had come too late.
+    /// The half is returned to its sender, like one that arrives too late.
     #[test]
-    fn mass_beyond_all_numbers_is_not_taken_in() {
+    fn overflowing_mass_is_refused() {
         let mut table = Table::with_links(2, &[(1, 2)]);
         table.node(1).set_value(f64::NAN);
         assert_eq!(table.node(1).status().value, 0.0);

@@ -1,18 +1,23 @@
 //! Membership: which nodes are linked, and which are alive.
 //!
-//! It knows peers and their addresses, and no message. Its decisions reach broadcast as a list
-//! of [`LinkChange`]s, which [`Node`](crate::Node) hands over: a link is up, down, or gone.
+//! Membership deals with peers and their addresses, never with messages. It reports its decisions
+//! as a list of [`LinkChange`]s (up, down or gone), which [`Node`](crate::Node) passes to
+//! broadcast.
 //!
-//! | File | What it decides |
+//! A *configured* link is one that the node started with, or was given by `link` or `rewire`. A
+//! *stand-in* is a link made to replace a neighbour that died or left. A *contact* is a known peer
+//! that is not a neighbour.
+//!
+//! | File | Responsibility |
 //! |---|---|
-//! | `peers` | the table of peers, and how each stands |
-//! | `liveness` | which peers are suspected, probed, declared dead |
-//! | `overlay` | heartbeats; links made, given up, closed over the dead |
-//! | `sample` | random other nodes, by Cyclon's shuffle |
-//! | `partition` | whether the overlay has fallen into components |
-//! | `seeds` | when seed addresses are polled |
+//! | `peers` | the peer table |
+//! | `liveness` | failure detection: suspicion, probes, declaring peers dead |
+//! | `overlay` | heartbeats; adding and dropping links; healing around dead nodes |
+//! | `sample` | a random sample of nodes, maintained by Cyclon's shuffle |
+//! | `partition` | detecting and merging disconnected components |
+//! | `seeds` | polling seed addresses |
 //! | `cluster` | joining through seeds, random neighbours, fixed peers |
-//! | `peer_list` | lists of peers in little memory |
+//! | `peer_list` | compact peer lists |
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -20,7 +25,7 @@ use std::net::SocketAddr;
 use cluster::Cluster;
 use overlay::Overlay;
 use partition::PartitionDetection;
-use peers::{Peers, Standing};
+use peers::{PeerStatus, Peers};
 use sample::Sample;
 
 use crate::config::Config;
@@ -39,7 +44,7 @@ pub(crate) mod peers;
 mod sample;
 mod seeds;
 
-/// The machine that decides about a node's links.
+/// The state machine that manages a node's links.
 #[derive(Debug)]
 pub(crate) struct Membership {
     pub(crate) peers: Peers,
@@ -47,22 +52,22 @@ pub(crate) struct Membership {
     pub(crate) sample: Sample,
     partition: PartitionDetection,
     pub(crate) cluster: Option<Box<Cluster>>,
-    /// When heartbeats go out.
+    /// Schedules heartbeats.
     trickle: Trickle,
     due: Due,
-    /// Told to leave: until when the node stays at most.
+    /// The deadline for leaving, once the node has been asked to leave.
     pub(crate) leaving: Option<Monotonic>,
-    /// Changes that broadcast is yet to be told, in order.
+    /// Link changes not yet passed to broadcast, in order.
     pub(crate) changes: Vec<LinkChange>,
-    /// Peers that were sent a heartbeat or a shuffle, and are yet to be sent a summary.
+    /// Peers that were sent a heartbeat or a shuffle, and still need a summary from broadcast.
     pub(crate) greeted: Vec<NodeId>,
 }
 
 impl Membership {
-    /// The neighbours and the sample that a node begins with.
+    /// Creates the state with the configured neighbours and sample.
     pub(crate) fn new(config: &Config, fx: &mut Effects) -> Self {
         let timing = &config.timing;
-        // Nodes that start together do not shuffle together.
+        // Randomised, so that nodes that start together do not shuffle together.
         let shuffle_in =
             timers::between(&mut fx.rng, std::time::Duration::ZERO, timing.shuffle_interval);
         let mut membership = Self {
@@ -80,34 +85,34 @@ impl Membership {
         let until = fx.now + timing.first_contact_timeout;
         for peer in &config.neighbours {
             let neighbour = membership.peers.ensure(*peer, fx.now);
-            neighbour.standing = Standing::Joining { until };
-            neighbour.original = true;
-            membership.tell_link(peer.node);
+            neighbour.status = PeerStatus::Joining { until };
+            neighbour.configured = true;
+            membership.report_link(peer.node);
         }
         membership.due.at(membership.trickle.next());
         membership
     }
 
-    /// As if the first heartbeats were sent, and answered.
+    /// Puts all peers in the state that follows a successful first exchange of heartbeats.
     pub(crate) fn skip_greetings(&mut self, fx: &mut Effects) {
         self.trickle.fire(fx.now, fx.config.timing.summary_interval_max, &mut fx.rng);
         for peer in self.peers.iter_mut() {
-            (peer.standing, peer.incarnation) = (Standing::Alive, fx.config.start.incarnation);
-            (peer.spoke, peer.unproven) = (Some(fx.now), None);
+            (peer.status, peer.incarnation) = (PeerStatus::Alive, fx.config.start.incarnation);
+            (peer.last_heard, peer.unconfirmed_since) = (Some(fx.now), None);
         }
-        self.peers.nodes().into_iter().for_each(|node| self.tell_link(node));
+        self.peers.nodes().into_iter().for_each(|node| self.report_link(node));
     }
 
-    /// Does what is due; false if nothing is.
+    /// Runs expired timers. Returns false if the deadline has not been reached.
     pub(crate) fn tick(&mut self, fx: &mut Effects) -> bool {
         if !self.due.take_if_over(fx.now) {
             return false;
         }
-        // Each step sets its own next deadline. Liveness comes first: the other steps act on living
-        // peers.
+        // Each step sets its own next deadline. Liveness comes first, because the other steps act
+        // on live peers.
         self.check_liveness(fx);
         self.beat(fx);
-        self.pass_component_on(fx, None);
+        self.announce_root(fx, None);
         self.shuffle(fx);
         self.tick_cluster(fx);
         if let Some(until) = self.leaving {
@@ -121,32 +126,33 @@ impl Membership {
         self.due.earliest()
     }
 
-    /// The peer as broadcast knows it.
+    /// The peer's number and link id, by which broadcast identifies it.
     pub(crate) fn sender(&self, node: NodeId) -> Option<Sender> {
         self.peers.get(node).map(|peer| Sender { node, link: peer.link })
     }
 
-    /// Where a peer is.
+    /// The peer's current address.
     pub(crate) fn addr_of(&self, node: NodeId) -> Option<SocketAddr> {
         self.peers.get(node).map(|peer| peer.addr.addr)
     }
 
     /// Whether a peer at `addr` has sent valid datagrams and has not been lost since.
     pub(crate) fn hears(&self, addr: SocketAddr) -> bool {
-        let is_gone = |peer: &peers::Peer| peer.is_lost() || peer.standing == Standing::Removed;
+        let is_gone = |peer: &peers::Peer| peer.is_lost() || peer.status == PeerStatus::Removed;
         self.peers
             .iter()
-            .any(|peer| peer.addr.addr == addr && peer.spoke.is_some() && !is_gone(peer))
+            .any(|peer| peer.addr.addr == addr && peer.last_heard.is_some() && !is_gone(peer))
     }
 
-    /// Something is out of step: heartbeats come more often for a while.
+    /// Resets the Trickle timer after a change or an inconsistency, so that heartbeats are more
+    /// frequent for a while.
     pub(crate) fn hurry(&mut self, fx: &mut Effects) {
         let min = fx.config.timing.summary_interval_min;
         self.trickle.reset(fx.now, min, &mut fx.rng);
         self.due.at(self.trickle.next());
     }
 
-    /// How many different nodes this one knows of, itself not counted.
+    /// The number of distinct nodes that this node knows of, excluding itself.
     pub(crate) fn known_nodes(&self, me: NodeId) -> u64 {
         let peers = self.peers.iter().map(|peer| peer.addr);
         let theirs = self.peers.iter().flat_map(|peer| peer.neighbours.iter());
@@ -156,40 +162,40 @@ impl Membership {
         all.len() as u64 - u64::from(all.contains(&me))
     }
 
-    /// This node goes on as another incarnation: its neighbours are told soon.
+    /// Continues under a new incarnation, and notifies the neighbours soon.
     pub(crate) fn begin_anew(&mut self, fx: &mut Effects) {
         self.partition = PartitionDetection::new(fx.me(), fx.now);
         self.hurry(fx);
     }
 
-    /// Gives back the memory that is kept for what broadcast is told next.
+    /// Frees the spare capacity of the queues for broadcast.
     pub(crate) fn release_buffers(&mut self) {
         self.changes.shrink_to_fit();
         self.greeted.shrink_to_fit();
     }
 
-    /// Tells broadcast how the link to a peer is now. A link that goes down never comes up again: the
-    /// peer gets a new one, so that what is noted of the old one is noted for good.
-    fn tell_link(&mut self, node: NodeId) {
+    /// Reports the current state of a peer's link to broadcast. A link id is never reused after the
+    /// link goes down: the peer gets a new one, so anything recorded about the old link is final.
+    fn report_link(&mut self, node: NodeId) {
         let Some(peer) = self.peers.get_mut(node) else { return };
         if let Some(state) = peer.link_state() {
-            peer.told_up = true;
+            peer.reported_up = true;
             self.changes.push(LinkChange::Up(Link { id: peer.link, node, state }));
             return;
         }
-        let is_over = peer.is_lost() || peer.standing == Standing::Removed;
-        if peer.told_up {
+        let is_over = peer.is_lost() || peer.status == PeerStatus::Removed;
+        if peer.reported_up {
             self.peers.renew_link(node);
         }
         self.changes.push(if is_over { LinkChange::Gone(node) } else { LinkChange::Down(node) });
     }
 
-    /// Forgets a peer.
+    /// Removes a peer from the table, and reports it as gone.
     fn forget(&mut self, node: NodeId) {
         self.peers.remove(node);
         self.changes.push(LinkChange::Gone(node));
     }
 }
 
-/// How often a node that leaves looks whether it may end.
+/// How often a leaving node checks whether it can exit.
 const LEAVING_TICK: std::time::Duration = std::time::Duration::from_millis(10);

@@ -25,57 +25,57 @@ use crate::report::{Aggregate, AggregationId, AggregationInfo, AggregationTask, 
 use crate::time::Monotonic;
 use crate::time::timers::between;
 
-/// How often a partner is asked for an answer within [`AggregationTask::answered_within`].
+/// The number of times a half is sent within [`AggregationTask::answered_within`].
 const TRIES: u32 = 64;
-/// For so many rounds a node remembers the halves that it took in: for longer than anybody asks.
-/// There is room for one of each possible partner in each of them.
-const REMEMBERED: u32 = 16;
-/// How long the result is kept once nobody asks for an answer any more.
+/// The number of rounds for which a reply is cached, which is longer than any sender retransmits.
+/// The cache has room for one reply per possible partner and round.
+const REPLY_CACHE_ROUNDS: u32 = 16;
+/// How long the result is kept after the last retransmissions have ended.
 const KEPT_FOR: Duration = Duration::from_secs(10);
 
-/// The mass that one node has in one aggregation, and where it is with it.
+/// One node's mass and progress in one aggregation.
 #[derive(Debug)]
 pub(super) struct Part {
     id: AggregationId,
     pub(super) task: AggregationTask,
-    holds: Mass,
-    /// With push-sum: halves of this round, which count from the next one on.
-    came: Mass,
-    /// The present round, and when it began. Once all are over, their number.
+    mass: Mass,
+    /// With push-sum, the halves received in this round. They are added when the next round begins.
+    received: Mass,
+    /// The current round, and when it began. It equals `rounds` once the aggregation is over.
     round: u32,
     began: Monotonic,
-    /// After how many it is over here.
+    /// The number of rounds that this node runs, which [`Part::end`] may reduce.
     rounds: u32,
-    /// When it is forgotten: not before it is over everywhere, or another node might begin it here
-    /// anew.
+    /// When this state expires. The aggregation must be over everywhere by then, or another node
+    /// could restart it here.
     kept_until: Monotonic,
-    /// When this node calls a partner, if it did not yet in this round.
-    calls_at: Option<Monotonic>,
-    /// Its mass when each round began.
-    held: Vec<Mass>,
-    /// Halves that were not answered yet, by the round in which they were given.
-    given: BTreeMap<u32, Given>,
-    /// Halves that came in lately, by sender and round, with the answers.
-    taken: BTreeMap<(Origin, u32), Mass>,
-    taken_max: usize,
+    /// When to send this round's half. `None` once it is sent.
+    send_at: Option<Monotonic>,
+    /// The mass at the start of each round.
+    history: Vec<Mass>,
+    /// Halves that await a reply, by the round in which they were sent.
+    sent: BTreeMap<u32, SentHalf>,
+    /// The reply cache: the replies to recent halves, by sender and round.
+    replies: BTreeMap<(Origin, u32), Mass>,
+    replies_max: usize,
 }
 
-/// A half on its way.
+/// A half that awaits a reply.
 #[derive(Debug)]
-struct Given {
+struct SentHalf {
     to: NodeId,
     half: Mass,
     tries: u32,
-    again_at: Monotonic,
+    retry_at: Monotonic,
 }
 
-/// Two masses as one.
-fn together(aggregate: Aggregate, a: Mass, b: Mass) -> Mass {
+/// Combines two masses.
+fn combine(aggregate: Aggregate, a: Mass, b: Mass) -> Mass {
     let first = match aggregate {
         Aggregate::Average | Aggregate::Sum | Aggregate::Count => {
             return Mass { value: a.value + b.value, weight: a.weight + b.weight };
         }
-        // No mass has no value.
+        // A mass with zero weight has no value.
         Aggregate::Min => b.weight == 0.0 || a.weight > 0.0 && a.value <= b.value,
         Aggregate::Max => b.weight == 0.0 || a.weight > 0.0 && a.value >= b.value,
     };
@@ -83,19 +83,19 @@ fn together(aggregate: Aggregate, a: Mass, b: Mass) -> Mass {
 }
 
 impl Part {
-    /// Begins in this round with the node's value.
+    /// Joins the aggregation at `round` with the node's value.
     pub(super) fn new(
         fx: &mut Effects,
         (id, task): (AggregationId, AggregationTask),
         value: f64,
         round: u32,
     ) -> Self {
-        let holds = task.aggregate.mass(value, id.starter == fx.me());
+        let mass = task.aggregate.mass(value, id.starter == fx.me());
         let mut part = Self {
             id,
             task,
-            holds,
-            came: Mass::default(),
+            mass,
+            received: Mass::default(),
             round,
             began: fx.now,
             rounds: task.rounds,
@@ -103,13 +103,13 @@ impl Part {
                 + task.round() * task.rounds.saturating_sub(round)
                 + task.answered_within()
                 + KEPT_FOR,
-            calls_at: None,
-            // As if it had been there from the start: nobody took any of it.
-            held: vec![holds; round as usize],
-            given: BTreeMap::new(),
-            taken: BTreeMap::new(),
-            taken_max: (fx.config.limits.neighbours_max + fx.config.directory.len())
-                .saturating_mul(REMEMBERED as usize),
+            send_at: None,
+            // A late joiner exchanged nothing in earlier rounds, so it held its initial mass.
+            history: vec![mass; round as usize],
+            sent: BTreeMap::new(),
+            replies: BTreeMap::new(),
+            replies_max: (fx.config.limits.neighbours_max + fx.config.directory.len())
+                .saturating_mul(REPLY_CACHE_ROUNDS as usize),
         };
         part.begin(fx, round, fx.now);
         part
@@ -119,52 +119,54 @@ impl Part {
         self.round >= self.rounds
     }
 
-    /// A round begins, or the time after the last one.
+    /// Begins a round, or the final state if `round` is past the last one.
     fn begin(&mut self, fx: &mut Effects, round: u32, at: Monotonic) {
-        let came = std::mem::take(&mut self.came);
-        self.holds = together(self.task.aggregate, self.holds, came);
-        self.held.resize(round as usize + 1, self.holds);
+        let received = std::mem::take(&mut self.received);
+        self.mass = combine(self.task.aggregate, self.mass, received);
+        self.history.resize(round as usize + 1, self.mass);
         (self.round, self.began) = (round, at);
-        self.taken.retain(|(_, given_in), _| *given_in + REMEMBERED > round);
+        self.replies.retain(|(_, given_in), _| *given_in + REPLY_CACHE_ROUNDS > round);
         let wait = match self.task.mixing {
             Mixing::PushPull => between(&mut fx.rng, Duration::ZERO, self.task.round()),
             Mixing::PushSum => Duration::ZERO,
         };
-        self.calls_at = (!self.is_over()).then(|| at + wait);
+        self.send_at = (!self.is_over()).then(|| at + wait);
     }
 
-    /// Begins the rounds whose time has come.
-    fn keep_up(&mut self, fx: &mut Effects) {
+    /// Begins every round that is due.
+    fn advance_rounds(&mut self, fx: &mut Effects) {
         while !self.is_over() && self.began + self.task.round() <= fx.now {
             self.begin(fx, self.round + 1, self.began + self.task.round());
         }
     }
 
-    /// Calls nobody any more. It still answers.
+    /// Stops initiating exchanges. The node still replies to others.
     pub(super) fn end(&mut self) {
         self.rounds = self.rounds.min(self.round);
-        self.calls_at = None;
-        self.holds = together(self.task.aggregate, self.holds, std::mem::take(&mut self.came));
+        self.send_at = None;
+        self.mass = combine(self.task.aggregate, self.mass, std::mem::take(&mut self.received));
     }
 
-    /// Adds mass to what this node holds. False if the sum would be no number: somebody cheats.
+    /// Adds to this node's mass. Returns false and adds nothing if the sum would be invalid, which
+    /// takes a dishonest peer.
     fn add(&mut self, mass: Mass) -> bool {
         let is_counted_later = self.task.mixing == Mixing::PushSum && !self.is_over();
-        let to = if is_counted_later { &mut self.came } else { &mut self.holds };
-        let sum = together(self.task.aggregate, *to, mass);
+        let to = if is_counted_later { &mut self.received } else { &mut self.mass };
+        let sum = combine(self.task.aggregate, *to, mass);
         if sum.is_sound() {
             *to = sum;
         }
         sum.is_sound()
     }
 
-    /// Takes half of what this node holds out, to give it away.
+    /// Splits off half of this node's mass for a partner. The minimum and maximum are copied
+    /// instead.
     fn halve(&mut self) -> Mass {
-        let Mass { value, weight } = self.holds;
+        let Mass { value, weight } = self.mass;
         if !matches!(self.task.aggregate, Aggregate::Min | Aggregate::Max) {
-            self.holds = Mass { value: value / 2.0, weight: weight / 2.0 };
+            self.mass = Mass { value: value / 2.0, weight: weight / 2.0 };
         }
-        self.holds
+        self.mass
     }
 
     /// A frame of this aggregation without mass.
@@ -174,94 +176,95 @@ impl Part {
     }
 
     pub(super) fn on_share(&mut self, fx: &mut Effects, from: Origin, share: &Share) {
-        self.keep_up(fx);
-        // The node that is ahead sets the pace, so that all are in one round.
+        self.advance_rounds(fx);
+        // Catch up with a node that is ahead, so that all nodes are in the same round.
         if share.round > self.round && !self.is_over() {
             self.begin(fx, share.round, fx.now);
         }
         match share.step {
             Step::Start => {}
             Step::Half => {
-                let (given_in, mass) = (share.given_in, self.take_in(fx.now, from, share));
+                let (given_in, mass) = (share.given_in, self.on_half(fx.now, from, share));
                 let answer = Share { given_in, mass, ..self.share(Step::Answer) };
                 fx.send(from.node, &Frame::Share(answer));
             }
             Step::Answer => {
-                let is_from = |given: &Given| given.to == from.node;
-                if self.given.get(&share.given_in).is_some_and(is_from) && self.add(share.mass) {
-                    self.given.remove(&share.given_in);
+                let is_from = |sent: &SentHalf| sent.to == from.node;
+                if self.sent.get(&share.given_in).is_some_and(is_from) && self.add(share.mass) {
+                    self.sent.remove(&share.given_in);
                 }
             }
         }
     }
 
-    /// Takes in a half, if it did not before. Gives the mass that answers it.
-    fn take_in(&mut self, now: Monotonic, from: Origin, share: &Share) -> Mass {
-        if let Some(answer) = self.taken.get(&(from, share.given_in)) {
+    /// Counts a half unless it is a duplicate, and returns the mass for the reply.
+    fn on_half(&mut self, now: Monotonic, from: Origin, share: &Share) -> Mass {
+        if let Some(answer) = self.replies.get(&(from, share.given_in)) {
             return *answer;
         }
         let rounds_since = self.round.saturating_sub(share.given_in);
         let age = now.since(self.began) + self.task.round() * rounds_since;
-        // Its sender goes on asking for as long again, and will hear that it counts.
-        if age > self.task.answered_within() / 2 || self.taken.len() >= self.taken_max {
+        // Accept it only in the first half of the retransmission period, which leaves the second
+        // half for a reply to get through. Otherwise return it.
+        if age > self.task.answered_within() / 2 || self.replies.len() >= self.replies_max {
             return share.mass;
         }
-        let answers = self.task.mixing == Mixing::PushPull;
-        let answer = if answers { self.halve() } else { Mass::default() };
+        let is_push_pull = self.task.mixing == Mixing::PushPull;
+        let answer = if is_push_pull { self.halve() } else { Mass::default() };
         if !self.add(share.mass) {
             self.add(answer);
             return share.mass;
         }
-        self.taken.insert((from, share.given_in), answer);
+        self.replies.insert((from, share.given_in), answer);
         answer
     }
 
-    /// Does what is due.
+    /// Advances the round, sends this round's half, and retransmits or reclaims unanswered halves.
     pub(super) fn tick(&mut self, fx: &mut Effects, others: &dyn Others) {
-        self.keep_up(fx);
-        if self.calls_at.take_if(|at| *at <= fx.now).is_some()
+        self.advance_rounds(fx);
+        if self.send_at.take_if(|at| *at <= fx.now).is_some()
             && let Some(to) = others.draw(&mut fx.rng)
         {
-            let given = Given { to, half: self.halve(), tries: 0, again_at: fx.now };
-            self.given.insert(self.round, given);
+            let sent = SentHalf { to, half: self.halve(), tries: 0, retry_at: fx.now };
+            self.sent.insert(self.round, sent);
         }
         let interval = self.task.answered_within() / TRIES;
-        let (mut back, half) = (Vec::new(), self.share(Step::Half));
-        self.given.retain(|given_in, given| {
-            if given.again_at > fx.now {
+        let (mut reclaimed, half) = (Vec::new(), self.share(Step::Half));
+        self.sent.retain(|given_in, sent| {
+            if sent.retry_at > fx.now {
                 return true;
             }
-            if given.tries == TRIES {
-                back.push(given.half);
+            if sent.tries == TRIES {
+                reclaimed.push(sent.half);
                 return false;
             }
-            given.tries += 1;
-            given.again_at = fx.now + interval;
-            let half = Share { given_in: *given_in, mass: given.half, ..half };
-            fx.send(given.to, &Frame::Share(half));
+            sent.tries += 1;
+            sent.retry_at = fx.now + interval;
+            let half = Share { given_in: *given_in, mass: sent.half, ..half };
+            fx.send(sent.to, &Frame::Share(half));
             true
         });
-        for half in back {
+        for half in reclaimed {
             self.add(half);
         }
     }
 
-    /// When something is due next.
+    /// The next deadline.
     pub(super) fn due(&self) -> Monotonic {
         let ends = if self.is_over() { self.kept_until } else { self.began + self.task.round() };
-        let again = self.given.values().map(|given| given.again_at);
-        again.chain(self.calls_at).fold(ends, Monotonic::min)
+        let retries = self.sent.values().map(|sent| sent.retry_at);
+        retries.chain(self.send_at).fold(ends, Monotonic::min)
     }
 
-    pub(super) fn is_forgotten(&self, now: Monotonic) -> bool {
+    pub(super) fn is_expired(&self, now: Monotonic) -> bool {
         self.is_over() && self.kept_until <= now
     }
 
     pub(super) fn progress(&self) -> AggregationInfo {
         AggregationInfo {
-            held: self.held.clone(),
-            holds: together(self.task.aggregate, self.holds, self.came),
-            under_way: self.given.len() as u64,
+            held: self.history.clone(),
+            holds: combine(self.task.aggregate, self.mass, self.received),
+            under_way: self.sent.len() as u64,
         }
     }
 }

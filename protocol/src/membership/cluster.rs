@@ -14,7 +14,7 @@ use rand::RngExt;
 use rand::seq::{IndexedRandom, IteratorRandom};
 
 use super::Membership;
-use super::peers::{Changes, Peer, Standing};
+use super::peers::{LinkHistory, Peer, PeerStatus};
 use super::seeds::{self, Seeds};
 use crate::config::ClusterOptions;
 use crate::datagram::discovery::{CONTACTS_MAX, Discover, Identity};
@@ -72,8 +72,8 @@ impl Membership {
             return false;
         }
         let has_seeds = self.cluster.as_ref().is_some_and(|cluster| cluster.seeds.has_others());
-        let expects_neighbours = has_seeds || self.overlay.began_with > 0;
-        !expects_neighbours || self.peers.iter().any(|peer| peer.standing == Standing::Alive)
+        let expects_neighbours = has_seeds || self.overlay.configured_degree > 0;
+        !expects_neighbours || self.peers.iter().any(|peer| peer.status == PeerStatus::Alive)
     }
 
     /// See [`MemberInfo::cut_off`](crate::MemberInfo::cut_off).
@@ -96,7 +96,7 @@ impl Membership {
     }
 
     fn is_isolated(&self) -> bool {
-        self.peers.linked().all(|peer| matches!(peer.standing, Standing::Joining { .. }))
+        self.peers.linked().all(|peer| matches!(peer.status, PeerStatus::Joining { .. }))
     }
 
     /// The number of random neighbours to aim for, if the node picks any.
@@ -106,7 +106,7 @@ impl Membership {
 
     /// The degree above which a node can spare a link.
     pub(super) fn target_degree(&self) -> usize {
-        self.overlay.began_with.max(self.random_links().unwrap_or(0))
+        self.overlay.configured_degree.max(self.random_links().unwrap_or(0))
     }
 
     /// Whether a random overlay allows no further link.
@@ -148,7 +148,7 @@ impl Membership {
         }
         let is_isolated = self.is_isolated();
         let is_neighbour =
-            |node| self.peers.get(node).is_some_and(|it| it.standing == Standing::Alive);
+            |node| self.peers.get(node).is_some_and(|it| it.status == PeerStatus::Alive);
         let cluster = self.cluster.as_mut();
         if let Some(next) = cluster.and_then(|it| it.seeds.poll(fx, is_isolated, is_neighbour)) {
             self.due.at(next);
@@ -166,7 +166,7 @@ impl Membership {
         if self.leaving.is_some() {
             return None;
         }
-        let alive = self.peers.iter().filter(|peer| peer.standing == Standing::Alive);
+        let alive = self.peers.iter().filter(|peer| peer.status == PeerStatus::Alive);
         let known = alive.map(Peer::public_addr).chain(self.sample.list.iter());
         let others = known.filter(|peer| peer.node != discover.sender.node);
         Some(Identity {
@@ -275,9 +275,9 @@ impl Membership {
             }
         }
         let is_expired = |peer: &&Peer| {
-            (peer.is_lost() || peer.standing == Standing::Removed)
-                && !peer.original
-                && fx.now.since(peer.heard) >= FORGET_AFTER
+            (peer.is_lost() || peer.status == PeerStatus::Removed)
+                && !peer.configured
+                && fx.now.since(peer.silent_since) >= FORGET_AFTER
         };
         let expired = self.peers.iter().filter(is_expired).map(|peer| peer.addr.node);
         expired.collect::<Vec<NodeId>>().into_iter().for_each(|node| self.forget(node));
@@ -293,15 +293,15 @@ impl Membership {
         // After most nodes have gone, a few samples can name only each other, and shuffles never
         // bring anything new. The neighbours' links lead out of such a group.
         if candidates.is_empty() && self.cluster.as_ref().is_some_and(|it| it.walk == 0) {
-            let alive = self.peers.iter().filter(|peer| peer.standing == Standing::Alive);
+            let alive = self.peers.iter().filter(|peer| peer.status == PeerStatus::Alive);
             let theirs = alive.flat_map(|peer| peer.neighbours.iter()).filter(is_candidate);
             candidates.extend(theirs.filter(|peer| !self.is_known_gone(peer.node)));
         }
         let Some(&chosen) = candidates.choose(&mut fx.rng) else { return false };
         self.make_room_for_contact(fx);
         let peer = self.peers.ensure(chosen, fx.now);
-        peer.changes = Changes { is_random: true, ..Changes::default() };
-        peer.original = false;
+        peer.history = LinkHistory { is_random: true, ..LinkHistory::default() };
+        peer.configured = false;
         self.join(fx, chosen.node, self.link_request_deadline(fx));
         self.hurry(fx);
         true
@@ -311,9 +311,11 @@ impl Membership {
     /// the sample: in a small cluster, where links are always missing, members would otherwise pass
     /// it back and forth and keep asking it.
     pub(super) fn is_known_gone(&self, node: NodeId) -> bool {
-        let is_gone = |peer: &Peer| match peer.standing {
-            Standing::Lost { .. } | Standing::Removed => true,
-            Standing::Contact => peer.changes.unanswered && peer.spoke < peer.changes.unlinked,
+        let is_gone = |peer: &Peer| match peer.status {
+            PeerStatus::Lost { .. } | PeerStatus::Removed => true,
+            PeerStatus::Contact => {
+                peer.history.unanswered && peer.last_heard < peer.history.unlinked_at
+            }
             _ => false,
         };
         self.random_links().is_some()
@@ -323,7 +325,7 @@ impl Membership {
     fn is_candidate(&self, fx: &Effects, node: NodeId) -> bool {
         let is_free = |peer: &Peer| {
             !peer.is_linked()
-                && peer.changes.unlinked.is_none_or(|at| fx.now.since(at) >= RETRY_AFTER)
+                && peer.history.unlinked_at.is_none_or(|at| fx.now.since(at) >= RETRY_AFTER)
         };
         self.may_answer(fx, node)
             && !self.is_fixed(node)
@@ -341,7 +343,7 @@ impl Membership {
         let spare = self
             .peers
             .linked()
-            .filter(|peer| works(peer) && peer.spare && peer.changes.is_random && !peer.original);
+            .filter(|peer| works(peer) && peer.spare && peer.history.is_random && !peer.configured);
         let busiest = spare.max_by_key(|peer| peer.neighbours.len()).map(|peer| peer.addr.node);
         // At random, or all neighbours of a node could shed their links to it at once.
         if let Some(node) = busiest.filter(|_| fx.rng.random_bool(0.5)) {
@@ -374,8 +376,8 @@ impl Membership {
         if self.leaving.is_some() || !self.is_fixed(node) {
             return;
         }
-        if let Some(peer) = self.peers.get_mut(node).filter(|it| it.standing == Standing::Contact) {
-            (peer.original, peer.changes) = (true, Changes::default());
+        if let Some(peer) = self.peers.get_mut(node).filter(|it| it.status == PeerStatus::Contact) {
+            (peer.configured, peer.history) = (true, LinkHistory::default());
             self.join(fx, node, fx.now + fx.config.timing.first_contact_timeout);
             self.hurry(fx);
         }

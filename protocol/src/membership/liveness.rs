@@ -1,22 +1,23 @@
-//! Which peers are alive, and which links work: suspicion, probes, the lost and their return.
+//! Failure detection for peers and links: suspicion, probes, and the return of lost peers.
 //!
 //! A neighbour that has been silent for a while is suspected. It is probed, directly and through
-//! others, and declared dead only after a dozen probes went unanswered: with 20 % loss a direct
-//! round trip fails in 36 of 100 cases, so three probes would be wrong once in twenty. Any authentic
-//! datagram from it clears it. A node whose own tick comes late was stopped or starved: then all
-//! other nodes seem silent, and it takes itself for absent first. (SWIM, Das et al. 2002;
-//! Lifeguard, Dadgar et al. 2018.) On a path whose RTT exceeds the probe interval, suspicion waits
-//! one RTT longer, and the probes are spread over two more.
+//! other neighbours, and declared dead only after a dozen unanswered probes: with 20 % loss, 36 %
+//! of direct round trips fail, so three probes would give a false positive once in twenty times.
+//! Any authenticated datagram from it ends that suspicion. A node whose own tick is late was
+//! suspended or starved of CPU. All its peers then appear silent, so it restarts their timeouts
+//! instead of suspecting them. (SWIM, Das et al. 2002; Lifeguard, Dadgar et al. 2018.) On a path
+//! whose RTT exceeds the probe interval, suspicion waits one RTT longer, and the probes are spread
+//! over two more.
 //!
-//! A link is judged by itself, a node by all who know it. The word of others keeps a suspect from
-//! being declared dead, and no more: if the link still carries nothing, it is given up. A link may also
-//! carry datagrams one way only. So each heartbeat says how long ago its sender heard from its
-//! receiver, and a neighbour that does not hear this node is suspected as well, until it shows
-//! that it does (`prove_link`). The dead, and links given up, are probed ever more
-//! rarely, or a partition would never heal.
+//! Links and nodes fail separately. If another node vouches for a suspect, the suspect is not
+//! declared dead, but a link that still carries nothing is marked as cut. A link may also work in
+//! one direction only. Each heartbeat therefore says how long ago its sender heard from its
+//! receiver, and a neighbour that does not hear this node is also suspected, until it shows that it
+//! does (`confirm_link`). Dead peers and cut links are still probed, at growing intervals, or a
+//! partition would never heal.
 
 use super::Membership;
-use super::peers::{Peer, Standing};
+use super::peers::{Peer, PeerStatus};
 use crate::datagram::frame::Frame;
 use crate::effects::Effects;
 use crate::ids::link::{LinkChange, LinkState};
@@ -27,7 +28,7 @@ use crate::time::{Monotonic, round_trip};
 mod lost;
 
 impl Membership {
-    /// Notes that a peer was heard from. False for an incarnation that is over.
+    /// Records a datagram from a peer. Returns false if it is from an earlier incarnation.
     pub(crate) fn hear(
         &mut self,
         fx: &mut Effects,
@@ -35,49 +36,50 @@ impl Membership {
         incarnation: Incarnation,
     ) -> bool {
         match self.peers.get_mut(sender.node) {
-            // The usual case: nothing changes but the time.
+            // Fast path: only the timestamps change.
             Some(peer)
                 if peer.incarnation == incarnation
                     && peer.addr.addr == sender.addr
                     && !peer.is_suspected_or_lost() =>
             {
-                peer.heard = fx.now;
-                peer.spoke = Some(fx.now);
+                peer.silent_since = fx.now;
+                peer.last_heard = Some(fx.now);
                 return true;
             }
             Some(_) => {}
             None => self.make_room_for_contact(fx),
         }
         let peer = self.peers.ensure(sender, fx.now);
-        // A late datagram of an earlier life says nothing about this one.
+        // A late datagram from an earlier incarnation says nothing about the current one.
         if incarnation < peer.incarnation {
             return false;
         }
-        peer.heard = fx.now;
-        peer.spoke = Some(fx.now);
-        let (before, was_proven) = (peer.standing, peer.unproven.is_none());
-        // A peer not heard from yet has incarnation 0: it did not restart, it was just started.
+        peer.silent_since = fx.now;
+        peer.last_heard = Some(fx.now);
+        let (before, was_confirmed) = (peer.status, peer.unconfirmed_since.is_none());
+        // Incarnation 0 means that the peer has not been heard from before, which is not a restart.
         let restarted = peer.incarnation != 0 && incarnation > peer.incarnation;
-        // A stand-in is asked over two crossings more than those of its answer: it gets the time anew.
-        match &mut peer.standing {
-            Standing::Joining { until } if peer.incarnation == 0 && !peer.original => {
+        // On first contact with a stand-in, the link request still needs a round trip after the
+        // handshake, so restart its timeout.
+        match &mut peer.status {
+            PeerStatus::Joining { until } if peer.incarnation == 0 && !peer.configured => {
                 *until = (*until).max(fx.now + fx.config.timing.stand_in_timeout);
             }
             _ => {}
         }
         peer.incarnation = incarnation;
-        // It showed that it is there, or there would be no session.
+        // The session has already verified this address.
         peer.addr.addr = sender.addr;
         if restarted {
-            self.start_afresh_with(sender.node, fx.now);
+            self.on_peer_restart(sender.node, fx.now);
         }
         match before {
-            // One that does not hear this node stays suspected, however much it says.
-            Standing::Suspected { .. } if was_proven => {
-                self.set_standing(fx, sender.node, Standing::Alive);
+            // A peer that does not hear this node stays suspected, however much it sends.
+            PeerStatus::Suspected { .. } if was_confirmed => {
+                self.set_status(fx, sender.node, PeerStatus::Alive);
             }
-            // It can be heard. Whether it hears this node as well, its answer will show.
-            Standing::Lost { probed, .. }
+            // This node hears the peer again. A probe checks the other direction.
+            PeerStatus::Lost { probed, .. }
                 if fx.now.since(probed) >= fx.config.timing.probe_interval =>
             {
                 self.probe_lost(fx, sender.node);
@@ -87,7 +89,7 @@ impl Membership {
         true
     }
 
-    /// There is a session with this peer now. A neighbour is told soon all that it has missed.
+    /// Handles a new session. If the peer is a neighbour, early heartbeats let it catch up.
     pub(crate) fn on_session(&mut self, fx: &mut Effects, node: NodeId) {
         self.restore_fixed_link(fx, node);
         if self.peers.get(node).is_some_and(Peer::is_linked) {
@@ -95,158 +97,164 @@ impl Membership {
         }
     }
 
-    /// A neighbour was started again, with an empty store: nothing counted with its earlier
-    /// incarnation holds for this one.
-    fn start_afresh_with(&mut self, node: NodeId, now: Monotonic) {
+    /// Handles a peer's restart. Its store is empty, so all state about the earlier incarnation is
+    /// discarded.
+    fn on_peer_restart(&mut self, node: NodeId, now: Monotonic) {
         self.changes.push(LinkChange::Gone(node));
         self.peers.renew_link(node);
         if let Some(peer) = self.peers.get_mut(node) {
-            // It left in its earlier life; this one may become a neighbour again.
-            if peer.standing == Standing::Removed {
-                peer.standing = Standing::Contact;
+            // Only the earlier incarnation left. This one may become a neighbour again.
+            if peer.status == PeerStatus::Removed {
+                peer.status = PeerStatus::Contact;
             }
             peer.neighbours_version = 0;
             peer.seen_version = 0;
-            peer.vouched = None;
+            peer.last_vouched = None;
             peer.advertised = None;
-            // It may be unable to hear, and end for that reason: nobody waits for it until it shows
-            // that it hears.
-            peer.doubt_link(now);
+            // It may be unable to receive, and keep exiting for that reason. Flow control does not
+            // wait for it until the link is confirmed.
+            peer.unconfirm_link(now);
         }
-        self.tell_link(node);
+        self.report_link(node);
     }
 
-    /// A peer heard this node just now, as it shows: the link to it works both ways.
-    pub(super) fn prove_link(&mut self, fx: &mut Effects, node: NodeId) {
+    /// Records evidence that a peer has just heard this node, so the link works in both directions.
+    pub(super) fn confirm_link(&mut self, fx: &mut Effects, node: NodeId) {
         let Some(peer) = self.peers.get_mut(node) else { return };
-        (peer.unproven, peer.changes.unanswered) = (None, false);
+        (peer.unconfirmed_since, peer.history.unanswered) = (None, false);
         let was_awaited = std::mem::replace(&mut peer.awaited, true);
-        if matches!(peer.standing, Standing::Joining { .. }) {
+        if matches!(peer.status, PeerStatus::Joining { .. }) {
             self.due.at(fx.now + fx.config.timing.suspect_after);
         }
-        match peer.standing {
-            Standing::Suspected { .. } => self.set_standing(fx, node, Standing::Alive),
-            Standing::Lost { .. } => self.revive(fx, node),
-            Standing::Alive | Standing::Joining { .. } if !was_awaited => self.tell_link(node),
+        match peer.status {
+            PeerStatus::Suspected { .. } => self.set_status(fx, node, PeerStatus::Alive),
+            PeerStatus::Lost { .. } => self.revive(fx, node),
+            PeerStatus::Alive | PeerStatus::Joining { .. } if !was_awaited => {
+                self.report_link(node)
+            }
             _ => {}
         }
     }
 
-    /// Changes how a peer stands, with what hangs on it.
-    pub(super) fn set_standing(&mut self, fx: &mut Effects, node: NodeId, standing: Standing) {
+    /// Sets a peer's status, emits the matching event, and reports the link to broadcast.
+    pub(super) fn set_status(&mut self, fx: &mut Effects, node: NodeId, status: PeerStatus) {
         let Some(peer) = self.peers.get_mut(node) else { return };
-        let before = peer.standing;
-        peer.standing = standing;
-        // Other changes are told elsewhere, or are none that people want to hear of.
-        let event = match (before, standing) {
-            (Standing::Alive, Standing::Suspected { .. }) => {
+        let before = peer.status;
+        peer.status = status;
+        // Other transitions emit their events elsewhere, or are of no interest to users.
+        let event = match (before, status) {
+            (PeerStatus::Alive, PeerStatus::Suspected { .. }) => {
                 fx.counters.peers_suspected += 1;
                 Some(Event::PeerSuspected { node })
             }
             (
-                Standing::Joining { .. } | Standing::Suspected { .. } | Standing::Lost { .. },
-                Standing::Alive,
+                PeerStatus::Joining { .. } | PeerStatus::Suspected { .. } | PeerStatus::Lost { .. },
+                PeerStatus::Alive,
             ) => Some(Event::PeerAlive { node }),
             _ => None,
         };
         fx.events.extend(event);
-        self.tell_link(node);
+        self.report_link(node);
     }
 
-    /// A node that was stopped, or got no processor, must not take its own absence for that of
-    /// others: all counts start again.
+    /// Restarts all peer timeouts if this node's tick is late. A node that was suspended or starved
+    /// of CPU must not mistake its own pause for the silence of its peers.
     pub(crate) fn notice_own_absence(&mut self, fx: &Effects) {
         let late =
             self.due.earliest().is_some_and(|due| fx.now.since(due) > fx.config.timing.late_tick);
         if !late {
             return;
         }
-        // A neighbour that is still joining is waited for as if this node had just started.
-        let patience = fx.now + fx.config.timing.first_contact_timeout;
+        // A neighbour that is still joining gets the same timeout as at startup.
+        let join_deadline = fx.now + fx.config.timing.first_contact_timeout;
         let mut cleared = Vec::new();
         for peer in self.peers.iter_mut() {
-            match &mut peer.standing {
-                Standing::Suspected { .. } => {
-                    peer.standing = Standing::Alive;
+            match &mut peer.status {
+                PeerStatus::Suspected { .. } => {
+                    peer.status = PeerStatus::Alive;
                     cleared.push(peer.addr.node);
                 }
-                Standing::Joining { until } if peer.original => *until = patience,
+                PeerStatus::Joining { until } if peer.configured => *until = join_deadline,
                 _ => {}
             }
-            // Silence counts from now on, and so does the lack of proof.
+            // Restart the timeouts for both silence and confirmation.
             if peer.is_linked() {
-                peer.heard = fx.now;
-                peer.unproven = peer.unproven.map(|_| fx.now);
+                peer.silent_since = fx.now;
+                peer.unconfirmed_since = peer.unconfirmed_since.map(|_| fx.now);
             }
         }
-        cleared.into_iter().for_each(|node| self.tell_link(node));
+        cleared.into_iter().for_each(|node| self.report_link(node));
         self.due.at(fx.now);
     }
 
-    /// Suspects neighbours that are silent or do not hear this node, probes suspects and lost peers,
-    /// gives up on peers that do not answer.
+    /// Suspects neighbours that are silent or do not hear this node, probes suspected and lost
+    /// peers, and times out link requests.
     pub(super) fn check_liveness(&mut self, fx: &mut Effects) {
-        // A peer that is not due yet leaves a deadline: nothing else would wake the node for it.
+        // A peer that is not due yet must set a deadline, or nothing would wake the node for it.
         for node in self.peers.nodes() {
             let Some(peer) = self.peers.get(node) else { continue };
-            match peer.standing {
-                Standing::Alive => {
-                    let quiet_since =
-                        peer.unproven.map_or(peer.heard, |since| since.min(peer.heard));
+            match peer.status {
+                PeerStatus::Alive => {
+                    let quiet_since = peer
+                        .unconfirmed_since
+                        .map_or(peer.silent_since, |since| since.min(peer.silent_since));
                     let timing = &fx.config.timing;
                     let suspect_at =
                         quiet_since + timing.suspect_after + peer.delay.allowance(timing);
                     if suspect_at <= fx.now {
                         let next = fx.now;
-                        self.set_standing(fx, node, Standing::Suspected { probes: 0, next });
+                        self.set_status(fx, node, PeerStatus::Suspected { probes: 0, next });
                         self.probe(fx, node, 0);
                     } else {
                         self.due.at(suspect_at);
                     }
                 }
-                Standing::Suspected { probes, next } if next <= fx.now => {
+                PeerStatus::Suspected { probes, next } if next <= fx.now => {
                     self.probe_again(fx, node, probes);
                 }
-                Standing::Suspected { next, .. } => self.due.at(next),
-                Standing::Joining { until } if until <= fx.now => self.give_up_on(fx, node),
-                Standing::Joining { until } => {
+                PeerStatus::Suspected { next, .. } => self.due.at(next),
+                PeerStatus::Joining { until } if until <= fx.now => self.on_join_timeout(fx, node),
+                PeerStatus::Joining { until } => {
                     self.due.at(until);
-                    self.wait_no_longer_for(fx, node);
+                    self.stop_awaiting_if_late(fx, node);
                 }
-                Standing::Lost { .. } => self.check_lost(fx, node),
-                Standing::Contact | Standing::Removed => {}
+                PeerStatus::Lost { .. } => self.check_lost(fx, node),
+                PeerStatus::Contact | PeerStatus::Removed => {}
             }
         }
     }
 
-    /// A neighbour that has not joined within the time of suspicion may not have been started:
-    /// it is waited for as a neighbour, but no sender waits for it any more.
-    fn wait_no_longer_for(&mut self, fx: &Effects, node: NodeId) {
-        let Some(peer) = self.peers.get_mut(node).filter(|peer| peer.original) else { return };
+    /// Stops flow control from waiting for a configured neighbour that has not joined within
+    /// `suspect_after`. It may not have been started yet, so the link request stays open.
+    fn stop_awaiting_if_late(&mut self, fx: &Effects, node: NodeId) {
+        let Some(peer) = self.peers.get_mut(node).filter(|peer| peer.configured) else { return };
         if !peer.awaited {
             return;
         }
         // It may answer a probe and still never join, for example because it is leaving.
-        let until = peer.unproven.unwrap_or(peer.heard) + fx.config.timing.suspect_after;
+        let until =
+            peer.unconfirmed_since.unwrap_or(peer.silent_since) + fx.config.timing.suspect_after;
         if until <= fx.now {
-            peer.doubt_link(fx.now);
-            self.tell_link(node);
+            peer.unconfirm_link(fx.now);
+            self.report_link(node);
         } else {
             self.due.at(until);
         }
     }
 
-    /// Probes a suspect once more, or gives up on it, or on the link if the node itself lives.
+    /// Probes a suspect again. After the last probe, declares it dead, or marks the link as cut if
+    /// the peer is known to be alive.
     fn probe_again(&mut self, fx: &mut Effects, node: NodeId, probes: u32) {
         let Some(peer) = self.peers.get(node) else { return };
         let timing = &fx.config.timing;
         let fresh = fx.now - timing.suspect_after - peer.delay.allowance(timing);
-        let lives = [peer.spoke, peer.vouched].into_iter().flatten().any(|at| at >= fresh);
-        let factor = if lives { LINK_PROBES_FACTOR } else { 1 };
+        let is_alive =
+            [peer.last_heard, peer.last_vouched].into_iter().flatten().any(|at| at >= fresh);
+        let factor = if is_alive { LINK_PROBES_FACTOR } else { 1 };
         if probes < timing.probes.saturating_mul(factor) {
             self.probe(fx, node, probes);
-        } else if lives {
-            self.give_link_up(fx, node);
+        } else if is_alive {
+            self.mark_link_cut(fx, node);
         } else {
             self.declare_dead(fx, node);
         }
@@ -258,98 +266,101 @@ impl Membership {
         let timing = &fx.config.timing;
         let spread = peer.delay.allowance(timing) * 2 / timing.probes.max(1);
         let next = fx.now + timing.probe_interval + spread;
-        peer.standing = Standing::Suspected { probes: probes + 1, next };
+        peer.status = PeerStatus::Suspected { probes: probes + 1, next };
         let target = peer.addr;
         self.due.at(next);
         fx.send(node, &Frame::Probe { on_behalf_of: None });
-        // A neighbour that cannot be heard any more may hear this node all the same. It is told so soon,
-        // since it waits for what it sends; not at once, since most suspects answer.
-        if probes >= PROBES_UNTIL_TOLD {
-            self.bare_beat(fx, node);
+        // The suspect may still hear this node, and be waiting for acknowledgements. A heartbeat
+        // shows it that it is not being heard. The first probes go without one, because most
+        // suspects answer.
+        if probes >= PROBES_BEFORE_HEARTBEAT {
+            self.send_beat_only(fx, node);
         }
         fx.counters.probes_sent += 1;
-        self.probe_through_another(fx, target);
+        self.probe_indirectly(fx, target);
     }
 
-    /// SWIM's indirect probe, through one neighbour after the other: the direct path may be broken
-    /// while the peer lives.
-    pub(super) fn probe_through_another(&mut self, fx: &mut Effects, target: PeerAddr) {
+    /// Sends SWIM's indirect probe, through each live neighbour in turn. The direct path may be
+    /// broken while the peer is alive.
+    pub(super) fn probe_indirectly(&mut self, fx: &mut Effects, target: PeerAddr) {
         let works = |peer: &&Peer| peer.link_state() == Some(LinkState::Alive);
         let alive = self.peers.iter().filter(works);
         let helpers: Vec<NodeId> = alive.map(|peer| peer.addr.node).collect();
         if let Some(peer) = self.peers.get_mut(target.node).filter(|_| !helpers.is_empty()) {
-            // Not at random: the dead are asked about seldom, and the same helper may fail for a minute.
-            peer.helpers_asked = peer.helpers_asked.wrapping_add(1);
-            let helper = helpers[usize::from(peer.helpers_asked) % helpers.len()];
+            // Round-robin, not random: dead peers are probed rarely, so random choice could pick
+            // the same failing helper for a minute.
+            peer.indirect_probes = peer.indirect_probes.wrapping_add(1);
+            let helper = helpers[usize::from(peer.indirect_probes) % helpers.len()];
             fx.send(helper, &Frame::ProbeFor { target });
             fx.counters.probes_sent += 1;
         }
     }
 
-    /// Declares a neighbour dead, and closes ranks.
+    /// Declares a neighbour dead, and heals the overlay around it.
     fn declare_dead(&mut self, fx: &mut Effects, node: NodeId) {
         fx.counters.peers_dead += 1;
         fx.events.push(Event::PeerDead { node });
-        self.lose(fx, node, true);
-        self.close_ranks(fx, node);
+        self.mark_lost(fx, node, true);
+        self.heal_around(fx, node);
         self.hurry(fx);
     }
 
-    /// Gives up the link to a neighbour that lives. Its other end finds out by itself. Nobody closes
-    /// ranks: the node is there, and its other links are.
-    fn give_link_up(&mut self, fx: &mut Effects, node: NodeId) {
+    /// Marks the link to a live neighbour as cut. The other end detects this by itself. No
+    /// stand-ins are needed, because the node and its other links still work.
+    fn mark_link_cut(&mut self, fx: &mut Effects, node: NodeId) {
         fx.counters.links_broken += 1;
         fx.events.push(Event::LinkBroken { node });
-        self.lose(fx, node, false);
+        self.mark_lost(fx, node, false);
         self.hurry(fx);
     }
 
-    fn lose(&mut self, fx: &mut Effects, node: NodeId, dead: bool) {
-        self.set_standing(fx, node, Standing::Lost { dead, since: fx.now, probed: fx.now });
+    fn mark_lost(&mut self, fx: &mut Effects, node: NodeId, dead: bool) {
+        self.set_status(fx, node, PeerStatus::Lost { dead, since: fx.now, probed: fx.now });
         self.due.at(fx.now + fx.config.timing.dead_probe_interval_min);
     }
 
-    /// A peer that was meant to be a neighbour never answered.
-    fn give_up_on(&mut self, fx: &mut Effects, node: NodeId) {
+    /// Handles a link request that timed out.
+    fn on_join_timeout(&mut self, fx: &mut Effects, node: NodeId) {
         let Some(peer) = self.peers.get_mut(node) else { return };
-        // A neighbour from the start is probed on: it may be late. A stand-in may not exist, and one whose
-        // link was spared may have left since.
-        if peer.original && peer.changes.unlinked.is_none() {
+        // A configured neighbour may just be late, so it is declared dead, which keeps it probed.
+        // Others become contacts: a stand-in may not exist, and a peer whose link was dropped as
+        // surplus may have left since.
+        if peer.configured && peer.history.unlinked_at.is_none() {
             self.declare_dead(fx, node);
             return;
         }
-        peer.original = false;
-        peer.changes.unlinked = Some(fx.now);
-        peer.changes.unanswered = true;
-        let instead_of = peer.changes.stand_in_for.take();
-        self.set_standing(fx, node, Standing::Contact);
+        peer.configured = false;
+        peer.history.unlinked_at = Some(fx.now);
+        peer.history.unanswered = true;
+        let replaced = peer.history.stand_in_for.take();
+        self.set_status(fx, node, PeerStatus::Contact);
         if self.random_links().is_some() {
             self.sample.remove(node);
         }
-        if let Some(dead) = instead_of {
-            // It is out of the dead one's ranks for good: a long line of dead would else be
-            // asked round and round. Should the dead one return, it tells its links anew.
+        if let Some(dead) = replaced {
+            // Remove it from the dead peer's neighbour list, or a long run of dead nodes would be
+            // asked in an endless cycle. If the dead peer returns, it sends its list again.
             if let Some(dead) = self.peers.get_mut(dead) {
-                dead.neighbours = dead.neighbours.iter().filter(|rank| rank.node != node).collect();
+                dead.neighbours = dead.neighbours.iter().filter(|it| it.node != node).collect();
                 dead.neighbours_version = 0;
             }
-            self.close_ranks(fx, dead);
+            self.heal_around(fx, dead);
         }
-        // Heartbeats come sooner only if there is somebody else to ask.
+        // This speeds up heartbeats only if there is another node to ask.
         if self.leaving.is_none() {
             self.find_links(fx);
         }
     }
 
-    /// A lost peer is back: the old link returns, and the ones made in its stead go.
+    /// Restores the link to a lost peer that has returned, and drops its stand-ins.
     fn revive(&mut self, fx: &mut Effects, node: NodeId) {
         fx.counters.peers_returned += 1;
         if self.is_saturated() && !self.is_fixed(node) {
             return self.unlink(fx, node);
         }
-        self.set_standing(fx, node, Standing::Alive);
+        self.set_status(fx, node, PeerStatus::Alive);
         self.greet(fx, node);
-        self.take_spared_links_back(fx);
+        self.restore_configured_links(fx);
         self.retire_stand_ins(fx);
     }
 
@@ -360,7 +371,7 @@ impl Membership {
         }
     }
 
-    /// A peer asks whether this node is there.
+    /// Answers a probe.
     pub(crate) fn on_probe(
         &mut self,
         fx: &mut Effects,
@@ -370,54 +381,56 @@ impl Membership {
         fx.send(from, &Frame::Answer { on_behalf_of });
     }
 
-    /// A peer is there, and heard this node. A third node may wait to hear of it.
+    /// Handles the answer to a probe, which confirms the link. If the probe was indirect, vouches
+    /// for the peer to the node that requested it.
     pub(crate) fn on_answer(
         &mut self,
         fx: &mut Effects,
         from: NodeId,
         on_behalf_of: Option<PeerAddr>,
     ) {
-        self.prove_link(fx, from);
+        self.confirm_link(fx, from);
         self.restore_fixed_link(fx, from);
-        if let Some(asker) = on_behalf_of.filter(|asker| asker.node != fx.config.node) {
-            fx.send_to(asker, &Frame::Vouch { node: from });
+        if let Some(requester) = on_behalf_of.filter(|requester| requester.node != fx.config.node) {
+            fx.send_to(requester, &Frame::Vouch { node: from });
         }
     }
 
-    /// A neighbour cannot reach a third node, and asks this one to try.
+    /// Handles a neighbour's request to probe a third node that it cannot reach.
     pub(crate) fn on_probe_for(&mut self, fx: &mut Effects, from: NodeId, target: PeerAddr) {
-        let Some(asker) = self.peers.get(from).map(|peer| peer.addr) else { return };
-        let target = target.reported_by(Some(asker.addr));
-        // Only datagrams of the peer itself count. If nodes vouched for what others vouched for, a
-        // dead node would live on for ever.
+        let Some(requester) = self.peers.get(from).map(|peer| peer.addr) else { return };
+        let target = target.reported_by(Some(requester.addr));
+        // Only datagrams from the peer itself count. If nodes passed on each other's vouches, a
+        // dead node would appear alive for ever.
         let fresh = fx.now - fx.config.timing.late_tick;
-        let alive = |peer: &Peer| peer.spoke.is_some_and(|spoke| spoke >= fresh);
-        // Vouch if this node heard from it lately; else probe it. Its answer names the node that
-        // asked, which then hears of it: see `on_answer`.
+        let alive = |peer: &Peer| peer.last_heard.is_some_and(|at| at >= fresh);
+        // Vouch if the target was heard recently, and otherwise probe it. Its answer names the
+        // requesting node, so that `on_answer` can send the vouch.
         if self.peers.get(target.node).is_some_and(alive) {
             fx.send(from, &Frame::Vouch { node: target.node });
         } else if target.node != fx.config.node {
             fx.counters.probes_sent += 1;
-            fx.send_to(target, &Frame::Probe { on_behalf_of: Some(asker) });
+            fx.send_to(target, &Frame::Probe { on_behalf_of: Some(requester) });
         }
     }
 
-    /// Another node heard from this peer just now. So it is not dead; about the link to it that says
-    /// nothing.
+    /// Records that another node has just heard from this peer. The peer is therefore alive,
+    /// although the link to it may not work.
     pub(crate) fn on_vouch(&mut self, fx: &Effects, node: NodeId) {
         if let Some(peer) = self.peers.get_mut(node) {
-            peer.vouched = Some(fx.now);
+            peer.last_vouched = Some(fx.now);
         }
     }
 }
 
-/// The link to a node that lives is given up after this many times [`Timing::probes`]: with 40 %
-/// loss a direct round trip fails in 64 of 100 cases, and 36 in a row about once in ten million
-/// times.
+/// The link to a live node is marked as cut after this multiple of
+/// [`Timing::probes`](crate::config::Timing::probes). With 40 % loss, 64 % of direct round trips
+/// fail, and 36 in a row fail about once in ten million times.
 const LINK_PROBES_FACTOR: u32 = 3;
 
-/// After this many probes a suspect is told, by heartbeats, that it is not heard.
-const PROBES_UNTIL_TOLD: u32 = 2;
+/// After this many probes, each further one includes a heartbeat, which shows the suspect that it
+/// is not being heard.
+const PROBES_BEFORE_HEARTBEAT: u32 = 2;
 
 #[cfg(test)]
 mod tests {
@@ -433,7 +446,7 @@ mod tests {
     }
 
     #[test]
-    fn a_killed_node_is_dead_to_its_neighbours_within_five_seconds() {
+    fn detects_crash_within_five_seconds() {
         let mut table = Table::ring(5);
         table.run(SECOND * 10);
         table.kill(3);
@@ -445,7 +458,7 @@ mod tests {
     }
 
     #[test]
-    fn a_neighbour_heard_through_another_is_not_declared_dead_but_its_link_is_given_up() {
+    fn cut_link_is_not_a_death() {
         let mut table = Table::ring(3);
         table.run(SECOND * 5);
         table.passes = Box::new(|from, to, _| !matches!((from, to), (1, 2) | (2, 1)));
@@ -457,35 +470,35 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_was_stopped_declares_no_other_dead() {
+    fn resumed_node_suspects_no_peers() {
         let mut table = Table::ring(4);
         table.run(SECOND * 10);
-        let asleep = table.nodes[0].take();
+        let paused = table.nodes[0].take();
         table.run(SECOND * 30);
         table.events.clear();
-        table.nodes[0] = asleep;
+        table.nodes[0] = paused;
         table.run(SECOND * 10);
         assert_eq!(dead(&table), 0);
         let suspects = |at, event: &Event| at == 1 && matches!(event, Event::PeerSuspected { .. });
-        assert_eq!(table.told(suspects), 0, "it was absent, not the others");
+        assert_eq!(table.told(suspects), 0, "node 1 was paused, not its peers");
         assert_eq!(table.neighbours(1), vec![2, 4]);
-        assert_eq!(table.neighbours(2), vec![1, 3], "the stand-in went, the old link is back");
+        assert_eq!(table.neighbours(2), vec![1, 3], "the old link replaces the stand-in");
     }
 
     #[test]
-    fn no_node_vouches_for_a_peer_that_it_did_not_hear_itself() {
+    fn vouching_requires_direct_contact() {
         let mut table = Table::with_links(3, &[(1, 2), (2, 3), (3, 1)]);
         table.run(SECOND * 5);
         table.kill(3);
-        let asleep = table.nodes[1].take();
+        let paused = table.nodes[1].take();
         table.run(SECOND * 3);
-        // It wakes, notices its absence, and gives all others time again; and is asked right then.
-        table.nodes[1] = asleep;
+        // Node 2 resumes, detects its pause and restarts all timeouts just as the request arrives.
+        table.nodes[1] = paused;
         let vouched = std::rc::Rc::new(std::cell::Cell::new(false));
-        let heard = vouched.clone();
+        let flag = vouched.clone();
         table.passes = Box::new(move |_, _, frames| {
             let vouches = |frame: &Frame<'_>| *frame == Frame::Vouch { node: NodeId(3) };
-            heard.set(heard.get() || frames.iter().any(vouches));
+            flag.set(flag.get() || frames.iter().any(vouches));
             true
         });
         let target = crate::testing::table::addr(3);
@@ -496,7 +509,7 @@ mod tests {
     }
 
     #[test]
-    fn the_dead_are_probed_ever_more_rarely_and_return() {
+    fn dead_peer_probes_back_off() {
         let mut table = Table::with_links(2, &[(1, 2)]);
         table.run(SECOND * 5);
         table.passes = Box::new(|_, _, _| false);
@@ -511,7 +524,7 @@ mod tests {
     }
 
     #[test]
-    fn after_a_partition_of_twenty_seconds_a_ring_is_the_same_ring() {
+    fn ring_is_restored_after_partition() {
         let mut table = Table::ring(8);
         table.run(SECOND * 5);
         let side = |node: u32| node <= 4;
@@ -530,13 +543,13 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_restarts_at_another_address_is_sent_messages_there() {
+    fn follows_restart_at_new_address() {
         let mut table = Table::with_links(2, &[(1, 2)]);
         table.run(SECOND);
         table.kill(2);
         table.homes[1] = ([127, 0, 0, 2], table.homes[1].port()).into();
         table.start(2, 2, &[1]);
-        // Its welcomes go to where it was heard last, until that is two seconds ago.
+        // Node 1 sends its welcomes to the old address until that has been silent for two seconds.
         table.run(SECOND * 3);
         table.send(1, "banana");
         table.run(SECOND);
@@ -544,7 +557,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_never_heard_from_is_waited_for() {
+    fn waits_for_late_neighbour() {
         let mut table = Table::with_links(2, &[(1, 2)]);
         let late = table.nodes[1].take();
         table.run(SECOND * 29);

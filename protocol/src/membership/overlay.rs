@@ -1,14 +1,14 @@
-//! The overlay: links made and given up, ranks closed.
+//! The overlay: adding and dropping links, and healing around nodes that die or leave.
 //!
-//! A link stands while both ends send each other [`Frame::Beat`]s. Each node tells its neighbours
-//! its own links, in an order; when it dies or leaves, they link up along that order, which needs
-//! no negotiation: on a ring that closes the ring. The order puts the nodes with most links at
-//! its ends, where one link goes and one comes; between them a node gains one. Where this finds
-//! no living node, the random sample is the way back.
+//! A link exists while both ends send each other [`Frame::Beat`]s. Each node sends its neighbours
+//! an ordered list of its links. When it dies or leaves, they connect in a chain in that order,
+//! which needs no negotiation and closes a ring again. The nodes with the most links are placed at
+//! the ends of the list, where they lose one link and gain one; those in between gain one overall.
+//! If the list has no live node, new links come from the random sample.
 
 use super::Membership;
 use super::peer_list::PeerList;
-use super::peers::{Changes, Peer, Standing};
+use super::peers::{LinkHistory, Peer, PeerStatus};
 use crate::datagram::frame::Frame;
 use crate::effects::Effects;
 use crate::ids::link::LinkState;
@@ -19,34 +19,34 @@ use crate::time::{Monotonic, timers};
 
 mod heartbeats;
 
-/// The state of the overlay beside its peers.
+/// Overlay state that is not specific to one peer.
 #[derive(Debug, Default)]
 pub(super) struct Overlay {
-    /// How many links this node began with, or was told to have.
-    pub(crate) began_with: usize,
-    /// Its links as told to its neighbours, and the version of that list.
-    told: PeerList,
-    told_spare: bool,
+    /// The number of configured links.
+    pub(crate) configured_degree: usize,
+    /// The neighbour list that this node advertises, its spare flag, and their version.
+    list: PeerList,
+    list_spare: bool,
     version: u32,
-    /// The bytes of links told since the last round of heartbeats began.
-    told_bytes: usize,
-    /// The neighbour told last in such a round.
-    told_last: Option<NodeId>,
-    /// After a rewiring: the links to give up once the others stand.
+    /// The bytes of neighbour lists sent since the current round of heartbeats began.
+    list_bytes_sent: usize,
+    /// The last neighbour that was sent the list in a round of heartbeats.
+    last_list_recipient: Option<NodeId>,
+    /// After a rewiring, the old links to drop once the new ones are established.
     retiring: Vec<NodeId>,
 }
 
-/// Fewer links than this, if it began with as many, and a node looks for more.
+/// A node looks for more links if it has fewer than this, and fewer than were configured.
 const LINKS_MIN: usize = 2;
 
 impl Overlay {
-    pub(super) fn new(began_with: usize) -> Self {
-        Self { began_with, ..Self::default() }
+    pub(super) fn new(configured_degree: usize) -> Self {
+        Self { configured_degree, ..Self::default() }
     }
 }
 
 impl Membership {
-    /// A neighbour gives the link up.
+    /// Handles a neighbour dropping the link.
     pub(crate) fn on_unlink(&mut self, fx: &mut Effects, from: NodeId) {
         if self.peers.get(from).is_some_and(Peer::is_linked) {
             self.drop_link(fx, from);
@@ -54,22 +54,22 @@ impl Membership {
         }
     }
 
-    /// A neighbour leaves the network.
+    /// Handles a neighbour leaving the network.
     pub(crate) fn on_leave(&mut self, fx: &mut Effects, from: NodeId) {
-        let was = self.peers.get(from).map(|peer| peer.standing);
-        if matches!(was, None | Some(Standing::Contact | Standing::Removed)) {
+        let was = self.peers.get(from).map(|peer| peer.status);
+        if matches!(was, None | Some(PeerStatus::Contact | PeerStatus::Removed)) {
             return;
         }
         fx.events.push(Event::PeerLeft { node: from });
-        self.set_standing(fx, from, Standing::Removed);
+        self.set_status(fx, from, PeerStatus::Removed);
         if let Some(peer) = self.peers.get_mut(from) {
-            peer.original = false;
+            peer.configured = false;
         }
-        self.close_ranks(fx, from);
+        self.heal_around(fx, from);
         self.hurry(fx);
     }
 
-    /// Gives up the link to a living neighbour, and tells it.
+    /// Drops the link to a live neighbour, and notifies it.
     pub(super) fn unlink(&mut self, fx: &mut Effects, node: NodeId) {
         if let Some(peer) = self.peers.get(node) {
             fx.send(peer.addr.node, &Frame::Unlink);
@@ -78,28 +78,27 @@ impl Membership {
     }
 
     fn drop_link(&mut self, fx: &mut Effects, node: NodeId) {
-        // One of the start that is spared while there are others is taken back once they are gone: a
-        // ring would else not be the same ring again.
-        let is_spare = self.peers.linked().count() > self.overlay.began_with;
+        // A configured link that is dropped as surplus stays configured, so that it is restored
+        // when the extra links go. Otherwise a ring would not regain its original shape.
+        let is_spare = self.peers.linked().count() > self.overlay.configured_degree;
         let Some(peer) = self.peers.get_mut(node) else { return };
-        peer.changes = Changes { unlinked: Some(fx.now), ..Changes::default() };
-        peer.original &= is_spare;
+        peer.history = LinkHistory { unlinked_at: Some(fx.now), ..LinkHistory::default() };
+        peer.configured &= is_spare;
         fx.counters.links_dropped += 1;
         fx.events.push(Event::LinkDropped { node });
-        self.set_standing(fx, node, Standing::Contact);
+        self.set_status(fx, node, PeerStatus::Contact);
     }
 
-    /// Links up with the nodes next to this one in the order that a lost neighbour told. Nodes
-    /// known to be gone, and nodes that did not answer lately, are passed over.
-    pub(super) fn close_ranks(&mut self, fx: &mut Effects, lost: NodeId) {
+    /// Links to the nodes on either side of this one in a lost neighbour's list. Skips nodes that
+    /// are known to be gone, or that recently failed to answer.
+    pub(super) fn heal_around(&mut self, fx: &mut Effects, lost: NodeId) {
         let Some(peer) = self.peers.get(lost) else { return };
-        let ranks = peer.neighbours.to_vec();
-        let me = ranks.iter().position(|rank| rank.node == fx.config.node);
+        let chain = peer.neighbours.to_vec();
+        let me = chain.iter().position(|it| it.node == fx.config.node);
         if let Some(me) = me {
-            // One node on each side. They do the same from their ends, so both ask for the same
-            // link.
-            let before = ranks[..me].iter().rev().find(|rank| self.may_answer(fx, rank.node));
-            let after = ranks[me + 1..].iter().find(|rank| self.may_answer(fx, rank.node));
+            // One node on each side. They apply the same rule, so both ends request the same link.
+            let before = chain[..me].iter().rev().find(|it| self.may_answer(fx, it.node));
+            let after = chain[me + 1..].iter().find(|it| self.may_answer(fx, it.node));
             for next in before.into_iter().chain(after) {
                 self.stand_in(fx, *next, lost);
             }
@@ -110,19 +109,19 @@ impl Membership {
     pub(super) fn may_answer(&self, fx: &Effects, node: NodeId) -> bool {
         let memory = fx.config.timing.unlinked_memory;
         node != fx.config.node
-            && self.peers.get(node).is_none_or(|peer| match peer.standing {
-                Standing::Lost { .. } | Standing::Removed => false,
-                Standing::Contact => {
-                    !peer.changes.unanswered
-                        || peer.changes.unlinked.is_none_or(|at| fx.now.since(at) >= memory)
+            && self.peers.get(node).is_none_or(|peer| match peer.status {
+                PeerStatus::Lost { .. } | PeerStatus::Removed => false,
+                PeerStatus::Contact => {
+                    !peer.history.unanswered
+                        || peer.history.unlinked_at.is_none_or(|at| fx.now.since(at) >= memory)
                 }
                 _ => true,
             })
     }
 
-    /// Asks a node for a link in the stead of a lost one.
+    /// Requests a link to `addr` as a replacement for `lost`.
     pub(super) fn stand_in(&mut self, fx: &mut Effects, addr: PeerAddr, lost: NodeId) {
-        // A leaving node has said goodbye already, so a new neighbour would take it for dead.
+        // A leaving node has already sent `Leave`, so a new neighbour would declare it dead.
         if !fx.config.spreading.healing || self.is_saturated() || self.leaving.is_some() {
             return;
         }
@@ -131,58 +130,59 @@ impl Membership {
         }
         let until = self.link_request_deadline(fx);
         let peer = self.peers.ensure(addr, fx.now);
-        peer.changes.stand_in_for = Some(lost);
-        // A link in no node's stead joins two components.
-        peer.changes.is_random = lost != fx.config.node;
-        peer.original = false;
-        let was_silent = peer.changes.unanswered || self.sample.lost.contains(addr.node);
+        peer.history.stand_in_for = Some(lost);
+        // If `lost` is this node, the link replaces no peer. It joins two components and is never
+        // shed.
+        peer.history.is_random = lost != fx.config.node;
+        peer.configured = false;
+        let was_silent = peer.history.unanswered || self.sample.lost.contains(addr.node);
         self.join(fx, addr.node, until);
-        // Heartbeats repeat the request. For a node that did not answer last time, the usual ones do: where few survive,
-        // the dead are asked again and again.
+        // Heartbeats repeat the request. They are not sped up for a node that failed to answer
+        // before: when few nodes survive, dead ones are asked repeatedly.
         if !was_silent {
             self.hurry(fx);
         }
     }
 
-    /// When a request for a link times out. The peer's RTT is mostly unknown, so the longest known
-    /// one stands in for it: once for the handshake, and once for the request.
+    /// When a link request times out. The peer's RTT is usually unknown, so the longest known RTT
+    /// is added twice: once for the handshake, and once for the request.
     pub(super) fn link_request_deadline(&self, fx: &Effects) -> Monotonic {
         let timing = &fx.config.timing;
         let rtt = self.peers.iter().map(|peer| peer.delay.allowance(timing)).max();
         fx.now + timing.stand_in_timeout + rtt.unwrap_or_default() * 2
     }
 
-    /// Asks a peer for a link, and waits for the answer until then.
+    /// Requests a link to a peer, with a timeout at `until`.
     pub(super) fn join(&mut self, fx: &mut Effects, node: NodeId, until: Monotonic) {
         let Some(peer) = self.peers.get_mut(node) else { return };
-        // Not heard in truth: its silence counts from now.
-        peer.heard = fx.now;
+        // Measure its silence from now.
+        peer.silent_since = fx.now;
         peer.begin_link(fx.now);
         fx.counters.links_made += 1;
         fx.events.push(Event::LinkMade { node });
-        self.set_standing(fx, node, Standing::Joining { until });
+        self.set_status(fx, node, PeerStatus::Joining { until });
         self.due.at(until);
         // The first heartbeat asks for the link.
         self.send_beat(fx, node);
     }
 
-    /// Asks for the links of the start that were spared.
-    pub(super) fn take_spared_links_back(&mut self, fx: &mut Effects) {
+    /// Requests the configured links that were dropped as surplus.
+    pub(super) fn restore_configured_links(&mut self, fx: &mut Effects) {
         let until = self.link_request_deadline(fx);
-        let spared = |peer: &&Peer| peer.original && peer.standing == Standing::Contact;
-        let spared = self.peers.iter().filter(spared).map(|peer| peer.addr.node);
-        for node in spared.collect::<Vec<NodeId>>() {
+        let dropped = |peer: &&Peer| peer.configured && peer.status == PeerStatus::Contact;
+        let dropped = self.peers.iter().filter(dropped).map(|peer| peer.addr.node);
+        for node in dropped.collect::<Vec<NodeId>>() {
             self.join(fx, node, until);
             self.hurry(fx);
         }
     }
 
-    /// Gives up links made in the stead of neighbours that are there now: as many as this node has more
-    /// than at its start.
+    /// Drops the stand-ins of neighbours that have returned, while this node is above its target
+    /// degree.
     pub(super) fn retire_stand_ins(&mut self, fx: &mut Effects) {
-        let is_there = |node| self.peers.get(node).is_some_and(|p| p.standing == Standing::Alive);
+        let is_alive = |node| self.peers.get(node).is_some_and(|p| p.status == PeerStatus::Alive);
         let stand_ins =
-            self.peers.linked().filter(|p| p.changes.stand_in_for.is_some_and(is_there));
+            self.peers.linked().filter(|p| p.history.stand_in_for.is_some_and(is_alive));
         for stand_in in stand_ins.map(|peer| peer.addr.node).collect::<Vec<NodeId>>() {
             if self.peers.linked().count() > self.target_degree() {
                 self.unlink(fx, stand_in);
@@ -190,30 +190,31 @@ impl Membership {
         }
     }
 
-    /// Asks for links where there are too few: for those of the start first, then random other nodes.
+    /// Requests links if there are too few: configured ones first, then to random nodes.
     pub(super) fn find_links(&mut self, fx: &mut Effects) {
-        if self.peers.linked().count() < self.overlay.began_with {
-            self.take_spared_links_back(fx);
+        if self.peers.linked().count() < self.overlay.configured_degree {
+            self.restore_configured_links(fx);
         }
         if self.random_links().is_some() {
             return self.request_links(fx);
         }
-        // One that has not joined in time may come yet. But if none has, all of them may be dead.
+        // A late neighbour still counts, since it may yet join. But if all are late, all may be
+        // dead.
         let is_late =
-            |peer: &Peer| matches!(peer.standing, Standing::Joining { .. }) && !peer.awaited;
+            |peer: &Peer| matches!(peer.status, PeerStatus::Joining { .. }) && !peer.awaited;
         let is_alone = self.peers.linked().all(is_late);
         let linked = if is_alone { 0 } else { self.peers.linked().count() };
-        let wanted = self.overlay.began_with.min(LINKS_MIN);
+        let wanted = self.overlay.configured_degree.min(LINKS_MIN);
         if linked >= wanted || self.sample.list.is_empty() {
             return;
         }
-        // Half of them may be dead as well, so twice as many are asked as are missing. The links
-        // count as made in the stead of a lost neighbour, if there is one, and go when it returns.
-        let is_gone = |peer: &&Peer| peer.original && (peer.is_lost() || is_late(peer));
+        // Half of the sample may be dead too, so ask twice as many nodes as are missing. The links
+        // are stand-ins for a lost neighbour, if there is one, and are dropped when it returns.
+        let is_gone = |peer: &&Peer| peer.configured && (peer.is_lost() || is_late(peer));
         let lost = self.peers.iter().find(is_gone);
         let lost = lost.map_or(fx.config.node, |peer| peer.addr.node);
         for _ in 0..(wanted - linked) * 2 {
-            // Drawn anew each time: the last one drawn is linked now.
+            // Recomputed each time, because the previous pick is now linked.
             let candidates: Vec<PeerAddr> = self
                 .sample
                 .list
@@ -229,14 +230,13 @@ impl Membership {
         }
     }
 
-    /// Gives up a link that neither end needs, if there is one: one whose ends share another
-    /// neighbour. Of the three links of such a triangle, only the one that comes last in an
-    /// order that all nodes agree on may go: then the network stays connected even if all nodes
-    /// do this at once (the relative neighbourhood graph, Toussaint 1980, contains a spanning
-    /// tree).
-    fn spare_a_link(&mut self, fx: &mut Effects) {
+    /// Drops one link that neither end needs and whose ends share another neighbour. Of the three
+    /// links of such a triangle, only the last in an order that all nodes agree on may be dropped.
+    /// The network then stays connected even if all nodes do this at once, because the relative
+    /// neighbourhood graph (Toussaint 1980) contains a spanning tree.
+    fn drop_redundant_link(&mut self, fx: &mut Effects) {
         let me = fx.config.node;
-        // Only with more links than at the start, and while all neighbours are alive.
+        // Only above the target degree, and while all neighbours are alive.
         let works = |peer: &&Peer| peer.link_state() == Some(LinkState::Alive);
         let alive = || self.peers.iter().filter(works);
         if !fx.config.spreading.healing
@@ -245,11 +245,11 @@ impl Membership {
         {
             return;
         }
-        let last = |peer: &&Peer| {
+        let ranks_last = |peer: &&Peer| {
             let link = rank(me, peer.addr.node);
             alive().any(|third| {
-                // A triangle, as both other nodes tell it. This link goes only if it comes last of
-                // the three: another one may be given up elsewhere at the same time.
+                // Both other nodes must report the triangle. This link must rank last of the three,
+                // because another node may be dropping a link at the same time.
                 let shared = peer.neighbours.contains(third.addr.node)
                     && third.neighbours.contains(peer.addr.node);
                 shared
@@ -258,78 +258,80 @@ impl Membership {
             })
         };
         let spare = alive()
-            // Both ends can do without it, and links made later go before those of the start.
+            // The other end must have a link to spare. Configured links are dropped last.
             .filter(|peer| peer.spare && !self.is_fixed(peer.addr.node))
-            .filter(last)
-            .max_by_key(|peer| (!peer.original, rank(me, peer.addr.node)))
+            .filter(ranks_last)
+            .max_by_key(|peer| (!peer.configured, rank(me, peer.addr.node)))
             .map(|peer| peer.addr.node);
         if let Some(node) = spare {
             self.unlink(fx, node);
         }
     }
 
-    /// Links up with these peers, in addition to those it has.
+    /// Adds configured links to these peers.
     pub(crate) fn link(&mut self, fx: &mut Effects, peers: &[PeerAddr]) {
         let until = fx.now + fx.config.timing.first_contact_timeout;
         let me = fx.config.node;
         for addr in peers.iter().filter(|peer| peer.node != me && peer.node != NodeId(0)) {
             let linked = self.peers.get(addr.node).is_some_and(Peer::is_linked);
             let peer = self.peers.ensure(*addr, fx.now);
-            peer.original = true;
-            (peer.changes.stand_in_for, peer.changes.unlinked) = (None, None);
+            peer.configured = true;
+            (peer.history.stand_in_for, peer.history.unlinked_at) = (None, None);
             if linked {
-                self.tell_link(addr.node);
+                self.report_link(addr.node);
             } else {
-                self.overlay.began_with += 1;
+                self.overlay.configured_degree += 1;
                 self.join(fx, addr.node, until);
             }
         }
         self.hurry(fx);
     }
 
-    /// Has these neighbours and no others, once the new links stand.
+    /// Replaces the neighbours with these peers. The old links stay until the new ones are
+    /// established.
     pub(crate) fn rewire(&mut self, fx: &mut Effects, peers: &[PeerAddr]) {
         let kept = |node: NodeId| peers.iter().any(|peer| peer.node == node);
         // A rewiring replaces one that is not finished yet.
         self.overlay.retiring.clear();
         self.retain_fixed(peers);
         for peer in self.peers.iter_mut().filter(|peer| !kept(peer.addr.node)) {
-            peer.original = false;
+            peer.configured = false;
             if peer.is_linked() {
                 self.overlay.retiring.push(peer.addr.node);
             }
-            // A lost peer that is not meant to be a neighbour any more is none when it returns.
+            // A lost peer that is no longer configured must not become a neighbour when it returns.
             if peer.is_lost() {
-                peer.standing = Standing::Contact;
-                peer.changes.unlinked = Some(fx.now);
+                peer.status = PeerStatus::Contact;
+                peer.history.unlinked_at = Some(fx.now);
             }
         }
-        // A link that never stood gets no more copies.
-        self.peers.nodes().into_iter().for_each(|node| self.tell_link(node));
+        // Stop pushing copies over old links that were never established.
+        self.peers.nodes().into_iter().for_each(|node| self.report_link(node));
         self.link(fx, peers);
         // `link` counted new links on top of the old ones.
-        self.overlay.began_with = peers.len();
+        self.overlay.configured_degree = peers.len();
     }
 
-    /// After a rewiring, gives up the old links as soon as the new ones stand.
+    /// After a rewiring, drops the old links once the new ones are established.
     fn retire_links(&mut self, fx: &mut Effects) {
         let waiting = self
             .peers
             .linked()
-            .any(|peer| peer.original && matches!(peer.standing, Standing::Joining { .. }));
+            .any(|peer| peer.configured && matches!(peer.status, PeerStatus::Joining { .. }));
         if waiting {
             return;
         }
         for node in std::mem::take(&mut self.overlay.retiring) {
-            // It may have died or become one to keep meanwhile.
-            if self.peers.get(node).is_some_and(|peer| peer.is_linked() && !peer.original) {
+            // It may have died, or been configured again, in the meantime.
+            if self.peers.get(node).is_some_and(|peer| peer.is_linked() && !peer.configured) {
                 self.unlink(fx, node);
             }
         }
     }
 
-    /// Begins to leave: the neighbours close ranks at once. Messages that they lack are sent to
-    /// them before [`Node::has_left`](crate::Node::has_left) turns true, or until a deadline.
+    /// Starts leaving the network. The neighbours heal the overlay at once. They are sent the
+    /// messages that they lack until [`Node::has_left`](crate::Node::has_left) returns true, at the
+    /// latest after `leave_timeout`.
     pub(crate) fn leave(&mut self, fx: &mut Effects) {
         if self.leaving.is_some() {
             return;
@@ -337,13 +339,13 @@ impl Membership {
         let until = fx.now + fx.config.timing.leave_timeout;
         self.leaving = Some(until);
         self.due.at(until);
-        // Neighbours close ranks along this list: it has to be the latest.
-        self.update_told();
-        self.say_goodbye(fx);
+        // The neighbours link up along this list, so it must be current.
+        self.update_list();
+        self.send_leave(fx);
     }
 
-    /// Tells the neighbours that this node leaves, and which nodes to link up with.
-    pub(super) fn say_goodbye(&self, fx: &mut Effects) {
+    /// Sends `Leave` to the neighbours, with the list along which they should link up.
+    pub(super) fn send_leave(&self, fx: &mut Effects) {
         let neighbours = fx.outbox.encode(&Frame::Neighbours(self.overlay.neighbours()));
         let leave = fx.outbox.encode(&Frame::Leave);
         for peer in self.peers.linked() {
@@ -353,10 +355,10 @@ impl Membership {
     }
 }
 
-/// The place of a link in an order that all nodes agree on, and that favours none of them.
+/// A link's position in an unbiased order that all nodes agree on.
 fn rank(a: NodeId, b: NodeId) -> (u64, NodeId, NodeId) {
     let (low, high) = (a.min(b), a.max(b));
-    // Scrambled: by plain numbers, links between high numbers would always be the ones to go.
+    // Hashed, or links between high node numbers would always be the ones dropped.
     (mix(u64::from(low.0) << 32 | u64::from(high.0)), low, high)
 }
 
@@ -370,7 +372,7 @@ mod tests {
     const SECOND: Duration = Duration::from_secs(1);
 
     #[test]
-    fn a_ring_closes_when_a_node_leaves() {
+    fn ring_closes_after_leave() {
         let mut table = Table::ring(6);
         table.run(SECOND * 5);
         let now = table.now();
@@ -384,7 +386,7 @@ mod tests {
     }
 
     #[test]
-    fn a_ring_closes_even_around_a_node_that_just_started() {
+    fn ring_closes_after_immediate_leave() {
         let mut table = Table::ring(6);
         let now = table.now();
         table.node(3).leave(now);
@@ -396,7 +398,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_started_again_finds_its_place_and_its_messages() {
+    fn restart_restores_links_and_messages() {
         let mut table = Table::ring(6);
         table.run(SECOND * 5);
         table.send(1, "before");
@@ -413,7 +415,7 @@ mod tests {
     }
 
     #[test]
-    fn the_neighbours_with_most_links_stand_at_the_ends() {
+    fn list_ends_have_highest_degree() {
         // Node 1 has four neighbours; 2 has five links, 3 has four, 4 and 5 have two each.
         let links = [
             (1, 2),
@@ -432,14 +434,14 @@ mod tests {
         ];
         let mut table = Table::with_links(9, &links);
         table.run(SECOND * 10);
-        table.node(1).membership.update_told();
-        let told: Vec<u32> =
-            table.node(1).membership.overlay.told.iter().map(|peer| peer.node.0).collect();
-        assert_eq!((told[0], told[3]), (2, 3), "{told:?}");
+        table.node(1).membership.update_list();
+        let list: Vec<u32> =
+            table.node(1).membership.overlay.list.iter().map(|peer| peer.node.0).collect();
+        assert_eq!((list[0], list[3]), (2, 3), "{list:?}");
     }
 
     #[test]
-    fn a_node_that_lost_all_neighbours_finds_others_by_the_sample() {
+    fn isolated_node_relinks_from_sample() {
         let sample = |config: &mut crate::Config| {
             config.sample = (1..=8).map(addr).filter(|peer| peer.node != config.node).collect();
         };
@@ -456,22 +458,22 @@ mod tests {
     }
 
     #[test]
-    fn of_a_triangle_of_spare_links_exactly_one_goes() {
+    fn triangle_drops_exactly_one_link() {
         let mut table = Table::with_links(3, &[(1, 2), (2, 3)]);
         table.run(SECOND * 2);
         for node in 1..=3 {
-            table.node(node).membership.overlay.began_with = 1;
+            table.node(node).membership.overlay.configured_degree = 1;
         }
         let now = table.now();
         table.node(1).link(now, &[addr(3)]);
-        table.node(1).membership.overlay.began_with = 1;
+        table.node(1).membership.overlay.configured_degree = 1;
         table.run(SECOND * 10);
         let links: usize = (1..=3).map(|node| table.neighbours(node).len()).sum();
         assert_eq!(links, 4, "two links have four ends");
     }
 
     #[test]
-    fn rewiring_swaps_the_links_and_loses_nothing() {
+    fn rewiring_loses_no_messages() {
         let mut table = Table::ring(6);
         table.run(SECOND * 3);
         table.send(1, "before");
@@ -490,7 +492,7 @@ mod tests {
     }
 
     #[test]
-    fn an_overlay_in_two_closed_components_becomes_one_again() {
+    fn separate_components_merge() {
         let sample = |config: &mut crate::Config| {
             config.sample = (1..=6).map(addr).filter(|peer| peer.node != config.node).collect();
         };
@@ -502,31 +504,31 @@ mod tests {
         assert!(across > 0);
         table.send(1, "apple");
         table.run(SECOND / 10);
-        assert_eq!(table.held(5), 1, "the flood gets there by itself now");
+        assert_eq!(table.held(5), 1, "the flood reaches the other ring");
     }
 
     #[test]
-    fn links_are_told_once_and_again_only_when_they_change() {
+    fn list_is_resent_only_on_change() {
         let mut table = Table::ring(4);
-        let told = std::rc::Rc::new(std::cell::Cell::new(0));
-        let count = told.clone();
+        let lists_sent = std::rc::Rc::new(std::cell::Cell::new(0));
+        let count = lists_sent.clone();
         table.passes = Box::new(move |_, _, frames| {
-            let tells = frames.iter().filter(|frame| matches!(frame, Frame::Neighbours(_))).count();
-            count.set(count.get() + tells);
+            let lists = frames.iter().filter(|frame| matches!(frame, Frame::Neighbours(_))).count();
+            count.set(count.get() + lists);
             true
         });
         table.run(SECOND * 10);
-        assert!(told.take() > 0);
+        assert!(lists_sent.take() > 0);
         table.run(SECOND * 60);
-        assert_eq!(told.take(), 0, "all were seen");
+        assert_eq!(lists_sent.take(), 0, "every list was acknowledged");
         let now = table.now();
         table.node(1).link(now, &[addr(3)]);
         table.run(SECOND * 10);
-        assert!(told.take() > 0);
+        assert!(lists_sent.take() > 0);
     }
 
     #[test]
-    fn a_full_node_refuses_another_link() {
+    fn full_node_refuses_link() {
         let mut table = Table::with(3, &[(1, 2)], |config| config.limits_mut().neighbours_max = 1);
         table.run(SECOND);
         let now = table.now();

@@ -1,17 +1,19 @@
-//! Whether the overlay is connected, and how two components become one again.
+//! Detects that the overlay has split into components, and merges them.
 //!
-//! Where many nodes die at once, those at the ends of what is left link up with random others. With
-//! bad luck they close a small ring of their own: all of them have enough neighbours, look no
-//! further, and yet no flood gets in or out. (In simulations about one mass crash in a hundred on
-//! small rings.) So each component of the overlay has a name: its root, which is the node in it
-//! that comes first in an order all nodes agree on. The root counts up a beat that travels with the
-//! heartbeats; a node that has not seen it advance for a while takes the root for gone. When two
-//! nodes that are no neighbours shuffle, they compare names. If the names differ for long, and both
-//! are stable, the overlay has fallen apart, and the node with the later name asks for a link.
+//! When many nodes die at once, the survivors at the ends of each fragment link to random nodes.
+//! They may happen to close a small ring of their own. All of them then have enough neighbours and
+//! stop looking, yet no flood gets in or out. (In simulations of small rings, this follows about
+//! one mass crash in a hundred.)
 //!
-//! The root is found as in a spanning tree protocol (Perlman 1985), without the tree. Patience
-//! comes before speed here: names differ for a while in a network that starts or heals, and a ring
-//! must stay a ring.
+//! Each component is therefore identified by its *root*: the member that comes first in an order on
+//! which all nodes agree. The root increments a counter, its *beat*, which travels with the
+//! heartbeats. A node that has not seen the beat advance for a while considers the root lost. When
+//! two nodes that are not neighbours shuffle, they compare roots. If both roots are stable and keep
+//! differing, the overlay has split, and the node with the later root requests a link.
+//!
+//! The root is elected as in the spanning tree protocol (Perlman 1985), without building the tree.
+//! Detection is deliberately slow: roots differ for a while in a network that is starting or
+//! healing, and a false positive would add a link to a topology such as a ring.
 
 use std::cmp::Reverse;
 use std::time::Duration;
@@ -24,46 +26,46 @@ use crate::ids::set::mix;
 use crate::ids::{NodeId, Origin, PeerAddr};
 use crate::time::Monotonic;
 
-/// A root whose beat has not advanced for this long is gone: eight heartbeats, of which two in
-/// five may be lost on each of the many links from the root to here.
+/// A root is lost if its beat has not advanced for this long. That is eight heartbeats, of which 40
+/// % may be dropped on each of the many links from the root.
 const ROOT_TIMEOUT: Duration = Duration::from_secs(10);
-/// A name says something only once it has not changed for this long.
+/// A root is compared only after it has been unchanged for this long.
 const STABLE_AFTER: Duration = Duration::from_secs(10);
-/// Two names that still differ after this long belong to two components.
-const APART_FOR: Duration = Duration::from_secs(5);
-/// The most lost roots that are remembered. When the root of a large network dies, others take its
-/// place one after the other, while its last beats are still under way. Some of them are lost as well:
-/// the name of a root that is far away comes long before its beats.
+/// Two roots that still differ after this long belong to different components.
+const SPLIT_AFTER: Duration = Duration::from_secs(5);
+/// The maximum number of lost roots remembered. When the root of a large network dies, several
+/// nodes succeed it in turn while its last beats are still spreading. Some of those time out too,
+/// because a distant root's id spreads much faster than its beats.
 const LOST_MAX: usize = 8;
-/// A root that is lost may live on in another component. So many shuffles look for that at once: a few nodes, half of whose
-/// sample is dead, would else take half a minute to meet one.
+/// The number of extra shuffles after a root is lost, since it may be alive in another component.
+/// Without them, a few nodes whose samples are half dead would take half a minute to reach that
+/// component.
 const EARLY_SHUFFLES: u8 = 2;
-/// The least time between two roots passed on.
+/// The minimum interval between announcements of a new root.
 const ROOT_PAUSE: Duration = Duration::from_millis(10);
 
-/// The name of this node's component of the overlay.
+/// This node's view of its component of the overlay.
 #[derive(Debug)]
 pub(super) struct PartitionDetection {
     root: Origin,
-    /// The latest beat seen of the root.
+    /// The root's latest known beat.
     beat: u32,
     /// When the beat last advanced.
     advanced: Monotonic,
-    /// Since when this is the root.
+    /// When this root was adopted.
     since: Monotonic,
-    /// This node's own beat, for while it is the root.
+    /// This node's own beat, used while it is the root.
     own_beat: u32,
-    /// The roots that were lost, the last one at the end, and their beats then: a node that still
-    /// follows one of them is late.
+    /// Lost roots and their last beats, oldest first. They identify stale announcements.
     lost: Vec<(Origin, u32)>,
-    /// A node whose component has an earlier name, and since when that is known.
-    apart: Option<(NodeId, Monotonic)>,
-    /// A node that told another name while one of the two was in the making: it is met again.
+    /// A node whose component has an earlier root, and when that was first seen.
+    suspected_split: Option<(NodeId, Monotonic)>,
+    /// A node that reported a different root while either root was unstable. It is asked again.
     unsettled: Option<NodeId>,
-    /// The shuffles that are due out of turn as soon as the name is stable.
+    /// The number of extra shuffles to run once the root is stable.
     early_shuffles: u8,
-    /// The neighbours are still to be told of the root, and not before this time.
-    owed: bool,
+    /// Whether the root still has to be announced to the neighbours, and the earliest time for it.
+    announcement_due: bool,
     quiet_until: Monotonic,
 }
 
@@ -76,10 +78,10 @@ impl PartitionDetection {
             since: now,
             own_beat: 0,
             lost: Vec::new(),
-            apart: None,
+            suspected_split: None,
             unsettled: None,
             early_shuffles: 0,
-            owed: false,
+            announcement_due: false,
             quiet_until: now,
         }
     }
@@ -87,14 +89,14 @@ impl PartitionDetection {
     fn adopt(&mut self, root: Origin, beat: u32, now: Monotonic) {
         if root != self.root {
             self.since = now;
-            self.apart = None;
+            self.suspected_split = None;
         }
         self.root = root;
         self.beat = beat;
         self.advanced = now;
     }
 
-    /// Notes that the root is lost, so that nodes that still follow it do not bring it back.
+    /// Records the root as lost, so that nodes that still follow it cannot reinstate it.
     fn lose_root(&mut self) {
         self.lost.retain(|(lost, _)| *lost != self.root);
         if self.lost.len() == LOST_MAX {
@@ -104,9 +106,9 @@ impl PartitionDetection {
         self.early_shuffles = EARLY_SHUFFLES;
     }
 
-    /// Whether a name is that of a lost root, and no news of it: the node that uses it has yet to find
-    /// out.
-    fn is_late(&self, theirs: &Component) -> bool {
+    /// Whether `theirs` names a lost root with no newer beat, so its sender has yet to notice the
+    /// loss.
+    fn is_stale(&self, theirs: &Component) -> bool {
         self.lost.iter().any(|(lost, beat)| theirs.root == *lost && theirs.beat <= *beat)
     }
 
@@ -115,17 +117,17 @@ impl PartitionDetection {
     }
 }
 
-/// Whether a root precedes another. Of two incarnations of a node the later one does.
+/// Whether root `a` precedes root `b`. Of two incarnations of a node, the later one comes first.
 ///
-/// Not by their numbers: those of a ring are in order, so a node far from node 1 would take over
-/// the name of every node in between. With scrambled numbers it takes over a dozen or so.
+/// Node numbers are hashed. They are consecutive along a ring, so without hashing a node far from
+/// node 1 would adopt every node in between as its root. With hashing it adopts about a dozen.
 fn precedes(a: Origin, b: Origin) -> bool {
-    let place = |root: Origin| (mix(root.node.0.into()), Reverse(root.incarnation));
-    place(a) < place(b)
+    let key = |root: Origin| (mix(root.node.0.into()), Reverse(root.incarnation));
+    key(a) < key(b)
 }
 
 impl Membership {
-    /// The name of this node's component, to be told to others.
+    /// The component id to send to other nodes.
     pub(super) fn component(&self, now: Monotonic) -> Component {
         let partition = &self.partition;
         Component { root: partition.root, beat: partition.beat, stable: partition.is_stable(now) }
@@ -133,11 +135,11 @@ impl Membership {
 
     /// Whether another node is in a different component, rather than slow to notice a lost root.
     pub(super) fn is_other_component(&self, theirs: &Component) -> bool {
-        theirs.root != self.partition.root && !self.partition.is_late(theirs)
+        theirs.root != self.partition.root && !self.partition.is_stale(theirs)
     }
 
-    /// Before a heartbeat: a root counts its beat up, and any other node checks that its root still
-    /// does.
+    /// Runs before each round of heartbeats. The root increments its beat, and any other node
+    /// checks that the beat is still advancing.
     pub(super) fn renew_component(&mut self, fx: &mut Effects) {
         let me = fx.me();
         let partition = &mut self.partition;
@@ -145,114 +147,118 @@ impl Membership {
             partition.lose_root();
             partition.adopt(me, partition.own_beat, fx.now);
         }
-        if partition.early_shuffles > 0 && partition.is_stable(fx.now) && partition.apart.is_none()
+        if partition.early_shuffles > 0
+            && partition.is_stable(fx.now)
+            && partition.suspected_split.is_none()
         {
             partition.early_shuffles -= 1;
             self.sample.shuffle_at = fx.now;
         }
         if partition.root == me {
-            // A root believes in itself as long as it beats.
+            // Adopting its own beat keeps the root from timing itself out.
             partition.own_beat += 1;
             partition.adopt(me, partition.own_beat, fx.now);
         }
     }
 
-    /// A peer tells the name of its component.
+    /// Handles a peer's component id.
     pub(crate) fn on_component(&mut self, fx: &mut Effects, from: NodeId, theirs: &Component) {
-        // A peer that follows this node can tell it nothing about its root.
+        // A peer whose root is this node has no new information.
         if self.leaving.is_some() || theirs.root.node == fx.config.node {
             return;
         }
         if self.peers.get(from).is_some_and(Peer::is_linked) {
-            self.follow(fx, from, theirs);
+            self.follow_root(fx, from, theirs);
         } else {
             self.compare_components(fx, from, theirs);
         }
     }
 
-    /// Takes over a neighbour's root if that precedes its own, and tells the other neighbours
-    /// within [`ROOT_PAUSE`], not with the next heartbeat. So a name takes no longer than that for
-    /// each hop, and several that come at once cost one datagram.
-    fn follow(&mut self, fx: &mut Effects, from: NodeId, theirs: &Component) {
-        let late = self.partition.is_late(theirs);
+    /// Adopts a neighbour's root if it precedes the current one, and announces it to the other
+    /// neighbours within [`ROOT_PAUSE`] instead of with the next heartbeat. That bounds the delay
+    /// per hop, and several roots in quick succession cost one datagram.
+    fn follow_root(&mut self, fx: &mut Effects, from: NodeId, theirs: &Component) {
+        let stale = self.partition.is_stale(theirs);
         let partition = &mut self.partition;
-        // Either its own root is alive, or there is a better one, unless that is one of the lost.
+        // Accept a newer beat of the current root, or an earlier root that is not stale.
         if theirs.root == partition.root && theirs.beat > partition.beat {
             partition.adopt(theirs.root, theirs.beat, fx.now);
-        } else if !late && precedes(theirs.root, partition.root) {
+        } else if !stale && precedes(theirs.root, partition.root) {
             partition.adopt(theirs.root, theirs.beat, fx.now);
-            // With both guarantees off, a node sends nothing out of turn.
-            partition.owed = fx.config.spreading.healing || fx.config.spreading.repair;
-            self.pass_component_on(fx, Some(from));
+            // With healing and repair both off, a node sends nothing unscheduled.
+            partition.announcement_due = fx.config.spreading.healing || fx.config.spreading.repair;
+            self.announce_root(fx, Some(from));
         }
     }
 
-    /// Tells the neighbours of a new root: at once, unless they were told of another just now.
-    /// Where a whole network starts, better ones come in a dozen at a time.
-    pub(super) fn pass_component_on(&mut self, fx: &mut Effects, from: Option<NodeId>) {
+    /// Announces a new root to the neighbours, at most once per [`ROOT_PAUSE`]. When a whole
+    /// network starts, a dozen better roots can arrive together.
+    pub(super) fn announce_root(&mut self, fx: &mut Effects, from: Option<NodeId>) {
         let partition = &mut self.partition;
-        if !partition.owed || self.leaving.is_some() {
+        if !partition.announcement_due || self.leaving.is_some() {
             return;
         }
         if partition.quiet_until > fx.now {
             self.due.at(partition.quiet_until);
             return;
         }
-        partition.owed = false;
+        partition.announcement_due = false;
         partition.quiet_until = fx.now + ROOT_PAUSE;
         let root = self.component(fx.now);
         let frame = fx.outbox.encode(&Frame::Component(root));
         let others = self.peers.linked().filter(|peer| Some(peer.addr.node) != from);
-        // A peer never heard from may not be there.
+        // A peer that has never been heard from may not exist.
         for peer in others.filter(|peer| peer.incarnation > 0) {
             fx.outbox.put(peer.addr.node, frame);
         }
     }
 
-    /// The node whose component had another name, if it is time to ask it again.
+    /// The node that reported a different root, if it is time to ask it again.
     pub(super) fn next_to_compare(&mut self, now: Monotonic) -> Option<PeerAddr> {
-        // After as long again it is not worth the wait: it does not answer.
-        self.partition.apart.take_if(|(_, since)| now.since(*since) > APART_FOR * 2);
-        let apart = self.partition.apart.filter(|(_, since)| now.since(*since) >= APART_FOR);
-        let node = apart.map(|(node, _)| node).or_else(|| self.partition.unsettled.take())?;
+        // Give up on a node that has not answered after twice the waiting time.
+        self.partition.suspected_split.take_if(|(_, since)| now.since(*since) > SPLIT_AFTER * 2);
+        let suspected_split =
+            self.partition.suspected_split.filter(|(_, since)| now.since(*since) >= SPLIT_AFTER);
+        let node =
+            suspected_split.map(|(node, _)| node).or_else(|| self.partition.unsettled.take())?;
         self.peers.get(node).map(|peer| peer.addr)
     }
 
-    /// Checks whether a node that is no neighbour belongs to another component of the overlay.
+    /// Checks whether a node that is not a neighbour belongs to another component.
     fn compare_components(&mut self, fx: &mut Effects, from: NodeId, theirs: &Component) {
         let mine = self.component(fx.now);
-        let first = self.partition.apart.filter(|(node, _)| *node == from);
-        // On a large ring the last beat of a lost root is still under way when this node has given the
-        // root up already: such a name does not mean another component.
-        if theirs.root.node == mine.root.node || self.partition.is_late(theirs) {
-            self.partition.apart.take_if(|_| first.is_some());
+        let first = self.partition.suspected_split.filter(|(node, _)| *node == from);
+        // On a large ring, a lost root's last beat may still be spreading after this node has timed
+        // the root out. That does not indicate another component.
+        if theirs.root.node == mine.root.node || self.partition.is_stale(theirs) {
+            self.partition.suspected_split.take_if(|_| first.is_some());
             return;
         }
-        // A network that starts or heals has names in the making.
+        // Roots are still changing while a network starts or heals, so compare again later.
         if !mine.stable || !theirs.stable {
             if fx.config.spreading.healing {
                 self.partition.unsettled = Some(from);
-                self.sample.shuffle_at = self.sample.shuffle_at.min(fx.now + APART_FOR);
+                self.sample.shuffle_at = self.sample.shuffle_at.min(fx.now + SPLIT_AFTER);
                 self.due.at(self.sample.shuffle_at);
             }
             return;
         }
         if precedes(mine.root, theirs.root) {
-            // The other node has the later name, so it is the one to ask: it has to know.
+            // The node with the later root requests the link, so it needs to know this node's root.
             fx.send(from, &Frame::Component(mine));
             return;
         }
-        // Only names that still differ when the same two meet again are worth a link.
+        // Add a link only if the roots still differ when the same two nodes compare again.
         let Some((_, since)) = first else {
-            if self.partition.apart.is_none() {
-                self.partition.apart = Some((from, fx.now));
-                self.sample.shuffle_at = fx.now + APART_FOR;
+            if self.partition.suspected_split.is_none() {
+                self.partition.suspected_split = Some((from, fx.now));
+                self.sample.shuffle_at = fx.now + SPLIT_AFTER;
                 self.due.at(self.sample.shuffle_at);
             }
             return;
         };
-        if fx.now.since(since) >= APART_FOR {
-            self.partition.apart = None;
+        if fx.now.since(since) >= SPLIT_AFTER {
+            self.partition.suspected_split = None;
             let (peer, me) = (self.peers.get(from).map(|peer| peer.addr), fx.config.node);
             if let Some(peer) = peer {
                 self.stand_in(fx, peer, me);
@@ -268,7 +274,7 @@ mod tests {
     const ME: Origin = Origin { node: NodeId(5), incarnation: 1 };
 
     #[test]
-    fn roots_are_ordered_and_the_later_of_two_incarnations_comes_first() {
+    fn later_incarnation_precedes_earlier() {
         let origin = |node, incarnation| Origin { node: NodeId(node), incarnation };
         assert_ne!(precedes(origin(1, 1), origin(2, 9)), precedes(origin(2, 9), origin(1, 1)));
         assert!(precedes(origin(1, 2), origin(1, 1)));
@@ -276,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_is_stable_while_its_root_beats() {
+    fn root_is_stable_while_beat_advances() {
         let at = |seconds: u64| Monotonic(seconds * 1_000_000_000);
         let mut partition = PartitionDetection::new(ME, at(0));
         assert!(!partition.is_stable(at(1)));

@@ -1,21 +1,21 @@
-//! Lists of peers that are kept for long and read seldom, in less memory.
+//! Compact storage for long-lived, rarely read lists of peers.
 //!
-//! A [`PeerAddr`] takes 36 bytes, because an address of IPv6 would fit in. A node keeps some
-//! eighty of them; where all are of IPv4, ten bytes each do.
+//! A [`PeerAddr`] takes 36 bytes, because it has room for an IPv6 address, and a node keeps about
+//! eighty of them. If a list has only IPv4 addresses, each entry takes ten bytes.
 
 use std::net::{SocketAddr, SocketAddrV4};
 use std::sync::Arc;
 
 use crate::ids::{NodeId, PeerAddr};
 
-/// A list of peers. To change it, make it anew; clones of it share one piece of memory.
+/// An immutable list of peers. Clones share one allocation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum PeerList {
     V4(Arc<[V4Peer]>),
     Mixed(Arc<[PeerAddr]>),
 }
 
-/// A peer with an address of IPv4. The number is kept as bytes, which need not be aligned.
+/// A peer with an IPv4 address. The node number is stored as bytes to avoid padding.
 type V4Peer = ([u8; 4], SocketAddrV4);
 
 impl Default for PeerList {
@@ -48,7 +48,7 @@ impl PeerList {
         self.len() == 0
     }
 
-    /// The peers in their order.
+    /// The peers, in their original order.
     pub(crate) fn iter(&self) -> impl Iterator<Item = PeerAddr> {
         let (short, full): (&[V4Peer], &[PeerAddr]) = match self {
             Self::V4(peers) => (peers, &[]),
@@ -79,10 +79,10 @@ mod tests {
     }
 
     #[test]
-    fn a_list_comes_back_as_it_went_in() {
-        let four = [peer(1, "127.0.0.1:7001"), peer(70_000, "10.1.2.3:65535")];
-        let mixed = [four[0], peer(2, "[2001:db8::1]:7002"), four[1]];
-        for peers in [&[][..], &four, &mixed] {
+    fn list_round_trips() {
+        let ipv4 = [peer(1, "127.0.0.1:7001"), peer(70_000, "10.1.2.3:65535")];
+        let mixed = [ipv4[0], peer(2, "[2001:db8::1]:7002"), ipv4[1]];
+        for peers in [&[][..], &ipv4, &mixed] {
             let list: PeerList = peers.iter().copied().collect();
             assert_eq!(list.to_vec(), peers);
             assert_eq!((list.len(), list.is_empty()), (peers.len(), peers.is_empty()));

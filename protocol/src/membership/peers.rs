@@ -1,7 +1,7 @@
-//! The table of peers: neighbours, former neighbours, and mere contacts.
+//! The peer table: neighbours, former neighbours and contacts.
 //!
-//! All that membership knows of each is kept here in one place. `liveness` decides which peers are
-//! alive, and `overlay` which are linked.
+//! It holds all of membership's per-peer state. `liveness` decides which peers are alive, and
+//! `overlay` which are linked.
 
 use std::net::SocketAddr;
 
@@ -15,22 +15,22 @@ use crate::time::Monotonic;
 
 mod path_delay;
 
-/// How a peer stands with this node.
+/// A peer's relationship to this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Standing {
-    /// No neighbour; remembered as long as there is something to say.
+pub(crate) enum PeerStatus {
+    /// Not a neighbour. Kept only while an exchange is in progress or its state is still needed.
     Contact,
-    /// Meant to be a neighbour, and not yet heard to agree. Given up at `until`.
+    /// A link was requested, and the peer has not confirmed it. The request times out at `until`.
     Joining { until: Monotonic },
-    /// A neighbour, heard from lately.
+    /// A neighbour that was heard from recently.
     Alive,
-    /// A neighbour that fell silent, or does not hear this node. It was probed `probes` times, and
-    /// is due again at `next`.
+    /// A neighbour that has gone silent, or does not hear this node. It has been probed `probes`
+    /// times, and the next probe is due at `next`.
     Suspected { probes: u32, next: Monotonic },
-    /// Was a neighbour, and does not answer; still probed, for the last time at `probed`. It is dead,
-    /// or others hear it, and only the link to it is cut.
+    /// A former neighbour that stopped answering. It is still probed, most recently at `probed`. If
+    /// `dead` is false, the peer is alive and only the link to it is cut.
     Lost { dead: bool, since: Monotonic, probed: Monotonic },
-    /// Was a neighbour, and said that it leaves.
+    /// A former neighbour that announced it was leaving.
     Removed,
 }
 
@@ -42,77 +42,79 @@ pub(crate) struct Peer {
     pub(crate) advertised: Option<Box<SocketAddr>>,
     /// Its latest incarnation; 0 until heard from.
     pub(crate) incarnation: Incarnation,
-    /// The link to this incarnation.
+    /// The id of the link to this incarnation.
     pub(crate) link: LinkId,
-    /// Broadcast was told that the link is up.
-    pub(crate) told_up: bool,
-    pub(crate) standing: Standing,
-    /// Since when it is silent as far as suspicion goes: since its last datagram, or since there
-    /// was another reason to start counting.
-    pub(crate) heard: Monotonic,
-    /// When its last datagram came in; `None` until one did.
-    pub(crate) spoke: Option<Monotonic>,
-    /// When another node last said that it had just heard from it.
-    pub(crate) vouched: Option<Monotonic>,
+    /// Whether the link has been reported to broadcast as up.
+    pub(crate) reported_up: bool,
+    pub(crate) status: PeerStatus,
+    /// The start of its silence, for timeouts: its last datagram, or a later event that restarted
+    /// the count.
+    pub(crate) silent_since: Monotonic,
+    /// When its last datagram arrived, if any has.
+    pub(crate) last_heard: Option<Monotonic>,
+    /// When another node last reported having just heard from it.
+    pub(crate) last_vouched: Option<Monotonic>,
     pub(crate) delay: PathDelay,
-    /// How often others were asked to probe it, which says whose turn it is.
-    pub(crate) helpers_asked: u8,
-    /// It is dead, and a neighbour is asked about it with the next heartbeats.
-    pub(crate) is_to_be_asked_about: bool,
-    /// Since when it is not known that what this node sends gets there; `None`: it does.
-    pub(crate) unproven: Option<Monotonic>,
-    /// Senders wait for it: what they send gets there, or it is too early to tell.
+    /// The number of indirect probes so far, which selects the next helper in round-robin order.
+    pub(crate) indirect_probes: u8,
+    /// Whether this dead peer is to be probed indirectly with the next round of heartbeats.
+    pub(crate) indirect_probe_due: bool,
+    /// Since when there has been no evidence that it receives this node's datagrams. `None` if the
+    /// link is confirmed.
+    pub(crate) unconfirmed_since: Option<Monotonic>,
+    /// Whether flow control waits for its acknowledgements: the link is confirmed, or too new to
+    /// judge.
     pub(crate) awaited: bool,
-    /// The link is one this node began with, or was told to have. A contact with such a link was spared
-    /// it while there were others, and is the first to be asked where links are missing.
-    pub(crate) original: bool,
-    /// Its links, as it last told them, and their version; 0 for none.
+    /// Whether the link is configured. If the peer is a contact, the link was dropped as surplus,
+    /// and is the first to be restored when links are missing.
+    pub(crate) configured: bool,
+    /// Its latest neighbour list, and the version of that list (0 if none was received).
     pub(crate) neighbours: PeerList,
     pub(crate) neighbours_version: u32,
-    /// It could spare a link.
+    /// Whether it reported having a link to spare.
     pub(crate) spare: bool,
-    /// The version of this node's links that it has seen.
+    /// The version of this node's neighbour list that it has acknowledged.
     pub(crate) seen_version: u32,
-    pub(crate) changes: Changes,
+    pub(crate) history: LinkHistory,
 }
 
-/// What became of the link to a peer.
+/// Why the link to a peer was made, or how it ended.
 #[derive(Debug, Default)]
-pub(crate) struct Changes {
-    /// The peer in whose stead this link was made.
+pub(crate) struct LinkHistory {
+    /// The peer that this link replaces, if it is a stand-in.
     pub(crate) stand_in_for: Option<NodeId>,
-    /// This node gave the link up, or got no answer when it asked for one, at this time.
-    pub(crate) unlinked: Option<Monotonic>,
-    /// That was for want of an answer.
+    /// When the link was dropped, or the request for it timed out.
+    pub(crate) unlinked_at: Option<Monotonic>,
+    /// Whether the link request timed out.
     pub(crate) unanswered: bool,
     /// This node picked the link to reach its target degree, so it may also shed it.
     pub(crate) is_random: bool,
 }
 
 impl Peer {
-    /// A peer just heard of.
+    /// Creates a contact that has not been heard from yet.
     fn new(addr: PeerAddr, link: LinkId, now: Monotonic) -> Self {
         Self {
             addr,
             advertised: None,
             incarnation: 0,
             link,
-            told_up: false,
-            standing: Standing::Contact,
-            heard: now,
-            spoke: None,
-            vouched: None,
+            reported_up: false,
+            status: PeerStatus::Contact,
+            silent_since: now,
+            last_heard: None,
+            last_vouched: None,
             delay: PathDelay::default(),
-            helpers_asked: 0,
-            is_to_be_asked_about: false,
-            unproven: Some(now),
+            indirect_probes: 0,
+            indirect_probe_due: false,
+            unconfirmed_since: Some(now),
             awaited: true,
-            original: false,
+            configured: false,
             neighbours: PeerList::default(),
             neighbours_version: 0,
             spare: false,
             seen_version: 0,
-            changes: Changes::default(),
+            history: LinkHistory::default(),
         }
     }
 
@@ -124,69 +126,69 @@ impl Peer {
         }
     }
 
-    /// Whether it is a neighbour as far as this node is concerned.
+    /// Whether this node regards it as a neighbour.
     pub(crate) fn is_linked(&self) -> bool {
         matches!(
-            self.standing,
-            Standing::Joining { .. } | Standing::Alive | Standing::Suspected { .. }
+            self.status,
+            PeerStatus::Joining { .. } | PeerStatus::Alive | PeerStatus::Suspected { .. }
         )
     }
 
-    /// Whether hearing from it is news.
+    /// Whether a datagram from it may change its status.
     pub(crate) fn is_suspected_or_lost(&self) -> bool {
-        matches!(self.standing, Standing::Suspected { .. }) || self.is_lost()
+        matches!(self.status, PeerStatus::Suspected { .. }) || self.is_lost()
     }
 
-    /// Whether it was a neighbour, and is probed until it is one again.
+    /// Whether it is a former neighbour that is probed until it returns.
     pub(crate) fn is_lost(&self) -> bool {
-        matches!(self.standing, Standing::Lost { .. })
+        matches!(self.status, PeerStatus::Lost { .. })
     }
 
-    /// The state of the link that new messages are pushed over, if there is one. A node that was
-    /// asked to stand in for another may itself be dead, so it gets none before it answers.
+    /// The state of the link for pushing new messages, if there is one. A stand-in may itself be
+    /// dead, so it gets no messages until it answers.
     pub(crate) fn link_state(&self) -> Option<LinkState> {
-        match self.standing {
-            Standing::Joining { .. } if !self.original => None,
-            Standing::Joining { .. } if self.awaited => Some(LinkState::Joining),
-            Standing::Alive if self.awaited => Some(LinkState::Alive),
-            Standing::Joining { .. } | Standing::Alive | Standing::Suspected { .. } => {
+        match self.status {
+            PeerStatus::Joining { .. } if !self.configured => None,
+            PeerStatus::Joining { .. } if self.awaited => Some(LinkState::Joining),
+            PeerStatus::Alive if self.awaited => Some(LinkState::Alive),
+            PeerStatus::Joining { .. } | PeerStatus::Alive | PeerStatus::Suspected { .. } => {
                 Some(LinkState::Suspected)
             }
             _ => None,
         }
     }
 
-    /// A link to it begins. Whether it carries anything has yet to be seen.
+    /// Starts a link: unconfirmed, but flow control waits for it.
     pub(crate) fn begin_link(&mut self, now: Monotonic) {
-        self.unproven = Some(now);
+        self.unconfirmed_since = Some(now);
         self.awaited = true;
     }
 
-    /// There is no more reason to think that what is sent to it gets there.
-    pub(crate) fn doubt_link(&mut self, now: Monotonic) {
-        self.unproven.get_or_insert(now);
+    /// Marks the link as unconfirmed, and stops flow control from waiting for it.
+    pub(crate) fn unconfirm_link(&mut self, now: Monotonic) {
+        self.unconfirmed_since.get_or_insert(now);
         self.awaited = false;
     }
 
-    /// How people see it; `None` for a mere contact.
+    /// The state shown to users, or `None` for a contact.
     pub(crate) fn state(&self) -> Option<PeerState> {
-        match self.standing {
-            Standing::Contact => None,
-            Standing::Joining { .. } => Some(PeerState::Joining),
-            Standing::Alive => Some(PeerState::Alive),
-            Standing::Suspected { .. } => Some(PeerState::Suspected),
-            Standing::Lost { dead: true, .. } => Some(PeerState::Dead),
-            Standing::Lost { dead: false, .. } => Some(PeerState::Cut),
-            Standing::Removed => Some(PeerState::Removed),
+        match self.status {
+            PeerStatus::Contact => None,
+            PeerStatus::Joining { .. } => Some(PeerState::Joining),
+            PeerStatus::Alive => Some(PeerState::Alive),
+            PeerStatus::Suspected { .. } => Some(PeerState::Suspected),
+            PeerStatus::Lost { dead: true, .. } => Some(PeerState::Dead),
+            PeerStatus::Lost { dead: false, .. } => Some(PeerState::Cut),
+            PeerStatus::Removed => Some(PeerState::Removed),
         }
     }
 }
 
-/// All peers, in the order of their numbers.
+/// All peers, sorted by node number.
 #[derive(Debug, Default)]
 pub(crate) struct Peers {
-    /// The numbers in a list of their own, close together: a node that wakes up finds its memory
-    /// cold, and each peer passed over would have to be fetched.
+    /// The node numbers, stored separately so that a search touches few cache lines. The cache is
+    /// usually cold when a node wakes up.
     numbers: Vec<NodeId>,
     list: Vec<Peer>,
     newest_link: LinkId,
@@ -199,13 +201,13 @@ impl Peers {
         self.list.get(at)
     }
 
-    /// The peer with this number, to be changed.
+    /// The peer with this number, mutably.
     pub(crate) fn get_mut(&mut self, node: NodeId) -> Option<&mut Peer> {
         let at = self.numbers.binary_search(&node).ok()?;
         self.list.get_mut(at)
     }
 
-    /// The peer with this number; a new contact if there was none.
+    /// The peer with this number, inserted as a contact if it is unknown.
     pub(crate) fn ensure(&mut self, addr: PeerAddr, now: Monotonic) -> &mut Peer {
         let at = match self.numbers.binary_search(&addr.node) {
             Ok(at) => at,
@@ -220,7 +222,7 @@ impl Peers {
         &mut self.list[at]
     }
 
-    /// Forgets a peer.
+    /// Removes a peer.
     pub(crate) fn remove(&mut self, node: NodeId) {
         self.list.retain(|peer| peer.addr.node != node);
         self.numbers.retain(|number| *number != node);
@@ -231,40 +233,40 @@ impl Peers {
         self.list.iter()
     }
 
-    /// All peers in order, to be changed.
+    /// All peers in order, mutably.
     pub(crate) fn iter_mut(&mut self) -> std::slice::IterMut<'_, Peer> {
         self.list.iter_mut()
     }
 
-    /// Their numbers, for walks that change the table.
+    /// A copy of the node numbers, for loops that modify the table.
     pub(crate) fn nodes(&self) -> Vec<NodeId> {
         self.numbers.clone()
     }
 
-    /// The memory of the table.
+    /// The underlying arrays, for prefetching.
     #[cfg(any(test, feature = "inspect"))]
     pub(crate) fn tables(&self) -> (&[NodeId], &[Peer]) {
         (&self.numbers, &self.list)
     }
 
-    /// Neighbours.
+    /// The peers that are neighbours.
     pub(crate) fn linked(&self) -> impl Iterator<Item = &Peer> {
         self.list.iter().filter(|peer| peer.is_linked())
     }
 
-    /// A link that was never used.
+    /// Allocates an unused link id.
     fn new_link(&mut self) -> LinkId {
         self.newest_link = LinkId(self.newest_link.0 + 1);
         self.newest_link
     }
 
-    /// Gives a peer a new link: nothing that went over the last one is waited for any more, nor
-    /// counted again when it turns out to have arrived.
+    /// Gives a peer a new link id. Copies sent over the old link are no longer awaited, and late
+    /// acknowledgements of them are not counted.
     pub(crate) fn renew_link(&mut self, node: NodeId) {
         let link = self.new_link();
         if let Some(peer) = self.get_mut(node) {
             peer.link = link;
-            peer.told_up = false;
+            peer.reported_up = false;
         }
     }
 }

@@ -1,50 +1,52 @@
-//! The sample: a few other nodes, drawn from the whole network, for when all neighbours are gone.
+//! The peer sample: a few random nodes from the whole network, used to find new neighbours.
 //!
-//! It is kept fresh by Cyclon's shuffle (Voulgaris, Gavidia, van Steen 2005): now and then a node
-//! takes one entry out, sends that node some of its others, and gets as many back. So dead
-//! nodes fall out, and the graph of samples stays random. The same datagram carries a summary, so
-//! messages meet again that a partition of the overlay kept apart.
+//! Cyclon's shuffle (Voulgaris, Gavidia, van Steen 2005) keeps it fresh. Periodically a node
+//! removes one entry, sends that node some of its other entries, and receives as many in return.
+//! Dead nodes thus drop out, and the graph of samples stays random. The same datagram carries a
+//! summary, so messages also spread between components of a partitioned overlay.
 //!
-//! Nodes on the other side of a long partition fall out as well. So those that did not answer are
-//! remembered, and asked once in some minutes; by a node without neighbours, with every shuffle.
+//! Nodes on the other side of a long partition drop out too. Nodes that did not answer are
+//! therefore remembered and retried every few minutes, or with every shuffle if this node has no
+//! live neighbour.
 
 use super::Membership;
 use super::peer_list::PeerList;
-use super::peers::{Peer, Standing};
+use super::peers::{Peer, PeerStatus};
 use crate::datagram::frame::Frame;
 use crate::effects::Effects;
 use crate::ids::{NodeId, PeerAddr};
 use crate::time::Monotonic;
 use crate::time::timers;
 
-/// How many entries change hands in one shuffle.
-const SHUFFLED: usize = 4;
+/// The number of entries exchanged in one shuffle.
+const SHUFFLE_LENGTH: usize = 4;
 
-/// A lost node is asked in one of this many shuffles, on average: every four minutes.
-const LOST_TURNS: usize = 20;
+/// Each lost node is retried once in this many shuffles on average, which is every four minutes.
+const LOST_RETRY_SHUFFLES: usize = 20;
 
-/// After a shuffle that brought a message, so many of the next heartbeats are joined by another.
+/// After a shuffle leads to a repair, this many rounds of heartbeats include an extra shuffle.
 const SHUFFLES_AFTER_REPAIR: u8 = 8;
 
-/// Other nodes, for when neighbours are not enough.
+/// The peer sample and the state of its shuffles.
 #[derive(Debug)]
 pub(crate) struct Sample {
-    /// Those that are thought to live.
+    /// Nodes believed to be alive.
     pub(crate) list: PeerList,
-    /// Those that did not answer.
+    /// Nodes that did not answer.
     pub(crate) lost: PeerList,
-    /// Those sent away in the last shuffle, to be replaced first.
+    /// The entries sent in the last shuffle, which are replaced first.
     shuffled: Vec<NodeId>,
     pub(super) shuffle_at: Monotonic,
-    /// The shuffles that are due out of turn, one with each heartbeat.
+    /// The number of extra shuffles left, one per round of heartbeats.
     early: u8,
-    /// A neighbour that was drawn for a shuffle. It waits for the next heartbeat: where few nodes live, all partners are
-    /// neighbours, and their links would not be idle.
+    /// A neighbour chosen as shuffle partner. The shuffle waits for the next heartbeat to share its
+    /// datagram: with few live nodes every partner is a neighbour, and shuffles would add to the
+    /// links' idle traffic.
     next_partner: Option<NodeId>,
 }
 
 impl Sample {
-    /// The sample a node starts with: as much of what it was told as its limit allows.
+    /// Creates the initial sample from at most `sample_max` entries of `first`.
     pub(super) fn new(first: &[PeerAddr], sample_max: usize, shuffle_at: Monotonic) -> Self {
         let list = first.iter().take(sample_max).copied().collect();
         Self {
@@ -57,7 +59,7 @@ impl Sample {
         }
     }
 
-    /// Has the next shuffles come soon, since one brought a message.
+    /// Schedules extra shuffles, because the last one led to a repair.
     pub(crate) fn shuffle_early(&mut self) {
         self.early = SHUFFLES_AFTER_REPAIR;
     }
@@ -66,9 +68,9 @@ impl Sample {
         self.list = self.list.iter().filter(|entry| entry.node != node).collect();
     }
 
-    /// Remembers a node that did not answer. A random one makes room for it: the oldest may be all that is
-    /// left of the other side of a partition.
-    fn lose(&mut self, fx: &mut Effects, peer: PeerAddr) {
+    /// Remembers a node that did not answer. A full list evicts a random entry, because the oldest
+    /// may be the only one left from the other side of a partition.
+    fn mark_lost(&mut self, fx: &mut Effects, peer: PeerAddr) {
         let mut lost = self.lost.to_vec();
         lost.retain(|known| known.node != peer.node);
         if lost.len() >= fx.config.limits.sample_max {
@@ -94,39 +96,39 @@ impl Membership {
         self.sample.shuffle_at =
             fx.now + timers::between(&mut fx.rng, interval / 2, interval * 3 / 2);
         self.due.at(self.sample.shuffle_at);
-        let from_elsewhere = self.next_to_compare(fx.now);
+        let to_compare = self.next_to_compare(fx.now);
         self.forget_contacts(fx);
         self.shuffle_with_one(fx);
         let lost = self.sample.lost.to_vec();
-        let turn = timers::below(&mut fx.rng, lost.len().max(LOST_TURNS));
-        if let Some(peer) = from_elsewhere.or(lost.get(turn).copied()) {
-            self.meet(fx, peer, Vec::new());
+        let index = timers::below(&mut fx.rng, lost.len().max(LOST_RETRY_SHUFFLES));
+        if let Some(peer) = to_compare.or(lost.get(index).copied()) {
+            self.send_shuffle(fx, peer, Vec::new());
         }
-        // A node that is alone has nobody else to ask.
-        if self.peers.linked().all(|peer| peer.standing != Standing::Alive) {
-            lost.into_iter().for_each(|peer| self.meet(fx, peer, Vec::new()));
+        // Without a live neighbour, retry all lost nodes.
+        if self.peers.linked().all(|peer| peer.status != PeerStatus::Alive) {
+            lost.into_iter().for_each(|peer| self.send_shuffle(fx, peer, Vec::new()));
         }
     }
 
     /// Shuffles with a random node of the sample.
     pub(super) fn shuffle_with_one(&mut self, fx: &mut Effects) {
         let mut sample = self.sample.list.to_vec();
-        // A node that was told of nobody begins with the neighbours of its neighbours.
+        // Refill an empty sample from the neighbours' neighbours.
         if sample.is_empty() {
             let theirs = self.peers.linked().flat_map(|peer| peer.neighbours.to_vec());
             for entry in theirs.collect::<Vec<PeerAddr>>() {
-                self.keep(fx, entry, &mut sample);
+                self.insert_entry(fx, entry, &mut sample);
             }
         }
         if sample.is_empty() {
             return;
         }
-        // The partner is random, as in Cyclon's basic shuffle: entries have no age here. It leaves
-        // the sample, and returns with its answer; so a dead one falls out.
+        // The partner is random, as in Cyclon's basic shuffle, since entries have no age here. It
+        // is removed from the sample and added again when it answers, so dead nodes drop out.
         let partner = sample.swap_remove(timers::below(&mut fx.rng, sample.len()));
         self.sample.list = sample.into_iter().collect();
         let is_neighbour =
-            self.peers.get(partner.node).is_some_and(|peer| peer.standing == Standing::Alive);
+            self.peers.get(partner.node).is_some_and(|peer| peer.status == PeerStatus::Alive);
         if is_neighbour && self.sample.next_partner.is_none() {
             self.sample.next_partner = Some(partner.node);
         } else {
@@ -136,8 +138,8 @@ impl Membership {
 
     /// Shuffles with a node, which need not be in the sample.
     pub(super) fn shuffle_with(&mut self, fx: &mut Effects, partner: PeerAddr) {
-        let nodes = self.draw(fx, partner.node);
-        self.meet(fx, partner, nodes);
+        let nodes = self.pick_entries(fx, partner.node);
+        self.send_shuffle(fx, partner, nodes);
     }
 
     /// Adds entries that `from` sent to the sample, replacing others if it is full.
@@ -145,47 +147,47 @@ impl Membership {
         let mut sample = self.sample.list.to_vec();
         for entry in entries {
             if entry.node == from || !self.is_known_gone(entry.node) {
-                self.keep(fx, *entry, &mut sample);
+                self.insert_entry(fx, *entry, &mut sample);
             }
         }
         self.sample.list = sample.into_iter().collect();
     }
 
-    /// The shuffles that go with heartbeats: those out of turn, and those with a neighbour.
+    /// Sends the shuffles that accompany heartbeats: extra ones, and those with a neighbour.
     pub(super) fn shuffle_with_heartbeats(&mut self, fx: &mut Effects) {
         if self.sample.early > 0 {
             self.sample.early -= 1;
             self.shuffle_with_one(fx);
         }
         if let Some(partner) = self.sample.next_partner.take() {
-            let nodes = self.draw(fx, partner);
+            let nodes = self.pick_entries(fx, partner);
             fx.send(partner, &Frame::Shuffle { nodes, answer: false });
         }
     }
 
-    /// Offers some entries to a node that need not be a neighbour. A summary and the name of the component
-    /// go along: see `partition`.
-    fn meet(&mut self, fx: &mut Effects, partner: PeerAddr, nodes: Vec<PeerAddr>) {
+    /// Sends a shuffle request to any node, with a summary and the component id (see `partition`).
+    fn send_shuffle(&mut self, fx: &mut Effects, partner: PeerAddr, nodes: Vec<PeerAddr>) {
         self.make_room_for_contact(fx);
         let peer = self.peers.ensure(partner, fx.now);
-        // Not heard in truth: if it does not answer from now on, it is lost when it is forgotten.
-        if peer.standing == Standing::Contact {
-            peer.heard = fx.now;
+        // Measure its silence from now. If it has not answered when the contact expires, it is
+        // lost.
+        if peer.status == PeerStatus::Contact {
+            peer.silent_since = fx.now;
         }
         fx.send(partner.node, &Frame::Shuffle { nodes, answer: false });
         fx.send(partner.node, &Frame::Component(self.component(fx.now)));
-        // On a fixed overlay, messages go over its links alone.
+        // With healing off, messages travel only over the overlay's links, so no summary is sent.
         if fx.config.spreading.healing {
             self.greeted.push(partner.node);
         }
     }
 
-    /// Some entries to send to a node, which are to be replaced first by what comes back.
-    fn draw(&mut self, fx: &mut Effects, partner: NodeId) -> Vec<PeerAddr> {
+    /// Picks random entries to send to `partner`, and marks them to be replaced first.
+    fn pick_entries(&mut self, fx: &mut Effects, partner: NodeId) -> Vec<PeerAddr> {
         let mut entries = self.sample.list.to_vec();
-        // A partner need not be told of itself.
+        // The partner does not need its own entry.
         entries.retain(|entry| entry.node != partner);
-        while entries.len() > SHUFFLED {
+        while entries.len() > SHUFFLE_LENGTH {
             let at = timers::below(&mut fx.rng, entries.len());
             entries.swap_remove(at);
         }
@@ -195,7 +197,7 @@ impl Membership {
         entries
     }
 
-    /// A node offers some entries for some of ours. The asker itself is one of those offered.
+    /// Handles a shuffle request or answer. The sender itself counts as one of the offered entries.
     pub(crate) fn on_shuffle(
         &mut self,
         fx: &mut Effects,
@@ -211,22 +213,24 @@ impl Membership {
             }
             _ => nodes,
         };
-        let (asker, reporter) = (peer.public_addr(), Some(peer.addr.addr));
+        let (sender, reporter) = (peer.public_addr(), Some(peer.addr.addr));
         if !answer {
-            let nodes = self.draw(fx, from);
+            let nodes = self.pick_entries(fx, from);
             fx.send(from, &Frame::Shuffle { nodes, answer: true });
         }
         if self.sample.lost.contains(from) {
             self.sample.lost = self.sample.lost.iter().filter(|lost| lost.node != from).collect();
         }
-        // No more than honest nodes send, so that one datagram cannot replace the whole sample.
-        let entries = nodes.iter().take(SHUFFLED).map(|entry| entry.reported_by(reporter));
-        self.add_to_sample(fx, &entries.chain([asker]).collect::<Vec<PeerAddr>>(), from);
+        // Accept no more than an honest node sends, so that one datagram cannot replace the whole
+        // sample.
+        let entries = nodes.iter().take(SHUFFLE_LENGTH).map(|entry| entry.reported_by(reporter));
+        self.add_to_sample(fx, &entries.chain([sender]).collect::<Vec<PeerAddr>>(), from);
         self.sample.shuffled.clear();
     }
 
-    /// Takes an entry in: in the place of one that was given away, or of a random one.
-    fn keep(&mut self, fx: &mut Effects, entry: PeerAddr, sample: &mut Vec<PeerAddr>) {
+    /// Inserts an entry. In a full sample it replaces one that was sent to the partner, or else a
+    /// random one.
+    fn insert_entry(&mut self, fx: &mut Effects, entry: PeerAddr, sample: &mut Vec<PeerAddr>) {
         if entry.node == fx.config.node || sample.iter().any(|known| known.node == entry.node) {
             return;
         }
@@ -234,49 +238,48 @@ impl Membership {
             sample.push(entry);
             return;
         }
-        // The partner keeps the entries it was sent, so these can go here: no node is lost from
-        // all samples at once.
-        let given = self.sample.shuffled.pop();
-        let at = given.and_then(|given| sample.iter().position(|known| known.node == given));
+        // The partner keeps the entries that it was sent, so replacing them here cannot remove a
+        // node from all samples.
+        let sent = self.sample.shuffled.pop();
+        let at = sent.and_then(|sent| sample.iter().position(|known| known.node == sent));
         let at = at.unwrap_or_else(|| timers::below(&mut fx.rng, sample.len()));
         sample[at] = entry;
     }
 
-    /// Forgets peers that there is nothing left to say to.
+    /// Removes idle contacts, and records those that did not answer as lost.
     fn forget_contacts(&mut self, fx: &mut Effects) {
-        // A contact stays while a link given up lately is remembered, and until a shuffle is
-        // answered.
+        // Keep a contact long enough to remember a dropped link, and for a shuffle to be answered.
         let memory = fx.config.timing.unlinked_memory.max(fx.config.timing.shuffle_interval);
         let idle: Vec<(PeerAddr, bool)> = self
             .peers
             .iter()
-            .filter(|peer| peer.standing == Standing::Contact && !peer.original)
-            .filter(|peer| fx.now.since(peer.heard) > memory)
-            .filter(|peer| peer.changes.unlinked.is_none_or(|at| fx.now.since(at) > memory))
-            .map(|peer| (peer.addr, peer.spoke < Some(peer.heard)))
+            .filter(|peer| peer.status == PeerStatus::Contact && !peer.configured)
+            .filter(|peer| fx.now.since(peer.silent_since) > memory)
+            .filter(|peer| peer.history.unlinked_at.is_none_or(|at| fx.now.since(at) > memory))
+            .map(|peer| (peer.addr, peer.last_heard < Some(peer.silent_since)))
             .collect();
         for (peer, is_lost) in idle {
             if is_lost {
-                self.sample.lose(fx, peer);
+                self.sample.mark_lost(fx, peer);
             }
             self.forget(peer.node);
         }
     }
 
-    /// Keeps the number of peers that are no neighbours within its limit: of contacts, the one
-    /// longest unheard goes; then of those that left; then of the dead.
+    /// Enforces the limit on peers that are not neighbours. Evicts contacts first, then peers that
+    /// left, then lost ones; within each group, the one that has been silent longest.
     pub(super) fn make_room_for_contact(&mut self, fx: &mut Effects) {
         let others = self.peers.iter().filter(|peer| !peer.is_linked());
         if others.clone().count() < fx.config.limits.contacts_max {
             return;
         }
         // A dead neighbour matters most: it is probed until it returns.
-        let rank = |peer: &Peer| match peer.standing {
-            Standing::Contact if !peer.original => 0,
-            Standing::Removed => 1,
+        let rank = |peer: &Peer| match peer.status {
+            PeerStatus::Contact if !peer.configured => 0,
+            PeerStatus::Removed => 1,
             _ => 2,
         };
-        let oldest = others.min_by_key(|peer| (rank(peer), peer.heard));
+        let oldest = others.min_by_key(|peer| (rank(peer), peer.silent_since));
         if let Some(node) = oldest.map(|peer| peer.addr.node) {
             fx.counters.limit_contacts_dropped += 1;
             self.forget(node);
@@ -291,7 +294,7 @@ mod tests {
     use crate::testing::table::{Table, addr};
 
     #[test]
-    fn the_dead_fall_out_of_the_samples_and_all_others_stay_known() {
+    fn shuffles_drop_only_dead_nodes() {
         let sample = |config: &mut crate::Config| {
             let me = config.node.0;
             config.sample = (1..=8).map(|step| addr((me + step * 3) % 30 + 1)).collect();
@@ -318,7 +321,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sample_larger_than_its_limit_is_cut_at_the_start() {
+    fn initial_sample_is_truncated() {
         let mut table = Table::with(2, &[(1, 2)], |config| {
             config.sample = (3..=30).map(addr).collect();
             config.limits_mut().sample_max = 8;
@@ -328,11 +331,11 @@ mod tests {
     }
 
     #[test]
-    fn those_lost_first_are_not_the_first_to_be_forgotten() {
+    fn lost_list_evicts_at_random() {
         let mut table = Table::ring(2);
         let crate::Node { fx, membership, .. } = table.node(1);
         for node in 1..=32 {
-            membership.sample.lose(fx, addr(node));
+            membership.sample.mark_lost(fx, addr(node));
         }
         let lost = &membership.sample.lost;
         assert_eq!(lost.len(), 16);
@@ -340,7 +343,7 @@ mod tests {
     }
 
     #[test]
-    fn contacts_are_few_however_many_strangers_say_hello() {
+    fn contacts_are_bounded() {
         let mut table = Table::with(2, &[(1, 2)], |config| config.limits_mut().contacts_max = 5);
         table.run(Duration::from_secs(1));
         for stranger in 100..200 {

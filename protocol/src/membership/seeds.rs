@@ -110,7 +110,7 @@ impl Seeds {
         } else {
             (INTERVAL, 1)
         };
-        let (mut polled, mut passed, mut spare) = (0, 0, true);
+        let (mut polled, mut passed, mut has_free_poll) = (0, 0, true);
         for seed in &mut self.list {
             if polled == count {
                 break;
@@ -119,9 +119,9 @@ impl Seeds {
             if seed.node.is_some_and(&is_neighbour) {
                 continue;
             }
-            // One address that is unlikely to lead anywhere does not use up the turn.
+            // One address that is unlikely to lead anywhere does not count towards the limit.
             let is_unpromising = seed.is_self || seed.pending.is_some();
-            polled += usize::from(!(is_unpromising && std::mem::take(&mut spare)));
+            polled += usize::from(!(is_unpromising && std::mem::take(&mut has_free_poll)));
             // A nonce is reused until it is answered, so that a slow answer still counts.
             let (nonce, _) = *seed.pending.get_or_insert_with(|| {
                 self.nonces += 1;

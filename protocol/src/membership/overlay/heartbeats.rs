@@ -1,9 +1,9 @@
-//! Heartbeats: those that go out, with this node's links, and those that come in.
+//! Sending and receiving heartbeats and neighbour lists.
 //!
-//! A heartbeat says that its sender regards its receiver as a neighbour, which version of the links it has
-//! told, and how long ago it heard from its receiver: a link that carries datagrams one way only shows by
-//! that. A node's links go along until the neighbour has seen them; where there are very many, to some
-//! neighbours at a time.
+//! A heartbeat says that its sender regards the receiver as a neighbour. It carries the version of
+//! the sender's neighbour list, and how long ago the sender heard from the receiver, which reveals
+//! one-way links. The neighbour list accompanies heartbeats until the neighbour acknowledges its
+//! version. A very long list goes to only a few neighbours per round.
 
 use std::time::Duration;
 
@@ -17,87 +17,89 @@ use crate::effects::Effects;
 use crate::ids::{NodeId, PeerAddr};
 use crate::membership::Membership;
 use crate::membership::peer_list::PeerList;
-use crate::membership::peers::{Peer, Standing};
+use crate::membership::peers::{Peer, PeerStatus};
 use crate::report::Event;
 use crate::time::Monotonic;
 
-/// From one round of heartbeats to the next, a node tells its links to as many neighbours as fit this
-/// many bytes, and to one at least. A node with a thousand neighbours would else send megabytes with each
-/// change of its links, and lose its heartbeats among them.
-const TOLD_BYTES_MAX: usize = 64 << 10;
+/// The budget for neighbour lists in one round of heartbeats; at least one list is always sent.
+/// Without it, a node with a thousand neighbours would send megabytes after each change of its
+/// links, and its heartbeats would be lost in the burst.
+const LIST_BYTES_PER_ROUND: usize = 64 << 10;
 
 impl Overlay {
-    /// A heartbeat to a peer.
+    /// Builds the heartbeat for a peer.
     fn beat_to(&self, peer: &Peer, now: Monotonic) -> Frame<'static> {
-        let heard = peer.spoke.map(|spoke| now.since(spoke).as_millis());
+        let heard = peer.last_heard.map(|at| now.since(at).as_millis());
         Frame::Beat(Beat {
-            asking: matches!(peer.standing, Standing::Joining { .. }),
+            asking: matches!(peer.status, PeerStatus::Joining { .. }),
             version: self.version,
             seen: peer.neighbours_version,
             heard: heard.map(|millis| u32::try_from(millis).unwrap_or(u32::MAX)),
         })
     }
 
-    /// This node's links, as it tells them.
+    /// The neighbour list that this node advertises.
     pub(super) fn neighbours(&self) -> Neighbours {
-        let list = self.told.to_vec();
-        Neighbours { version: self.version, spare: self.told_spare, list }
+        let list = self.list.to_vec();
+        Neighbours { version: self.version, spare: self.list_spare, list }
     }
 
-    /// Whether a peer is yet to be told of them: again and again, until it says that it has seen this
+    /// Whether a peer needs the neighbour list. It is resent until the peer acknowledges this
     /// version.
-    fn is_news_to(&self, peer: &Peer) -> bool {
+    fn needs_list(&self, peer: &Peer) -> bool {
         peer.seen_version != self.version && peer.incarnation > 0
     }
 
-    /// Whether links of this length may be told now; then they count as told. Once some may not, all
-    /// others wait for the next round as well.
-    fn may_tell(&mut self, bytes: usize) -> bool {
-        let may = self.told_bytes == 0 || self.told_bytes + bytes <= TOLD_BYTES_MAX;
-        self.told_bytes = if may { self.told_bytes + bytes } else { TOLD_BYTES_MAX };
-        may
+    /// Charges a list of `bytes` to this round's budget, and returns whether it may be sent. After
+    /// one refusal, all further lists wait for the next round.
+    fn reserve_list_bytes(&mut self, bytes: usize) -> bool {
+        let fits =
+            self.list_bytes_sent == 0 || self.list_bytes_sent + bytes <= LIST_BYTES_PER_ROUND;
+        self.list_bytes_sent =
+            if fits { self.list_bytes_sent + bytes } else { LIST_BYTES_PER_ROUND };
+        fits
     }
 }
 
 impl Membership {
-    /// Sends heartbeats when it is time to, and mends what links are missing.
+    /// Maintains the links and sends a round of heartbeats, if one is due.
     pub(in crate::membership) fn beat(&mut self, fx: &mut Effects) {
         if self.leaving.is_some() {
             return;
         }
         let max = fx.config.timing.summary_interval_max;
         if self.trickle.fire(fx.now, max, &mut fx.rng) {
-            // Links change first, so that this very heartbeat tells neighbours of the change.
+            // Change the links first, so that this round already announces the change.
             self.retire_links(fx);
             self.find_links(fx);
-            self.spare_a_link(fx);
+            self.drop_redundant_link(fx);
             self.prune_overlay(fx);
-            self.update_told();
+            self.update_list();
             self.renew_component(fx);
             self.send_beats(fx);
-            self.ask_about_the_dead(fx);
+            self.probe_dead_indirectly(fx);
             self.shuffle_with_heartbeats(fx);
         }
         self.due.at(self.trickle.next());
     }
 
-    /// A round of heartbeats: one to each neighbour, with the name of the component.
+    /// Sends each neighbour a heartbeat and the component id.
     ///
-    /// The bound on what is sent at once is not for them, since a neighbour that misses heartbeats
-    /// becomes suspicious.
+    /// Heartbeats bypass the outbox's limit on control frames, because a neighbour that misses them
+    /// suspects this node.
     fn send_beats(&mut self, fx: &mut Effects) {
         let component = fx.outbox.encode(&Frame::Component(self.component(fx.now)));
         for peer in self.peers.linked() {
             let node = peer.addr.node;
             let beat = fx.outbox.encode(&self.overlay.beat_to(peer, fx.now));
             fx.outbox.put(node, beat);
-            // A peer never heard from gets the heartbeat alone: it may not be there.
+            // A peer that has never been heard from may not exist, so it gets only the heartbeat.
             if peer.incarnation > 0 {
                 fx.outbox.put(node, component);
                 self.greeted.push(node);
             }
         }
-        self.tell_links(fx);
+        self.send_lists(fx);
         self.measure_paths(fx);
     }
 
@@ -122,23 +124,24 @@ impl Membership {
         }
     }
 
-    /// Tells this node's links to neighbours that have not seen them, in turn: it begins after the one
-    /// told last, so that neighbours that never see them do not keep them from the others.
-    fn tell_links(&mut self, fx: &mut Effects) {
-        self.overlay.told_bytes = 0;
-        let news = self.peers.linked().filter(|peer| self.overlay.is_news_to(peer));
-        let mut nodes: Vec<NodeId> = news.map(|peer| peer.addr.node).collect();
+    /// Sends the neighbour list to the neighbours that have not acknowledged it. Each round
+    /// continues after the previous round's last recipient, so that neighbours that never
+    /// acknowledge cannot starve the others.
+    fn send_lists(&mut self, fx: &mut Effects) {
+        self.overlay.list_bytes_sent = 0;
+        let outdated = self.peers.linked().filter(|peer| self.overlay.needs_list(peer));
+        let mut nodes: Vec<NodeId> = outdated.map(|peer| peer.addr.node).collect();
         if nodes.is_empty() {
             return;
         }
-        let next = nodes.partition_point(|node| Some(*node) <= self.overlay.told_last);
+        let next = nodes.partition_point(|node| Some(*node) <= self.overlay.last_list_recipient);
         nodes.rotate_left(next);
         let links = fx.outbox.encode(&Frame::Neighbours(self.overlay.neighbours()));
         for node in nodes {
-            if !self.overlay.may_tell(links.len()) {
+            if !self.overlay.reserve_list_bytes(links.len()) {
                 return;
             }
-            self.overlay.told_last = Some(node);
+            self.overlay.last_list_recipient = Some(node);
             if self.is_fixed(node) {
                 fx.send(node, &Frame::Neighbours(self.neighbours_for(node)));
             } else {
@@ -148,35 +151,35 @@ impl Membership {
         }
     }
 
-    /// This node's links for one neighbour. A fixed peer is never told that its link is spare.
+    /// The neighbour list for one neighbour. The spare flag is always false for a fixed peer.
     fn neighbours_for(&self, node: NodeId) -> Neighbours {
         let neighbours = self.overlay.neighbours();
         Neighbours { spare: neighbours.spare && !self.is_fixed(node), ..neighbours }
     }
 
-    /// One heartbeat alone, within the bound on what is sent at once.
-    pub(in crate::membership) fn bare_beat(&self, fx: &mut Effects, node: NodeId) {
+    /// Sends only a heartbeat, subject to the outbox's limit on control frames.
+    pub(in crate::membership) fn send_beat_only(&self, fx: &mut Effects, node: NodeId) {
         let Some(peer) = self.peers.get(node) else { return };
         fx.send(node, &self.overlay.beat_to(peer, fx.now));
     }
 
-    /// One heartbeat out of turn, with this node's links where the peer has not seen them yet.
+    /// Sends an unscheduled heartbeat, with the neighbour list if the peer needs it.
     pub(super) fn send_beat(&mut self, fx: &mut Effects, node: NodeId) {
-        self.bare_beat(fx, node);
-        let news = self.peers.get(node).is_some_and(|peer| self.overlay.is_news_to(peer));
-        if news && self.overlay.told_bytes < TOLD_BYTES_MAX {
+        self.send_beat_only(fx, node);
+        let is_outdated = self.peers.get(node).is_some_and(|peer| self.overlay.needs_list(peer));
+        if is_outdated && self.overlay.list_bytes_sent < LIST_BYTES_PER_ROUND {
             let links = Frame::Neighbours(self.neighbours_for(node));
             let bytes = fx.outbox.encode(&links).len();
-            if self.overlay.may_tell(bytes) {
+            if self.overlay.reserve_list_bytes(bytes) {
                 fx.send(node, &links);
                 self.advertise_to(fx, node);
             }
         }
     }
 
-    /// A heartbeat and a summary to one neighbour, out of turn.
+    /// Sends one neighbour an unscheduled heartbeat and the component id, and queues a summary.
     pub(in crate::membership) fn greet(&mut self, fx: &mut Effects, node: NodeId) {
-        self.update_told();
+        self.update_list();
         self.send_beat(fx, node);
         fx.send(node, &Frame::Component(self.component(fx.now)));
         // A datagram may hold thousands of heartbeats: one summary answers them all.
@@ -186,8 +189,8 @@ impl Membership {
         self.due.at(fx.now + fx.config.timing.suspect_after);
     }
 
-    /// Brings the list of links that neighbours are told up to date.
-    pub(super) fn update_told(&mut self) {
+    /// Rebuilds the advertised neighbour list, and increments its version if it changed.
+    pub(super) fn update_list(&mut self) {
         let mut links: SmallVec<[(usize, PeerAddr); 8]> = self
             .peers
             .linked()
@@ -195,22 +198,23 @@ impl Membership {
             .map(|peer| (peer.neighbours.len(), peer.public_addr()))
             .collect();
         let spare = links.len() > self.target_degree();
-        // Most links first; the number decides between equals, so that the list is stable.
+        // Highest degree first. Node numbers break ties, so that the list is stable.
         links.sort_by_key(|(degree, peer)| (std::cmp::Reverse(*degree), peer.node));
-        // The two with most links go to the ends, where a node gains no link when this one goes.
+        // The two with the highest degree go at the ends, where healing does not raise a node's
+        // degree.
         if links.len() > 2 {
             let second = links.remove(1);
             links.push(second);
         }
-        let told: PeerList = links.into_iter().map(|(_, peer)| peer).collect();
-        if told != self.overlay.told || spare != self.overlay.told_spare {
-            self.overlay.told = told;
-            self.overlay.told_spare = spare;
+        let list: PeerList = links.into_iter().map(|(_, peer)| peer).collect();
+        if list != self.overlay.list || spare != self.overlay.list_spare {
+            self.overlay.list = list;
+            self.overlay.list_spare = spare;
             self.overlay.version += 1;
         }
     }
 
-    /// A peer regards this node as its neighbour, or asks to.
+    /// Handles a heartbeat, by which a peer maintains or requests a link.
     pub(crate) fn on_beat(&mut self, fx: &mut Effects, from: NodeId, beat: &Beat) {
         if self.leaving.is_some() {
             return;
@@ -218,22 +222,22 @@ impl Membership {
         let Some(peer) = self.peers.get_mut(from) else { return };
         let heard = beat.heard.map(|millis| Duration::from_millis(millis.into()));
         let timing = &fx.config.timing;
-        let lately = heard.filter(|ago| *ago < timing.suspect_after + peer.delay.allowance(timing));
-        // A datagram that it heard before the link began, or came under doubt, proves nothing.
-        let proven =
-            lately.is_some_and(|ago| peer.unproven.is_none_or(|since| fx.now - ago >= since));
-        let confirmed = match peer.standing {
-            Standing::Joining { .. } => {
+        let recent = heard.filter(|ago| *ago < timing.suspect_after + peer.delay.allowance(timing));
+        // A datagram that it received before the link became unconfirmed does not confirm it.
+        let confirms_link = recent
+            .is_some_and(|ago| peer.unconfirmed_since.is_none_or(|since| fx.now - ago >= since));
+        let is_new_link = match peer.status {
+            PeerStatus::Joining { .. } => {
                 peer.begin_link(fx.now);
-                self.set_standing(fx, from, Standing::Alive);
+                self.set_status(fx, from, PeerStatus::Alive);
                 self.retire_stand_ins(fx);
                 true
             }
-            // `hear` probed it: its answer is the proof.
-            Standing::Lost { .. } if !proven => return,
-            // It left for good in this life: this heartbeat was sent before that.
-            Standing::Removed => return,
-            Standing::Contact => {
+            // `hear` has probed it, and its answer will confirm the link.
+            PeerStatus::Lost { .. } if !confirms_link => return,
+            // This incarnation has left, so the heartbeat is a delayed one.
+            PeerStatus::Removed => return,
+            PeerStatus::Contact => {
                 if !self.accept(fx, from, beat.asking) {
                     return;
                 }
@@ -241,36 +245,36 @@ impl Membership {
             }
             _ => false,
         };
-        if proven {
-            self.prove_link(fx, from);
+        if confirms_link {
+            self.confirm_link(fx, from);
         }
         let Some(peer) = self.peers.get_mut(from) else { return };
-        // Only now: a peer that is refused has seen nothing that counts.
+        // Recorded only here, so that a refused peer's acknowledgement is ignored.
         peer.seen_version = beat.seen;
-        if lately.is_none() && peer.unproven.is_none() {
-            peer.doubt_link(fx.now);
+        if recent.is_none() && peer.unconfirmed_since.is_none() {
+            peer.unconfirm_link(fx.now);
             let target = peer.addr;
-            // The answer clears the doubt in one round trip.
+            // The answer confirms the link again within one round trip.
             fx.send(from, &Frame::Probe { on_behalf_of: None });
             fx.counters.probes_sent += 1;
             self.due.at(fx.now + fx.config.timing.suspect_after);
-            self.tell_link(from);
+            self.report_link(from);
             // If others reach it, senders need not wait for this link.
-            self.probe_through_another(fx, target);
+            self.probe_indirectly(fx, target);
         }
-        if confirmed || beat.asking {
+        if is_new_link || beat.asking {
             self.greet(fx, from);
         }
     }
 
-    /// Whether a peer that is no neighbour becomes one because it says so.
+    /// Accepts or refuses a link from a contact, and returns whether it was accepted.
     fn accept(&mut self, fx: &mut Effects, node: NodeId, asking: bool) -> bool {
         let Some(peer) = self.peers.get(node) else { return false };
         let memory = fx.config.timing.unlinked_memory;
-        // A heartbeat that was under way when the link was given up must not bring it back.
-        let unlinked = peer.changes.unlinked.is_some_and(|at| fx.now.since(at) < memory);
+        // A heartbeat that was in flight when the link was dropped must not restore it.
+        let unlinked = peer.history.unlinked_at.is_some_and(|at| fx.now.since(at) < memory);
         // On a long path, the answer to a request for a link may come after its timeout.
-        let unlinked = unlinked && !(peer.changes.unanswered && self.random_links().is_some());
+        let unlinked = unlinked && !(peer.history.unanswered && self.random_links().is_some());
         let full = self.peers.linked().count() >= fx.config.limits.neighbours_max;
         if full {
             fx.counters.limit_neighbours_refused += 1;
@@ -282,15 +286,16 @@ impl Membership {
         }
         fx.counters.links_made += 1;
         fx.events.push(Event::LinkMade { node });
-        // It may be unable to hear: that it asks for a link is no reason to wait for it again.
+        // It may be unable to receive, so its request neither confirms the link nor makes flow
+        // control wait for it again.
         if let Some(peer) = self.peers.get_mut(node) {
-            peer.unproven = Some(fx.now);
+            peer.unconfirmed_since = Some(fx.now);
         }
-        self.set_standing(fx, node, Standing::Alive);
+        self.set_status(fx, node, PeerStatus::Alive);
         true
     }
 
-    /// A neighbour tells its links.
+    /// Stores a neighbour's list of its own neighbours.
     pub(crate) fn on_neighbours(&mut self, fx: &Effects, from: NodeId, theirs: &Neighbours) {
         let list_max = fx.config.limits.neighbours_max;
         if let Some(peer) = self.peers.get_mut(from).filter(|peer| peer.is_linked()) {
@@ -316,14 +321,14 @@ mod tests {
     }
 
     #[test]
-    fn a_hub_with_very_many_neighbours_loses_no_heartbeats() {
+    fn large_hub_loses_no_heartbeats() {
         let mut table = star(800);
         table.run(SECOND * 5);
         assert_eq!(table.neighbours(1).len(), 800);
         table.kill(700);
         table.sent.clear();
         table.run(SECOND * 30);
-        // The hub suspects the dead one, and nobody else suspects anybody.
+        // The hub's suspicion of the dead node is the only one.
         assert_eq!(table.told(|_, event| matches!(event, Event::PeerSuspected { .. })), 1);
         let dead =
             |event: &Event| matches!(event, Event::PeerDead { node } if *node == NodeId(700));
@@ -331,12 +336,12 @@ mod tests {
         assert_eq!(table.count(|counters| counters.limit_control_dropped), 0);
         let links = table.sent.iter().filter(|(from, _, bytes)| *from == 1 && *bytes > 4_096);
         let bytes: usize = links.map(|(.., bytes)| bytes).sum();
-        // A round takes half a second at least, and a few come quicker after the death.
-        assert!((1 << 20..70 * TOLD_BYTES_MAX).contains(&bytes), "{bytes} bytes of links");
+        // Rounds are at least half a second apart, except for a few after the death.
+        assert!((1 << 20..70 * LIST_BYTES_PER_ROUND).contains(&bytes), "{bytes} bytes of links");
     }
 
     #[test]
-    fn neighbours_that_never_see_the_links_do_not_keep_them_from_the_others() {
+    fn unacknowledged_lists_starve_no_neighbour() {
         let mut table = star(400);
         table.passes = Box::new(|_, to, frames| {
             !(2..=41).contains(&to) || !frames.iter().any(|f| matches!(f, Frame::Neighbours(_)))
@@ -353,12 +358,12 @@ mod tests {
     }
 
     #[test]
-    fn links_are_told_up_to_a_number_of_bytes_and_once_at_least() {
-        let told = |lists: [usize; 4]| {
+    fn list_budget_allows_at_least_one() {
+        let allowed = |lists: [usize; 4]| {
             let mut overlay = super::Overlay::default();
-            lists.map(|kib| overlay.may_tell(kib << 10))
+            lists.map(|kib| overlay.reserve_list_bytes(kib << 10))
         };
-        assert_eq!(told([30, 30, 30, 1]), [true, true, false, false]);
-        assert_eq!(told([70, 1, 1, 1]), [true, false, false, false]);
+        assert_eq!(allowed([30, 30, 30, 1]), [true, true, false, false]);
+        assert_eq!(allowed([70, 1, 1, 1]), [true, false, false, false]);
     }
 }

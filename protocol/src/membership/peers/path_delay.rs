@@ -14,7 +14,7 @@ const HEARTBEATS_PER_SAMPLE: u8 = 8;
 pub(crate) struct PathDelay {
     latest_ms: Option<u16>,
     heartbeats_to_sample: u8,
-    /// Until then, the reply to the last measurement may still be on its way.
+    /// Until this time, the reply to the last measurement may still be in flight.
     awaited_until: Monotonic,
 }
 
