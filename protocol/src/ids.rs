@@ -149,7 +149,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn starts_a_microsecond_apart_are_different_incarnations() {
+    fn incarnations_have_microsecond_resolution() {
         let first = incarnation_at(Wall(1_795_902_959_123_456_000));
         assert_eq!(first, 1_795_902_959_123_456);
         assert!(incarnation_at(Wall(1_795_902_959_123_457_000)) > first);
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn ids_read_back_as_they_print() {
+    fn ids_round_trip_through_text() {
         for id in [MessageId::new(8, 1, 1), MessageId::new(8, 2, 1), MessageId::new(1, 9, 77)] {
             assert_eq!(id.to_string().parse(), Ok(id));
         }
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_that_is_no_id_is_refused() {
+    fn invalid_ids_are_rejected() {
         for text in ["", "8", "8.", ".1", "0.1", "8.0", "8.1@", "8.1@x", "-8.1", "8.1.1"] {
             assert_eq!(text.parse::<MessageId>(), Err(ParseIdError), "{text}");
         }

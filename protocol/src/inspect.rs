@@ -154,7 +154,7 @@ pub fn describe(bytes: &[u8]) -> String {
     text
 }
 
-/// An encrypted datagram as its sender knows it.
+/// The decrypted contents of a datagram.
 #[derive(Clone, Debug)]
 pub struct Revealed {
     /// The same frames in a clear datagram with an invalid tag, for the functions of this module.
@@ -295,7 +295,7 @@ impl Node {
         }
         within("neighbours", peers.linked().count(), limits.neighbours_max)?;
         let others = peers.iter().filter(|peer| !peer.is_linked()).count();
-        // Neighbours that die or are given up count as others from then on.
+        // Dead and dropped neighbours count as other peers.
         within("other peers", others, limits.contacts_max + limits.neighbours_max)?;
         within("nodes in the sample", membership.sample.list.len(), limits.sample_max)?;
         within("lost nodes in the sample", membership.sample.lost.len(), limits.sample_max)?;
@@ -343,7 +343,7 @@ impl Node {
     ///
     /// Returns a description of the first mismatch.
     pub fn audit_in_flight(&self) -> Result<(), String> {
-        let mut in_all = 0;
+        let mut total = 0;
         for record in self.broadcast.links.iter() {
             let (mut messages, mut bytes) = (0, 0);
             let all = &self.broadcast.store.messages;
@@ -359,19 +359,19 @@ impl Node {
                 let (node, held) = (record.link.node, (messages, bytes));
                 return Err(format!("{counted:?} counted as in flight to {node}, not {held:?}"));
             }
-            in_all += u64::from(messages);
+            total += u64::from(messages);
         }
         let counted = self.broadcast.links.in_flight;
-        if counted == in_all {
+        if counted == total {
             return Ok(());
         }
-        Err(format!("{counted} counted as in flight in all, not {in_all}"))
+        Err(format!("{counted} counted as in flight in total, not {total}"))
     }
 }
 
-/// Fails if `used` exceeds `most`.
-fn within(what: &str, used: usize, most: usize) -> Result<(), String> {
-    if used <= most { Ok(()) } else { Err(format!("{what}: {used} exceeds the limit of {most}")) }
+/// Fails if `used` exceeds `limit`.
+fn within(what: &str, used: usize, limit: usize) -> Result<(), String> {
+    if used <= limit { Ok(()) } else { Err(format!("{what}: {used} exceeds the limit of {limit}")) }
 }
 
 /// Returns the address range that `value` occupies.

@@ -20,11 +20,12 @@ use crate::time::Monotonic;
 
 mod cursor;
 
-/// The most messages and gaps examined for one batch, during which the node relays nothing.
+/// The maximum number of messages and gaps examined for one batch. The node relays nothing
+/// meanwhile.
 const STEPS_MAX: usize = 512;
 /// A batch ends once its payloads reach this size.
 const BATCH_BYTES: usize = 256 << 10;
-/// The most skipped positions in one batch.
+/// The maximum number of skipped positions in one batch.
 const SKIPPED_MAX: usize = 4_096;
 
 /// Where a subscription begins.
@@ -64,7 +65,7 @@ impl Batch {
 pub struct Subscription {
     topic: Option<Topic>,
     cursor: Cursor,
-    /// The positions that the consumer has yet to hear of.
+    /// Skipped positions not yet reported to the consumer.
     skipped: Cursor,
     /// The senders of a resumed cursor whose ids may have been reused.
     unverified: BTreeSet<Origin>,
@@ -126,7 +127,7 @@ impl Subscription {
         batch
     }
 
-    /// Adds the senders of what has arrived or was given up since the last call.
+    /// Marks as pending the senders with new messages or gaps since the last call.
     fn find_pending(&mut self, broadcast: &Broadcast) {
         let (store, gaps) = (&broadcast.store, broadcast.delivery.as_ref().map(|it| &it.gaps));
         let (end, gap_count) = (store.messages.end, gaps.map_or(0, |gaps| gaps.count));

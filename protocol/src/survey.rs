@@ -32,10 +32,10 @@ const ANSWER_BYTES_MAX: usize = 768 << 10;
 /// The number of pages sent for one request.
 const BURST_PAGES: usize = 8;
 
-/// What a member answers.
+/// A member's answer.
 pub(crate) type Body = (MemberInfo, QueryResult);
 
-/// A node's part in surveys: its own, and those that it forwards or answers.
+/// A node's survey state: its own surveys, and those that it forwards or answers.
 #[derive(Debug, Default)]
 pub(crate) struct Surveys {
     pub(crate) capabilities: Capabilities,
@@ -56,8 +56,8 @@ impl Surveys {
         if self.crawls.len() >= SURVEYS_MAX {
             return Err(SurveyBusyError);
         }
-        // From the clock, so that a restarted node does not reuse the id of a cached answer.
-        // The cap leaves room to count on from any clock, so ids never wrap around and repeat.
+        // Derived from the clock, so that a restarted node does not reuse the id of a cached
+        // answer. The cap leaves room for further increments, so ids never wrap around and repeat.
         self.last_id = (self.last_id + 1).max(fx.wall.0.min(u64::MAX / 2));
         let mut crawl = Crawl::new(fx.now, self.last_id, query, timeout, own);
         crawl.advance(fx, &mut self.capabilities);

@@ -34,13 +34,14 @@ pub(crate) mod table;
 mod transfer_dice;
 mod transfer_peers;
 
-/// For tests that check the key exchange against the library as others would use it.
+/// Re-exported for tests that check the key exchange against an independent use of the Noise
+/// library.
 pub use snow;
 
 use crate::ids::{Incarnation, Start};
 pub use crate::inspect;
 
-/// A start that only tests may use: the nonce follows from the incarnation.
+/// Returns a `Start` whose nonce is derived from the incarnation. It is insecure outside tests.
 #[must_use]
 pub fn start(incarnation: Incarnation) -> Start {
     Start { incarnation, nonce: u128::from(incarnation).to_le_bytes() }

@@ -82,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_step_back_of_the_wall_clock_gives_zero_latency() {
+    fn wall_since_saturates_at_zero() {
         assert_eq!(Wall(5).since(Wall(9)), Duration::ZERO);
         assert_eq!(Wall(9).since(Wall(5)), Duration::from_nanos(4));
     }

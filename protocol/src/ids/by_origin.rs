@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 
 use crate::ids::Origin;
 
-/// The most entries that are kept in a list.
-const FEW: usize = 16;
+/// The maximum number of entries kept in a list.
+const LIST_MAX: usize = 16;
 
 /// Values by origin, in order.
 #[derive(Clone, Debug)]
@@ -31,7 +31,7 @@ impl<T> ByOrigin<T> {
 
     pub(crate) fn get(&self, origin: Origin) -> Option<&T> {
         match self {
-            Self::Few(list) => place(list, origin).ok().map(|at| &list[at].1),
+            Self::Few(list) => search(list, origin).ok().map(|at| &list[at].1),
             Self::Many(tree) => tree.get(&origin),
         }
     }
@@ -46,7 +46,7 @@ impl<T> ByOrigin<T> {
     /// The entries from this origin on, in order.
     pub(crate) fn iter_from(&self, from: Origin) -> impl Iterator<Item = (Origin, &T)> {
         let (list, tree) = match self {
-            Self::Few(list) => (&list[place(list, from).unwrap_or_else(|at| at)..], None),
+            Self::Few(list) => (&list[search(list, from).unwrap_or_else(|at| at)..], None),
             Self::Many(tree) => (&[][..], Some(tree.range(from..))),
         };
         let tree = tree.into_iter().flatten().map(|(origin, value)| (*origin, value));
@@ -55,19 +55,19 @@ impl<T> ByOrigin<T> {
 }
 
 impl<T: Default> ByOrigin<T> {
-    /// The value of this origin, which is made if there is none.
+    /// The value for `origin`, inserting the default if there is none.
     pub(crate) fn or_default(&mut self, origin: Origin) -> &mut T {
         if let Self::Few(list) = self
-            && list.len() == FEW
-            && place(list, origin).is_err()
+            && list.len() == LIST_MAX
+            && search(list, origin).is_err()
         {
-            // It never turns back into a list: a node that met many origins will meet more.
+            // Never converted back: a node that has seen many origins is likely to see more.
             *self = Self::Many(std::mem::take(list).into_iter().collect());
         }
         match self {
             Self::Few(list) => {
-                let at = place(list, origin).unwrap_or_else(|at| {
-                    // The first entry may stay the only one.
+                let at = search(list, origin).unwrap_or_else(|at| {
+                    // Allocate only one slot for the first entry, since it may be the only one.
                     list.reserve_exact(usize::from(list.capacity() == 0));
                     list.insert(at, (origin, T::default()));
                     at
@@ -79,8 +79,8 @@ impl<T: Default> ByOrigin<T> {
     }
 }
 
-/// Where an origin is in such a list, or would be.
-fn place<T>(list: &[(Origin, T)], origin: Origin) -> Result<usize, usize> {
+/// The index of `origin` in a sorted list, or the index at which to insert it.
+fn search<T>(list: &[(Origin, T)], origin: Origin) -> Result<usize, usize> {
     list.binary_search_by_key(&origin, |(other, _)| *other)
 }
 
@@ -97,7 +97,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_list_and_a_tree_behave_as_the_same_map(steps in prop::collection::vec((any::<bool>(), 1u32..40), 0..90)) {
+        fn matches_btree_map(steps in prop::collection::vec((any::<bool>(), 1u32..40), 0..90)) {
             let (mut map, mut model) = (ByOrigin::<u32>::new(), BTreeMap::new());
             for (add, node) in steps {
                 if add {

@@ -4,28 +4,28 @@ use super::NodeId;
 
 /// A link of this node to one incarnation of a peer.
 ///
-/// Ids only grow and none is used twice. So what was counted on a link says nothing about the next
-/// link to the same peer, after it restarted or after the link was given up and made anew.
+/// Ids increase and are never reused. State recorded for one link therefore never applies to the
+/// next link to the same peer, after a restart or a reconnection.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LinkId(pub(crate) u32);
 
 impl LinkId {
-    /// Before all links: ids begin at 1.
+    /// Sorts before all links, whose ids start at 1.
     pub(crate) const NONE: Self = Self(0);
 
-    /// Stands for the way to a node of the directory. It is always there, and nobody watches it.
+    /// The virtual link to a node in the directory. It always exists, and has no failure detection.
     pub(crate) fn unwatched(node: NodeId) -> Self {
         Self(u32::MAX - node.0)
     }
 
-    /// The node at its other end, if nobody watches it. No node makes so many links that their ids
-    /// get there.
+    /// The node at the other end, if this is a virtual link from [`LinkId::unwatched`]. These use
+    /// the upper half of the id space, which the ids of real links never reach.
     pub(crate) fn unwatched_node(self) -> Option<NodeId> {
         (self.0 > u32::MAX / 2).then_some(NodeId(u32::MAX - self.0))
     }
 }
 
-/// The index of a link in a list that is sorted by link ids, or where it would be.
+/// The index of `link` in a list sorted by link id, or the index at which to insert it.
 pub(crate) fn place<T>(
     list: &[T],
     link: LinkId,
@@ -43,10 +43,10 @@ pub(crate) fn place<T>(
 pub(crate) enum LinkState {
     /// Not heard from yet.
     Joining,
-    /// Heard from lately.
+    /// Heard from recently.
     Alive,
-    /// Suspected, or not known to be heard by it: it gets copies, and nobody waits for its
-    /// acknowledgements.
+    /// Suspected, or not known to hear this node. It still gets copies, but flow control does not
+    /// wait for its acknowledgements.
     Suspected,
 }
 
@@ -59,14 +59,14 @@ pub(crate) struct Link {
     pub(crate) state: LinkState,
 }
 
-/// What membership tells broadcast.
+/// A change that membership reports to broadcast.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum LinkChange {
-    /// The link is there, in this state.
+    /// The link is up, in this state.
     Up(Link),
-    /// The link to this node was given up. The node lives, and may still be asked for messages.
+    /// The link to this node was dropped. The node is alive, and may still be asked for messages.
     Down(NodeId),
-    /// This incarnation of the node is over, or nothing gets through to it, or it is forgotten.
+    /// This incarnation of the node has ended, is unreachable, or was removed from the peer table.
     Gone(NodeId),
 }
 
@@ -74,7 +74,8 @@ pub(crate) enum LinkChange {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Sender {
     pub(crate) node: NodeId,
-    /// What its copies and acknowledgements are counted on, whether it is a neighbour or not.
+    /// The link to which its copies and acknowledgements are attributed, even if it is not a
+    /// neighbour.
     pub(crate) link: LinkId,
 }
 
@@ -84,7 +85,7 @@ pub(crate) use tests::LOOKED_AT;
 #[cfg(test)]
 mod tests {
     thread_local! {
-        /// How many entries were looked at in search of a link.
+        /// The number of entries compared in searches for a link.
         pub(crate) static LOOKED_AT: std::cell::Cell<u64> = const { std::cell::Cell::new(0) };
     }
 }

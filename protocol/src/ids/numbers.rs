@@ -2,25 +2,26 @@
 
 use smallvec::SmallVec;
 
-/// Some of the numbers of one origin's messages.
+/// A set of one origin's sequence numbers.
 ///
-/// First and last numbers; mostly one range, which then needs no memory of its own.
+/// Each range is an inclusive `(first, last)` pair. There is usually only one, which is stored
+/// inline.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Numbers(SmallVec<[(u64, u64); 1]>);
 
 impl Numbers {
-    /// The ranges, first and last number of each, in order.
+    /// The inclusive ranges, in ascending order.
     pub(crate) fn ranges(&self) -> &[(u64, u64)] {
         &self.0
     }
 
-    /// Whether there is none.
+    /// Whether the set is empty.
     pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
     pub(crate) fn contains(&self, number: u64) -> bool {
-        // Mostly the number is in the last range, or the next one after it.
+        // Fast path: the number is usually in the last range, or just after it.
         match self.0.last() {
             Some((first, last)) if *first <= number => number <= *last,
             _ => {
@@ -41,7 +42,7 @@ impl Numbers {
     /// Adds one number.
     pub(crate) fn insert(&mut self, number: u64) {
         match self.0.last_mut() {
-            // Mostly it is the number after the last.
+            // Fast path: the number usually extends the last range.
             Some((_, last)) if last.checked_add(1) == Some(number) => *last = number,
             _ => self.insert_range(number, number),
         }
@@ -49,7 +50,7 @@ impl Numbers {
 
     /// Adds all numbers from `first` to `last`.
     pub(crate) fn insert_range(&mut self, first: u64, last: u64) {
-        // From `start` to `end` are the ranges that overlap or touch the new one: all become one.
+        // Merge the ranges in `start..end`, which overlap or touch the new one.
         let start = self.0.partition_point(|range| range.1.saturating_add(1) < first);
         let end = self.0.partition_point(|range| range.0 <= last.saturating_add(1));
         if start < end {
@@ -61,13 +62,13 @@ impl Numbers {
         }
     }
 
-    /// Takes one number out.
+    /// Removes one number.
     pub(crate) fn remove(&mut self, number: u64) {
         let at = self.0.partition_point(|range| range.1 < number);
         let Some(range) = self.0.get(at).copied().filter(|range| range.0 <= number) else {
             return;
         };
-        // The rest of its range on either side, if any.
+        // Keep what remains of its range on either side.
         let left = (range.0 < number).then(|| (range.0, number - 1));
         let right = (number < range.1).then(|| (number + 1, range.1));
         self.0.remove(at);

@@ -15,7 +15,7 @@ use crate::ids::{MessageId, NodeId, Origin};
 pub(crate) struct IdRange {
     pub(crate) origin: Origin,
     pub(crate) first: u64,
-    /// How many follow the first.
+    /// The number of ids after the first.
     pub(crate) more: u64,
 }
 
@@ -30,8 +30,8 @@ impl IdRange {
         MessageId { origin: self.origin, sequence: self.first }
     }
 
-    /// The last sequence number; `None` where the range runs over the end of numbers, or starts
-    /// at 0, which no message has.
+    /// The last sequence number. `None` if the range is invalid: it overflows, or its first
+    /// sequence number or its node number is 0.
     pub(crate) fn last(&self) -> Option<u64> {
         if self.first == 0 || self.origin.node == NodeId(0) {
             return None;
@@ -39,7 +39,7 @@ impl IdRange {
         self.first.checked_add(self.more)
     }
 
-    /// The bytes that it takes in a frame.
+    /// Its encoded size in bytes.
     pub(crate) fn encoded_bytes(&self) -> usize {
         let Self { origin, first, more } = *self;
         let numbers = [origin.node.0.into(), origin.incarnation, first, more];
@@ -53,7 +53,7 @@ impl IdRange {
     }
 }
 
-/// How many of these ranges, from the first on, take no more than `bytes` in a frame.
+/// The number of leading ranges whose encoding fits in `bytes`.
 pub(crate) fn fitting(ranges: &[IdRange], bytes: usize) -> usize {
     let mut taken = 0;
     let fits = ranges.iter().take_while(|range| {
@@ -65,8 +65,8 @@ pub(crate) fn fitting(ranges: &[IdRange], bytes: usize) -> usize {
 
 /// A count and an order-independent fingerprint of a set of ids.
 ///
-/// Both add up modulo 2⁶⁴, so a set's account can be kept while it grows, and the account of a
-/// difference is the difference of accounts. Two different sets agree by chance once in 2⁶⁴.
+/// Both are sums modulo 2⁶⁴, so an account can be updated incrementally, and the account of a
+/// difference is the difference of the accounts. Two different sets collide with probability 2⁻⁶⁴.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Account {
     pub(crate) count: u64,
@@ -76,13 +76,13 @@ pub(crate) struct Account {
 impl Account {
     /// The account of one id.
     pub(crate) fn of(id: MessageId) -> Self {
-        // One part is mixed after the other: ids with the same sum must differ, too.
+        // Mix the fields one at a time, so that ids whose fields have the same sum still differ.
         let node = mix(id.origin.node.0.into());
         let origin = mix(node.wrapping_add(id.origin.incarnation));
         Self { count: 1, fingerprint: mix(origin.wrapping_add(id.sequence)) }
     }
 
-    /// The account of both sets together, which must not overlap.
+    /// The account of the union of two disjoint sets.
     pub(crate) fn plus(self, other: Self) -> Self {
         Self {
             count: self.count.wrapping_add(other.count),
@@ -90,7 +90,7 @@ impl Account {
         }
     }
 
-    /// The account of this set without the other, which must lie within.
+    /// The account of this set without `other`, which must be a subset.
     pub(crate) fn minus(self, other: Self) -> Self {
         Self {
             count: self.count.wrapping_sub(other.count),
@@ -99,7 +99,7 @@ impl Account {
     }
 }
 
-/// The finaliser of SplitMix64 (Steele, Lea, Flood 2014): every bit in moves every bit out.
+/// The finaliser of SplitMix64 (Steele, Lea, Flood 2014): every input bit affects every output bit.
 pub(crate) fn mix(value: u64) -> u64 {
     let mut z = value.wrapping_add(0x9e37_79b9_7f4a_7c15);
     z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -120,12 +120,12 @@ impl IdSet {
         self.ranges
     }
 
-    /// Whether nothing is in it.
+    /// Whether the set is empty.
     pub(crate) fn is_empty(&self) -> bool {
         self.ranges == 0
     }
 
-    /// The set, to be read.
+    /// A read-only view of the set.
     pub(crate) fn ids(&self) -> Ids<'_, Numbers> {
         Ids::new(&self.origins, self.ranges, |numbers| numbers)
     }
@@ -140,7 +140,7 @@ impl IdSet {
         self.change(origin, |numbers| numbers.insert_range(first, last));
     }
 
-    /// Takes one id out.
+    /// Removes one id.
     pub(crate) fn remove(&mut self, id: MessageId) {
         if self.ids().contains(id) && self.change(id.origin, |numbers| numbers.remove(id.sequence))
         {
@@ -148,7 +148,8 @@ impl IdSet {
         }
     }
 
-    /// Changes the numbers of an origin, and keeps count of ranges; says whether none is left.
+    /// Modifies an origin's numbers and updates the range count. Returns whether the origin is now
+    /// empty.
     fn change(&mut self, origin: Origin, change: impl FnOnce(&mut Numbers)) -> bool {
         let numbers = self.origins.or_default(origin);
         let before = numbers.ranges().len();
@@ -157,7 +158,7 @@ impl IdSet {
         numbers.is_empty()
     }
 
-    /// Takes the first id out.
+    /// Removes and returns the lowest id.
     pub(crate) fn pop_first(&mut self) -> Option<MessageId> {
         let IdRange { origin, first, .. } = self.ids().iter().next()?;
         let id = MessageId { origin, sequence: first };
@@ -166,7 +167,7 @@ impl IdSet {
     }
 }
 
-/// A set of ids to be read, wherever the numbers of each origin stand.
+/// A read-only view of a set of ids, over any map whose values contain [`Numbers`].
 pub(crate) struct Ids<'a, T> {
     origins: &'a ByOrigin<T>,
     ranges: usize,
@@ -182,7 +183,8 @@ impl<T> Clone for Ids<'_, T> {
 impl<T> Copy for Ids<'_, T> {}
 
 impl<'a, T> Ids<'a, T> {
-    /// The ids whose numbers this function finds, `ranges` of them in all.
+    /// Creates a view. `numbers` extracts each origin's numbers, and `ranges` is the total range
+    /// count.
     pub(crate) fn new(
         origins: &'a ByOrigin<T>,
         ranges: usize,
@@ -201,7 +203,7 @@ impl<'a, T> Ids<'a, T> {
         self.origins.get(origin).map(self.numbers)
     }
 
-    /// Whether this id is among them.
+    /// Whether the set contains `id`.
     pub(crate) fn contains(self, id: MessageId) -> bool {
         self.of(id.origin).is_some_and(|numbers| numbers.contains(id.sequence))
     }
@@ -216,7 +218,7 @@ impl<'a, T> Ids<'a, T> {
         let last = range.last().unwrap_or(0);
         let origin = range.origin;
         let known = self.of(origin).map_or(&[][..], Numbers::ranges);
-        // Only the ranges that overlap: skip those that end before, stop at the first behind.
+        // Skip the ranges that end before `range`, and stop at the first that starts after it.
         known[known.partition_point(|known| known.1 < range.first)..]
             .iter()
             .take_while(move |known| known.0 <= last)
@@ -224,13 +226,13 @@ impl<'a, T> Ids<'a, T> {
             .map(move |(first, last)| IdRange { origin, first, more: last - first })
     }
 
-    /// The parts of this set from `first` on, up to and without `end`, in order.
+    /// The parts of this set in `first..end`, in order.
     pub(crate) fn between(
         self,
         first: MessageId,
         end: Option<MessageId>,
     ) -> impl Iterator<Item = IdRange> + use<'a, T> {
-        // Clip the ranges of both end origins; a range that is clipped to nothing falls out.
+        // Clip the ranges of the first and last origin, and drop any that become empty.
         let last_origin = end.map(|end| end.origin);
         self.of_origins(first.origin, last_origin).filter_map(move |mut range| {
             let mut last = range.last()?;
@@ -248,8 +250,8 @@ impl<'a, T> Ids<'a, T> {
         })
     }
 
-    /// All ranges of the origins from `first` to `last`, or to the end, in order. Origins behind
-    /// are not looked at: there may be very many of which nothing is in the set.
+    /// All ranges of the origins in `first..=last`, in order. Later origins are not visited,
+    /// because the map may have very many that contribute no ids.
     fn of_origins(
         self,
         first: Origin,
@@ -271,7 +273,7 @@ impl<'a, T> Ids<'a, T> {
     /// The parts of `range` that are not in this set, in order.
     pub(crate) fn missing_in(self, range: IdRange) -> impl Iterator<Item = IdRange> + use<'a, T> {
         let (origin, last) = (range.origin, range.last());
-        // Where the rest begins that was not looked at; `None` once nothing is left.
+        // The first number not yet examined, or `None` at the end.
         let mut next = last.map(|_| range.first);
         let mut known = self.common_with(range);
         std::iter::from_fn(move || {
@@ -281,7 +283,7 @@ impl<'a, T> Ids<'a, T> {
                     next = None;
                     return Some(IdRange { origin, first, more: last - first });
                 };
-                // Pass over the known part, and tell the gap before it if there is one.
+                // Skip the known part, and yield the gap before it, if any.
                 next = part.first.saturating_add(part.more).checked_add(1).filter(|n| *n <= last);
                 if first < part.first {
                     return Some(IdRange { origin, first, more: part.first - 1 - first });
@@ -290,7 +292,8 @@ impl<'a, T> Ids<'a, T> {
         })
     }
 
-    /// The ids of `range` that are in this set, in order: as many steps as there are such ids.
+    /// The ids of `range` that are in this set, in order. The cost depends on their number, not on
+    /// the length of `range`.
     pub(crate) fn known_in(self, range: IdRange) -> impl Iterator<Item = MessageId> + use<'a, T> {
         self.common_with(range).flat_map(|part| {
             let last = part.first.saturating_add(part.more);
@@ -299,7 +302,7 @@ impl<'a, T> Ids<'a, T> {
     }
 }
 
-/// Lists ids as ranges: neighbours in number share one. `ids` need not be sorted.
+/// Merges consecutive ids into ranges. `ids` need not be sorted.
 pub(crate) fn to_ranges(mut ids: Vec<MessageId>) -> Vec<IdRange> {
     // Sorted, so that each id extends the last range or begins the next.
     ids.sort_unstable();
@@ -340,7 +343,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_set_of_ranges_is_a_set(steps in prop::collection::vec((any::<bool>(), 1u64..40), 0..80)) {
+        fn matches_btree_set(steps in prop::collection::vec((any::<bool>(), 1u64..40), 0..80)) {
             let (mut set, mut model) = (IdSet::default(), BTreeSet::new());
             for (add, sequence) in steps {
                 let grows = set.ids().needs_range_for(id(sequence));
@@ -372,19 +375,19 @@ mod tests {
         }
 
         #[test]
-        fn accounts_add_up_in_any_order(ids in prop::collection::btree_set((1u32..5, 1u64..50), 0..40)) {
+        fn accounts_are_order_independent(ids in prop::collection::btree_set((1u32..5, 1u64..50), 0..40)) {
             let all: Vec<Account> =
                 ids.iter().map(|(node, sequence)| Account::of(MessageId::new(*node, 1, *sequence))).collect();
-            let forth = all.iter().fold(Account::default(), |sum, one| sum.plus(*one));
-            let back = all.iter().rev().fold(Account::default(), |sum, one| sum.plus(*one));
-            prop_assert_eq!(forth, back);
-            let none = all.iter().fold(forth, |sum, one| sum.minus(*one));
+            let forward = all.iter().fold(Account::default(), |sum, one| sum.plus(*one));
+            let backward = all.iter().rev().fold(Account::default(), |sum, one| sum.plus(*one));
+            prop_assert_eq!(forward, backward);
+            let none = all.iter().fold(forward, |sum, one| sum.minus(*one));
             prop_assert_eq!(none, Account::default());
         }
     }
 
     #[test]
-    fn a_page_does_not_look_at_origins_behind_its_end() {
+    fn between_skips_later_origins() {
         thread_local!(static LOOKED_AT: std::cell::Cell<u32> = const { std::cell::Cell::new(0) });
         let mut origins: ByOrigin<Numbers> = ByOrigin::new();
         for node in 1..=1_000 {
@@ -400,13 +403,13 @@ mod tests {
     }
 
     #[test]
-    fn ids_in_a_row_share_a_range() {
+    fn consecutive_ids_share_a_range() {
         let ranges = to_ranges(vec![id(3), id(1), id(2), id(2), id(7)]);
         assert_eq!(ranges, vec![range(1, 3), range(7, 7)]);
     }
 
     #[test]
-    fn a_forged_range_costs_no_more_than_the_ids_known() {
+    fn huge_range_is_cheap() {
         let mut set = IdSet::default();
         set.insert(id(5));
         let all = IdRange { origin: id(1).origin, first: 1, more: u64::MAX - 1 };

@@ -93,7 +93,7 @@ impl Crawl {
     }
 
     pub(super) fn finish(mut self) -> Survey {
-        // A neighbour may have missed the goodbye that another one received.
+        // A neighbour may have missed the `Leave` that another one received.
         let has_left = |node: &NodeId| self.latest.get(node).is_some_and(|(_, left)| *left);
         self.members.retain(|node, member| member.answer.is_some() || !has_left(node));
         Survey { members: self.members.into_values().collect(), truncated: self.truncated }

@@ -19,13 +19,14 @@ mod losses;
 mod ways_back;
 
 const SECOND: Duration = Duration::from_secs(1);
-const MOMENT: Duration = Duration::from_millis(5);
+const STEP: Duration = Duration::from_millis(5);
 
-/// Node 1 holds texts, and node 2 comes later. Datagrams as they are packed for other hosts.
-fn before_a_newcomer(texts: usize, bytes: usize) -> Table {
+/// Node 1 holds messages, and node 2 joins later. Datagrams are limited to the size for other
+/// hosts.
+fn with_late_joiner(messages: usize, bytes: usize) -> Table {
     let mut table =
         Table::with(2, &[], |config| config.limits_mut().packed_datagram_bytes_max = 1_200);
-    for _ in 0..texts {
+    for _ in 0..messages {
         table.send(1, &"x".repeat(bytes));
     }
     table.run(SECOND);
@@ -33,57 +34,57 @@ fn before_a_newcomer(texts: usize, bytes: usize) -> Table {
     table
 }
 
-/// Runs until node 2 has all texts; says how long that took, and how many bytes node 1 sent for
-/// each that was needed.
-fn caught_up(mut table: Table, bytes: usize) -> (Duration, f64) {
-    let (began, texts) = (table.now, table.held(1));
-    while table.held(2) < texts {
-        table.run(MOMENT);
-        assert!(table.now.since(began) < SECOND * 60, "{} of {texts}", table.held(2));
+/// Runs until node 2 has all messages. Returns the time taken, and the bytes that node 1 sent per
+/// payload byte.
+fn catch_up(mut table: Table, bytes: usize) -> (Duration, f64) {
+    let (began, messages) = (table.now, table.held(1));
+    while table.held(2) < messages {
+        table.run(STEP);
+        assert!(table.now.since(began) < SECOND * 60, "{} of {messages}", table.held(2));
     }
     let sent: usize = table.sent.iter().filter(|sent| sent.0 == 1).map(|sent| sent.2).sum();
-    (table.now.since(began), sent as f64 / (texts as f64 * bytes as f64))
+    (table.now.since(began), sent as f64 / (messages as f64 * bytes as f64))
 }
 
-/// Long texts cost twelve times their bytes, and after a minute a third of them had not come:
-/// answers went out as fast as ever, while the path dropped most of them.
+/// Regression: replies kept their full rate while the path dropped most of them. Long messages cost
+/// twelve times their size, and a third were still missing after a minute.
 #[test]
-fn repair_sends_hardly_more_than_a_path_carries() {
+fn repair_matches_path_capacity() {
     let ms = Duration::from_millis;
-    // How many bytes a millisecond, and how long a datagram takes and waits at most.
+    // Bytes per millisecond, latency, and maximum queueing delay.
     let (fast, slow, far) =
         ((6_500, ms(1), ms(50)), (1_250, ms(10), ms(60)), (250, ms(50), ms(200)));
-    for ((bytes_per_ms, latency, queue), texts, bytes, cost_max) in [
+    for ((bytes_per_ms, latency, queue), messages, bytes, cost_max) in [
         (fast, 500, 10_000, 1.7),
         (slow, 10_000, 100, 1.3),
         (slow, 2_000, 1_000, 1.5),
         (slow, 500, 10_000, 1.5),
         (far, 2_000, 1_000, 1.6),
     ] {
-        let mut table = before_a_newcomer(texts, bytes);
+        let mut table = with_late_joiner(messages, bytes);
         table.latency = latency;
         table.narrow.insert((1, 2), NarrowPath::new(bytes_per_ms, queue, 0.0));
-        let (took, cost) = caught_up(table, bytes);
-        let least = ms((texts * bytes) as u64 / u64::from(bytes_per_ms));
+        let (took, cost) = catch_up(table, bytes);
+        let ideal = ms((messages * bytes) as u64 / u64::from(bytes_per_ms));
         assert!(
-            took < least * 3 / 2 + SECOND / 2 && cost < cost_max,
+            took < ideal * 3 / 2 + SECOND / 2 && cost < cost_max,
             "{bytes} bytes at {bytes_per_ms} B/ms: {took:?}, {cost:.2}"
         );
     }
 }
 
-/// It grew to two seconds: the more waited in it, the more came in within a round trip, and the
-/// more was asked for.
+/// Regression: the queue grew to two seconds. A longer queue meant more arrivals per RTT, which led
+/// to more requests.
 #[test]
-fn repair_leaves_a_deep_queue_nearly_empty() {
-    for (texts, bytes) in [(5_000, 1_000), (500, 10_000)] {
-        let mut table = before_a_newcomer(texts, bytes);
+fn repair_keeps_deep_queue_short() {
+    for (messages, bytes) in [(5_000, 1_000), (500, 10_000)] {
+        let mut table = with_late_joiner(messages, bytes);
         table.latency = Duration::from_millis(10);
         table.narrow.insert((1, 2), NarrowPath::new(1_250, SECOND * 10, 0.0));
         let began = table.now;
-        while table.held(2) < texts as u64 {
-            table.run(MOMENT);
-            assert!(table.now.since(began) < SECOND * 8, "{} of {texts}", table.held(2));
+        while table.held(2) < messages as u64 {
+            table.run(STEP);
+            assert!(table.now.since(began) < SECOND * 8, "{} of {messages}", table.held(2));
         }
         let waited = table.narrow[&(1, 2)].longest_wait;
         assert!(waited < SECOND / 4, "{bytes} bytes: {waited:?}");
@@ -91,57 +92,58 @@ fn repair_leaves_a_deep_queue_nearly_empty() {
 }
 
 #[test]
-fn random_loss_costs_a_newcomer_little_time() {
-    for (lost, seconds_max) in [(0.01, 1), (0.1, 2), (0.2, 6), (0.4, 20)] {
+fn catch_up_tolerates_random_loss() {
+    for (loss, seconds_max) in [(0.01, 1), (0.1, 2), (0.2, 6), (0.4, 20)] {
         for seed in 1..=2 {
-            let mut table = before_a_newcomer(10_000, 100);
-            let mut dice = Xoshiro256PlusPlus::seed_from_u64(seed);
-            table.passes = Box::new(move |_, _, _| !dice.random_bool(lost));
-            let (took, _) = caught_up(table, 100);
-            assert!(took < SECOND * seconds_max, "{lost} lost: {took:?}");
+            let mut table = with_late_joiner(10_000, 100);
+            let mut rng = Xoshiro256PlusPlus::seed_from_u64(seed);
+            table.passes = Box::new(move |_, _, _| !rng.random_bool(loss));
+            let (took, _) = catch_up(table, 100);
+            assert!(took < SECOND * seconds_max, "{loss} lost: {took:?}");
         }
     }
 }
 
 #[test]
-fn a_far_path_carries_hardly_anything_twice() {
+fn long_path_causes_few_duplicates() {
     for millis in [50, 250] {
-        let mut table = before_a_newcomer(10_000, 100);
+        let mut table = with_late_joiner(10_000, 100);
         table.latency = Duration::from_millis(millis);
-        let (_, cost) = caught_up(table, 100);
+        let (_, cost) = catch_up(table, 100);
         assert!(cost < 1.5, "{millis} ms each way: {cost:.2}");
     }
 }
 
-/// Four nodes that are all linked. One link loses most datagrams.
+/// A complete graph of four nodes, in which one link loses most datagrams.
 #[test]
-fn a_link_that_loses_most_holds_up_neither_end_for_long() {
-    for lost in [0.8, 0.95] {
+fn lossy_link_rarely_blocks_senders() {
+    for loss in [0.8, 0.95] {
         let mut table = Table::with_links(4, &[(1, 2), (1, 3), (1, 4), (2, 3), (2, 4), (3, 4)]);
         table.run(SECOND * 3);
-        let mut dice = Xoshiro256PlusPlus::seed_from_u64(1);
+        let mut rng = Xoshiro256PlusPlus::seed_from_u64(1);
         table.passes = Box::new(move |from, to, _| {
-            !([(1, 2), (2, 1)].contains(&(from, to)) && dice.random_bool(lost))
+            !([(1, 2), (2, 1)].contains(&(from, to)) && rng.random_bool(loss))
         });
-        let mut held_up = [0; 2];
+        let mut blocked = [0; 2];
         for _ in 0..15_000 {
             let now = table.now();
-            for (node, held_up) in [1, 2].into_iter().zip(&mut held_up) {
+            for (node, blocked) in [1, 2].into_iter().zip(&mut blocked) {
                 if table.node(node).send_window(now) > 0 {
                     table.send(node, "banana");
                 } else {
-                    *held_up += 1;
+                    *blocked += 1;
                 }
             }
             table.run(SECOND / 1_000);
         }
-        assert!(held_up.iter().all(|millis| *millis < 5_000), "{lost} lost: {held_up:?} ms");
+        assert!(blocked.iter().all(|millis| *millis < 5_000), "{loss} lost: {blocked:?} ms");
     }
 }
 
-/// Node 2 lacks chunks, and long texts are lost on the way to it, as where fragments are dropped.
+/// Node 2 does not support chunks, and its path drops long messages, as one that drops fragments
+/// does.
 #[test]
-fn a_text_that_never_gets_through_is_sent_ever_more_rarely_and_holds_up_nobody() {
+fn stuck_message_backs_off_without_blocking() {
     let mut table = Table::ring(3);
     table.run(SECOND * 3);
     for node in [1, 3] {
@@ -171,15 +173,15 @@ fn a_text_that_never_gets_through_is_sent_ever_more_rarely_and_holds_up_nobody()
         }
         sent_per_minute.push(seen.get() - before);
     }
-    assert!(accepted > 23_500, "{accepted}: it holds up others");
+    assert!(accepted > 23_500, "{accepted}: the stuck message blocks others");
     // Both neighbours of node 2 have it.
     assert!(sent_per_minute[0] <= 32, "{sent_per_minute:?}");
     assert!(sent_per_minute[1..].iter().all(|sent| (2..=4).contains(sent)), "{sent_per_minute:?}");
-    let told = |(node, event): &(u32, Event)| {
+    let is_stuck_event = |(node, event): &(u32, Event)| {
         *node != 2
             && matches!(event, Event::MessageStuck { id, node } if (*id, node.0) == (stuck, 2))
     };
-    assert_eq!(table.events.iter().filter(|event| told(event)).count(), 2);
+    assert_eq!(table.events.iter().filter(|event| is_stuck_event(event)).count(), 2);
     table.passes = Box::new(|_, _, _| true);
     table.run(SECOND * 31);
     assert_eq!(table.held(2), accepted + 1);
@@ -187,7 +189,7 @@ fn a_text_that_never_gets_through_is_sent_ever_more_rarely_and_holds_up_nobody()
 
 /// Node 2 lacks messages of 300 origins, and no datagram that needs fragments gets through.
 #[test]
-fn what_is_missing_is_found_where_fragments_are_dropped() {
+fn repair_works_without_fragments() {
     let far = |addr: &mut SocketAddr| addr.set_ip([192, 0, 2, 1].into());
     let mut table = Table::with(2, &[(1, 2)], |config| {
         config.neighbours.iter_mut().for_each(|peer| far(&mut peer.addr));
@@ -208,10 +210,9 @@ fn what_is_missing_is_found_where_fragments_are_dropped() {
     assert!(longest <= Some(1_200), "{longest:?}");
 }
 
-/// A ping waits in the queue for longer than suspicion takes, while acknowledgements come in all
-/// the time.
+/// A ping is queued for longer than the suspicion timeout, while acknowledgements keep arriving.
 #[test]
-fn a_narrow_path_with_a_deep_queue_is_slow_and_not_broken() {
+fn deep_queue_causes_no_suspicion() {
     for links in [&[(1, 2), (1, 3)][..], &[(1, 2), (1, 3), (2, 3)]] {
         let mut table = Table::with(3, links, |config| config.limits_mut().messages_max = 1_000);
         for step in 0..2_000 {
@@ -222,7 +223,7 @@ fn a_narrow_path_with_a_deep_queue_is_slow_and_not_broken() {
             }
             let now = table.now();
             let _ = (0..100).try_for_each(|_| table.node(1).send(now, &[b'x'; 1_000], 1).map(drop));
-            table.run(MOMENT);
+            table.run(STEP);
         }
         let [accepted, arrived] = [1, 2].map(|node| table.node(node).counters().delivered);
         assert!(arrived > 200 && accepted <= arrived + 1_000 / 4 + 1, "{arrived} of {accepted}");
@@ -230,15 +231,15 @@ fn a_narrow_path_with_a_deep_queue_is_slow_and_not_broken() {
     }
 }
 
-/// Questions and answers went to and fro so fast that they took all that the path let through.
+/// Regression: probes and their answers were so frequent that they used the path's whole capacity.
 #[test]
-fn questions_leave_room_for_texts_on_a_path_that_drops_what_exceeds_its_rate() {
+fn probes_leave_room_on_policed_path() {
     let mut table = Table::with_links(2, &[(1, 2)]);
     table.latency = Duration::from_micros(50);
     let tokens = Rc::new(Cell::new(30_000_usize));
     let left = Rc::clone(&tokens);
     table.passes = Box::new(move |from, _, frames| {
-        // With all headers.
+        // Including all headers.
         let bytes = encoded(frames).len() + 54;
         from == 2 || left.get().checked_sub(bytes).map(|rest| left.set(rest)).is_some()
     });
@@ -246,7 +247,7 @@ fn questions_leave_room_for_texts_on_a_path_that_drops_what_exceeds_its_rate() {
         let now = table.now();
         let _ = (0..100).try_for_each(|_| table.node(1).send(now, &[b'x'; 500], 1).map(drop));
         tokens.set((tokens.get() + 150).min(30_000));
-        table.run(MOMENT);
+        table.run(STEP);
     }
     // The path carries 1,800 of them in that time.
     assert!(table.held(2) > 600, "{} in {} datagrams", table.held(2), table.sent.len());

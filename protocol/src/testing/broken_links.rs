@@ -7,14 +7,14 @@ use crate::testing::table::{Table, addr};
 use crate::*;
 
 const SECOND: Duration = Duration::from_secs(1);
-const ALL_OF_FOUR: [(u32, u32); 6] = [(1, 2), (1, 3), (1, 4), (2, 3), (2, 4), (3, 4)];
-/// Of ten thousand texts, one a millisecond, as many are accepted by a node that is held up for no
-/// longer than it takes to suspect a neighbour.
-const HELD_UP_ONCE: usize = 7_000;
+const COMPLETE_4: [(u32, u32); 6] = [(1, 2), (1, 3), (1, 4), (2, 3), (2, 4), (3, 4)];
+/// How many of 10,000 messages, one per millisecond, a node accepts if it is blocked for no longer
+/// than the suspicion timeout.
+const ACCEPTED_MIN: usize = 7_000;
 
-/// Has a node send a text each millisecond for ten seconds, if its window is open; says how many it
-/// accepted. `each_second` does something at the start of each second.
-fn accepts(table: &mut Table, node: u32, mut each_second: impl FnMut(&mut Table)) -> usize {
+/// Sends a message every millisecond for ten seconds while the node's window is open, and returns
+/// how many were accepted. Calls `each_second` at the start of each second.
+fn count_accepted(table: &mut Table, node: u32, mut each_second: impl FnMut(&mut Table)) -> usize {
     let mut accepted = 0;
     for millis in 0..10_000 {
         if millis % 1_000 == 0 {
@@ -38,13 +38,14 @@ fn dead(table: &Table) -> usize {
     table.told(|_, event| matches!(event, Event::PeerDead { .. }))
 }
 
-/// Breaks the link from 1 to 2, perhaps the other way as well, and looks at a sender.
-fn broken(mut table: Table, both_ways: bool, sender: u32) {
+/// Breaks the link from 1 to 2, in one or both directions, and checks that `sender` is blocked only
+/// briefly and that the link recovers.
+fn check_broken_link(mut table: Table, both_ways: bool, sender: u32) {
     table.run(SECOND * 5);
     table.passes =
         Box::new(move |from, to, _| (from, to) != (1, 2) && !(both_ways && (from, to) == (2, 1)));
-    let accepted = accepts(&mut table, sender, |_| ());
-    assert!(accepted > HELD_UP_ONCE, "node {sender} accepted {accepted} texts in ten seconds");
+    let accepted = count_accepted(&mut table, sender, |_| ());
+    assert!(accepted > ACCEPTED_MIN, "node {sender} accepted {accepted} messages in ten seconds");
     table.run(SECOND * 5);
     assert_eq!([(1, 2), (2, 1)].map(|(a, b)| state(&mut table, a, b)), [PeerState::Cut; 2]);
     assert_eq!(table.neighbours(1), [3, 4]);
@@ -58,52 +59,52 @@ fn broken(mut table: Table, both_ways: bool, sender: u32) {
 }
 
 #[test]
-fn a_link_that_is_broken_both_ways_holds_its_ends_up_no_longer_than_suspicion_takes() {
-    broken(Table::with_links(4, &ALL_OF_FOUR), true, 1);
+fn two_way_failure_blocks_briefly() {
+    check_broken_link(Table::with_links(4, &COMPLETE_4), true, 1);
 }
 
 #[test]
-fn a_link_that_is_broken_one_way_holds_neither_end_up_for_longer() {
-    broken(Table::with_links(4, &ALL_OF_FOUR), false, 1);
-    broken(Table::with_links(4, &ALL_OF_FOUR), false, 2);
+fn one_way_failure_blocks_briefly() {
+    check_broken_link(Table::with_links(4, &COMPLETE_4), false, 1);
+    check_broken_link(Table::with_links(4, &COMPLETE_4), false, 2);
 }
 
 #[test]
-fn a_broken_link_holds_up_no_node_elsewhere() {
-    let links = [&ALL_OF_FOUR[..], &[(3, 5), (4, 5)]].concat();
+fn broken_link_spares_distant_senders() {
+    let links = [&COMPLETE_4[..], &[(3, 5), (4, 5)]].concat();
     for both_ways in [true, false] {
         let few = |config: &mut Config| config.limits_mut().messages_max = 2_000;
-        broken(Table::with(5, &links, few), both_ways, 5);
+        check_broken_link(Table::with(5, &links, few), both_ways, 5);
     }
 }
 
 #[test]
-fn a_neighbour_that_is_never_started_is_waited_for_no_longer_than_suspicion_takes() {
+fn absent_neighbour_blocks_briefly() {
     let mut table = Table::ring(3);
     table.kill(2);
-    let accepted = accepts(&mut table, 1, |_| ());
-    assert!(accepted > HELD_UP_ONCE, "{accepted} in ten seconds");
+    let accepted = count_accepted(&mut table, 1, |_| ());
+    assert!(accepted > ACCEPTED_MIN, "{accepted} in ten seconds");
 }
 
-/// Node 4 cannot hear, and ends and starts in a loop; node 1 is not held up by it.
-fn restarted_again_and_again(end: impl Fn(&mut Table)) -> Table {
-    let mut table = Table::with_links(4, &ALL_OF_FOUR);
+/// Node 4 receives nothing and restarts in a loop. Checks that it does not block node 1.
+fn restart_loop(end: impl Fn(&mut Table)) -> Table {
+    let mut table = Table::with_links(4, &COMPLETE_4);
     table.run(SECOND * 5);
     table.passes = Box::new(|_, to, _| to != 4);
-    let mut life = 1;
-    let accepted = accepts(&mut table, 1, |table| {
+    let mut incarnation = 1;
+    let accepted = count_accepted(&mut table, 1, |table| {
         end(table);
-        life += 1;
-        table.start(4, life, &[1, 2, 3]);
+        incarnation += 1;
+        table.start(4, incarnation, &[1, 2, 3]);
     });
-    assert!(accepted > HELD_UP_ONCE, "{accepted} in ten seconds");
+    assert!(accepted > ACCEPTED_MIN, "{accepted} in ten seconds");
     table
 }
 
 #[test]
-fn a_node_that_cannot_hear_holds_up_nobody_however_often_it_is_restarted() {
-    let mut table = restarted_again_and_again(|_| ());
-    assert_eq!(state(&mut table, 1, 4), PeerState::Dead, "it proves nothing, as it hears no nonce");
+fn deaf_crash_loop_blocks_briefly() {
+    let mut table = restart_loop(|_| ());
+    assert_eq!(state(&mut table, 1, 4), PeerState::Dead, "it cannot complete a handshake");
     table.passes = Box::new(|_, _, _| true);
     table.run(SECOND * 10);
     assert_eq!(table.neighbours(4), [1, 2, 3]);
@@ -112,8 +113,8 @@ fn a_node_that_cannot_hear_holds_up_nobody_however_often_it_is_restarted() {
 }
 
 #[test]
-fn a_node_that_cannot_hear_and_says_goodbye_each_time_holds_up_nobody() {
-    restarted_again_and_again(|table| {
+fn deaf_leave_loop_blocks_briefly() {
+    restart_loop(|table| {
         let now = table.now();
         table.node(4).leave(now);
         table.flush_all();
@@ -121,7 +122,7 @@ fn a_node_that_cannot_hear_and_says_goodbye_each_time_holds_up_nobody() {
 }
 
 #[test]
-fn what_waits_on_the_link_to_a_node_that_is_never_started_stays_within_what_is_retained() {
+fn absent_neighbour_backlog_is_bounded() {
     let few = |config: &mut Config| config.limits_mut().messages_max = 100;
     let mut table = Table::with(3, &[(1, 2), (2, 3), (3, 1)], few);
     table.kill(2);
@@ -136,8 +137,8 @@ fn what_waits_on_the_link_to_a_node_that_is_never_started_stays_within_what_is_r
 }
 
 #[test]
-fn the_ends_of_a_broken_link_find_others_until_it_is_back() {
-    // None of these makes a triangle, of which any link might go later.
+fn stand_ins_cover_broken_link() {
+    // None of these forms a triangle, from which any link might later be dropped.
     let sample = |config: &mut Config| {
         let known: &[u32] = match config.node.0 {
             1 => &[4, 6],
@@ -162,8 +163,8 @@ fn the_ends_of_a_broken_link_find_others_until_it_is_back() {
 }
 
 #[test]
-fn a_link_that_stays_broken_costs_little() {
-    let mut table = Table::with_links(4, &ALL_OF_FOUR);
+fn broken_link_costs_little_traffic() {
+    let mut table = Table::with_links(4, &COMPLETE_4);
     table.run(SECOND * 5);
     table.passes = Box::new(|from, to, _| (from, to) != (1, 2));
     table.send(1, "banana");

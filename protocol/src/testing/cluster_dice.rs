@@ -13,11 +13,11 @@ use crate::datagram::frame::{About, Component, Frame};
 use crate::ids::{NodeId, Origin, PeerAddr};
 use crate::report::survey::{MemberInfo, Query, QueryResult};
 use crate::report::{PeerInfo, PeerState};
-use crate::testing::dice::{Dice, ME, NODES, addr};
+use crate::testing::dice::{Input, ME, NODES, addr};
 use crate::testing::erratic;
 use crate::time::{Monotonic, Wall};
 
-impl Dice<'_> {
+impl Input<'_> {
     /// Valid options.
     pub(super) fn cluster_options(&mut self) -> ClusterOptions {
         let name_bytes = usize::from(self.byte()).clamp(1, ClusterOptions::NAME_BYTES_MAX);
@@ -31,12 +31,12 @@ impl Dice<'_> {
 
     /// A discover, or an identity that may answer one of the polls with these nonces.
     pub(super) fn discovery(&mut self, nonces: &[[u8; 16]]) -> Discovery {
-        let sender = Origin { node: self.peer().node, incarnation: self.odd_number() };
+        let sender = Origin { node: self.peer().node, incarnation: self.skewed_u64() };
         let nonce = self.one_of(nonces).unwrap_or_else(|| self.nonce().0);
         if self.below(3) == 0 {
             return Discovery::Discover(Discover { sender, nonce });
         }
-        let (root, beat, stable) = (self.message().origin, self.odd_u32(), self.flag());
+        let (root, beat, stable) = (self.message().origin, self.skewed_u32(), self.flag());
         Discovery::Identity(Identity {
             sender,
             nonce,
@@ -51,7 +51,7 @@ impl Dice<'_> {
         match self.below(6) {
             0 => Query::Members,
             1 => Query::Status,
-            2 => Query::Numbered { node: self.peer().node, sequence: self.odd_number() },
+            2 => Query::Numbered { node: self.peer().node, sequence: self.skewed_u64() },
             3 => Query::Transport,
             4 => Query::PayloadBytes(self.message()),
             _ => {
@@ -79,7 +79,7 @@ impl Dice<'_> {
     pub(super) fn put_extension(&mut self, sender: NodeId, surveys: &[u64], to: &mut Vec<u8>) {
         let extension = match self.below(7) {
             6 => Extension::Signal(self.custom_signal()),
-            0 => Extension::Capabilities(self.odd_number()),
+            0 => Extension::Capabilities(self.skewed_u64()),
             1 | 2 => Extension::Request(self.request(sender)),
             _ => Extension::Response(self.response(sender, surveys)),
         };
@@ -90,7 +90,7 @@ impl Dice<'_> {
     /// Appends an extension frame, sometimes with another kind or a shorter or longer body.
     pub(super) fn put_damaged(&mut self, mut kind: u32, mut body: Vec<u8>, to: &mut Vec<u8>) {
         match self.byte() {
-            0..8 => kind = self.odd_u32(),
+            0..8 => kind = self.skewed_u32(),
             8..16 => body.truncate(self.byte().into()),
             16..24 => body.extend_from_slice(self.bytes(3)),
             _ => {}
@@ -103,9 +103,10 @@ impl Dice<'_> {
         let own = erratic::register().tag().filter(|_| self.below(4) > 0);
         let data_bytes = [0, 3, SIGNAL_DATA_BYTES_MAX, SIGNAL_DATA_BYTES_MAX + 1];
         CustomSignal {
-            strategy: own.unwrap_or_else(|| self.odd_u32().to_le_bytes()),
+            strategy: own.unwrap_or_else(|| self.skewed_u32().to_le_bytes()),
             number: self.byte(),
-            about: self.several(6, |dice| About { id: dice.message(), value: dice.odd_u32() }),
+            about: self
+                .several(6, |input| About { id: input.message(), value: input.skewed_u32() }),
             data: vec![7; data_bytes[usize::from(self.below(4))]],
         }
     }
@@ -119,15 +120,15 @@ impl Dice<'_> {
         let mut route = Vec::from(hop);
         match self.below(8) {
             0 => route.insert(0, self.peer().node),
-            1..=3 => route.extend(self.several(2, |dice| dice.peer().node)),
+            1..=3 => route.extend(self.several(2, |input| input.peer().node)),
             // Around the limit.
             4 => {
                 route.extend((100..).map(NodeId).take(ROUTE_NODES_MAX - usize::from(self.below(4))))
             }
             _ => {}
         }
-        let survey = self.one_of(surveys).unwrap_or_else(|| self.odd_number());
-        Envelope { route, survey, sent_at: Monotonic(self.odd_number()) }
+        let survey = self.one_of(surveys).unwrap_or_else(|| self.skewed_u64());
+        Envelope { route, survey, sent_at: Monotonic(self.skewed_u64()) }
     }
 
     fn request(&mut self, sender: NodeId) -> Request {
@@ -138,7 +139,7 @@ impl Dice<'_> {
         };
         Request {
             envelope: self.envelope([sender, NodeId(ME)], &[]),
-            offset: self.odd_u32(),
+            offset: self.skewed_u32(),
             query,
         }
     }
@@ -158,21 +159,21 @@ impl Dice<'_> {
     fn answer_page(&mut self, node: NodeId) -> Page {
         let info = MemberInfo {
             node,
-            incarnation: self.odd_number(),
+            incarnation: self.skewed_u64(),
             name: None,
             version: String::new(),
             advertised: self.flag().then(|| self.peer().addr),
             ready: self.flag(),
             peers: self.several(3, Self::peer_info),
-            peer_incarnations: self.several(4, Self::odd_number),
+            peer_incarnations: self.several(4, Self::skewed_u64),
             cut_off: self.flag(),
         };
         let bytes = codec::encode(&(info, QueryResult::Members));
-        let (wall, snapshot) = (Wall(self.odd_number()), self.odd_number());
+        let (wall, snapshot) = (Wall(self.skewed_u64()), self.skewed_u64());
         let mut page = Page { wall, snapshot, length: bytes.len() as u32, offset: 0, bytes };
         match self.below(12) {
-            0 => page.length = self.odd_u32(),
-            1 => page.offset = self.odd_u32(),
+            0 => page.length = self.skewed_u32(),
+            1 => page.offset = self.skewed_u32(),
             2 => page.bytes.truncate(self.below(40).into()),
             3 => page.bytes.resize(PAGE_BYTES + usize::from(self.below(2)), 0),
             _ => {}

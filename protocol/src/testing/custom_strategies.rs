@@ -99,7 +99,7 @@ fn reached(table: &mut Table) -> u64 {
 }
 
 #[test]
-fn repair_delivers_what_a_strategy_does_not() {
+fn repair_covers_silent_strategy() {
     let silent = registered("silent", SILENT);
     for strategy in [silent, StrategyChoice::from_stored("missing").unwrap()] {
         for (repair, expected) in [(false, 1), (true, 4)] {
@@ -112,7 +112,7 @@ fn repair_delivers_what_a_strategy_does_not() {
 }
 
 #[test]
-fn custom_signals_arrive_and_are_traced_but_never_as_copies() {
+fn custom_signals_are_delivered_and_traced() {
     let mut table = line(3, registered("offering", OFFERING), false);
     let id = table.send(1, "banana");
     table.run(SECOND);
@@ -125,7 +125,7 @@ fn custom_signals_arrive_and_are_traced_but_never_as_copies() {
 }
 
 #[test]
-fn a_signal_carries_data_up_to_the_limit() {
+fn signal_data_is_bounded() {
     let script = Script {
         on_message: |cx, _| {
             for link in cx.links() {
@@ -151,7 +151,7 @@ fn a_signal_carries_data_up_to_the_limit() {
 }
 
 #[test]
-fn the_same_number_in_two_strategies_is_not_the_same_signal() {
+fn signals_are_scoped_to_strategy() {
     let [one, other] = ["twin-a", "twin-b"].map(|name| registered(name, OFFERING));
     let mut table = line(2, one, false);
     let now = table.now();
@@ -172,7 +172,7 @@ fn the_same_number_in_two_strategies_is_not_the_same_signal() {
 }
 
 #[test]
-fn a_signal_of_an_unknown_strategy_is_reported_once() {
+fn unknown_strategy_is_reported_once() {
     let mut table = line(2, StrategyChoice::default(), true);
     for _ in 0..2 {
         table.feed(2, 1, &[Frame::Extension { kind: 13, body: &[1, 2, 3, 4, 0, 0, 0] }]);
@@ -182,7 +182,7 @@ fn a_signal_of_an_unknown_strategy_is_reported_once() {
 }
 
 #[test]
-fn an_old_peer_gets_no_custom_signal_and_is_reported_once() {
+fn old_peer_gets_no_custom_signals() {
     let mut table = line(2, registered("too-new", OFFERING), true);
     table.node(1).fx.sessions.set_features(NodeId(2), 0);
     table.passes = Box::new(|from, _, frames| {
@@ -199,7 +199,7 @@ fn an_old_peer_gets_no_custom_signal_and_is_reported_once() {
 }
 
 #[test]
-fn a_signal_waits_until_the_features_of_its_receiver_are_known() {
+fn signal_waits_for_capabilities() {
     let offering = registered("probing", OFFERING);
     let mut table = line(2, offering, false);
     table.kill(2);
@@ -215,7 +215,7 @@ fn a_signal_waits_until_the_features_of_its_receiver_are_known() {
 }
 
 #[test]
-fn bad_links_unknown_messages_and_repeats_are_ignored() {
+fn invalid_actions_are_ignored() {
     let script = Script {
         on_message: |cx, id| {
             for link in cx.links().chain([LinkId::default(), LinkId(77)]).cycle().take(300) {
@@ -232,7 +232,7 @@ fn bad_links_unknown_messages_and_repeats_are_ignored() {
 }
 
 #[test]
-fn relaying_every_duplicate_comes_to_an_end() {
+fn relaying_every_duplicate_terminates() {
     #[derive(Debug)]
     struct Echo;
     impl Strategy for Echo {
@@ -255,7 +255,7 @@ fn relaying_every_duplicate_comes_to_an_end() {
 }
 
 #[test]
-fn a_huge_output_is_cut_and_counted() {
+fn excess_actions_are_dropped() {
     let script = Script {
         on_message: |cx, id| {
             for link in cx.links().cycle().take(5 * ACTIONS_MAX) {
@@ -275,7 +275,7 @@ fn a_huge_output_is_cut_and_counted() {
 }
 
 #[test]
-fn a_timer_that_is_always_due_runs_once_per_millisecond() {
+fn timer_is_rate_limited() {
     fn call(cx: &mut Context<'_>) -> Monotonic {
         cx.links().for_each(|link| cx.signal_list(link, SignalKind::CALL, &[]));
         cx.now().monotonic
@@ -293,7 +293,7 @@ fn a_timer_that_is_always_due_runs_once_per_millisecond() {
 }
 
 #[test]
-fn parameters_are_typed_and_display_as_they_parse() {
+fn typed_parameters_round_trip() {
     let ms = Duration::from_millis;
     let factory = Factory::new("typed", "a test", move |settings| {
         let read = (
@@ -321,7 +321,7 @@ fn parameters_are_typed_and_display_as_they_parse() {
 }
 
 #[test]
-fn an_invalid_factory_is_refused_and_leaves_nothing() {
+fn invalid_factory_is_not_registered() {
     use RegisterError as E;
     const MS: Duration = Duration::from_millis(1);
     fn refused<T: 'static>(name: &'static str, read: fn(&mut Settings<'_>) -> T) -> E {

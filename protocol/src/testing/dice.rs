@@ -17,16 +17,16 @@ use crate::ids::{Incarnation, MessageId, NodeId, PeerAddr};
 use crate::report::{Aggregate, AggregationId, AggregationTask, Mass, Mixing};
 use crate::time::Wall;
 
-/// Others that are spoken of, so that what is made up now and then fits together.
+/// The number of nodes that inputs refer to. It is small, so that random frames often match.
 pub(super) const NODES: u8 = 12;
 
 /// The node under test.
 pub(super) const ME: u32 = 1;
 
-/// Reads choices from bytes; zeros when they are used up.
-pub(super) struct Dice<'a>(pub(super) &'a [u8]);
+/// Reads choices from the fuzzer's bytes, and yields zeros once they run out.
+pub(super) struct Input<'a>(pub(super) &'a [u8]);
 
-impl<'a> Dice<'a> {
+impl<'a> Input<'a> {
     pub(super) fn byte(&mut self) -> u8 {
         let Some((first, rest)) = self.0.split_first() else { return 0 };
         self.0 = rest;
@@ -54,8 +54,8 @@ impl<'a> Dice<'a> {
         u64::from_le_bytes(bytes)
     }
 
-    /// Mostly small numbers, now and then any.
-    pub(super) fn odd_number(&mut self) -> u64 {
+    /// Usually a small number, and sometimes one near the maximum or an arbitrary one.
+    pub(super) fn skewed_u64(&mut self) -> u64 {
         match self.byte() {
             byte @ 0..=239 => u64::from(byte % 40),
             240..=247 => u64::MAX - u64::from(self.byte()),
@@ -63,17 +63,17 @@ impl<'a> Dice<'a> {
         }
     }
 
-    pub(super) fn odd_u32(&mut self) -> u32 {
-        u32::try_from(self.odd_number() & u64::from(u32::MAX)).unwrap_or(0)
+    pub(super) fn skewed_u32(&mut self) -> u32 {
+        u32::try_from(self.skewed_u64() & u64::from(u32::MAX)).unwrap_or(0)
     }
 
-    pub(super) fn several<T>(&mut self, most: u8, mut one: impl FnMut(&mut Self) -> T) -> Vec<T> {
-        (0..self.below(most + 1)).map(|_| one(self)).collect()
+    pub(super) fn several<T>(&mut self, max: u8, mut one: impl FnMut(&mut Self) -> T) -> Vec<T> {
+        (0..self.below(max + 1)).map(|_| one(self)).collect()
     }
 
     pub(super) fn peer(&mut self) -> PeerAddr {
         let node = match self.byte() {
-            250.. => self.odd_u32(),
+            250.. => self.skewed_u32(),
             byte => 1 + u32::from(byte % NODES),
         };
         PeerAddr { node: NodeId(node), addr: addr(self.below(NODES + 1)) }
@@ -93,7 +93,7 @@ impl<'a> Dice<'a> {
 
     pub(super) fn message(&mut self) -> MessageId {
         let node = u32::from(self.below(NODES));
-        let sequence = self.odd_number();
+        let sequence = self.skewed_u64();
         MessageId::new(node, u64::from(self.below(3)), sequence)
     }
 
@@ -107,7 +107,7 @@ impl<'a> Dice<'a> {
         let between = match self.byte() {
             // Around the limit for a copy frame.
             254.. => vec![NodeId(7); COPY_PATH_BYTES_MAX - usize::from(self.below(4))],
-            _ => self.several(4, |dice| NodeId(u32::from(dice.below(NODES + 1)))),
+            _ => self.several(4, |input| NodeId(u32::from(input.below(NODES + 1)))),
         };
         if id.origin.node != sender || self.flag() {
             path::push(nodes, id.origin.node);
@@ -117,10 +117,10 @@ impl<'a> Dice<'a> {
         let (hops, cut) = path::check(nodes).map_or((0, false), |shape| (shape.nodes, shape.cut));
         Rumor {
             id,
-            sent_at: Wall(self.odd_number()),
+            sent_at: Wall(self.skewed_u64()),
             relays: self.below(18),
             repaired: self.flag(),
-            hops: hops.saturating_add(if cut { self.odd_u32() } else { 0 }),
+            hops: hops.saturating_add(if cut { self.skewed_u32() } else { 0 }),
             path: nodes,
             payload: &[],
             annotation: &[],
@@ -129,11 +129,11 @@ impl<'a> Dice<'a> {
 
     pub(super) fn range(&mut self) -> IdRange {
         let first = self.message();
-        IdRange { origin: first.origin, first: first.sequence, more: self.odd_number() }
+        IdRange { origin: first.origin, first: first.sequence, more: self.skewed_u64() }
     }
 
     pub(super) fn summary(&mut self) -> Summary {
-        let account = Account { count: self.odd_number(), fingerprint: self.odd_number() };
+        let account = Account { count: self.skewed_u64(), fingerprint: self.skewed_u64() };
         Summary { account, recent: self.several(6, Self::range) }
     }
 
@@ -155,7 +155,7 @@ impl<'a> Dice<'a> {
         }
     }
 
-    pub(super) fn chance(&mut self) -> f64 {
+    pub(super) fn probability(&mut self) -> f64 {
         match self.byte() {
             255 => f64::NAN,
             254 => f64::INFINITY,
@@ -169,8 +169,8 @@ impl<'a> Dice<'a> {
         AggregationTask {
             aggregate: [Average, Sum, Count, Min, Max][usize::from(self.below(5))],
             mixing: if self.flag() { Mixing::PushPull } else { Mixing::PushSum },
-            round_ms: self.odd_u32().saturating_add(9),
-            rounds: self.odd_u32(),
+            round_ms: self.skewed_u32().saturating_add(9),
+            rounds: self.skewed_u32(),
         }
     }
 
@@ -183,116 +183,117 @@ impl<'a> Dice<'a> {
             round: self.below(9).into(),
             step: steps[usize::from(self.below(3))],
             given_in: self.below(9).into(),
-            mass: Mass { value: self.chance() * 1e300, weight: self.chance() },
+            mass: Mass { value: self.probability() * 1e300, weight: self.probability() },
         }
     }
 
     pub(super) fn rule(&mut self) -> FaultRule {
         FaultRule {
-            from: self.several(2, |dice| (dice.odd_u32(), dice.odd_u32())),
-            to: self.several(2, |dice| (dice.odd_u32(), dice.odd_u32())),
+            from: self.several(2, |input| (input.skewed_u32(), input.skewed_u32())),
+            to: self.several(2, |input| (input.skewed_u32(), input.skewed_u32())),
             effect: Effect {
-                loss: self.chance(),
+                loss: self.probability(),
                 delay: self.duration(),
                 jitter: self.duration(),
-                duplicate: self.chance(),
-                reorder: self.chance(),
-                corrupt: self.chance(),
+                duplicate: self.probability(),
+                reorder: self.probability(),
+                corrupt: self.probability(),
                 bandwidth: None,
             },
         }
     }
 }
 
-/// Where a node is. Every third one is on another host.
+/// A node's address. Every third node is on another host.
 pub(super) fn addr(node: u8) -> SocketAddr {
     let host = if node.is_multiple_of(3) { [192, 0, 2, node] } else { [127, 0, 0, 1] };
     (host, 7_000 + u16::from(node)).into()
 }
 
 /// Appends a few frames.
-pub(super) fn put_frames(dice: &mut Dice<'_>, sender: u32, to: &mut Vec<u8>) {
-    for _ in 0..=dice.below(4) {
-        put_frame(dice, sender, to);
+pub(super) fn put_frames(input: &mut Input<'_>, sender: u32, to: &mut Vec<u8>) {
+    for _ in 0..=input.below(4) {
+        put_frame(input, sender, to);
     }
 }
 
-fn ranges(dice: &mut Dice<'_>) -> Vec<IdRange> {
-    dice.several(6, Dice::range)
+fn ranges(input: &mut Input<'_>) -> Vec<IdRange> {
+    input.several(6, Input::range)
 }
 
-/// Appends one frame, as the dice say.
-fn put_frame(dice: &mut Dice<'_>, sender: u32, to: &mut Vec<u8>) {
-    let frame = match dice.below(32) {
-        1 => Frame::Have(ranges(dice)),
-        2 => Frame::Got(ranges(dice)),
-        3 => Frame::Want(ranges(dice)),
-        18 => Frame::Lacks(ranges(dice)),
-        4 => Frame::Summary(dice.summary()),
+/// Appends one frame of any kind.
+fn put_frame(input: &mut Input<'_>, sender: u32, to: &mut Vec<u8>) {
+    let frame = match input.below(32) {
+        1 => Frame::Have(ranges(input)),
+        2 => Frame::Got(ranges(input)),
+        3 => Frame::Want(ranges(input)),
+        18 => Frame::Lacks(ranges(input)),
+        4 => Frame::Summary(input.summary()),
         5 => {
-            let (summary, page) = (dice.summary(), dice.page());
+            let (summary, page) = (input.summary(), input.page());
             Frame::Ranges(Box::new(Ranges {
                 summary,
                 page,
-                held: ranges(dice),
-                gone: ranges(dice),
+                held: ranges(input),
+                gone: ranges(input),
             }))
         }
         6 => {
-            let (summary, page) = (dice.summary(), dice.page());
+            let (summary, page) = (input.summary(), input.page());
             Frame::Offer(Box::new(Offer {
                 summary,
                 page,
-                wanting: dice.flag(),
-                held: ranges(dice),
+                wanting: input.flag(),
+                held: ranges(input),
             }))
         }
         7 => Frame::Beat(Beat {
-            asking: dice.flag(),
-            version: dice.odd_u32(),
-            seen: dice.odd_u32(),
-            heard: dice.flag().then(|| dice.odd_u32()),
+            asking: input.flag(),
+            version: input.skewed_u32(),
+            seen: input.skewed_u32(),
+            heard: input.flag().then(|| input.skewed_u32()),
         }),
         8 => Frame::Neighbours(Neighbours {
-            version: dice.odd_u32(),
-            spare: dice.flag(),
-            list: dice.several(9, Dice::peer),
+            version: input.skewed_u32(),
+            spare: input.flag(),
+            list: input.several(9, Input::peer),
         }),
         9 => Frame::Unlink,
         10 => Frame::Leave,
-        11 => Frame::Probe { on_behalf_of: dice.flag().then(|| dice.peer()) },
-        12 => Frame::Answer { on_behalf_of: dice.flag().then(|| dice.peer()) },
-        13 => Frame::ProbeFor { target: dice.peer() },
-        14 => Frame::Vouch { node: dice.peer().node },
+        11 => Frame::Probe { on_behalf_of: input.flag().then(|| input.peer()) },
+        12 => Frame::Answer { on_behalf_of: input.flag().then(|| input.peer()) },
+        13 => Frame::ProbeFor { target: input.peer() },
+        14 => Frame::Vouch { node: input.peer().node },
         16 => Frame::Component(Component {
-            root: dice.message().origin,
-            beat: dice.odd_u32(),
-            stable: dice.flag(),
+            root: input.message().origin,
+            beat: input.skewed_u32(),
+            stable: input.flag(),
         }),
-        17 => Frame::BackPressure(BackPressure { wave: dice.odd_number() }),
+        17 => Frame::BackPressure(BackPressure { wave: input.skewed_u64() }),
         19 => Frame::Signal {
-            signal: dice.signal(),
-            about: dice.several(6, |dice| About { id: dice.message(), value: dice.odd_u32() }),
+            signal: input.signal(),
+            about: input
+                .several(6, |input| About { id: input.message(), value: input.skewed_u32() }),
         },
-        20 => Frame::Share(dice.share()),
-        21 => Frame::Timestamp(dice.odd_u32()),
-        22 => Frame::Echo(dice.odd_u32()),
-        15 => Frame::Shuffle { nodes: dice.several(6, Dice::peer), answer: dice.flag() },
-        23..=25 => return dice.put_extension(NodeId(sender), &[], to),
-        26 => dice.capability_frame(NodeId(sender)),
+        20 => Frame::Share(input.share()),
+        21 => Frame::Timestamp(input.skewed_u32()),
+        22 => Frame::Echo(input.skewed_u32()),
+        15 => Frame::Shuffle { nodes: input.several(6, Input::peer), answer: input.flag() },
+        23..=25 => return input.put_extension(NodeId(sender), &[], to),
+        26 => input.capability_frame(NodeId(sender)),
         28.. => {
-            let id = dice.message();
-            return dice.put_any_transfer(NodeId(sender), id, to);
+            let id = input.message();
+            return input.put_any_transfer(NodeId(sender), id, to);
         }
-        _ => return put_rumor(dice, sender, to),
+        _ => return put_rumor(input, sender, to),
     };
     codec::encode_into(&frame, to);
 }
 
-/// Appends a rumor whose path may be what it should be.
-fn put_rumor(dice: &mut Dice<'_>, sender: u32, to: &mut Vec<u8>) {
-    let (id, mut path) = (dice.message(), Vec::new());
-    let rumor = dice.rumor(id, NodeId(sender), &mut path);
-    let text = "y".repeat(usize::from(dice.byte()) * usize::from(dice.below(12)));
+/// Appends a rumor, usually with a valid path.
+fn put_rumor(input: &mut Input<'_>, sender: u32, to: &mut Vec<u8>) {
+    let (id, mut path) = (input.message(), Vec::new());
+    let rumor = input.rumor(id, NodeId(sender), &mut path);
+    let text = "y".repeat(usize::from(input.byte()) * usize::from(input.below(12)));
     codec::encode_into(&Frame::Rumor(Rumor { payload: text.as_bytes(), ..rumor }), to);
 }

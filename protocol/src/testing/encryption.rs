@@ -22,7 +22,7 @@ fn set(table: &mut Table, node: u32, keys: &[Key]) {
     table.node(node).set_keys(now, &Keys::new(keys.iter().copied()).unwrap());
 }
 
-/// A line of nodes that were started apart, so that each link takes a handshake.
+/// A line of nodes that were started separately, so that each link takes a handshake.
 fn line(modes: &[Encryption]) -> Table {
     let links: Vec<(u32, u32)> = (1..modes.len() as u32).map(|node| (node, node + 1)).collect();
     let mut table = Table::with(modes.len() as u32, &links, |config| {
@@ -53,7 +53,7 @@ fn suspicions(table: &Table) -> usize {
 }
 
 #[test]
-fn no_payload_is_readable_from_the_first_datagram_on_and_rekeying_loses_nothing() {
+fn encrypts_everything_and_rekeys_without_loss() {
     let mut launched = Table::ring(3);
     (1..=3).for_each(|node| secure(&mut launched, node, Encryption::Required, None));
     launched.recorded = Some(Vec::new());
@@ -75,7 +75,7 @@ fn no_payload_is_readable_from_the_first_datagram_on_and_rekeying_loses_nothing(
 }
 
 #[test]
-fn a_node_in_transition_connects_both_kinds_and_encrypts_where_it_can() {
+fn transitional_node_bridges_both_modes() {
     use Encryption::{Off, Required, Transitional};
     let mut table = line(&[Off, Transitional, Transitional, Required]);
     table.run(SECOND * 2);
@@ -91,7 +91,7 @@ fn a_node_in_transition_connects_both_kinds_and_encrypts_where_it_can() {
 }
 
 #[test]
-fn a_node_that_requires_encryption_never_falls_back_and_both_ends_say_why() {
+fn required_encryption_never_falls_back() {
     let mut table = line(&[Encryption::Required, Encryption::Off]);
     let sent = stream(&mut table, SECOND * 10);
     assert_eq!((table.held(1), table.held(2)), (sent / 2, sent / 2));
@@ -101,7 +101,7 @@ fn a_node_that_requires_encryption_never_falls_back_and_both_ends_say_why() {
 }
 
 #[test]
-fn only_nodes_with_the_same_label_link() {
+fn labels_must_match() {
     for (labels, link) in [
         ([Some("a"), Some("a")], true),
         ([Some("a"), Some("b")], false),
@@ -119,7 +119,7 @@ fn only_nodes_with_the_same_label_link() {
 }
 
 #[test]
-fn a_rotation_loses_nothing_and_then_shuts_out_the_old_key() {
+fn rotation_is_lossless_and_revokes_key() {
     for mode in MODES {
         let mut table = line(&[mode; 4]);
         let mut sent = stream(&mut table, SECOND * 8);

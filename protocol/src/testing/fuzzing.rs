@@ -1,7 +1,7 @@
 //! The bodies of the fuzz targets: plain functions of some bytes that must never panic.
 //!
-//! They live here because they look into the codec and into a node's bookkeeping. `fuzz/` hands
-//! them what libFuzzer comes up with, `tests/fuzz.rs` bounded loops of seeded bytes.
+//! They are in this crate because they inspect the codec and a node's internal state. `fuzz/` feeds
+//! them libFuzzer's input, and `tests/wire/fuzz.rs` a bounded number of seeded inputs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -24,9 +24,9 @@ use crate::inspect;
 use crate::node::Node;
 use crate::report::survey::MemberState;
 use crate::report::{Event, MessageQuery, Which};
-use crate::testing::dice::{Dice, ME, NODES, addr, put_frames};
+use crate::testing::dice::{Input, ME, NODES, addr, put_frames};
 use crate::testing::erratic;
-use crate::testing::other_end::OtherEnd;
+use crate::testing::other_end::SessionPeer;
 use crate::testing::transfer_peers::TransferPeers;
 use crate::time::{Monotonic, Now, Wall};
 
@@ -39,7 +39,7 @@ const KEY: Key = Key([7; 32]);
 const STRATEGIES: [&str; 9] =
     ["flood", "flood", "flood", "tree", "mesh", "push", "mongering", "push-pull", erratic::NAME];
 
-/// A datagram is refused or read; what is read is written and read again the same.
+/// Checks that a datagram is either rejected or survives an encoding round trip.
 pub fn datagram(data: &[u8]) {
     let _ = inspect::parse(data);
     let (sealed, mut again) = (sealed(data), Vec::new());
@@ -58,12 +58,12 @@ pub fn datagram(data: &[u8]) {
         codec::encode_into(frame, &mut again);
     }
     header::seal(&mut again, 0, &KEY.0);
-    assert!(again.len() <= sealed.len(), "ours is the shortest encoding");
-    let reread = inspect::parse(&again).expect("what we write can be read");
+    assert!(again.len() <= sealed.len(), "re-encoding never grows");
+    let reread = inspect::parse(&again).expect("an encoded datagram parses");
     assert_eq!(reread, (read, frames));
 }
 
-/// An extension is skipped or read; what is read is written and read again the same.
+/// Checks that an extension is either skipped or survives an encoding round trip.
 fn extension(sender: NodeId, kind: u32, body: &[u8]) {
     if let Some(read) = Extension::decode(kind, body) {
         let (kind, again) = read.encode();
@@ -72,12 +72,12 @@ fn extension(sender: NodeId, kind: u32, body: &[u8]) {
     if let Some(read) = TransferFrame::decode(sender, kind, body) {
         let mut again = Vec::new();
         assert_eq!(read.encode_into(&mut again), kind);
-        assert!(again.len() <= body.len(), "ours is the shortest encoding");
+        assert!(again.len() <= body.len(), "re-encoding never grows");
         assert_eq!(TransferFrame::decode(sender, kind, &again), Some(read));
     }
 }
 
-/// These bytes behind our magic and version, with a valid tag.
+/// Adds the magic, the version and a valid tag to `body`.
 fn sealed(body: &[u8]) -> Vec<u8> {
     let mut bytes = header::MAGIC.to_vec();
     bytes.push(header::VERSION);
@@ -86,15 +86,14 @@ fn sealed(body: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// Whether a node would take these bytes apart if they were of a session that it has, or a
-/// handshake with it. The dissector in `scripts/gossip.lua` has no key to check tags with, and must
-/// agree with this.
+/// Returns whether a datagram is well-formed, ignoring its tag and session. The dissector in
+/// `scripts/gossip.lua` has no key to check tags with, and must agree with this.
 #[must_use]
 pub fn is_sound(bytes: &[u8]) -> bool {
     inspect::parse(bytes).is_some() || Discovery::parse(bytes).is_some()
 }
 
-/// For each extension frame of a sound datagram, whether a node decodes it rather than skips it.
+/// Returns, for each extension frame of a well-formed datagram, whether a node decodes or skips it.
 #[must_use]
 pub fn extensions_decoded(bytes: &[u8]) -> Vec<bool> {
     let Some((header, frames)) = inspect::parse(bytes) else { return Vec::new() };
@@ -109,96 +108,95 @@ pub fn extensions_decoded(bytes: &[u8]) -> Vec<bool> {
     frames.iter().filter_map(is_decoded).collect()
 }
 
-/// A datagram of a few frames of any kind, a handshake or a discovery datagram, as `data` decides;
-/// sound more often than not.
+/// Builds a handshake, a discovery datagram or a datagram of a few frames from `data`. The result
+/// is usually well-formed.
 #[must_use]
 pub fn some_datagram(data: &[u8]) -> Vec<u8> {
-    let dice = &mut Dice(data);
-    if dice.below(10) == 9 {
-        return dice.discovery(&[]).seal(&KEY);
+    let input = &mut Input(data);
+    if input.below(10) == 9 {
+        return input.discovery(&[]).seal(&KEY);
     }
-    let (node, incarnation) = dice.sender();
-    let (sender, receiver) = (Origin { node: NodeId(node), incarnation }, dice.peer().node);
-    let counter = dice.odd_number();
-    let nonces = Nonces { initiator: dice.nonce(), responder: dice.nonce() };
-    let header = match dice.below(8) {
+    let (node, incarnation) = input.sender();
+    let (sender, receiver) = (Origin { node: NodeId(node), incarnation }, input.peer().node);
+    let counter = input.skewed_u64();
+    let nonces = Nonces { initiator: input.nonce(), responder: input.nonce() };
+    let header = match input.below(8) {
         0 => {
-            let (known, elsewhere) = (counter, dice.flag().then(|| dice.peer().addr));
+            let (known, elsewhere) = (counter, input.flag().then(|| input.peer().addr));
             Header::Hello { sender, receiver, known, elsewhere, initiator: nonces.initiator }
         }
         1 => Header::Welcome { sender, receiver, nonces },
         2 | 3 => Header::Opening { sender, nonces, counter },
-        4 if dice.below(4) == 0 => {
-            let (session, key) = (SessionId([1; 4]), KeyId([dice.byte(); 2]));
+        4 if input.below(4) == 0 => {
+            let (session, key) = (SessionId([1; 4]), KeyId([input.byte(); 2]));
             Header::Encrypted { sender: sender.node, session, key, counter }
         }
         _ => {
-            let session = SessionId(std::array::from_fn(|_| dice.byte()));
+            let session = SessionId(std::array::from_fn(|_| input.byte()));
             Header::Session { sender: sender.node, session, counter }
         }
     };
     let mut bytes = Vec::new();
     header::write(&header, &mut bytes);
     if header.receiver().is_none() {
-        put_frames(dice, node, &mut bytes);
+        put_frames(input, node, &mut bytes);
     }
     header::seal(&mut bytes, 0, &KEY.0);
     bytes
 }
 
-/// Lets `data` decide what a node meets with: datagrams sound and unsound, commands, and the
-/// passing of time. It must not panic, grow beyond its limits, answer without measure, deliver
-/// anything twice or with a payload that nobody announced, or ask to be woken without end. Returns
-/// the number of steps.
+/// Drives a node with valid and invalid datagrams, commands and clock changes chosen by `data`. The
+/// node must not panic, exceed its limits, send unbounded output, deliver a message twice or with a
+/// payload that no peer announced, or keep its deadline in the past. Returns the number of steps.
 pub fn node(data: &[u8]) -> u64 {
     run(data).0
 }
 
-fn run(data: &[u8]) -> (u64, Lab) {
-    let mut dice = Dice(data);
-    let mut lab = Lab::new(&mut dice);
-    let mut met = 0;
-    while !dice.0.is_empty() {
-        lab.step(&mut dice);
-        lab.check();
-        met += 1;
+fn run(data: &[u8]) -> (u64, Harness) {
+    let mut input = Input(data);
+    let mut harness = Harness::new(&mut input);
+    let mut steps = 0;
+    while !input.0.is_empty() {
+        harness.step(&mut input);
+        harness.check();
+        steps += 1;
     }
-    (met, lab)
+    (steps, harness)
 }
 
-/// A node with narrow limits, and what was seen of it.
-struct Lab {
+/// A node with small limits, and a record of its behaviour.
+struct Harness {
     node: Node,
     faults: Faults,
     now: Now,
     out: Outputs,
     delivered: BTreeSet<MessageId>,
-    /// The other ends, by number and incarnation.
-    others: BTreeMap<(u32, Incarnation), OtherEnd>,
-    /// The datagrams they sent last, to be sent again.
+    /// The simulated peers, by number and incarnation.
+    others: BTreeMap<(u32, Incarnation), SessionPeer>,
+    /// Recent datagrams, kept for replay.
     recorded: Vec<Vec<u8>>,
     /// The nonces of the node's latest seed polls.
     polls: Vec<[u8; 16]>,
     /// Its unfinished surveys by id, each with the time by which it must end.
     surveys: BTreeMap<u64, Monotonic>,
     transfers: TransferPeers,
-    /// Bytes that went in since the last look.
+    /// The bytes received since the last check.
     fed: usize,
 }
 
-impl Lab {
-    fn new(dice: &mut Dice<'_>) -> Self {
-        let mut config = Config::new(NodeId(ME), crate::testing::start(1), KEY, dice.number());
+impl Harness {
+    fn new(input: &mut Input<'_>) -> Self {
+        let mut config = Config::new(NodeId(ME), crate::testing::start(1), KEY, input.number());
         let known = |nodes: std::ops::Range<u8>| {
             nodes.map(|n| PeerAddr { node: NodeId(n.into()), addr: addr(n) }).collect()
         };
-        config.neighbours = known(if dice.below(4) == 3 { 0..0 } else { 2..5 });
+        config.neighbours = known(if input.below(4) == 3 { 0..0 } else { 2..5 });
         config.sample = known(5..9);
         let limits = config.limits_mut();
         // The last pair admits messages that are too long for a peer without chunks.
         let sizes =
             [(2_000, 32 << 10), (12_000, 32 << 10), (12_000, 256 << 10), (70_000, 1_120_000)];
-        (limits.text_bytes_max, limits.retained_bytes_max) = sizes[usize::from(dice.below(4))];
+        (limits.text_bytes_max, limits.retained_bytes_max) = sizes[usize::from(input.below(4))];
         limits.messages_max = 40;
         limits.id_ranges_max = 60;
         limits.path_nodes_max = 8;
@@ -212,11 +210,11 @@ impl Lab {
         limits.delayed_datagrams_max = 50;
         limits.aggregations_max = 3;
         erratic::register();
-        let strategy = STRATEGIES[usize::from(dice.byte()) % STRATEGIES.len()];
+        let strategy = STRATEGIES[usize::from(input.byte()) % STRATEGIES.len()];
         Arc::make_mut(&mut config.spreading).strategy = strategy.parse().expect("a strategy");
-        let now = Now { monotonic: Monotonic(dice.odd_number()), wall: Wall(dice.odd_number()) };
-        let mut node = if dice.flag() {
-            Node::with_cluster(&config, &dice.cluster_options(), now)
+        let now = Now { monotonic: Monotonic(input.skewed_u64()), wall: Wall(input.skewed_u64()) };
+        let mut node = if input.flag() {
+            Node::with_cluster(&config, &input.cluster_options(), now)
         } else {
             Node::new(&config, now)
         };
@@ -241,38 +239,38 @@ impl Lab {
         }
     }
 
-    /// One thing happens.
-    fn step(&mut self, dice: &mut Dice<'_>) {
-        match dice.byte() {
-            0..40 => self.wait(dice),
-            40..125 => self.frames(dice, put_frames),
-            125..140 => self.transfer_frame(dice),
-            140..160 => self.answer(dice),
+    /// Performs one action.
+    fn step(&mut self, input: &mut Input<'_>) {
+        match input.byte() {
+            0..40 => self.wait(input),
+            40..125 => self.frames(input, put_frames),
+            125..140 => self.transfer_frame(input),
+            140..160 => self.answer(input),
             160..180 => {
                 let surveys: Vec<u64> = self.surveys.keys().copied().collect();
-                self.frames(dice, |dice, sender, to| {
-                    dice.put_extension(NodeId(sender), &surveys, to)
+                self.frames(input, |input, sender, to| {
+                    input.put_extension(NodeId(sender), &surveys, to)
                 });
             }
             180..190 => {
-                let bytes = dice.discovery(&self.polls).seal(&KEY);
-                self.receive(addr(dice.below(NODES)), &bytes);
+                let bytes = input.discovery(&self.polls).seal(&KEY);
+                self.receive(addr(input.below(NODES)), &bytes);
             }
-            190..200 => self.send_again(dice),
+            190..200 => self.replay(input),
             200..220 => {
-                let length = usize::from(dice.byte());
-                let bytes = sealed(dice.bytes(length));
-                self.receive(addr(dice.below(NODES)), &bytes);
-                // And the same in a session that is there.
-                if let Some(bytes) = self.in_session(dice.sender(), dice.bytes(length)) {
-                    self.receive(addr(dice.below(NODES)), &bytes);
+                let length = usize::from(input.byte());
+                let bytes = sealed(input.bytes(length));
+                self.receive(addr(input.below(NODES)), &bytes);
+                // Also send arbitrary bytes inside an existing session.
+                if let Some(bytes) = self.in_session(input.sender(), input.bytes(length)) {
+                    self.receive(addr(input.below(NODES)), &bytes);
                 }
             }
             220..230 => {
-                let length = usize::from(dice.byte());
-                self.receive(addr(dice.below(NODES)), dice.bytes(length));
+                let length = usize::from(input.byte());
+                self.receive(addr(input.below(NODES)), input.bytes(length));
             }
-            _ => self.command(dice),
+            _ => self.command(input),
         }
     }
 
@@ -286,33 +284,36 @@ impl Lab {
         }
     }
 
-    /// Time passes; the wall clock may step to anywhere.
-    fn wait(&mut self, dice: &mut Dice<'_>) {
-        let time = match dice.byte() {
-            255 => Duration::from_nanos(dice.number()),
-            220..=254 => Duration::from_secs(dice.byte().into()),
+    /// Advances time. The wall clock may jump to any value.
+    fn wait(&mut self, input: &mut Input<'_>) {
+        let time = match input.byte() {
+            255 => Duration::from_nanos(input.number()),
+            220..=254 => Duration::from_secs(input.byte().into()),
             byte => Duration::from_millis(byte.into()),
         };
-        if let (false, Some(deadline)) = (dice.flag(), self.node.deadline()) {
+        if let (false, Some(deadline)) = (input.flag(), self.node.deadline()) {
             self.now.monotonic = self.now.monotonic.max(deadline);
         } else {
             self.now.monotonic = self.now.monotonic + time;
         }
-        self.now.wall = Wall(self.now.wall.0.wrapping_add(dice.odd_number()));
+        self.now.wall = Wall(self.now.wall.0.wrapping_add(input.skewed_u64()));
         let is_due = self.node.deadline().is_some_and(|at| at <= self.now.monotonic);
-        if dice.flag() && !is_due {
+        if input.flag() && !is_due {
             return;
         }
-        // After a few ticks, as it was told, a node has nothing more to do at this instant.
+        // After a few ticks, the node must have nothing more to do at this instant.
         for _ in 0..8 {
             self.node.tick(self.now);
             self.node.flush(&mut self.out);
         }
-        // At the end of the clock every deadline is over, and stays so.
+        // Near the clock's maximum, deadlines saturate and stay expired.
         let end = self.now.monotonic + Duration::from_secs(3_600);
         if end < Monotonic(u64::MAX) {
             let deadline = self.node.deadline();
-            assert!(deadline.is_none_or(|at| at > self.now.monotonic), "it wakes without end");
+            assert!(
+                deadline.is_none_or(|at| at > self.now.monotonic),
+                "the deadline stays in the past"
+            );
             self.take_surveys();
             assert!(
                 self.surveys.values().all(|end| *end > self.now.monotonic),
@@ -344,43 +345,47 @@ impl Lab {
         }
     }
 
-    /// A datagram of frames that make some sense, in a session of its sender.
-    fn frames(&mut self, dice: &mut Dice<'_>, put: impl FnOnce(&mut Dice<'_>, u32, &mut Vec<u8>)) {
-        let sender = dice.sender();
+    /// Sends plausible frames in a session of their sender.
+    fn frames(
+        &mut self,
+        input: &mut Input<'_>,
+        put: impl FnOnce(&mut Input<'_>, u32, &mut Vec<u8>),
+    ) {
+        let sender = input.sender();
         let mut frames = Vec::new();
-        put(dice, sender.0, &mut frames);
-        if dice.byte() < 8 || self.in_session(sender, &[9]).is_none() {
-            self.shake_hands(sender);
+        put(input, sender.0, &mut frames);
+        if input.byte() < 8 || self.in_session(sender, &[9]).is_none() {
+            self.handshake(sender);
         }
         let Some(bytes) = self.in_session(sender, &frames) else { return };
-        let from = if dice.byte() < 250 { u8::try_from(sender.0).unwrap_or(0) } else { 13 };
+        let from = if input.byte() < 250 { u8::try_from(sender.0).unwrap_or(0) } else { 13 };
         self.receive(addr(from), &bytes);
         self.record(bytes);
     }
 
     /// A peer offers a large message, or sends any transfer frame.
-    fn transfer_frame(&mut self, dice: &mut Dice<'_>) {
-        let (peer, id) = (NodeId(dice.sender().0), self.transfers.message(dice));
+    fn transfer_frame(&mut self, input: &mut Input<'_>) {
+        let (peer, id) = (NodeId(input.sender().0), self.transfers.message(input));
         let mut frame = Vec::new();
-        if dice.flag() {
-            dice.put_any_transfer(peer, id, &mut frame);
+        if input.flag() {
+            input.put_any_transfer(peer, id, &mut frame);
         } else {
-            dice.put_offer(peer, id, &mut frame);
+            input.put_offer(peer, id, &mut frame);
         }
-        self.say(peer, &frame);
+        self.send_from(peer, &frame);
     }
 
     /// Peers answer some of the frames that the node sent.
-    fn answer(&mut self, dice: &mut Dice<'_>) {
-        for _ in 0..=dice.below(16) {
-            let Some((peer, datagrams)) = self.transfers.answer(dice) else { return };
-            datagrams.iter().for_each(|frames| self.say(peer, frames));
+    fn answer(&mut self, input: &mut Input<'_>) {
+        for _ in 0..=input.below(16) {
+            let Some((peer, datagrams)) = self.transfers.answer(input) else { return };
+            datagrams.iter().for_each(|frames| self.send_from(peer, frames));
             self.check();
         }
     }
 
     /// Sends frames from a peer's latest incarnation, which the node does not drop as stale.
-    fn say(&mut self, peer: NodeId, frames: &[u8]) {
+    fn send_from(&mut self, peer: NodeId, frames: &[u8]) {
         let latest = self.others.range((peer.0, 0)..=(peer.0, Incarnation::MAX)).next_back();
         let sender = latest.map_or((peer.0, 1), |(sender, _)| *sender);
         let from = addr(u8::try_from(peer.0).unwrap_or(0));
@@ -392,7 +397,7 @@ impl Lab {
                     return;
                 }
             }
-            self.shake_hands(sender);
+            self.handshake(sender);
         }
     }
 
@@ -403,35 +408,35 @@ impl Lab {
         }
     }
 
-    /// Something that was sent before, from anywhere.
-    fn send_again(&mut self, dice: &mut Dice<'_>) {
-        let at = usize::from(dice.below(16));
+    /// Replays a recorded datagram from any address.
+    fn replay(&mut self, input: &mut Input<'_>) {
+        let at = usize::from(input.below(16));
         if let Some(bytes) = self.recorded.get(at).cloned() {
-            self.receive(addr(dice.below(NODES)), &bytes);
+            self.receive(addr(input.below(NODES)), &bytes);
         }
     }
 
     fn in_session(&mut self, sender: (u32, Incarnation), frames: &[u8]) -> Option<Vec<u8>> {
-        self.others.get_mut(&sender)?.say(NodeId(ME), frames)
+        self.others.get_mut(&sender)?.seal(NodeId(ME), frames)
     }
 
-    /// One of the others says hello, and is welcomed.
-    fn shake_hands(&mut self, sender: (u32, Incarnation)) {
+    /// Performs a handshake from one of the peers.
+    fn handshake(&mut self, sender: (u32, Incarnation)) {
         let (node, incarnation) = sender;
         let now = self.now.monotonic;
-        let place = addr(u8::try_from(node).unwrap_or(0));
+        let from = addr(u8::try_from(node).unwrap_or(0));
         let other = self.others.entry(sender).or_insert_with(|| {
             let nonce = (u128::from(node) << 64 | u128::from(incarnation)).to_le_bytes();
             let start = Start { incarnation, nonce };
-            OtherEnd::new(&Config::new(NodeId(node), start, KEY, 1), place, now)
+            SessionPeer::new(&Config::new(NodeId(node), start, KEY, 1), from, now)
         });
         let hello = other.hello(now, PeerAddr { node: NodeId(ME), addr: addr(1) });
-        self.receive(place, &hello);
+        self.receive(from, &hello);
         self.recorded.push(hello);
         self.flush();
     }
 
-    /// Takes what the node sends, and lets the others hear it.
+    /// Flushes the node, delivers its datagrams to the peers, and feeds it their replies.
     fn flush(&mut self) {
         let before = self.out.datagrams().count();
         self.node.flush(&mut self.out);
@@ -440,8 +445,8 @@ impl Lab {
         let mut answers = Vec::new();
         for (to, bytes) in sent {
             for other in self.others.values_mut().filter(|other| other.addr == to) {
-                let said = other.hear(self.now.monotonic, addr(1), &bytes);
-                answers.extend(said.into_iter().map(|bytes| (to, bytes)));
+                let replies = other.receive(self.now.monotonic, addr(1), &bytes);
+                answers.extend(replies.into_iter().map(|bytes| (to, bytes)));
             }
         }
         for (from, bytes) in answers {
@@ -449,22 +454,22 @@ impl Lab {
         }
     }
 
-    fn command(&mut self, dice: &mut Dice<'_>) {
-        let peers = |dice: &mut Dice<'_>| dice.several(3, Dice::peer);
-        match dice.byte() {
+    fn command(&mut self, input: &mut Input<'_>) {
+        let peers = |input: &mut Input<'_>| input.several(3, Input::peer);
+        match input.byte() {
             0..60 => {
-                let text = "x".repeat(dice.odd_number().min(3_000) as usize);
-                let _ = self.node.send_anyway(self.now, text.as_bytes(), dice.below(18));
+                let text = "x".repeat(input.skewed_u64().min(3_000) as usize);
+                let _ = self.node.send_anyway(self.now, text.as_bytes(), input.below(18));
             }
             60..95 => {
-                let length = match dice.byte() {
-                    240.. => WHOLE_BYTES_MAX + 1 + 50 * usize::from(dice.byte()),
+                let length = match input.byte() {
+                    240.. => WHOLE_BYTES_MAX + 1 + 50 * usize::from(input.byte()),
                     byte => 1_000 + 47 * usize::from(byte),
                 };
-                let _ = self.node.send_anyway(self.now, &vec![dice.byte(); length], 1);
+                let _ = self.node.send_anyway(self.now, &vec![input.byte(); length], 1);
             }
             95..100 => {
-                self.node.set_slow_peers(if dice.flag() {
+                self.node.set_slow_peers(if input.flag() {
                     SlowPeers::Skip
                 } else {
                     SlowPeers::Wait
@@ -472,33 +477,33 @@ impl Lab {
                 let _ = self.node.send(self.now, b"x", 1);
             }
             100..140 => {
-                let which = [Which::All, Which::Read, Which::Unread][usize::from(dice.below(3))];
-                let last = dice.flag().then(|| dice.odd_number());
-                let after = dice.flag().then(|| dice.odd_number());
+                let which = [Which::All, Which::Read, Which::Unread][usize::from(input.below(3))];
+                let last = input.flag().then(|| input.skewed_u64());
+                let after = input.flag().then(|| input.skewed_u64());
                 let _ = self.node.messages(&MessageQuery { which, last, after });
             }
             140..180 => {
-                let _ = self.node.message(dice.message());
+                let _ = self.node.message(input.message());
             }
             180..200 => {
-                let rules = dice.several(2, Dice::rule);
+                let rules = input.several(2, Input::rule);
                 self.faults.set(&rules);
             }
-            200..205 => self.node.link(self.now, &peers(dice)),
-            205..210 => self.node.rewire(self.now, &peers(dice)),
-            210..215 => self.node.tell_messages(dice.flag()),
+            200..205 => self.node.link(self.now, &peers(input)),
+            205..210 => self.node.rewire(self.now, &peers(input)),
+            210..215 => self.node.tell_messages(input.flag()),
             215..225 => {
-                self.node.set_value(dice.chance() * 1e200);
-                let _ = self.node.aggregate(self.now, dice.task());
+                self.node.set_value(input.probability() * 1e200);
+                let _ = self.node.aggregate(self.now, input.task());
             }
             225..235 => {
-                let seeds = dice.several(5, |dice| dice.peer().addr);
-                self.node.set_seeds(self.now, &seeds, dice.flag());
+                let seeds = input.several(5, |input| input.peer().addr);
+                self.node.set_seeds(self.now, &seeds, input.flag());
             }
             235..250 => {
-                let timeout = dice.duration();
-                if let Ok(id) = self.node.survey(self.now, dice.query(), timeout) {
-                    // Ten timeouts, and at most one more until the node next looks.
+                let timeout = input.duration();
+                if let Ok(id) = self.node.survey(self.now, input.query(), timeout) {
+                    // Ten timeouts, plus at most one more until the node's next check.
                     let longest = timeout.max(Duration::from_millis(100)).saturating_mul(11);
                     self.surveys.insert(id.0, self.now.monotonic + longest);
                 }
@@ -510,7 +515,7 @@ impl Lab {
         }
     }
 
-    /// Checks what must hold at any time.
+    /// Checks the invariants.
     fn check(&mut self) {
         self.flush();
         self.node.flush(&mut self.out);
@@ -545,29 +550,32 @@ impl Lab {
         self.node
             .audit_links()
             .and_then(|()| self.node.audit_in_flight())
-            .expect("the books agree");
+            .expect("links and in-flight counts are consistent");
         self.node.take_buffers();
     }
 }
 
 impl Node {
-    /// Everything it keeps is within its limits.
+    /// Asserts that all of the node's state is within its limits.
     fn assert_bounded(&self) {
         let (limits, status) = (&self.fx.config.limits, self.status());
         assert!(status.messages <= limits.messages_max as u64);
         // The newest message is kept, however long.
-        let most = limits.retained_bytes_max + limits.text_bytes_max + (4 << 10);
-        assert!(status.retained_bytes <= most as u64, "{} bytes", status.retained_bytes);
-        assert!(status.sample.len() <= limits.sample_max, "the sample grows");
-        assert!(self.aggregation.len() <= limits.aggregations_max, "aggregations grow");
-        assert!(self.broadcast.store.known().ranges() <= limits.id_ranges_max, "known ids grow");
-        // An eviction in the middle of a range makes two of it.
+        let max_bytes = limits.retained_bytes_max + limits.text_bytes_max + (4 << 10);
+        assert!(status.retained_bytes <= max_bytes as u64, "{} bytes", status.retained_bytes);
+        assert!(status.sample.len() <= limits.sample_max, "the sample exceeds its limit");
+        assert!(self.aggregation.len() <= limits.aggregations_max, "too many aggregations");
+        assert!(
+            self.broadcast.store.known().ranges() <= limits.id_ranges_max,
+            "too many id ranges"
+        );
+        // An eviction in the middle of a range splits it in two.
         assert!(self.broadcast.store.held().ranges() <= limits.id_ranges_max + limits.messages_max);
         let linked = self.membership.peers.linked().count();
         let others = self.membership.peers.iter().count() - linked;
         assert!(linked <= limits.neighbours_max + COMMANDED_MAX, "{linked} neighbours");
         assert!(others <= limits.contacts_max + COMMANDED_MAX, "{others} other peers");
-        // The audit allows for no links made by command.
+        // The audit does not allow for the extra links made by command.
         if linked <= limits.neighbours_max && others <= limits.contacts_max + limits.neighbours_max
         {
             self.audit().expect("the audit passes");
@@ -576,7 +584,7 @@ impl Node {
         let reassembly_max = reassembly_bytes_max(limits);
         assert!(reassembly <= reassembly_max as u64, "{reassembly} bytes for reassembly");
         for peer in self.membership.peers.iter() {
-            assert!(peer.neighbours.len() <= limits.neighbours_max, "a list of neighbours grows");
+            assert!(peer.neighbours.len() <= limits.neighbours_max, "a neighbour list is too long");
         }
         for peer in self.broadcast.recovery.repair.sources.values() {
             let offers = peer.offers.ranges();
@@ -588,11 +596,11 @@ impl Node {
         let wanted_max = limits.wanted_per_peer_max * limits.neighbours_max;
         assert!(wanted <= wanted_max, "{wanted} messages asked for");
         assert!(replies <= limits.repair_replies_max, "{replies} replies wait");
-        assert_eq!(replies, recovery.replies.queued.len(), "each reply is noted once");
+        assert_eq!(replies, recovery.replies.queued.len(), "each reply is queued once");
     }
 }
 
-/// Links made by command are not held to the limit.
+/// Links made by command may exceed the limit by this many.
 const COMMANDED_MAX: usize = 12;
 
 #[cfg(test)]
@@ -604,16 +612,16 @@ mod tests {
 
     /// A fuzzer that never gets past the first frame of a transfer would pass without testing it.
     #[test]
-    fn random_input_reaches_every_stage_of_a_transfer() {
+    fn input_reaches_every_transfer_stage() {
         let (mut totals, mut reassembled) = (BTreeMap::new(), 0);
         for seed in 0..60 {
             let mut data = vec![0; 10_000];
             Xoshiro256PlusPlus::seed_from_u64(seed).fill_bytes(&mut data);
-            let (_, lab) = run(&data);
-            for (name, _, count) in lab.node.transport_status().counters.list() {
+            let (_, harness) = run(&data);
+            for (name, _, count) in harness.node.transport_status().counters.list() {
                 *totals.entry(name).or_insert(0) += count;
             }
-            reassembled += lab.transfers.reassembled;
+            reassembled += harness.transfers.reassembled;
         }
         // The limits on pending transfers are far beyond short inputs; see `hostile_chunks`.
         totals.remove("transfers_refused");

@@ -30,7 +30,7 @@ const HONEST_BYTES: usize = 100_000;
 /// A transfer is abandoned after 30 s without progress. A relayed one may take as long again.
 const FORGOTTEN_AFTER: Duration = Duration::from_secs(65);
 
-struct Siege {
+struct Attack {
     table: Table,
     rng: Xoshiro256PlusPlus,
     /// The honest messages. Nothing else may be delivered.
@@ -38,7 +38,7 @@ struct Siege {
     frames: u64,
 }
 
-impl Siege {
+impl Attack {
     fn new() -> Self {
         let mut table =
             Table::with_links(4, &[(HOSTILE, TARGET), (TARGET, HONEST), (TARGET, BEHIND)]);
@@ -180,166 +180,166 @@ fn invented(number: u64) -> MessageId {
 }
 
 #[test]
-fn incomplete_messages_stay_within_the_limits_and_are_forgotten() {
+fn incomplete_messages_are_bounded_and_expire() {
     // Small ones reach the limit on their number, and large ones the limit on memory.
     for length in [2 * CHUNK_BYTES, Limits::default().message_bytes_max()] {
-        let mut siege = Siege::new();
-        siege.flood_with_incomplete_messages(length);
-        let status = siege.status(TARGET);
+        let mut attack = Attack::new();
+        attack.flood_with_incomplete_messages(length);
+        let status = attack.status(TARGET);
         assert!(status.reassembly_bytes > 0 && status.counters.transfers_refused > 0, "{status:?}");
-        siege.assert_a_new_message_arrives();
-        siege.assert_recovers();
-        assert!(siege.status(TARGET).counters.transfers_abandoned > 0);
+        attack.assert_a_new_message_arrives();
+        attack.assert_recovers();
+        assert!(attack.status(TARGET).counters.transfers_abandoned > 0);
     }
 }
 
 #[test]
-fn a_message_does_not_wait_for_the_peer_that_announced_it_first() {
-    let mut siege = Siege::new();
+fn silent_announcer_does_not_delay_message() {
+    let mut attack = Attack::new();
     for number in 1..=20 {
-        let manifest = siege.false_manifest(Limits::default().message_bytes_max());
-        siege.announce(invented(number), manifest);
+        let manifest = attack.false_manifest(Limits::default().message_bytes_max());
+        attack.announce(invented(number), manifest);
     }
-    let payload = siege.random_bytes(HONEST_BYTES);
-    siege.announce(siege.next_honest_id(), Manifest::of(&payload));
-    let id = siege.send_honest(payload);
-    siege.assert_arrives(id, Duration::from_secs(3));
+    let payload = attack.random_bytes(HONEST_BYTES);
+    attack.announce(attack.next_honest_id(), Manifest::of(&payload));
+    let id = attack.send_honest(payload);
+    attack.assert_arrives(id, Duration::from_secs(3));
 }
 
 #[test]
 fn oversized_messages_reserve_nothing() {
-    let mut siege = Siege::new();
+    let mut attack = Attack::new();
     let limit = Limits::default().message_bytes_max();
     for length in [limit + 1, MESSAGE_BYTES_MAX, MESSAGE_BYTES_MAX + 1, u32::MAX as usize] {
         for number in 1..=250 {
-            let (id, manifest) = (invented(number), siege.false_manifest(length));
-            siege.announce(id, manifest);
-            siege.copy(id, manifest);
-            siege.chunk(id, 0, &[7; CHUNK_BYTES]);
-            assert_eq!(siege.status(TARGET).incomplete_messages, 0);
+            let (id, manifest) = (invented(number), attack.false_manifest(length));
+            attack.announce(id, manifest);
+            attack.copy(id, manifest);
+            attack.chunk(id, 0, &[7; CHUNK_BYTES]);
+            assert_eq!(attack.status(TARGET).incomplete_messages, 0);
         }
     }
-    let counters = siege.status(TARGET).counters;
+    let counters = attack.status(TARGET).counters;
     assert_eq!(counters.chunk_bytes_dropped, 1_000 * CHUNK_BYTES as u64);
-    siege.assert_a_new_message_arrives();
+    attack.assert_a_new_message_arrives();
 }
 
 #[test]
-fn overlapping_and_contradictory_chunks_deliver_nothing() {
-    let mut siege = Siege::new();
+fn contradictory_chunks_deliver_nothing() {
+    let mut attack = Attack::new();
     for round in 0..5_000 {
-        let id = invented(siege.rng.random_range(1..=20));
-        let length = siege.rng.random_range(1..=4) * CHUNK_BYTES - siege.rng.random_range(0..2);
-        match siege.rng.random_range(0..10) {
+        let id = invented(attack.rng.random_range(1..=20));
+        let length = attack.rng.random_range(1..=4) * CHUNK_BYTES - attack.rng.random_range(0..2);
+        match attack.rng.random_range(0..10) {
             0 => {
-                let manifest = siege.false_manifest(length);
-                siege.copy(id, manifest);
+                let manifest = attack.false_manifest(length);
+                attack.copy(id, manifest);
             }
             1 => {
-                let manifest = siege.false_manifest(length);
-                siege.announce(id, manifest);
+                let manifest = attack.false_manifest(length);
+                attack.announce(id, manifest);
             }
-            2 => siege.chunk(id, u32::MAX - round % 3, &[7; 60 * CHUNK_BYTES]),
+            2 => attack.chunk(id, u32::MAX - round % 3, &[7; 60 * CHUNK_BYTES]),
             _ => {
-                let (index, bytes) = (siege.rng.random_range(0..4), siege.random_bytes(length));
-                siege.chunk(id, index, &bytes);
+                let (index, bytes) = (attack.rng.random_range(0..4), attack.random_bytes(length));
+                attack.chunk(id, index, &bytes);
             }
         }
         if round == 2_500 {
-            siege.assert_a_new_message_arrives();
+            attack.assert_a_new_message_arrives();
         }
     }
-    assert!(siege.status(TARGET).counters.hash_mismatches > 20);
-    siege.assert_recovers();
+    assert!(attack.status(TARGET).counters.hash_mismatches > 20);
+    attack.assert_recovers();
 }
 
 #[test]
-fn the_first_version_of_a_chunk_counts() {
-    let mut siege = Siege::new();
-    let (id, payload) = (invented(1), siege.random_bytes(3 * CHUNK_BYTES));
-    siege.honest.insert(id, payload.clone());
-    siege.copy(id, Manifest::of(&payload));
-    siege.chunk(id, 0, &payload[..CHUNK_BYTES]);
-    siege.chunk(id, 0, &[&[0; CHUNK_BYTES], &payload[CHUNK_BYTES..]].concat());
-    siege.assert_arrives(id, Duration::from_secs(1));
+fn first_version_of_chunk_wins() {
+    let mut attack = Attack::new();
+    let (id, payload) = (invented(1), attack.random_bytes(3 * CHUNK_BYTES));
+    attack.honest.insert(id, payload.clone());
+    attack.copy(id, Manifest::of(&payload));
+    attack.chunk(id, 0, &payload[..CHUNK_BYTES]);
+    attack.chunk(id, 0, &[&[0; CHUNK_BYTES], &payload[CHUNK_BYTES..]].concat());
+    attack.assert_arrives(id, Duration::from_secs(1));
 }
 
 #[test]
-fn a_payload_that_was_only_announced_is_not_delivered() {
-    let mut siege = Siege::new();
-    let (id, forged) = (siege.next_honest_id(), siege.random_bytes(3 * CHUNK_BYTES));
-    siege.announce(id, Manifest::of(&forged));
-    siege.chunk(id, 0, &forged);
-    siege.run(Duration::from_secs(1));
-    assert_eq!(siege.status(TARGET).counters.chunk_bytes_dropped, 0);
-    siege.assert_a_new_message_arrives();
-    siege.assert_recovers();
+fn announced_payload_is_not_delivered() {
+    let mut attack = Attack::new();
+    let (id, forged) = (attack.next_honest_id(), attack.random_bytes(3 * CHUNK_BYTES));
+    attack.announce(id, Manifest::of(&forged));
+    attack.chunk(id, 0, &forged);
+    attack.run(Duration::from_secs(1));
+    assert_eq!(attack.status(TARGET).counters.chunk_bytes_dropped, 0);
+    attack.assert_a_new_message_arrives();
+    attack.assert_recovers();
 }
 
 #[test]
-fn unsolicited_chunks_do_not_disturb_a_transfer() {
-    let mut siege = Siege::new();
-    let payload = siege.random_bytes(1 << 20);
-    let id = siege.send_honest(payload);
-    siege.run(Duration::from_millis(2));
-    assert_eq!(siege.status(TARGET).incomplete_messages, 1);
+fn unsolicited_chunks_are_ignored() {
+    let mut attack = Attack::new();
+    let payload = attack.random_bytes(1 << 20);
+    let id = attack.send_honest(payload);
+    attack.run(Duration::from_millis(2));
+    assert_eq!(attack.status(TARGET).incomplete_messages, 1);
     for index in (0..1_024).rev().cycle().take(3_000) {
-        siege.chunk(id, index, &[7; CHUNK_BYTES]);
+        attack.chunk(id, index, &[7; CHUNK_BYTES]);
     }
-    siege.assert_arrives(id, Duration::from_secs(1));
-    assert_eq!(siege.status(TARGET).counters.hash_mismatches, 0);
+    attack.assert_arrives(id, Duration::from_secs(1));
+    assert_eq!(attack.status(TARGET).counters.hash_mismatches, 0);
 }
 
 #[test]
-fn a_source_of_false_chunks_is_replaced() {
-    let mut siege = Siege::new();
-    let (id, payload) = (siege.next_honest_id(), siege.random_bytes(HONEST_BYTES));
-    siege.copy(id, Manifest::of(&payload));
-    siege.send_honest(payload);
-    for (index, bytes) in (0..).zip(siege.random_bytes(HONEST_BYTES).chunks(CHUNK_BYTES)) {
-        siege.chunk(id, index, bytes);
+fn corrupt_source_is_replaced() {
+    let mut attack = Attack::new();
+    let (id, payload) = (attack.next_honest_id(), attack.random_bytes(HONEST_BYTES));
+    attack.copy(id, Manifest::of(&payload));
+    attack.send_honest(payload);
+    for (index, bytes) in (0..).zip(attack.random_bytes(HONEST_BYTES).chunks(CHUNK_BYTES)) {
+        attack.chunk(id, index, bytes);
     }
-    siege.assert_arrives(id, Duration::from_secs(5));
-    assert!(siege.status(TARGET).counters.hash_mismatches > 0);
-    siege.assert_recovers();
+    attack.assert_arrives(id, Duration::from_secs(5));
+    assert!(attack.status(TARGET).counters.hash_mismatches > 0);
+    attack.assert_recovers();
 }
 
 #[test]
-fn a_false_copy_delays_the_real_message_only_until_it_is_abandoned() {
-    let mut siege = Siege::new();
-    let (id, manifest) = (siege.next_honest_id(), siege.false_manifest(HONEST_BYTES));
-    siege.copy(id, manifest);
-    let payload = siege.random_bytes(HONEST_BYTES);
-    siege.send_honest(payload);
-    siege.assert_arrives(id, FORGOTTEN_AFTER);
+fn forged_copy_only_delays_message() {
+    let mut attack = Attack::new();
+    let (id, manifest) = (attack.next_honest_id(), attack.false_manifest(HONEST_BYTES));
+    attack.copy(id, manifest);
+    let payload = attack.random_bytes(HONEST_BYTES);
+    attack.send_honest(payload);
+    attack.assert_arrives(id, FORGOTTEN_AFTER);
 }
 
 #[test]
-fn fetches_and_false_acknowledgements_do_not_disturb_other_peers() {
-    let mut siege = Siege::new();
+fn hostile_fetches_spare_other_peers() {
+    let mut attack = Attack::new();
     // More messages than one peer may fetch at a time.
     let mut ids = Vec::new();
     for _ in 0..300 {
-        let payload = siege.random_bytes(4 * CHUNK_BYTES);
-        ids.push(siege.send_honest(payload));
+        let payload = attack.random_bytes(4 * CHUNK_BYTES);
+        ids.push(attack.send_honest(payload));
     }
-    siege.assert_arrives(ids[299], Duration::from_secs(3));
+    attack.assert_arrives(ids[299], Duration::from_secs(3));
     let everything = vec![ChunkRange { first: 0, count: u32::MAX }; FETCH_RANGES_MAX];
-    let sent_before = siege.status(TARGET).counters.chunk_bytes_sent;
+    let sent_before = attack.status(TARGET).counters.chunk_bytes_sent;
     for &id in ids.iter().cycle().take(1_500) {
-        siege.send(&TransferFrame::Fetch { id, chunks: everything.clone() });
+        attack.send(&TransferFrame::Fetch { id, chunks: everything.clone() });
         // These packets were never sent, so the window stays closed.
-        let largest = siege.rng.random_range(1 << 20..=u64::MAX);
-        siege.send(&TransferFrame::Ack(PacketAck { largest, missing: 0 }));
+        let largest = attack.rng.random_range(1 << 20..=u64::MAX);
+        attack.send(&TransferFrame::Ack(PacketAck { largest, missing: 0 }));
     }
-    let status = siege.status(TARGET);
+    let status = attack.status(TARGET);
     let link = status.links.iter().find(|link| link.node == NodeId(HOSTILE)).unwrap();
     assert!(status.counters.chunk_bytes_sent - sent_before <= 2 * link.window_bytes, "{status:?}");
     assert!(status.counters.transfers_refused > 0);
-    siege.assert_a_new_message_arrives();
+    attack.assert_a_new_message_arrives();
 
     for largest in 0..3_000 {
-        let rng = &mut siege.rng;
+        let rng = &mut attack.rng;
         let id = if rng.random() { ids[rng.random_range(0..300)] } else { invented(largest + 1) };
         let range =
             ChunkRange { first: rng.random::<u32>() >> (largest % 32), count: rng.random() };
@@ -349,8 +349,8 @@ fn fetches_and_false_acknowledgements_do_not_disturb_other_peers() {
             2 => TransferFrame::Ping { packet: rng.random() },
             _ => TransferFrame::Ack(PacketAck { largest: largest / 4, missing: rng.random() }),
         };
-        siege.send(&frame);
+        attack.send(&frame);
     }
-    siege.assert_a_new_message_arrives();
-    siege.assert_recovers();
+    attack.assert_a_new_message_arrives();
+    attack.assert_recovers();
 }

@@ -9,8 +9,8 @@ use crate::*;
 const SECOND: Duration = Duration::from_secs(1);
 const MS: Duration = Duration::from_millis(1);
 
-/// Node 3 was started by a clock that was ahead, ran, and was killed.
-fn after_a_clock_that_was_ahead() -> Table {
+/// Node 3 started with a clock that was ahead, ran, and was killed.
+fn after_fast_clock() -> Table {
     let mut table = Table::ring(3);
     table.run(SECOND * 5);
     table.kill(3);
@@ -22,24 +22,25 @@ fn after_a_clock_that_was_ahead() -> Table {
     table
 }
 
-/// How often a node was told of a message.
+/// The number of times that a node delivered a message.
 fn deliveries(table: &Table, node: u32, id: MessageId) -> usize {
     table.told(|at, event| {
         at == node && matches!(event, Event::Delivered { id: it, .. } if *it == id)
     })
 }
 
-/// The events of a node about its own incarnation.
+/// The `IncarnationRaised` events, which must all be node 3's.
 fn raised(table: &Table) -> Vec<Event> {
     let raised = |event: &Event| matches!(event, Event::IncarnationRaised { .. });
     let events = table.events.iter().filter(|(_, event)| raised(event));
     events.map(|(node, event)| (*node == 3).then(|| event.clone()).unwrap()).collect()
 }
 
-/// It was left out for as long as its neighbours lived, while it gave ids to messages.
+/// Regression: the node was excluded for as long as its neighbours ran, while it kept accepting
+/// messages.
 #[test]
-fn a_start_that_is_behind_an_earlier_one_is_let_in_at_once() {
-    let mut table = after_a_clock_that_was_ahead();
+fn lower_incarnation_is_raised_at_once() {
+    let mut table = after_fast_clock();
     table.start(3, 500, &[1, 2]);
     let early = table.send(3, "early");
     assert_eq!(early, MessageId::new(3, 500, 1));
@@ -62,9 +63,9 @@ fn a_start_that_is_behind_an_earlier_one_is_let_in_at_once() {
 
 /// Its neighbours have forgotten its sessions, but not its incarnation.
 #[test]
-fn a_start_that_is_behind_one_of_long_ago_is_let_in() {
+fn incarnation_is_raised_after_sessions_expire() {
     for named in [&[1, 2][..], &[]] {
-        let mut table = after_a_clock_that_was_ahead();
+        let mut table = after_fast_clock();
         table.run(SECOND * 100);
         table.start(3, 500, named);
         let early = table.send(3, "early");
@@ -89,16 +90,16 @@ fn with_a_second_node_3(incarnation: u64) -> Table {
     table
 }
 
-/// They took each other's place, in silence.
+/// Regression: the two silently displaced each other.
 #[test]
-fn of_two_nodes_with_one_number_the_later_is_told_and_the_earlier_not_disturbed() {
+fn duplicate_number_affects_only_newcomer() {
     // The later start may have the lower incarnation, or the same.
     for incarnation in [0, 1, 1 << 40] {
         let mut table = with_a_second_node_3(incarnation.max(1));
         table.run(MS * 5);
         let taken = Event::NumberTaken { addr: addr(3).addr };
-        let told = table.told(|node, event| node == 4 && *event == taken);
-        assert!(told > 0, "{:?}", table.events);
+        let reports = table.told(|node, event| node == 4 && *event == taken);
+        assert!(reports > 0, "{:?}", table.events);
         for _ in 0..100 {
             table.run(SECOND / 10);
             table.send(3, "banana");
@@ -119,9 +120,9 @@ fn of_two_nodes_with_one_number_the_later_is_told_and_the_earlier_not_disturbed(
     }
 }
 
-/// The earlier one ended, since it was the one that was refused.
+/// Regression: the earlier node exited, because it was the one that was refused.
 #[test]
-fn the_later_of_two_nodes_with_one_number_ends_though_a_third_met_it_first() {
+fn later_duplicate_loses_even_if_linked() {
     for incarnation in [1, 1 << 40] {
         let mut table = Table::with_links(3, &[(1, 3)]);
         table.run(SECOND);
@@ -145,7 +146,7 @@ fn the_later_of_two_nodes_with_one_number_ends_though_a_third_met_it_first() {
     }
 }
 
-/// A ring of twelve in which node 6 ended, and was started with the number 12. Then it ended again.
+/// A ring of twelve in which node 6 is killed, restarted with the number 12, and killed again.
 fn after_a_number_was_taken() -> Table {
     let ring: Vec<(u32, u32)> = (1..=12).map(|node| (node, node % 12 + 1)).collect();
     let mut table = Table::with(12, &ring, |config| {
@@ -163,10 +164,10 @@ fn after_a_number_was_taken() -> Table {
     table
 }
 
-/// Its neighbours went on looking for node 12 there, and linked up with it once they met it
-/// elsewhere.
+/// Regression: its neighbours kept probing node 12 at that address, and linked to the real node 12
+/// once they found it.
 #[test]
-fn a_node_that_had_the_number_of_another_by_mistake_leaves_no_trace() {
+fn mistaken_number_leaves_no_trace() {
     let mut table = after_a_number_was_taken();
     table.start(6, 2, &[5, 7]);
     table.run(SECOND * 60);
@@ -179,9 +180,9 @@ fn a_node_that_had_the_number_of_another_by_mistake_leaves_no_trace() {
     }
 }
 
-/// They called it dead, or cut, until it met them by chance.
+/// Regression: they reported it as dead or cut until they met it by chance.
 #[test]
-fn a_node_whose_number_another_had_is_found_where_others_know_it() {
+fn real_owner_of_number_is_found() {
     let mut table = after_a_number_was_taken();
     // Suspected, dead, and probed a few times.
     table.run(SECOND * 12);
@@ -192,16 +193,16 @@ fn a_node_whose_number_another_had_is_found_where_others_know_it() {
     }
 }
 
-/// Somebody answers a node's question for its number with a copy of that question, from anywhere.
+/// An attacker reflects a node's check for a duplicate of its number back to it, from any address.
 #[test]
-fn a_node_is_not_taken_for_another_one_with_its_number() {
+fn reflected_number_check_is_ignored() {
     let mut table = with_a_second_node_3(1 << 40);
     table.kill(3);
     table.recorded = Some(Vec::new());
     table.run(MS * 3);
     let asked = table.recorded.take().unwrap();
     let asked: Vec<_> = asked.into_iter().filter(|(from, to, _)| (*from, *to) == (4, 3)).collect();
-    assert!(!asked.is_empty(), "its neighbours still take the killed one for alive");
+    assert!(!asked.is_empty(), "its neighbours still regard the killed node as alive");
     for (.., bytes) in asked {
         for from in [3, 4, 66] {
             table.inject(4, from, &bytes);
@@ -213,7 +214,7 @@ fn a_node_is_not_taken_for_another_one_with_its_number() {
 }
 
 #[test]
-fn a_node_with_another_key_is_told_of_once_where_it_is_dropped() {
+fn wrong_key_is_reported_once() {
     let mut table = Table::with(3, &[(1, 2), (2, 3)], |config| {
         config.launch = None;
         if config.node == NodeId(3) {
@@ -221,9 +222,9 @@ fn a_node_with_another_key_is_told_of_once_where_it_is_dropped() {
         }
     });
     table.run(SECOND * 10);
-    let told = |node, other| {
+    let reports = |node, other| {
         let event = Event::OtherKey { addr: addr(other).addr };
-        table.told(|at, told| at == node && *told == event)
+        table.told(|at, it| at == node && *it == event)
     };
-    assert_eq!([told(2, 3), told(3, 2), told(2, 1), told(1, 2)], [1, 1, 0, 0]);
+    assert_eq!([reports(2, 3), reports(3, 2), reports(2, 1), reports(1, 2)], [1, 1, 0, 0]);
 }

@@ -1,4 +1,4 @@
-//! Large and annotated messages beside a peer without extensions, as one of release 577b404 is.
+//! Large and annotated messages with a peer that has no extensions, like release 577b404.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -36,7 +36,7 @@ fn with_node_2_old(mut table: Table) -> (Table, Rc<Cell<(u32, u32)>>) {
 }
 
 #[test]
-fn what_fits_a_datagram_travels_whole_in_both_directions() {
+fn datagram_sized_messages_travel_whole() {
     let (mut table, counts) = with_an_old_node();
     for node in 1..=3 {
         table.send(node, &"x".repeat(60_000));
@@ -47,7 +47,7 @@ fn what_fits_a_datagram_travels_whole_in_both_directions() {
 }
 
 #[test]
-fn a_larger_message_is_reported_once_and_never_requested_again() {
+fn oversized_message_is_reported_once() {
     let (mut table, counts) = with_an_old_node();
     for text in ["x".repeat(60_001), "banana".into(), "y".repeat(100_000)] {
         table.send(1, &text);
@@ -73,7 +73,7 @@ fn messages(table: &mut Table, node: u32) -> Vec<Message> {
 }
 
 #[test]
-fn a_stamp_that_is_ahead_of_the_send_time_survives_an_old_relay() {
+fn stamp_lead_survives_old_relay() {
     let line = Table::with(3, &[(1, 2), (2, 3)], |config| {
         std::sync::Arc::make_mut(&mut config.spreading).healing = false;
     });
@@ -95,7 +95,7 @@ fn a_stamp_that_is_ahead_of_the_send_time_survives_an_old_relay() {
 }
 
 #[test]
-fn a_topic_is_withheld_with_one_notice_and_never_requested_again() {
+fn withheld_topic_is_reported_once() {
     let (mut table, counts) = with_an_old_node();
     for topic in ["cache", "", "config"] {
         table.send_on(1, topic, "banana");
@@ -112,7 +112,7 @@ fn a_topic_is_withheld_with_one_notice_and_never_requested_again() {
 }
 
 #[test]
-fn an_old_peer_is_neither_a_replica_of_a_topic_nor_probed_for_it() {
+fn old_peer_is_no_topic_replica() {
     let (mut table, counts) = with_an_old_node();
     table.kill(3);
     table.run(SECOND * 10);

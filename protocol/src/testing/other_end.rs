@@ -9,22 +9,22 @@ use crate::ids::{NodeId, PeerAddr};
 use crate::report::Counters;
 use crate::time::Monotonic;
 
-/// The sessions of a node that is none.
+/// The session layer of a node, without the rest.
 #[derive(Debug)]
-pub(crate) struct OtherEnd {
+pub(crate) struct SessionPeer {
     pub(crate) addr: SocketAddr,
     config: Config,
     sessions: Sessions,
 }
 
-impl OtherEnd {
-    /// Starts at an address, with the sessions that its launch gives it.
+impl SessionPeer {
+    /// Creates a peer at `addr`, with the sessions that its launch id provides.
     pub(crate) fn new(config: &Config, addr: SocketAddr, now: Monotonic) -> Self {
         let sessions = Sessions::new(config, now);
         Self { addr, config: config.clone(), sessions }
     }
 
-    /// A datagram that asks a node for a session.
+    /// Returns a hello datagram, which requests a session.
     pub(crate) fn hello(&mut self, now: Monotonic, to: PeerAddr) -> Vec<u8> {
         let (mut counters, mut out) = (Counters::default(), Outputs::default());
         self.sessions.say_hello(&self.config, now, to, 0, None, &mut counters);
@@ -32,24 +32,29 @@ impl OtherEnd {
         out.bytes
     }
 
-    /// Takes in what a node sent, and gives what is to be sent back.
-    pub(crate) fn hear(&mut self, now: Monotonic, from: SocketAddr, bytes: &[u8]) -> Vec<Vec<u8>> {
+    /// Processes a datagram, and returns the replies.
+    pub(crate) fn receive(
+        &mut self,
+        now: Monotonic,
+        from: SocketAddr,
+        bytes: &[u8],
+    ) -> Vec<Vec<u8>> {
         let (mut counters, mut out) = (Counters::default(), Outputs::default());
-        // A datagram that is dropped is none of this end's concern.
+        // Dropped datagrams are ignored.
         let _ = self.sessions.open(&self.config, now, from, bytes, &mut Vec::new(), &mut counters);
         self.sessions.release(now, &mut Outbox::default());
         self.sessions.flush(&self.config, &mut out, &mut counters);
         out.datagrams().map(|(_, bytes)| bytes.to_vec()).collect()
     }
 
-    /// A datagram of these frames; `None` without a session.
-    pub(crate) fn say(&mut self, to: NodeId, frames: &[u8]) -> Option<Vec<u8>> {
-        said(&mut self.sessions, &self.config, to, frames)
+    /// Seals frames into a datagram. Returns `None` if there is no session.
+    pub(crate) fn seal(&mut self, to: NodeId, frames: &[u8]) -> Option<Vec<u8>> {
+        seal_in_session(&mut self.sessions, &self.config, to, frames)
     }
 }
 
-/// A datagram of these frames in a session that is there.
-pub(crate) fn said(
+/// Seals frames into a datagram in the session with `to`, if there is one.
+pub(crate) fn seal_in_session(
     sessions: &mut Sessions,
     config: &Config,
     to: NodeId,

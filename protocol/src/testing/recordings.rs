@@ -10,10 +10,10 @@ use crate::*;
 
 const SECOND: Duration = Duration::from_secs(1);
 const MS: Duration = Duration::from_millis(1);
-/// The number of an address of the eavesdropper's.
+/// The node number that stands for the eavesdropper's address.
 const EVE: u32 = 66;
 
-/// A ring of three, of which all that is sent is recorded.
+/// A ring of three nodes whose datagrams are recorded.
 fn recorded_ring(mode: Encryption) -> Table {
     let mut table = Table::ring(3).secured(mode);
     table.recorded = Some(Vec::new());
@@ -31,13 +31,13 @@ fn state_of(table: &mut Table, node: u32, peer: u32) -> PeerState {
     table.node(node).peers().iter().find(|seen| seen.node.0 == peer).unwrap().state
 }
 
-fn place_of(table: &mut Table, node: u32, peer: u32) -> std::net::SocketAddr {
+fn addr_of(table: &mut Table, node: u32, peer: u32) -> std::net::SocketAddr {
     table.node(node).peers().iter().find(|seen| seen.node.0 == peer).unwrap().addr
 }
 
-/// Its neighbour sent to the eavesdropper for good.
+/// Regression: the neighbour permanently sent its datagrams to the eavesdropper.
 #[test]
-fn the_first_datagram_of_a_restarted_node_diverts_nothing() {
+fn replayed_first_datagram_diverts_nothing() {
     for mode in MODES {
         let mut table = recorded_ring(mode);
         table.kill(3);
@@ -55,13 +55,13 @@ fn the_first_datagram_of_a_restarted_node_diverts_nothing() {
         table.passes = Box::new(|_, _, _| true);
         table.run(SECOND);
         assert_eq!(table.neighbours(2), vec![1, 3]);
-        assert_eq!(place_of(&mut table, 2, 3), addr(3).addr);
+        assert_eq!(addr_of(&mut table, 2, 3), addr(3).addr);
     }
 }
 
-/// It stayed alive, and senders were held up.
+/// Regression: replays kept the node alive, which blocked senders.
 #[test]
-fn a_killed_node_is_dead_whatever_it_had_sent() {
+fn replays_keep_no_node_alive() {
     for mode in MODES {
         for from in [3, EVE] {
             let mut table = recorded_ring(mode);
@@ -78,10 +78,9 @@ fn a_killed_node_is_dead_whatever_it_had_sent() {
     }
 }
 
-/// Those of its datagrams that never came in count once, as late ones, and for no more than four
-/// seconds.
+/// A datagram that never arrived is accepted once, as a late one, and for at most four seconds.
 #[test]
-fn a_killed_node_is_dead_whatever_it_had_sent_in_vain() {
+fn lost_datagrams_delay_death_briefly() {
     for mode in MODES {
         let plain = dies_after(mode, false);
         let later = dies_after(mode, true) - plain;
@@ -90,11 +89,11 @@ fn a_killed_node_is_dead_whatever_it_had_sent_in_vain() {
 }
 
 #[test]
-fn an_answer_that_was_overtaken_is_no_sign_of_life() {
+fn reordered_answer_clears_no_suspicion() {
     for mode in MODES {
         let mut table = recorded_ring(mode);
-        // Gaps close together, every two seconds from the first on: that of the answer stays open for
-        // four.
+        // Gaps in the replay window close together, every two seconds from the first gap. The
+        // answer's gap therefore stays open for four.
         let [_, first] = [0; 2].map(|_| table.sealed(2, 3, &[Frame::Have(vec![])]));
         table.inject(2, 3, &first);
         let [answer, later] = [Frame::Answer { on_behalf_of: None }, Frame::Have(vec![])]
@@ -104,13 +103,13 @@ fn an_answer_that_was_overtaken_is_no_sign_of_life() {
         table.run(MS * 2_100);
         assert_eq!(state_of(&mut table, 2, 3), PeerState::Suspected);
         table.inject(2, 3, &answer);
-        assert_eq!(table.node(2).counters().dropped_replayed, 0, "it counts, as a late one");
+        assert_eq!(table.node(2).counters().dropped_replayed, 0, "accepted as a late datagram");
         assert_eq!(state_of(&mut table, 2, 3), PeerState::Suspected);
     }
 }
 
-/// How many half seconds after its end node 3 is dead to node 2, while that is sent what it missed,
-/// or not.
+/// The number of half seconds until node 2 declares the killed node 3 dead, with or without replays
+/// of the datagrams that it missed.
 fn dies_after(mode: Encryption, replays: bool) -> usize {
     let mut table = Table::ring(3).secured(mode);
     table.recorded = Some(Vec::new());
@@ -134,13 +133,13 @@ fn dies_after(mode: Encryption, replays: bool) -> usize {
         table.run(SECOND / 2);
     }
     let counted = steps as u64 - (table.count(|c| c.dropped_replayed) - replayed);
-    assert!(!replays || counted > 0, "some came in nevertheless");
+    assert!(!replays || counted > 0, "some replays were accepted");
     steps
 }
 
-/// Passes on all that node 1 or 2 sends to the eavesdropper's address, to the other of them and
-/// from there.
-fn pass_on(table: &mut Table) -> usize {
+/// Forwards what nodes 1 and 2 send to the eavesdropper to the other node, from the eavesdropper's
+/// address. Returns the number of datagrams.
+fn forward(table: &mut Table) -> usize {
     table.run(MS * 20);
     let to_eve =
         |(from, to, bytes): &(u32, u32, Vec<u8>)| (*to == EVE).then(|| (*from, bytes.clone()));
@@ -152,9 +151,9 @@ fn pass_on(table: &mut Table) -> usize {
     passed.len()
 }
 
-/// Once it was gone, both ends said hello only to it, for good.
+/// Regression: after the eavesdropper had gone, both ends kept sending hellos only to its address.
 #[test]
-fn a_link_comes_back_from_an_eavesdropper_that_passed_on_its_handshake() {
+fn link_recovers_from_relayed_handshake() {
     for mode in MODES {
         let mut table = Table::with_links(2, &[(1, 2)]).secured(mode);
         table.run(SECOND * 5);
@@ -163,22 +162,22 @@ fn a_link_comes_back_from_an_eavesdropper_that_passed_on_its_handshake() {
         table.run(SECOND * 3);
         let unseen = recording(&table, 2, 1).into_iter().rfind(|bytes| has_frames(bytes)).unwrap();
         table.inject(1, EVE, &unseen);
-        let passed: usize = (0..10).map(|_| pass_on(&mut table)).sum();
+        let passed: usize = (0..10).map(|_| forward(&mut table)).sum();
         assert!(passed >= 3, "hello, welcome and opening: {passed}");
-        assert_eq!(place_of(&mut table, 1, 2), addr(EVE).addr, "as far as it goes");
+        assert_eq!(addr_of(&mut table, 1, 2), addr(EVE).addr, "diverted for now");
         table.passes = Box::new(|_, _, _| true);
         table.run(SECOND * 5);
-        assert_eq!(place_of(&mut table, 1, 2), addr(2).addr);
-        assert_eq!(place_of(&mut table, 2, 1), addr(1).addr);
+        assert_eq!(addr_of(&mut table, 1, 2), addr(2).addr);
+        assert_eq!(addr_of(&mut table, 2, 1), addr(1).addr);
         table.send(1, "banana");
         table.run(MS * 10);
         assert_eq!(table.held(2), 1);
     }
 }
 
-/// It was the newest of its session, an hour later.
+/// Regression: it was accepted an hour later, as the newest datagram of its session.
 #[test]
-fn a_datagram_of_an_earlier_session_does_not_count_later() {
+fn old_session_datagram_is_dropped() {
     for mode in MODES {
         let mut table = Table::with_links(2, &[(1, 2)]).secured(mode);
         table.run(SECOND * 5);
@@ -198,9 +197,9 @@ fn a_datagram_of_an_earlier_session_does_not_count_later() {
     }
 }
 
-/// Somebody sends the same again and again, so that nobody asks where the node itself is.
+/// An attacker replays one datagram repeatedly, to suppress hellos to the peer's real address.
 #[test]
-fn datagrams_from_elsewhere_hold_back_no_hello_to_the_node_itself() {
+fn replays_do_not_suppress_hellos() {
     for mode in MODES {
         let hellos = |injected: bool| {
             let mut table = Table::with_links(2, &[(1, 2)]).secured(mode);
@@ -226,9 +225,9 @@ fn datagrams_from_elsewhere_hold_back_no_hello_to_the_node_itself() {
     }
 }
 
-/// All links of its sender went.
+/// Regression: a replayed `Unlink` dropped all of its sender's links.
 #[test]
-fn an_unlink_counts_once() {
+fn replayed_unlink_is_ignored() {
     for mode in MODES {
         let mut table =
             Table::with_links(4, &[(1, 2), (2, 3), (3, 4), (4, 1), (1, 3)]).secured(mode);
@@ -253,9 +252,9 @@ fn an_unlink_counts_once() {
     }
 }
 
-/// Hello, welcome, and the message is there.
+/// The hello, the welcome, and the message.
 #[test]
-fn a_first_message_between_nodes_run_by_hand_takes_one_round_trip_more() {
+fn handshake_adds_one_round_trip() {
     let mut table = Table::with(2, &[(1, 2)], |config| config.launch = None);
     table.send(1, "banana");
     table.run(MS * 2);
@@ -265,7 +264,7 @@ fn a_first_message_between_nodes_run_by_hand_takes_one_round_trip_more() {
 }
 
 #[test]
-fn a_first_message_between_nodes_launched_together_takes_no_round_trip() {
+fn shared_launch_needs_no_handshake() {
     let mut table = Table::with_links(2, &[(1, 2)]);
     table.send(1, "banana");
     table.run(MS);
@@ -274,7 +273,7 @@ fn a_first_message_between_nodes_launched_together_takes_no_round_trip() {
 }
 
 #[test]
-fn both_ends_may_say_hello_at_once() {
+fn simultaneous_hellos_succeed() {
     let mut table = Table::with(2, &[(1, 2)], |config| config.launch = None);
     table.send(1, "banana");
     table.send(2, "apple");
@@ -283,19 +282,19 @@ fn both_ends_may_say_hello_at_once() {
     assert_eq!(table.count(|c| c.sessions_made), 4);
     table.run(SECOND * 60);
     let made = table.count(|c| c.sessions_made);
-    assert_eq!(made, 4, "they keep them");
+    assert_eq!(made, 4, "the sessions are kept");
 }
 
-/// Its address changed under it, and it knows nothing of that.
+/// The node's address changes without its knowledge.
 #[test]
-fn a_node_that_moves_is_followed_and_misses_nothing() {
+fn address_change_loses_nothing() {
     for mode in MODES {
         let mut table = Table::ring(3).secured(mode);
         table.run(SECOND * 5);
         table.homes[2] = addr(13).addr;
         table.send(3, "banana");
         table.run(MS * 10);
-        assert_eq!([1, 2].map(|node| place_of(&mut table, node, 3)), [addr(13).addr; 2]);
+        assert_eq!([1, 2].map(|node| addr_of(&mut table, node, 3)), [addr(13).addr; 2]);
         table.send(1, "apple");
         table.run(SECOND);
         assert_eq!([1, 2, 3].map(|node| table.held(node)), [2; 3]);
@@ -305,7 +304,7 @@ fn a_node_that_moves_is_followed_and_misses_nothing() {
 }
 
 #[test]
-fn a_node_that_leaves_at_once_says_so() {
+fn immediate_leave_is_announced() {
     for mode in MODES {
         let mut table =
             Table::with(3, &[(1, 2), (2, 3), (3, 1)], |config| config.launch = None).secured(mode);
@@ -313,7 +312,7 @@ fn a_node_that_leaves_at_once_says_so() {
         table.node(3).leave(now);
         table.run(MS);
         let now = table.now();
-        assert!(!table.node(3).has_left(now), "its goodbye waits for a session");
+        assert!(!table.node(3).has_left(now), "Leave waits for a session");
         table.run(MS * 50);
         let now = table.now();
         assert!(table.node(3).has_left(now));
@@ -321,21 +320,21 @@ fn a_node_that_leaves_at_once_says_so() {
     }
 }
 
-/// All that its neighbours sent meanwhile is in its receive buffer.
+/// Everything that its neighbours sent during the pause is in its receive buffer.
 #[test]
-fn a_node_that_was_stopped_takes_in_what_waited_for_it() {
+fn resumed_node_accepts_buffered_datagrams() {
     for mode in MODES {
         let mut table = Table::ring(3).secured(mode);
         table.run(SECOND * 5);
-        let asleep = table.nodes[2].take();
+        let paused = table.nodes[2].take();
         table.recorded = Some(Vec::new());
         for _ in 0..20 {
             table.send(1, "banana");
             table.run(SECOND / 10);
         }
         table.run(SECOND * 28);
-        table.nodes[2] = asleep;
-        // A stranger is first, and needs a place.
+        table.nodes[2] = paused;
+        // An unknown peer comes first, and needs an entry in the session table.
         let now = table.now();
         table.node(3).link(now, &[addr(9)]);
         table.flush_all();

@@ -15,7 +15,7 @@ use crate::*;
 const SECOND: Duration = Duration::from_secs(1);
 
 #[test]
-fn ring_closes_when_a_node_that_just_came_back_leaves() {
+fn ring_closes_when_restarted_node_leaves() {
     let mut table = Table::ring(6);
     table.run(SECOND * 5);
     table.kill(3);
@@ -33,7 +33,7 @@ fn ring_closes_when_a_node_that_just_came_back_leaves() {
 }
 
 #[test]
-fn a_late_heartbeat_does_not_bring_back_a_node_that_left() {
+fn late_heartbeat_after_leave_is_ignored() {
     let mut table = Table::ring(6);
     table.run(SECOND * 5);
     let now = table.now();
@@ -46,9 +46,9 @@ fn a_late_heartbeat_does_not_bring_back_a_node_that_left() {
     assert_eq!(state, PeerState::Removed);
 }
 
-/// A node that was wrongly started again as the same incarnation may meet its former messages.
+/// A node that was wrongly restarted with the same incarnation may receive its earlier messages.
 #[test]
-fn an_own_id_that_came_from_elsewhere_is_not_used_again() {
+fn received_own_id_is_not_reused() {
     let mut table = Table::ring(3);
     table.run(SECOND);
     let rumor = Rumor {
@@ -83,7 +83,7 @@ fn offers_are_bounded() {
 }
 
 #[test]
-fn a_node_that_leaves_refuses_messages() {
+fn leaving_node_refuses_messages() {
     let mut table = Table::ring(3);
     table.run(SECOND);
     let now = table.now();
@@ -92,10 +92,10 @@ fn a_node_that_leaves_refuses_messages() {
 }
 
 #[test]
-fn a_node_that_slept_through_a_rewiring_takes_nothing_of_it_back() {
+fn resumed_node_does_not_undo_rewiring() {
     let mut table = Table::ring(6);
     table.run(SECOND * 5);
-    let asleep = table.nodes[2].take();
+    let paused = table.nodes[2].take();
     table.run(SECOND * 8);
     // 1-2-5-4-6-1 without 3.
     let now = table.now();
@@ -103,13 +103,13 @@ fn a_node_that_slept_through_a_rewiring_takes_nothing_of_it_back() {
         table.node(node).rewire(now, &links.map(addr));
     }
     table.run(SECOND * 5);
-    table.nodes[2] = asleep;
+    table.nodes[2] = paused;
     table.run(SECOND * 40);
     assert_eq!(table.neighbours(2)[..2], [1, 5][..]);
 }
 
 #[test]
-fn summaries_cost_a_fixed_budget() {
+fn summary_replies_are_bounded() {
     let mut table = Table::ring(3);
     table.run(SECOND);
     for origin in 100..400u32 {
@@ -152,15 +152,15 @@ fn summaries_cost_a_fixed_budget() {
 }
 
 #[test]
-fn a_node_that_wakes_up_keeps_to_the_limit_of_neighbours() {
+fn resumed_node_respects_neighbour_limit() {
     let mut table = Table::with(6, &(1..=6).map(|n| (n, n % 6 + 1)).collect::<Vec<_>>(), |c| {
         c.limits_mut().neighbours_max = 2
     });
     table.run(SECOND * 5);
-    let asleep = table.nodes[2].take();
+    let paused = table.nodes[2].take();
     table.run(SECOND * 10);
     assert_eq!(table.neighbours(2), vec![1, 4]);
-    table.nodes[2] = asleep;
+    table.nodes[2] = paused;
     for _ in 0..20_000 {
         table.run(SECOND / 1000);
         for node in table.nodes.iter().flatten() {
@@ -170,7 +170,7 @@ fn a_node_that_wakes_up_keeps_to_the_limit_of_neighbours() {
 }
 
 #[test]
-fn a_path_cut_anywhere_stays_wellformed() {
+fn truncated_path_stays_well_formed() {
     let mut path = Vec::new();
     for n in 1..=1020u32 {
         path::push(&mut path, NodeId(n));
@@ -202,7 +202,7 @@ fn bytes_limit_holds_after_duplicates() {
 }
 
 #[test]
-fn the_count_of_missing_messages_is_a_sum_that_does_not_overflow() {
+fn missing_count_saturates() {
     let mut table = Table::with(2, &[(1, 2)], |_| {});
     table.run(SECOND);
     let offer = |incarnation, more| -> Vec<IdRange> {
@@ -216,8 +216,9 @@ fn the_count_of_missing_messages_is_a_sum_that_does_not_overflow() {
 }
 
 #[test]
-fn a_peer_is_not_blamed_for_anothers_silence() {
-    // 1 learns of 3's messages from 2, which falls silent; later 3 gives them at once.
+fn answer_time_ignores_other_peers() {
+    // Node 1 learns of node 3's messages from node 2, which goes silent. Later node 3 sends them at
+    // once.
     let mut table = Table::with_links(3, &[(1, 2), (1, 3)]);
     table.run(SECOND);
     table.passes = Box::new(|from, to, _| !(from == 3 && to == 1));
@@ -235,7 +236,7 @@ fn a_peer_is_not_blamed_for_anothers_silence() {
 }
 
 #[test]
-fn a_peer_that_leaves_again_and_again_fills_no_memory_with_its_neighbours() {
+fn repeated_leaves_keep_peers_bounded() {
     let mut table = Table::with(2, &[(1, 2)], |c| {
         c.limits_mut().contacts_max = 8;
         c.limits_mut().neighbours_max = 8;
@@ -259,7 +260,7 @@ fn a_peer_that_leaves_again_and_again_fills_no_memory_with_its_neighbours() {
 }
 
 #[test]
-fn a_ring_is_the_same_after_a_node_was_added_and_removed() {
+fn ring_survives_add_and_remove() {
     // What `add-node` does on a ring (`network::ring`), and `remove-node` right after.
     let links: Vec<(u32, u32)> = (1..=5).map(|n| (n, n % 5 + 1)).collect();
     let sample = |config: &mut Config| {
@@ -283,9 +284,10 @@ fn a_ring_is_the_same_after_a_node_was_added_and_removed() {
     assert_eq!(all, vec![vec![2, 5], vec![1, 3], vec![2, 4], vec![3, 5], vec![1, 4]]);
 }
 
-/// It acknowledged as many bytes as the later copy's text has, and the rest stayed for ever.
+/// Regression: only the later copy's length was acknowledged, and the rest stayed in flight for
+/// ever.
 #[test]
-fn a_copy_with_another_text_acknowledges_the_bytes_of_the_one_that_is_held() {
+fn mismatched_copy_acknowledges_stored_length() {
     let mut table = Table::ring(3);
     table.run(SECOND);
     let (id, sent_at, long) = (MessageId::new(1, 1, 1), table.now().wall, "x".repeat(1_000));
@@ -325,10 +327,10 @@ fn a_listing_fits_a_datagram() {
     assert!(largest <= UDP_PAYLOAD_BYTES_MAX, "{largest}");
 }
 
-/// Node 2 offers messages that nobody has. Once node 1 has given them up, it is no longer catching
-/// up: it passes on to node 3 what it asks for alone.
+/// Node 2 offers messages that no node has. Once node 1 abandons them, it is no longer catching up,
+/// so it relays a single fetched message to node 3.
 #[test]
-fn a_node_that_gave_up_catching_up_passes_messages_on_again() {
+fn relaying_resumes_after_abandoned_catch_up() {
     let mut table = Table::with_links(3, &[(1, 2), (1, 3)]);
     table.run(SECOND * 3);
     let ids = IdRange { origin: Origin { node: NodeId(9), incarnation: 1 }, first: 1, more: 99 };
@@ -358,8 +360,8 @@ fn a_lossy_ring_stays_a_ring() {
     };
     let mut table = Table::with(32, &links, sample);
     table.run(SECOND * 5);
-    let mut dice = Xoshiro256PlusPlus::seed_from_u64(1);
-    table.passes = Box::new(move |_, _, _| !rand::RngExt::random_bool(&mut dice, 0.3));
+    let mut rng = Xoshiro256PlusPlus::seed_from_u64(1);
+    table.passes = Box::new(move |_, _, _| !rand::RngExt::random_bool(&mut rng, 0.3));
     for turn in 0..240 {
         table.send(turn % 32 + 1, "banana");
         table.run(SECOND / 2);
@@ -374,7 +376,7 @@ fn a_lossy_ring_stays_a_ring() {
 }
 
 #[test]
-fn copies_from_a_neighbour_make_no_link_to_another_node() {
+fn offer_from_contact_makes_no_link() {
     let mut table = Table::with(9, &[(1, 2), (2, 3), (3, 1)], |_| {});
     table.run(SECOND * 5);
     for round in 1..=2u64 {
@@ -389,10 +391,10 @@ fn copies_from_a_neighbour_make_no_link_to_another_node() {
     assert_eq!(made, 0);
 }
 
-/// The link of a neighbour that had not answered yet went down and came up under the same id, with
-/// nothing noted as in flight on it.
+/// Regression: the link to a neighbour that had not answered yet went down and came back with the
+/// same id, but with its in-flight count reset.
 #[test]
-fn a_link_that_went_down_never_comes_up_again() {
+fn link_id_is_never_reused() {
     let mut table = Table::with(3, &[(1, 2)], |_| {});
     table.run(SECOND);
     table.passes = Box::new(|from, to, _| from != 3 && to != 3);
@@ -412,9 +414,9 @@ fn a_link_that_went_down_never_comes_up_again() {
     assert_eq!(table.node(1).in_flight(), 0);
 }
 
-/// A neighbour that answered for the first time was asked about earlier messages a second later.
+/// Regression: a neighbour was probed for earlier messages only a second after its first answer.
 #[test]
-fn a_neighbour_that_starts_late_is_asked_about_earlier_messages_at_once() {
+fn late_neighbour_is_probed_at_once() {
     let mut table = Table::with(2, &[(1, 2)], |_| {});
     table.kill(2);
     for _ in 0..20 {
@@ -431,9 +433,9 @@ fn a_neighbour_that_starts_late_is_asked_about_earlier_messages_at_once() {
     assert!(table.count(|c| c.haves_sent) > asked, "{asked}");
 }
 
-/// A node that nothing was in flight to said that it had left before it had said goodbye.
+/// Regression: with nothing in flight, `has_left` was true before `Leave` had been sent.
 #[test]
-fn a_node_has_left_once_its_goodbye_was_flushed() {
+fn has_left_waits_for_flush() {
     let mut table = Table::ring(3);
     table.run(SECOND);
     let now = table.now();
@@ -446,9 +448,10 @@ fn a_node_has_left_once_its_goodbye_was_flushed() {
     assert!(node.has_left(now));
 }
 
-/// A stray datagram cut the way short on which broadcast is told that a neighbour is not suspected.
+/// Regression: an invalid datagram caused an early return before broadcast learned that a neighbour
+/// was no longer suspected.
 #[test]
-fn a_node_that_was_absent_and_hears_garbage_tells_both_machines_so() {
+fn garbage_after_pause_keeps_links_consistent() {
     let mut table = Table::ring(3);
     table.run(SECOND);
     table.passes = Box::new(|_, _, _| false);
@@ -460,9 +463,9 @@ fn a_node_that_was_absent_and_hears_garbage_tells_both_machines_so() {
     table.node(1).audit_links().unwrap();
 }
 
-/// It went on for forty rounds, since no partner answered.
+/// Regression: mongering continued for forty rounds, because no partner answered.
 #[test]
-fn a_monger_loses_interest_in_a_message_that_its_partner_has_evicted() {
+fn mongering_stops_if_partner_evicted_message() {
     let mut table = Table::with(2, &[(1, 2)], |config| {
         let strategy = "mongering".parse().unwrap();
         config.spreading = Spreading { strategy, repair: false, ..Spreading::default() }.into();
@@ -474,12 +477,12 @@ fn a_monger_loses_interest_in_a_message_that_its_partner_has_evicted() {
     table.send(1, "evicted");
     table.send(1, "held");
     table.run(SECOND * 5);
-    assert_eq!(table.node(1).counters().rumors_sent, 4, "each was news once, and needless once");
+    assert_eq!(table.node(1).counters().rumors_sent, 4, "one useful and one redundant copy each");
 }
 
-/// Each request for a link began their heartbeats anew, at the shortest interval.
+/// Regression: each link request reset the heartbeats to the shortest interval.
 #[test]
-fn two_survivors_keep_their_link_idle_while_they_ask_the_dead_again() {
+fn retrying_dead_nodes_keeps_link_idle() {
     let ring: Vec<(u32, u32)> = (1..=12).map(|node| (node, node % 12 + 1)).collect();
     let mut table = Table::with(12, &ring, |config| {
         config.sample = (1..=12).map(addr).filter(|peer| peer.node != config.node).collect();

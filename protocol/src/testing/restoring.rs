@@ -51,7 +51,7 @@ fn pair_with_history() -> Table {
 }
 
 #[test]
-fn a_restored_node_yields_the_same_items_and_continues_its_clock() {
+fn restore_preserves_items_and_clock() {
     for first in [2, 1 << 40] {
         let mut table = pair_with_history();
         let before = table.read(1, StartAt::Beginning);
@@ -75,7 +75,7 @@ fn a_restored_node_yields_the_same_items_and_continues_its_clock() {
 }
 
 #[test]
-fn damaged_bytes_are_refused_or_leave_a_working_node() {
+fn damaged_state_is_refused_or_harmless() {
     let intact = Saved::of(&mut pair_with_history());
     let mut outcomes = [0, 0];
     for seed in 0..1_500 {

@@ -1,7 +1,7 @@
-//! Single rules of the protocol, on one node whose peers the test plays.
+//! Tests of individual protocol rules, on one node whose peers are played by the test.
 //!
-//! In a network, repair and heartbeats make up for a rule that is broken, so that it only shows as
-//! time or traffic. `scripts/mutants` finds such rules.
+//! In a network, repair and heartbeats mask a broken rule, which then shows only as extra delay or
+//! traffic. `scripts/mutants` finds such rules.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -14,8 +14,8 @@ use crate::{Config, Counters, Event, MessageId, Node, NodeId, PeerState, Wall};
 
 /// The receivers of the frames that match.
 macro_rules! receivers {
-    ($said:expr, $frame:pat) => {
-        $said
+    ($sent:expr, $frame:pat) => {
+        $sent
             .iter()
             .filter(|(_, frame)| matches!(frame, $frame))
             .map(|(to, _)| *to)
@@ -32,22 +32,22 @@ mod sending;
 mod suspecting;
 
 const MS: Duration = Duration::from_millis(1);
-const NOBODY: [u32; 0] = [];
+const NO_PEERS: [u32; 0] = [];
 const ANSWER: Frame<'static> = Frame::Answer { on_behalf_of: None };
 const PROBE: Frame<'static> = Frame::Probe { on_behalf_of: None };
 
 /// Frames that the node sent, each with its receiver.
-type Said = Vec<(u32, Frame<'static>)>;
+type Sent = Vec<(u32, Frame<'static>)>;
 
 /// Node 1, which has sessions with nodes 2 to 9.
-struct Lone {
+struct Fixture {
     table: Table,
     /// The peers that send heartbeats while time passes.
     beating: Vec<u32>,
 }
 
-impl Lone {
-    /// Its neighbours have said nothing yet.
+impl Fixture {
+    /// A node that has not heard from its neighbours yet.
     fn started(neighbours: &[u32], change: impl Fn(&mut Config)) -> Self {
         let links: Vec<(u32, u32)> = neighbours.iter().map(|node| (1, *node)).collect();
         let mut table = Table::with(9, &links, |config| {
@@ -58,17 +58,17 @@ impl Lone {
             table.kill(node);
             table.sealed(1, node, &[PROBE]);
         }
-        let mut lone = Self { table, beating: Vec::new() };
-        lone.wait(0);
-        lone
+        let mut fixture = Self { table, beating: Vec::new() };
+        fixture.wait(0);
+        fixture
     }
 
-    /// Its neighbours have joined.
+    /// A node whose neighbours have joined.
     fn with(neighbours: &[u32], change: impl Fn(&mut Config)) -> Self {
-        let mut lone = Self::started(neighbours, change);
-        lone.beating = neighbours.to_vec();
-        lone.wait(0);
-        lone
+        let mut fixture = Self::started(neighbours, change);
+        fixture.beating = neighbours.to_vec();
+        fixture.wait(0);
+        fixture
     }
 
     fn new(neighbours: &[u32]) -> Self {
@@ -87,15 +87,15 @@ impl Lone {
         self.node().peers().iter().find(|info| info.node.0 == peer).map(|info| info.state)
     }
 
-    /// Its answer to a frame.
-    fn hear(&mut self, from: u32, frame: Frame<'_>) -> Said {
+    /// Delivers a frame, and returns what the node sends.
+    fn receive(&mut self, from: u32, frame: Frame<'_>) -> Sent {
         self.table.feed(1, from, &[frame]);
         self.table.flush_all();
-        self.said()
+        self.take_sent()
     }
 
-    /// Its answer to a copy of a message of node 9.
-    fn copy(&mut self, from: u32, sequence: u64, repaired: bool, text: &str) -> Said {
+    /// Delivers a copy of a message of node 9, and returns what the node sends.
+    fn copy(&mut self, from: u32, sequence: u64, repaired: bool, text: &str) -> Sent {
         let (id, path, payload) = (id(sequence), &[9, from as u8], text.as_bytes());
         let rumor = Rumor {
             id,
@@ -107,17 +107,17 @@ impl Lone {
             payload,
             annotation: &[],
         };
-        self.hear(from, Frame::Rumor(rumor))
+        self.receive(from, Frame::Rumor(rumor))
     }
 
-    /// Has it learn that a round trip to a neighbour takes so long.
+    /// Gives the node an RTT sample for a neighbour.
     fn learn_round_trip(&mut self, from: u32, millis: u32) {
         let stamp = crate::time::round_trip::timestamp(self.table.now - MS * millis);
-        self.hear(from, Frame::Echo(stamp));
+        self.receive(from, Frame::Echo(stamp));
     }
 
-    /// All that it sends within so many milliseconds.
-    fn wait(&mut self, mut millis: u32) -> Said {
+    /// Runs for `millis` milliseconds, and returns what the node sends.
+    fn wait(&mut self, mut millis: u32) -> Sent {
         loop {
             for node in &self.beating {
                 self.table.feed(1, *node, &[beat(false, Some(0))]);
@@ -126,12 +126,12 @@ impl Lone {
             self.table.run(MS * step);
             millis -= step;
             if millis == 0 {
-                return self.said();
+                return self.take_sent();
             }
         }
     }
 
-    fn said(&mut self) -> Said {
+    fn take_sent(&mut self) -> Sent {
         let frames = |(_, to, bytes): (u32, u32, Vec<u8>)| {
             inspect::parse(bytes.leak()).unwrap().1.into_iter().map(move |frame| (to, frame))
         };
@@ -170,11 +170,11 @@ fn offer(held: Vec<IdRange>) -> Frame<'static> {
 }
 
 /// The messages that the node asked for, each with the peer that it asked.
-fn wanted(said: Said) -> Vec<(u32, u64)> {
+fn wanted(sent: Sent) -> Vec<(u32, u64)> {
     let ranges =
         |(to, frame)| if let Frame::Want(ranges) = frame { Some((to, ranges)) } else { None };
     let mut wanted = Vec::new();
-    for (to, ranges) in said.into_iter().filter_map(ranges) {
+    for (to, ranges) in sent.into_iter().filter_map(ranges) {
         let numbers = ranges.into_iter().flat_map(|range| range.first..=range.first + range.more);
         wanted.extend(numbers.map(|number| (to, number)));
     }

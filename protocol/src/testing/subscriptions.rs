@@ -33,7 +33,7 @@ fn cursor_after(items: &[Item]) -> Cursor {
 }
 
 #[test]
-fn a_cursor_from_an_earlier_network_with_the_same_ids_skips_nothing() {
+fn stale_cursor_skips_nothing() {
     let mut earlier = pair(100);
     let old_ids = ["a", "b", "c"].map(|text| earlier.send(1, text));
     let cursor = cursor_after(&earlier.read(1, StartAt::Beginning));
@@ -52,7 +52,7 @@ fn a_cursor_from_an_earlier_network_with_the_same_ids_skips_nothing() {
 }
 
 #[test]
-fn starting_now_yields_only_later_messages_and_a_cursor_that_resumes_there() {
+fn start_now_yields_only_later_messages() {
     let mut table = pair(2);
     for text in ["a", "b", "c"] {
         table.send(1, text);
@@ -69,7 +69,7 @@ fn starting_now_yields_only_later_messages_and_a_cursor_that_resumes_there() {
 }
 
 #[test]
-fn skipped_positions_keep_evicted_messages_of_other_topics_out_of_gaps() {
+fn skipped_positions_prevent_false_gaps() {
     let mut table = pair(3);
     let ids = [("other", "a"), ("cache", "b"), ("other", "c")]
         .map(|(topic, text)| table.send_on(1, topic, text));
@@ -99,13 +99,13 @@ fn gaps_after_a_listing(account: Account) -> u64 {
 }
 
 #[test]
-fn a_message_that_a_peer_has_evicted_is_a_gap_but_one_that_it_is_fetching_is_not() {
+fn peer_eviction_causes_gap() {
     assert_eq!(gaps_after_a_listing(Account::of(MessageId::new(9, 1, 1))), 1);
     assert_eq!(gaps_after_a_listing(Account::default()), 0);
 }
 
 #[test]
-fn setting_the_clock_back_does_not_expire_a_new_message() {
+fn clock_step_back_expires_nothing() {
     let mut table = pair(100);
     table.run(SECOND * 10);
     let (now, mut options) = (table.now(), DeliveryOptions::default());

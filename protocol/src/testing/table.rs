@@ -20,7 +20,7 @@ use crate::node::Node;
 use crate::report::Event;
 use crate::report::delivery::Item;
 use crate::subscription::StartAt;
-use crate::testing::other_end::{self, OtherEnd};
+use crate::testing::other_end::{self, SessionPeer};
 use crate::testing::start;
 use crate::time::{Monotonic, Now, Wall};
 
@@ -31,46 +31,46 @@ pub(crate) const KEY: Key = Key([7; 32]);
 pub(crate) const MODES: [Encryption; 2] = [Encryption::Off, Encryption::Required];
 const LATENCY: Duration = Duration::from_millis(1);
 
-/// Where a node receives.
+/// A node's initial address.
 pub(crate) fn addr(node: u32) -> PeerAddr {
     let port = 7000 + u16::try_from(node).unwrap();
     PeerAddr { node: NodeId(node), addr: ([127, 0, 0, 1], port).into() }
 }
 
-/// The launch of all nodes that are there from the start.
+/// The launch id shared by the initial nodes.
 const LAUNCH: [u8; 16] = [5; 16];
 
-/// Frames as they are sent.
+/// Encodes frames.
 pub(crate) fn encoded(frames: &[Frame<'_>]) -> Vec<u8> {
     let mut bytes = Vec::new();
     frames.iter().for_each(|frame| codec::encode_into(frame, &mut bytes));
     bytes
 }
 
-/// What a test wants of a datagram, from and to whom.
+/// Decides whether a datagram is delivered, given its sender, receiver and frames.
 type Filter = Box<dyn FnMut(u32, u32, &[Frame<'_>]) -> bool>;
 
-/// Nodes 1, 2, … and what is under way between them.
+/// Nodes 1, 2, … and the datagrams in flight between them.
 pub(crate) struct Table {
     pub(crate) nodes: Vec<Option<Node>>,
-    /// Nodes that were killed: others may send what they sent.
+    /// Killed nodes, kept so that tests can still seal datagrams with their sessions.
     killed: BTreeMap<u32, Node>,
-    /// Senders that are no nodes.
-    strangers: BTreeMap<u32, OtherEnd>,
+    /// Senders that are not full nodes.
+    strangers: BTreeMap<u32, SessionPeer>,
     pub(crate) now: Monotonic,
-    under_way: VecDeque<(Monotonic, u32, u32, Vec<u8>)>,
-    /// How long datagrams take.
+    in_flight: VecDeque<(Monotonic, u32, u32, Vec<u8>)>,
+    /// The one-way delay of each datagram.
     pub(crate) latency: Duration,
-    /// Lets a datagram pass, or not.
+    /// Returns false for datagrams that are to be dropped.
     pub(crate) passes: Filter,
-    /// The paths that carry only so much, by sender and receiver.
+    /// Paths with limited bandwidth, by sender and receiver.
     pub(crate) narrow: BTreeMap<(u32, u32), NarrowPath>,
     pub(crate) events: Vec<(u32, Event)>,
-    /// Datagrams sent, by whom and to whom.
+    /// The sender, receiver and length of each datagram sent.
     pub(crate) sent: Vec<(u32, u32, usize)>,
-    /// Where each node receives now.
+    /// Each node's current address.
     pub(crate) homes: Vec<SocketAddr>,
-    /// The datagrams sent, where a test wants their bytes.
+    /// The bytes of each datagram sent, if recording is enabled.
     pub(crate) recorded: Option<Vec<(u32, u32, Vec<u8>)>>,
     encryption: Encryption,
 }
@@ -81,7 +81,7 @@ impl Table {
         Self::with(nodes, links, |_| {})
     }
 
-    /// Nodes with these links, and what a test wants changed.
+    /// Nodes with these links, each configured by `change`.
     pub(crate) fn with(nodes: u32, links: &[(u32, u32)], change: impl Fn(&mut Config)) -> Self {
         let now = Monotonic(1_000_000_000);
         let node = |number: u32| {
@@ -100,7 +100,7 @@ impl Table {
             killed: BTreeMap::new(),
             strangers: BTreeMap::new(),
             now,
-            under_way: VecDeque::new(),
+            in_flight: VecDeque::new(),
             latency: LATENCY,
             passes: Box::new(|_, _, _| true),
             narrow: BTreeMap::new(),
@@ -140,13 +140,13 @@ impl Table {
         at(self.now)
     }
 
-    /// Has a node send a text.
+    /// Sends a message from a node.
     pub(crate) fn send(&mut self, node: u32, text: &str) -> MessageId {
         let now = self.now();
         self.node(node).send_anyway(now, text.as_bytes(), 1).unwrap()
     }
 
-    /// Has a node send a text on a topic.
+    /// Sends a message on a topic from a node.
     pub(crate) fn send_on(&mut self, node: u32, topic: &str, text: &str) -> MessageId {
         let (now, topic) = (self.now(), topic.parse().unwrap());
         self.node(node).send_anyway_on(now, &topic, text.as_bytes(), 1).unwrap()
@@ -158,13 +158,13 @@ impl Table {
         node.read(now, &mut node.subscribe(None, start)).items
     }
 
-    /// Ends a node without a word.
+    /// Stops a node without notifying its peers.
     pub(crate) fn kill(&mut self, node: u32) {
         let node = (node, self.nodes[node as usize - 1].take().unwrap());
         self.killed.extend([node]);
     }
 
-    /// Starts a node again.
+    /// Restarts a node.
     pub(crate) fn start(&mut self, node: u32, incarnation: u64, neighbours: &[u32]) {
         let mut config = Config::new(NodeId(node), start(incarnation), KEY, u64::from(node) + 1000);
         config.neighbours = neighbours.iter().map(|n| addr(*n)).collect();
@@ -172,8 +172,8 @@ impl Table {
         self.secure(node);
     }
 
-    /// Feeds a node frames of another, sealed as that would, be it killed or not. Nodes that have
-    /// no session get one.
+    /// Delivers frames to `to`, sealed as if by `from`, which may have been killed. Creates a
+    /// session if the two have none.
     pub(crate) fn feed(&mut self, to: u32, from: u32, frames: &[Frame<'_>]) {
         let bytes = self.sealed(to, from, frames);
         let now = self.now();
@@ -183,7 +183,7 @@ impl Table {
     /// A datagram of these frames from one node to another.
     pub(crate) fn sealed(&mut self, to: u32, from: u32, frames: &[Frame<'_>]) -> Vec<u8> {
         if from as usize > self.nodes.len() {
-            return self.stranger(to, from).say(NodeId(to), &encoded(frames)).unwrap();
+            return self.stranger(to, from).seal(NodeId(to), &encoded(frames)).unwrap();
         }
         if self.effects(from).sessions.with(NodeId(to)).is_none() {
             let now = self.now;
@@ -193,11 +193,11 @@ impl Table {
             }
         }
         let Effects { sessions, config, .. } = self.effects(from);
-        other_end::said(sessions, config, NodeId(to), &encoded(frames)).unwrap()
+        other_end::seal_in_session(sessions, config, NodeId(to), &encoded(frames)).unwrap()
     }
 
-    /// Something that sends as this number, and has a session with a node.
-    fn stranger(&mut self, to: u32, number: u32) -> &mut OtherEnd {
+    /// A minimal peer with this number that has a session with node `to`.
+    fn stranger(&mut self, to: u32, number: u32) -> &mut SessionPeer {
         let now = self.now;
         if !self.strangers.contains_key(&number) {
             let Effects { sessions, config, .. } = self.effects(to);
@@ -207,7 +207,7 @@ impl Table {
             let mut config = Config::new(NodeId(number), start(1), KEY, 1);
             config.launch = Some(LAUNCH);
             config.neighbours = vec![addr(to)];
-            OtherEnd::new(&config, addr(number).addr, now)
+            SessionPeer::new(&config, addr(number).addr, now)
         })
     }
 
@@ -227,18 +227,18 @@ impl Table {
         let end = self.now + time;
         loop {
             self.flush_all();
-            let datagram = self.under_way.front().map(|(at, ..)| *at);
+            let datagram = self.in_flight.front().map(|(at, ..)| *at);
             let tick = self.nodes.iter().flatten().filter_map(Node::deadline).min();
             let Some(next) = datagram.into_iter().chain(tick).min().filter(|next| *next <= end)
             else {
                 break;
             };
-            assert!(next >= self.now || tick == Some(next), "time goes on");
+            assert!(next >= self.now || tick == Some(next), "time went backwards");
             self.now = self.now.max(next);
             let now = self.now();
-            while let Some((at, from, to, bytes)) = self.under_way.pop_front() {
+            while let Some((at, from, to, bytes)) = self.in_flight.pop_front() {
                 if at > self.now {
-                    self.under_way.push_front((at, from, to, bytes));
+                    self.in_flight.push_front((at, from, to, bytes));
                     break;
                 }
                 if let Some(node) = &mut self.nodes[to as usize - 1] {
@@ -254,7 +254,7 @@ impl Table {
         self.now = end;
     }
 
-    /// Takes what every node has to say.
+    /// Flushes every node, and queues its datagrams for delivery.
     pub(crate) fn flush_all(&mut self) {
         let mut out = Outputs::default();
         for number in 1..=u32::try_from(self.nodes.len()).unwrap() {
@@ -262,31 +262,31 @@ impl Table {
             node.flush(&mut out);
             self.events.extend(out.events.drain(..).map(|event| (number, event)));
             for (to_addr, bytes) in out.datagrams() {
-                let home = self.homes.iter().position(|home| *home == to_addr);
-                let to = home.map_or(number_of(to_addr), |at| at as u32 + 1);
+                let receiver = self.homes.iter().position(|addr| *addr == to_addr);
+                let to = receiver.map_or(number_of(to_addr), |at| at as u32 + 1);
                 self.sent.push((number, to, bytes.len()));
                 if let Some(recorded) = &mut self.recorded {
                     recorded.push((number, to, bytes.to_vec()));
                 }
-                // Nobody receives at an address of an earlier life.
+                // Datagrams to an address that is no longer in use are dropped.
                 let is_discovery = discovery::matches(bytes);
                 let frames =
                     if is_discovery { <_>::default() } else { inspect::parse(bytes).unwrap().1 };
-                if !(self.passes)(number, to, &frames) || home.is_none() {
+                if !(self.passes)(number, to, &frames) || receiver.is_none() {
                     continue;
                 }
                 let path = self.narrow.get_mut(&(number, to));
                 let passed = path.map_or(Some(self.now), |path| path.carry(self.now, bytes.len()));
                 if let Some(at) = passed.map(|passed| passed + self.latency) {
-                    let place = self.under_way.partition_point(|(before, ..)| *before <= at);
-                    self.under_way.insert(place, (at, number, to, bytes.to_vec()));
+                    let index = self.in_flight.partition_point(|(before, ..)| *before <= at);
+                    self.in_flight.insert(index, (at, number, to, bytes.to_vec()));
                 }
             }
             out.clear();
         }
     }
 
-    /// Has a node hold messages of node 9, as if they had come over a link that is gone.
+    /// Stores messages at a node, as if node 9 had sent them over a link that no longer exists.
     pub(crate) fn hold(&mut self, node: u32, ids: IdRange) {
         let (sent_at, payload) = (Wall(1), &b"banana"[..]);
         for sequence in ids.first..=ids.first + ids.more {
@@ -317,14 +317,14 @@ impl Table {
         self.nodes.iter().flatten().map(|node| counter(&node.fx.counters)).sum()
     }
 
-    /// The nodes that a node regards as its living neighbours.
+    /// A node's live neighbours.
     pub(crate) fn neighbours(&mut self, node: u32) -> Vec<u32> {
         let peers = self.node(node).peers();
         let alive = peers.iter().filter(|peer| peer.state == crate::PeerState::Alive);
         alive.map(|peer| peer.node.0).collect()
     }
 
-    /// How often something was told of.
+    /// The number of recorded events that match.
     pub(crate) fn told(&self, what: impl Fn(u32, &Event) -> bool) -> usize {
         self.events.iter().filter(|(node, event)| what(*node, event)).count()
     }

@@ -1,4 +1,4 @@
-//! Fuzzer input for large messages: payloads that follow from their id, and transfer frames.
+//! Fuzzer input for large messages: payloads derived from their id, and transfer frames.
 
 use crate::config::MESSAGE_BYTES_MAX;
 use crate::datagram::annotation::{ANNOTATION_BYTES_MAX, Annotation};
@@ -9,7 +9,7 @@ use crate::datagram::transfer::{
 };
 use crate::ids::topic::Topic;
 use crate::ids::{MessageId, NodeId};
-use crate::testing::dice::Dice;
+use crate::testing::dice::Input;
 
 /// Payload lengths around the sizes of a chunk and a datagram. The last is too long for some nodes.
 const LENGTHS: [usize; 9] = [1, 1_024, 1_025, 1_201, 2_048, 3_000, 5_000, 9_000, 12_001];
@@ -31,7 +31,7 @@ pub(super) fn put_transfer(frame: &TransferFrame<'_>, to: &mut Vec<u8>) {
     codec::encode_into(&Frame::Extension { kind, body: &body }, to);
 }
 
-impl Dice<'_> {
+impl Input<'_> {
     /// Appends a transfer frame of any kind about `id`. Its fields may contradict earlier frames,
     /// and its encoding may be damaged.
     pub(super) fn put_any_transfer(&mut self, sender: NodeId, id: MessageId, to: &mut Vec<u8>) {
@@ -55,14 +55,14 @@ impl Dice<'_> {
             3 => TransferFrame::Fetch { id, chunks: self.chunk_ranges() },
             4 => TransferFrame::FetchReply { id, accepted: self.flag() },
             5 | 6 => {
-                let index = if self.flag() { self.below(4).into() } else { self.odd_u32() };
+                let index = if self.flag() { self.below(4).into() } else { self.skewed_u32() };
                 bytes = self.chunk_bytes(id, index);
-                let (packet, ack_now) = (self.odd_number(), self.flag());
+                let (packet, ack_now) = (self.skewed_u64(), self.flag());
                 TransferFrame::Chunk(Chunk { packet, ack_now, id, index, bytes: &bytes })
             }
-            7 => TransferFrame::Ping { packet: self.odd_number() },
+            7 => TransferFrame::Ping { packet: self.skewed_u64() },
             _ => {
-                let largest = self.odd_number();
+                let largest = self.skewed_u64();
                 TransferFrame::Ack(PacketAck { largest, missing: self.bitmap() })
             }
         };
@@ -89,7 +89,7 @@ impl Dice<'_> {
             6 => "t".repeat(Topic::BYTES_MAX + usize::from(self.below(2))),
             _ => char::from(self.byte()).to_string(),
         };
-        let lead_ns = if self.flag() { self.odd_number() } else { 0 };
+        let lead_ns = if self.flag() { self.skewed_u64() } else { 0 };
         let mut bytes = Annotation { lead_ns, topic: &topic }.encode();
         if self.byte() >= 240 {
             bytes.resize(ANNOTATION_BYTES_MAX + usize::from(self.below(2)), 0);
@@ -112,7 +112,10 @@ impl Dice<'_> {
             let ranges = (0..).step_by(2).map(|first| ChunkRange { first, count: 1 });
             return ranges.take(FETCH_RANGES_MAX + usize::from(self.below(2))).collect();
         }
-        self.several(3, |dice| ChunkRange { first: dice.odd_u32() / 4, count: dice.odd_u32() })
+        self.several(3, |input| ChunkRange {
+            first: input.skewed_u32() / 4,
+            count: input.skewed_u32(),
+        })
     }
 
     fn manifest(&mut self, id: MessageId) -> Manifest {
@@ -122,7 +125,7 @@ impl Dice<'_> {
             // A second payload for the id, which dishonest chunks can complete.
             216..232 => Manifest::of(&vec![0; honest.length as usize]),
             232..240 => Manifest { hash: [self.byte(); 32], ..honest },
-            240..252 => Manifest { length: self.odd_u32(), ..honest },
+            240..252 => Manifest { length: self.skewed_u32(), ..honest },
             _ => Manifest { length: MESSAGE_BYTES_MAX as u32 + u32::from(self.below(2)), ..honest },
         }
     }

@@ -17,12 +17,12 @@ use crate::datagram::transfer::{
 use crate::ids::{MessageId, NodeId, PeerAddr};
 use crate::inspect;
 use crate::node::Node;
-use crate::testing::dice::{Dice, ME, NODES, addr};
+use crate::testing::dice::{Input, ME, NODES, addr};
 use crate::testing::transfer_dice::{payload_of, put_transfer};
 
-/// The most frames of the node that wait for an answer. The oldest are dropped, as if lost.
+/// The maximum number of the node's frames awaiting an answer. The oldest are dropped, as if lost.
 const PROMPTS_MAX: usize = 32;
-/// The most message ids that are remembered for further frames.
+/// The maximum number of message ids remembered for further frames.
 const RECENT_MAX: usize = 4;
 /// The largest datagram with a transfer frame that may go to another host.
 const REMOTE_BYTES_MAX: usize = 1_200;
@@ -98,28 +98,28 @@ impl TransferPeers {
     /// Checks that some peer announced this payload, or sent it whole.
     pub(super) fn on_delivered(&mut self, id: MessageId, payload: &[u8]) {
         let hash = Manifest::of(payload).hash;
-        assert!(self.hashes.contains(&(id, hash)), "nobody sent this payload for {id}");
+        assert!(self.hashes.contains(&(id, hash)), "no peer sent this payload for {id}");
         self.reassembled += u64::from(payload.len() > CHUNK_BYTES && payload == payload_of(id));
     }
 
     /// Picks a message, preferring those of recent transfers.
-    pub(super) fn message(&mut self, dice: &mut Dice<'_>) -> MessageId {
-        let index = usize::from(dice.below(2 * RECENT_MAX as u8));
-        let id = self.recent.get(index).copied().unwrap_or_else(|| dice.message());
+    pub(super) fn message(&mut self, input: &mut Input<'_>) -> MessageId {
+        let index = usize::from(input.below(2 * RECENT_MAX as u8));
+        let id = self.recent.get(index).copied().unwrap_or_else(|| input.message());
         self.remember(id);
         id
     }
 
     /// Answers the oldest unanswered frame. Returns the peer and the frames of each datagram.
-    pub(super) fn answer(&mut self, dice: &mut Dice<'_>) -> Option<(NodeId, Vec<Vec<u8>>)> {
+    pub(super) fn answer(&mut self, input: &mut Input<'_>) -> Option<(NodeId, Vec<Vec<u8>>)> {
         let (peer, prompt) = self.prompts.pop_front()?;
         let frame = match prompt {
             Prompt::CapabilityProbe(prober) => capability_reply(peer, prober),
             Prompt::Timestamp(stamp) => codec::encode(&Frame::Echo(stamp)),
-            Prompt::Fetch(id, ranges) => return Some((peer, self.serve(dice, peer, id, &ranges))),
+            Prompt::Fetch(id, ranges) => return Some((peer, self.serve(input, peer, id, &ranges))),
             Prompt::Offer(id, manifest) => {
                 let all = vec![ChunkRange { first: 0, count: manifest.chunks() }];
-                let chunks = if dice.byte() < 220 { all } else { dice.chunk_ranges() };
+                let chunks = if input.byte() < 220 { all } else { input.chunk_ranges() };
                 encoded(&TransferFrame::Fetch { id, chunks })
             }
             Prompt::Packet(mut largest) => {
@@ -130,7 +130,7 @@ impl TransferPeers {
                     largest = *packet;
                     self.prompts.pop_front();
                 }
-                encoded(&TransferFrame::Ack(PacketAck { largest, missing: dice.bitmap() }))
+                encoded(&TransferFrame::Ack(PacketAck { largest, missing: input.bitmap() }))
             }
         };
         Some((peer, vec![frame]))
@@ -166,15 +166,15 @@ impl TransferPeers {
     /// Refuses a fetch or sends its chunks. Some may be lost, false, repeated or out of order.
     fn serve(
         &mut self,
-        dice: &mut Dice<'_>,
+        input: &mut Input<'_>,
         peer: NodeId,
         id: MessageId,
         ranges: &[ChunkRange],
     ) -> Vec<Vec<u8>> {
-        let accepted = dice.byte() < 240;
+        let accepted = input.byte() < 240;
         let mut datagrams = vec![encoded(&TransferFrame::FetchReply { id, accepted })];
-        let (mut payload, is_faulty) = (payload_of(id), dice.below(4) == 3);
-        if dice.byte() >= 240 {
+        let (mut payload, is_faulty) = (payload_of(id), input.below(4) == 3);
+        if input.byte() >= 240 {
             payload.fill(0);
         }
         let next_packet = self.packets.entry(peer).or_default();
@@ -188,7 +188,7 @@ impl TransferPeers {
             let chunk = Chunk { packet: *next_packet, ack_now: index % 2 == 1, id, index, bytes };
             *next_packet += 1;
             let frame = encoded(&TransferFrame::Chunk(chunk));
-            match if is_faulty { dice.below(8) } else { 0 } {
+            match if is_faulty { input.below(8) } else { 0 } {
                 5 => {}
                 6 => datagrams.extend([frame.clone(), frame]),
                 7 => datagrams.insert(0, frame),

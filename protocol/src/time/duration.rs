@@ -42,7 +42,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_duration_parses_to_the_same_value_in_every_unit() {
+    fn all_units_agree() {
         let mut rng = Xoshiro256PlusPlus::seed_from_u64(1);
         for _ in 0..10_000 {
             let us = rng.next_u64() % 86_400_000_000;

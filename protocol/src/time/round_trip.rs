@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use crate::time::Monotonic;
 
-/// The clock as it travels with a question, and comes back with the answer (RFC 7323, section 4):
-/// microseconds that wrap around. It tells which of several equal questions was answered.
+/// The timestamp that a probe carries and its reply echoes (RFC 7323, section 4), in wrapping
+/// microseconds. It identifies which of several identical probes was answered.
 pub(crate) fn timestamp(now: Monotonic) -> u32 {
     (now.0 / 1_000) as u32
 }
@@ -15,50 +15,51 @@ pub(crate) fn since_timestamp(now: Monotonic, stamp: u32) -> Duration {
     Duration::from_micros(timestamp(now).wrapping_sub(stamp).into())
 }
 
-/// The smoothed time that something takes, and how much that varies: nothing until it was measured.
+/// A smoothed RTT and its variation. There is no estimate before the first sample.
 ///
-/// In microseconds of 32 bits, as each link of a million simulated nodes has some.
+/// Stored as 32-bit microseconds, because every link in a simulation of a million nodes has
+/// several.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct RoundTrip {
     smoothed: u32,
     variation: u32,
-    /// It took at least this long once, and was not measured since.
-    is_guess: bool,
+    /// Whether the estimate is provisional, so that the next sample replaces it.
+    is_provisional: bool,
 }
 
 impl RoundTrip {
-    /// Notes how long it took once.
+    /// Adds a sample.
     pub(crate) fn measure(&mut self, sample: Duration) {
         let sample = u32::try_from(sample.as_micros()).unwrap_or(u32::MAX).max(1);
-        if self.smoothed == 0 || self.is_guess {
-            *self = Self { smoothed: sample, variation: sample / 2, is_guess: false };
+        if self.smoothed == 0 || self.is_provisional {
+            *self = Self { smoothed: sample, variation: sample / 2, is_provisional: false };
             return;
         }
-        let smooth = |before: u32, new: u32, part: u64| {
-            let sum = u64::from(before) * (part - 1) + u64::from(new);
-            u32::try_from(sum / part).unwrap_or(u32::MAX)
+        let smooth = |before: u32, new: u32, divisor: u64| {
+            let sum = u64::from(before) * (divisor - 1) + u64::from(new);
+            u32::try_from(sum / divisor).unwrap_or(u32::MAX)
         };
         self.variation = smooth(self.variation, self.smoothed.abs_diff(sample), 4);
         self.smoothed = smooth(self.smoothed, sample, 8).max(1);
     }
 
-    /// The same for something that is measured seldom. A time far shorter than those before takes
-    /// their place: they were of a node that was stopped, or of another path.
+    /// Adds a sample to an estimate that is rarely updated. A sample below a sixteenth of the
+    /// estimate replaces it: the earlier samples came from a paused node or another path.
     pub(crate) fn measure_afresh(&mut self, sample: Duration) {
-        self.is_guess |= self.smoothed().is_some_and(|smoothed| sample < smoothed / 16);
+        self.is_provisional |= self.smoothed().is_some_and(|smoothed| sample < smoothed / 16);
         self.measure(sample);
     }
 
-    /// Notes that it takes at least this long: what was waited for came otherwise. Until the next
-    /// measurement.
+    /// Raises the estimate to at least `time` until the next sample. For a wait that ended without
+    /// yielding a sample.
     pub(crate) fn take_longer_than(&mut self, time: Duration) {
-        let least = u32::try_from(time.as_micros()).unwrap_or(u32::MAX);
-        if least > self.smoothed {
-            *self = Self { smoothed: least, variation: least / 2, is_guess: true };
+        let micros = u32::try_from(time.as_micros()).unwrap_or(u32::MAX);
+        if micros > self.smoothed {
+            *self = Self { smoothed: micros, variation: micros / 2, is_provisional: true };
         }
     }
 
-    /// The smoothed time.
+    /// The smoothed RTT, if there is an estimate.
     pub(crate) fn smoothed(self) -> Option<Duration> {
         (self.smoothed > 0).then(|| Duration::from_micros(self.smoothed.into()))
     }
@@ -68,10 +69,10 @@ impl RoundTrip {
         Duration::from_micros(self.variation.into())
     }
 
-    /// How long to wait before it is taken for lost: four times the variation longer than it takes,
-    /// and at least `least` longer.
-    pub(crate) fn timeout(self, least: Duration) -> Option<Duration> {
-        Some(self.smoothed()? + (self.variation() * 4).max(least))
+    /// The retransmission timeout: the smoothed RTT plus four times the variation, or plus
+    /// `margin_min` if that is more.
+    pub(crate) fn timeout(self, margin_min: Duration) -> Option<Duration> {
+        Some(self.smoothed()? + (self.variation() * 4).max(margin_min))
     }
 }
 
@@ -82,52 +83,52 @@ mod tests {
     const MS: Duration = Duration::from_millis(1);
 
     #[test]
-    fn the_timeout_follows_what_is_measured() {
-        let mut trip = RoundTrip::default();
-        assert_eq!((trip.smoothed(), trip.timeout(MS)), (None, None));
-        trip.measure(MS * 8);
+    fn timeout_follows_rfc_6298() {
+        let mut rtt = RoundTrip::default();
+        assert_eq!((rtt.smoothed(), rtt.timeout(MS)), (None, None));
+        rtt.measure(MS * 8);
         // Section 2.2: SRTT = R, RTTVAR = R / 2, RTO = SRTT + max(G, 4 × RTTVAR).
-        assert_eq!((trip.smoothed(), trip.timeout(MS)), (Some(MS * 8), Some(MS * 24)));
+        assert_eq!((rtt.smoothed(), rtt.timeout(MS)), (Some(MS * 8), Some(MS * 24)));
         // Section 2.3: RTTVAR = 3/4 × 4 + 1/4 × 8, and SRTT = 7/8 × 8 + 1/8 × 16.
-        trip.measure(MS * 16);
-        assert_eq!((trip.smoothed(), trip.timeout(MS)), (Some(MS * 9), Some(MS * 29)));
+        rtt.measure(MS * 16);
+        assert_eq!((rtt.smoothed(), rtt.timeout(MS)), (Some(MS * 9), Some(MS * 29)));
         for _ in 0..100 {
-            trip.measure(MS * 2);
+            rtt.measure(MS * 2);
         }
-        assert_eq!(trip.timeout(MS).unwrap().as_millis(), 3, "the least is added");
+        assert_eq!(rtt.timeout(MS).unwrap().as_millis(), 3, "the minimum margin applies");
     }
 
     #[test]
-    fn a_guess_gives_more_time_until_the_next_measurement() {
-        let mut trip = RoundTrip::default();
-        trip.measure(MS * 2);
-        trip.take_longer_than(MS);
-        assert_eq!(trip.smoothed(), Some(MS * 2));
-        trip.take_longer_than(MS * 50);
-        assert_eq!(trip.timeout(MS), Some(MS * 150));
-        trip.measure(MS * 2);
-        assert_eq!(trip.timeout(MS), Some(MS * 6));
+    fn lower_bound_lasts_until_next_sample() {
+        let mut rtt = RoundTrip::default();
+        rtt.measure(MS * 2);
+        rtt.take_longer_than(MS);
+        assert_eq!(rtt.smoothed(), Some(MS * 2));
+        rtt.take_longer_than(MS * 50);
+        assert_eq!(rtt.timeout(MS), Some(MS * 150));
+        rtt.measure(MS * 2);
+        assert_eq!(rtt.timeout(MS), Some(MS * 6));
     }
 
     #[test]
-    fn no_sample_is_too_short_or_too_long() {
-        let mut trip = RoundTrip::default();
-        trip.measure(Duration::ZERO);
-        assert!(trip.smoothed().is_some());
+    fn extreme_samples_saturate() {
+        let mut rtt = RoundTrip::default();
+        rtt.measure(Duration::ZERO);
+        assert!(rtt.smoothed().is_some());
         for _ in 0..100 {
-            trip.measure(Duration::MAX);
+            rtt.measure(Duration::MAX);
         }
-        assert!(trip.timeout(MS).unwrap() > Duration::from_secs(3_600));
+        assert!(rtt.timeout(MS).unwrap() > Duration::from_secs(3_600));
     }
 
     #[test]
-    fn a_quick_answer_after_a_pause_counts_by_itself() {
-        let mut trip = RoundTrip::default();
-        trip.measure_afresh(MS * 800);
-        trip.measure_afresh(MS * 400);
-        assert_eq!(trip.smoothed(), Some(MS * 750));
-        trip.measure_afresh(MS * 2);
-        assert_eq!(trip.timeout(MS), Some(MS * 6));
+    fn much_shorter_sample_resets_estimate() {
+        let mut rtt = RoundTrip::default();
+        rtt.measure_afresh(MS * 800);
+        rtt.measure_afresh(MS * 400);
+        assert_eq!(rtt.smoothed(), Some(MS * 750));
+        rtt.measure_afresh(MS * 2);
+        assert_eq!(rtt.timeout(MS), Some(MS * 6));
     }
 
     #[test]

@@ -6,31 +6,32 @@ use rand::{Rng, RngExt};
 
 use crate::time::Monotonic;
 
-/// A random duration from `from` up to `to`.
+/// A random duration in `from..to`, or `from` if that range is empty.
 pub(crate) fn between(rng: &mut impl Rng, from: Duration, to: Duration) -> Duration {
     let nanos = |time: Duration| u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
     let (from, to) = (nanos(from), nanos(to));
     Duration::from_nanos(if from < to { rng.random_range(from..to) } else { from })
 }
 
-/// A random number below `end`, which is not 0.
+/// A random number below `end`, which must not be 0.
 pub(crate) fn below(rng: &mut impl Rng, end: usize) -> usize {
     rng.random_range(0..end)
 }
 
-/// How many attempts keep the same interval before it grows. Random loss is no congestion: backing
-/// off at once would only delay the unlucky.
+/// The number of attempts before the interval starts to grow. Random loss is not congestion, so
+/// backing off at once would only add delay.
 const STEADY_ATTEMPTS: u8 = 5;
 
-/// The same wait a few times, then half as long again each time, up to about 17 times the first.
+/// The retry interval: `first` for the first few attempts, then 1.5 times longer with each, up to
+/// about 17 times `first`.
 pub(crate) fn back_off(first: Duration, attempts: u8) -> Duration {
-    // (3/2)⁷ is about 17, and 3⁷ is far from the largest number.
+    // (3/2)⁷ is about 17, and 3⁷ cannot overflow.
     let growing = u32::from(attempts.saturating_sub(STEADY_ATTEMPTS).min(7));
     first * 3u32.pow(growing) / 2u32.pow(growing)
 }
 
-/// The earliest of all deadlines. May be too early, never too late: a deadline that falls away
-/// leaves it as it is, and the next tick finds nothing to do. At first there is none.
+/// The earliest of several deadlines, initially none. It may be early but is never late: deadlines
+/// cannot be cancelled, so a tick may find nothing to do.
 #[derive(Debug, Default)]
 pub(crate) struct Due(Option<Monotonic>);
 
@@ -45,7 +46,7 @@ impl Due {
         self.0
     }
 
-    /// Takes the deadline out if it has come.
+    /// Clears the deadline if it has been reached, and returns whether it had.
     pub(crate) fn take_if_over(&mut self, now: Monotonic) -> bool {
         let over = self.0.is_some_and(|due| due <= now);
         if over {
@@ -55,9 +56,9 @@ impl Due {
     }
 }
 
-/// Trickle (RFC 6206, section 4.2) without its suppression: it fires once an interval, at a
-/// random time in the interval's second half; intervals double up to a maximum, and start again
-/// at the minimum when something was out of step.
+/// The Trickle timer (RFC 6206, section 4.2), without suppression. It fires once per interval, at a
+/// random time in the second half. Intervals double up to a maximum, and an inconsistency resets
+/// them to the minimum.
 #[derive(Debug)]
 pub(crate) struct Trickle {
     interval: Duration,
@@ -74,21 +75,20 @@ impl Trickle {
 
     fn begin(&mut self, now: Monotonic, interval: Duration, rng: &mut impl Rng) {
         self.interval = interval;
-        // In the second half, so that nodes in step do not fire together, as the RFC has it.
+        // Random within the second half, as in the RFC, so that nodes do not fire in lockstep.
         self.fires = Some(now + between(rng, interval / 2, interval));
         self.ends = now + interval;
     }
 
-    /// Something was out of step: back to the shortest interval, unless that is running already.
+    /// Restarts at the shortest interval, unless that is already the current one.
     pub(crate) fn reset(&mut self, now: Monotonic, min: Duration, rng: &mut impl Rng) {
-        // Rule 6 of the RFC: a timer at the shortest interval goes on undisturbed, or a row of
-        // resets would put off its firing for ever.
+        // Rule 6 of the RFC. Otherwise repeated resets could postpone the firing for ever.
         if self.interval > min {
             self.begin(now, min, rng);
         }
     }
 
-    /// Whether it fires now. Called late, it fires once, and goes on from now.
+    /// Returns whether the timer fires now. If called late, it fires once and continues from `now`.
     pub(crate) fn fire(&mut self, now: Monotonic, max: Duration, rng: &mut impl Rng) -> bool {
         let fired = self.fires.is_some_and(|at| at <= now);
         if fired {
@@ -119,7 +119,7 @@ mod tests {
     const MAX: Duration = Duration::from_millis(1_250);
 
     #[test]
-    fn intervals_double_up_to_the_maximum_and_fire_once_each() {
+    fn intervals_double_up_to_maximum() {
         let mut rng = Xoshiro256PlusPlus::seed_from_u64(1);
         let mut trickle = Trickle::start(Monotonic(0), MIN);
         let mut fired = Vec::new();
@@ -130,14 +130,14 @@ mod tests {
             }
         }
         assert_eq!(fired[0], Monotonic(0));
-        // 60 s hold some 47 intervals of 1.25 s beside the first few.
+        // About 47 intervals of 1.25 s fit in 60 s, after the first few short ones.
         assert!((49..=53).contains(&fired.len()), "{}", fired.len());
         let longest = fired.windows(2).map(|pair| pair[1].since(pair[0])).max().unwrap();
         assert!(longest <= MAX * 3 / 2);
     }
 
     #[test]
-    fn a_reset_shortens_the_interval_once() {
+    fn reset_shortens_interval_once() {
         let mut rng = Xoshiro256PlusPlus::seed_from_u64(1);
         let mut trickle = Trickle::start(Monotonic(0), MIN);
         let first = trickle.next();
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn the_earliest_deadline_counts() {
+    fn due_keeps_earliest_deadline() {
         let mut due = Due::default();
         due.at(Monotonic(7));
         due.at(Monotonic(9));

@@ -23,12 +23,12 @@ fn random_links(nodes: u32, seed: u64) -> Vec<(u32, u32)> {
     chords.filter(is_new).chain((1..=nodes).map(|node| (node, node % nodes + 1))).collect()
 }
 
-/// How many milliseconds messages took to all nodes, in order, where this share of all datagrams is
-/// lost. Each takes a millisecond.
-fn times_to_all(table: &mut Table, lost: f64, messages: u32) -> Vec<u128> {
+/// The sorted times, in milliseconds, that messages took to reach all nodes. Datagrams take 1 ms,
+/// and a fraction `loss` of them is dropped.
+fn times_to_all(table: &mut Table, loss: f64, messages: u32) -> Vec<u128> {
     let nodes = u32::try_from(table.nodes.len()).unwrap();
-    let mut dice = Xoshiro256PlusPlus::seed_from_u64(1);
-    table.passes = Box::new(move |_, _, _| !dice.random_bool(lost));
+    let mut rng = Xoshiro256PlusPlus::seed_from_u64(1);
+    table.passes = Box::new(move |_, _, _| !rng.random_bool(loss));
     let mut spreads: BTreeMap<MessageId, (Monotonic, u32, Monotonic)> = BTreeMap::new();
     for count in 0..messages {
         let id = table.send(count * 7 % nodes + 1, "banana");
@@ -43,38 +43,38 @@ fn times_to_all(table: &mut Table, lost: f64, messages: u32) -> Vec<u128> {
             }
         }
     }
-    assert!(spreads.values().all(|(_, reached, _)| *reached == nodes), "{lost} lost");
+    assert!(spreads.values().all(|(_, reached, _)| *reached == nodes), "{loss} lost");
     let times = spreads.values().map(|(sent, _, last)| last.since(*sent).as_millis());
     let mut times: Vec<u128> = times.collect();
     times.sort_unstable();
     times
 }
 
-/// It took 50 to 400 ms: no node asked about a message before 20 to 60 ms had passed, however near
-/// its neighbours were.
+/// Regression: delivery took 50 to 400 ms, because no node probed for a message before 20 to 60 ms
+/// had passed, however short the RTT.
 #[test]
-fn lost_copies_cost_some_round_trips() {
+fn losses_cost_a_few_rtts() {
     // Without loss all nodes have a message after 8 ms.
-    for (lost, median_max, most) in [(0.2, 20, 100), (0.4, 40, 400)] {
+    for (loss, median_max, time_max) in [(0.2, 20, 100), (0.4, 40, 400)] {
         let mut table = Table::with_links(100, &random_links(100, 1));
-        let times = times_to_all(&mut table, lost, 60);
-        assert!(times[30] <= median_max && times[59] <= most, "{lost} lost: {times:?} ms");
+        let times = times_to_all(&mut table, loss, 60);
+        assert!(times[30] <= median_max && times[59] <= time_max, "{loss} lost: {times:?} ms");
     }
 }
 
 #[test]
-fn hardly_anybody_is_asked_where_nothing_is_lost() {
+fn lossless_path_needs_few_probes() {
     let mut table = Table::with_links(100, &random_links(100, 1));
     times_to_all(&mut table, 0.0, 60);
-    let [asked, copies] = [table.count(|c| c.haves_sent), table.count(|c| c.rumors_sent)];
-    assert!(asked * 500 < copies, "{asked} questions about {copies} copies");
+    let [probes, copies] = [table.count(|c| c.haves_sent), table.count(|c| c.rumors_sent)];
+    assert!(probes * 500 < copies, "{probes} probes for {copies} copies");
     assert_eq!(table.count(|c| c.repairs_sent + c.datagrams_lost), 0);
 }
 
-/// Each new question repeated those of half a round trip ago, with their texts: 394 of 400 messages
-/// were asked about twice.
+/// Regression: each new probe repeated those of half an RTT earlier, with their payloads, so 394 of
+/// 400 messages were probed twice.
 #[test]
-fn one_loss_in_a_steady_stream_has_hardly_anything_sent_again() {
+fn single_loss_causes_few_retransmissions() {
     let mut table = Table::ring(8);
     table.latency = MS * 10;
     let stream = |table: &mut Table, messages: u32| {
@@ -98,10 +98,10 @@ fn one_loss_in_a_steady_stream_has_hardly_anything_sent_again() {
 }
 
 #[test]
-fn questions_follow_a_round_trip_that_grows() {
+fn probe_timeout_follows_rising_rtt() {
     let mut table = Table::ring(3);
-    let mut dice = Xoshiro256PlusPlus::seed_from_u64(1);
-    table.passes = Box::new(move |_, _, _| !dice.random_bool(0.05));
+    let mut rng = Xoshiro256PlusPlus::seed_from_u64(1);
+    table.passes = Box::new(move |_, _, _| !rng.random_bool(0.05));
     let mut repeats = Vec::new();
     for latency in [5, 25, 25] {
         table.latency = MS * latency;
@@ -112,17 +112,17 @@ fn questions_follow_a_round_trip_that_grows() {
         }
         repeats.push(table.count(|c| c.haves_sent + c.repairs_sent) - before);
     }
-    // As many as before, once the timers have followed.
+    // Back to the earlier level once the timers have adapted.
     assert!(repeats[2] <= repeats[0] * 3 / 2 + 20, "{repeats:?}");
 }
 
 #[test]
-fn a_node_that_does_not_answer_for_a_second_is_asked_a_bounded_number_of_times() {
+fn probes_to_silent_peer_are_bounded() {
     let mut table = Table::ring(3);
     table.run(MS * 1_000);
     times_to_all(&mut table, 0.2, 20);
     let before = table.sent.len();
-    // It gets everything, and says nothing.
+    // Node 2 receives everything, but its own datagrams are dropped.
     table.passes = Box::new(|from, _, _| from != 2);
     for _ in 0..100 {
         table.send(1, "banana");

@@ -13,7 +13,7 @@ fn state(table: &mut Table, node: u32, of: u32) -> PeerState {
 }
 
 #[test]
-fn nodes_that_were_told_of_no_others_find_them_when_their_neighbours_die() {
+fn empty_sample_still_heals_overlay() {
     let ring: Vec<(u32, u32)> = (1..=8).map(|node| (node, node % 8 + 1)).collect();
     for seed in 1..=10 {
         let mut table = Table::with(8, &ring, |config| config.seed += seed * 100);
@@ -29,35 +29,35 @@ fn nodes_that_were_told_of_no_others_find_them_when_their_neighbours_die() {
 }
 
 /// Nodes 1 and 2 cannot hear each other; all others hear both.
-fn parted(nodes: u32, asked_through_others: bool) -> Table {
+fn with_cut_link(nodes: u32, indirect_probes: bool) -> Table {
     let links: Vec<(u32, u32)> =
         (1..nodes).flat_map(|a| (a + 1..=nodes).map(move |b| (a, b))).collect();
     let mut table = Table::with_links(nodes, &links);
     table.run(SECOND * 5);
     table.passes = Box::new(move |from, to, frames| {
-        let asks = frames.iter().any(|frame| matches!(frame, Frame::ProbeFor { .. }));
-        (from + to, from * to) != (3, 2) && (asked_through_others || !asks)
+        let is_indirect = frames.iter().any(|frame| matches!(frame, Frame::ProbeFor { .. }));
+        (from + to, from * to) != (3, 2) && (indirect_probes || !is_indirect)
     });
     table
 }
 
 #[test]
-fn a_node_that_seems_dead_is_cut_once_others_say_that_they_hear_it() {
-    let mut table = parted(4, false);
+fn dead_becomes_cut_when_vouched_for() {
+    let mut table = with_cut_link(4, false);
     table.run(SECOND * 10);
     assert_eq!([(1, 2), (2, 1)].map(|(a, b)| state(&mut table, a, b)), [PeerState::Dead; 2]);
     table.passes = Box::new(|from, to, _| (from + to, from * to) != (3, 2));
     table.run(SECOND * 15);
     assert_eq!([(1, 2), (2, 1)].map(|(a, b)| state(&mut table, a, b)), [PeerState::Cut; 2]);
-    // And it stays so.
+    // The state is stable.
     table.events.clear();
     table.run(SECOND * 600);
     assert_eq!(table.told(|_, event| !matches!(event, Event::LimitHit { .. })), 0);
 }
 
 #[test]
-fn a_node_that_dies_while_the_link_to_it_is_cut_is_dead_in_the_end() {
-    let mut table = parted(4, true);
+fn cut_peer_is_eventually_declared_dead() {
+    let mut table = with_cut_link(4, true);
     table.run(SECOND * 300);
     assert_eq!(state(&mut table, 1, 2), PeerState::Cut);
     table.kill(2);
@@ -66,7 +66,7 @@ fn a_node_that_dies_while_the_link_to_it_is_cut_is_dead_in_the_end() {
 }
 
 #[test]
-fn two_neighbours_that_move_at_the_same_time_find_each_other_again_in_seconds() {
+fn neighbours_reconnect_after_both_move() {
     let mut table = Table::ring(6);
     table.run(SECOND * 5);
     for node in [1, 2] {
@@ -81,7 +81,7 @@ fn two_neighbours_that_move_at_the_same_time_find_each_other_again_in_seconds() 
 }
 
 #[test]
-fn a_node_that_never_answers_again_is_asked_once_in_some_minutes() {
+fn lost_node_is_retried_rarely() {
     let sample = |config: &mut Config| {
         config.sample = (1..=12).map(addr).filter(|peer| peer.node != config.node).collect();
     };
@@ -99,7 +99,7 @@ fn a_node_that_never_answers_again_is_asked_once_in_some_minutes() {
 }
 
 #[test]
-fn a_ring_is_the_same_ring_once_broken_links_work_again() {
+fn ring_is_restored_after_links_recover() {
     let ring: Vec<(u32, u32)> = (1..=12).map(|node| (node, node % 12 + 1)).collect();
     for (seed, broken) in (1..=8).flat_map(|seed| [(seed, (3, 4)), (seed, (2, 3)), (seed, (5, 6))])
     {

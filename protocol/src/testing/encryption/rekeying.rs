@@ -1,4 +1,4 @@
-//! The life of encryption keys: when they are agreed, replaced and forgotten.
+//! The lifecycle of encryption keys: when they are agreed, replaced and forgotten.
 
 use super::*;
 use crate::datagram::frame::Frame;
@@ -17,9 +17,9 @@ fn key_ids(table: &Table, from: u32) -> Vec<[u8; 2]> {
     ids
 }
 
-/// Each end then sends in a session in which it hears nothing but the key exchange.
+/// Each end then sends in a session in which it receives only the key exchange.
 #[test]
-fn both_ends_rekey_after_they_said_hello_at_once() {
+fn rekeys_after_simultaneous_hellos() {
     let mut table = line(&[Encryption::Required; 2]);
     stream(&mut table, SECOND * 22);
     assert_eq!(table.count(|c| c.sessions_made), 4);
@@ -28,7 +28,7 @@ fn both_ends_rekey_after_they_said_hello_at_once() {
 }
 
 #[test]
-fn keys_expire_even_if_every_key_exchange_is_blocked() {
+fn keys_expire_without_key_exchange() {
     let mut table = line(&[Encryption::Required; 2]);
     table.run(SECOND);
     table.passes = Box::new(|_, _, frames| Step::of(frames).is_none());
@@ -45,7 +45,7 @@ fn keys_expire_even_if_every_key_exchange_is_blocked() {
 }
 
 #[test]
-fn the_keys_of_a_session_that_is_no_longer_used_are_forgotten() {
+fn unused_session_keys_are_erased() {
     let mut table = line(&[Encryption::Required; 2]);
     stream(&mut table, SECOND);
     let sent = table.recorded.iter().flatten().rfind(|(from, ..)| *from == 1).unwrap().2.clone();
@@ -55,9 +55,9 @@ fn the_keys_of_a_session_that_is_no_longer_used_are_forgotten() {
     assert!(table.node(1).reveal(NodeId(2), &sent).is_none());
 }
 
-/// The peer would reply in the old session, which is over at this end.
+/// The peer would reply in the old session, which has expired at this end.
 #[test]
-fn a_peer_that_is_contacted_after_a_long_silence_gets_its_reply_through() {
+fn reply_arrives_after_long_silence() {
     let mut table = Table::with(2, &[], |config| {
         (config.launch, config.start.nonce) = (None, [config.node.0 as u8; 16]);
         std::sync::Arc::make_mut(&mut config.spreading).healing = false;
@@ -75,7 +75,7 @@ fn a_peer_that_is_contacted_after_a_long_silence_gets_its_reply_through() {
 
 /// A host with several addresses must send its response from the one that was addressed.
 #[test]
-fn a_step_of_the_key_exchange_proves_the_address_of_its_sender() {
+fn key_exchange_validates_address() {
     let mut table = Table::with_links(2, &[(1, 2)]).secured(Encryption::Required);
     table.recorded = Some(Vec::new());
     table.send(1, "banana");
@@ -87,7 +87,7 @@ fn a_step_of_the_key_exchange_proves_the_address_of_its_sender() {
 
 /// The hello, the welcome, both messages of the key exchange, and the message.
 #[test]
-fn encryption_adds_one_round_trip_to_a_first_message() {
+fn encryption_adds_one_round_trip() {
     let mut table = line(&[Encryption::Required; 2]);
     table.send(1, "banana");
     table.run(Duration::from_millis(4));

@@ -4,9 +4,9 @@ use super::*;
 use crate::datagram::discovery::{Discover, Discovery};
 use crate::ids::Origin;
 
-/// The link already has two young sessions, and a third is usually refused.
+/// The link already has two recent sessions, and a third is usually refused.
 #[test]
-fn a_key_may_be_removed_right_after_a_handshake() {
+fn key_removal_right_after_handshake() {
     for mode in MODES {
         let mut table = line(&[mode; 2]);
         let mut sent = stream(&mut table, SECOND / 10);
@@ -23,7 +23,7 @@ fn a_key_may_be_removed_right_after_a_handshake() {
 
 /// Its nonces are still valid, so a recorded opening could make the session again.
 #[test]
-fn a_session_that_ended_with_its_key_does_not_return_with_that_key() {
+fn restored_key_revives_no_session() {
     for mode in MODES {
         let mut table = line(&[mode; 2]);
         (1..=2).for_each(|node| set(&mut table, node, &[NEW_KEY, KEY]));
@@ -38,7 +38,7 @@ fn a_session_that_ended_with_its_key_does_not_return_with_that_key() {
 }
 
 #[test]
-fn a_seed_answers_with_the_key_that_it_was_asked_with() {
+fn seed_answers_with_same_key() {
     let mut table = Table::with_links(1, &[]);
     table.recorded = Some(Vec::new());
     set(&mut table, 1, &[KEY, NEW_KEY]);
@@ -52,7 +52,7 @@ fn a_seed_answers_with_the_key_that_it_was_asked_with() {
 }
 
 #[test]
-fn labels_also_separate_nodes_that_were_launched_together() {
+fn labels_separate_shared_launch() {
     for (label, held) in [("a", 1), ("b", 0)] {
         let mut table = Table::with_links(2, &[(1, 2)]);
         secure(&mut table, 1, Encryption::Off, Some("a"));

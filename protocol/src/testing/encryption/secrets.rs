@@ -1,11 +1,11 @@
-//! What a stranger cannot make a node do, and what a log cannot show.
+//! Outsiders cannot trigger public-key operations, and debug output contains no keys.
 
 use super::*;
 use crate::datagram::header;
 use crate::datagram::sessions::noise::OPERATIONS;
 
 #[test]
-fn neither_a_stranger_nor_a_replay_causes_public_key_work() {
+fn outsiders_cause_no_public_key_work() {
     for mode in [Encryption::Transitional, Encryption::Required] {
         let mut table = line(&[mode; 2]);
         stream(&mut table, SECOND / 10);
@@ -32,7 +32,7 @@ fn neither_a_stranger_nor_a_replay_causes_public_key_work() {
         }
         assert_eq!(OPERATIONS.get(), before, "{mode:?}");
 
-        // The same recording means nothing to the node's next start, which has no session yet.
+        // After a restart, the node has no session yet, and the same recording has no effect.
         table.kill(1);
         table.start(2, 2, &[]);
         secure(&mut table, 2, mode, None);

@@ -15,14 +15,14 @@ use crate::ids::{MessageId, NodeId, PeerAddr, Start};
 use crate::inspect;
 use crate::node::Node;
 use crate::report::Event;
-use crate::testing::dice::{Dice, addr};
+use crate::testing::dice::{Input, addr};
 use crate::time::{Monotonic, Now, Wall};
 
 const KEYS: [Key; 2] = [Key([7; 32]), Key([8; 32])];
 const PAYLOAD: &[u8] = b"a secret payload";
 /// How many datagrams are kept in flight, and for replays.
 const KEPT_MAX: usize = 32;
-/// Longer than the life of keys that one end has lost, and than the pauses between probes.
+/// Longer than the lifetime of keys that one end has lost, and than the interval between probes.
 const RECOVERS_WITHIN: Duration = Duration::from_secs(120);
 
 /// Lets `data` decide what happens between two nodes. Neither may panic, repeat a nonce or deliver
@@ -33,10 +33,10 @@ pub fn key_exchange(data: &[u8]) -> u64 {
 }
 
 fn run(data: &[u8]) -> (u64, Pair) {
-    let dice = &mut Dice(data);
-    let (mut pair, mut steps) = (Pair::new(dice), 1);
-    while !dice.0.is_empty() {
-        pair.step(dice);
+    let input = &mut Input(data);
+    let (mut pair, mut steps) = (Pair::new(input), 1);
+    while !input.0.is_empty() {
+        pair.step(input);
         steps += 1;
     }
     pair.recover();
@@ -68,17 +68,17 @@ fn peer(index: usize) -> PeerAddr {
 
 impl End {
     /// Every start has the same entropy, as with a faulty driver.
-    fn start(dice: &mut Dice<'_>, index: usize, incarnation: u64, now: Now) -> Self {
+    fn start(input: &mut Input<'_>, index: usize, incarnation: u64, now: Now) -> Self {
         let nonce = (u128::from(incarnation) << 8 | index as u128).to_le_bytes();
         let mut config = Config::new(peer(index).node, Start { incarnation, nonce }, KEYS[0], 1);
         config.neighbours = vec![peer(1 - index)];
-        config.launch = (incarnation == 1 && dice.flag()).then_some([5; 16]);
-        let encryption = match dice.below(8) {
+        config.launch = (incarnation == 1 && input.flag()).then_some([5; 16]);
+        let encryption = match input.below(8) {
             0..5 => Encryption::Required,
             5..7 => Encryption::Transitional,
             _ => Encryption::Off,
         };
-        let rekey_after = Duration::from_secs([1, 3, 120][usize::from(dice.below(3))]);
+        let rekey_after = Duration::from_secs([1, 3, 120][usize::from(input.below(3))]);
         let mut node = Node::new(&config, now);
         node.secure(&Security { encryption, label: None, rekey_after }, [0; 32])
             .expect("the options are valid");
@@ -87,37 +87,37 @@ impl End {
 }
 
 impl Pair {
-    fn new(dice: &mut Dice<'_>) -> Self {
+    fn new(input: &mut Input<'_>) -> Self {
         let now = Now { monotonic: Monotonic(1_000_000_000), wall: Wall(1) };
-        let ends = [0, 1].map(|index| End::start(dice, index, 1, now));
+        let ends = [0, 1].map(|index| End::start(input, index, 1, now));
         let (in_flight, recorded, nonces) = Default::default();
         Self { ends, now, starts: 1, in_flight, recorded, nonces }
     }
 
-    fn step(&mut self, dice: &mut Dice<'_>) {
-        let index = usize::from(dice.flag());
-        match dice.byte() {
+    fn step(&mut self, input: &mut Input<'_>) {
+        let index = usize::from(input.flag());
+        match input.byte() {
             0..70 => self.deliver_all(),
             70..110 if !self.in_flight.is_empty() => {
-                let at = usize::from(dice.byte()) % self.in_flight.len();
+                let at = usize::from(input.byte()) % self.in_flight.len();
                 let (to, bytes) = self.in_flight.remove(at);
-                if dice.below(4) > 0 {
+                if input.below(4) > 0 {
                     self.receive(to, peer(1 - to), &bytes);
                 }
             }
-            110..140 => self.wait(Duration::from_millis(u64::from(dice.byte()) * 4)),
-            140..143 => self.wait(Duration::from_secs(dice.byte().into())),
+            110..140 => self.wait(Duration::from_millis(u64::from(input.byte()) * 4)),
+            140..143 => self.wait(Duration::from_secs(input.byte().into())),
             143..170 => _ = self.ends[index].node.send_anyway(self.now, PAYLOAD, 1),
-            170..210 => self.replay(dice),
-            210..245 => self.forge(dice),
+            170..210 => self.replay(input),
+            210..245 => self.forge(input),
             245..253 => {
                 let [old, new] = KEYS;
                 let lists = [&[old][..], &[old, new], &[new, old], &[new]];
-                self.set_keys(index, lists[usize::from(dice.below(4))]);
+                self.set_keys(index, lists[usize::from(input.below(4))]);
             }
             253.. => {
                 self.starts += 1;
-                self.ends[index] = End::start(dice, index, self.starts, self.now);
+                self.ends[index] = End::start(input, index, self.starts, self.now);
             }
             _ => {}
         }
@@ -143,24 +143,24 @@ impl Pair {
         }
     }
 
-    fn recording(&self, dice: &mut Dice<'_>) -> Option<Datagram> {
-        self.recorded.get(usize::from(dice.byte()) % self.recorded.len().max(1)).cloned()
+    fn recording(&self, input: &mut Input<'_>) -> Option<Datagram> {
+        self.recorded.get(usize::from(input.byte()) % self.recorded.len().max(1)).cloned()
     }
 
     /// Repeats a datagram, perhaps altered, tagged with a network key, or reflected to its sender.
-    fn replay(&mut self, dice: &mut Dice<'_>) {
-        let Some((to, mut bytes)) = self.recording(dice) else { return };
-        mutate(dice, &mut bytes);
-        if dice.below(4) == 3 {
+    fn replay(&mut self, input: &mut Input<'_>) {
+        let Some((to, mut bytes)) = self.recording(input) else { return };
+        mutate(input, &mut bytes);
+        if input.below(4) == 3 {
             bytes.truncate(bytes.len().saturating_sub(TAG_BYTES));
-            header::seal(&mut bytes, 0, &KEYS[usize::from(dice.flag())].0);
+            header::seal(&mut bytes, 0, &KEYS[usize::from(input.flag())].0);
         }
-        let to = if dice.below(8) == 7 { 1 - to } else { to };
-        self.receive(to, peer(if dice.below(8) == 7 { 2 } else { 1 - to }), &bytes);
+        let to = if input.below(8) == 7 { 1 - to } else { to };
+        self.receive(to, peer(if input.below(8) == 7 { 2 } else { 1 - to }), &bytes);
     }
 
     /// Sends a recorded or invented step of a key exchange with a valid tag and a fresh counter.
-    fn forge(&mut self, dice: &mut Dice<'_>) {
+    fn forge(&mut self, input: &mut Input<'_>) {
         let steps =
             self.recorded.iter().filter_map(|(_, bytes)| match inspect::parse(bytes)?.1[..] {
                 [Frame::Extension { kind: kind @ (INITIATION | RESPONSE), body }] => {
@@ -168,15 +168,15 @@ impl Pair {
                 }
                 _ => None,
             });
-        let recorded = steps.rev().nth(dice.below(4).into());
-        let (kind, mut body) = recorded.unwrap_or_else(|| (INITIATION, dice.bytes(49).to_vec()));
-        mutate(dice, &mut body);
-        let kind = if dice.below(8) == 7 { INITIATION + RESPONSE - kind } else { kind };
+        let recorded = steps.rev().nth(input.below(4).into());
+        let (kind, mut body) = recorded.unwrap_or_else(|| (INITIATION, input.bytes(49).to_vec()));
+        mutate(input, &mut body);
+        let kind = if input.below(8) == 7 { INITIATION + RESPONSE - kind } else { kind };
         let mut frames = codec::encode(&Frame::Extension { kind, body: &body });
-        if dice.below(8) == 7 {
+        if input.below(8) == 7 {
             codec::encode_into(&Frame::Probe { on_behalf_of: None }, &mut frames);
         }
-        let to = usize::from(dice.flag());
+        let to = usize::from(input.flag());
         let Effects { sessions, config, .. } = &mut self.ends[1 - to].node.fx;
         if let Some(bytes) = sessions.forge(config, peer(to).node, &frames) {
             self.receive(to, peer(1 - to), &bytes);
@@ -238,15 +238,15 @@ impl Pair {
 }
 
 /// Changes nothing half of the time.
-fn mutate(dice: &mut Dice<'_>, bytes: &mut Vec<u8>) {
-    let at = usize::from(dice.byte()) % bytes.len().max(1);
-    match dice.below(10) {
+fn mutate(input: &mut Input<'_>, bytes: &mut Vec<u8>) {
+    let at = usize::from(input.byte()) % bytes.len().max(1);
+    match input.below(10) {
         _ if bytes.is_empty() => {}
-        5 => bytes[at] ^= 1 << dice.below(8),
-        6 => bytes[at] = dice.byte(),
+        5 => bytes[at] ^= 1 << input.below(8),
+        6 => bytes[at] = input.byte(),
         7 => bytes.truncate(at),
-        8 => bytes.insert(at, dice.byte()),
-        // In a step, this is a public key of low order.
+        8 => bytes.insert(at, input.byte()),
+        // In a key exchange message, this is a low-order public key.
         9 => bytes.iter_mut().take(32).for_each(|byte| *byte = 0),
         _ => {}
     }
@@ -259,9 +259,9 @@ mod tests {
 
     use super::*;
 
-    /// A message waited for a capability probe whose backoff had grown without limit.
+    /// Regression: a message waited for a capability probe whose backoff had grown without limit.
     #[test]
-    fn a_link_recovers_after_a_long_outage() {
+    fn link_recovers_after_long_outage() {
         let mut rng = Xoshiro256PlusPlus::seed_from_u64(997);
         let mut data = vec![0; rng.random_range(0..2_000)];
         rng.fill_bytes(&mut data);

@@ -1,11 +1,11 @@
-//! Summaries, listings and agreements to differ.
+//! Anti-entropy: summaries, id listings, and agreements that a difference cannot be repaired.
 
 use super::*;
 use crate::datagram::frame::Ranges;
 
-/// Whether a summary of node 2 has the node list its ids.
-fn lists(lone: &mut Lone, summary: Summary) -> bool {
-    receivers!(lone.hear(2, Frame::Summary(summary)), Frame::Ranges(_)) == [2]
+/// Whether a summary from node 2 makes the node list its ids.
+fn lists(fixture: &mut Fixture, summary: Summary) -> bool {
+    receivers!(fixture.receive(2, Frame::Summary(summary)), Frame::Ranges(_)) == [2]
 }
 
 /// The listing of a node that has evicted its only message.
@@ -14,106 +14,111 @@ fn evicted(page: Page) -> Frame<'static> {
 }
 
 /// How many ids the node's summary lists as recent.
-fn recent(lone: &mut Lone) -> u64 {
+fn recent(fixture: &mut Fixture) -> u64 {
     let listed =
         |(_, frame)| if let Frame::Summary(summary) = frame { summary.recent } else { vec![] };
-    lone.hear(2, beat(true, Some(0))).into_iter().flat_map(listed).map(|range| range.more + 1).sum()
+    fixture
+        .receive(2, beat(true, Some(0)))
+        .into_iter()
+        .flat_map(listed)
+        .map(|range| range.more + 1)
+        .sum()
 }
 
 #[test]
-fn one_listing_is_under_way_at_a_time_and_none_while_messages_are_fetched() {
-    let mut lone = Lone::new(&[2]);
+fn no_listing_while_listing_or_fetching() {
+    let mut fixture = Fixture::new(&[2]);
     for (after, expected) in [(0, true), (499, false), (1, true)] {
-        lone.wait(after);
-        assert_eq!(lists(&mut lone, knows(1)), expected, "{after} ms later");
+        fixture.wait(after);
+        assert_eq!(lists(&mut fixture, knows(1)), expected, "{after} ms later");
     }
-    lone.wait(500);
-    lone.hear(2, Frame::Have(ids(1..=1)));
-    assert!(!lists(&mut lone, knows(1)));
-    assert_eq!(lone.counters().summaries_differing, 4);
+    fixture.wait(500);
+    fixture.receive(2, Frame::Have(ids(1..=1)));
+    assert!(!lists(&mut fixture, knows(1)));
+    assert_eq!(fixture.counters().summaries_differing, 4);
 }
 
 #[test]
-fn an_agreement_holds_for_its_difference_until_both_know_the_same() {
-    let mut lone = Lone::new(&[2]);
-    lone.hear(2, evicted(all_ids()));
-    assert!(lists(&mut lone, knows(2)));
-    lone.wait(500);
-    assert!(!lists(&mut lone, knows(1)));
-    assert!(!lists(&mut lone, Summary { account: Account::default(), recent: vec![] }));
-    assert!(lists(&mut lone, knows(1)));
+fn agreement_lasts_until_sets_match() {
+    let mut fixture = Fixture::new(&[2]);
+    fixture.receive(2, evicted(all_ids()));
+    assert!(lists(&mut fixture, knows(2)));
+    fixture.wait(500);
+    assert!(!lists(&mut fixture, knows(1)));
+    assert!(!lists(&mut fixture, Summary { account: Account::default(), recent: vec![] }));
+    assert!(lists(&mut fixture, knows(1)));
 }
 
 #[test]
-fn neither_a_part_of_a_listing_nor_one_that_finds_something_makes_an_agreement() {
-    let mut lone = Lone::new(&[2]);
-    lone.hear(2, evicted(Page { end: Some(id(5)), ..all_ids() }));
-    assert!(lists(&mut lone, knows(1)));
-    let mut lone = Lone::new(&[2]);
-    lone.table.hold(1, IdRange::one(id(7)));
-    lone.hear(2, evicted(all_ids()));
-    assert!(lists(&mut lone, knows(1)));
+fn agreement_needs_complete_fruitless_listing() {
+    let mut fixture = Fixture::new(&[2]);
+    fixture.receive(2, evicted(Page { end: Some(id(5)), ..all_ids() }));
+    assert!(lists(&mut fixture, knows(1)));
+    let mut fixture = Fixture::new(&[2]);
+    fixture.table.hold(1, IdRange::one(id(7)));
+    fixture.receive(2, evicted(all_ids()));
+    assert!(lists(&mut fixture, knows(1)));
 }
 
 #[test]
-fn an_answer_to_a_listing_makes_an_agreement_unless_the_peer_wants_something() {
+fn answer_without_wants_makes_agreement() {
     for wanting in [false, true] {
-        let mut lone = Lone::new(&[2]);
-        assert!(lists(&mut lone, knows(1)));
-        // A page that leads nowhere is the last.
+        let mut fixture = Fixture::new(&[2]);
+        assert!(lists(&mut fixture, knows(1)));
+        // A page that makes no progress is the last.
         let page = Page { first: id(1), end: Some(id(1)) };
         let answer = Offer { summary: knows(1), page, wanting, held: vec![] };
-        assert_eq!(lone.hear(2, Frame::Offer(Box::new(answer))), []);
-        assert_eq!(lists(&mut lone, knows(1)), wanting);
+        assert_eq!(fixture.receive(2, Frame::Offer(Box::new(answer))), []);
+        assert_eq!(lists(&mut fixture, knows(1)), wanting);
     }
 }
 
 #[test]
 fn a_page_has_a_thousand_ranges() {
-    let mut lone = Lone::new(&[2]);
-    (1..=1_100).for_each(|number| lone.table.hold(1, IdRange::one(id(2 * number))));
-    let said = lone.hear(2, Frame::Summary(knows(1)));
-    let [(2, Frame::Ranges(listed))] = &said[..] else { panic!("{said:?}") };
+    let mut fixture = Fixture::new(&[2]);
+    (1..=1_100).for_each(|number| fixture.table.hold(1, IdRange::one(id(2 * number))));
+    let sent = fixture.receive(2, Frame::Summary(knows(1)));
+    let [(2, Frame::Ranges(listed))] = &sent[..] else { panic!("{sent:?}") };
     assert_eq!((listed.held.len(), listed.page.end), (1_000, Some(id(2_002))));
 }
 
 #[test]
-fn a_message_is_recent_for_longer_where_it_takes_longer_and_nothing_is_lost() {
-    for (strategy, returns, lost, listed) in
+fn recent_period_follows_latency_and_loss() {
+    for (strategy, rtt_ms, lost, listed) in
         [("flood", 1, 0, 0), ("tree", 1, 0, 1), ("flood", 400, 0, 1), ("flood", 400, 1, 0)]
     {
-        let mut lone = Lone::with(&[2], spread_by(strategy));
-        let now = lone.table.now;
-        lone.node().broadcast.links.rtt.ack.measure(MS * returns);
-        lone.node().broadcast.on_losses(now, lost);
-        lone.copy(2, 1, false, "banana");
-        lone.wait(500);
-        assert_eq!(recent(&mut lone), 1);
-        lone.wait(100);
-        assert_eq!(recent(&mut lone), listed, "{strategy}, {returns} ms, {lost} lost");
+        let mut fixture = Fixture::with(&[2], spread_by(strategy));
+        let now = fixture.table.now;
+        fixture.node().broadcast.links.rtt.ack.measure(MS * rtt_ms);
+        fixture.node().broadcast.on_losses(now, lost);
+        fixture.copy(2, 1, false, "banana");
+        fixture.wait(500);
+        assert_eq!(recent(&mut fixture), 1);
+        fixture.wait(100);
+        assert_eq!(recent(&mut fixture), listed, "{strategy}, {rtt_ms} ms, {lost} lost");
     }
 }
 
 #[test]
-fn recent_messages_are_bounded_in_number() {
-    let mut lone = Lone::new(&[]);
+fn recent_messages_are_bounded() {
+    let mut fixture = Fixture::new(&[]);
     for _ in 0..33_000 {
-        lone.table.send(1, "banana");
+        fixture.table.send(1, "banana");
     }
-    assert_eq!(recent(&mut lone), 32_768);
+    assert_eq!(recent(&mut fixture), 32_768);
 }
 
 #[test]
-fn a_message_from_a_stranger_has_others_asked_soon_and_one_from_a_neighbour_does_not() {
+fn repair_from_contact_triggers_shuffles() {
     for (from, shuffles) in [(2, 0), (3, 8)] {
-        let mut lone = Lone::with(&[2], |config| config.sample = vec![addr(4)]);
-        lone.hear(from, offer(ids(1..=1)));
-        lone.copy(from, 1, true, "rare");
+        let mut fixture = Fixture::with(&[2], |config| config.sample = vec![addr(4)]);
+        fixture.receive(from, offer(ids(1..=1)));
+        fixture.copy(from, 1, true, "rare");
         let mut asked = 0;
         for _ in 0..1_500 {
-            for partner in receivers!(lone.wait(10), Frame::Shuffle { .. }) {
+            for partner in receivers!(fixture.wait(10), Frame::Shuffle { .. }) {
                 asked += 1;
-                lone.hear(partner, Frame::Shuffle { nodes: vec![], answer: true });
+                fixture.receive(partner, Frame::Shuffle { nodes: vec![], answer: true });
             }
         }
         assert_eq!(asked, shuffles);
@@ -121,12 +126,12 @@ fn a_message_from_a_stranger_has_others_asked_soon_and_one_from_a_neighbour_does
 }
 
 #[test]
-fn a_shuffle_with_a_neighbour_goes_with_a_heartbeat() {
-    let mut lone = Lone::with(&[2], |config| {
+fn neighbour_shuffle_accompanies_heartbeat() {
+    let mut fixture = Fixture::with(&[2], |config| {
         config.sample = vec![addr(2)];
         config.timing_mut().shuffle_interval = MS * 3_000;
     });
-    let shuffles = |said: &Said| receivers!(said, Frame::Shuffle { .. }) == [2];
-    let said = (0..5_000).map(|_| lone.wait(1)).find(shuffles).expect("a shuffle");
-    assert_eq!(receivers!(said, Frame::Beat(_)), [2]);
+    let shuffles = |sent: &Sent| receivers!(sent, Frame::Shuffle { .. }) == [2];
+    let sent = (0..5_000).map(|_| fixture.wait(1)).find(shuffles).expect("a shuffle");
+    assert_eq!(receivers!(sent, Frame::Beat(_)), [2]);
 }

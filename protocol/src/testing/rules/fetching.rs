@@ -2,65 +2,69 @@
 
 use super::*;
 
-fn answer_time(lone: &mut Lone) -> Duration {
-    lone.node().broadcast.recovery.repair.sources[&NodeId(2)].answer_time
+fn answer_time(fixture: &mut Fixture) -> Duration {
+    fixture.node().broadcast.recovery.repair.sources[&NodeId(2)].answer_time
 }
 
-/// Whether a message that a peer offers and then sends is passed on.
-fn passes_on(lone: &mut Lone, from: u32, number: u64) -> bool {
-    lone.hear(from, offer(ids(number..=number)));
-    !receivers!(lone.copy(from, number, true, "banana"), Frame::Rumor(_)).is_empty()
-}
-
-#[test]
-fn more_is_asked_for_once_a_quarter_has_come() {
-    let mut lone = Lone::with(&[2], |config| config.limits_mut().repair_replies_max = 16);
-    let said = lone.hear(2, Frame::Have(ids(1..=100)));
-    assert_eq!(receivers!(said, Frame::Got(_)), NOBODY, "the request is the answer");
-    assert_eq!(wanted(said).len(), 16);
-    let asked = [1, 2, 3, 4, 5].map(|number| wanted(lone.copy(2, number, true, "banana")).len());
-    assert_eq!((asked, lone.counters().repairs_received), ([0, 0, 0, 4, 0], 5));
+/// Whether the node relays a message that a peer offers and then sends.
+fn relays(fixture: &mut Fixture, from: u32, number: u64) -> bool {
+    fixture.receive(from, offer(ids(number..=number)));
+    !receivers!(fixture.copy(from, number, true, "banana"), Frame::Rumor(_)).is_empty()
 }
 
 #[test]
-fn requests_are_bounded_for_all_peers_together() {
-    let mut lone = Lone::with(&[2], |config| {
+fn requests_refill_after_a_quarter() {
+    let mut fixture = Fixture::with(&[2], |config| config.limits_mut().repair_replies_max = 16);
+    let sent = fixture.receive(2, Frame::Have(ids(1..=100)));
+    assert_eq!(receivers!(sent, Frame::Got(_)), NO_PEERS, "the request is the answer");
+    assert_eq!(wanted(sent).len(), 16);
+    let asked = [1, 2, 3, 4, 5].map(|number| wanted(fixture.copy(2, number, true, "banana")).len());
+    assert_eq!((asked, fixture.counters().repairs_received), ([0, 0, 0, 4, 0], 5));
+}
+
+#[test]
+fn total_requests_are_bounded() {
+    let mut fixture = Fixture::with(&[2], |config| {
         let limits = config.limits_mut();
         (limits.wanted_per_peer_max, limits.neighbours_max) = (4, 1);
     });
-    assert_eq!(wanted(lone.hear(2, offer(ids(1..=9)))).len(), 4);
-    assert_eq!(wanted(lone.hear(3, offer(ids(11..=19)))), []);
+    assert_eq!(wanted(fixture.receive(2, offer(ids(1..=9)))).len(), 4);
+    assert_eq!(wanted(fixture.receive(3, offer(ids(11..=19)))), []);
 }
 
 #[test]
-fn a_peer_that_has_enough_to_send_takes_over_no_request() {
-    let mut lone = Lone::with(&[2, 3], |config| config.limits_mut().wanted_per_peer_max = 4);
-    lone.hear(2, offer(ids(1..=1)));
-    lone.wait(50);
-    assert_eq!(wanted(lone.hear(3, offer(ids(1..=9)))).len(), 4);
-    assert_eq!(wanted(lone.wait(55)), [(2, 1)]);
+fn busy_peer_takes_over_no_request() {
+    let mut fixture = Fixture::with(&[2, 3], |config| config.limits_mut().wanted_per_peer_max = 4);
+    fixture.receive(2, offer(ids(1..=1)));
+    fixture.wait(50);
+    assert_eq!(wanted(fixture.receive(3, offer(ids(1..=9)))).len(), 4);
+    assert_eq!(wanted(fixture.wait(55)), [(2, 1)]);
 }
 
 #[test]
-fn a_second_offer_repeats_the_request_unless_both_crossed() {
-    let mut lone = Lone::new(&[2, 3]);
+fn second_offer_repeats_request_unless_crossed() {
+    let mut fixture = Fixture::new(&[2, 3]);
     for (after, from, asked) in [(0, 2, 1), (50, 2, 0), (10, 3, 0), (0, 2, 1)] {
-        lone.wait(after);
-        assert_eq!(wanted(lone.hear(from, offer(ids(1..=1)))).len(), asked, "{after} ms later");
+        fixture.wait(after);
+        assert_eq!(
+            wanted(fixture.receive(from, offer(ids(1..=1)))).len(),
+            asked,
+            "{after} ms later"
+        );
     }
-    assert_eq!(wanted(lone.wait(101)), [(3, 1)], "then it is the turn of another");
-    // A question about a message that did not come shows a loss.
+    assert_eq!(wanted(fixture.wait(101)), [(3, 1)], "then another peer is asked");
+    // A probe for a message that has not arrived indicates a loss.
     for (after, asked) in [(0, 1), (0, 0), (1, 1)] {
-        lone.wait(after);
-        assert_eq!(wanted(lone.hear(2, Frame::Have(ids(2..=2)))).len(), asked);
+        fixture.wait(after);
+        assert_eq!(wanted(fixture.receive(2, Frame::Have(ids(2..=2)))).len(), asked);
     }
 }
 
 #[test]
-fn a_peer_is_timed_by_its_first_answer_and_by_those_to_single_requests() {
-    let mut lone = Lone::new(&[2, 3]);
-    // Without signs of loss, requests are repeated after 100 ms. A longer time counts by an eighth,
-    // and a shorter one at once.
+fn answer_time_uses_unambiguous_samples() {
+    let mut fixture = Fixture::new(&[2, 3]);
+    // Without signs of loss, requests are repeated after 100 ms. A longer sample has a weight of
+    // one eighth, and a shorter one replaces the estimate.
     let answers = [
         (160, 2, true, 20),
         (60, 2, true, 25),
@@ -70,83 +74,83 @@ fn a_peer_is_timed_by_its_first_answer_and_by_those_to_single_requests() {
         (4, 2, true, 4),
     ];
     for (number, (after, from, repaired, time)) in (1..).zip(answers) {
-        lone.node().broadcast.links.watched = 0;
-        lone.hear(2, offer(ids(number..=number)));
-        lone.wait(after);
-        lone.copy(from, number, repaired, "banana");
-        assert_eq!(answer_time(&mut lone), MS * time, "message {number}");
+        fixture.node().broadcast.links.watched = 0;
+        fixture.receive(2, offer(ids(number..=number)));
+        fixture.wait(after);
+        fixture.copy(from, number, repaired, "banana");
+        assert_eq!(answer_time(&mut fixture), MS * time, "message {number}");
     }
 }
 
 #[test]
-fn a_peer_that_answers_twice_is_given_more_time() {
-    let mut lone = Lone::new(&[2, 3]);
-    lone.hear(2, offer(ids(1..=1)));
-    lone.wait(32);
-    lone.copy(2, 1, true, "banana");
-    lone.copy(3, 2, true, "banana");
+fn duplicate_answer_raises_timeout() {
+    let mut fixture = Fixture::new(&[2, 3]);
+    fixture.receive(2, offer(ids(1..=1)));
+    fixture.wait(32);
+    fixture.copy(2, 1, true, "banana");
+    fixture.copy(3, 2, true, "banana");
     for (number, repaired, text, time) in
         [(2, true, "banana", 4), (1, true, "", 4), (1, false, "banana", 4), (1, true, "banana", 6)]
     {
-        lone.copy(2, number, repaired, text);
-        assert_eq!(answer_time(&mut lone), MS * time);
+        fixture.copy(2, number, repaired, text);
+        assert_eq!(answer_time(&mut fixture), MS * time);
     }
 }
 
 #[test]
-fn an_answer_shows_that_earlier_requests_to_that_peer_were_lost() {
-    let mut lone = Lone::new(&[2, 3]);
-    lone.hear(2, offer(ids(1..=1)));
-    lone.hear(3, offer(ids(9..=9)));
-    lone.wait(10);
-    lone.hear(2, offer(ids(2..=3)));
-    lone.wait(16);
-    lone.copy(2, 2, true, "banana");
-    assert_eq!(wanted(lone.wait(0)), [], "it may have been overtaken");
-    assert_eq!(wanted(lone.wait(2)), [(2, 1)]);
+fn later_answer_reveals_lost_request() {
+    let mut fixture = Fixture::new(&[2, 3]);
+    fixture.receive(2, offer(ids(1..=1)));
+    fixture.receive(3, offer(ids(9..=9)));
+    fixture.wait(10);
+    fixture.receive(2, offer(ids(2..=3)));
+    fixture.wait(16);
+    fixture.copy(2, 2, true, "banana");
+    assert_eq!(wanted(fixture.wait(0)), [], "it may have been reordered");
+    assert_eq!(wanted(fixture.wait(2)), [(2, 1)]);
 }
 
 #[test]
-fn catching_up_lasts_until_the_last_message() {
-    let mut lone = Lone::with(&[2, 3], |config| config.limits_mut().wanted_per_peer_max = 1);
-    lone.hear(2, offer(ids(1..=300)));
+fn catch_up_lasts_until_last_message() {
+    let mut fixture = Fixture::with(&[2, 3], |config| config.limits_mut().wanted_per_peer_max = 1);
+    fixture.receive(2, offer(ids(1..=300)));
     for number in 1..=300 {
-        assert_eq!(receivers!(lone.copy(2, number, true, "banana"), Frame::Rumor(_)), NOBODY);
+        assert_eq!(receivers!(fixture.copy(2, number, true, "banana"), Frame::Rumor(_)), NO_PEERS);
     }
-    assert!(passes_on(&mut lone, 2, 400));
+    assert!(relays(&mut fixture, 2, 400));
 }
 
 #[test]
-fn catching_up_ends_with_the_peer_that_had_the_messages() {
-    let mut lone = Lone::new(&[2, 3, 4]);
-    lone.hear(2, offer(ids(1..=300)));
-    lone.hear(2, Frame::Leave);
-    lone.wait(1);
-    assert!(passes_on(&mut lone, 3, 400));
+fn catch_up_ends_when_source_leaves() {
+    let mut fixture = Fixture::new(&[2, 3, 4]);
+    fixture.receive(2, offer(ids(1..=300)));
+    fixture.receive(2, Frame::Leave);
+    fixture.wait(1);
+    assert!(relays(&mut fixture, 3, 400));
 }
 
 #[test]
-fn ranges_beyond_the_limit_are_counted_in_offers_and_in_copies() {
-    let mut lone = Lone::with(&[2], |config| {
+fn refused_ranges_are_counted() {
+    let mut fixture = Fixture::with(&[2], |config| {
         let limits = config.limits_mut();
         (limits.id_ranges_max, limits.wanted_per_peer_max) = (1, 1);
     });
-    lone.hear(2, offer(ids(1..=5)));
-    lone.hear(2, offer(ids(7..=7)));
-    assert_eq!(lone.counters().limit_ranges_refused, 1);
-    lone.copy(2, 1, true, "banana");
-    lone.hear(2, offer(ids(9..=9)));
-    lone.copy(2, 11, false, "banana");
-    assert_eq!(lone.counters().limit_ranges_refused, 3);
+    fixture.receive(2, offer(ids(1..=5)));
+    fixture.receive(2, offer(ids(7..=7)));
+    assert_eq!(fixture.counters().limit_ranges_refused, 1);
+    fixture.copy(2, 1, true, "banana");
+    fixture.receive(2, offer(ids(9..=9)));
+    fixture.copy(2, 11, false, "banana");
+    assert_eq!(fixture.counters().limit_ranges_refused, 3);
 }
 
 #[test]
-fn an_answer_to_a_repeated_request_says_nothing_of_other_requests() {
-    let mut lone = Lone::new(&[2]);
+fn retried_answer_implies_no_loss() {
+    let mut fixture = Fixture::new(&[2]);
     for number in 1..=2 {
-        lone.hear(2, offer(ids(number..=number)));
-        lone.wait(55);
+        fixture.receive(2, offer(ids(number..=number)));
+        fixture.wait(55);
     }
-    lone.copy(2, 1, true, "banana");
-    assert_eq!(wanted(lone.wait(20)), []);
+    fixture.copy(2, 1, true, "banana");
+    assert_eq!(wanted(fixture.wait(20)), []);
 }

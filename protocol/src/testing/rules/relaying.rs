@@ -1,48 +1,48 @@
-//! Copies that come in, and what they lead to.
+//! Receiving and relaying copies.
 
 use super::*;
 
 #[test]
-fn copies_are_acknowledged_by_id_only_where_repair_is_on() {
+fn id_acknowledgements_require_repair() {
     for (strategy, neighbours) in [("tree", &[2, 3][..]), ("flood", &[2])] {
         for repair in [true, false] {
-            let mut lone = Lone::with(neighbours, |config| {
+            let mut fixture = Fixture::with(neighbours, |config| {
                 spread_by(strategy)(config);
                 std::sync::Arc::make_mut(&mut config.spreading).repair = repair;
             });
-            let acknowledged = receivers!(lone.copy(2, 1, false, "banana"), Frame::Got(_));
+            let acknowledged = receivers!(fixture.copy(2, 1, false, "banana"), Frame::Got(_));
             assert_eq!(acknowledged.len(), usize::from(repair), "{strategy}");
         }
     }
 }
 
 #[test]
-fn a_bare_copy_of_a_message_that_was_fetched_sends_its_text_to_those_who_may_lack_it() {
-    let mut lone = Lone::new(&[2, 3, 4]);
-    lone.hear(2, offer(ids(1..=300)));
-    lone.copy(2, 1, true, "banana");
-    lone.learn_round_trip(4, 10);
-    lone.wait(30);
-    let said = lone.copy(3, 1, false, "");
-    assert_eq!(receivers!(said, Frame::Rumor(Rumor { payload: b"banana", .. })), [4]);
-    assert_eq!(receivers!(said, Frame::Rumor(Rumor { payload: b"", .. })), [2]);
-    assert_eq!(lone.node().in_flight(), 1);
-    assert_eq!(lone.node().message(id(1)).unwrap().copies_sent, 2);
-    assert_eq!(lone.hear(4, Frame::Want(ids(1..=1))), [], "that copy is under way");
+fn bare_copy_relays_fetched_payload() {
+    let mut fixture = Fixture::new(&[2, 3, 4]);
+    fixture.receive(2, offer(ids(1..=300)));
+    fixture.copy(2, 1, true, "banana");
+    fixture.learn_round_trip(4, 10);
+    fixture.wait(30);
+    let sent = fixture.copy(3, 1, false, "");
+    assert_eq!(receivers!(sent, Frame::Rumor(Rumor { payload: b"banana", .. })), [4]);
+    assert_eq!(receivers!(sent, Frame::Rumor(Rumor { payload: b"", .. })), [2]);
+    assert_eq!(fixture.node().in_flight(), 1);
+    assert_eq!(fixture.node().message(id(1)).unwrap().copies_sent, 2);
+    assert_eq!(fixture.receive(4, Frame::Want(ids(1..=1))), [], "that copy is in flight");
 }
 
 #[test]
-fn messages_and_copies_beyond_limits_are_counted() {
-    let mut lone = Lone::with(&[2, 3, 4, 5, 6], |config| {
+fn exceeded_limits_are_counted() {
+    let mut fixture = Fixture::with(&[2, 3, 4, 5, 6], |config| {
         let limits = config.limits_mut();
         (limits.text_bytes_max, limits.paths_max) = (6, 4);
     });
-    lone.table.send(1, "apple");
+    fixture.table.send(1, "apple");
     for from in 2..=6 {
-        lone.copy(from, 1, false, "banana");
-        lone.copy(from, 2, false, "pineapple");
+        fixture.copy(from, 1, false, "banana");
+        fixture.copy(from, 2, false, "pineapple");
     }
-    let c = lone.counters();
+    let c = fixture.counters();
     assert_eq!(
         (c.accepted, c.dropped_oversize, c.rumors_duplicate, c.limit_paths_dropped),
         (1, 1, 8, 1)
@@ -50,8 +50,8 @@ fn messages_and_copies_beyond_limits_are_counted() {
 }
 
 #[test]
-fn the_last_link_gets_its_copies_after_all_others_have_theirs() {
-    let mut lone = Lone::new(&[2, 3, 4]);
+fn incoming_link_is_served_last() {
+    let mut fixture = Fixture::new(&[2, 3, 4]);
     for (from, to) in [(2, &[3, 4][..]), (2, &[3, 4]), (3, &[2]), (4, &[2]), (4, &[])] {
         let (id, path, payload) = (id(1), &[9, from as u8], b"banana");
         let rumor = Rumor {
@@ -64,34 +64,35 @@ fn the_last_link_gets_its_copies_after_all_others_have_theirs() {
             payload,
             annotation: &[],
         };
-        assert_eq!(receivers!(lone.hear(from, Frame::Rumor(rumor)), Frame::Rumor(_)), to);
+        assert_eq!(receivers!(fixture.receive(from, Frame::Rumor(rumor)), Frame::Rumor(_)), to);
     }
 }
 
 #[test]
-fn a_long_text_goes_whole_only_to_a_neighbour_without_chunks() {
-    let mut lone = Lone::with(&[2, 3, 4], |config| config.limits_mut().short_text_bytes_max = 5);
-    lone.node().fx.sessions.set_features(NodeId(4), 0);
-    let texts = |said: Said| -> Vec<(u32, Option<usize>)> {
+fn only_unchunked_peers_get_whole_payload() {
+    let mut fixture =
+        Fixture::with(&[2, 3, 4], |config| config.limits_mut().short_text_bytes_max = 5);
+    fixture.node().fx.sessions.set_features(NodeId(4), 0);
+    let texts = |sent: Sent| -> Vec<(u32, Option<usize>)> {
         let text = |frame| if let Frame::Rumor(it) = frame { Some(it.payload.len()) } else { None };
-        said.into_iter().map(|(to, frame)| (to, text(frame))).collect()
+        sent.into_iter().map(|(to, frame)| (to, text(frame))).collect()
     };
-    let said = lone.copy(2, 1, false, "banana");
-    assert_eq!(receivers!(said, Frame::Extension { kind: 3, .. }), [3]);
-    assert_eq!(receivers!(said, Frame::Got(_)), [2], "nobody upstream waits for a transfer");
-    assert_eq!(texts(said), [(3, None), (4, Some(6)), (2, None)]);
-    assert_eq!(texts(lone.copy(3, 1, false, "banana")), [(2, Some(0))]);
-    assert_eq!(texts(lone.copy(2, 2, false, "apple")), [(3, Some(5)), (4, Some(5))]);
+    let sent = fixture.copy(2, 1, false, "banana");
+    assert_eq!(receivers!(sent, Frame::Extension { kind: 3, .. }), [3]);
+    assert_eq!(receivers!(sent, Frame::Got(_)), [2], "the sender does not wait for a transfer");
+    assert_eq!(texts(sent), [(3, None), (4, Some(6)), (2, None)]);
+    assert_eq!(texts(fixture.copy(3, 1, false, "banana")), [(2, Some(0))]);
+    assert_eq!(texts(fixture.copy(2, 2, false, "apple")), [(3, Some(5)), (4, Some(5))]);
 }
 
 #[test]
-fn a_first_message_is_shown_with_the_shared_tree_and_later_ones_with_their_own() {
-    let mut lone = Lone::with(&[2, 3], spread_by("tree:roots=per-source"));
+fn first_message_uses_shared_tree() {
+    let mut fixture = Fixture::with(&[2, 3], spread_by("tree:roots=per-source"));
     for (from, number) in [(2, 1), (2, 2), (3, 2)] {
-        lone.copy(from, number, false, "banana");
+        fixture.copy(from, number, false, "banana");
     }
     for (number, links) in [(1, 2), (2, 1)] {
-        let sent = lone.node().broadcast.sent(id(number)).list;
+        let sent = fixture.node().broadcast.sent(id(number)).list;
         assert_eq!(sent.iter().filter(|(_, what, _)| *what == crate::What::Eager).count(), links);
     }
 }
