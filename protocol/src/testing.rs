@@ -4,10 +4,9 @@
 mod bad_paths;
 #[cfg(test)]
 mod broken_links;
-mod cluster_dice;
+mod cluster_input;
 #[cfg(test)]
 mod custom_strategies;
-mod dice;
 #[cfg(test)]
 mod encryption;
 mod erratic;
@@ -16,22 +15,23 @@ pub mod fuzzing;
 mod hostile_chunks;
 #[cfg(test)]
 mod identities;
+mod input;
 #[cfg(test)]
 mod old_peers;
-pub(crate) mod other_end;
-#[cfg(test)]
-mod recordings;
 #[cfg(test)]
 mod regressions;
+#[cfg(test)]
+mod replays;
 #[cfg(test)]
 mod restoring;
 #[cfg(test)]
 mod rules;
+pub(crate) mod session_peer;
 #[cfg(test)]
 mod subscriptions;
 #[cfg(test)]
 pub(crate) mod table;
-mod transfer_dice;
+mod transfer_input;
 mod transfer_peers;
 
 /// Re-exported for tests that check the key exchange against an independent use of the Noise

@@ -16,7 +16,7 @@ use crate::testing::table::narrow_path::NarrowPath;
 use crate::testing::table::{Table, encoded};
 
 mod losses;
-mod ways_back;
+mod rejoining;
 
 const SECOND: Duration = Duration::from_secs(1);
 const STEP: Duration = Duration::from_millis(5);

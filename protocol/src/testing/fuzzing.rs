@@ -24,9 +24,9 @@ use crate::inspect;
 use crate::node::Node;
 use crate::report::survey::MemberState;
 use crate::report::{Event, MessageQuery, Which};
-use crate::testing::dice::{Input, ME, NODES, addr, put_frames};
 use crate::testing::erratic;
-use crate::testing::other_end::SessionPeer;
+use crate::testing::input::{Input, ME, NODES, addr, put_frames};
+use crate::testing::session_peer::SessionPeer;
 use crate::testing::transfer_peers::TransferPeers;
 use crate::time::{Monotonic, Now, Wall};
 

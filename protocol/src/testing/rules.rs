@@ -23,13 +23,13 @@ macro_rules! receivers {
     };
 }
 
-mod answering;
-mod comparing;
+mod anti_entropy;
 mod fetching;
-mod linking;
+mod flow_control;
+mod liveness;
+mod overlay;
 mod relaying;
-mod sending;
-mod suspecting;
+mod replies;
 
 const MS: Duration = Duration::from_millis(1);
 const NO_PEERS: [u32; 0] = [];

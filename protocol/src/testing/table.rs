@@ -20,7 +20,7 @@ use crate::node::Node;
 use crate::report::Event;
 use crate::report::delivery::Item;
 use crate::subscription::StartAt;
-use crate::testing::other_end::{self, SessionPeer};
+use crate::testing::session_peer::{self, SessionPeer};
 use crate::testing::start;
 use crate::time::{Monotonic, Now, Wall};
 
@@ -193,7 +193,7 @@ impl Table {
             }
         }
         let Effects { sessions, config, .. } = self.effects(from);
-        other_end::seal_in_session(sessions, config, NodeId(to), &encoded(frames)).unwrap()
+        session_peer::seal_in_session(sessions, config, NodeId(to), &encoded(frames)).unwrap()
     }
 
     /// A minimal peer with this number that has a session with node `to`.

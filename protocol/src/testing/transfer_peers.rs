@@ -17,8 +17,8 @@ use crate::datagram::transfer::{
 use crate::ids::{MessageId, NodeId, PeerAddr};
 use crate::inspect;
 use crate::node::Node;
-use crate::testing::dice::{Input, ME, NODES, addr};
-use crate::testing::transfer_dice::{payload_of, put_transfer};
+use crate::testing::input::{Input, ME, NODES, addr};
+use crate::testing::transfer_input::{payload_of, put_transfer};
 
 /// The maximum number of the node's frames awaiting an answer. The oldest are dropped, as if lost.
 const PROMPTS_MAX: usize = 32;

@@ -15,7 +15,7 @@ use crate::ids::{MessageId, NodeId, PeerAddr, Start};
 use crate::inspect;
 use crate::node::Node;
 use crate::report::Event;
-use crate::testing::dice::{Input, addr};
+use crate::testing::input::{Input, addr};
 use crate::time::{Monotonic, Now, Wall};
 
 const KEYS: [Key; 2] = [Key([7; 32]), Key([8; 32])];

@@ -13,8 +13,8 @@ use crate::datagram::frame::{About, Component, Frame};
 use crate::ids::{NodeId, Origin, PeerAddr};
 use crate::report::survey::{MemberInfo, Query, QueryResult};
 use crate::report::{PeerInfo, PeerState};
-use crate::testing::dice::{Input, ME, NODES, addr};
 use crate::testing::erratic;
+use crate::testing::input::{Input, ME, NODES, addr};
 use crate::time::{Monotonic, Wall};
 
 impl Input<'_> {

@@ -9,7 +9,7 @@ use crate::datagram::transfer::{
 };
 use crate::ids::topic::Topic;
 use crate::ids::{MessageId, NodeId};
-use crate::testing::dice::Input;
+use crate::testing::input::Input;
 
 /// Payload lengths around the sizes of a chunk and a datagram. The last is too long for some nodes.
 const LENGTHS: [usize; 9] = [1, 1_024, 1_025, 1_201, 2_048, 3_000, 5_000, 9_000, 12_001];
