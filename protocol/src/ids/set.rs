@@ -66,7 +66,7 @@ pub(crate) fn fitting(ranges: &[IdRange], bytes: usize) -> usize {
 /// A count and an order-independent fingerprint of a set of ids.
 ///
 /// Both are sums modulo 2⁶⁴, so an account can be updated incrementally, and the account of a
-/// difference is the difference of the accounts. Two different sets collide with probability 2⁻⁶⁴.
+/// difference is the difference of the accounts. Different sets collide with probability 2⁻⁶⁴.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Account {
     pub(crate) count: u64,

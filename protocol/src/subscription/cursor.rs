@@ -13,8 +13,8 @@ use crate::report::delivery::Item;
 pub struct Position {
     /// The id of that message.
     pub id: MessageId,
-    /// The time of its stamp, if it is known. A network that is created anew may reuse ids, and
-    /// this tells its messages from the earlier ones.
+    /// The time of its stamp, if known. A recreated network may reuse ids, and this distinguishes
+    /// its messages from the earlier ones.
     pub stamp_time: Option<u64>,
 }
 

@@ -162,7 +162,7 @@ fn stuck_message_backs_off_without_blocking() {
     let (mut sent_per_minute, mut accepted) = (Vec::new(), 0);
     for _ in 0..4 {
         let before = seen.get();
-        // Few enough that the long text is retained.
+        // Few enough that the long message is retained.
         for _ in 0..6_000 {
             let now = table.now();
             if table.node(1).send_window(now) > 0 {
