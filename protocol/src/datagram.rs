@@ -1,5 +1,5 @@
-//! The data between nodes: frames and their bytes, their way into datagrams, and the sessions that
-//! datagrams travel in. Nothing here decides what is sent. `faults` is no part of a node, but a stage that drivers may put behind it.
+//! The datagram layer: frame encoding, packing into datagrams, and sessions. Nothing here decides
+//! what to send. `faults` is not part of a node; drivers may apply it to a node's output.
 
 pub(crate) mod annotation;
 pub(crate) mod batches;

@@ -29,13 +29,13 @@ use crate::ids::set::{self, Account, IdRange, IdSet};
 use crate::ids::{MessageId, NodeId};
 use crate::time::Monotonic;
 
-/// The most ranges in one listing, offer, or list of recent ids: some 5 KB. A listing holds two
+/// The most ranges in one listing, offer, or list of recent ids: about 5 KB. A listing holds two
 /// such lists, and fits a datagram even if every number in it takes its full length (28 bytes).
 const RANGES_PER_FRAME_MAX: usize = 1_000;
 /// The most bytes of each such list sent to another host. Two lists, two accounts and a page fit
 /// one packet on any path, so anti-entropy works even if fragments are dropped.
 const FAR_LIST_BYTES_MAX: usize = (FRAME_BYTES_MAX - 80) / 2;
-/// The most known ids that the recent ones of a summary may be compared with.
+/// The maximum number of known ids examined for the recent list of a summary.
 const RECENT_IDS_MAX: usize = 65_536;
 /// With batching, a message is presumed to be in transit for this many batch times longer.
 const BATCHED_HOPS: u32 = 8;
@@ -152,7 +152,7 @@ impl AntiEntropy {
         // Ids that do not fit stay in the account. At worst they look like a difference there,
         // which costs a listing.
         recent.truncate(set::fitting(&recent, list_bytes_max).min(RANGES_PER_FRAME_MAX));
-        // Each id is told once: those listed leave the account.
+        // Each id is reported once, so subtract the listed ones from the account.
         let listed = recent.iter().flat_map(|range| cx.store.known().known_in(*range));
         let account = listed.fold(cx.store.account, |rest, id| rest.minus(Account::of(id)));
         Summary { account, recent }
@@ -162,14 +162,14 @@ impl AntiEntropy {
     /// this node knows. It is zero if both agree.
     fn difference(&self, cx: &Context<'_>, theirs: &Summary) -> Account {
         let known = cx.store.known();
-        // First, leave out of this side what the peer left out of its own.
+        // First, exclude the ids that the peer listed as recent instead of counting them.
         let listed = theirs.recent.iter().flat_map(|range| known.known_in(*range));
         let mut mine = listed
             .take(RECENT_IDS_MAX)
             .fold(cx.store.account, |rest, id| rest.minus(Account::of(id)));
-        // Second, leave out what came in just now and may still be on its way to the peer. Half
-        // the window is enough: an id that already left the peer's list for its account got there
-        // a whole window ago, and hardly took half of that to come here.
+        // Second, exclude our latest arrivals, which may still be in transit to the peer. Half the
+        // window is enough: an id that the peer already counts in its account reached it a whole
+        // window ago, and is unlikely to have taken half of that to arrive here.
         let start = cx.fx.now - cx.recent_window() / 2;
         // Newest first: the walk ends at the first id that is too old.
         for (_, id) in self.recent.iter().rev().take_while(|(at, _)| *at >= start) {
@@ -184,7 +184,7 @@ impl AntiEntropy {
     pub(super) fn on_summary(&mut self, cx: &mut Context<'_>, from: NodeId, summary: &Summary) {
         let difference = self.difference(cx, summary);
         let agreed = self.comparisons.get(&from).map_or(Account::default(), |peer| peer.agreed);
-        // Both sets are equal again, so an earlier agreement to differ is void.
+        // Both sets are equal again, so the agreed difference no longer applies.
         if difference == Account::default() && agreed != difference {
             self.comparison(cx, from).agreed = difference;
         }
@@ -197,15 +197,15 @@ impl AntiEntropy {
             return;
         }
         cx.fx.counters.summaries_differing += 1;
-        // Messages on offer are fetched before anything is listed: they may be all the difference.
+        // Fetch offered messages before listing, because they may be the whole difference.
         let fetching = cx.repair.is_fetching_from(from);
         let peer = self.comparison(cx, from);
-        // One listing at a time, unless the last one may be taken for lost.
+        // Only one listing is outstanding, until it times out.
         let listing = peer.listing_until.is_some_and(|until| until > cx.fx.now);
         if fetching {
             cx.request(from);
         } else if !listing {
-            // A comparison starts anew at its first page.
+            // A new comparison starts at the first page.
             peer.found = false;
             self.list_ranges(cx, from, START);
         }
@@ -241,7 +241,7 @@ impl AntiEntropy {
         // First, note what the peer holds and this node lacks.
         let wanting = cx.repair.add_offers(cx.fx, cx.store, from, &theirs.held);
         let mut listed = IdSet::default();
-        // An id whose message is gone counts as listed: the peer would not take it in again.
+        // Evicted ids count as listed, because the peer would not accept their messages again.
         for range in theirs.held.iter().chain(&theirs.gone) {
             if let Some(last) = range.last() {
                 listed.insert_range(range.origin, range.first, last);
@@ -251,7 +251,7 @@ impl AntiEntropy {
             listed.insert_range(range.origin, range.first, range.first + range.more);
         }
         // Second, find what this node holds within the page and the peer did not list. Ids that do
-        // not fit the answer come up with a later listing.
+        // not fit the answer are found by a later listing.
         let held = cx.store.held().between(theirs.page.first, theirs.page.end);
         let mut held: Vec<IdRange> = held
             .flat_map(|range| listed.ids().missing_in(range))
@@ -292,9 +292,9 @@ impl AntiEntropy {
         if let Some(peer) = listing {
             peer.listing_until = None;
             peer.found |= found;
-            // More pages follow; or this was the last, and none of them found anything; or
-            // something was found, and the next summary compares again. An answer has to lead
-            // on: a page that ends where it began would be listed again and again.
+            // Request the next page if there is one. After the last, agree on the difference if no
+            // page found anything; otherwise the next summary compares again. A page must advance,
+            // or the same one would be listed for ever.
             match offer.page.end {
                 Some(next) if next > offer.page.first => self.list_ranges(cx, from, next),
                 _ if !peer.found => self.agree(cx, from, &offer.summary),
@@ -319,7 +319,7 @@ impl AntiEntropy {
 
     /// Drops the recent ids that arrived before `start`.
     fn expire_recent(&mut self, start: Monotonic) {
-        // By age, and by number where messages come so fast that age alone bounds nothing.
+        // Also limit the count, since age alone does not bound memory at high message rates.
         while self.recent.front().is_some_and(|(at, _)| *at < start)
             || self.recent.len() > RECENT_IDS_MAX / 2
         {
@@ -328,8 +328,8 @@ impl AntiEntropy {
     }
 }
 
-/// Only a listing in one page shows all that a node knows. Where it takes several, the node alone
-/// sees whether any of them found something: see [`AntiEntropy::on_offer`].
+/// Returns whether a page covers the whole id space. If a listing has several pages, only its
+/// sender learns whether any of them found a difference; see [`AntiEntropy::on_offer`].
 fn is_whole(page: &Page) -> bool {
     page.first == START && page.end.is_none()
 }
@@ -362,11 +362,11 @@ fn page_of_ranges(
 ) -> (Page, Vec<IdRange>, Vec<IdRange>) {
     let (mut held, mut gone, mut bytes) = (Vec::new(), Vec::new(), 0);
     for range in store.known().between(first, None) {
-        // A range known falls into parts held and parts gone. They are merged in the order of
-        // their numbers, so that a page may end between any two of them.
+        // A known range splits into stored and evicted parts. Sort them by sequence number, so that
+        // a page can end between any two.
         let mut parts: Vec<(u64, bool, IdRange)> = Vec::new();
         let all = store.held();
-        // One more than fits shows where the next page begins.
+        // Take one extra part to find where the next page begins.
         let one_more = RANGES_PER_FRAME_MAX + 1;
         parts.extend(all.common_with(range).take(one_more).map(|r| (r.first, true, r)));
         parts.extend(all.missing_in(range).take(one_more).map(|r| (r.first, false, r)));
@@ -413,7 +413,7 @@ mod tests {
     }
 
     #[test]
-    fn a_newcomer_gets_everything_once_and_passes_nothing_on() {
+    fn catch_up_fetches_once_without_relaying() {
         let mut table = Table::with_links(3, &[(1, 2)]);
         for _ in 0..3_000 {
             table.send(1, "banana");
@@ -424,14 +424,14 @@ mod tests {
         table.run(SECOND * 10);
         assert_eq!(table.held(3), 3_000);
         let counters = table.node(3).status().counters;
-        assert_eq!(counters.rumors_received, 3_000, "each of one neighbour");
-        assert_eq!(counters.rumors_sent, 0, "not flooded on");
+        assert_eq!(counters.rumors_received, 3_000, "each from one neighbour");
+        assert_eq!(counters.rumors_sent, 0, "not relayed");
         assert_eq!(table.count(|c| c.rumors_sent), sent);
         assert_eq!(table.node(3).status().missing, 0);
     }
 
     #[test]
-    fn messages_under_way_do_not_look_like_a_difference() {
+    fn ignores_messages_in_transit() {
         let mut table = Table::ring(6);
         table.run(SECOND * 3);
         for turn in 0..2_000 {
@@ -444,7 +444,7 @@ mod tests {
     }
 
     #[test]
-    fn messages_that_are_gone_everywhere_keep_no_node_busy() {
+    fn evicted_difference_is_not_relisted() {
         let mut table = Table::with(3, &[(1, 2)], |config| config.limits_mut().messages_max = 10);
         for _ in 0..100 {
             table.send(1, "banana");
@@ -465,7 +465,7 @@ mod tests {
     }
 
     #[test]
-    fn a_small_difference_of_large_sets_costs_little() {
+    fn small_difference_costs_few_bytes() {
         let mut table = Table::with_links(2, &[(1, 2)]);
         table.run(SECOND);
         for _ in 0..5_000 {
@@ -479,7 +479,7 @@ mod tests {
         }
         table.run(SECOND);
         table.sent.clear();
-        // From here on only summaries can bring it up.
+        // Clear the in-flight state, so that only summaries can reveal the difference.
         let links = table.node(1).broadcast.links.iter_mut();
         links.for_each(|record| record.in_flight = Default::default());
         table.passes = Box::new(|_, _, _| true);
@@ -490,7 +490,7 @@ mod tests {
     }
 
     #[test]
-    fn many_ranges_are_compared_a_page_at_a_time() {
+    fn paginates_many_ranges() {
         let mut table = Table::with_links(2, &[(1, 2)]);
         table.run(SECOND);
         table.passes = Box::new(|_, _, frames| is_summary(frames));
@@ -513,7 +513,7 @@ mod tests {
     }
 
     #[test]
-    fn sorted_ranges_list_their_ids_and_no_others() {
+    fn range_lookup_is_exact() {
         let ids = [1, 2, 3, 7, 9].map(|sequence| MessageId::new(1, 1, sequence)).to_vec();
         let ranges = set::to_ranges(ids);
         let listed = |sequence| lists(&ranges, MessageId::new(1, 1, sequence));

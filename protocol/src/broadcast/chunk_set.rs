@@ -92,7 +92,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn it_behaves_like_a_set(
+        fn matches_set_model(
             total in 1..700u32,
             ranges in prop::collection::vec((0..800u32, 0..100u32), 0..8),
             removed in prop::collection::vec(0..800u32, 0..400),

@@ -110,7 +110,7 @@ impl Downloads {
         copy: Option<&Rumor<'_>>,
     ) -> bool {
         if let Some(known) = self.all.get(&id).filter(|known| known.manifest != manifest) {
-            // Only a copy was verified by its sender, so it overrules announcements.
+            // Only a copy was verified by its sender, so it overrides announcements.
             if copy.is_none() || known.has_complete_source() {
                 return false;
             }
@@ -227,7 +227,7 @@ impl Downloads {
         self.peers.get(&node).and_then(|peer| peer.rate).unwrap_or(u64::MAX)
     }
 
-    /// Asks a complete source if a download has started and has none.
+    /// Sends a request to a complete source if a started download has no current request.
     fn request_if_idle(&mut self, fx: &mut Effects, links: &Links, id: MessageId) {
         let is_idle = |it: &Download| it.body.is_some() && it.request.is_none() && !it.is_filled();
         if self.all.get(&id).is_some_and(is_idle)
@@ -395,13 +395,14 @@ impl Downloads {
     fn abandon(&mut self, fx: &mut Effects, id: MessageId) {
         let Some(owner) = self.all.get(&id).map(|download| download.owner) else { return };
         let is_silent = |peer: &Supplier| fx.now.since(peer.supplied_at) > ABANDON_AFTER;
-        let was_promised = self.all[&id].has_complete_source();
-        let drops_copies = was_promised && self.peers.get(&owner).is_none_or(is_silent);
-        let is_hopeless = |id: &MessageId| {
+        let had_complete_source = self.all[&id].has_complete_source();
+        let drops_copies = had_complete_source && self.peers.get(&owner).is_none_or(is_silent);
+        let has_no_other_source = |id: &MessageId| {
             let sources = &self.all[id].sources;
             sources.iter().all(|it| it.node == owner && (drops_copies || !it.is_complete))
         };
-        let ids: Vec<MessageId> = self.waiting.iter().copied().filter(is_hopeless).collect();
+        let ids: Vec<MessageId> =
+            self.waiting.iter().copied().filter(has_no_other_source).collect();
         for id in ids.into_iter().chain([id]) {
             fx.transport_counters().transfers_abandoned += 1;
             self.remove(id);
@@ -414,8 +415,8 @@ impl Downloads {
         let source = download.request.as_ref().and_then(|request| self.peers.get(&request.node));
         // A source that is busy with other messages will get to this one.
         let alive_at = download.progress_at.max(source.map_or(Monotonic(0), |it| it.supplied_at));
-        let is_in_the_way = !self.waiting.is_empty() && !download.has_complete_source();
-        if fx.now.since(alive_at) > if is_in_the_way { DISPLACED_AFTER } else { ABANDON_AFTER } {
+        let blocks_others = !self.waiting.is_empty() && !download.has_complete_source();
+        if fx.now.since(alive_at) > if blocks_others { DISPLACED_AFTER } else { ABANDON_AFTER } {
             return self.abandon(fx, id);
         }
         let missing = download.body.as_ref().map_or(0, |body| body.missing.len());

@@ -141,9 +141,9 @@ impl FlowControl {
 
 /// Returns the stored messages from the oldest one that a live neighbour has not acknowledged.
 fn backlog(store: &mut Store, links: &Links) -> Mark {
-    let lives = |id| links.get(id).is_some_and(LinkRecord::is_retained_for);
+    let is_retained_for = |id| links.get(id).is_some_and(LinkRecord::is_retained_for);
     store.in_flight(|record| {
-        record.copies.iter().any(|copies| copies.is_in_flight() && lives(copies.link))
+        record.copies.iter().any(|copies| copies.is_in_flight() && is_retained_for(copies.link))
     })
 }
 
@@ -162,7 +162,7 @@ mod tests {
     const NODES: u32 = 8;
     const SECOND: Duration = Duration::from_secs(1);
 
-    /// Eight nodes in a ring with chords; `lost_in_four` of four datagrams with rumors are lost.
+    /// Eight nodes in a ring with chords, which lose `lost_in_four` of every four rumor datagrams.
     fn lossy(seed: u32, lost_in_four: u32, change: impl Fn(&mut Config)) -> Table {
         let ring = (1..=NODES).map(|node| (node, node % NODES + 1));
         let links: Vec<(u32, u32)> = ring.chain((1..=4).map(|node| (node, node + 4))).collect();
@@ -177,7 +177,7 @@ mod tests {
         table
     }
 
-    /// Has all nodes send `each` texts, as fast as their windows open.
+    /// Sends `each` messages from every node, as fast as the windows allow.
     fn send_all_at_once(table: &mut Table, each: usize, text: &str) {
         let mut left = [each; NODES as usize];
         for _ in 0..60_000 {
@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn all_messages_that_all_nodes_accept_at_once_arrive_though_few_are_retained() {
+    fn burst_survives_loss_and_small_retention() {
         for (seed, lost_in_four, bytes_max) in
             [(0, 1, 2 << 20), (0, 2, 2 << 20), (1, 2, 2 << 20), (0, 2, 1 << 20), (3, 2, 1 << 20)]
         {
@@ -212,12 +212,12 @@ mod tests {
             let early = table.count(|c| c.limit_in_flight_evicted);
             println!("{lost_in_four} in 4 lost: {:?}, {early} early", table.now.since(began));
             assert_eq!((table.count(|c| c.delivered), missing, early), (8 * 8 * 300, 0, 0));
-            assert!(table.count(|c| c.limit_bytes_evicted) > 0, "more than is retained");
+            assert!(table.count(|c| c.limit_bytes_evicted) > 0, "the load exceeds retention");
         }
     }
 
     #[test]
-    fn a_node_that_retains_few_messages_has_few_in_flight() {
+    fn window_scales_with_retention() {
         for lost_in_four in [1, 2] {
             let mut table = lossy(0, lost_in_four, |config| config.limits_mut().messages_max = 50);
             send_all_at_once(&mut table, 100, "banana");
@@ -226,8 +226,8 @@ mod tests {
         }
     }
 
-    /// A ring of eight, and a ninth node behind the eighth.
-    fn one_behind_a_ring(change: impl Fn(&mut Config)) -> Table {
+    /// A ring of eight nodes, with a ninth attached to the eighth.
+    fn ring_with_leaf(change: impl Fn(&mut Config)) -> Table {
         let ring = (1..=NODES).map(|node| (node, node % NODES + 1));
         let links: Vec<(u32, u32)> = ring.chain([(8, 9)]).collect();
         let mut table = Table::with(9, &links, change);
@@ -236,8 +236,8 @@ mod tests {
     }
 
     #[test]
-    fn a_slow_link_far_away_slows_the_sender() {
-        let mut table = one_behind_a_ring(|config| config.limits_mut().messages_max = 400);
+    fn distant_slow_link_throttles_sender() {
+        let mut table = ring_with_leaf(|config| config.limits_mut().messages_max = 400);
         // Nine in ten of the messages get lost on the last link.
         let mut rumors = 0u32;
         table.passes = Box::new(move |_, to, frames| {
@@ -262,8 +262,8 @@ mod tests {
     }
 
     #[test]
-    fn a_silent_neighbour_holds_the_others_up_until_it_is_suspected() {
-        let mut table = one_behind_a_ring(|config| config.limits_mut().messages_max = 64);
+    fn silent_neighbour_blocks_until_suspected() {
+        let mut table = ring_with_leaf(|config| config.limits_mut().messages_max = 64);
         table.kill(9);
         let mut sent = Vec::new();
         for millis in 0..10_000 {
@@ -276,11 +276,11 @@ mod tests {
         }
         let pause = sent.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap();
         assert!((1_000..4_000).contains(&pause), "{pause} ms without a window");
-        assert!(sent.iter().filter(|millis| **millis > 5_000).count() > 500, "as fast as ever");
+        assert!(sent.iter().filter(|millis| **millis > 5_000).count() > 500, "full rate resumes");
     }
 
     #[test]
-    fn one_message_that_cannot_be_delivered_does_not_stop_the_others() {
+    fn undeliverable_message_does_not_block() {
         let mut table = Table::ring(3);
         table.run(SECOND);
         table.passes = Box::new(|_, to, frames| to != 2 || !frames.iter().any(is_bad));
@@ -300,11 +300,11 @@ mod tests {
     }
 
     #[test]
-    fn messages_that_cannot_be_delivered_hold_a_sender_only_near_retention() {
+    fn backlog_blocks_only_near_retention() {
         let mut table = Table::ring(3);
         table.run(SECOND);
         table.passes = Box::new(|_, to, frames| to != 2 || !frames.iter().any(is_bad));
-        // More than the few stragglers for which no window waits.
+        // Send more than the few stragglers that the window ignores.
         for _ in 0..INITIAL_WINDOW / 2 {
             let now = table.now();
             assert!(table.node(1).send_window(now) > 0);
@@ -331,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn the_window_opens_again_once_a_text_as_large_as_the_window_is_acknowledged() {
+    fn window_reopens_after_large_message() {
         let mut table =
             Table::with(2, &[(1, 2)], |config| config.limits_mut().retained_bytes_max = 1 << 20);
         table.run(SECOND);
@@ -344,7 +344,7 @@ mod tests {
     }
 
     #[test]
-    fn a_suspected_neighbour_is_waited_for_unless_others_reach_it() {
+    fn suspect_is_awaited_unless_vouched_for() {
         let mut table = Table::with(2, &[(1, 2)], |config| config.limits_mut().messages_max = 64);
         table.run(SECOND);
         table.passes = Box::new(|_, _, _| false);
@@ -356,20 +356,20 @@ mod tests {
         let broadcast = &mut table.node(1).broadcast;
         let mark = backlog(&mut broadcast.store, &broadcast.links);
         let link = broadcast.links.to(NodeId(2)).unwrap().link;
-        let mut turn = |state, is_vouched_for| {
+        let mut backlog_in_state = |state, is_vouched_for| {
             broadcast.on_link_change(now.monotonic, LinkChange::Up(Link { state, ..link }));
             if is_vouched_for {
                 broadcast.links.on_vouch(link.node);
             }
             backlog(&mut broadcast.store, &broadcast.links)
         };
-        assert_eq!(turn(LinkState::Suspected, false), mark);
-        assert_ne!(turn(LinkState::Suspected, true), mark);
-        assert_eq!(turn(LinkState::Alive, true), mark);
+        assert_eq!(backlog_in_state(LinkState::Suspected, false), mark);
+        assert_ne!(backlog_in_state(LinkState::Suspected, true), mark);
+        assert_eq!(backlog_in_state(LinkState::Alive, true), mark);
     }
 
     #[test]
-    fn a_node_that_begins_has_a_window_while_others_fill_their_links() {
+    fn relayed_traffic_leaves_window_open() {
         let mut table = Table::ring(4);
         table.run(SECOND);
         table.passes = Box::new(|_, _, frames| {
@@ -392,12 +392,12 @@ mod tests {
     }
 
     #[test]
-    fn eviction_of_a_message_in_flight_is_counted_and_closes_the_window() {
+    fn early_eviction_closes_window() {
         let ring = [(1, 2), (2, 3), (3, 1)];
         let mut table = Table::with(3, &ring, |config| config.limits_mut().messages_max = 32);
         table.run(SECOND);
         assert_eq!(table.node(1).send_window_max(), 2);
-        // No caller asked for the window.
+        // Send without checking the window.
         for _ in 0..34 {
             table.send(1, "banana");
         }
@@ -409,16 +409,16 @@ mod tests {
         assert_eq!((table.node(1).in_flight(), table.node(1).send_window(now)), (0, 0));
         table.run(BACK_PRESSURE_FOR);
         let now = table.now();
-        assert_eq!(table.node(1).send_window(now), 1, "half of it");
+        assert_eq!(table.node(1).send_window(now), 1, "the window is halved");
         table.send(1, "banana");
         assert_eq!(table.node(1).send_window(now), 0);
         table.run(BACK_PRESSURE_FOR);
         let now = table.now();
-        assert_eq!(table.node(1).send_window(now), 2, "that acknowledged");
+        assert_eq!(table.node(1).send_window(now), 2, "the ack doubles it");
     }
 
     #[test]
-    fn the_window_grows_with_acknowledgements_and_is_small_again_after_a_rest() {
+    fn window_doubles_and_resets_when_idle() {
         let mut table = Table::ring(3);
         table.run(SECOND);
         let mut windows = Vec::new();
@@ -434,14 +434,14 @@ mod tests {
         table.run(IDLE_TIMEOUT);
         let now = table.now();
         assert_eq!(table.node(1).send_window(now), 8);
-        // Nobody knows whether the network carries a window that nobody used.
+        // An unused window does not grow, because it proves nothing about the network.
         table.run(IDLE_TIMEOUT / 2);
         let now = table.now();
         assert_eq!(table.node(1).send_window(now), 8);
     }
 
     #[test]
-    fn messages_to_a_neighbour_not_yet_heard_from_are_in_flight() {
+    fn joining_neighbour_counts_as_in_flight() {
         let mut table = Table::with(2, &[(1, 2)], |_| {});
         table.kill(2);
         table.send(1, "banana");
@@ -456,11 +456,11 @@ mod tests {
             (2, INITIAL_WINDOW - 1)
         );
         table.run(SECOND * 31);
-        assert_eq!(table.node(1).in_flight(), 0, "it was given up");
+        assert_eq!(table.node(1).in_flight(), 0, "the link was dropped");
     }
 
     #[test]
-    fn nothing_sent_on_an_old_link_is_in_flight_on_the_new_one() {
+    fn new_link_starts_with_empty_flight() {
         let mut table = Table::ring(3);
         table.run(SECOND);
         let away = table.nodes[1].take();

@@ -1,7 +1,7 @@
 //! Gap detection: decides when a missing message is no longer waited for.
 //!
 //! Senders number their messages from 1, so any id shows that all lower ones exist. A missing one
-//! that nobody offers within the timeout is given up and reported. It stays unknown to the store,
+//! that no peer offers within the timeout is given up and reported. It stays unknown to the store,
 //! so the node still accepts and relays it if it turns up.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -25,7 +25,7 @@ pub(crate) struct Gaps {
     /// One entry for each sender that is waited for.
     timers: BTreeSet<(Monotonic, Origin)>,
     pub(crate) reports: VecDeque<Gap>,
-    /// The gaps so far, their messages, and those that arrived later.
+    /// The number of gaps reported, of messages in them, and of those that arrived afterwards.
     pub(crate) count: u64,
     pub(crate) messages: u64,
     pub(crate) late: u64,
@@ -34,13 +34,13 @@ pub(crate) struct Gaps {
 /// The state of one sender, in sequence numbers.
 #[derive(Debug, Default)]
 struct Missing {
-    /// The highest that is known to exist.
+    /// The highest sequence number known to exist.
     highest: u64,
-    /// The unknown ones up to this are given up.
+    /// Unknown messages up to this number are no longer awaited.
     given_up: u64,
-    /// The running timer applies to those up to this; 0 without a timer.
+    /// The running timer covers messages up to this number; 0 without a timer.
     timed: u64,
-    /// The lowest missing one at the last timeout, and how many timeouts it has outlasted.
+    /// The lowest missing number at the last timeout, and how many timeouts it has outlasted.
     first: u64,
     timeouts: u8,
 }

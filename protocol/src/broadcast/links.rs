@@ -28,9 +28,9 @@ pub(super) const SLOW_AFTER: Duration = Duration::from_millis(10);
 #[derive(Debug, Default)]
 pub(crate) struct Links {
     list: Vec<LinkRecord>,
-    /// How many messages are in flight on them, each counted once for each link.
+    /// The number of messages in flight, summed over all links.
     pub(crate) in_flight: u64,
-    /// The newest link id met so far.
+    /// The highest link id seen so far.
     pub(crate) newest: LinkId,
     /// The RTT estimates over all links.
     pub(crate) rtt: RttEstimates,
@@ -42,9 +42,9 @@ pub(crate) struct Links {
     /// The batch time in microseconds, which peers are presumed to have too.
     pub(crate) batch_us: u32,
     /// All nodes, if copies may go to any of them; see [`LinkId::unwatched`]. The nodes of one
-    /// process share it, so it includes this node, at index `own_place`.
+    /// process share it, so it includes this node, at index `own_index`.
     directory: Arc<[PeerAddr]>,
-    own_place: Option<usize>,
+    own_index: Option<usize>,
 }
 
 /// One link.
@@ -86,7 +86,7 @@ impl Links {
             record.is_retained_for |= is_retained_for;
             return Some(std::mem::replace(&mut record.link, link).state);
         }
-        // A new link to the same node owes nothing of the last one.
+        // A new link to the same node starts with nothing in flight.
         self.down(link.node);
         // Most nodes get all their links at once and keep them.
         self.list.reserve_exact(1);
@@ -114,12 +114,12 @@ impl Links {
         self.newest = self.newest.max(id);
     }
 
-    /// The link with this id.
+    /// Returns the link with this id.
     pub(crate) fn get(&self, id: LinkId) -> Option<&LinkRecord> {
         self.list.get(self.place(id).ok()?)
     }
 
-    /// The link with this id, to be changed.
+    /// Returns the link with this id mutably.
     pub(crate) fn get_mut(&mut self, id: LinkId) -> Option<&mut LinkRecord> {
         let at = self.place(id).ok()?;
         self.list.get_mut(at)
@@ -129,7 +129,7 @@ impl Links {
         place(&self.list, id, |record| record.link.id)
     }
 
-    /// The link to this node. Looks at all links: not for what each message needs.
+    /// Returns the link to `node`. This is a linear search, so avoid it on the per-message path.
     pub(crate) fn to(&self, node: NodeId) -> Option<&LinkRecord> {
         self.list.iter().find(|record| record.link.node == node)
     }
@@ -281,17 +281,17 @@ impl Links {
         Some(record)
     }
 
-    /// All links, in order.
+    /// Iterates over the links in id order.
     pub(crate) fn iter(&self) -> std::slice::Iter<'_, LinkRecord> {
         self.list.iter()
     }
 
-    /// All links, to be changed.
+    /// Iterates mutably over the links.
     pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = &mut LinkRecord> {
         self.list.iter_mut()
     }
 
-    /// How many there are.
+    /// Returns the number of links.
     pub(crate) fn len(&self) -> usize {
         self.list.len()
     }
@@ -301,21 +301,21 @@ impl Links {
         id.unwatched_node().or_else(|| self.get(id).map(|record| record.link.node))
     }
 
-    /// What the copies that come from a peer are counted on.
-    pub(crate) fn way_to(&self, peer: Sender) -> LinkId {
+    /// Returns the link under which a peer's copies are counted.
+    pub(crate) fn counting_link(&self, peer: Sender) -> LinkId {
         if self.directory.is_empty() { peer.link } else { LinkId::unwatched(peer.node) }
     }
 
-    /// The links that copies go over, up to this one, in order.
+    /// Returns the links that can carry copies, in id order up to `newest`.
     pub(crate) fn partners_up_to(&self, newest: LinkId) -> impl Iterator<Item = LinkId> {
-        // Whoever is in the directory was always there.
-        let is_any = self.directory.is_empty() || newest != LinkId::NONE;
+        // Directory links exist from the start, so `newest` excludes them only if it is `NONE`.
+        let has_partners = self.directory.is_empty() || newest != LinkId::NONE;
         let newest = if self.directory.is_empty() { newest } else { LinkId(u32::MAX) };
-        let count = if is_any { self.count() } else { 0 };
+        let count = if has_partners { self.count() } else { 0 };
         (0..count).map(|at| self.at(at)).take_while(move |id| *id <= newest)
     }
 
-    /// The links whose other ends were heard from lately.
+    /// Returns the links in the `Alive` state.
     pub(crate) fn alive(&self) -> impl Iterator<Item = Link> {
         let links = self.list.iter().map(|record| record.link);
         links.filter(|link| link.state == LinkState::Alive)
@@ -327,17 +327,17 @@ impl Partners for Links {
         if self.directory.is_empty() {
             return self.list.len();
         }
-        self.directory.len() - usize::from(self.own_place.is_some())
+        self.directory.len() - usize::from(self.own_index.is_some())
     }
 
     fn at(&self, place: usize) -> LinkId {
         if self.directory.is_empty() {
             return self.list[place].link.id;
         }
-        // Numbers run the other way than the ids of their links. This node is passed over.
+        // Directory link ids decrease as node numbers increase. Skip this node's own entry.
         let from_end = self.count() - 1 - place;
-        let is_behind = self.own_place.is_some_and(|own| own <= from_end);
-        LinkId::unwatched(self.directory[from_end + usize::from(is_behind)].node)
+        let is_after_own = self.own_index.is_some_and(|own| own <= from_end);
+        LinkId::unwatched(self.directory[from_end + usize::from(is_after_own)].node)
     }
 
     fn has(&self, link: LinkId) -> bool {
@@ -346,10 +346,10 @@ impl Partners for Links {
 }
 
 impl Links {
-    /// No links yet. With a directory, copies go to anybody in it but to this node.
+    /// Creates an empty set. With a directory, copies may go to any other node in it.
     pub(crate) fn new(me: NodeId, directory: &Arc<[PeerAddr]>) -> Self {
-        let own_place = directory.binary_search_by_key(&me, |peer| peer.node).ok();
-        Self { directory: Arc::clone(directory), own_place, ..Self::default() }
+        let own_index = directory.binary_search_by_key(&me, |peer| peer.node).ok();
+        Self { directory: Arc::clone(directory), own_index, ..Self::default() }
     }
 
     /// Drops the oldest evicted messages from the queues of links that are not probed.

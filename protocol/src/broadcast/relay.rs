@@ -10,7 +10,7 @@ use smallvec::SmallVec;
 
 use super::Broadcast;
 use super::links::copies::Copies;
-use super::store::{self, Arrival, Found, Passed, Slot};
+use super::store::{self, Arrival, Found, SentCopies, Slot};
 use super::strategy::{CopyKind, Message, Output};
 use super::strategy_driver::{Cause, context};
 use crate::datagram::annotation::Annotation;
@@ -28,7 +28,7 @@ pub(super) mod copier;
 /// After a message that was repaired upstream, this many copies use the short probe timeout.
 const WATCHED_AFTER_REPAIR: u8 = 16;
 
-/// Sends the copies that wait in the outbox, before anything else is done.
+/// Sends the copies in the outbox immediately.
 pub(crate) type SendNow<'a> = &'a mut dyn FnMut(&mut Effects);
 
 impl Broadcast {
@@ -46,9 +46,9 @@ impl Broadcast {
         let annotation = &Annotation { lead_ns: self.stamp_floor - sent_at.0, topic }.encode();
         let rumor = Rumor { id, sent_at, relays, repaired, hops, path: &[], payload, annotation };
         // Copies go into the outbox first; the record then notes the links that they took.
-        let passed = self.pass_on(fx, &rumor, None, false);
+        let passed = self.relay_first(fx, &rumor, None, false);
         fx.counters.accepted += 1;
-        // Own messages alone use up the window: see `send_window`.
+        // Only this node's own messages use up the window; see `send_window`.
         self.flow.window.on_accepted(store::in_flight_bytes(payload.len()));
         if self.emits_messages {
             fx.events.push(Event::Accepted { id, payload: payload.into() });
@@ -71,12 +71,12 @@ impl Broadcast {
         }
     }
 
-    /// Takes in one copy of a message from a peer and passes it on.
+    /// Handles one copy of a message from a peer, and relays it.
     ///
-    /// Only the first copy is a delivery. A later one still counts while its sender is within
-    /// the message's relays limit: its path is kept, and neighbours that may get another copy
-    /// get one. So a node learns several paths, and the limit bounds what a message costs on a
-    /// link. Told apart by id, never by bytes: one number has several encodings.
+    /// Only the first copy is delivered. A duplicate within the message's relay limit has its path
+    /// recorded, and is relayed on the links that are still below that limit. A node thus learns
+    /// several paths, at a bounded cost per link. Copies are matched by id, never by bytes, because
+    /// one number has several encodings.
     ///
     /// With `send_now`, the copies of a new message are sent before it is recorded.
     pub(crate) fn on_rumor(
@@ -88,8 +88,8 @@ impl Broadcast {
     ) {
         fx.counters.rumors_received += 1;
         self.links.meet(from.link);
-        let link = self.links.way_to(from);
-        // Nobody waits for partners that are no neighbours.
+        let link = self.links.counting_link(from);
+        // Copies between non-neighbours are not acknowledged.
         let is_awaited = fx.config.spreading.repair && link == from.link;
         // A copy that goes back acknowledges this one, unless it has to wait in a queue.
         let is_explicit = !self.recovery.acks.are_implicit
@@ -101,7 +101,7 @@ impl Broadcast {
         }
         match self.store.find(rumor.id) {
             Found::Held(slot) => return self.on_duplicate(fx, (from.node, link), rumor, slot),
-            // An evicted or refused message neither returns nor is passed on.
+            // An evicted or refused message is neither stored again nor relayed.
             Found::Gone => {
                 fx.counters.rumors_duplicate += 1;
                 return self.run_strategy(fx, Cause::Response, |strategy, cx| {
@@ -113,28 +113,27 @@ impl Broadcast {
         if rumor.payload.is_empty() {
             return self.fetch_payload(fx, from.node, rumor.id);
         }
-        // It was lost once on its way here, so its copies from here are watched, too.
+        // It was lost upstream, so use the short probe timeout for the next copies.
         if rumor.repaired {
             self.links.watched = self.links.watched.max(WATCHED_AFTER_REPAIR);
         }
-        // A new message, whether it was asked for or not.
+        // The message is new. Complete the request for it, if there was one.
         let (catching_up, asked) = self.recovery.repair.on_message(fx, &self.links, from, rumor);
         self.cancel_download(rumor.id);
         if self.may_keep(fx, rumor.id, rumor.payload.len()) {
-            let passed = self.pass_on(fx, rumor, Some(link), catching_up);
+            let passed = self.relay_first(fx, rumor, Some(link), catching_up);
             if let Some(send_now) = send_now {
                 send_now(fx);
             }
             self.deliver(fx, from.node, rumor, passed, catching_up);
         }
-        // Last: the message has to be known before more is asked for, or it might be asked for
-        // again.
+        // Request more only once the message is stored, or it might be requested again.
         if let Some(asked) = asked {
             self.recovery.repair.request(fx, &self.store, &self.links, asked);
         }
     }
 
-    /// Takes in a later copy of a message that is held.
+    /// Handles a duplicate of a stored message.
     fn on_duplicate(
         &mut self,
         fx: &mut Effects,
@@ -143,14 +142,14 @@ impl Broadcast {
         slot: Slot,
     ) {
         fx.counters.rumors_duplicate += 1;
-        // Other copies of a repaired message are marked, too, but come without the payload, or over
-        // other links.
+        // Only a second payload on the same link shows a spurious retry. Other copies of a repaired
+        // message carry the flag too, but have no payload or use other links.
         let copies = || self.store.at(slot)?.copies.get(link);
         let is_answer = rumor.repaired && !rumor.payload.is_empty();
         if is_answer && copies().is_some_and(|copies| copies.received > 0) {
             self.recovery.repair.on_spurious_reply(from);
         }
-        self.pass_on_again(fx, rumor, slot, link);
+        self.relay_duplicate(fx, rumor, slot, link);
         self.evict(fx);
     }
 
@@ -172,7 +171,7 @@ impl Broadcast {
             return false;
         }
         if bytes > limits.message_bytes_max() {
-            // Known from now on, or every summary would bring it up again.
+            // Mark it as known, or every summary would cause another request.
             fx.counters.dropped_oversize += 1;
             self.refuse(fx, id);
             return false;
@@ -180,13 +179,13 @@ impl Broadcast {
         true
     }
 
-    /// Records the first copy of a message, delivers it, and evicts others for it.
+    /// Records the first copy of a message, delivers it, and enforces the retention limits.
     fn deliver(
         &mut self,
         fx: &mut Effects,
         from: NodeId,
         rumor: &Rumor<'_>,
-        passed: Passed,
+        passed: SentCopies,
         catching_up: bool,
     ) {
         self.record(fx, rumor, passed);
@@ -202,15 +201,15 @@ impl Broadcast {
                 latency_us: u64::try_from(latency).unwrap_or(u64::MAX),
             });
         }
-        // A message that is not passed on is not on its way to the neighbours.
+        // A message that is not relayed is not in transit to the neighbours.
         if !catching_up {
             self.anti_entropy.on_relayed(fx, &self.links, &self.strategy, rumor.id);
         }
         self.evict(fx);
     }
 
-    /// Records a message, and to which nodes copies of it went.
-    fn record(&mut self, fx: &mut Effects, rumor: &Rumor<'_>, passed: Passed) {
+    /// Stores a message with the state of the copies already sent.
+    fn record(&mut self, fx: &mut Effects, rumor: &Rumor<'_>, passed: SentCopies) {
         let (received_at, arrived, newest_link) = (fx.wall, fx.now, self.links.newest);
         let arrival = Arrival { rumor: *rumor, received_at, arrived, newest_link };
         let slot = self.store.insert(&arrival, passed);
@@ -223,24 +222,24 @@ impl Broadcast {
         self.recovery.on_stored(fx, &mut self.store, &mut self.links, &mut self.flow, slot);
     }
 
-    /// Passes a message on that is yet to be recorded.
-    fn pass_on(
+    /// Relays a new message, before it is stored.
+    fn relay_first(
         &mut self,
         fx: &mut Effects,
         rumor: &Rumor<'_>,
         from: Option<LinkId>,
         catching_up: bool,
-    ) -> Passed {
+    ) -> SentCopies {
         let Self { store, links, strategy, signals, transport, recovery, .. } = self;
         let (mut copies, mut output) = (Copies::default(), Output::default());
         // One allocation at most, however many links there are.
         copies.reserve(links.len());
         if let Some(from) = from {
-            copies.on(from).take_in(rumor.relays);
+            copies.on(from).on_received(rumor.relays);
         }
-        // A node that is catching up passes nothing on: summaries tell the neighbours.
+        // A node that is catching up relays nothing. Its neighbours rely on summaries instead.
         if catching_up || !fx.may_pass_on(rumor.id) {
-            return Passed { copies, ..Passed::default() };
+            return SentCopies { copies, ..SentCopies::default() };
         }
         let content = (rumor.id, rumor.payload.len(), rumor.relays);
         let message =
@@ -254,30 +253,30 @@ impl Broadcast {
         let components = Components { links, transport, signals, acks: &mut recovery.acks };
         let mut copier = Copier::new(rumor, components);
         copier.execute(fx, output.subject.iter().copied(), &mut copies, |_| ());
-        let passed = Passed { copies, sent: copier.sent, bytes: copier.bytes };
+        let passed = SentCopies { copies, sent: copier.sent, bytes: copier.bytes };
         if !output.is_only_about_subject() {
             self.execute(fx, Cause::Initiative, &mut output);
         }
         passed
     }
 
-    /// Passes on a later copy of a message, if that counts.
-    fn pass_on_again(&mut self, fx: &mut Effects, rumor: &Rumor<'_>, slot: Slot, from: LinkId) {
+    /// Records a duplicate, and relays it if the strategy decides to.
+    fn relay_duplicate(&mut self, fx: &mut Effects, rumor: &Rumor<'_>, slot: Slot, from: LinkId) {
         let Self { store, links, strategy, signals, transport, recovery, .. } = self;
         let Some(record) = store.at(slot) else { return };
-        // The limit of the first copy holds: a later copy may claim another.
-        let (sent_there, received) =
+        // Use the relay limit of the first copy, because a duplicate may claim another.
+        let (sent_on_link, received) =
             record.copies.get(from).map_or((0, 0), |copies| (copies.sent, copies.received));
-        let (counts, is_full) = (received < record.relays, sent_there >= record.relays);
-        // A node that became a neighbour later hears of it by repair, if at all. Only a flood is
-        // known to be finished with all links; see below.
+        let (within_limit, is_full) = (received < record.relays, sent_on_link >= record.relays);
+        // Links created after the message arrived get it only by repair. `NONE` means that all
+        // links are exhausted, which is certain only in a flood; see below.
         let is_unknown = record.newest_link == LinkId::NONE && !recovery.acks.are_implicit;
         let newest = if is_unknown { links.newest } else { record.newest_link };
         let content = (record.id, record.payload().len(), record.relays);
         let arrival = (rumor.hops, fx.now.since(record.arrived));
         let message = Message::new(content, arrival, &record.copies, (links, newest));
         let mut output = Output::default();
-        let kind = if counts { CopyKind::Duplicate } else { CopyKind::Excess };
+        let kind = if within_limit { CopyKind::Duplicate } else { CopyKind::Excess };
         let cx = &mut context(fx, (links, store), Some(record.id), &mut output);
         strategy.handlers.on_copy(cx, &message, from, kind);
         output.remove_repeats();
@@ -289,21 +288,22 @@ impl Broadcast {
             let is_short = record.payload().len() <= CHUNK_BYTES;
             let is_timed = is_short && record.is_timed_by(from, rumor.repaired);
             let since = is_timed.then_some(record.arrived);
-            record.copies.on(from).take_in(record.relays);
+            record.copies.on(from).on_received(record.relays);
             let (mut sent, mut bytes) = (0, 0);
             if !output.subject.is_empty() {
-                // The payload, too, is that of the first copy. This one may have come without.
+                // Take the payload from the first copy too, because this one may have none.
                 let (Rumor { payload, sent_at, annotation, .. }, copies) = record.first_copy_mut();
                 let whole = Rumor { payload, sent_at, annotation, ..*rumor };
                 let components = Components { links, transport, signals, acks: &mut recovery.acks };
                 let mut copier = Copier::new(&whole, components);
-                // Seldom any: a node that has just caught up passed nothing on before.
+                // A first copy on a link is rare here, but happens if a catch-up suppressed the
+                // relay.
                 copier.execute(fx, output.subject.iter().copied(), copies, |link| first.push(link));
                 (sent, bytes) = (copier.sent, copier.bytes);
             }
-            // In a flood, all others had as many copies as they may get. With that link they are
-            // all: the duplicates to come need not look at any. A hub gets one from each neighbour.
-            if counts && sent == 0 && is_full {
+            // In a flood, every link has now reached the relay limit, so later duplicates can skip
+            // the scan of links. That matters for a hub, which gets one from each neighbour.
+            if within_limit && sent == 0 && is_full {
                 record.newest_link = LinkId::NONE;
             }
             if !first.is_empty() {
@@ -311,12 +311,17 @@ impl Broadcast {
             }
             record.copies_sent = record.copies_sent.saturating_add(sent);
             record.bytes_sent += bytes;
-            let kept = record.note_copy(counts, rumor.hops, rumor.path, fx.config.limits.paths_max);
+            let kept = record.on_duplicate(
+                within_limit,
+                rumor.hops,
+                rumor.path,
+                fx.config.limits.paths_max,
+            );
             (kept, acknowledged.then(|| record.in_flight_bytes()), since, is_short)
         });
         let Some((kept, acknowledged, since, is_short)) = outcome else { return };
         fx.counters.limit_paths_dropped += u64::from(!kept);
-        // Other strategies send copies at times of their own.
+        // Only a flood returns copies without a delay of its own, so only it gives RTT samples.
         if let Some(since) = since.filter(|_| self.recovery.acks.are_implicit) {
             self.links.on_ack_rtt(from, fx.now, fx.now.since(since));
         }
@@ -361,8 +366,8 @@ mod tests {
 
     const MOMENT: Duration = Duration::from_millis(100);
 
-    /// The entries looked at in search of links for each copy of a message at a hub that has this
-    /// many neighbours, each of which sends it one copy and gets one.
+    /// Returns the link entries examined per copy at a hub that exchanges one copy with each of
+    /// `degree` neighbours.
     fn looked_at_per_copy(degree: u32) -> u64 {
         let neighbours = 2..degree + 2;
         let links: Vec<(u32, u32)> = neighbours.clone().map(|neighbour| (1, neighbour)).collect();
@@ -389,26 +394,26 @@ mod tests {
         let counters = table.node(1).status().counters;
         let copies = u64::from(degree);
         assert_eq!((counters.rumors_received, counters.rumors_sent), (copies, copies));
-        assert_eq!(table.node(1).in_flight(), 0, "each copy acknowledges the one that went there");
+        assert_eq!(table.node(1).in_flight(), 0, "each copy acknowledges the one sent");
         LOOKED_AT.take() / (2 * copies)
     }
 
     #[test]
-    fn a_copy_costs_a_hub_hardly_more_the_more_neighbours_it_has() {
+    fn hub_link_lookup_is_sublinear() {
         let (few, many) = (looked_at_per_copy(64), looked_at_per_copy(1_024));
         println!("{few} and {many} entries looked at for each copy");
         assert!(few > 0 && many <= 2 * few, "{few} and {many}");
     }
 
     #[test]
-    fn alice_tells_bob_and_eve_repeats_it() {
+    fn triangle_delivers_once_per_node() {
         let (alice, bob, eve) = (1, 2, 3);
         let mut table = Table::ring(3);
         let id = table.send(alice, "banana");
         table.run(MOMENT);
         let delivered = |node| {
             table.told(|at, event| {
-                at == node && matches!(event, Event::Delivered { id: told, .. } if *told == id)
+                at == node && matches!(event, Event::Delivered { id: got, .. } if *got == id)
             })
         };
         assert_eq!((delivered(alice), delivered(bob), delivered(eve)), (0, 1, 1));
@@ -416,11 +421,11 @@ mod tests {
         assert_eq!(table.count(|c| c.rumors_duplicate), 4);
     }
 
-    /// Of 32 links, 15 carry the text to a node that lacks it. Over the other 17 it may cross
-    /// itself.
+    /// Of the 32 links, 15 carry the payload to a node that lacks it. On the other 17, two payloads
+    /// may cross.
     #[test]
-    fn whoever_sent_a_text_gets_copies_without_it() {
-        // A ring of 16 with chords to the fifth node on: four links each.
+    fn return_copies_omit_payload() {
+        // A ring of 16 with chords that span five nodes, so each node has four links.
         let next = |node: u32, by: u32| (node - 1 + by) % 16 + 1;
         let links: Vec<(u32, u32)> =
             (1..=16).flat_map(|node| [1, 5].map(|by| (node, next(node, by)))).collect();
@@ -431,7 +436,7 @@ mod tests {
         table.run(MOMENT);
         assert_eq!((1..=16).filter(|node| table.held(*node) == 1).count(), 16);
         let texts = table.count(|c| c.rumor_payloads_sent);
-        assert_eq!(table.count(|c| c.rumors_sent), 64, "2·|E|·R copies, as ever");
+        assert_eq!(table.count(|c| c.rumors_sent), 64, "2·|E|·R copies");
         assert!((15..=49).contains(&texts), "{texts}");
         let bytes = table.count(|c| c.rumor_bytes_sent) - before;
         assert!(bytes < texts * 60_000 + 64 * 100, "{bytes}");
@@ -439,7 +444,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_forgot_a_message_asks_for_what_came_without_its_text() {
+    fn unknown_bare_copy_triggers_request() {
         let mut table = Table::ring(3);
         table.run(MOMENT);
         let (id, path) = (MessageId::new(1, 1, 7), [1]);
@@ -459,7 +464,7 @@ mod tests {
     }
 
     #[test]
-    fn paths_lead_from_the_origin_to_here() {
+    fn records_paths_from_origin() {
         let mut table = Table::ring(4);
         let now = table.now();
         table.node(1).send(now, b"banana", 2).unwrap();
@@ -477,11 +482,11 @@ mod tests {
     }
 
     #[test]
-    fn a_message_that_came_alone_is_sent_on_before_it_is_delivered() {
+    fn fast_path_relays_before_delivery() {
         let mut table = Table::ring(3);
         table.run(MOMENT);
         let now = table.now();
-        // The nodes that node 2 sends to at once, and later, when it gets this.
+        // Returns the receivers of node 2's immediate copies and of its flush, and the event count.
         let mut relayed = |from: u32, sequence| {
             let (id, path) = (MessageId::new(from, 1, sequence), [from as u8]);
             let (sent_at, payload) = (now.wall, &b"banana"[..]);
@@ -499,7 +504,7 @@ mod tests {
             let (mut out, mut at_once) = (Outputs::default(), vec![]);
             table.node(2).receive_alone(now, addr(from).addr, &bytes, &mut out, &mut |out| {
                 at_once.extend(out.datagrams().map(|(to, _)| number_of(to)));
-                assert!(out.events.is_empty(), "it is not delivered before");
+                assert!(out.events.is_empty(), "relaying precedes delivery");
                 out.clear_datagrams();
             });
             assert!(out.events.is_empty() && out.datagrams().next().is_none());
@@ -508,13 +513,13 @@ mod tests {
             (at_once, later, out.events.len())
         };
         assert_eq!(relayed(1, 1), (vec![3], vec![], 1));
-        assert_eq!(relayed(1, 1), (vec![], vec![3], 0), "nobody waits for a second copy");
+        assert_eq!(relayed(1, 1), (vec![], vec![3], 0), "duplicates wait for the flush");
         assert_eq!(relayed(3, 1), (vec![1], vec![], 1));
         assert_eq!((table.held(1), table.held(2)), (0, 2));
     }
 
     #[test]
-    fn a_message_that_cannot_be_sent_is_refused_and_changes_nothing() {
+    fn invalid_send_changes_nothing() {
         let mut table = Table::ring(3);
         let now = table.now();
         let long = "x".repeat((4 << 20) + 1);
@@ -529,7 +534,7 @@ mod tests {
     }
 
     #[test]
-    fn the_longest_text_travels_with_the_longest_path() {
+    fn largest_payload_truncates_longest_path() {
         let mut table = Table::ring(3);
         table.send(1, &"x".repeat(60_000));
         table.run(MOMENT);
@@ -561,7 +566,7 @@ mod tests {
     }
 
     #[test]
-    fn an_evicted_message_does_not_return() {
+    fn evicted_message_is_not_redelivered() {
         let mut table = Table::with(2, &[(1, 2)], |config| config.limits_mut().messages_max = 2);
         for text in ["a", "b", "c"] {
             table.send(1, text);
@@ -571,8 +576,8 @@ mod tests {
         assert_eq!(table.told(|_, event| matches!(event, Event::Delivered { .. })), 3);
     }
 
-    /// What a flush says: frames by receiver, and events.
-    fn said(out: &mut Outputs) -> (BTreeMap<u32, String>, Vec<Event>) {
+    /// Takes the output of a flush: the frames by receiver, and the events.
+    fn take_output(out: &mut Outputs) -> (BTreeMap<u32, String>, Vec<Event>) {
         let mut frames: BTreeMap<u32, String> = BTreeMap::new();
         for (to, bytes) in out.datagrams() {
             let (_, seen) = inspect::parse(bytes).unwrap();
@@ -585,17 +590,17 @@ mod tests {
     }
 
     proptest! {
-        /// But for the datagrams that frames travel in.
+        /// The only difference allowed is how frames are packed into datagrams.
         #[test]
-        fn a_rumor_alone_in_its_datagram_has_the_same_effect_as_among_other_frames(
-            tells in any::<bool>(),
+        fn fast_path_matches_general_path(
+            emits_messages in any::<bool>(),
             steps in prop::collection::vec(
                 (any::<bool>(), 1u64..5, 1u8..4, any::<bool>(), 0u64..40, any::<bool>()), 1..40),
         ) {
             let mut tables = [Table::ring(3), Table::ring(3)];
             for table in &mut tables {
                 table.run(MOMENT);
-                table.node(2).tell_messages(tells);
+                table.node(2).tell_messages(emits_messages);
             }
             for (from_first, sequence, relays, is_alone, wait, ticks) in steps {
                 let from = if from_first { 1 } else { 3 };
@@ -621,13 +626,13 @@ mod tests {
                     one.node(2).tick(now);
                 }
                 one.node(2).flush(&mut out);
-                let expected = said(&mut out);
+                let expected = take_output(&mut out);
                 other.node(2).receive_alone(now, from, &bytes, &mut out, &mut |_| ());
                 if ticks {
                     other.node(2).tick(now);
                 }
                 other.node(2).flush(&mut out);
-                prop_assert_eq!(said(&mut out), expected);
+                prop_assert_eq!(take_output(&mut out), expected);
             }
             let [one, other] = tables.map(|mut table| table.node(2).status());
             prop_assert_eq!(one.messages, other.messages);

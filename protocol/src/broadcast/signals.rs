@@ -154,7 +154,7 @@ fn traced(signal: Signal) -> Option<What> {
         Signal::Ask => Some(What::Request),
         Signal::Graft => Some(What::Graft),
         Signal::Prune => Some(What::Prune),
-        // These say what spreads, not how.
+        // These do not describe a message's route.
         Signal::Call | Signal::News | Signal::Known | Signal::Answer | Signal::Unwanted => None,
     }
 }

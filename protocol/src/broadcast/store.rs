@@ -14,7 +14,7 @@ use large::Large;
 use log::Log;
 use origins::Origins;
 pub(crate) use origins::{Found, OfOrigin, Slot};
-pub(crate) use record::{Arrival, Passed, Record, in_flight_bytes};
+pub(crate) use record::{Arrival, Record, SentCopies, in_flight_bytes};
 pub use saved::RestoreError;
 
 use crate::config::Limits;
@@ -23,16 +23,16 @@ use crate::ids::{MessageId, NodeId};
 use crate::report::{Counters, MessageInfo, MessagePage, MessageQuery, Which};
 use crate::time::Wall;
 
-/// The most messages, and the most bytes of text and paths, that one page of answers carries:
-/// the control port's frame limit is 1 MiB, and the relay path waits while a page is made.
+/// The maximum messages, and bytes of payloads and paths, per page. The control port's frame limit
+/// is 1 MiB, and relaying is blocked while a page is built.
 const PAGE_MESSAGES_MAX: usize = 1_000;
 const PAGE_BYTES_MAX: usize = 512 << 10;
-/// How many messages one page may look at and skip.
+/// The maximum number of messages scanned for one page, including those that do not match.
 const PAGE_STEPS_MAX: usize = 10_000;
-/// The most memory kept free in a new message for the paths of later copies, in bytes.
+/// The maximum capacity reserved in a new record for the paths of duplicates, in bytes.
 const SPARE_BYTES_MAX: usize = 256;
-/// How often that memory is measured anew, in messages.
-const SPARE_MEASURED_EVERY: u64 = 1_024;
+/// How often the reserved capacity is recalculated, in messages.
+const SPARE_PERIOD_MESSAGES: u64 = 1_024;
 
 /// All messages of one node.
 #[derive(Debug, Default)]
@@ -40,32 +40,32 @@ pub(crate) struct Store {
     pub(crate) messages: Log,
     origins: Origins,
     large: Option<Box<Large>>,
-    /// The account of all ids known.
+    /// The count and fingerprint of all known ids.
     pub(crate) account: Account,
-    /// The account of those whose messages are not held.
+    /// The count and fingerprint of the known ids whose messages are not stored.
     gone: Account,
     /// Messages that arrived before this time are evicted.
     pub(crate) expires_before: Wall,
     /// Bytes retained.
     pub(crate) bytes: usize,
-    /// The number of messages held and not yet shown.
+    /// The number of stored messages that are unread.
     pub(crate) unread: u64,
-    /// The most bytes that the paths of later copies of one message took, of late and since that
-    /// was last measured. As many are left free in the next message, so that a duplicate allocates
-    /// nothing.
+    /// The capacity to reserve in the next record, so that duplicates do not allocate: the most
+    /// bytes that one message's duplicate paths took in this period or the previous one.
     spare_bytes: usize,
+    /// The same maximum for this period only.
     spare_bytes_seen: usize,
-    /// All messages that came before this one were acknowledged when it was last looked.
+    /// The scan position: all messages before this index were acknowledged at the last scan.
     acknowledged_before: u64,
-    /// The bytes, as [`in_flight_bytes`] counts them, of all messages so far; of those evicted;
-    /// and of those before that one. Each only grows.
-    came: u64,
-    went: u64,
-    acknowledged: u64,
+    /// Running totals of [`in_flight_bytes`] for the messages inserted, those evicted, and those
+    /// before `acknowledged_before`.
+    inserted_bytes: u64,
+    evicted_bytes: u64,
+    acknowledged_bytes: u64,
 }
 
-/// A stretch of messages in order of arrival: its first, the one behind it, and the bytes that came
-/// before, as [`in_flight_bytes`] counts them.
+/// The range `first..end` of messages in arrival order, with the total [`in_flight_bytes`] of all
+/// earlier messages.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Mark {
     pub(crate) first: u64,
@@ -74,28 +74,28 @@ pub(crate) struct Mark {
 }
 
 impl Store {
-    /// Whether the id is known, its message held or gone.
+    /// Returns whether the id is known, even if its message is no longer stored.
     pub(crate) fn knows(&self, id: MessageId) -> bool {
         self.origins.known().contains(id)
     }
 
-    /// Whether an id that is not known needs a range of its own, and no more are allowed. Ids stay
-    /// known for good, so a member that leaves gaps on purpose must not grow their list for ever.
+    /// Returns whether adding this unknown id would exceed the limit on id ranges. Ids are never
+    /// forgotten, so without the limit a member that skips numbers could grow the list for ever.
     pub(crate) fn is_beyond_ranges(&self, id: MessageId, limits: &Limits) -> bool {
         self.known().ranges() >= limits.id_ranges_max && self.known().needs_range_for(id)
     }
 
-    /// Ids known, held or gone.
+    /// Returns all known ids, including those of evicted messages.
     pub(crate) fn known(&self) -> Ids<'_, OfOrigin> {
         self.origins.known()
     }
 
-    /// Ids whose messages are held.
+    /// Returns the ids of the stored messages.
     pub(crate) fn held(&self) -> Ids<'_, OfOrigin> {
         self.origins.held()
     }
 
-    /// The number of messages held.
+    /// Returns the number of stored messages.
     pub(crate) fn len(&self) -> usize {
         self.messages.len()
     }
@@ -103,59 +103,63 @@ impl Store {
     /// Makes [`Store::in_flight`] scan all messages again, because more links may count now.
     pub(crate) fn rescan_in_flight(&mut self) {
         self.acknowledged_before = self.messages.first;
-        self.acknowledged = self.went;
+        self.acknowledged_bytes = self.evicted_bytes;
     }
 
     /// Like [`Store::rescan_in_flight`], from the first message of `mark`, which must be stored.
     pub(crate) fn rescan_in_flight_from(&mut self, mark: Mark) {
         self.acknowledged_before = self.acknowledged_before.min(mark.first);
-        self.acknowledged = self.acknowledged.min(mark.bytes_before);
+        self.acknowledged_bytes = self.acknowledged_bytes.min(mark.bytes_before);
     }
 
     /// The messages that may be in flight, without scanning any.
     pub(crate) fn maybe_in_flight(&self) -> Mark {
-        let (first, bytes_before) = (self.acknowledged_before, self.acknowledged);
+        let (first, bytes_before) = (self.acknowledged_before, self.acknowledged_bytes);
         Mark { first, end: self.messages.end, bytes_before }
     }
 
-    /// Where the next message will lie.
+    /// Returns an empty range at the position of the next message.
     pub(crate) fn next(&self) -> Mark {
-        Mark { first: self.messages.end, end: self.messages.end, bytes_before: self.came }
+        Mark { first: self.messages.end, end: self.messages.end, bytes_before: self.inserted_bytes }
     }
 
-    /// All that is held from a mark's first message on.
+    /// Returns the range of stored messages from the start of `mark` to the newest.
     pub(crate) fn up_to_now(&self, mark: Mark) -> Mark {
         let first = mark.first.max(self.messages.first);
-        Mark { first, end: self.messages.end, bytes_before: mark.bytes_before.max(self.went) }
+        Mark {
+            first,
+            end: self.messages.end,
+            bytes_before: mark.bytes_before.max(self.evicted_bytes),
+        }
     }
 
-    /// The rest of a stretch that is held, from this message on.
+    /// Returns the part of `mark` from index `first` on. All of `mark` must be stored.
     pub(crate) fn rest_from(&self, mark: Mark, first: u64) -> Mark {
         let before = (mark.first..first).filter_map(|at| self.at(Slot(at)));
         let bytes: u64 = before.map(Record::in_flight_bytes).sum();
         Mark { first, bytes_before: mark.bytes_before + bytes, ..mark }
     }
 
-    /// All that came from the first message on that is not acknowledged. Each message is looked at
-    /// once: one that is acknowledged stays so, but for [`Store::rescan_in_flight`].
+    /// Returns the range from the oldest unacknowledged message to the newest. The scan resumes
+    /// where it stopped, so an acknowledged message is not checked again until
+    /// [`Store::rescan_in_flight`].
     pub(crate) fn in_flight(&mut self, is_in_flight: impl Fn(&Record) -> bool) -> Mark {
         while let Some(record) = self.messages.get(Slot(self.acknowledged_before)) {
             if is_in_flight(record) {
                 break;
             }
             self.acknowledged_before += 1;
-            self.acknowledged += record.in_flight_bytes();
+            self.acknowledged_bytes += record.in_flight_bytes();
         }
         self.maybe_in_flight()
     }
 
-    /// How many messages, and about how many bytes, came since a mark's first message.
+    /// Returns the number of messages from the start of `mark` on, and an estimate of their bytes.
     pub(crate) fn since(&self, mark: Mark) -> (u64, u64) {
-        // Sums over messages exist only without paths. So the bytes since the mark are scaled by
-        // what all messages held take with their paths: these are as long there as elsewhere,
-        // about.
-        let held = (self.came - self.went).max(1);
-        let bytes = u128::from(self.came - mark.bytes_before) * self.bytes as u128;
+        // The running totals exclude paths. Assume that paths are about equally long throughout the
+        // store, and scale by the ratio of retained bytes to bytes without paths.
+        let held = (self.inserted_bytes - self.evicted_bytes).max(1);
+        let bytes = u128::from(self.inserted_bytes - mark.bytes_before) * self.bytes as u128;
         let bytes = u64::try_from(bytes / u128::from(held)).unwrap_or(u64::MAX);
         (self.messages.end - mark.first, bytes)
     }
@@ -169,9 +173,9 @@ impl Store {
                 || bytes > limits.retained_bytes_max as u64 / divisor)
     }
 
-    /// The fate of a message: held, gone, or unknown. No other message ever lies where one lay.
+    /// Looks up a message. Slots are never reused, so a stale slot cannot refer to another message.
     pub(crate) fn find(&self, id: MessageId) -> Found {
-        // Most copies are of the message that came last.
+        // Fast path: most copies are duplicates of the newest message.
         let newest = Slot(self.messages.end.saturating_sub(1));
         if self.at(newest).is_some_and(|record| record.id == id) {
             return Found::Held(newest);
@@ -179,7 +183,7 @@ impl Store {
         self.origins.find(id)
     }
 
-    /// Where a message held lies.
+    /// Returns the slot of a stored message.
     pub(crate) fn slot(&self, id: MessageId) -> Option<Slot> {
         match self.find(id) {
             Found::Held(slot) => Some(slot),
@@ -187,17 +191,17 @@ impl Store {
         }
     }
 
-    /// The message that lies there, if it is still held.
+    /// Returns the message in `slot`, unless it has been evicted.
     pub(crate) fn at(&self, slot: Slot) -> Option<&Record> {
         self.messages.get(slot)
     }
 
-    /// A message held.
+    /// Returns a stored message.
     pub(crate) fn get(&self, id: MessageId) -> Option<&Record> {
         self.messages.get(self.slot(id)?)
     }
 
-    /// Changes a message held, and keeps count of its bytes.
+    /// Modifies a stored message and updates the byte count.
     pub(crate) fn update<T>(
         &mut self,
         id: MessageId,
@@ -206,7 +210,7 @@ impl Store {
         self.update_at(self.slot(id)?, change)
     }
 
-    /// As [`Store::update`], where the message was found already.
+    /// Like [`Store::update`], for a message whose slot is known.
     pub(crate) fn update_at<T>(
         &mut self,
         slot: Slot,
@@ -217,7 +221,7 @@ impl Store {
         let result = change(record);
         let after = record.bytes();
         self.bytes = self.bytes - before + after;
-        // The next message keeps as much free as the paths of this one grew to.
+        // Reserve as much in the next record as the paths of this one needed.
         let spare = record.later_paths_bytes().min(SPARE_BYTES_MAX);
         self.spare_bytes_seen = self.spare_bytes_seen.max(spare);
         self.spare_bytes = self.spare_bytes.max(spare);
@@ -225,41 +229,42 @@ impl Store {
     }
 
     /// Records a first copy, and the copies of it that were sent. The id must be unknown.
-    pub(crate) fn insert(&mut self, arrival: &Arrival<'_>, flooded: Passed) -> Slot {
+    pub(crate) fn insert(&mut self, arrival: &Arrival<'_>, flooded: SentCopies) -> Slot {
         let id = arrival.rumor.id;
         debug_assert!(!self.knows(id), "a message is delivered once");
         let record = Record::new(arrival, flooded, self.spare_bytes);
         self.bytes += record.bytes();
-        self.came += record.in_flight_bytes();
+        self.inserted_bytes += record.in_flight_bytes();
         self.unread += 1;
         self.account = self.account.plus(Account::of(id));
-        // The most of the last stretch replaces the most before it: one message with long paths
-        // must not cost memory in all that follow.
-        if self.messages.end.is_multiple_of(SPARE_MEASURED_EVERY) {
+        // Start a new period, so that one message with long paths does not inflate all later
+        // records.
+        if self.messages.end.is_multiple_of(SPARE_PERIOD_MESSAGES) {
             self.spare_bytes = std::mem::take(&mut self.spare_bytes_seen);
         }
         let slot = self.messages.push(record);
-        self.origins.hold(id, slot);
-        self.note_form(&arrival.rumor);
+        self.origins.insert_stored(id, slot);
+        self.track_extended(&arrival.rumor);
         slot
     }
 
-    /// Makes an id known without its message: it will not be taken in any more.
+    /// Marks an id as known without storing its message, so that later copies are ignored.
     pub(crate) fn refuse(&mut self, id: MessageId) {
-        // A refused id belongs to the account, or every summary would bring it up again.
+        // Count the refused id, or every summary from a peer that has it would differ from ours.
         if !self.knows(id) {
-            self.origins.know(id);
+            self.origins.insert_known(id);
             self.account = self.account.plus(Account::of(id));
             self.gone = self.gone.plus(Account::of(id));
         }
     }
 
-    /// Evicts the oldest message if it has expired or a limit asks for it, and counts the latter.
+    /// Evicts the oldest message if it has expired or a limit is exceeded. Only evictions due to a
+    /// limit are counted.
     pub(crate) fn evict(&mut self, limits: &Limits, counters: &mut Counters) -> Option<Record> {
         if self.len() > limits.messages_max.max(1) {
             counters.limit_messages_evicted += 1;
         } else if self.bytes > limits.retained_bytes_max && self.len() > 1 {
-            // A single message may exceed the bytes, or nothing could be sent.
+            // A single message may exceed the byte limit, or nothing could be sent.
             counters.limit_bytes_evicted += 1;
         } else if self.expires_before == Wall(0)
             || self.at(Slot(self.messages.first))?.received_at >= self.expires_before
@@ -267,21 +272,21 @@ impl Store {
             return None;
         }
         let record = self.messages.pop_first()?;
-        self.origins.let_go(record.id);
+        self.origins.mark_evicted(record.id);
         self.forget_large(record.id);
         self.gone = self.gone.plus(Account::of(record.id));
         self.bytes -= record.bytes();
-        self.went += record.in_flight_bytes();
-        // The messages behind the oldest held count as acknowledged: nothing waits for them.
+        self.evicted_bytes += record.in_flight_bytes();
+        // Evicted messages count as acknowledged, because nothing waits for them.
         if self.acknowledged_before < self.messages.first {
             self.acknowledged_before = self.messages.first;
-            self.acknowledged = self.went;
+            self.acknowledged_bytes = self.evicted_bytes;
         }
         self.unread -= u64::from(!record.read);
         Some(record)
     }
 
-    /// Marks messages as shown.
+    /// Marks messages as read.
     pub(crate) fn mark_shown(&mut self, ids: &[MessageId]) {
         for id in ids {
             let found = self.slot(*id);
@@ -291,14 +296,15 @@ impl Store {
         }
     }
 
-    /// A page of messages in order of arrival, at most `PAGE_MESSAGES_MAX` of them. `node` ends
-    /// each path.
+    /// Returns up to `PAGE_MESSAGES_MAX` messages in arrival order, with `node` appended to each
+    /// path.
     pub(crate) fn page(&self, query: &MessageQuery, node: NodeId) -> MessagePage {
         let (first, end) = (self.messages.first, self.messages.end);
         let mut at = query.after.unwrap_or_else(|| self.start_of(query)).max(first);
         let (mut messages, mut bytes, mut steps) = (Vec::new(), 0, 0);
         while at < end {
-            // The first two bound the answer. The third bounds the time where few messages match.
+            // The first two limits bound the size of the page. The third bounds the time if few
+            // messages match.
             if messages.len() == PAGE_MESSAGES_MAX
                 || bytes > PAGE_BYTES_MAX
                 || steps == PAGE_STEPS_MAX
@@ -306,7 +312,7 @@ impl Store {
                 return MessagePage { messages, next: Some(at) };
             }
             steps += 1;
-            let record = self.messages.get(Slot(at)).filter(|r| query.which.shows(r.read));
+            let record = self.messages.get(Slot(at)).filter(|r| query.which.matches(r.read));
             at += 1;
             let Some(record) = record else { continue };
             messages.push(record.info(node));
@@ -315,26 +321,26 @@ impl Store {
         MessagePage { messages, next: None }
     }
 
-    /// The index of the first message to show, so that no more than the last ones asked for follow.
+    /// Returns the start index that yields only the newest `query.last` matching messages.
     fn start_of(&self, query: &MessageQuery) -> u64 {
         let (first, end) = (self.messages.first, self.messages.end);
         let Some(last) = query.last else { return first };
         let last = usize::try_from(last).unwrap_or(usize::MAX);
         let record = |at: &u64| self.messages.get(Slot(*at));
-        let shown = |at: &u64| record(at).is_some_and(|record| query.which.shows(record.read));
-        // From the newest back, until as many as asked for were met.
+        let shown = |at: &u64| record(at).is_some_and(|record| query.which.matches(record.read));
+        // Scan backwards until enough messages have matched.
         (first..end).rev().filter(shown).take(last).last().unwrap_or(end)
     }
 
-    /// One message as people see it.
+    /// Returns the report of one message.
     pub(crate) fn info(&self, id: MessageId, node: NodeId) -> Option<MessageInfo> {
         self.get(id).map(|record| record.info(node))
     }
 }
 
 impl Which {
-    /// Whether it covers a message that was shown (`read`) or not.
-    fn shows(self, read: bool) -> bool {
+    /// Returns whether the filter matches a message with this read state.
+    fn matches(self, read: bool) -> bool {
         match self {
             Self::All => true,
             Self::Read => read,
@@ -353,10 +359,11 @@ mod tests {
 
     fn insert(store: &mut Store, sequence: u64, text: &str) {
         let arrival = Arrival::of(id(sequence), text.as_bytes(), 1, &[1]);
-        store.insert(&arrival, Passed::default());
+        store.insert(&arrival, SentCopies::default());
     }
 
-    /// Evicts until all limits hold; says how many messages each of the two limits took.
+    /// Evicts until all limits hold. Returns the evictions due to the count limit and the byte
+    /// limit.
     fn evict(store: &mut Store, limits: &Limits) -> (u64, u64) {
         let mut counters = Counters::default();
         while store.evict(limits, &mut counters).is_some() {}
@@ -385,7 +392,7 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_go_first_and_stay_known() {
+    fn evicted_ids_stay_known() {
         let mut store = store_of(5);
         let limits = Limits { messages_max: 3, ..Limits::default() };
         assert_eq!(evict(&mut store, &limits), (2, 0));
@@ -395,7 +402,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_are_limited_and_counted_back_to_zero() {
+    fn evicts_at_byte_limit() {
         let mut store = store_of(4);
         let each = store.bytes / 4;
         let limits = Limits { retained_bytes_max: each * 2, ..Limits::default() };
@@ -407,7 +414,7 @@ mod tests {
     }
 
     #[test]
-    fn messages_since_a_mark_are_weighed_by_their_size() {
+    fn estimates_bytes_since_mark() {
         let mut store = store_of(100);
         let small = store.bytes as u64;
         for sequence in 101..=104 {
@@ -443,7 +450,7 @@ mod tests {
     }
 
     #[test]
-    fn long_answers_come_in_pages() {
+    fn paginates_long_results() {
         let store = store_of(2_500);
         let (mut after, mut seen) = (None, Vec::new());
         loop {

@@ -76,7 +76,7 @@ impl Broadcast {
 
     fn pass_signal(&mut self, fx: &mut Effects, from: Sender, signal: &Signal<'_>) {
         // The sender may not know yet that its link is down.
-        let link = self.links.way_to(from);
+        let link = self.links.counting_link(from);
         if self.links.has(link) {
             self.run_strategy(fx, Cause::Response, |it, cx| it.on_signal(cx, link, signal));
         }
@@ -139,7 +139,7 @@ impl Broadcast {
     /// Returns the bytes spent since the last flush, and the most that may be.
     fn budget(&mut self, fx: &Effects, cause: Cause) -> (&mut u64, usize) {
         let (limits, signals) = (&fx.config.limits, &mut self.signals);
-        // Without repair nothing brings what is left out.
+        // Without repair, a dropped copy is never recovered.
         let more = if fx.config.spreading.repair { 1 } else { BUDGET_FACTOR_WITHOUT_REPAIR };
         match cause {
             Cause::Response => {
@@ -176,7 +176,7 @@ impl Broadcast {
                 first.binary_search(&copies.link).is_ok()
             });
         }
-        // What is noted of links takes memory.
+        // The per-link state may have grown the store.
         self.evict(fx);
     }
 
@@ -186,7 +186,7 @@ impl Broadcast {
         let mut sent: BTreeMap<(NodeId, What), u32> = BTreeMap::new();
         let mut is_all = self.signals.is_complete_since(record.arrived);
         for copies in record.copies.iter().filter(|copies| copies.sent > 0) {
-            // Nobody remembers where links led that are gone.
+            // The peer of a link that is down is no longer known.
             let Some(to) = self.links.node(copies.link) else {
                 is_all = false;
                 continue;
@@ -216,7 +216,7 @@ mod tests {
     use crate::report::Holding;
     use crate::testing::table::Table;
 
-    /// The answer of a node about a message: all that it sent.
+    /// Returns what a node reports having sent about a message.
     fn sent(table: &mut Table, node: u32, id: MessageId) -> Sent {
         match table.node(node).holding(id) {
             Holding::Held(_, sent) => sent,
@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_tells_what_its_strategy_sent_to_whom() {
+    fn reports_sent_copies_and_signals() {
         let mut table = Table::with(3, &[(1, 2), (1, 3), (2, 3)], |config| {
             Arc::make_mut(&mut config.spreading).strategy = "tree".parse().unwrap();
         });
@@ -235,23 +235,23 @@ mod tests {
             id
         });
         let (one, three) = (NodeId(1), NodeId(3));
-        // The copies of 2 and 3 cross. So that link is no part of the tree.
-        let told = [(one, What::Eager, 1), (three, What::Text, 1), (three, What::Prune, 1)];
-        assert_eq!(sent(&mut table, 2, first), Sent { list: told.into(), is_all: true });
-        let told = [(one, What::Eager, 1), (three, What::Announcement, 1)];
-        assert_eq!(sent(&mut table, 2, second), Sent { list: told.into(), is_all: true });
+        // The copies of nodes 2 and 3 cross, so their link is pruned.
+        let expected = [(one, What::Eager, 1), (three, What::Text, 1), (three, What::Prune, 1)];
+        assert_eq!(sent(&mut table, 2, first), Sent { list: expected.into(), is_all: true });
+        let expected = [(one, What::Eager, 1), (three, What::Announcement, 1)];
+        assert_eq!(sent(&mut table, 2, second), Sent { list: expected.into(), is_all: true });
 
-        // Of what was long ago, a node knows some, and that it is not all.
+        // Once the signal history overflows, the report is marked as incomplete.
         let node = table.node(2);
         let others = vec![About::from(second); HISTORY_MAX];
         let Broadcast { signals, strategy, .. } = &mut node.broadcast;
         let to = (NodeId(9), SignalKind::PRUNE);
         signals.send(&mut node.fx, &*strategy.handlers, to, others, Vec::new());
-        let told = [(one, What::Eager, 1), (three, What::Text, 1)];
-        assert_eq!(sent(&mut table, 2, first), Sent { list: told.into(), is_all: false });
+        let expected = [(one, What::Eager, 1), (three, What::Text, 1)];
+        assert_eq!(sent(&mut table, 2, first), Sent { list: expected.into(), is_all: false });
         table.kill(3);
         table.run(Duration::from_secs(30));
-        let told = [(one, What::Eager, 1)];
-        assert_eq!(sent(&mut table, 2, first), Sent { list: told.into(), is_all: false });
+        let expected = [(one, What::Eager, 1)];
+        assert_eq!(sent(&mut table, 2, first), Sent { list: expected.into(), is_all: false });
     }
 }

@@ -121,7 +121,7 @@ impl Broadcast {
 
     /// Records, for traces, that the copy to a peer brought it the payload.
     fn count_payload(&mut self, id: MessageId, to: Sender) {
-        let link = self.links.way_to(to);
+        let link = self.links.counting_link(to);
         self.store.update(id, |record| record.copies.count_payload(link));
     }
 

@@ -78,7 +78,7 @@ impl Broadcast {
         }
         let rumor = record.first_copy();
         let form = match () {
-            () if copy.is_bare || on_link.shows_message(repair) => Some(Form::Bare),
+            () if copy.is_bare || on_link.peer_has_payload(repair) => Some(Form::Bare),
             () => Form::for_channel(fx, channel, &rumor, false),
         };
         let form = match form {

@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn annotations_survive_a_round_trip_and_random_bytes_never_yield_an_invalid_topic() {
+    fn round_trips_and_validates_topics() {
         for seed in 0..2_000 {
             let mut rng = Xoshiro256PlusPlus::seed_from_u64(seed);
             let topic = "ä".repeat(rng.random_range(0..=Topic::BYTES_MAX / 2));
@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn later_fields_are_skipped_up_to_the_limit() {
+    fn skips_unknown_fields_within_limit() {
         let annotation = Annotation { lead_ns: 7, topic: "cache" };
         let mut bytes = annotation.encode();
         bytes.resize(ANNOTATION_BYTES_MAX, 9);

@@ -1,7 +1,7 @@
 //! Batching: holds the frames about short messages for each peer, so that they share datagrams.
 //!
 //! Copies, acknowledgements and signals wait. A heartbeat joins a batch that is nearly due. Any
-//! other frame leaves at once and takes the peer's batch along. Timestamps and chunks are therefore
+//! other frame leaves at once and flushes the peer's batch. Timestamps and chunks are therefore
 //! never delayed, so RTTs and congestion control measure the path and not the batch time.
 
 use std::collections::BTreeMap;

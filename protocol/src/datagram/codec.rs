@@ -92,7 +92,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_claim_of_enormous_length_is_refused_without_reserving_it() {
+    fn rejects_huge_length_prefix() {
         let mut claim = vec![253];
         claim.extend_from_slice(&(1u64 << 60).to_le_bytes());
         assert_eq!(decode::<Vec<u64>>(&claim), Err(DecodeError::Malformed));
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_after_the_end_are_refused() {
+    fn rejects_trailing_bytes() {
         let mut bytes = encode(&7u32);
         assert_eq!(decode::<u32>(&bytes), Ok(7));
         bytes.push(0);
@@ -109,7 +109,7 @@ mod tests {
 
     #[test]
     fn one_number_has_several_encodings() {
-        // Why messages are told apart by id, never by bytes.
+        // Why messages are identified by id, never by bytes.
         assert_eq!(decode::<u32>(&[7]), Ok(7));
         assert_eq!(decode::<u32>(&[251, 7, 0]), Ok(7));
         assert_eq!(decode::<u32>(&[252, 7, 0, 0, 0]), Ok(7));

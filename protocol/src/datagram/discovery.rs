@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_is_never_longer_than_the_request() {
+    fn reply_never_exceeds_request_size() {
         let [discover, identity] = datagrams().map(|datagram| datagram.seal(&KEY));
         assert!(identity.len() <= discover.len(), "{} bytes", identity.len());
         let mut unpadded = discover[..DISCOVER_BYTES - TAG_BYTES - 1].to_vec();
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn only_an_unchanged_datagram_with_the_network_key_is_accepted() {
+    fn rejects_tampering_and_wrong_key() {
         for datagram in datagrams() {
             let bytes = datagram.seal(&KEY);
             assert_eq!(Discovery::open(&bytes, [&KEY]), Ok(datagram));

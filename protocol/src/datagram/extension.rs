@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn the_largest_response_fits_any_path() {
+    fn largest_response_fits_any_path() {
         let largest = response((0..=u32::MAX).rev().take(ROUTE_NODES_MAX).map(NodeId).collect());
         let (kind, body) = largest.encode();
         assert!(codec::encode(&Frame::Extension { kind, body: &body }).len() <= FRAME_BYTES_MAX);
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn the_largest_signals_fit_any_path_and_larger_ones_are_skipped() {
+    fn enforces_signal_size_limits() {
         let about = About { id: MessageId::new(u32::MAX, u64::MAX, u64::MAX), value: u32::MAX };
         let encoded = |ids, bytes| {
             let (about, data) = (vec![about; ids], vec![255; bytes]);
@@ -192,13 +192,13 @@ mod tests {
     }
 
     #[test]
-    fn additions_of_later_releases_are_skipped() {
+    fn skips_unknown_kinds_and_fields() {
         assert_eq!(Extension::decode(0, &[1, 9, 9]), Some(Extension::Capabilities(1)));
         assert_eq!(Extension::decode(3, &[1]), None);
     }
 
     #[test]
-    fn a_route_with_a_loop_is_invalid() {
+    fn rejects_route_with_loop() {
         let (kind, body) = response([1, 2, 3, 2].map(NodeId).into()).encode();
         assert_eq!(Extension::decode(kind, &body), None);
     }

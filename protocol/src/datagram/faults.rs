@@ -59,17 +59,19 @@ pub struct LinkQueue {
     empty_at: Monotonic,
 }
 
-/// A queue is full while it takes longer than this to empty: a round trip across the world.
+/// The maximum queueing delay, about an intercontinental RTT. Beyond it, datagrams are dropped.
 const QUEUED_MAX: Duration = Duration::from_millis(250);
 
 impl LinkQueue {
     /// Enqueues a datagram and returns the time until its last bit is sent, or `None` if the queue
     /// is full and it is dropped.
     pub fn add(&mut self, now: Monotonic, bytes: usize, bandwidth: NonZeroU64) -> Option<Duration> {
-        let waits = Some(self.empty_at.since(now)).filter(|waits| *waits <= QUEUED_MAX)?;
-        let takes = Duration::from_nanos((bytes as u64).saturating_mul(8_000_000_000) / bandwidth);
-        self.empty_at = now + waits + takes;
-        Some(waits + takes)
+        let queue_delay =
+            Some(self.empty_at.since(now)).filter(|queue_delay| *queue_delay <= QUEUED_MAX)?;
+        let send_time =
+            Duration::from_nanos((bytes as u64).saturating_mul(8_000_000_000) / bandwidth);
+        self.empty_at = now + queue_delay + send_time;
+        Some(queue_delay + send_time)
     }
 }
 
@@ -90,7 +92,7 @@ impl FaultRule {
     }
 }
 
-/// Whether these ranges cover this node; no ranges cover all.
+/// Returns whether `ranges` contain `node`. An empty list contains every node.
 fn covers(ranges: &[(u32, u32)], node: NodeId) -> bool {
     ranges.is_empty() || ranges.iter().any(|(first, last)| (*first..=*last).contains(&node.0))
 }
@@ -120,7 +122,7 @@ pub fn decide(
             return None;
         }
         decided.bandwidth = decided.bandwidth.into_iter().chain(bandwidth).min();
-        // Delays of several rules add up, and a datagram is doubled only once.
+        // Delays of several rules add up, and a datagram is duplicated only once.
         let more = delay.saturating_add(timers::between(rng, Duration::ZERO, jitter));
         decided.delay = decided.delay.saturating_add(more);
         if happens(reorder, rng) {
@@ -155,7 +157,7 @@ pub struct Faults {
     held: BTreeMap<(Monotonic, u64), (PeerAddr, Vec<u8>)>,
     held_max: usize,
     queues: BTreeMap<NodeId, LinkQueue>,
-    /// Datagrams held back so far, which keeps those of one instant in order.
+    /// A sequence number that preserves the order of datagrams that are due at the same time.
     count: u64,
     rng: Xoshiro256PlusPlus,
 }
@@ -165,7 +167,7 @@ impl Faults {
     /// [`Limits::delayed_datagrams_max`](crate::Limits::delayed_datagrams_max) datagrams.
     #[must_use]
     pub fn new(config: &Config) -> Self {
-        // The node and the stage must not draw the same numbers from one seed.
+        // Derive another seed, so that the injector's random sequence differs from the node's.
         let rng = Xoshiro256PlusPlus::seed_from_u64(config.seed.rotate_left(32) ^ 1);
         Self {
             node: config.node,
@@ -211,19 +213,19 @@ impl Faults {
         if self.rules.is_empty() && self.held.is_empty() {
             return counts;
         }
-        // Datagrams whose delay is over go first, and are not treated again.
-        let treated = std::mem::take(&mut out.datagrams);
+        // Delayed datagrams that are due go first, and the rules do not apply to them again.
+        let pending = std::mem::take(&mut out.datagrams);
         while let Some(first) = self.held.first_entry().filter(|first| first.key().0 <= now) {
             let (to, bytes) = first.remove();
             out.push(to, &bytes);
         }
-        for (to, range) in treated {
-            self.treat_one(now, to, range, out, &mut counts);
+        for (to, range) in pending {
+            self.apply_rules(now, to, range, out, &mut counts);
         }
         counts
     }
 
-    fn treat_one(
+    fn apply_rules(
         &mut self,
         now: Monotonic,
         to: PeerAddr,
@@ -249,8 +251,7 @@ impl Faults {
         counts.applied += u64::from(copies > 1 || !delay.is_zero() || changed.is_some());
         for _ in 0..copies {
             match &changed {
-                // A delayed datagram outlives the buffer of this flush, so it gets bytes of its
-                // own.
+                // A delayed datagram outlives the buffer of this flush, so it is copied.
                 _ if !delay.is_zero() && self.held.len() >= self.held_max => counts.overflowed += 1,
                 _ if !delay.is_zero() => {
                     self.count += 1;
@@ -264,7 +265,7 @@ impl Faults {
     }
 }
 
-/// Whether something of this probability happens now. Draws only if there is a question.
+/// Returns true with this probability. A probability of 0 does not advance the RNG.
 fn happens(probability: f64, rng: &mut impl Rng) -> bool {
     probability > 0.0 && rng.random_bool(probability.min(1.0))
 }
@@ -279,65 +280,65 @@ mod tests {
         Faults::new(&config)
     }
 
-    fn stage(effect: Effect) -> Faults {
-        let mut stage = empty();
-        stage.set(&[FaultRule { from: vec![], to: vec![(2, 4)], effect }]);
-        stage
+    fn injector(effect: Effect) -> Faults {
+        let mut injector = empty();
+        injector.set(&[FaultRule { from: vec![], to: vec![(2, 4)], effect }]);
+        injector
     }
 
-    /// What is sent of one datagram to this node at this time, and what is counted.
-    fn treat(stage: &mut Faults, to: u32, now: Monotonic) -> (Vec<Vec<u8>>, FaultCounts) {
+    /// Passes one datagram for node `to` (none if 0) through the injector, and returns the output.
+    fn treat(injector: &mut Faults, to: u32, now: Monotonic) -> (Vec<Vec<u8>>, FaultCounts) {
         let mut out = Outputs::default();
         let addr = ([127, 0, 0, 1], 7000).into();
         if to > 0 {
             out.push(PeerAddr { node: NodeId(to), addr }, b"datagram");
         }
-        let counts = stage.treat(now, &mut out);
+        let counts = injector.treat(now, &mut out);
         (out.datagrams().map(|(_, bytes)| bytes.to_vec()).collect(), counts)
     }
 
     const START: Monotonic = Monotonic(0);
 
     #[test]
-    fn a_part_of_the_datagrams_to_the_named_nodes_is_lost() {
-        let mut stage = stage(Effect { loss: 0.2, ..Effect::default() });
-        let lost = (0..10_000).filter(|_| treat(&mut stage, 3, START).0.is_empty()).count();
+    fn loss_applies_to_matching_receivers() {
+        let mut injector = injector(Effect { loss: 0.2, ..Effect::default() });
+        let lost = (0..10_000).filter(|_| treat(&mut injector, 3, START).0.is_empty()).count();
         assert!((1_800..2_200).contains(&lost), "{lost}");
-        assert!((0..100).all(|_| treat(&mut stage, 5, START).0.len() == 1));
+        assert!((0..100).all(|_| treat(&mut injector, 5, START).0.len() == 1));
     }
 
     #[test]
-    fn rules_about_other_senders_are_left_out() {
-        let mut stage = empty();
+    fn ignores_rules_for_other_senders() {
+        let mut injector = empty();
         let effect = Effect { loss: 1.0, ..Effect::default() };
-        stage.set(&[FaultRule { from: vec![(2, 9)], to: vec![], effect }]);
-        assert!(stage.rules().is_empty());
+        injector.set(&[FaultRule { from: vec![(2, 9)], to: vec![], effect }]);
+        assert!(injector.rules().is_empty());
         assert_eq!(
-            treat(&mut stage, 2, START),
+            treat(&mut injector, 2, START),
             (vec![b"datagram".to_vec()], FaultCounts::default())
         );
     }
 
     #[test]
-    fn delayed_datagrams_come_out_in_time_and_within_the_limit() {
+    fn delay_respects_deadline_and_limit() {
         let delay = Duration::from_millis(50);
-        let mut stage = stage(Effect { delay, ..Effect::default() });
+        let mut injector = injector(Effect { delay, ..Effect::default() });
         for _ in 0..3 {
             let counts = FaultCounts { applied: 1, overflowed: 0 };
-            assert_eq!(treat(&mut stage, 2, START), (vec![], counts));
+            assert_eq!(treat(&mut injector, 2, START), (vec![], counts));
         }
-        assert_eq!(treat(&mut stage, 2, START).1.overflowed, 1);
-        assert_eq!(stage.deadline(), Some(START + delay));
-        stage.set(&[]);
-        assert_eq!(treat(&mut stage, 0, START).0.len(), 0, "they are held back all the same");
-        assert_eq!(treat(&mut stage, 0, START + delay).0.len(), 3);
-        assert!(!stage.holds_any());
+        assert_eq!(treat(&mut injector, 2, START).1.overflowed, 1);
+        assert_eq!(injector.deadline(), Some(START + delay));
+        injector.set(&[]);
+        assert_eq!(treat(&mut injector, 0, START).0.len(), 0, "clearing rules keeps delays");
+        assert_eq!(treat(&mut injector, 0, START + delay).0.len(), 3);
+        assert!(!injector.holds_any());
     }
 
     #[test]
-    fn datagrams_are_doubled_and_bits_flipped() {
-        let mut stage = stage(Effect { duplicate: 1.0, corrupt: 1.0, ..Effect::default() });
-        let (sent, _) = treat(&mut stage, 2, START);
+    fn duplicates_and_corrupts() {
+        let mut injector = injector(Effect { duplicate: 1.0, corrupt: 1.0, ..Effect::default() });
+        let (sent, _) = treat(&mut injector, 2, START);
         assert_eq!(sent.len(), 2);
         assert_eq!(sent[0], sent[1]);
         let flipped: u32 = sent[0].iter().zip(b"datagram").map(|(a, b)| (a ^ b).count_ones()).sum();
@@ -345,13 +346,18 @@ mod tests {
     }
 
     #[test]
-    fn a_bandwidth_has_datagrams_wait_for_each_other_until_the_queue_is_full() {
+    fn rate_limit_queues_then_drops() {
         // Eight bytes take 200 ms.
-        let mut stage = stage(Effect { bandwidth: NonZeroU64::new(320), ..Effect::default() });
+        let mut injector =
+            injector(Effect { bandwidth: NonZeroU64::new(320), ..Effect::default() });
         for to in [2, 2, 2, 3] {
-            assert_eq!(treat(&mut stage, to, START).1, FaultCounts { applied: 1, overflowed: 0 });
+            assert_eq!(
+                treat(&mut injector, to, START).1,
+                FaultCounts { applied: 1, overflowed: 0 }
+            );
         }
-        let sent_at = |millis| treat(&mut stage, 0, START + Duration::from_millis(millis)).0.len();
+        let sent_at =
+            |millis| treat(&mut injector, 0, START + Duration::from_millis(millis)).0.len();
         assert_eq!([199, 200, 399, 400, 1_000].map(sent_at), [0, 2, 0, 1, 0]);
     }
 }

@@ -20,16 +20,16 @@ use crate::ids::{MessageId, NodeId, Origin, PeerAddr};
 use crate::report::{AggregationId, AggregationTask, Mass, MessageInfo};
 use crate::time::Wall;
 
-/// The bytes of a datagram with one rumor, payload and path aside, at most: header, tag, and of the
-/// frame its kind (1), id (23), time (9), relays, flag (2), hops (5), lengths (10).
+/// The maximum size of a datagram with one rumor, excluding payload and path: header, tag, frame
+/// kind (1), id (23), time (9), relays and flag (2), hops (5) and lengths (10).
 pub(crate) const RUMOR_OVERHEAD_BYTES_MAX: usize = HEADER_BYTES_MAX + TAG_BYTES + 50;
 
-/// The same without header and tag, and with the relaying node's number for the path.
+/// The same without header and tag, plus the relaying node's number in the path.
 pub(crate) const RUMOR_FIELDS_BYTES_MAX: usize = 55;
-/// The most frames that memory is reserved for before they are decoded.
-const FRAMES_FORESEEN_MAX: usize = 256;
+/// The maximum number of frames to preallocate when decoding.
+const FRAMES_PREALLOCATED_MAX: usize = 256;
 
-/// The kind of a rumor, as it is encoded.
+/// The encoded kind of a rumor frame.
 const RUMOR: u8 = 0;
 /// The kind of an extension frame.
 pub(super) const EXTENSION: u32 = 23;
@@ -37,20 +37,21 @@ pub(super) const EXTENSION: u32 = 23;
 /// One copy of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Rumor<'a> {
-    /// Its name.
+    /// The message id.
     pub(crate) id: MessageId,
     /// When its origin accepted it. The wire has [`Rumor::stamp`] here.
     pub(crate) sent_at: Wall,
-    /// The copies a node may send on each link.
+    /// The maximum number of copies that a node may send on each link.
     pub(crate) relays: u8,
-    /// This copy, or one it descends from, was asked for: its timing says nothing about links.
+    /// Whether this copy or an upstream one was a repair. If so, its timing is not a valid link
+    /// sample.
     pub(crate) repaired: bool,
-    /// The links it crossed when it arrives.
+    /// The hop count on arrival.
     pub(crate) hops: u32,
     /// The nodes it passed, origin first, sender last: see [`crate::datagram::path`].
     #[serde(serialize_with = "codec::as_bytes")]
     pub(crate) path: &'a [u8],
-    /// The payload. Empty where the receiver sent the message to the sender before.
+    /// The payload. It is omitted if the receiver has already sent this message to the sender.
     #[serde(serialize_with = "codec::as_bytes")]
     pub(crate) payload: &'a [u8],
     /// An encoded [`Annotation`], or nothing. Only extension frames carry one.
@@ -58,77 +59,78 @@ pub(crate) struct Rumor<'a> {
     pub(crate) annotation: &'a [u8],
 }
 
-/// What a node knows, in brief: compared with what the receiver knows.
+/// A digest of the ids that a node knows, which the receiver compares with its own.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Summary {
-    /// All ids known, held or gone, but the recent ones.
+    /// The count and fingerprint of all known ids except the recent ones.
     pub(crate) account: Account,
-    /// The ids that flooded in lately: they may still be on their way to the receiver.
+    /// The ids received recently, which may still be in transit to the receiver.
     pub(crate) recent: Vec<IdRange>,
 }
 
-/// A node's links as it tells its neighbours, so that they can close ranks without it.
+/// A node's neighbour list. Its neighbours use it to reconnect to each other if the node fails.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Neighbours {
-    /// Counted up with each change.
+    /// Incremented on each change.
     pub(crate) version: u32,
-    /// The node has more links than it began with, and could spare one.
+    /// Whether the node has more links than it started with, and can drop one.
     pub(crate) spare: bool,
-    /// In the order in which they would link up along a path.
+    /// The neighbours, in the order in which they would form a chain.
     pub(crate) list: Vec<PeerAddr>,
 }
 
 /// A heartbeat: the sender regards the receiver as its neighbour.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Beat {
-    /// The sender was not yet told that the receiver thinks so too, and asks for it.
+    /// Whether the sender is still waiting for the receiver to confirm the link.
     pub(crate) asking: bool,
     /// [`Neighbours::version`] of the sender.
     pub(crate) version: u32,
     /// The latest version of the receiver's neighbours that the sender has seen; 0 for none.
     pub(crate) seen: u32,
-    /// How long ago the sender last heard from the receiver, in milliseconds; `None`: never.
+    /// Milliseconds since the sender last heard from the receiver, or `None` if it never has.
     pub(crate) heard: Option<u32>,
 }
 
-/// The name of the sender's component of the overlay: see `membership::partition`.
+/// Identifies the sender's component of the overlay; see `membership::partition`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Component {
-    /// The node that gave it the name.
+    /// The root node, which identifies the component.
     pub(crate) root: Origin,
-    /// Counted up by that node: the latest that the sender has seen.
+    /// The latest value of the root's heartbeat counter that the sender has seen.
     pub(crate) beat: u32,
-    /// The sender has gone by this name for a while.
+    /// Whether the sender has had this root for some time.
     pub(crate) stable: bool,
 }
 
-/// A request to all nodes to accept no new texts for a moment: see `broadcast::flow_control::back_pressure`.
+/// Asks all nodes to stop accepting new messages briefly; see
+/// `broadcast::flow_control::back_pressure`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct BackPressure {
-    /// Its index among such frames, as far as its author knew.
+    /// The sequence number of the request, based on the highest that its originator had seen.
     pub(crate) wave: u64,
 }
 
-/// What the strategy of a node tells that of a neighbour: see `broadcast::strategy`.
+/// A control message between the strategies of two neighbours; see `broadcast::strategy`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum Signal {
-    /// 0: send me what you spread. I have these, or spread them.
+    /// 0: a pull request. Lists the messages that the sender has or is spreading.
     Call,
-    /// 1: these copies of yours were news to me.
+    /// 1: feedback that these copies were new to the sender.
     News,
-    /// 2: these I had already.
+    /// 2: feedback that these copies were duplicates.
     Known,
-    /// 3: this is what I spread; an answer to a call.
+    /// 3: the reply to a call. Lists the messages that the sender is spreading.
     Answer,
-    /// 4: I have these, which I did not send you.
+    /// 4: announces messages without sending their payloads.
     Announce,
-    /// 5: send me these.
+    /// 5: requests these messages.
     Ask,
-    /// 6: send me copies from now on.
+    /// 6: asks the receiver to start sending copies.
     Graft,
-    /// 7: send me none from now on.
+    /// 7: asks the receiver to stop sending copies.
     Prune,
-    /// 8: I have these, and want no copy. Only release 577b404 sends it, and it is ignored.
+    /// 8: declines copies of these messages. Only release 577b404 sends it, and it is ignored.
     Unwanted,
 }
 
@@ -150,15 +152,15 @@ impl From<MessageId> for About {
 /// The kinds of a [`Share`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Step {
-    /// 0: there is this aggregation. Without mass.
+    /// 0: announces the aggregation. Carries no mass.
     Start,
-    /// 1: half of what the sender held.
+    /// 1: half of the sender's mass.
     Half,
-    /// 2: the answer to a half.
+    /// 2: the reply to [`Step::Half`].
     Answer,
 }
 
-/// Mass that goes from one node to another in an aggregation: see `aggregation`.
+/// Mass transferred between two nodes in an aggregation; see `aggregation`.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Share {
     pub(crate) id: AggregationId,
@@ -166,7 +168,7 @@ pub(crate) struct Share {
     /// The round that the sender is in.
     pub(crate) round: u32,
     pub(crate) step: Step,
-    /// The round in which the half was given, which tells it from others of the same node.
+    /// The round in which the half was sent, which distinguishes it from the same node's others.
     pub(crate) given_in: u32,
     pub(crate) mass: Mass,
 }
@@ -180,82 +182,82 @@ pub(crate) enum Frame<'a> {
     /// 0: a copy of a message.
     #[serde(borrow)]
     Rumor(Rumor<'a>),
-    /// 1: do you have these? Sent when no copy came back in time.
+    /// 1: asks whether the receiver has these messages. Sent when an acknowledgement is overdue.
     Have(Vec<IdRange>),
-    /// 2: I have these.
+    /// 2: acknowledges these messages.
     Got(Vec<IdRange>),
-    /// 3: send me these.
+    /// 3: requests these messages.
     Want(Vec<IdRange>),
-    /// 4: what I know in brief.
+    /// 4: a digest of the sender's known ids.
     Summary(Summary),
-    /// 5: all ids I know; an answer to a summary that differs. Boxed, as is the next: rare and
-    /// large, they would make every frame large.
+    /// 5: the sender's known ids, in reply to a summary that differs. This variant and the next are
+    /// rare and large, so they are boxed to keep `Frame` small.
     Ranges(Box<Ranges>),
-    /// 6: what I hold and you don't know; an answer to ranges.
+    /// 6: the reply to ranges: stored messages that the receiver does not know.
     Offer(Box<Offer>),
     /// 7: heartbeat to a neighbour.
     Beat(Beat),
-    /// 8: my links.
+    /// 8: the sender's neighbour list.
     Neighbours(Neighbours),
-    /// 9: you are no longer my neighbour.
+    /// 9: closes the link.
     Unlink,
-    /// 10: I am leaving the network.
+    /// 10: the sender is leaving the network.
     Leave,
-    /// 11: are you there? To be answered, on behalf of a third node where one is named.
+    /// 11: a liveness probe. An indirect probe names the node that requested it.
     Probe { on_behalf_of: Option<PeerAddr> },
-    /// 12: I am here.
+    /// 12: the reply to a probe.
     Answer { on_behalf_of: Option<PeerAddr> },
-    /// 13: please probe this node for me.
+    /// 13: requests an indirect probe of `target`.
     ProbeFor { target: PeerAddr },
-    /// 14: I heard from this node just now.
+    /// 14: reports that the sender has just heard from `node`.
     Vouch { node: NodeId },
-    /// 15: some nodes I know of, for some that you know of (Cyclon's shuffle).
+    /// 15: exchanges samples of known nodes (Cyclon's shuffle).
     Shuffle { nodes: Vec<PeerAddr>, answer: bool },
-    /// 16: the name that my component of the overlay goes by.
+    /// 16: identifies the sender's component of the overlay.
     Component(Component),
-    /// 17: some node cannot keep up: accept no new texts for a moment.
+    /// 17: a node is overloaded, so stop accepting new messages briefly.
     BackPressure(BackPressure),
-    /// 18: I do not hold these, which you asked me for.
+    /// 18: the sender does not store these requested messages.
     Lacks(Vec<IdRange>),
-    /// 19: a word from strategy to strategy.
+    /// 19: a control message between strategies.
     Signal { signal: Signal, about: Vec<About> },
     /// 20: mass of an aggregation.
     Share(Share),
-    /// 21: my clock, in microseconds that wrap around. Goes before a question, to time its answer.
+    /// 21: the sender's clock in wrapping microseconds. Precedes a probe, to measure the RTT.
     Timestamp(u32),
-    /// 22: your timestamp, sent back at once.
+    /// 22: the immediate echo of a timestamp.
     Echo(u32),
     /// 23: a frame added after release 577b404; see [`super::extension`].
     Extension { kind: u32, body: &'a [u8] },
 }
 
-/// All ids known to the sender from `page.first` on, as far as one frame goes.
+/// The sender's known ids from `page.first` on, as many as fit in one frame.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Ranges {
-    /// As if sent by itself at the same time.
+    /// The sender's current summary.
     pub(crate) summary: Summary,
-    /// What part of all ids this lists.
+    /// The part of the id space that this frame covers.
     pub(crate) page: Page,
     /// Ids whose messages the sender holds.
     pub(crate) held: Vec<IdRange>,
-    /// Ids it knows, and whose messages it evicted.
+    /// Ids whose messages the sender has evicted.
     pub(crate) gone: Vec<IdRange>,
 }
 
-/// What the receiver of a listing holds and its sender doesn't know.
+/// The reply to [`Ranges`]: stored messages that were not listed there.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Offer {
-    /// As if sent by itself at the same time.
+    /// The sender's current summary.
     pub(crate) summary: Summary,
     /// The page of the listing that this answers.
     pub(crate) page: Page,
-    /// The answering node lacks something that was listed, and asks for it.
+    /// Whether the replying node lacks a listed message and is requesting it.
     pub(crate) wanting: bool,
-    /// The ids.
+    /// The offered ids.
     pub(crate) held: Vec<IdRange>,
 }
 
-/// A part of all ids: from one on, up to and without another, or to the end.
+/// A half-open range of the id space. It is unbounded if `end` is `None`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Page {
     pub(crate) first: MessageId,
@@ -265,30 +267,29 @@ pub(crate) struct Page {
 /// The frames of one datagram. A copy and a timestamp need no allocation.
 pub(crate) type Frames<'a> = SmallVec<[Frame<'a>; 2]>;
 
-/// All frames of a datagram of this sender; `None` if any of them breaks the format.
+/// Decodes and validates all frames of a datagram from `sender`. Returns `None` if any is invalid.
 pub(crate) fn parse(sender: NodeId, bytes: &[u8]) -> Option<Frames<'_>> {
     let mut rest = bytes;
     let mut frames = SmallVec::new();
     while !rest.is_empty() {
-        // A right tag shows that a member sent this, not that it is sound.
+        // A valid tag proves that a member sent the frame, not that it is well-formed.
         let (frame, used) = decode_frame(rest)?;
         if !frame.is_sound(sender) {
             return None;
         }
         rest = &rest[used..];
         if frames.is_empty() && matches!(frame, Frame::Rumor(_)) {
-            // Rumors mostly come in rows, and are about as long as the first.
-            frames.reserve((1 + rest.len() / used).min(FRAMES_FORESEEN_MAX));
+            // A rumor is usually followed by others of similar size.
+            frames.reserve((1 + rest.len() / used).min(FRAMES_PREALLOCATED_MAX));
         }
         frames.push(frame);
     }
     (!frames.is_empty()).then_some(frames)
 }
 
-/// The frame at the start of `bytes`, and how many of them it took.
+/// Decodes the frame at the start of `bytes`, and returns it with its length.
 fn decode_frame(bytes: &[u8]) -> Option<(Frame<'_>, usize)> {
-    // Nearly all frames are rumors, and all nodes further on wait for each: so they are decoded
-    // without the general `match` over all kinds.
+    // Fast path: nearly all frames are rumors, and decoding them delays every downstream node.
     if let [RUMOR, rest @ ..] = bytes {
         let (rumor, used) = codec::decode_prefix(rest).ok()?;
         return Some((Frame::Rumor(rumor), 1 + used));
@@ -297,12 +298,12 @@ fn decode_frame(bytes: &[u8]) -> Option<(Frame<'_>, usize)> {
 }
 
 impl Frame<'_> {
-    /// Whether it says that a node lives, or that a link works.
+    /// Returns whether the frame is evidence that a node is alive or that a link works.
     pub(crate) fn shows_life(&self) -> bool {
         matches!(self, Self::Beat(_) | Self::Answer { .. } | Self::Vouch { .. })
     }
 
-    /// Whether it serves to find and send what is missing somewhere.
+    /// Returns whether the frame belongs to loss recovery or anti-entropy.
     pub(crate) fn is_repair(&self) -> bool {
         matches!(
             self,
@@ -316,9 +317,9 @@ impl Frame<'_> {
         )
     }
 
-    /// What the encoding alone does not ensure.
+    /// Checks the constraints that decoding does not enforce.
     fn is_sound(&self, sender: NodeId) -> bool {
-        // Ranges that run over the end of numbers, and nodes with the number 0, are never sent.
+        // No valid frame has a range that overflows, or node number 0.
         let sound = |ranges: &[IdRange]| ranges.iter().all(|range| range.last().is_some());
         let peers = |peers: &[PeerAddr]| peers.iter().all(|peer| peer.node != NodeId(0));
         match self {
@@ -369,7 +370,7 @@ impl<'a> Rumor<'a> {
         self.payload.len() <= WHOLE_BYTES_MAX && self.topic().is_empty()
     }
 
-    /// The fields as they are encoded, and as a peer without annotations takes them.
+    /// Returns the wire form, which is also what a peer without support for annotations sees.
     pub(crate) fn plain(&self) -> Self {
         Self { sent_at: Wall(self.stamp()), annotation: &[], ..*self }
     }
@@ -385,11 +386,11 @@ impl<'a> Rumor<'a> {
         if self.annotation.is_empty() { 0 } else { self.annotation.len() + 8 }
     }
 
-    /// Its numbers are in range, and its path leads from its origin to its sender in as many
-    /// hops as it claims.
+    /// Returns whether the fields are in range, and the path leads from the origin to `sender` in
+    /// the stated number of hops.
     pub(crate) fn is_sound(&self, sender: NodeId) -> bool {
         let Some(path) = path::check(self.path) else { return false };
-        // A cut path names fewer nodes than the copy crossed links; how many, nobody can check.
+        // A truncated path has fewer nodes than hops, so the exact count cannot be checked.
         let hops_fit = if path.cut { self.hops > path.nodes } else { self.hops == path.nodes };
         self.id.sequence != 0
             && self.id.origin.node != NodeId(0)
@@ -448,14 +449,14 @@ mod tests {
     }
 
     #[test]
-    fn a_rumor_is_these_bytes() {
+    fn rumor_golden_bytes() {
         let bytes = encoded(&[Frame::Rumor(rumor(&[8, 9], "banana"))]);
         let hex: String = bytes.iter().map(|b| format!("{b:02x}")).collect();
         assert_eq!(hex, "00080101fd15cd853dfe9c97170300020208090662616e616e61");
     }
 
     #[test]
-    fn a_rumor_must_lead_from_its_origin_to_its_sender() {
+    fn validates_rumor_path_and_fields() {
         let parsed = |sender, rumor| {
             parse(NodeId(sender), &encoded(&[Frame::Rumor(rumor)])).map(|frames| frames.len())
         };
@@ -472,8 +473,8 @@ mod tests {
         ] {
             assert_eq!(parsed(9, bad), None, "{bad:?}");
         }
-        let of_nobody = Rumor { id: MessageId::new(0, 1, 1), path: &[0, 9], hops: 40, ..good };
-        assert_eq!(parsed(9, of_nobody), None, "node 0 looks like a cut");
+        let from_node_zero = Rumor { id: MessageId::new(0, 1, 1), path: &[0, 9], hops: 40, ..good };
+        assert_eq!(parsed(9, from_node_zero), None, "node 0 looks like a cut");
         let cut = Rumor { path: &[8, 0, 9], hops: 40, ..good };
         assert_eq!(parsed(9, cut), Some(1));
     }
@@ -549,7 +550,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn frames_come_back_as_they_went(frames in prop::collection::vec(frame(), 1..9)) {
+        fn frames_round_trip(frames in prop::collection::vec(frame(), 1..9)) {
             let bytes = encoded(&frames);
             let parsed = parse(NodeId(9), &bytes).unwrap();
             prop_assert_eq!(parsed.as_slice(), frames.as_slice());
@@ -561,14 +562,14 @@ mod tests {
         ) {
             let last = encoded(&frames[frames.len() - 1..]).len();
             let mut bytes = encoded(&frames);
-            // Not as far as the end of the frame before.
+            // Truncate only the last frame.
             bytes.truncate(bytes.len() - by.min(last - 1).max(usize::from(last == 1)));
             let whole = last == 1 && frames.len() > 1;
             prop_assert_eq!(parse(NodeId(9), &bytes).is_some(), whole);
         }
 
         #[test]
-        fn rubbish_never_panics(body in prop::collection::vec(any::<u8>(), 0..300)) {
+        fn random_input_never_panics(body in prop::collection::vec(any::<u8>(), 0..300)) {
             let _ = parse(NodeId(9), &body);
         }
     }

@@ -10,18 +10,18 @@
 //!
 //! | Field | Encoding | Bytes | Why it is there |
 //! |---|---|---|---|
-//! | magic | `67 c5` | 2 | tells our datagrams from others', for us and for packet dissectors |
+//! | magic | `67 c5` | 2 | identifies the protocol, for nodes and for packet dissectors |
 //! | version | `02` | 1 | any other is dropped and counted |
 //! | form | one of those above | 1 | most datagrams are of the shortest form |
 //! | sender, receiver | varints | 1–5 | the receiver looks up the session by the sender |
-//! | incarnation | varint | 1–9 | which start of the sender this is |
-//! | known | varint | 1–9 | the receiver's incarnation, as far as the sender knows: 0 for none. The receiver must not be an earlier one. To the sender's own number: the milliseconds that it has run |
-//! | elsewhere | option of an address | 1–21 | where the sender hears another node with the receiver's number |
-//! | nonces | raw | 16 each | what the session's key is made of: see [`super::sessions`] |
-//! | session | raw | 4 | which of two sessions with the sender, before any hash is spent |
-//! | key id | raw | 2 | which key exchange of the session gave the key |
-//! | counter | varint | 1–9 | counts up with each datagram of a session, so that each counts once |
-//! | tag | BLAKE3, keyed, over all before it, first 16 bytes | 16 | keeps strangers out, and other sessions |
+//! | incarnation | varint | 1–9 | identifies this start of the sender |
+//! | known | varint | 1–9 | the receiver's latest incarnation known to the sender, or 0. An earlier incarnation is outdated. In a hello to the sender's own number: its uptime in milliseconds |
+//! | elsewhere | option of an address | 1–21 | the address of another node with the receiver's number |
+//! | nonces | raw | 16 each | inputs to the session key; see [`super::sessions`] |
+//! | session | raw | 4 | selects one of the two sessions with the sender without hashing |
+//! | key id | raw | 2 | selects the key exchange that produced the key |
+//! | counter | varint | 1–9 | increments with each datagram of a session, for replay protection |
+//! | tag | BLAKE3, keyed, over all preceding bytes, truncated | 16 | rejects non-members and other sessions |
 //!
 //! This module holds no keys; [`Sealed::is_tagged`] takes one as an argument. Any change to this
 //! layout or to that of the frames ([`super::frame`]) needs a new version.
@@ -45,10 +45,10 @@ pub const TAG_BYTES: usize = 16;
 pub(crate) const HEADER_BYTES_MAX: usize = 59;
 /// The header of an encrypted datagram without its varints: magic, version, form, session, key id.
 const ENCRYPTED_FIXED_BYTES: usize = 10;
-/// The longest datagram that is taken apart. UDP carries no more, but other drivers might.
+/// The longest datagram that is parsed. UDP cannot carry more, but other drivers might.
 const DATAGRAM_BYTES_MAX: usize = u16::MAX as usize;
 
-/// Bytes that one end of a handshake recognises as its own, made for one peer at one address.
+/// A handshake nonce, bound to one peer and address. Its creator can verify it without state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Nonce(pub(crate) [u8; 16]);
 
@@ -59,18 +59,18 @@ pub(crate) struct Nonces {
     pub(crate) responder: Nonce,
 }
 
-/// Tells the sessions of two nodes apart.
+/// Distinguishes the sessions between two nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SessionId(pub(crate) [u8; 4]);
 
-/// Tells the encryption keys of a session apart.
+/// Distinguishes the encryption keys of a session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct KeyId(pub(crate) [u8; 2]);
 
-/// All that stands before the frames of a datagram.
+/// The header that precedes the frames of a datagram.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Header {
-    /// 0: I have no session with you, or an old one. Carries no frames.
+    /// 0: requests a session, because the sender has none or only a stale one. Carries no frames.
     Hello {
         sender: Origin,
         receiver: NodeId,
@@ -80,9 +80,9 @@ pub(crate) enum Header {
     },
     /// 1: an answer to a hello. Carries no frames.
     Welcome { sender: Origin, receiver: NodeId, nonces: Nonces },
-    /// 2: frames, and all that the receiver needs to make the session.
+    /// 2: frames, with the fields that the receiver needs to create the session.
     Opening { sender: Origin, nonces: Nonces, counter: u64 },
-    /// 3: frames in a session that both ends have.
+    /// 3: frames in an established session.
     Session { sender: NodeId, session: SessionId, counter: u64 },
     /// 6: encrypted frames, or none to confirm a key exchange. The counter is the AEAD nonce.
     Encrypted { sender: NodeId, session: SessionId, key: KeyId, counter: u64 },
@@ -99,7 +99,7 @@ impl Header {
         }
     }
 
-    /// The number of the node that it is for: handshakes say so, and carry no frames.
+    /// Returns the receiver's number. Only hellos and welcomes have one, and they carry no frames.
     pub(crate) fn receiver(&self) -> Option<NodeId> {
         match self {
             Self::Hello { receiver, .. } | Self::Welcome { receiver, .. } => Some(*receiver),
@@ -111,23 +111,23 @@ impl Header {
 /// Why a datagram was dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Dropped {
-    /// Too short, or not our magic.
+    /// It is too short or has the wrong magic.
     Magic,
-    /// Our magic, another version.
+    /// It has an unsupported version.
     Version,
-    /// It breaks the format.
+    /// It is malformed.
     Malformed,
-    /// It claims to come from this very node.
+    /// It claims to come from this node.
     Own,
-    /// Another node, which has this node's number, answered it.
+    /// It is a welcome from another node with this node's number.
     NumberTaken,
     /// A peer knows a later incarnation of this node.
     Outdated(Incarnation),
-    /// No session here is meant, or its nonces are not of this node, this address and this time.
+    /// Its session is unknown, or its nonces are not valid for this node, address and time.
     Session,
-    /// It was here before, or it was overtaken long ago.
+    /// It is a replay, or too old for the replay window.
     Replayed,
-    /// The tag is not of the key that it should be of.
+    /// Its tag is invalid.
     Tag,
     /// A hello that is not tagged with the network's key.
     Key,
@@ -144,7 +144,7 @@ pub(crate) enum Dropped {
 }
 
 impl Dropped {
-    /// Where it is counted.
+    /// Returns the counter for this reason.
     pub(crate) fn counter(self, counters: &mut Counters) -> &mut u64 {
         match self {
             Self::Magic => &mut counters.dropped_magic,
@@ -184,7 +184,7 @@ impl<'a> Sealed<'a> {
         (self.signed.len() - self.frames.len() == shortest).then_some((self.frames, self.tag))
     }
 
-    /// Whether it is of a session, as opposed to a handshake.
+    /// Returns whether it belongs to a session rather than a handshake.
     pub(crate) fn is_in_session(&self) -> bool {
         self.header.receiver().is_none()
     }
@@ -214,7 +214,7 @@ fn tags_match(a: [u8; TAG_BYTES], b: [u8; TAG_BYTES]) -> bool {
     a.into_iter().zip(b).fold(0, |differing, (a, b)| differing | (a ^ b)) == 0
 }
 
-/// Reads a header. Nothing in it is to be believed before the tag was checked.
+/// Reads a header. Its fields are untrusted until the tag has been verified.
 pub(crate) fn read(bytes: &[u8]) -> Result<Sealed<'_>, Dropped> {
     if bytes.len() > DATAGRAM_BYTES_MAX {
         return Err(Dropped::Malformed);
@@ -222,7 +222,7 @@ pub(crate) fn read(bytes: &[u8]) -> Result<Sealed<'_>, Dropped> {
     // Cheap checks come first: a datagram of another program costs no hash.
     let rest = bytes.strip_prefix(&MAGIC).ok_or(Dropped::Magic)?;
     let (&version, _) = rest.split_first().ok_or(Dropped::Magic)?;
-    // Before all else, which another version may have elsewhere.
+    // Check the version next, because other versions may have another layout.
     if version != VERSION {
         return Err(Dropped::Version);
     }
@@ -231,7 +231,7 @@ pub(crate) fn read(bytes: &[u8]) -> Result<Sealed<'_>, Dropped> {
         // The tag must not overlap magic and version.
         .filter(|(signed, _)| signed.len() > MAGIC.len())
         .ok_or(Dropped::Magic)?;
-    let mut rest = Rest(&signed[MAGIC.len() + 1..]);
+    let mut rest = Reader(&signed[MAGIC.len() + 1..]);
     let header = rest.header().ok_or(Dropped::Malformed)?;
     let frames = rest.0;
     let is_encrypted = matches!(header, Header::Encrypted { .. });
@@ -241,10 +241,10 @@ pub(crate) fn read(bytes: &[u8]) -> Result<Sealed<'_>, Dropped> {
     Ok(Sealed { header, frames, signed, tag })
 }
 
-/// The bytes that are not read yet.
-struct Rest<'a>(&'a [u8]);
+/// A cursor over the unread bytes.
+struct Reader<'a>(&'a [u8]);
 
-impl Rest<'_> {
+impl Reader<'_> {
     fn header(&mut self) -> Option<Header> {
         let [form] = self.raw()?;
         Some(match form {
@@ -406,7 +406,7 @@ mod tests {
     }
 
     #[test]
-    fn a_session_datagram_is_these_bytes() {
+    fn session_datagram_golden_bytes() {
         let header =
             Header::Session { sender: NodeId(9), session: SessionId([1, 2, 3, 4]), counter: 300 };
         let bytes = sealed(&header, &[9]);
@@ -416,7 +416,7 @@ mod tests {
     }
 
     #[test]
-    fn each_kind_of_junk_is_dropped_for_its_reason() {
+    fn reports_drop_reasons() {
         let session = Header::Session { sender: NodeId(9), session: SessionId([0; 4]), counter: 0 };
         let good = sealed(&session, &[9]);
         let reason = |bytes: &[u8]| read(bytes).map(|_| ()).unwrap_err();
@@ -447,7 +447,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn headers_come_back_as_they_went(
+        fn headers_round_trip(
             header in headers(), frames in prop::collection::vec(any::<u8>(), 1..20),
         ) {
             let frames = if header.receiver().is_none() { &frames[..] } else { &[] };
@@ -459,7 +459,7 @@ mod tests {
         }
 
         #[test]
-        fn changed_datagrams_lose_their_tag(
+        fn tampering_invalidates_tag(
             header in headers(), at in any::<prop::sample::Index>(), bit in 0u8..8,
         ) {
             let frames: &[u8] = if header.receiver().is_none() { &[9] } else { &[] };
@@ -471,7 +471,7 @@ mod tests {
         }
 
         #[test]
-        fn every_encrypted_header_that_is_written_is_in_the_shortest_form(
+        fn encrypted_headers_use_shortest_encoding(
             sender in 1u32.., counter in any::<u64>(), shift in 0u32..64,
         ) {
             let (sender, counter) = (NodeId((sender >> (shift / 2)).max(1)), counter >> shift);
@@ -481,7 +481,7 @@ mod tests {
         }
 
         #[test]
-        fn rubbish_never_panics(body in prop::collection::vec(any::<u8>(), 0..120)) {
+        fn random_input_never_panics(body in prop::collection::vec(any::<u8>(), 0..120)) {
             let _ = read(&[&MAGIC[..], &[VERSION], &body].concat());
         }
     }

@@ -72,7 +72,7 @@ pub(super) enum Batching {
     Waits,
     /// It joins a batch that leaves soon, and otherwise goes alone.
     Joins,
-    /// It leaves at once, and takes the batch along.
+    /// It leaves at once, and flushes the batch.
     Ends,
 }
 
@@ -116,10 +116,10 @@ impl Encoded {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Item {
     to: NodeId,
-    /// The address, where another frame named it.
+    /// An explicit destination address, taken from another frame.
     named: Option<SocketAddr>,
     pub(super) frame: Encoded,
-    /// The first copy of a message, as far as this node knows.
+    /// Whether the frame is a message that the receiver is not known to have.
     is_first: bool,
 }
 
@@ -141,13 +141,13 @@ pub(crate) struct Outbox {
     items: Vec<Item>,
     /// Bytes of control frames since the last flush.
     control_bytes: usize,
-    /// Reused: the path of the copy, and the body of the extension, being encoded.
+    /// Reusable buffers for encoding a copy's path and an extension's body.
     scratch: Vec<u8>,
     body: Vec<u8>,
 }
 
 impl Outbox {
-    /// Whether nothing waits.
+    /// Returns whether no frame is queued.
     pub(crate) fn is_empty(&self) -> bool {
         self.items.is_empty()
     }
@@ -158,7 +158,7 @@ impl Outbox {
         self
     }
 
-    /// Encodes a frame, to be put for any number of receivers.
+    /// Encodes a frame, which can then be queued for any number of receivers.
     pub(crate) fn encode(&mut self, frame: &Frame<'_>) -> Encoded {
         let start = self.bytes.len();
         codec::encode_into(frame, &mut self.bytes);
@@ -176,15 +176,15 @@ impl Outbox {
         Encoded { start, end, rumor, summary, purpose, batching }
     }
 
-    /// Encodes a rumor as `node` passes it on: one hop further, with `node` at the end of its
-    /// path, which is cut where it grows too long. Says whether it was cut.
+    /// Encodes a rumor for relaying: increments its hop count and appends this node to its path.
+    /// Also returns whether the path had to be truncated.
     pub(crate) fn encode_onward(&mut self, rumor: &Rumor<'_>, config: &Config) -> (Encoded, bool) {
-        // Taken out for as long as `encode` borrows the outbox.
+        // Take the buffer, because `encode` borrows the outbox.
         let mut path = std::mem::take(&mut self.scratch);
         path.clear();
         path.extend_from_slice(rumor.path);
         path::push(&mut path, config.node);
-        // The path gets what the payload leaves free in the largest datagram.
+        // The path may use the space that the payload leaves in the largest datagram.
         let taken = frame::RUMOR_OVERHEAD_BYTES_MAX + rumor.payload.len() + rumor.annotation_cost();
         let left = UDP_PAYLOAD_BYTES_MAX.saturating_sub(taken);
         let was_cut = path::cut(&mut path, config.limits.path_nodes_max, left);
@@ -229,17 +229,17 @@ impl Outbox {
         Encoded { start, end: self.bytes.len(), rumor: true, summary: false, purpose, batching }
     }
 
-    /// Puts an encoded frame for one receiver.
+    /// Queues an encoded frame for one receiver.
     pub(crate) fn put(&mut self, to: NodeId, frame: Encoded) {
         self.items.push(Item { to, named: None, frame, is_first: false });
     }
 
-    /// Puts an encoded message for one receiver that is not known to have it.
+    /// Queues an encoded message for one receiver that is not known to have it.
     pub(crate) fn put_first(&mut self, to: NodeId, frame: Encoded) {
         self.items.push(Item { to, named: None, frame, is_first: true });
     }
 
-    /// Puts frames that waited for one receiver before all others, as they were encoded then.
+    /// Queues already encoded frames for one receiver, ahead of all other frames.
     pub(crate) fn put_ahead(&mut self, to: NodeId, frames: &[u8], rumor: bool, purpose: Purpose) {
         let start = self.bytes.len();
         self.bytes.extend_from_slice(frames);

@@ -6,10 +6,10 @@
 use crate::datagram::codec;
 use crate::ids::{NodeId, Path};
 
-/// Marks the cut.
+/// Marks where a path was truncated.
 const CUT: u32 = 0;
 
-/// What a path that came in is like.
+/// The properties of a received path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Shape {
     /// How many nodes it names.
@@ -22,15 +22,14 @@ pub(crate) struct Shape {
     pub(crate) last: NodeId,
 }
 
-/// Checks a path that came in, in one go: a rumor's path may be as long as the network is wide.
-/// `None` for one that breaks the format: a number is malformed, or the cut stands twice.
+/// Validates a received path in one pass, since it may be as long as the network's diameter.
+/// Returns `None` if it has no node, a malformed number or more than one cut marker.
 pub(crate) fn check(path: &[u8]) -> Option<Shape> {
     let (mut nodes, mut cuts) = (0, 0);
     let (mut first, mut last) = (None, CUT);
     for number in numbers(path) {
         let number = number?;
-        // A path that begins or ends with the cut names node 0 there, which is no origin and no
-        // sender.
+        // A marker at either end yields node 0, which the caller rejects as an origin or a sender.
         first.get_or_insert(number);
         last = number;
         match number {
@@ -47,24 +46,24 @@ pub(crate) fn push(path: &mut Vec<u8>, node: NodeId) {
     codec::encode_into(&node.0, path);
 }
 
-/// Cuts the middle out of a path until it names at most `nodes_max` nodes in at most
-/// `bytes_max` bytes; says whether anything was cut. The origin and the latest hops stay.
+/// Cuts the middle out of a path until it names at most `nodes_max` nodes in at most `bytes_max`
+/// bytes; returns whether it did. The origin and the latest hops are kept.
 pub(crate) fn cut(path: &mut Vec<u8>, nodes_max: usize, bytes_max: usize) -> bool {
     // The two ends always stay.
     let nodes_max = nodes_max.max(2);
-    // A number takes at least one byte, so a short path needs no look inside.
+    // A number takes at least one byte, so a short path need not be decoded.
     if path.len() <= nodes_max.min(bytes_max) {
         return false;
     }
-    // Rare: only a path that may be too long is taken apart.
+    // Slow path: decode a path that may be too long.
     let all: Vec<u32> = numbers(path).map_while(|number| number).collect();
     let nodes = all.iter().filter(|number| **number != CUT).count();
     if nodes <= nodes_max && path.len() <= bytes_max {
         return false;
     }
-    // At most five bytes a number, and one for the mark.
+    // At most five bytes a number, and one for the marker.
     let keep = nodes_max.min(bytes_max.saturating_sub(1) / 5).max(2);
-    // The head ends at an earlier cut, and the tail leaves it out: a path has one mark at most.
+    // A path has at most one marker, so the head stops at an existing one and the tail omits it.
     let head = all.iter().take_while(|number| **number != CUT).count().min(keep / 2).max(1);
     let tail = (keep - head).min(all.len() - head);
     path.clear();
@@ -75,13 +74,13 @@ pub(crate) fn cut(path: &mut Vec<u8>, nodes_max: usize, bytes_max: usize) -> boo
     true
 }
 
-/// The path as people see it.
+/// Decodes a path, with `None` for the cut marker.
 pub(crate) fn decode(path: &[u8]) -> Path {
     let all = numbers(path).map_while(|number| number);
     all.map(|number| (number != CUT).then_some(NodeId(number))).collect()
 }
 
-/// The numbers one by one, `None` for a malformed one; after that, nothing more.
+/// Iterates over the numbers. A malformed one yields `None` and ends the iteration.
 fn numbers(mut rest: &[u8]) -> impl Iterator<Item = Option<u32>> {
     std::iter::from_fn(move || {
         if rest.is_empty() {
@@ -106,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn a_path_grows_at_its_end() {
+    fn push_appends_node() {
         let path = path(&[8, 300, 70_000]);
         let (first, last) = (NodeId(8), NodeId(70_000));
         assert_eq!(check(&path), Some(Shape { nodes: 3, cut: false, first, last }));
@@ -114,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn a_path_that_names_no_node_or_breaks_off_is_malformed() {
+    fn rejects_malformed_paths() {
         assert_eq!(check(&[]), None);
         assert_eq!(check(&[0]), None);
         assert_eq!(check(&[1, 0, 0, 2]), None);
@@ -122,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_path_loses_its_middle_and_can_be_cut_again() {
+    fn cut_removes_middle_repeatedly() {
         let mut path = path(&[1, 2, 3, 4, 5, 6, 7]);
         assert!(cut(&mut path, 4, 1_000));
         let shown = |nodes: &[u32]| -> Path {
@@ -137,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn a_path_is_cut_to_bytes_too() {
+    fn cut_respects_byte_limit() {
         let mut path = path(&[70_000; 100]);
         assert!(cut(&mut path, 1_000, 52));
         assert!(path.len() <= 52);

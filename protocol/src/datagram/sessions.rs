@@ -26,7 +26,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use handshake::same_place;
+use handshake::same_addr;
 use incoming::Incoming;
 use keyring::{KeySerial, Keyring};
 use session::Session;
@@ -53,58 +53,57 @@ mod security;
 mod session;
 mod waiting;
 
-/// How often a peer is told hello at most: while frames wait for it, and while they need not.
+/// The minimum interval between hellos to a peer, with and without frames waiting for the session.
 const HELLO_INTERVAL_WAITING: Duration = Duration::from_millis(50);
 const HELLO_INTERVAL: Duration = Duration::from_millis(100);
-/// Sessions are kept for at least this long after the peer was heard, longer than nonces are good;
-/// and where there is room, for longer than most nodes are stopped.
+/// How long a session is kept after the peer was last heard. The minimum exceeds the lifetime of a
+/// nonce. If the table has room, a session also outlasts most pauses of a node.
 const KEPT_MIN: Duration = Duration::from_secs(20);
 const KEPT_IF_ROOM: Duration = Duration::from_secs(60);
-/// For so long after a launch, a session with anybody in the directory is made without a handshake.
-/// It must not be made again once it was forgotten, or what was sent in it would count again: so
-/// for less than `KEPT_MIN`.
-const LAUNCH_LASTS: Duration = Duration::from_secs(10);
-/// Of two sessions with a peer, the one not heard for this much longer than the other is over: what
-/// was sent in it was held back.
-const OVER_AFTER: Duration = Duration::from_secs(4);
-/// How long an unconfirmed session is preferred to a new one; less than its nonces are good.
-const OPENING_LASTS: Duration = Duration::from_secs(3);
-/// A peer cannot replace more sessions than this by changing keys while their nonces are good.
+/// For this long after a launch, sessions with nodes in the directory need no handshake. It must be
+/// less than `KEPT_MIN`: recreating a forgotten session would reset its replay window.
+const LAUNCH_PERIOD: Duration = Duration::from_secs(10);
+/// A session is superseded once the peer's other session has been heard this much later. Any
+/// datagram that still arrives in it has been withheld.
+const SUPERSEDED_AFTER: Duration = Duration::from_secs(4);
+/// How long an unconfirmed session is preferred to a new one; less than a nonce's lifetime.
+const OPENING_PERIOD: Duration = Duration::from_secs(3);
+/// The maximum number of a peer's sessions that key changes may end within a nonce's lifetime.
 const ENDED_MAX: usize = 8;
-/// The most answers to handshakes between two flushes.
+/// The maximum number of handshake replies between two flushes.
 const REPLIES_MAX: usize = 64;
 
-/// A datagram of frames that counts.
+/// An authenticated datagram that has passed the replay check.
 #[derive(Debug)]
 pub(crate) struct Datagram<'a> {
-    /// The peer, and where it showed that it is.
+    /// The peer and its verified address.
     pub(crate) sender: PeerAddr,
     pub(crate) incarnation: Incarnation,
-    /// Whether no later datagram of the peer came in before. Others may have been held back by
-    /// somebody, so they are no sign of life.
+    /// Whether it has the highest counter so far. An older datagram may have been withheld by an
+    /// attacker, so it is not evidence that the peer is alive.
     pub(crate) is_newest: bool,
-    /// None in a welcome.
+    /// Empty for a welcome.
     pub(crate) frames: Frames<'a>,
 }
 
 /// All sessions of a node.
 #[derive(Debug)]
 pub(crate) struct Sessions {
-    /// By number.
+    /// Sorted by node number.
     peers: Vec<Entry>,
-    /// Answers to handshakes, for the next flush.
+    /// Handshake datagrams for the next flush.
     replies: Vec<(PeerAddr, Vec<u8>)>,
     steps: Vec<security::Unsent>,
     /// `None` if the node has only the key of its configuration, and neither label nor encryption.
     pub(crate) keyring: Option<Box<Keyring>>,
-    /// Peers that there is a session with now, while frames wait for them.
+    /// Peers whose waiting frames can now be sent.
     released: Vec<NodeId>,
     /// When this node started.
     started: Monotonic,
-    /// When a node with this one's number may be asked again whether it is there.
-    ask_own_number_from: Monotonic,
-    /// Those of them that a summary was for. It would be old by the time that it gets there, so
-    /// another is made.
+    /// The earliest time for the next probe for another node with this node's number.
+    next_own_number_probe: Monotonic,
+    /// Peers with a new session that are owed a summary. Summaries are regenerated instead of
+    /// queued, because they would be stale.
     pub(crate) owed: Vec<NodeId>,
 }
 
@@ -112,22 +111,22 @@ pub(crate) struct Sessions {
 #[derive(Debug)]
 struct Entry {
     node: NodeId,
-    /// The session that frames are sent in: mostly the one that was made last.
+    /// The session for sending, usually the one created last.
     newest: Option<Session>,
-    /// Another one that the peer may send in.
+    /// The previous session, which the peer may still use.
     before: Option<Box<Session>>,
-    /// `None` until there is a handshake: nodes that were launched together mostly need none.
-    meeting: Option<Box<Meeting>>,
+    /// Allocated at the first handshake. Nodes that were launched together rarely need one.
+    handshake_state: Option<Box<HandshakeState>>,
 }
 
-/// What is noted of the handshakes with one peer.
+/// The handshake state for one peer.
 #[derive(Debug, Default)]
-struct Meeting {
-    /// Where this start of the peer was met, if it is elsewhere now.
-    home: Option<SocketAddr>,
-    said_hello: Option<Monotonic>,
-    /// When a hello may go again to where only a datagram came from.
-    ask_elsewhere_from: Monotonic,
+struct HandshakeState {
+    /// The original address of the peer's current incarnation, if its address has changed.
+    original_addr: Option<SocketAddr>,
+    hello_sent_at: Option<Monotonic>,
+    /// The earliest time for the next hello to an unverified source address.
+    next_address_probe: Monotonic,
     waiting: Waiting,
     /// Since when its frames have been refused for being in clear text.
     clear_since: Option<Monotonic>,
@@ -138,20 +137,20 @@ struct Meeting {
 #[derive(Debug)]
 struct Ended {
     id: SessionId,
-    made: Monotonic,
+    created_at: Monotonic,
 }
 
 impl Ended {
     fn of(session: &Session) -> Self {
-        Self { id: session.id(), made: session.made }
+        Self { id: session.id(), created_at: session.created_at }
     }
 
     fn is_replayable(&self, now: Monotonic) -> bool {
-        now.since(self.made) < handshake::NONCE_LIFE_MAX
+        now.since(self.created_at) < handshake::NONCE_LIFE_MAX
     }
 }
 
-impl Meeting {
+impl HandshakeState {
     fn note_ended(&mut self, now: Monotonic, ended: Ended) {
         self.ended.push(ended);
         self.ended.retain(|ended| ended.is_replayable(now));
@@ -160,11 +159,11 @@ impl Meeting {
 
 impl Entry {
     fn new(node: NodeId) -> Self {
-        Self { node, newest: None, before: None, meeting: None }
+        Self { node, newest: None, before: None, handshake_state: None }
     }
 
-    fn meeting(&mut self) -> &mut Meeting {
-        self.meeting.get_or_insert_default()
+    fn handshake_state(&mut self) -> &mut HandshakeState {
+        self.handshake_state.get_or_insert_default()
     }
 
     fn session(&mut self, id: SessionId) -> Option<&mut Session> {
@@ -172,11 +171,11 @@ impl Entry {
         all.into_iter().find(|session| session.id() == id)
     }
 
-    /// Whether nothing in this session counts any more, since the peer was long heard in the other.
-    fn is_over(&self, id: SessionId) -> bool {
+    /// Returns whether this session is superseded; see [`SUPERSEDED_AFTER`].
+    fn is_superseded(&self, id: SessionId) -> bool {
         let all = || self.newest.iter().chain(self.before.as_deref());
         let heard = all().find(|session| session.id() == id).map(|session| session.heard);
-        heard.is_some_and(|heard| all().any(|other| other.heard.since(heard) >= OVER_AFTER))
+        heard.is_some_and(|heard| all().any(|other| other.heard.since(heard) >= SUPERSEDED_AFTER))
     }
 
     /// The peer's latest incarnation; 0 before there was a session.
@@ -184,69 +183,76 @@ impl Entry {
         self.newest.as_ref().map_or(0, |session| session.incarnation)
     }
 
-    /// The session that the peer was heard in last: it may send in either.
+    /// Returns the session in which the peer was last heard. It may use either.
     fn heard(&self) -> Option<&Session> {
         let all = self.newest.iter().chain(self.before.as_deref());
         all.max_by_key(|session| session.heard)
     }
 
-    /// Whether this start of the peer sends in a session that is there, from this address. Then
-    /// another session is of no use.
-    fn is_heard_there(
+    /// Returns whether this incarnation of the peer recently used an existing session from this
+    /// address, so that no new session is needed.
+    fn is_active_at(
         &self,
         peer: Origin,
         from: SocketAddr,
         now: Monotonic,
         config: &Config,
     ) -> bool {
-        let is_lately = |at: Monotonic| now.since(at) < config.timing.suspect_after;
+        let is_recent = |at: Monotonic| now.since(at) < config.timing.suspect_after;
         self.heard().is_some_and(|session| {
             session.incarnation == peer.incarnation
-                && same_place(session.addr, from)
+                && same_addr(session.addr, from)
                 && !session.is_unused()
-                && is_lately(session.heard)
+                && is_recent(session.heard)
         })
     }
 
-    /// Whether a session with this start of the peer was just opened. Answers to earlier hellos
-    /// keep arriving for one RTT. If they made further sessions, those would displace the one that
-    /// the peer is about to use.
+    /// Whether a session with this incarnation of the peer was just opened. Answers to earlier
+    /// hellos keep arriving for one RTT. If they made further sessions, those would displace the
+    /// one that the peer is about to use.
     fn is_opening(&self, peer: Origin, from: SocketAddr, now: Monotonic) -> bool {
         self.newest.iter().chain(self.before.as_deref()).any(|session| {
             session.is_unconfirmed()
                 && session.incarnation == peer.incarnation
-                && same_place(session.addr, from)
-                && now.since(session.made) < OPENING_LASTS
+                && same_addr(session.addr, from)
+                && now.since(session.created_at) < OPENING_PERIOD
         })
     }
 
-    /// When something last happened here.
+    /// Returns the time of the last activity.
     fn used(&self) -> Monotonic {
         let heard = self.heard().map(|session| session.heard);
-        let said_hello = self.meeting.as_ref().and_then(|meeting| meeting.said_hello);
-        heard.max(said_hello).max(self.ended().map(|ended| ended.made).max()).unwrap_or_default()
+        let hello_sent_at =
+            self.handshake_state.as_ref().and_then(|handshake_state| handshake_state.hello_sent_at);
+        heard
+            .max(hello_sent_at)
+            .max(self.ended().map(|ended| ended.created_at).max())
+            .unwrap_or_default()
     }
 
     fn ended(&self) -> impl Iterator<Item = &Ended> {
-        self.meeting.iter().flat_map(|meeting| &meeting.ended)
+        self.handshake_state.iter().flat_map(|handshake_state| &handshake_state.ended)
     }
 
     fn has_waiting(&self, now: Monotonic) -> bool {
-        self.meeting.as_ref().is_some_and(|meeting| meeting.waiting.is_fresh(now))
+        self.handshake_state
+            .as_ref()
+            .is_some_and(|handshake_state| handshake_state.waiting.is_fresh(now))
     }
 
-    /// Sends in the other session from now on.
+    /// Switches sending to the other session.
     fn swap(&mut self) {
         if let (Some(newest), Some(before)) = (&mut self.newest, &mut self.before) {
             std::mem::swap(newest, before);
         }
     }
 
-    /// Takes in a new session. False if it must not be: a session that was used, and leaves while
-    /// its nonces are good, could be made again, and what it counted would count again. A peer
-    /// that has removed a key cannot wait that long, so then the session's id is remembered instead.
+    /// Adds a session, or returns false if that would allow a replay. A used session must not be
+    /// dropped while its nonces are valid, because a recorded handshake could recreate it with an
+    /// empty replay window. A peer that has removed a key cannot wait that long, so in that case
+    /// the old session's id is remembered instead.
     fn renew(&mut self, mut session: Session) -> bool {
-        let now = session.made;
+        let now = session.created_at;
         let replayable = || self.ended().filter(|ended| ended.is_replayable(now));
         if replayable().any(|ended| ended.id == session.id()) {
             return false;
@@ -259,32 +265,34 @@ impl Entry {
         if session.incarnation == newest.incarnation {
             session.features = session.features.or(newest.features);
         }
-        let (life, place) = (handshake::NONCE_LIFE_MAX, newest.addr);
-        let may_go = |s: &Session| s.is_unused() || session.made.since(s.made) >= life;
+        let (life, previous_addr) = (handshake::NONCE_LIFE_MAX, newest.addr);
+        let is_droppable =
+            |s: &Session| s.is_unused() || session.created_at.since(s.created_at) >= life;
         if session.incarnation > newest.incarnation {
-            // All that an earlier incarnation sent is over, its nonces included.
-            (self.before, self.meeting().home) = (None, Some(session.addr));
-        } else if self.before.as_deref().is_none_or(may_go) {
+            // A new incarnation invalidates everything from the previous one, including its nonces.
+            (self.before, self.handshake_state().original_addr) = (None, Some(session.addr));
+        } else if self.before.as_deref().is_none_or(is_droppable) {
             self.before = self.newest.take().map(Box::new);
         } else if let Some(before) = self.before.as_deref()
             && [newest, before].iter().any(|other| other.serial != session.serial)
             && may_remember
         {
             let ended = Ended::of(before);
-            self.meeting().note_ended(now, ended);
+            self.handshake_state().note_ended(now, ended);
             self.before = self.newest.take().map(Box::new);
         } else if !newest.is_unused() {
             return false;
         }
-        let home = self.meeting().home.unwrap_or(place);
-        self.meeting().home = (!same_place(home, session.addr)).then_some(home);
+        let original_addr = self.handshake_state().original_addr.unwrap_or(previous_addr);
+        self.handshake_state().original_addr =
+            (!same_addr(original_addr, session.addr)).then_some(original_addr);
         self.newest = Some(session);
         true
     }
 }
 
 impl Sessions {
-    /// The sessions that a launch gave, or none.
+    /// Creates the table, with a session to each neighbour if the nodes were launched together.
     pub(crate) fn new(config: &Config, now: Monotonic) -> Self {
         let mut sessions = Self {
             peers: Vec::new(),
@@ -293,7 +301,7 @@ impl Sessions {
             keyring: None,
             released: Vec::new(),
             started: now,
-            ask_own_number_from: Monotonic::default(),
+            next_own_number_probe: Monotonic::default(),
             owed: Vec::new(),
         };
         if let Some(launch) = config.launch {
@@ -306,7 +314,8 @@ impl Sessions {
         sessions
     }
 
-    /// Has a session with a peer that was launched together with this node.
+    /// Creates a session, without a handshake, with a peer that was launched together with this
+    /// node.
     pub(crate) fn know(
         &mut self,
         config: &Config,
@@ -320,33 +329,38 @@ impl Sessions {
         let key = configured.map_or(&config.key, |(_, key)| key);
         let secret = handshake::launched(key, launch, ends, incarnation);
         let mut session = Session::new(secret, incarnation, peer.addr, None, now);
-        // One program launches them all.
+        // Nodes of one launch run the same program, so they have the same features.
         session.features = Some(SUPPORTED);
-        let at = self.place(peer.node).unwrap_or_else(|at| {
+        let at = self.index_of(peer.node).unwrap_or_else(|at| {
             self.peers.insert(at, Entry::new(peer.node));
             at
         });
         self.peers[at].renew(session);
     }
 
-    /// Has a session with a stranger in the directory, just after both were launched. Gives its
-    /// place.
-    fn know_by_launch(&mut self, config: &Config, now: Monotonic, node: NodeId) -> Option<usize> {
-        let is_early = now < self.started + LAUNCH_LASTS;
+    /// Shortly after a launch, creates a session with any node in the directory. Returns its index.
+    fn add_from_directory(
+        &mut self,
+        config: &Config,
+        now: Monotonic,
+        node: NodeId,
+    ) -> Option<usize> {
+        let is_early = now < self.started + LAUNCH_PERIOD;
         let launch = config.launch.filter(|_| is_early && node != config.node)?;
         let at = config.directory.binary_search_by_key(&node, |peer| peer.node).ok()?;
         self.know(config, &launch, config.directory[at], config.start.incarnation, now);
-        self.place(node).ok()
+        self.index_of(node).ok()
     }
 
-    fn place(&self, node: NodeId) -> Result<usize, usize> {
+    fn index_of(&self, node: NodeId) -> Result<usize, usize> {
         self.peers.binary_search_by_key(&node, |entry| entry.node)
     }
 
-    /// The place of a peer, which is made if need be; `None` if there is no room.
+    /// Returns the index of a peer's entry, creating it if necessary, or `None` if the table is
+    /// full.
     fn ensure(&mut self, config: &Config, now: Monotonic, node: NodeId) -> Option<usize> {
-        let known = self.place(node).ok();
-        if let Some(at) = known.or_else(|| self.know_by_launch(config, now, node)) {
+        let known = self.index_of(node).ok();
+        if let Some(at) = known.or_else(|| self.add_from_directory(config, now, node)) {
             return Some(at);
         }
         let is_full = self.peers.len() >= peers_max(&config.limits, config.directory.len());
@@ -356,13 +370,14 @@ impl Sessions {
         if self.peers.len() >= peers_max(&config.limits, config.directory.len()) {
             return None;
         }
-        let at = self.place(node).unwrap_or_else(|at| at);
+        let at = self.index_of(node).unwrap_or_else(|at| at);
         self.peers.insert(at, Entry::new(node));
         Some(at)
     }
 
-    /// Checks a datagram and takes it apart. `None` for one that is of no concern to the rest of
-    /// the node; no frames where a peer was met. Encrypted frames are decrypted into `plain`.
+    /// Authenticates and decodes a datagram. Returns `None` if only the session layer needs it, and
+    /// a datagram without frames for a completed handshake. Encrypted frames are decrypted into
+    /// `plain`.
     pub(crate) fn open<'a>(
         &mut self,
         config: &Config,
@@ -381,30 +396,30 @@ impl Sessions {
         let mut arrival = Incoming { sessions: self, config, now, from, datagram, counters };
         match datagram.header {
             Header::Session { sender, session, counter } => {
-                let at = arrival.sessions.place(sender).or_else(|_| {
-                    arrival.sessions.know_by_launch(config, now, sender).ok_or(Dropped::Session)
+                let at = arrival.sessions.index_of(sender).or_else(|_| {
+                    arrival.sessions.add_from_directory(config, now, sender).ok_or(Dropped::Session)
                 })?;
                 let datagram = arrival.in_session(at, session, counter)?;
                 self.screen(now, session, datagram)
             }
             Header::Encrypted { sender, session, key, counter } => {
-                let at = arrival.sessions.place(sender).map_err(|_| Dropped::Session)?;
+                let at = arrival.sessions.index_of(sender).map_err(|_| Dropped::Session)?;
                 arrival.encrypted(at, session, (key, counter), plain)
             }
             Header::Opening { sender, nonces, counter } => {
-                let (session, datagram) = arrival.opens(sender, nonces, counter)?;
+                let (session, datagram) = arrival.on_opening(sender, nonces, counter)?;
                 self.screen(now, session, datagram)
             }
             Header::Hello { sender, receiver, known, elsewhere, initiator } => {
-                arrival.says_hello(sender, receiver, known, elsewhere, initiator).map(|()| None)
+                arrival.on_hello(sender, receiver, known, elsewhere, initiator).map(|()| None)
             }
             Header::Welcome { sender, receiver, nonces } => {
-                arrival.welcomes(sender, receiver, nonces)
+                arrival.on_welcome(sender, receiver, nonces)
             }
         }
     }
 
-    /// Whether all frames that were to be sent were: none waits, as far as waiting makes sense.
+    /// Returns whether nothing is queued, apart from waiting frames that have expired.
     pub(crate) fn is_quiet(&self, now: Monotonic) -> bool {
         self.replies.is_empty()
             && self.steps.is_empty()
@@ -417,13 +432,13 @@ impl Sessions {
         self.replies.is_empty() && self.steps.is_empty() && self.released.is_empty()
     }
 
-    /// Has the frames and the summary that waited for a peer go out with the next flush.
+    /// Schedules a peer's waiting frames and summary for the next flush.
     fn on_usable(&mut self, at: usize, now: Monotonic) {
         let entry = &mut self.peers[at];
         if entry.has_waiting(now) {
             self.released.push(entry.node);
         }
-        if std::mem::take(&mut entry.meeting().waiting.summary) {
+        if std::mem::take(&mut entry.handshake_state().waiting.summary) {
             self.owed.push(entry.node);
         }
     }
@@ -431,16 +446,15 @@ impl Sessions {
     /// Puts frames that no longer need to wait into the outbox.
     pub(crate) fn release(&mut self, now: Monotonic, outbox: &mut Outbox) {
         for node in std::mem::take(&mut self.released) {
-            let Ok(at) = self.place(node) else { continue };
-            let waited = std::mem::take(&mut self.peers[at].meeting().waiting);
+            let Ok(at) = self.index_of(node) else { continue };
+            let waited = std::mem::take(&mut self.peers[at].handshake_state().waiting);
             if waited.is_fresh(now) {
                 outbox.put_ahead(node, &waited.frames, waited.rumors, waited.purpose);
             }
         }
     }
 
-    /// Appends hellos and welcomes. They go behind frames, which may show that there is no need of
-    /// them.
+    /// Appends hellos and welcomes. They follow the frames, which may make them unnecessary.
     pub(crate) fn flush(&mut self, config: &Config, out: &mut Outputs, counters: &mut Counters) {
         if !self.steps.is_empty() {
             self.flush_steps(config, out, counters);
@@ -451,8 +465,8 @@ impl Sessions {
         }
     }
 
-    /// Where the session with a peer is that frames may be sent in now; `None` if they must wait.
-    /// Says hello to the peer if it is time to.
+    /// Returns the index of the peer's entry if frames can be sent now, or `None` if they must
+    /// wait. Also sends a hello if one is due.
     pub(crate) fn ready(
         &mut self,
         config: &Config,
@@ -469,19 +483,22 @@ impl Sessions {
         let suspect_after = config.timing.suspect_after;
         let (interval, waits) = match silent {
             Some(silent) if silent < suspect_after => return self.secure(at, now).then_some(at),
-            // Not before a third session may be made: see `Entry::renew`.
+            // Keep using the session until a third one may be created; see `Entry::renew`.
             Some(silent) if silent < handshake::NONCE_LIFE_MAX.max(suspect_after * 4) => {
                 (HELLO_INTERVAL, false)
             }
             _ => (HELLO_INTERVAL_WAITING, true),
         };
-        let meeting = entry.meeting();
-        if meeting.said_hello.is_none_or(|said| now.since(said) >= interval) {
-            meeting.said_hello = Some(now);
-            // It may have moved, but somebody may also have passed on its handshake, and be gone.
-            let home = meeting.home.filter(|home| !same_place(*home, to.addr));
+        let handshake_state = entry.handshake_state();
+        if handshake_state.hello_sent_at.is_none_or(|said| now.since(said) >= interval) {
+            handshake_state.hello_sent_at = Some(now);
+            // Also try the original address: the new one may belong to an attacker that forwarded
+            // the handshake and has since left.
+            let original_addr = handshake_state
+                .original_addr
+                .filter(|original_addr| !same_addr(*original_addr, to.addr));
             let known = entry.incarnation();
-            for addr in [Some(to.addr), home].into_iter().flatten() {
+            for addr in [Some(to.addr), original_addr].into_iter().flatten() {
                 let there = PeerAddr { node: to.node, addr };
                 self.say_hello(config, now, there, known, None, counters);
             }
@@ -489,8 +506,8 @@ impl Sessions {
         (!waits && self.secure(at, now)).then_some(at)
     }
 
-    /// Says hello to a peer, which is known as this incarnation, or as none: 0. If a node with its
-    /// number is heard elsewhere, it is told so.
+    /// Queues a hello. `known` is the peer's latest known incarnation, or 0. `elsewhere` is the
+    /// address of another active node with the peer's number, if there is one.
     pub(crate) fn say_hello(
         &mut self,
         config: &Config,
@@ -507,19 +524,18 @@ impl Sessions {
         counters.hellos_sent += 1;
     }
 
-    /// This node goes on as another incarnation, so no session of the last one counts any more.
-    /// Frames that wait go into the outbox again, and so another hello to each peer that they are
-    /// for.
+    /// Discards all sessions because this node has a new incarnation. Waiting frames return to the
+    /// outbox, which triggers a new hello to their receivers.
     pub(crate) fn begin_anew(&mut self) {
         for entry in &mut self.peers {
-            let waiting = std::mem::take(&mut entry.meeting().waiting);
+            let waiting = std::mem::take(&mut entry.handshake_state().waiting);
             *entry = Entry::new(entry.node);
-            entry.meeting().waiting = waiting;
+            entry.handshake_state().waiting = waiting;
             self.released.push(entry.node);
         }
     }
 
-    /// Appends a datagram in the session at this place, and says how long it is.
+    /// Appends a datagram for the peer at this index, and returns its length.
     pub(crate) fn seal(
         &mut self,
         at: usize,
@@ -529,7 +545,7 @@ impl Sessions {
     ) -> usize {
         let (node, is_required) = (self.peers[at].node, self.encryption() == Encryption::Required);
         let session = self.peers[at].sending().filter(|it| !is_required || it.can_encrypt());
-        let session = session.expect("a place that frames may be sent to has a usable session");
+        let session = session.expect("a ready peer has a usable session");
         let start = out.bytes.len();
         session.seal(config, &mut out.bytes, frames);
         let range = start..out.bytes.len();
@@ -537,7 +553,7 @@ impl Sessions {
         range.len()
     }
 
-    /// Has a frame wait until there is a session with this peer.
+    /// Queues a frame until there is a session with this peer.
     pub(crate) fn wait(
         &mut self,
         now: Monotonic,
@@ -546,15 +562,16 @@ impl Sessions {
         buffer: &[u8],
         counters: &mut Counters,
     ) {
-        let kept =
-            self.place(to).is_ok_and(|at| self.peers[at].meeting().waiting.put(frame, buffer, now));
+        let kept = self
+            .index_of(to)
+            .is_ok_and(|at| self.peers[at].handshake_state().waiting.put(frame, buffer, now));
         counters.limit_waiting_dropped += u64::from(!kept);
     }
 
-    /// Has a summary follow once there is a session with this peer.
+    /// Schedules a summary for when there is a session with this peer.
     pub(crate) fn owe_summary(&mut self, to: NodeId) {
-        if let Ok(at) = self.place(to) {
-            self.peers[at].meeting().waiting.summary = true;
+        if let Ok(at) = self.index_of(to) {
+            self.peers[at].handshake_state().waiting.summary = true;
         }
     }
 
@@ -567,27 +584,27 @@ impl Sessions {
         counters: &mut Counters,
     ) {
         if self.replies.len() < REPLIES_MAX {
-            // The receiver's number is unknown, and 0 is no node's.
+            // The receiver's number is unknown, so use 0, which is not a valid number.
             self.replies.push((PeerAddr { node: NodeId(0), addr }, bytes));
         } else {
             counters.limit_control_dropped += 1;
         }
     }
 
-    /// How long this node has run. Unlike incarnations, that is comparable if clocks are wrong.
+    /// Returns the uptime. Unlike incarnations, uptimes are comparable even if clocks are wrong.
     pub(crate) fn age_in_millis(&self, now: Monotonic) -> u64 {
         u64::try_from(now.since(self.started).as_millis()).unwrap_or(u64::MAX)
     }
 
     /// Whether a peer has `feature`, or `None` if this incarnation of it has not said so yet.
     pub(crate) fn supports(&self, node: NodeId, feature: u8) -> Option<bool> {
-        let session = self.peers[self.place(node).ok()?].newest.as_ref()?;
+        let session = self.peers[self.index_of(node).ok()?].newest.as_ref()?;
         session.features.map(|features| features & feature != 0)
     }
 
     /// Records the features of a peer, which hold until it restarts.
     pub(crate) fn set_features(&mut self, node: NodeId, features: u64) {
-        let Ok(at) = self.place(node) else { return };
+        let Ok(at) = self.index_of(node) else { return };
         let Entry { newest, before, .. } = &mut self.peers[at];
         for session in newest.iter_mut().chain(before.as_deref_mut()) {
             session.features = Some(features as u8 & SUPPORTED);
@@ -596,27 +613,27 @@ impl Sessions {
 
     /// The address that datagrams to a peer go to, if there is a session with it.
     pub(crate) fn addr_of(&self, node: NodeId) -> Option<SocketAddr> {
-        let entry = &self.peers[self.place(node).ok()?];
+        let entry = &self.peers[self.index_of(node).ok()?];
         entry.newest.as_ref().map(|session| session.addr)
     }
 
-    /// Where there is a session with a peer, whenever that was heard.
+    /// Returns the index of a peer that has a session, however long it has been silent.
     #[cfg(any(test, feature = "testing"))]
     pub(crate) fn with(&self, node: NodeId) -> Option<usize> {
-        self.place(node).ok().filter(|at| self.peers[*at].newest.is_some())
+        self.index_of(node).ok().filter(|at| self.peers[*at].newest.is_some())
     }
 
-    /// The memory of the table.
+    /// Returns the table, for measuring its memory.
     #[cfg(any(test, feature = "inspect"))]
     pub(crate) fn table(&self) -> &[impl Sized] {
         &self.peers
     }
 
-    /// Checks what must hold between any two inputs.
+    /// Checks the invariants that hold between inputs.
     #[cfg(any(test, feature = "inspect"))]
     pub(crate) fn audit(&self, config: &Config) -> Result<(), String> {
         if !self.is_flushed() {
-            return Err("answers to handshakes wait after a flush".into());
+            return Err("handshake replies remain after a flush".into());
         }
         // A launch gives a session to each neighbour, whatever the limits.
         match self.peers.len() {
@@ -626,8 +643,8 @@ impl Sessions {
     }
 }
 
-/// The most peers that there are sessions with: all neighbours, contacts, and as many of whom
-/// little is known; and everybody, where copies go to anybody.
+/// Returns the maximum number of peers: all neighbours and contacts, as many unknown peers as
+/// contacts, and the whole directory for strategies that send to any node.
 fn peers_max(limits: &Limits, directory: usize) -> usize {
     let others = limits.contacts_max.saturating_mul(2).saturating_add(directory);
     limits.neighbours_max.saturating_add(others)

@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn frames_survive_a_round_trip_with_or_without_later_fields() {
+    fn round_trip_ignores_unknown_fields() {
         for_random_frames(500, |frame| {
             let (kind, mut body) = encoded(frame);
             assert_eq!(TransferFrame::decode(SENDER, kind, &body).as_ref(), Some(frame));
@@ -318,7 +318,7 @@ mod tests {
     }
 
     #[test]
-    fn the_largest_frame_of_each_kind_fits_any_path() {
+    fn largest_frames_fit_any_path() {
         let (id, manifest) = (largest_id(), manifest(MESSAGE_BYTES_MAX));
         let path = cut_path(COPY_PATH_BYTES_MAX);
         // A node asks only for chunks that a message can have. Larger numbers would not fit.
@@ -338,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn a_chunk_frame_stays_within_its_stated_overhead() {
+    fn chunk_overhead_is_bounded() {
         const { assert!(CHUNK_BYTES + CHUNK_OVERHEAD_BYTES <= FRAME_BYTES_MAX) };
         // The last length is the most that a datagram on loopback can hold.
         for length in [1, 251, CHUNK_BYTES, 63 * CHUNK_BYTES] {
@@ -347,7 +347,7 @@ mod tests {
     }
 
     #[test]
-    fn values_past_a_limit_are_invalid() {
+    fn rejects_out_of_range_values() {
         let (id, valid) = (largest_id(), manifest(1));
         let (path, too_long) = (cut_path(11), cut_path(COPY_PATH_BYTES_MAX + 1));
         let rumor = largest_rumor(&path);

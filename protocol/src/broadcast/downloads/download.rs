@@ -62,8 +62,8 @@ pub(super) struct Request {
     /// How often it was sent without a reply; 0 once the source has confirmed it.
     pub(super) attempts: u8,
     pub(super) sent_at: Monotonic,
-    /// The start of the period over which the source is judged; the chunks that were missing then;
-    /// and the bytes that the source had supplied by then, for all messages.
+    /// The start of the period over which the source is measured; the chunks that were missing
+    /// then; and the bytes that the source had supplied by then, for all messages.
     pub(super) period_began: Monotonic,
     pub(super) missing_before: u32,
     pub(super) supplied_before: u64,
@@ -101,13 +101,13 @@ impl Body {
         {
             return 0;
         }
-        let places = self.payload[start..end].chunks_mut(CHUNK_BYTES);
+        let targets = self.payload[start..end].chunks_mut(CHUNK_BYTES);
         let mut stored = 0;
-        for ((place, bytes), index) in
-            places.zip(chunk.bytes.chunks(CHUNK_BYTES)).zip(chunk.index..)
+        for ((target, bytes), index) in
+            targets.zip(chunk.bytes.chunks(CHUNK_BYTES)).zip(chunk.index..)
         {
             if self.missing.remove(index) {
-                place.copy_from_slice(bytes);
+                target.copy_from_slice(bytes);
                 stored += bytes.len();
             }
         }

@@ -122,13 +122,13 @@ mod tests {
 
     const SECOND: Duration = Duration::from_secs(1);
 
-    fn pass_on(node: &mut Node, now: Now, wave: u64) {
+    fn start_wave_at(node: &mut Node, now: Now, wave: u64) {
         node.fx.set_time(now);
         node.broadcast.flow.start_wave(&mut node.fx, &node.broadcast.links, wave, None);
     }
 
     #[test]
-    fn the_end_of_back_pressure_wakes_the_driver_however_often_it_was_put_off() {
+    fn extended_pause_wakes_driver() {
         let mut table = Table::ring(3);
         table.run(SECOND);
         for wave in 1..=3 {
@@ -147,44 +147,44 @@ mod tests {
     }
 
     #[test]
-    fn a_request_to_hold_back_goes_round_once_and_expires() {
+    fn wave_floods_once_and_expires() {
         let mut table = Table::ring(3);
         table.run(SECOND);
-        let word = |wave| [Frame::BackPressure(BackPressure { wave })];
-        table.feed(1, 2, &word(7));
+        let request = |wave| [Frame::BackPressure(BackPressure { wave })];
+        table.feed(1, 2, &request(7));
         table.run(BACK_PRESSURE_FOR / 2);
         assert_eq!(windows_open(&mut table), [false; 3]);
-        assert_eq!(table.count(|c| c.back_pressure_sent), 3, "not to where it came from");
+        assert_eq!(table.count(|c| c.back_pressure_sent), 3, "not returned to its sender");
         table.run(BACK_PRESSURE_FOR);
         assert_eq!(windows_open(&mut table), [true; 3]);
-        // A word that is recorded and repeated says nothing new.
-        table.feed(1, 2, &word(7));
-        table.feed(1, 3, &word(6));
+        // A replayed or older wave does not pause anything.
+        table.feed(1, 2, &request(7));
+        table.feed(1, 3, &request(6));
         table.run(Duration::from_millis(10));
         assert_eq!(windows_open(&mut table), [true; 3]);
-        assert_eq!(table.count(|c| c.back_pressure_sent), 4, "a node that is behind hears so");
+        assert_eq!(table.count(|c| c.back_pressure_sent), 4, "an old wave gets a reply");
     }
 
     #[test]
-    fn a_node_that_counts_requests_from_the_start_is_heeded_all_the_same() {
+    fn restarted_node_resynchronises_wave() {
         let mut table = Table::ring(3);
         table.run(SECOND);
         for node in [2, 3] {
             table.node(node).broadcast.flow.back_pressure.wave = 1_000;
         }
         let now = table.now();
-        pass_on(table.node(1), now, 1);
+        start_wave_at(table.node(1), now, 1);
         table.run(BACK_PRESSURE_FOR * 2);
         let now = table.now();
         let wave = table.node(1).broadcast.flow.back_pressure.wave;
-        pass_on(table.node(1), now, wave + 1);
+        start_wave_at(table.node(1), now, wave + 1);
         table.run(Duration::from_millis(10));
         assert_eq!(windows_open(&mut table), [false; 3]);
         table.feed(1, 2, &[Frame::BackPressure(BackPressure { wave: u64::MAX })]);
         table.run(BACK_PRESSURE_FOR);
         let now = table.now();
-        pass_on(table.node(1), now, u64::MAX);
+        start_wave_at(table.node(1), now, u64::MAX);
         table.run(BACK_PRESSURE_FOR * 2);
-        assert_eq!(windows_open(&mut table), [true; 3], "no number is the end");
+        assert_eq!(windows_open(&mut table), [true; 3], "the maximum wave also expires");
     }
 }

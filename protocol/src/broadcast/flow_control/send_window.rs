@@ -88,8 +88,8 @@ impl SendWindow {
     /// Restarts the window if it was idle. `most` is its maximum size in messages.
     pub(super) fn on_poll(&mut self, now: Monotonic, most: usize) {
         if self.polled.is_none_or(|polled| now.since(polled) > IDLE_TIMEOUT) {
-            // As many halvings as lead from the largest window to the first one, and no fewer than
-            // there are: idling reveals nothing about the network.
+            // Shrink to the initial window, but never grow: idling reveals nothing about the
+            // network.
             let halved = (most / INITIAL_WINDOW).checked_ilog2().unwrap_or(0);
             self.reset(halved.min(HALVED_MAX).max(self.halved));
             self.full_since = None;
@@ -185,7 +185,8 @@ impl SendWindow {
         (backlog, is_short): (Mark, bool),
     ) {
         let (most, Accepted { messages, bytes }) = (self.capacity(limits), self.accepted);
-        // Half of it, so that the other half is under way while this is acknowledged.
+        // Start at half the window, so that the second half is in flight while the first is
+        // acknowledged.
         if messages * 2 >= most.messages || bytes * 2 >= most.bytes {
             self.used.get_or_insert((backlog, now));
         }
@@ -198,8 +199,8 @@ impl SendWindow {
             || (is_held && only_large_are_left(limits, store, backlog.first..used.end, messages))
         {
             // Half the threshold, since the other nodes may double their windows as well.
-            let was_easy = !store.exceeds_fraction(limits, used, LAG_DIVISOR * 2);
-            self.reset(self.halved.saturating_sub(u32::from(was_easy)));
+            let has_headroom = !store.exceeds_fraction(limits, used, LAG_DIVISOR * 2);
+            self.reset(self.halved.saturating_sub(u32::from(has_headroom)));
         } else if now.since(since) > timeout {
             self.reset(self.halved);
         }

@@ -1,5 +1,4 @@
-//! How many copies of a message went over which link: what strategies, acknowledgements and the
-//! store count by.
+//! Per-link copy counts of a message, used by strategies, acknowledgements and the store.
 
 use smallvec::SmallVec;
 
@@ -12,47 +11,47 @@ pub(crate) struct LinkCopies {
     /// Copies sent by the strategy, and those of them that went without the payload.
     pub(crate) sent: u8,
     pub(crate) sent_bare: u8,
-    /// Copies received, as far as they count.
+    /// Copies received, capped at the message's relay limit.
     pub(crate) received: u8,
     pub(crate) ack: Ack,
 }
 
-/// How the acknowledgement of a message stands on a link.
+/// The acknowledgement state of a message on a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Ack {
-    /// It is waited for if a copy was sent.
+    /// Awaited if a copy has been sent.
     Open,
-    /// It is waited for, and the copy still waits for the congestion window.
+    /// Awaited, and the copy is still queued for the congestion window.
     Queued,
-    /// It is waited for, since the message was offered.
+    /// Awaited because the message was offered.
     Offered,
-    /// The other end is known to have the message, or cannot get it: nobody waits for it.
+    /// Not awaited: the peer has the message or cannot receive it.
     Settled,
 }
 
 impl LinkCopies {
-    /// Has the message count as offered, unless it is in flight or settled: then false.
+    /// Marks the message as offered. Returns false if it is already in flight or settled.
     pub(crate) fn offer(&mut self) -> bool {
-        let is_passed_over = self.ack == Ack::Open && self.sent == 0;
-        if is_passed_over {
+        let was_skipped = self.ack == Ack::Open && self.sent == 0;
+        if was_skipped {
             self.ack = Ack::Offered;
         }
-        is_passed_over
+        was_skipped
     }
 
-    /// Notes a copy that came in. False for one beyond the limit: an honest neighbour sends no
-    /// more, and one that does must not make this node send more, too.
-    pub(crate) fn take_in(&mut self, relays: u8) -> bool {
-        // It shows that the sender has the message, whether it counts or not.
+    /// Records a received copy. Returns false if it exceeds the relay limit, so that a faulty
+    /// neighbour cannot make this node exceed the limit too.
+    pub(crate) fn on_received(&mut self, relays: u8) -> bool {
+        // Even an excess copy proves that the sender has the message.
         self.ack = Ack::Settled;
-        let counts = self.received < relays;
-        self.received += u8::from(counts);
-        counts
+        let within_limit = self.received < relays;
+        self.received += u8::from(within_limit);
+        within_limit
     }
 
-    /// Whether a copy came from the other end, which has the message so. A node that has no link
-    /// here may have been started again since; it asks for what it lacks, if it may.
-    pub(crate) fn shows_message(&self, repair: bool) -> bool {
+    /// Returns whether a received copy shows that the peer has the payload. A non-neighbour may
+    /// have restarted unnoticed, so this holds for it only if it can recover the payload by repair.
+    pub(crate) fn peer_has_payload(&self, repair: bool) -> bool {
         self.received > 0 && (repair || self.link.unwatched_node().is_none())
     }
 
@@ -62,7 +61,7 @@ impl LinkCopies {
     }
 }
 
-/// The copies of one message on all links that it touched.
+/// The copies of one message on all links that it has used.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Copies {
     /// In the order of link ids.
@@ -70,12 +69,12 @@ pub(crate) struct Copies {
 }
 
 impl Copies {
-    /// The counts of one link, if the message touched it.
+    /// Returns the counts for a link, if it has an entry.
     pub(crate) fn get(&self, link: LinkId) -> Option<&LinkCopies> {
         self.place(link).ok().map(|at| &self.links[at])
     }
 
-    /// The counts of one link.
+    /// Returns the counts for a link, creating its entry if necessary.
     pub(crate) fn on(&mut self, link: LinkId) -> &mut LinkCopies {
         let at = self.place(link).unwrap_or_else(|at| {
             let none = LinkCopies { link, sent: 0, sent_bare: 0, received: 0, ack: Ack::Open };
@@ -98,17 +97,17 @@ impl Copies {
         }
     }
 
-    /// Reserves memory for this many links, in one piece.
+    /// Reserves memory for this many links, in one allocation.
     pub(crate) fn reserve(&mut self, links: usize) {
         self.links.reserve_exact(links.saturating_sub(self.links.len()));
     }
 
-    /// All links touched, in the order of their ids.
+    /// Iterates over the entries in link id order.
     pub(crate) fn iter(&self) -> std::slice::Iter<'_, LinkCopies> {
         self.links.iter()
     }
 
-    /// Bytes taken beside the value itself.
+    /// Returns the heap memory in bytes.
     pub(crate) fn heap_bytes(&self) -> usize {
         if self.links.spilled() { self.links.capacity() * size_of::<LinkCopies>() } else { 0 }
     }
@@ -119,10 +118,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_copy_beyond_the_limit_counts_for_nothing() {
+    fn excess_copy_is_not_counted() {
         let mut copies = Copies::default();
-        let counts = [0; 3].map(|_| copies.on(LinkId(1)).take_in(2));
-        assert_eq!(counts, [true, true, false]);
+        let within_limit = [0; 3].map(|_| copies.on(LinkId(1)).on_received(2));
+        assert_eq!(within_limit, [true, true, false]);
         assert!(copies.get(LinkId(1)).is_some_and(|copies| copies.ack == Ack::Settled));
     }
 }

@@ -36,7 +36,7 @@ pub(crate) struct RttEstimates {
     pub(crate) probe: RoundTrip,
 }
 
-/// A message that is timed. One at a time, as TCP does it (RFC 6298, section 4).
+/// The message being timed. As in TCP, there is one at a time (RFC 6298, section 4).
 #[derive(Clone, Copy, Debug)]
 struct Timed {
     slot: Slot,
@@ -52,25 +52,25 @@ pub(crate) struct InFlight {
     timed: Option<Timed>,
     /// The largest sample in the current period, and when the period ends.
     slowest: Duration,
-    counts_from: Monotonic,
+    period_end: Monotonic,
     pub(crate) health: Option<Box<LinkHealth>>,
     /// Messages sent, in order, and when that was. Acknowledged ones are skipped lazily.
     pub(crate) pending: VecDeque<(Monotonic, Slot)>,
     /// How many messages are in flight.
     pub(crate) messages: u32,
-    /// How many have left the flight. It wraps around.
+    /// The number of messages acknowledged or evicted so far. It wraps around.
     pub(crate) settled: u32,
-    /// The bytes in flight, about.
+    /// The approximate bytes in flight.
     pub(crate) bytes: u64,
 }
 
 impl InFlight {
     /// Starts waiting for the acknowledgement of a first copy.
     pub(super) fn on_sent(&mut self, now: Monotonic, slot: Slot) {
-        // Mostly one message is in flight at a time, so memory is taken for one.
+        // Usually one message is in flight at a time, so start with room for one.
         self.pending.reserve_exact(usize::from(self.pending.capacity() == 0));
         self.pending.push_back((now, slot));
-        // Some are never acknowledged.
+        // Replace the timed message after a while, because it may never be acknowledged.
         if self.timed.is_none_or(|timed| now.since(timed.since) > TIMED_FOR) {
             self.timed = Some(Timed { slot, since: now, was_probed: false });
         }
@@ -115,7 +115,7 @@ impl InFlight {
     /// each RTT counts, or a busy link would quickly forget the variance (RFC 7323, appendix G).
     pub(super) fn on_ack_rtt(&mut self, now: Monotonic, took: Duration) -> Option<Duration> {
         self.slowest = self.slowest.max(took);
-        if now < self.counts_from {
+        if now < self.period_end {
             return None;
         }
         let most = self
@@ -125,7 +125,7 @@ impl InFlight {
             .map_or(Duration::MAX, |timeout| timeout * OUTLIER_TIMEOUTS);
         let slowest = std::mem::take(&mut self.slowest).min(most);
         self.rtt.ack.measure(slowest);
-        self.counts_from = now + self.rtt.ack.smoothed().unwrap_or_default();
+        self.period_end = now + self.rtt.ack.smoothed().unwrap_or_default();
         Some(slowest)
     }
 

@@ -99,7 +99,7 @@ impl Acks {
         ranges: &[IdRange],
     ) -> bool {
         let held = store.held();
-        // Bounded by messages held: a forged range may name 2⁶⁴ − 1 ids.
+        // Iterate over stored ids only, since a forged range may name 2⁶⁴ − 1 ids.
         let ids: Vec<MessageId> =
             ranges.iter().flat_map(|range| held.known_in(*range)).take(IDS_PER_FRAME_MAX).collect();
         let is_up = links.get(link).is_some();
@@ -126,7 +126,7 @@ impl Acks {
         let is_timed = store.at(slot).is_some_and(is_timed);
         // The time of a transfer says nothing about short messages.
         let is_large = store.at(slot).is_some_and(|record| record.payload().len() > CHUNK_BYTES);
-        // Watched copies are acknowledged before the flood brings one back.
+        // After a loss, early probes get an acknowledgement before the flood returns a copy.
         let is_early = self.are_implicit && links.watched > 0;
         if is_timed && !is_early && !is_large {
             links.stop_timing(link, now, slot);
@@ -183,7 +183,7 @@ mod tests {
     use crate::time::Wall;
 
     const SECOND: Duration = Duration::from_secs(1);
-    /// Shorter than any time after which a node asks about a message.
+    /// Shorter than any probe timeout.
     const MOMENT: Duration = Duration::from_millis(20);
     const LINE: [(u32, u32); 4] = [(1, 2), (2, 3), (3, 4), (4, 5)];
     const STAR: [(u32, u32); 4] = [(1, 2), (1, 3), (1, 4), (1, 5)];
@@ -194,23 +194,24 @@ mod tests {
     }
 
     #[test]
-    fn a_tree_acknowledges_from_its_leaves_to_the_origin_and_nobody_asks() {
-        let ways = [(2, &LINE[..1], 1), (5, &STAR, 1), (5, &STAR, 3), (5, &LINE, 1), (5, &LINE, 3)];
-        for (nodes, links, origin) in ways {
+    fn tree_acknowledges_without_probes() {
+        let cases =
+            [(2, &LINE[..1], 1), (5, &STAR, 1), (5, &STAR, 3), (5, &LINE, 1), (5, &LINE, 3)];
+        for (nodes, links, origin) in cases {
             let mut table = Table::with_links(nodes, links);
             table.run(SECOND);
-            // More than one frame acknowledges.
+            // Send more messages than one frame can acknowledge.
             for _ in 0..2_000 {
                 table.send(origin, "banana");
             }
             table.run(MOMENT);
-            let asked = table.count(|c| c.haves_sent);
-            assert_eq!((in_flight(&mut table), asked), (0, 0), "{origin} of {links:?}");
+            let probes_sent = table.count(|c| c.haves_sent);
+            assert_eq!((in_flight(&mut table), probes_sent), (0, 0), "{origin} of {links:?}");
         }
     }
 
     #[test]
-    fn where_each_node_has_two_ways_copies_alone_acknowledge() {
+    fn ring_needs_no_explicit_acks() {
         let mut table = Table::ring(5);
         table.run(SECOND);
         table.passes = Box::new(|_, _, frames| {
@@ -225,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn a_suspected_leaf_holds_up_no_acknowledgement_of_the_nodes_before_it() {
+    fn suspected_leaf_does_not_delay_acks() {
         let mut table = Table::with_links(3, &LINE[..2]);
         table.run(SECOND);
         table.kill(3);
@@ -239,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn an_acknowledgement_that_is_lost_is_asked_for() {
+    fn lost_ack_triggers_probe() {
         let mut table = Table::with_links(2, &LINE[..1]);
         table.run(SECOND);
         let mut lost = 0;
@@ -256,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn acknowledgements_from_made_up_senders_take_no_memory() {
+    fn forged_acks_use_no_memory() {
         let mut table = Table::ring(3);
         table.run(SECOND);
         let id = table.send(1, "banana");
@@ -268,9 +269,9 @@ mod tests {
         assert_eq!(table.node(1).status().retained_bytes, bytes);
     }
 
-    /// Messages that a node fetched went over none of its links.
+    /// Fetched messages have no per-link state yet, so acknowledgements make their records grow.
     #[test]
-    fn acknowledgements_of_messages_that_were_fetched_stay_within_the_limit_of_bytes() {
+    fn acks_respect_byte_limit() {
         let mut table = Table::with_links(5, &STAR);
         table.run(SECOND);
         let (id, sent_at, payload) = (MessageId::new(9, 1, 1), Wall(1), &b"banana"[..]);

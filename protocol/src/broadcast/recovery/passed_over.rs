@@ -32,7 +32,7 @@ impl PassedOver {
         self.not_offered = store.next();
     }
 
-    /// Offers all messages but the newest. A flood skips nobody, but an earlier strategy may have.
+    /// Offers all messages but the newest. A flood skips no link, but an earlier strategy may have.
     pub(super) fn offer_all(
         &mut self,
         fx: &mut Effects,

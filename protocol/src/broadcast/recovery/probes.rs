@@ -215,8 +215,7 @@ impl Probes {
             return Vec::new();
         };
         let (link, sent) = (link.id, &mut record.in_flight);
-        // Queues are not searched when a message is acknowledged or evicted: its entry is found
-        // stale here.
+        // Entries of acknowledged or evicted messages are removed lazily, here.
         let in_flight = |record: Option<&Record>| {
             let record = record?;
             record.copies.get(link).is_some_and(LinkCopies::is_in_flight).then_some(record.id)
@@ -244,8 +243,7 @@ impl Probes {
         if !ids.is_empty() {
             sent.on_probe_sent(now, &ids, repeats, timeout, timing);
         }
-        // Messages acknowledged meanwhile leave the front of the queue: they need not wake the
-        // node.
+        // Drop acknowledged messages from the front, so that they do not set the timer.
         while sent.pending.front().is_some_and(|(_, slot)| in_flight(store.at(*slot)).is_none()) {
             sent.pending.pop_front();
         }

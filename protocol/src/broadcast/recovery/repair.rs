@@ -30,9 +30,9 @@ const WANT_WAIT_MAX: Duration = Duration::from_secs(2);
 /// soon after it.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(1);
 /// The most outstanding requests examined for one [`Frame::Lacks`].
-const LOOKS_PER_LACKS_MAX: usize = 65_536;
+const SCANNED_PER_LACKS_MAX: usize = 65_536;
 /// Marks a request that is assigned to no source. No node has this number.
-const NOBODY: NodeId = NodeId(0);
+const NO_SOURCE: NodeId = NodeId(0);
 /// The resolution of request timers, which keeps a busy node from ticking too often.
 const GRANULARITY: Duration = Duration::from_millis(1);
 /// With this many messages missing, a node enters catch-up mode and does not relay what it
@@ -74,7 +74,7 @@ pub(crate) struct Wanted {
 impl Repair {
     /// Returns how many messages are known to exist but have not arrived.
     pub(crate) fn missing(&self) -> u64 {
-        // A hostile member may offer more ids than there are numbers.
+        // Saturate, because a hostile member can offer enough ids to overflow the sum.
         let offered = |range: u64, more: u64| range.saturating_add(more).saturating_add(1);
         // Peers mostly offer the same messages, so the longest offer counts, not their sum.
         let offers = self.sources.values().map(|peer| peer.offers.ids().iter());
@@ -124,7 +124,8 @@ impl Repair {
             missing.flat_map(|part| store.arriving().unwrap_or(&none).ids().missing_in(part));
         // Counted in ranges, not ids: a single forged range may name 2⁶⁴ − 1 ids.
         for part in missing.take(ranges_max) {
-            // It would be refused as it comes, and brought up by each summary.
+            // Do not request a message that would be refused on arrival, or every summary would
+            // trigger another request.
             if store.is_beyond_ranges(part.first_id(), &fx.config.limits) {
                 fx.counters.limit_ranges_refused += 1;
                 continue;
@@ -152,18 +153,18 @@ impl Repair {
         let limits = &fx.config.limits;
         let Some(peer) = self.sources.get_mut(&from) else { return false };
         let wanted_max = limits.request_max();
-        // Ask in batches: not one request for each message that comes in.
+        // Request in batches, instead of once for each reply.
         if peer.offers.is_empty() || peer.asked > wanted_max * 3 / 4 {
             return false;
         }
         let (rtt, timing) = (links.probe_rtt(from), &fx.config.timing);
         let wait = peer.want_wait(links.answer_timeout(from, timing));
-        // Where datagrams get lost, a second offer more likely shows a loss than a long way.
+        // On a lossy network, a repeated offer more likely indicates loss than a long RTT.
         let unknown = if links.watched > 0 { Duration::ZERO } else { wait / 2 };
         let rtt = rtt.smoothed().unwrap_or(unknown).max(peer.answer_time);
         let (at, until) = (fx.now, fx.now + wait);
-        let mut ask = Vec::new();
-        // Peers may be forgotten faster than what they were asked for is given up.
+        let mut requests = Vec::new();
+        // Also bound the total, because requests can outlive the sources that they were sent to.
         let all_max = limits.wanted_per_peer_max.saturating_mul(limits.neighbours_max);
         while peer.asked < wanted_max && self.wanted.len() < all_max {
             let Some(id) = peer.offers.pop_first() else { break };
@@ -172,17 +173,18 @@ impl Repair {
                 continue;
             }
             if let Some(wanted) = self.wanted.get_mut(&id) {
-                // A message is asked of one peer at a time. If that peer offers it again, the
-                // request or its answer was lost, unless request and offer crossed on the way.
+                // A message is requested from one peer at a time. A repeated offer from that peer
+                // means that the request or its reply was lost, unless the request and the offer
+                // crossed.
                 if wanted.asked == from && at.since(wanted.at) > rtt * 9 / 8 {
                     (wanted.at, wanted.until) = (at, until);
-                    ask.push(id);
+                    requests.push(id);
                 } else if wanted.asked != from && !wanted.others.contains(&from) {
                     wanted.others.push(from);
                 }
                 continue;
             }
-            // Nobody was asked for it yet.
+            // This is the first request for the message.
             let others = SmallVec::new();
             let wanted = Wanted {
                 asked: from,
@@ -195,18 +197,18 @@ impl Repair {
             };
             self.wanted.insert(id, wanted);
             peer.asked += 1;
-            ask.push(id);
+            requests.push(id);
         }
-        // It holds until nothing is missing, so that the tail of what a newcomer fetches is not
-        // flooded on either.
+        // Catch-up mode lasts until nothing is missing, so that the last messages that a new node
+        // fetches are not relayed either.
         let missing = self.wanted.len();
         self.catching_up |= peer.offers_many(CATCHING_UP_FROM.saturating_sub(missing));
-        // All that was on offer may have come by other ways.
+        // Everything on offer may already have arrived by other paths.
         self.catching_up &= missing > 0;
         self.timer.at(until);
-        let asks = !ask.is_empty();
-        want(fx, from, ask);
-        asks
+        let has_requests = !requests.is_empty();
+        want(fx, from, requests);
+        has_requests
     }
 
     /// Completes the request for a message that has arrived, if there was one.
@@ -222,33 +224,32 @@ impl Repair {
     ) -> (bool, Option<NodeId>) {
         let Some(wanted) = self.wanted.remove(&rumor.id) else { return (false, None) };
         fx.counters.repairs_received += u64::from(rumor.repaired);
-        // A copy that came by another way says nothing about the peer that was asked.
+        // A copy from another path says nothing about the requested peer.
         let is_answer = rumor.repaired && from == wanted.asked;
         self.repaired_by_stranger |= is_answer && links.get(link).is_none();
         if let Some(peer) = self.sources.get_mut(&wanted.asked) {
-            // Saturating: the peer may have gone and come back since, with nothing asked of it.
+            // Saturate, because the source may have been removed and added again with a count of 0.
             peer.asked = peer.asked.saturating_sub(1);
         }
         // The time of a transfer says nothing about how soon the peer replies.
         let is_timed = is_answer && rumor.payload.len() <= CHUNK_BYTES;
         if let Some(peer) = self.sources.get_mut(&wanted.asked).filter(|_| is_timed) {
             peer.replied_at = fx.now;
-            // As with Karn's algorithm, only what was asked for once shows which request was
-            // answered. Else lost ones would seem to take long, and the next ones wait for that.
-            // Until there is such an answer, the time runs from the first request, unless probes
-            // measured the RTT.
-            let was_asked_once = wanted.since == wanted.at;
+            // As in Karn's algorithm, sample only messages that were requested once. Otherwise
+            // losses would inflate the estimate and delay later retries. Before the first such
+            // sample, measure from the first request, unless probes have measured the RTT.
+            let was_requested_once = wanted.since == wanted.at;
             let is_first =
                 peer.answered == Monotonic::default() && links.probe_rtt(from).smoothed().is_none();
-            if was_asked_once || is_first {
-                // A shorter time counts at once, and a longer one by an eighth.
+            if was_requested_once || is_first {
+                // The estimate falls immediately, and rises by 1/8 of the difference.
                 let (sample, time) = (fx.now.since(wanted.since), peer.answer_time);
                 let time = if sample < time { sample } else { time + (sample - time) / 8 };
                 peer.answer_time = time.min(ANSWER_TIME_MAX);
             }
-            // Replies come in request order. So all that was asked for before got lost, and
-            // is asked for again soon: a datagram that was overtaken has some time to come in.
-            if was_asked_once && peer.answered < wanted.at {
+            // Replies arrive in request order, so earlier requests are presumed lost. Retry them
+            // after a short reordering window.
+            if was_requested_once && peer.answered < wanted.at {
                 peer.answered = wanted.at;
                 // An eighth of a round trip (RFC 9002, section 6.1.2).
                 let until = fx.now + (peer.answer_time / 8).max(GRANULARITY);
@@ -261,7 +262,7 @@ impl Repair {
                 }
             }
         }
-        // The message that ends catching up still belongs to it.
+        // The last message of a catch-up is still part of it.
         let catching_up = self.catching_up;
         let offers_more =
             self.sources.get(&wanted.asked).is_some_and(|peer| !peer.offers.is_empty());
@@ -292,7 +293,7 @@ impl Repair {
 
     /// Retries the requests that have timed out, with another source if there is one.
     pub(in crate::broadcast) fn retry(&mut self, fx: &mut Effects, store: &Store, links: &Links) {
-        let mut ask: BTreeMap<NodeId, Vec<MessageId>> = BTreeMap::new();
+        let mut requests: BTreeMap<NodeId, Vec<MessageId>> = BTreeMap::new();
         let mut given_up = Vec::new();
         for (id, wanted) in &mut self.wanted {
             if wanted.until <= fx.now && store.is_arriving(*id) {
@@ -307,10 +308,9 @@ impl Repair {
             }
             if wanted.until <= fx.now {
                 (wanted.attempts, wanted.is_overtaken) = (wanted.attempts + 1, false);
-                // In turns: the peer asked last goes to the end of the queue.
+                // Round robin: the last source moves to the end of the queue.
                 let next = next_source(wanted, &mut self.sources, fx.config.limits.request_max());
-                // Given up if this was the last attempt, or if no peer that has it may be asked
-                // now.
+                // Give up after the last attempt, or if no source can take another request now.
                 let Some(next) = next.filter(|_| wanted.attempts <= WANT_ATTEMPTS_MAX) else {
                     given_up.push(*id);
                     continue;
@@ -318,42 +318,41 @@ impl Repair {
                 wanted.asked = wanted.others.remove(next);
                 let peer = self.sources.entry(wanted.asked).or_default();
                 peer.asked += 1;
-                // Each peer is given the time that it needs; several attempts make it longer.
+                // The timeout depends on the source, and backs off with each attempt.
                 let timing = &fx.config.timing;
                 let wait = peer.want_wait(links.answer_timeout(wanted.asked, timing));
                 wanted.at = fx.now;
                 wanted.until =
                     fx.now + back_off(wait, wanted.attempts).min(WANT_WAIT_MAX.max(wait));
-                ask.entry(wanted.asked).or_default().push(*id);
+                requests.entry(wanted.asked).or_default().push(*id);
             }
-            // Requests whose time is over within one grain share a tick. The grain grows while they
-            // go unanswered, because retries take bandwidth from the replies.
-            let grain = (fx.now.since(wanted.since) / 16).clamp(GRANULARITY, WANT_WAIT_MAX);
-            self.timer.at(wanted.until.max(fx.now + grain));
+            // Requests that expire close together share a tick. The granularity grows while they go
+            // unanswered, because retries take bandwidth from the replies.
+            let granularity = (fx.now.since(wanted.since) / 16).clamp(GRANULARITY, WANT_WAIT_MAX);
+            self.timer.at(wanted.until.max(fx.now + granularity));
         }
-        // Messages given up must not keep the node catching up for ever.
+        // Abandoned requests must not keep the node in catch-up mode.
         self.catching_up &= self.wanted.len() > given_up.len();
         for id in given_up {
             let Some(wanted) = self.wanted.remove(&id) else { continue };
-            // All peers were asked often enough: only a later summary brings it up again.
+            // The attempts are exhausted. Only a later summary causes a new request.
             if wanted.attempts > WANT_ATTEMPTS_MAX {
                 continue;
             }
-            // Its peers have enough to send. It goes back on offer, and is asked for once they have
-            // sent some of that.
+            // All its sources are at their request limit. Return it to their offers, to be
+            // requested once they have room.
             for node in wanted.others {
                 self.sources.entry(node).or_default().offers.insert(id);
             }
         }
-        for (node, ids) in ask {
+        for (node, ids) in requests {
             want(fx, node, ids);
         }
     }
 
     /// Expires the requests to a removed source, so that the next tick sends them elsewhere.
     pub(super) fn expire_requests(&mut self, now: Monotonic, node: NodeId) {
-        // The next tick finds that the requested node has no source entry any more, and passes it
-        // over.
+        // The next tick skips this node, because it no longer has a source entry.
         for wanted in self.wanted.values_mut().filter(|wanted| wanted.asked == node) {
             wanted.until = now;
         }
@@ -372,14 +371,14 @@ impl Repair {
     ) {
         let Some(peer) = self.sources.get_mut(&from) else { return };
         let before = peer.asked;
-        let mut looks = LOOKS_PER_LACKS_MAX;
+        let mut scan_budget = SCANNED_PER_LACKS_MAX;
         for range in ranges {
             let Some(sequence) = range.last() else { continue };
             let last = MessageId { origin: range.origin, sequence };
-            for (_, wanted) in self.wanted.range_mut(range.first_id()..=last).take(looks) {
-                looks -= 1;
+            for (_, wanted) in self.wanted.range_mut(range.first_id()..=last).take(scan_budget) {
+                scan_budget -= 1;
                 if wanted.asked == from {
-                    (wanted.asked, wanted.until) = (NOBODY, fx.now);
+                    (wanted.asked, wanted.until) = (NO_SOURCE, fx.now);
                     peer.asked = peer.asked.saturating_sub(1);
                 }
             }
@@ -397,15 +396,15 @@ fn next_source(
     sources: &mut BTreeMap<NodeId, Source>,
     asked_max: usize,
 ) -> Option<usize> {
-    // The request that went unanswered makes way for another one.
+    // Release the unanswered request's share of the source's limit.
     if let Some(peer) = sources.get_mut(&wanted.asked) {
         peer.asked = peer.asked.saturating_sub(1);
     }
     wanted.others.push(wanted.asked);
-    // A node that is gone has no source entry any more.
+    // Drop the sources that have been removed.
     wanted.others.retain(|node| sources.contains_key(node));
-    let may_be_asked = |node: &NodeId| sources.get(node).is_some_and(|peer| peer.asked < asked_max);
-    wanted.others.iter().position(may_be_asked)
+    let has_room = |node: &NodeId| sources.get(node).is_some_and(|peer| peer.asked < asked_max);
+    wanted.others.iter().position(has_room)
 }
 
 /// Sends a request, unless `ids` is empty.
@@ -435,15 +434,15 @@ mod tests {
         matches!(frame, Frame::Lacks(_))
     }
 
-    /// The time that a peer takes was learned from requests and answers that got lost again and
-    /// again, and all that was asked for later waited as long.
+    /// Lost requests and replies must not inflate the response time estimate, which would delay all
+    /// later retries.
     #[test]
-    fn a_node_catches_up_soon_after_a_minute_of_heavy_loss() {
+    fn recovers_quickly_after_heavy_loss() {
         for (seed, lost) in [(1, 0.8), (2, 0.9), (3, 0.95)] {
             let mut table = Table::ring(3);
             table.run(SECOND);
-            let mut dice = Xoshiro256PlusPlus::seed_from_u64(seed);
-            table.passes = Box::new(move |_, to, _| to != 2 || !dice.random_bool(lost));
+            let mut rng = Xoshiro256PlusPlus::seed_from_u64(seed);
+            table.passes = Box::new(move |_, to, _| to != 2 || !rng.random_bool(lost));
             for _ in 0..3_000 {
                 table.send(1, "banana");
                 table.run(SECOND / 50);
@@ -460,7 +459,7 @@ mod tests {
     }
 
     #[test]
-    fn offers_that_a_peer_no_longer_holds_are_dropped_at_once() {
+    fn drops_stale_offers_immediately() {
         for offered in [2_000, 8_000] {
             let mut table = Table::with_links(3, &[(1, 2), (1, 3)]);
             table.run(SECOND);
@@ -477,7 +476,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_beyond_the_limit_of_ranges_is_neither_asked_for_nor_asked_about_for_good() {
+    fn range_limit_causes_no_endless_requests() {
         let star = [(2, 1), (2, 3), (2, 4), (2, 5)];
         let mut table = Table::with(5, &star, |config| {
             if config.node == NodeId(2) {
@@ -491,7 +490,7 @@ mod tests {
         table.run(SECOND * 5);
         assert_eq!(table.held(2), 3);
         assert!(table.node(2).status().counters.limit_ranges_refused > 0);
-        // The others exchange by shuffles what node 2 refuses.
+        // The other nodes get the refused messages from each other through shuffles.
         table.run(SECOND * 120);
         let asked = |table: &Table| table.count(|c| c.haves_sent + c.wants_sent + c.ranges_sent);
         let before = asked(&table);
@@ -502,7 +501,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lost_copy_is_asked_about_and_comes_by_repair() {
+    fn lost_copy_is_repaired() {
         let mut table = Table::with_links(2, &[(1, 2)]);
         table.run(SECOND);
         let mut lost = 0;
@@ -522,7 +521,7 @@ mod tests {
     }
 
     #[test]
-    fn on_a_ring_every_link_is_acknowledged_without_a_question() {
+    fn lossless_ring_needs_no_probes() {
         let mut table = Table::ring(8);
         table.run(SECOND);
         for _ in 0..20 {
@@ -536,7 +535,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_is_asked_of_one_neighbour_at_a_time() {
+    fn requests_one_source_at_a_time() {
         let mut table = Table::with_links(3, &[(1, 2), (1, 3)]);
         table.run(SECOND);
         table.passes = Box::new(|_, _, frames| !frames.iter().any(is_lacks));
@@ -545,7 +544,7 @@ mod tests {
         table.feed(1, 3, &[Frame::Have(vec![range])]);
         table.run(Duration::from_millis(3));
         assert_eq!(table.node(1).status().counters.wants_sent, 1);
-        // Neither answers: it goes round, and gives up in the end.
+        // Neither replies, so the request alternates between them until its attempts run out.
         table.run(SECOND * 60);
         let wants = table.node(1).status().counters.wants_sent;
         assert_eq!(wants, 1 + u64::from(WANT_ATTEMPTS_MAX));
@@ -553,10 +552,10 @@ mod tests {
     }
 
     #[test]
-    fn messages_asked_of_a_node_that_is_gone_are_asked_of_another_at_once() {
+    fn switches_source_when_peer_leaves() {
         let mut table = Table::with_links(3, &[(1, 2), (1, 3)]);
         table.run(SECOND);
-        // As many as are asked for at first.
+        // Few enough for a single request.
         let ids = IdRange { more: 3, ..IdRange::one(MessageId::new(9, 1, 1)) };
         table.hold(3, ids);
         table.passes = Box::new(|from, to, _| from != 2 && to != 2);
@@ -570,10 +569,10 @@ mod tests {
     }
 
     #[test]
-    fn only_copies_that_the_flood_brings_back_measure_the_time_to_acknowledge() {
+    fn repairs_do_not_affect_ack_time() {
         let mut table = Table::ring(3);
         table.run(SECOND);
-        // What 1 sends gets lost; it goes round the other way, and is repaired at last.
+        // The copy from 1 to 2 is lost, so the message takes the other way round the ring.
         table.passes = Box::new(|from, to, frames| !(from == 1 && to == 2 && is_rumor(frames)));
         table.send(1, "banana");
         table.run(SECOND);
@@ -586,7 +585,7 @@ mod tests {
     }
 
     #[test]
-    fn delivery_is_exactly_once_however_copies_come() {
+    fn delivers_exactly_once_under_loss() {
         let mut table = Table::ring(4);
         table.run(SECOND);
         let mut count = 0;

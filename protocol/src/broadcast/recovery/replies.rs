@@ -66,10 +66,10 @@ impl Replies {
         ranges: &[IdRange],
     ) -> u64 {
         let Spread { store, links, .. } = spread;
-        // Evicted messages cannot be sent, so only ids held count.
+        // Evicted messages cannot be sent, so they are reported as lacking.
         let held = store.held();
         let lacks = ranges.iter().flat_map(|range| held.missing_in(*range));
-        // Nobody asks for more at a time.
+        // An honest peer requests no more than this at a time.
         let lacks: Vec<IdRange> = lacks.take(fx.config.limits.wanted_per_peer_max).collect();
         fx.send_ids(from.node, Frame::Lacks, lacks);
         let ids = ranges.iter().flat_map(|range| held.known_in(*range)).take(IDS_PER_FRAME_MAX);
@@ -94,7 +94,7 @@ impl Replies {
                 fx.counters.limit_repair_replies_cut += 1;
                 break;
             }
-            // A request that is repeated while its answer waits changes nothing.
+            // Ignore a repeated request whose reply is still queued.
             if stuck.may_send(fx.now, from.node, id) && queued.insert((from.node, id)) {
                 queues[at].1.push_back(id);
             }
@@ -156,7 +156,7 @@ impl Replies {
                         channel.on_sent(fx.now, frame.len());
                         fx.counters.repairs_sent += 1;
                         fx.counters.repair_bytes_sent += frame.len() as u64;
-                        // Mostly the first one arrives, and nothing needs to be noted.
+                        // The first retransmission usually arrives, so it is not tracked.
                         let may_be_stuck = was_sent && frame.len() > FRAME_BYTES_MAX;
                         if may_be_stuck && stuck.on_sent(fx.now, *to, id) {
                             failures.push((*to, id, Failure::Stuck));
@@ -183,7 +183,7 @@ fn is_lost(
 ) -> Option<bool> {
     let record = store.get(id)?;
     let copies = record.copies.get(link).filter(|copies| copies.sent > 0 || copies.received > 0)?;
-    // Its own copy overtook its request.
+    // The peer has sent a copy since, which overtook its request.
     if copies.received > 0 {
         return Some(false);
     }
@@ -200,7 +200,7 @@ fn is_lost(
 fn may_arrive_otherwise(fx: &Effects, spread: &Spread<'_>, peer: Sender, id: MessageId) -> bool {
     let Spread { store, links, transport, is_flooding } = spread;
     let Some(record) = store.get(id) else { return false };
-    if record.copies.get(links.way_to(peer)).is_some() {
+    if record.copies.get(links.counting_link(peer)).is_some() {
         return false;
     }
     let is_stranger = links.get(peer.link).is_none();
@@ -229,7 +229,7 @@ mod tests {
     const SECOND: Duration = Duration::from_secs(1);
 
     #[test]
-    fn a_node_that_is_gone_is_sent_no_more_of_what_it_asked_for() {
+    fn drops_replies_to_departed_peer() {
         let mut table = Table::with_links(3, &[(1, 2), (1, 3)]);
         table.run(SECOND);
         let ids = IdRange { more: 199, ..IdRange::one(MessageId::new(9, 1, 1)) };
@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn peers_that_ask_for_much_hold_up_no_other_and_get_answers_in_request_order() {
+    fn replies_are_fair_and_ordered() {
         let mut table = Table::with_links(3, &[(1, 2), (1, 3)]);
         table.run(SECOND);
         let ids = IdRange { more: 3_999, ..IdRange::one(MessageId::new(9, 1, 1)) };
@@ -267,13 +267,13 @@ mod tests {
     }
 
     #[test]
-    fn no_request_makes_a_node_send_more_than_its_window_at_once() {
+    fn replies_respect_congestion_window() {
         let mut table = Table::with_links(2, &[(1, 2)]);
         table.run(SECOND);
         for _ in 0..200 {
             table.send(1, &"x".repeat(1_000));
         }
-        // Long enough for the window to be forgotten.
+        // Wait until the congestion window has expired.
         table.run(SECOND * 15);
         table.sent.clear();
         let origin = MessageId::new(1, 1, 1).origin;

@@ -39,7 +39,7 @@ pub(in crate::broadcast) struct Copier<'a> {
 }
 
 impl<'a> Copier<'a> {
-    /// For a message as it came in; this node adds itself to the path.
+    /// Takes the message as it was received. This node is appended to the path when it is encoded.
     pub(in crate::broadcast) fn new(rumor: &'a Rumor<'a>, components: Components<'a>) -> Self {
         Self { rumor, components, whole: None, plain: None, bare: None, sent: 0, bytes: 0 }
     }
@@ -72,7 +72,7 @@ impl<'a> Copier<'a> {
             };
             on_link.sent = sent;
             let is_first = on_link.sent == 1 && on_link.ack == Ack::Open;
-            let is_bare = on_link.shows_message(repair);
+            let is_bare = on_link.peer_has_payload(repair);
             // Without acknowledgements there is no congestion control either.
             let is_awaited = repair && link.unwatched_node().is_none();
             let is_sent = self.try_send(fx, to, (is_first, is_bare, is_awaited));

@@ -57,7 +57,7 @@ impl Store {
         }
     }
 
-    pub(super) fn note_form(&mut self, rumor: &Rumor<'_>) {
+    pub(super) fn track_extended(&mut self, rumor: &Rumor<'_>) {
         if !rumor.suits_every_release() {
             self.large.get_or_insert_default().extended.insert(rumor.id);
         }

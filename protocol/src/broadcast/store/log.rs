@@ -1,35 +1,34 @@
 //! Messages in the order of their arrival.
 //!
-//! They come at one end and go at the other, so a message is found by its number in that order,
-//! in one step. They lie in chunks: a list in one piece would now and then be copied as a whole
-//! to a larger place, and every message that comes in meanwhile would wait for that.
+//! Messages are appended at the back and evicted from the front, so lookup by index is O(1). They
+//! are stored in chunks, because reallocating a single large buffer would stall incoming messages.
 
 use std::collections::VecDeque;
 
 use super::origins::Slot;
 use super::record::Record;
 
-/// Messages in one chunk; the first chunk has fewer when some of them are gone.
+/// Messages per chunk. The first chunk has fewer after an eviction.
 const CHUNK: u64 = 64;
 
 /// Messages, oldest first.
 #[derive(Debug, Default)]
 pub(crate) struct Log {
     chunks: VecDeque<VecDeque<Record>>,
-    /// The number of the oldest.
+    /// The index of the oldest message.
     pub(crate) first: u64,
-    /// The number that the next will have.
+    /// The index of the next message.
     pub(crate) end: u64,
 }
 
 impl Log {
-    /// How many there are.
+    /// Returns the number of messages.
     pub(crate) fn len(&self) -> usize {
         usize::try_from(self.end - self.first).unwrap_or(usize::MAX)
     }
 
-    /// The chunk of a message, and its place in there.
-    fn place(&self, slot: Slot) -> Option<(usize, usize)> {
+    /// Returns the index of a message's chunk, and its offset in that chunk.
+    fn locate(&self, slot: Slot) -> Option<(usize, usize)> {
         let number = (self.first..self.end).contains(&slot.0).then_some(slot.0)?;
         // Chunks are aligned: message n is in chunk n / 64, counted from the chunk of the oldest.
         // The first chunk has lost its evicted messages, so it begins at the oldest.
@@ -39,23 +38,23 @@ impl Log {
         Some((chunk, usize::try_from(number - start).ok()?))
     }
 
-    /// The message with this number.
+    /// Returns the message in `slot`.
     pub(crate) fn get(&self, slot: Slot) -> Option<&Record> {
-        let (chunk, at) = self.place(slot)?;
+        let (chunk, at) = self.locate(slot)?;
         self.chunks.get(chunk)?.get(at)
     }
 
-    /// The message with this number, to be changed.
+    /// Returns the message in `slot` mutably.
     pub(crate) fn get_mut(&mut self, slot: Slot) -> Option<&mut Record> {
-        let (chunk, at) = self.place(slot)?;
+        let (chunk, at) = self.locate(slot)?;
         self.chunks.get_mut(chunk)?.get_mut(at)
     }
 
-    /// Adds the newest.
+    /// Appends a message.
     pub(crate) fn push(&mut self, record: Record) -> Slot {
         if self.chunks.is_empty() || self.end.is_multiple_of(CHUNK) {
-            // A node with few messages needs no whole chunk, and one with a single message needs
-            // memory for one.
+            // The first chunk starts with room for one message, to save memory on nodes that store
+            // few.
             let is_first = self.chunks.is_empty();
             let capacity = if is_first { 1 } else { CHUNK };
             self.chunks.reserve_exact(usize::from(is_first));
@@ -69,11 +68,11 @@ impl Log {
         slot
     }
 
-    /// Takes the oldest out.
+    /// Removes and returns the oldest message.
     pub(crate) fn pop_first(&mut self) -> Option<Record> {
         let record = self.chunks.front_mut()?.pop_front()?;
         self.first += 1;
-        // The oldest is in the next chunk now, or there is none left: this chunk is empty.
+        // Drop the first chunk once it is empty.
         if self.first.is_multiple_of(CHUNK) || self.first == self.end {
             self.chunks.pop_front();
         }
@@ -93,15 +92,15 @@ mod tests {
     }
 
     #[test]
-    fn every_message_is_found_while_others_come_and_go() {
+    fn lookup_across_push_and_pop() {
         let mut log = Log::default();
         let (mut first, mut end) = (0, 0);
-        for (come, go) in [(1, 1), (200, 10), (3, 150), (64, 40), (0, 66), (130, 129), (1, 2)] {
-            for _ in 0..come {
+        for (pushes, pops) in [(1, 1), (200, 10), (3, 150), (64, 40), (0, 66), (130, 129), (1, 2)] {
+            for _ in 0..pushes {
                 assert_eq!(log.push(record(end)), Slot(end));
                 end += 1;
             }
-            for _ in 0..go {
+            for _ in 0..pops {
                 assert_eq!(
                     log.pop_first().map(|record| record.id.sequence),
                     (first < end).then_some(first)

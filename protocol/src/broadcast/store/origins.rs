@@ -1,10 +1,9 @@
-//! All knowledge of each origin's messages, in one place: one look-up serves a copy that comes
-//! in.
+//! The index of messages by origin. An incoming copy needs only one lookup.
 //!
-//! Messages of one origin are numbered one by one, and mostly come in that order. So where each
-//! lies stands in the order of these numbers: the latest, which their copies ask for, stand
-//! together, and a number tells where. A hash table would scatter them, each to memory that is
-//! cold.
+//! An origin numbers its messages consecutively, and they mostly arrive in order. Their slots are
+//! therefore kept sorted by sequence number: the position can usually be computed, and the newest
+//! entries, which duplicates look up, are adjacent in memory. A hash table would scatter them and
+//! cause cache misses.
 
 use std::collections::VecDeque;
 
@@ -13,25 +12,25 @@ use crate::ids::by_origin::ByOrigin;
 use crate::ids::numbers::Numbers;
 use crate::ids::set::Ids;
 
-/// A list with a capacity up to this keeps its memory as long as it has any message.
+/// A non-empty list with at most this capacity is never shrunk.
 const CAPACITY_KEPT: usize = 64;
 
-/// Where a message lies among those held: its index in the order of arrival, from 0.
+/// The index of a message in arrival order, starting at 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Slot(pub(crate) u64);
 
-/// What is known of one origin's messages.
+/// The index of one origin's messages.
 #[derive(Debug, Default)]
 pub(crate) struct OfOrigin {
-    /// All numbers known, their messages held or gone.
+    /// All known sequence numbers, including those of evicted messages.
     known: Numbers,
-    /// Those whose messages are held.
+    /// The sequence numbers of stored messages.
     held: Numbers,
-    /// Where these lie: number and slot, in the order of numbers.
-    places: VecDeque<(u64, u64)>,
+    /// The sequence number and slot of each stored message, sorted by sequence number.
+    slots: VecDeque<(u64, u64)>,
 }
 
-/// What is known of all messages.
+/// The index of all messages.
 #[derive(Debug, Default)]
 pub(crate) struct Origins {
     origins: ByOrigin<OfOrigin>,
@@ -39,115 +38,114 @@ pub(crate) struct Origins {
     held_ranges: usize,
 }
 
-/// What became of a message.
+/// The result of looking up a message id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Found {
-    /// It lies there.
+    /// The message is stored in this slot.
     Held(Slot),
-    /// Known, and not held any more, or never.
+    /// The id is known, but the message was evicted or refused.
     Gone,
     Unknown,
 }
 
 impl Origins {
-    /// The bytes that a message takes here, with the memory that lists keep free.
+    /// The index's bytes per message, including spare capacity.
     pub(crate) const ENTRY_BYTES: usize = 2 * size_of::<(u64, u64)>();
 
-    /// All ids known.
+    /// Returns all known ids.
     pub(crate) fn known(&self) -> Ids<'_, OfOrigin> {
-        Ids::new(&self.origins, self.known_ranges, |of| &of.known)
+        Ids::new(&self.origins, self.known_ranges, |entry| &entry.known)
     }
 
-    /// The ids of all messages held.
+    /// Returns the ids of the stored messages.
     pub(crate) fn held(&self) -> Ids<'_, OfOrigin> {
-        Ids::new(&self.origins, self.held_ranges, |of| &of.held)
+        Ids::new(&self.origins, self.held_ranges, |entry| &entry.held)
     }
 
-    /// What became of this message.
+    /// Looks up a message id.
     pub(crate) fn find(&self, id: MessageId) -> Found {
-        let Some(of) = self.origins.get(id.origin) else { return Found::Unknown };
-        if !of.known.contains(id.sequence) {
+        let Some(entry) = self.origins.get(id.origin) else { return Found::Unknown };
+        if !entry.known.contains(id.sequence) {
             return Found::Unknown;
         }
-        // Known, and without a place: evicted, or never taken in.
-        of.place(id.sequence).map_or(Found::Gone, |at| Found::Held(Slot(of.places[at].1)))
+        // A known id without a slot was evicted or refused.
+        entry.search(id.sequence).map_or(Found::Gone, |at| Found::Held(Slot(entry.slots[at].1)))
     }
 
-    /// Notes that a message is held, and where; there must be none of this id. At worst half a list
-    /// is moved for it, as it is when the message goes. So an origin that picks odd numbers costs
-    /// no more than the limit of messages held allows.
-    pub(crate) fn hold(&mut self, id: MessageId, slot: Slot) {
-        self.change(id, |of| {
-            // The first message may stay the only one.
-            of.places.reserve_exact(usize::from(of.places.capacity() == 0));
-            // Mostly it is the latest, for which the list need not be read.
-            let last = of.held.ranges().last().map_or(0, |(_, last)| *last);
+    /// Records the slot of a message, whose id must be new. Insertion, like eviction, moves at most
+    /// half of the list, so the retention limit bounds the cost of out-of-order sequence numbers.
+    pub(crate) fn insert_stored(&mut self, id: MessageId, slot: Slot) {
+        self.change(id, |entry| {
+            // Allocate only one entry at first, since many origins send only one message.
+            entry.slots.reserve_exact(usize::from(entry.slots.capacity() == 0));
+            // Fast path: the highest sequence number is appended without a search.
+            let last = entry.held.ranges().last().map_or(0, |(_, last)| *last);
             if last < id.sequence {
-                of.places.push_back((id.sequence, slot.0));
-            } else if let Err(at) = of.place(id.sequence) {
-                of.places.insert(at, (id.sequence, slot.0));
+                entry.slots.push_back((id.sequence, slot.0));
+            } else if let Err(at) = entry.search(id.sequence) {
+                entry.slots.insert(at, (id.sequence, slot.0));
             }
-            of.known.insert(id.sequence);
-            of.held.insert(id.sequence);
+            entry.known.insert(id.sequence);
+            entry.held.insert(id.sequence);
         });
     }
 
-    /// Notes an id whose message is not held.
-    pub(crate) fn know(&mut self, id: MessageId) {
-        self.change(id, |of| of.known.insert(id.sequence));
+    /// Marks an id as known without storing its message.
+    pub(crate) fn insert_known(&mut self, id: MessageId) {
+        self.change(id, |entry| entry.known.insert(id.sequence));
     }
 
-    /// Notes a range of ids whose messages are not held.
-    pub(crate) fn know_range(&mut self, first: MessageId, last: u64) {
-        self.change(first, |of| of.known.insert_range(first.sequence, last));
+    /// Marks a range of ids as known without storing their messages.
+    pub(crate) fn insert_known_range(&mut self, first: MessageId, last: u64) {
+        self.change(first, |entry| entry.known.insert_range(first.sequence, last));
     }
 
-    /// Notes that a message that was held is not any more; it stays known.
-    pub(crate) fn let_go(&mut self, id: MessageId) {
-        self.change(id, |of| {
-            let Ok(at) = of.place(id.sequence) else { return };
-            of.places.remove(at);
-            of.held.remove(id.sequence);
-            of.give_memory_back();
+    /// Removes the slot of an evicted message. Its id stays known.
+    pub(crate) fn mark_evicted(&mut self, id: MessageId) {
+        self.change(id, |entry| {
+            let Ok(at) = entry.search(id.sequence) else { return };
+            entry.slots.remove(at);
+            entry.held.remove(id.sequence);
+            entry.shrink();
         });
     }
 
-    /// Changes what is known of an origin's messages, and keeps count of ranges.
+    /// Modifies an origin's entry and updates the range counts.
     fn change(&mut self, id: MessageId, change: impl FnOnce(&mut OfOrigin)) {
-        let of = self.origins.or_default(id.origin);
-        let ranges = |of: &OfOrigin| (of.known.ranges().len(), of.held.ranges().len());
-        let before = ranges(of);
-        change(of);
-        let after = ranges(of);
+        let entry = self.origins.or_default(id.origin);
+        let ranges = |entry: &OfOrigin| (entry.known.ranges().len(), entry.held.ranges().len());
+        let before = ranges(entry);
+        change(entry);
+        let after = ranges(entry);
         self.known_ranges = self.known_ranges + after.0 - before.0;
         self.held_ranges = self.held_ranges + after.1 - before.1;
     }
 }
 
 impl OfOrigin {
-    /// Gives back memory that is not used: origins take turns, and none keeps what it once filled.
-    fn give_memory_back(&mut self) {
-        // A list is halved when three quarters of it are free: one at the border would else shrink
-        // and grow in turns.
-        let (capacity, taken) = (self.places.capacity(), self.places.len());
-        if taken == 0 {
-            (self.held, self.places) = Default::default();
-        } else if capacity > CAPACITY_KEPT && taken < capacity / 4 {
-            self.places.shrink_to(capacity / 2);
+    /// Frees unused capacity, so that an origin that was once busy does not keep its peak memory.
+    fn shrink(&mut self) {
+        // Halve the list only when it is three quarters empty, so that it does not alternate
+        // between shrinking and growing.
+        let (capacity, len) = (self.slots.capacity(), self.slots.len());
+        if len == 0 {
+            (self.held, self.slots) = Default::default();
+        } else if capacity > CAPACITY_KEPT && len < capacity / 4 {
+            self.slots.shrink_to(capacity / 2);
         }
     }
 
-    /// The index of a number among the places, or where it would be.
-    fn place(&self, sequence: u64) -> Result<usize, usize> {
-        let places = &self.places;
-        let Some((last, _)) = places.back() else { return Err(0) };
-        // With no number missing in between, its place is as far from the last place as it is from
-        // the last number. Else the list is searched.
-        let Some(back) = last.checked_sub(sequence) else { return Err(places.len()) };
-        let at = usize::try_from(back).ok().and_then(|back| (places.len() - 1).checked_sub(back));
-        match at.filter(|at| places[*at].0 == sequence) {
+    /// Returns the index of `sequence` in `slots`, or the index at which to insert it.
+    fn search(&self, sequence: u64) -> Result<usize, usize> {
+        let slots = &self.slots;
+        let Some((last, _)) = slots.back() else { return Err(0) };
+        // If there is no gap up to the last sequence number, the index follows from the difference.
+        // Otherwise, fall back to a binary search.
+        let Some(back) = last.checked_sub(sequence) else { return Err(slots.len()) };
+        let at = usize::try_from(back).ok().and_then(|back| (slots.len() - 1).checked_sub(back));
+        match at.filter(|at| slots[*at].0 == sequence) {
             Some(at) => Ok(at),
-            None => places.binary_search_by_key(&sequence, |(sequence, _)| *sequence),
+            None => slots.binary_search_by_key(&sequence, |(sequence, _)| *sequence),
         }
     }
 }
@@ -162,20 +160,20 @@ mod tests {
     use crate::ids::set::IdRange;
 
     #[test]
-    fn an_origin_whose_messages_are_gone_gives_its_memory_back() {
+    fn eviction_frees_index_memory() {
         let mut origins = Origins::default();
         let id = |sequence| MessageId::new(1, 1, sequence);
         for sequence in 1..=10_000 {
-            origins.hold(id(sequence), Slot(sequence));
+            origins.insert_stored(id(sequence), Slot(sequence));
         }
         for sequence in 1..10_000 {
-            origins.let_go(id(sequence));
+            origins.mark_evicted(id(sequence));
         }
         let capacity =
-            |origins: &Origins| origins.origins.get(id(1).origin).unwrap().places.capacity();
+            |origins: &Origins| origins.origins.get(id(1).origin).unwrap().slots.capacity();
         assert!(capacity(&origins) <= 2 * CAPACITY_KEPT, "{}", capacity(&origins));
         assert_eq!(origins.find(id(10_000)), Found::Held(Slot(10_000)));
-        origins.let_go(id(10_000));
+        origins.mark_evicted(id(10_000));
         assert_eq!((capacity(&origins), origins.find(id(10_000))), (0, Found::Gone));
     }
 
@@ -189,21 +187,21 @@ mod tests {
 
     proptest! {
         #[test]
-        fn every_known_message_is_held_or_gone(steps in prop::collection::vec((0u8..4, 1u32..40, 0u64..12), 0..300)) {
+        fn index_matches_model(steps in prop::collection::vec((0u8..4, 1u32..40, 0u64..12), 0..300)) {
             let (mut origins, mut model) = (Origins::default(), BTreeMap::new());
-            for (number, (what, node, sequence)) in (0u64..).zip(steps) {
+            for (number, (operation, node, sequence)) in (0u64..).zip(steps) {
                 let id = MessageId::new(node % 20, 1, sequence.wrapping_sub(3));
-                match (what, model.get(&id)) {
+                match (operation, model.get(&id)) {
                     (0 | 1, None) => {
-                        origins.hold(id, Slot(number));
+                        origins.insert_stored(id, Slot(number));
                         model.insert(id, Found::Held(Slot(number)));
                     }
                     (2, None) => {
-                        origins.know(id);
+                        origins.insert_known(id);
                         model.insert(id, Found::Gone);
                     }
                     (3, Some(_)) => {
-                        origins.let_go(id);
+                        origins.mark_evicted(id);
                         model.insert(id, Found::Gone);
                     }
                     _ => {}

@@ -1,8 +1,8 @@
-//! One message as a node has it: its text, the paths of its copies, what went over which link.
+//! A stored message: its payload, the paths of its copies, and its per-link state.
 //!
-//! Text and paths lie one behind the other with a little memory to spare: in the record itself if
-//! they are short, as most are, else in one allocation. So a new message costs one allocation at
-//! most, and its later copies none.
+//! The payload and the paths share one buffer with some spare capacity. It is inline if they are
+//! short, as most are. A new message therefore needs at most one allocation, and its duplicates
+//! usually none.
 
 use smallvec::SmallVec;
 
@@ -17,27 +17,27 @@ use crate::ids::{MessageId, NodeId};
 use crate::report::{MessageInfo, PathInfo};
 use crate::time::{Monotonic, Wall};
 
-/// One message as this node has it.
+/// A stored message.
 #[derive(Debug)]
 pub(crate) struct Record {
     pub(crate) id: MessageId,
     pub(crate) sent_at: Wall,
     pub(crate) received_at: Wall,
     pub(crate) arrived: Monotonic,
-    /// When it last came to be in flight on some link, by a first copy or an offer.
+    /// When a first copy or an offer last put it in flight on any link.
     pub(crate) copied: Monotonic,
     pub(crate) copies: Copies,
-    /// The newest link that may get a copy; none once all got as many as they may. At first the
-    /// newest link there was when it came. Later ones hear of it by summaries: late copies
-    /// that came in would else go out over a link once more after it was given up and made anew.
+    /// The newest link that may get a copy, or `NONE` once every link has had its maximum.
+    /// Initially it is the newest link at arrival. Later links learn of the message from summaries;
+    /// otherwise a late duplicate would be relayed again over a link that was dropped and
+    /// re-established.
     pub(crate) newest_link: LinkId,
-    /// How many of `copies`, from the first on, nothing is expected of any more: see
-    /// [`Record::waits`].
+    /// The number of leading entries of `copies` that are no longer awaited; see [`Record::waits`].
     settled: u32,
     pub(crate) copies_received: u32,
     pub(crate) copies_sent: u32,
     pub(crate) repairs_sent: u32,
-    /// Bytes of the frames of both.
+    /// The frame bytes of the copies and repairs sent.
     pub(crate) bytes_sent: u64,
     pub(crate) relays: u8,
     pub(crate) repaired: bool,
@@ -47,31 +47,32 @@ pub(crate) struct Record {
     paths: u16,
     annotation_bytes: u16,
     payload_bytes: u32,
-    /// The text and its annotation; then the paths: of the first copy, then of others, a shortest
-    /// and a longest among them. Each is its hops and its length, in [`TRAIL_BYTES`], and its nodes.
+    /// The payload, its annotation, and the paths. The first copy's path comes first, and the
+    /// others include a shortest and a longest. Each path has a header of [`PATH_HEADER_BYTES`],
+    /// followed by its nodes.
     body: Body,
     /// The payload, if simulated nodes share it. It is then not in `body`.
     shared: Option<SharedPayload>,
 }
 
-/// Memory in the record for a text of a few words and the paths of three copies. A list of its own
-/// would take half as much again for its place and its length.
+/// The inline capacity: enough for a few words and three paths. A separate allocation would add
+/// about half as much again for its pointer and length.
 const BODY_BYTES: usize = 64;
 type Body = SmallVec<[u8; BODY_BYTES]>;
 
-/// The bytes before the nodes of a path: hops (4) and their length in bytes (2), which a
-/// datagram's length bounds.
-const TRAIL_BYTES: usize = 6;
+/// The size of a path's header: the hop count (4 bytes) and the length of its nodes (2 bytes, which
+/// is enough for any datagram).
+const PATH_HEADER_BYTES: usize = 6;
 
-/// The bytes that a message with a text this long takes, but for its paths: these grow while
-/// it is in flight, and this must not.
+/// Returns the bytes that a message counts for in flow control. Paths are excluded, because they
+/// grow while it is in flight and this value must stay constant.
 pub(crate) fn in_flight_bytes(payload_bytes: usize) -> u64 {
     (size_of::<Record>() + payload_bytes) as u64
 }
 
-/// The path of one copy, this node not included.
+/// The path of one copy, excluding this node.
 #[derive(Clone, Copy, Debug)]
-struct Trail<'a> {
+struct StoredPath<'a> {
     hops: u32,
     nodes: &'a [u8],
 }
@@ -79,7 +80,7 @@ struct Trail<'a> {
 /// What is needed to record a first copy.
 #[derive(Debug)]
 pub(crate) struct Arrival<'a> {
-    /// Its path leads up to the sender; it is empty for a message that starts here.
+    /// The copy. Its path ends at the sender, or is empty if the message originates here.
     pub(crate) rumor: Rumor<'a>,
     pub(crate) received_at: Wall,
     pub(crate) arrived: Monotonic,
@@ -88,20 +89,20 @@ pub(crate) struct Arrival<'a> {
 
 /// The copies of a message that were sent before it is recorded.
 #[derive(Debug, Default)]
-pub(crate) struct Passed {
+pub(crate) struct SentCopies {
     pub(crate) copies: Copies,
-    /// How many, and their bytes.
+    /// The number of copies and their total bytes.
     pub(crate) sent: u32,
     pub(crate) bytes: u64,
 }
 
 impl Record {
-    /// A message that has just come, with `spare_bytes` of memory for the paths of later copies.
-    pub(crate) fn new(arrival: &Arrival<'_>, flooded: Passed, spare_bytes: usize) -> Self {
+    /// Creates the record of a first copy, reserving `spare_bytes` for the paths of duplicates.
+    pub(crate) fn new(arrival: &Arrival<'_>, flooded: SentCopies, spare_bytes: usize) -> Self {
         let Rumor { id, sent_at, relays, repaired, hops, path, payload, annotation } =
             arrival.rumor;
-        let first = Trail { hops, nodes: path };
-        // The payload, the first path, and bytes that later paths will take.
+        let first = StoredPath { hops, nodes: path };
+        // Allocate once for the payload, the first path and the expected later paths.
         let mut body =
             Body::with_capacity(payload.len() + annotation.len() + first.bytes() + spare_bytes);
         body.extend_from_slice(payload);
@@ -116,7 +117,7 @@ impl Record {
             copies: flooded.copies,
             newest_link: arrival.newest_link,
             settled: 0,
-            // A message that starts here came from nobody.
+            // A message that originates here has no received copy.
             copies_received: u32::from(hops > 0),
             copies_sent: flooded.sent,
             repairs_sent: 0,
@@ -156,17 +157,17 @@ impl Record {
         self.annotation_start() + usize::from(self.annotation_bytes)
     }
 
-    /// Whether it started at this node, and no peer is known to have it.
+    /// Returns whether it originated here and no peer is known to have it.
     pub(crate) fn is_only_here(&self) -> bool {
         self.copies_received == 0 && !self.is_acknowledged
     }
 
     /// The other nodes on the retained paths.
     pub(crate) fn nodes_passed(&self) -> impl Iterator<Item = NodeId> {
-        self.trails().flat_map(|trail| path::decode(trail.nodes)).flatten()
+        self.stored_paths().flat_map(|stored| path::decode(stored.nodes)).flatten()
     }
 
-    /// The first copy, as it came.
+    /// Returns the first copy as it was received.
     pub(crate) fn first_copy(&self) -> Rumor<'_> {
         let Self { id, sent_at, relays, repaired, .. } = *self;
         let (hops, path) = self.first_path();
@@ -175,24 +176,24 @@ impl Record {
         Rumor { id, sent_at, relays, repaired, hops, path, payload, annotation }
     }
 
-    /// The first copy, and the counts of all copies, to be changed.
+    /// Returns the first copy together with mutable access to the per-link state.
     pub(crate) fn first_copy_mut(&mut self) -> (Rumor<'_>, &mut Copies) {
         let Self { id, sent_at, relays, repaired, .. } = *self;
         let (content, paths) = self.body.split_at(self.paths_start());
         let (payload, annotation) = content.split_at(self.annotation_start());
         let payload = self.shared.as_deref().map_or(payload, Vec::as_slice);
-        let (hops, path) = Trail::read(paths).map_or((0, &[][..]), |(t, _)| (t.hops, t.nodes));
+        let (hops, path) = StoredPath::read(paths).map_or((0, &[][..]), |(t, _)| (t.hops, t.nodes));
         (Rumor { id, sent_at, relays, repaired, hops, path, payload, annotation }, &mut self.copies)
     }
 
-    /// Whether a copy that comes in over this link acknowledges the message there.
+    /// Returns whether a copy received over this link acknowledges one that is in flight on it.
     pub(crate) fn acknowledges(&self, from: LinkId) -> bool {
         self.copies.get(from).is_some_and(LinkCopies::is_in_flight)
     }
 
-    /// Whether a copy that comes in over this link, perhaps by repair, shows how long the flood
-    /// takes to bring one back: it is the first, and repair had no hand in it. The neighbour may
-    /// have been asked meanwhile; that changes nothing.
+    /// Returns whether a copy received over this link is a valid sample of the time that the flood
+    /// takes to return one. It must be the first from that link, and no repair may be involved. A
+    /// probe sent in the meantime does not invalidate it.
     pub(crate) fn is_timed_by(&self, from: LinkId, repaired: bool) -> bool {
         let is_first = |copies: &LinkCopies| {
             copies.sent > 0 && copies.received == 0 && copies.ack != Ack::Queued
@@ -201,92 +202,91 @@ impl Record {
         !was_repaired && self.copies.get(from).is_some_and(is_first)
     }
 
-    /// Whether some neighbour that got a copy, and that is waited for, has yet to acknowledge it.
-    /// Each is passed over for good once it needs no waiting: as many steps in all as links. A link
-    /// whose first copy comes later, and whose place is among those passed over, is passed over as
-    /// well.
+    /// Returns whether an awaited link has yet to acknowledge its copy. The scan resumes where it
+    /// stopped, so all calls together take one step per link. A link that is later inserted before
+    /// the scan position is not awaited.
     pub(crate) fn waits(&mut self, is_awaited: impl Fn(LinkId) -> bool) -> bool {
         let rest = self.copies.iter().skip(self.settled as usize);
         // A queued copy may take long, and must not delay the nodes upstream.
-        let is_over = |copies: &&LinkCopies| {
+        let is_settled = |copies: &&LinkCopies| {
             !copies.is_in_flight() || copies.ack == Ack::Queued || !is_awaited(copies.link)
         };
-        self.settled += u32::try_from(rest.take_while(is_over).count()).unwrap_or(0);
+        self.settled += u32::try_from(rest.take_while(is_settled).count()).unwrap_or(0);
         self.copies.iter().len() > self.settled as usize
     }
 
-    /// Notes a later copy; the first was noted when the message was recorded. False if there was
-    /// no place left for its path.
-    pub(crate) fn note_copy(
+    /// Records a duplicate, and its path if `keeps_path`. Returns false if the path limit is
+    /// reached.
+    pub(crate) fn on_duplicate(
         &mut self,
-        counts: bool,
+        keeps_path: bool,
         hops: u32,
         nodes: &[u8],
         paths_max: usize,
     ) -> bool {
         self.copies_received = self.copies_received.saturating_add(1);
-        !counts || self.keep_path(Trail { hops, nodes }, paths_max)
+        !keeps_path || self.keep_path(StoredPath { hops, nodes }, paths_max)
     }
 
-    /// Keeps the path of one more copy if it is worth it: up to `paths_max` of them, among them
-    /// always the first, a shortest and a longest. False if one path is not kept: this or another.
-    fn keep_path(&mut self, trail: Trail<'_>, paths_max: usize) -> bool {
+    /// Stores a duplicate's path. At most `paths_max` are kept, always including the first, a
+    /// shortest and a longest. Returns false if this path or an older one was discarded.
+    fn keep_path(&mut self, stored: StoredPath<'_>, paths_max: usize) -> bool {
         if usize::from(self.paths) < paths_max.clamp(1, usize::from(u16::MAX)) {
-            // Memory for this path and no more: others may never come.
-            self.body.reserve_exact(trail.bytes());
-            trail.append_to(&mut self.body);
+            // Reserve exactly, because this may be the last duplicate.
+            self.body.reserve_exact(stored.bytes());
+            stored.append_to(&mut self.body);
             self.paths += 1;
             return true;
         }
-        if let Some(at) = self.replaced_by(trail.hops) {
-            // The bytes of the new path take the place of the bytes of the old one.
-            let before: usize = self.trails().take(at).map(|trail| trail.bytes()).sum();
+        if let Some(at) = self.path_to_replace(stored.hops) {
+            // Replace the old path in place.
+            let before: usize = self.stored_paths().take(at).map(|stored| stored.bytes()).sum();
             let start = self.paths_start() + before;
-            let end = start + self.trails().nth(at).map_or(0, |trail| trail.bytes());
-            let mut new = Body::with_capacity(trail.bytes());
-            trail.append_to(&mut new);
+            let end = start + self.stored_paths().nth(at).map_or(0, |stored| stored.bytes());
+            let mut new = Body::with_capacity(stored.bytes());
+            stored.append_to(&mut new);
             self.body.drain(start..end);
             self.body.insert_from_slice(start, &new);
         }
         false
     }
 
-    /// The index of the path that a new one replaces where no more are kept: a new extreme takes
-    /// the place of a path that is neither the first nor the other extreme.
-    fn replaced_by(&self, hops: u32) -> Option<usize> {
-        let kept = || self.trails().map(|trail| trail.hops).enumerate();
+    /// Returns the index of the path to replace when the list is full. Only a new shortest or
+    /// longest path replaces one, and never the first path or the opposite extreme.
+    fn path_to_replace(&self, hops: u32) -> Option<usize> {
+        let kept = || self.stored_paths().map(|stored| stored.hops).enumerate();
         let (shortest, least) = kept().min_by_key(|(_, hops)| *hops)?;
         let (longest, most) = kept().max_by_key(|(_, hops)| *hops)?;
-        // The first path stays in any case. Of the others goes the one next to the new extreme,
-        // which is the old extreme if that is not the first.
-        let spare = if hops > most {
+        // Of the candidates, replace the one closest in length to the new path. That is the
+        // previous extreme, unless it is the first path.
+        let victim = if hops > most {
             kept().skip(1).filter(|(at, _)| *at != shortest).max_by_key(|(_, hops)| *hops)
         } else if hops < least {
             kept().skip(1).filter(|(at, _)| *at != longest).min_by_key(|(_, hops)| *hops)
         } else {
             None
         };
-        spare.map(|(at, _)| at)
+        victim.map(|(at, _)| at)
     }
 
     /// The path of the first copy, without this node, and its hops.
     pub(crate) fn first_path(&self) -> (u32, &[u8]) {
-        self.trails().next().map_or((0, &[]), |trail| (trail.hops, trail.nodes))
+        self.stored_paths().next().map_or((0, &[]), |stored| (stored.hops, stored.nodes))
     }
 
     /// The paths kept, first copy first.
-    fn trails(&self) -> impl Iterator<Item = Trail<'_>> {
+    fn stored_paths(&self) -> impl Iterator<Item = StoredPath<'_>> {
         let mut rest = &self.body[self.paths_start()..];
         std::iter::from_fn(move || {
-            let (trail, behind) = Trail::read(rest)?;
-            rest = behind;
-            Some(trail)
+            let (stored, remaining) = StoredPath::read(rest)?;
+            rest = remaining;
+            Some(stored)
         })
     }
 
     /// Bytes that the paths of all copies but the first take.
     pub(crate) fn later_paths_bytes(&self) -> usize {
-        let first = self.first_path().1.len() + TRAIL_BYTES;
+        let first = self.first_path().1.len() + PATH_HEADER_BYTES;
         self.body.len() - self.paths_start() - first
     }
 
@@ -295,21 +295,21 @@ impl Record {
         in_flight_bytes(self.payload_bytes as usize)
     }
 
-    /// Bytes this message takes, as the limit counts them.
+    /// Returns the size of the message for the retention limit.
     pub(crate) fn bytes(&self) -> usize {
-        // A short body is in the record itself, and counted with it.
+        // An inline body is included in the size of the record.
         let body = if self.body.spilled() { self.body.capacity() } else { 0 };
         // A real node would have its own copy.
         let shared = self.shared.as_ref().map_or(0, |payload| payload.len());
         size_of::<Self>() + Origins::ENTRY_BYTES + body + shared + self.copies.heap_bytes()
     }
 
-    /// The message as people see it; its paths end with `node`.
+    /// Returns the report of the message, with `node` appended to each path.
     pub(crate) fn info(&self, node: NodeId) -> MessageInfo {
-        let paths = self.trails().map(|trail| {
-            let mut path = path::decode(trail.nodes);
+        let paths = self.stored_paths().map(|stored| {
+            let mut path = path::decode(stored.nodes);
             path.push(Some(node));
-            PathInfo { hops: trail.hops, path }
+            PathInfo { hops: stored.hops, path }
         });
         let bare = self.copies.iter().map(|copies| u32::from(copies.sent_bare)).sum();
         MessageInfo {
@@ -331,21 +331,21 @@ impl Record {
     }
 }
 
-impl<'a> Trail<'a> {
-    /// The length of its bytes.
+impl<'a> StoredPath<'a> {
+    /// Returns the encoded size.
     fn bytes(self) -> usize {
-        TRAIL_BYTES + self.nodes.len()
+        PATH_HEADER_BYTES + self.nodes.len()
     }
 
     fn append_to(self, body: &mut Body) {
-        debug_assert!(self.nodes.len() <= UDP_PAYLOAD_BYTES_MAX, "it came in a datagram");
+        debug_assert!(self.nodes.len() <= UDP_PAYLOAD_BYTES_MAX, "a path fits a datagram");
         let length = u16::try_from(self.nodes.len()).unwrap_or(u16::MAX);
         body.extend_from_slice(&self.hops.to_le_bytes());
         body.extend_from_slice(&length.to_le_bytes());
         body.extend_from_slice(self.nodes);
     }
 
-    /// The first of the paths that these bytes hold, and what follows it.
+    /// Decodes the first path in `bytes`, and returns it with the remaining bytes.
     fn read(bytes: &'a [u8]) -> Option<(Self, &'a [u8])> {
         let (hops, rest) = bytes.split_first_chunk()?;
         let (length, rest) = rest.split_first_chunk()?;
@@ -356,7 +356,7 @@ impl<'a> Trail<'a> {
 
 #[cfg(test)]
 impl<'a> Arrival<'a> {
-    /// A copy that came over the first link, with this payload and path.
+    /// Creates a copy with this payload and path, received over the first link.
     pub(crate) fn of(id: MessageId, payload: &'a [u8], hops: u32, path: &'a [u8]) -> Self {
         let (sent_at, relays, repaired) = (Wall(1), 1, false);
         let rumor = Rumor { id, sent_at, relays, repaired, hops, path, payload, annotation: &[] };
@@ -369,7 +369,7 @@ impl<'a> Arrival<'a> {
 mod tests {
     use super::*;
 
-    /// One that fits into the record with its paths, and one that does not.
+    /// One payload that fits inline with its paths, and one that does not.
     const TEXTS: [&str; 2] = [
         "äpple",
         "äpples, bananas, cherries, dates, elderberries, figs, grapes, and whatever else is in season",
@@ -377,7 +377,7 @@ mod tests {
 
     fn record(text: &str, hops: u32, path: &[u8], spare_bytes: usize) -> Record {
         let arrival = Arrival::of(MessageId::new(1, 1, 1), text.as_bytes(), hops, path);
-        Record::new(&arrival, Passed::default(), spare_bytes)
+        Record::new(&arrival, SentCopies::default(), spare_bytes)
     }
 
     fn hops(record: &Record) -> Vec<u32> {
@@ -385,49 +385,49 @@ mod tests {
     }
 
     #[test]
-    fn text_and_paths_share_one_allocation_if_they_need_one() {
+    fn reserved_paths_do_not_reallocate() {
         for (text, spilled) in TEXTS.into_iter().zip([false, true]) {
-            let mut record = record(text, 2, &[1, 7], 2 * (TRAIL_BYTES + 2));
+            let mut record = record(text, 2, &[1, 7], 2 * (PATH_HEADER_BYTES + 2));
             let (capacity, bytes) = (record.body.capacity(), record.bytes());
-            record.keep_path(Trail { hops: 2, nodes: &[1, 8] }, 16);
-            record.keep_path(Trail { hops: 2, nodes: &[1, 9] }, 16);
+            record.keep_path(StoredPath { hops: 2, nodes: &[1, 8] }, 16);
+            record.keep_path(StoredPath { hops: 2, nodes: &[1, 9] }, 16);
             assert_eq!((record.body.capacity(), record.bytes()), (capacity, bytes));
             assert_eq!(record.body.spilled(), spilled);
             assert_eq!(record.payload(), text.as_bytes());
             assert_eq!(record.first_path(), (2, &[1, 7][..]));
-            assert_eq!(record.later_paths_bytes(), 2 * (TRAIL_BYTES + 2));
+            assert_eq!(record.later_paths_bytes(), 2 * (PATH_HEADER_BYTES + 2));
             assert_eq!(hops(&record), [2, 2, 2]);
         }
     }
 
     #[test]
-    fn a_body_that_outgrows_the_record_is_moved_and_counted() {
+    fn spilled_body_is_counted() {
         let mut record = record(TEXTS[0], 1, &[1], 0);
         let inside = record.bytes();
         let mut kept = 1;
         while !record.body.spilled() {
             assert_eq!(record.bytes(), inside);
-            record.keep_path(Trail { hops: 1, nodes: &[1] }, 16);
+            record.keep_path(StoredPath { hops: 1, nodes: &[1] }, 16);
             kept += 1;
         }
-        assert_eq!(record.body.len(), TEXTS[0].len() + kept * (TRAIL_BYTES + 1));
+        assert_eq!(record.body.len(), TEXTS[0].len() + kept * (PATH_HEADER_BYTES + 1));
         assert_eq!(record.bytes(), inside + record.body.capacity());
         assert_eq!((record.payload(), hops(&record)), (TEXTS[0].as_bytes(), vec![1; kept]));
     }
 
     #[test]
-    fn the_first_path_a_shortest_and_a_longest_are_always_kept() {
+    fn keeps_first_shortest_and_longest_paths() {
         for text in TEXTS {
             let mut record = record(text, 5, &[1; 5], 0);
             for hops in [6, 7, 9, 3, 12, 4, 2, 5, 40, 1] {
                 let nodes = vec![1; hops as usize];
-                record.keep_path(Trail { hops, nodes: &nodes }, 3);
+                record.keep_path(StoredPath { hops, nodes: &nodes }, 3);
             }
             let hops = hops(&record);
             assert_eq!(hops.len(), 3);
             assert_eq!(hops[0], 5);
             assert!(hops.contains(&1) && hops.contains(&40), "{hops:?}");
-            assert!(record.trails().all(|trail| trail.hops as usize == trail.nodes.len()));
+            assert!(record.stored_paths().all(|stored| stored.hops as usize == stored.nodes.len()));
             assert_eq!(record.payload(), text.as_bytes());
         }
     }

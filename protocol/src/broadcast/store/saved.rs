@@ -2,7 +2,7 @@
 //!
 //! These bytes outlive releases. Append fields to the end of a tuple, and change none.
 
-use super::{Arrival, Passed, Slot, Store};
+use super::{Arrival, SentCopies, Slot, Store};
 use crate::config::RELAYS_MAX;
 use crate::datagram::frame::Rumor;
 use crate::datagram::{codec, path};
@@ -69,7 +69,8 @@ impl Store {
             return Err(RestoreError::Evicted);
         }
         for range in ranges {
-            self.origins.know_range(range.first_id(), range.last().ok_or(RestoreError::Evicted)?);
+            self.origins
+                .insert_known_range(range.first_id(), range.last().ok_or(RestoreError::Evicted)?);
         }
         (self.account, self.gone) = (account, account);
         (self.messages.first, self.messages.end, self.acknowledged_before) = (first, first, first);
@@ -86,7 +87,7 @@ impl Store {
     ) -> Result<u64, RestoreError> {
         let arrival = decode_message(me, now, bytes).filter(|it| !self.knows(it.rumor.id));
         let arrival = arrival.ok_or(RestoreError::Message(self.messages.end))?;
-        self.insert(&arrival, Passed::default());
+        self.insert(&arrival, SentCopies::default());
         if is_read {
             self.mark_shown(&[arrival.rumor.id]);
         }

@@ -288,7 +288,7 @@ mod tests {
     use crate::time::duration::parse_duration;
 
     #[test]
-    fn a_displayed_strategy_parses_back() {
+    fn display_round_trips() {
         let mongering =
             "mongering:mode=pull,stop=counter,feedback=yes,digest=no,k=2,round=2s".to_owned();
         for (text, whole) in [
@@ -313,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn only_values_that_are_not_used_are_corrected() {
+    fn corrects_only_clamped_values() {
         let corrected = StrategyChoice::corrected("mesh:low=10,heartbeat=1000ms,high=3");
         assert_eq!(corrected.as_deref(), Some("mesh:low=6,heartbeat=1000ms,high=6"));
         for text in ["mesh", "mesh:", "mesh:degree=2", "mesh:low=10,degree=10", "ring:low=10"] {
@@ -338,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stored_strategy_that_is_missing_keeps_its_text() {
+    fn unavailable_strategy_keeps_text() {
         for text in ["shout", "shout:volume=11,p=0.5", "push:depth=2"] {
             let choice = StrategyChoice::from_stored(text).unwrap();
             assert!(!choice.is_available() && !choice.is_built_in());
@@ -353,7 +353,7 @@ mod tests {
     }
 
     #[test]
-    fn an_error_names_the_input_and_the_alternatives() {
+    fn errors_name_input_and_alternatives() {
         let rejects = |text: &str, fragments: &[&str]| {
             let error = text.parse::<StrategyChoice>().unwrap_err().to_string();
             assert!(fragments.iter().all(|fragment| error.contains(fragment)), "{error}");

@@ -235,7 +235,7 @@ impl<'a> Message<'a> {
         std::iter::from_fn(move || {
             loop {
                 let link = self.peers.at(indices.next()?);
-                // The nodes of a directory were always there.
+                // Directory links exist from the start, so `newest` does not apply to them.
                 if link > self.newest && link.unwatched_node().is_none() {
                     return None;
                 }

@@ -51,7 +51,7 @@ impl Strategy for Flood {
 mod tests {
     use super::super::ideal::{Ideal, complete, mean, regular};
 
-    /// The most and the fewest copies that went over a link, one way.
+    /// Returns the maximum and minimum copies that any link carried in one direction.
     fn carried(neighbours: &[Vec<u32>], relays: u8) -> (u32, u32) {
         let mut network = Ideal::new("flood", neighbours, 1);
         network.spread(0, relays);
@@ -65,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn every_link_carries_exactly_the_relays_limit_each_way() {
+    fn links_carry_exactly_relay_limit() {
         // Two rings joined by one link: a bridge, and still every node has two neighbours.
         let mut bridge = ring(4);
         bridge.extend(ring(4).iter().map(|n| n.iter().map(|other| other + 4).collect()));
@@ -78,12 +78,12 @@ mod tests {
         }
     }
 
-    /// A branching process: a node is missed over one of its links by a share h = (p + (1 − p)h)^(d
-    /// − 1), where a share p of copies is lost and nodes have d links; and by all links together by
-    /// (p + (1 − p)h)^d. That is so unless the message dies out near its origin, which happens as
-    /// often.
+    /// In a branching process with loss p and degree d, the far end of a link lacks the message
+    /// with probability `h = (p + (1 − p)h)^(d − 1)`, so a node is missed with probability
+    /// `(p + (1 − p)h)^d`. The message dies out near its origin with the same probability; those
+    /// runs are excluded.
     #[test]
-    fn under_loss_it_reaches_as_many_as_a_branching_process_says() {
+    fn coverage_matches_branching_process() {
         for (degree, lost) in
             [(3, 0.05), (3, 0.1), (3, 0.2), (3, 0.3), (4, 0.1), (4, 0.2), (4, 0.3)]
         {
@@ -96,15 +96,16 @@ mod tests {
                 network.lost = lost;
                 network.spread(0, 1)
             };
-            let courses: Vec<_> = (0..100).map(run).filter(|course| course.reached > 100).collect();
-            let (reached, _) = mean(&courses, |course| course.reached as f64 / 1_000.0);
+            let outcomes: Vec<_> =
+                (0..100).map(run).filter(|outcome| outcome.reached > 100).collect();
+            let (reached, _) = mean(&outcomes, |outcome| outcome.reached as f64 / 1_000.0);
             println!("{degree} links, {lost} lost: {reached:.4}, {expected:.4} expected");
             assert!((reached - expected).abs() < 0.01, "{reached}, not {expected}");
         }
     }
 
     #[test]
-    fn a_leaf_sends_nothing_back() {
+    fn leaf_sends_nothing_back() {
         let mut line = Ideal::new("flood", &[vec![1], vec![0, 2], vec![1]], 1);
         line.spread(0, 3);
         assert_eq!(line.carried.into_iter().collect::<Vec<_>>(), [((0, 1), 1), ((1, 2), 1)]);

@@ -20,12 +20,12 @@ use crate::ids::{MessageId, NodeId};
 use crate::time::{Monotonic, Now, Wall};
 
 const LATENCY: u64 = 1_000_000;
-/// The rounds of all strategies by default.
+/// The default round length of all strategies, in nanoseconds.
 const ROUND: u64 = 100_000_000;
-/// Nothing spreads for longer.
+/// A run fails if it takes more rounds than this.
 const ROUNDS_MAX: u64 = 1_000;
 
-/// One node, and the links to its neighbours, which have their numbers.
+/// One node. Each of its link ids is the index of the neighbour.
 struct IdealNode {
     strategy: Box<dyn Strategy>,
     links: Neighbours,
@@ -56,7 +56,7 @@ impl Peers for Neighbours {
     }
 }
 
-/// When each message came, over how many links, and its copies.
+/// The arrival time, hop count and copies of each message.
 #[derive(Default)]
 struct Held(BTreeMap<MessageId, (u64, u32, Copies)>);
 
@@ -70,11 +70,11 @@ impl Messages for Held {
     }
 }
 
-/// What arrives at a node. Deadlines come behind what arrives at the same time.
+/// An input for a node.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-enum Happens {
+enum Input {
     Copy { from: u32, id: MessageId, hops: u32 },
-    Told { from: u32, signal: SignalKind, about: Vec<About> },
+    Signal { from: u32, signal: SignalKind, about: Vec<About> },
     Deadline,
 }
 
@@ -83,10 +83,10 @@ pub(super) struct Ideal {
     rng: Xoshiro256PlusPlus,
     now: u64,
     scheduled: u64,
-    /// By time, and then in the order of scheduling; with the node.
-    events: BinaryHeap<Reverse<(u64, u64, u32, Happens)>>,
+    /// The time, sequence number, node and input of each event, earliest first.
+    events: BinaryHeap<Reverse<(u64, u64, u32, Input)>>,
     relays: u8,
-    /// The share of copies that is lost.
+    /// The fraction of copies that are lost.
     pub(super) lost: f64,
     /// How many copies went from one node to another.
     pub(super) carried: BTreeMap<(u32, u32), u32>,
@@ -94,11 +94,11 @@ pub(super) struct Ideal {
 
 /// How one message spread.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(super) struct Course {
-    /// How many nodes got it.
+pub(super) struct Outcome {
+    /// The number of nodes reached.
     pub(super) reached: usize,
     pub(super) copies: usize,
-    /// The round in which the last of them got it; 1 is the first after it was sent.
+    /// The round of the last delivery, where 1 is the first round after the send.
     pub(super) last_round: u64,
 }
 
@@ -127,7 +127,7 @@ impl Ideal {
         let mut network = Self {
             nodes: neighbours.iter().map(node).collect(),
             rng: Xoshiro256PlusPlus::seed_from_u64(seed),
-            // A phase is drawn by looking back one round.
+            // Start one round in, because a random phase is an offset into the past.
             now: ROUND,
             scheduled: 0,
             events: BinaryHeap::new(),
@@ -143,20 +143,19 @@ impl Ideal {
         Now { monotonic: Monotonic(self.now), wall: Wall(self.now) }
     }
 
-    fn schedule(&mut self, at: u64, node: u32, happens: Happens) {
+    fn schedule(&mut self, at: u64, node: u32, input: Input) {
         self.scheduled += 1;
-        self.events.push(Reverse((at, self.scheduled, node, happens)));
+        self.events.push(Reverse((at, self.scheduled, node, input)));
     }
 
     fn arm(&mut self, node: u32) {
         if let Some(deadline) = self.nodes[node as usize].strategy.deadline() {
-            self.schedule(deadline.0.max(self.now), node, Happens::Deadline);
+            self.schedule(deadline.0.max(self.now), node, Input::Deadline);
         }
     }
 
-    /// Lets a message spread from a node until nobody spreads it any more. It is sent in the middle
-    /// of a round.
-    pub(super) fn spread(&mut self, origin: u32, relays: u8) -> Course {
+    /// Sends a message in the middle of a round, and runs until it stops spreading.
+    pub(super) fn spread(&mut self, origin: u32, relays: u8) -> Outcome {
         let began = self.now / ROUND * ROUND + ROUND / 2;
         while self.step(began) {}
         (self.now, self.relays) = (began, relays);
@@ -165,52 +164,53 @@ impl Ideal {
         let id = MessageId::new(origin + 1, 1, *sent);
         let before: u32 = self.carried.values().sum();
         self.copy(None, origin, id, 0);
-        while self.is_spread() {
+        while self.is_spreading() {
             let round = self.now + ROUND;
-            assert!(round < began + ROUNDS_MAX * ROUND, "it does not end");
+            assert!(round < began + ROUNDS_MAX * ROUND, "spreading did not stop");
             while self.step(round) {}
             self.now = round;
         }
-        let kind = self.nodes.iter().filter_map(|node| node.held.0.get(&id)).map(|(at, ..)| *at);
-        Course {
-            reached: kind.clone().count(),
+        let arrivals =
+            self.nodes.iter().filter_map(|node| node.held.0.get(&id)).map(|(at, ..)| *at);
+        Outcome {
+            reached: arrivals.clone().count(),
             copies: (self.carried.values().sum::<u32>() - before) as usize,
-            last_round: kind.max().unwrap_or(0) / ROUND - began / ROUND,
+            last_round: arrivals.max().unwrap_or(0) / ROUND - began / ROUND,
         }
     }
 
-    /// Whether a copy is under way, or will be.
-    fn is_spread(&self) -> bool {
-        let is_copy = |Reverse((.., happens)): &Reverse<(u64, u64, u32, Happens)>| {
-            matches!(happens, Happens::Copy { .. })
+    /// Returns whether a copy is in transit or may still be sent.
+    fn is_spreading(&self) -> bool {
+        let is_copy = |Reverse((.., input)): &Reverse<(u64, u64, u32, Input)>| {
+            matches!(input, Input::Copy { .. })
         };
         self.nodes.iter().any(|node| node.strategy.is_spreading())
             || self.events.iter().any(is_copy)
     }
 
-    /// Lets the next thing happen, if it does until then.
+    /// Processes the next event if it is due by `until`, and returns whether it was.
     fn step(&mut self, until: u64) -> bool {
         if self.events.peek().is_none_or(|Reverse((at, ..))| *at > until) {
             return false;
         }
-        let Some(Reverse((at, _, node, happens))) = self.events.pop() else { return false };
+        let Some(Reverse((at, _, node, input))) = self.events.pop() else { return false };
         self.now = at;
-        match happens {
-            Happens::Copy { from, id, hops } => self.copy(Some(LinkId(from)), node, id, hops),
-            Happens::Told { from, signal, about } => self.consult(node, |strategy, cx| {
+        match input {
+            Input::Copy { from, id, hops } => self.copy(Some(LinkId(from)), node, id, hops),
+            Input::Signal { from, signal, about } => self.run_strategy(node, |strategy, cx| {
                 strategy.on_signal(cx, LinkId(from), &Signal::new(signal, &about, &[]));
             }),
-            Happens::Deadline => {
+            Input::Deadline => {
                 let strategy = &self.nodes[node as usize].strategy;
                 if strategy.deadline().is_some_and(|deadline| deadline.0 <= at) {
-                    self.consult(node, |strategy, cx| strategy.on_timer(cx));
+                    self.run_strategy(node, |strategy, cx| strategy.on_timer(cx));
                 }
             }
         }
         true
     }
 
-    /// A copy comes in, or a message starts.
+    /// Handles a received copy, or a new message if `from` is `None`.
     fn copy(&mut self, from: Option<LinkId>, at: u32, id: MessageId, hops: u32) {
         let (now, relays) = (self.now(), self.relays);
         let Self { nodes, rng, .. } = self;
@@ -218,7 +218,7 @@ impl Ideal {
         let kind = if !held.is_known(id) { CopyKind::First } else { CopyKind::Duplicate };
         let new = || (now.monotonic.0, hops, Copies::default());
         let (_, _, copies) = held.0.entry(id).or_insert_with(new);
-        let counts = from.is_none_or(|from| copies.on(from).take_in(relays));
+        let within_limit = from.is_none_or(|from| copies.on(from).on_received(relays));
         let (first, _, copies) = &held.0[&id];
         let age = now.monotonic.since(Monotonic(*first));
         let message = Message::new((id, 1, relays), (hops, age), copies, (links, LinkId(u32::MAX)));
@@ -228,16 +228,21 @@ impl Ideal {
         match from {
             None => strategy.on_publish(cx, &message),
             Some(from) => {
-                strategy.on_copy(cx, &message, from, if counts { kind } else { CopyKind::Excess });
+                strategy.on_copy(
+                    cx,
+                    &message,
+                    from,
+                    if within_limit { kind } else { CopyKind::Excess },
+                );
             }
         }
         for action in output.subject {
-            self.carry_out(at, id, action);
+            self.execute(at, id, action);
         }
         self.arm(at);
     }
 
-    fn carry_out(&mut self, from: u32, id: MessageId, act: Action) {
+    fn execute(&mut self, from: u32, id: MessageId, act: Action) {
         match act {
             Action::Copy(LinkId(to)) => {
                 let held = &mut self.nodes[from as usize].held.0;
@@ -247,41 +252,40 @@ impl Ideal {
                 on_link.sent = on_link.sent.saturating_add(1);
                 *self.carried.entry((from, to)).or_default() += 1;
                 if self.lost == 0.0 || !self.rng.random_bool(self.lost) {
-                    self.schedule(self.now + LATENCY, to, Happens::Copy { from, id, hops });
+                    self.schedule(self.now + LATENCY, to, Input::Copy { from, id, hops });
                 }
             }
             Action::Signal(LinkId(to), signal, value) => {
                 let about = vec![About { id, value }];
-                self.schedule(self.now + LATENCY, to, Happens::Told { from, signal, about });
+                self.schedule(self.now + LATENCY, to, Input::Signal { from, signal, about });
             }
         }
     }
 
-    fn consult(&mut self, node: u32, ask: impl FnOnce(&mut dyn Strategy, &mut Context<'_>)) {
+    fn run_strategy(&mut self, node: u32, call: impl FnOnce(&mut dyn Strategy, &mut Context<'_>)) {
         let (at, mut output) = ((NodeId(node + 1), self.now()), Output::default());
         let IdealNode { strategy, links, held, .. } = &mut self.nodes[node as usize];
-        ask(
+        call(
             &mut **strategy,
             &mut Context::new(at, (links, held), &mut self.rng, None, &mut output),
         );
         for (id, action) in output.stored {
-            self.carry_out(node, id, action);
+            self.execute(node, id, action);
         }
         for (LinkId(to), signal, about, _) in output.frames {
-            self.schedule(self.now + LATENCY, to, Happens::Told { from: node, signal, about });
+            self.schedule(self.now + LATENCY, to, Input::Signal { from: node, signal, about });
         }
         self.arm(node);
     }
 }
 
-/// The neighbours of each node where all are linked.
+/// Returns the adjacency lists of a complete graph.
 pub(super) fn complete(nodes: u32) -> Vec<Vec<u32>> {
     (0..nodes).map(|node| (0..nodes).filter(|other| *other != node).collect()).collect()
 }
 
-/// A random graph in which all nodes have this many neighbours, but for a few that were drawn
-/// twice: rings through all nodes, each in an order of its own, and for an odd number every second
-/// link of one more.
+/// Returns a random graph with this degree, less any duplicate links. It is a union of random
+/// Hamiltonian cycles, plus a perfect matching if the degree is odd.
 pub(super) fn regular(nodes: u32, degree: u32, seed: u64) -> Vec<Vec<u32>> {
     let mut rng = Xoshiro256PlusPlus::seed_from_u64(seed);
     let mut neighbours = vec![BTreeSet::new(); nodes as usize];
@@ -298,16 +302,16 @@ pub(super) fn regular(nodes: u32, degree: u32, seed: u64) -> Vec<Vec<u32>> {
     neighbours.into_iter().map(|all| all.into_iter().collect()).collect()
 }
 
-/// How messages spread in this many networks of nodes that are all linked, one in each.
-pub(super) fn courses(strategy: &str, nodes: u32, phase: RoundPhase, runs: u64) -> Vec<Course> {
+/// Spreads one message in each of `runs` complete graphs.
+pub(super) fn outcomes(strategy: &str, nodes: u32, phase: RoundPhase, runs: u64) -> Vec<Outcome> {
     let neighbours = complete(nodes);
     (0..runs).map(|seed| Ideal::with(strategy, &neighbours, phase, seed).spread(0, 1)).collect()
 }
 
 /// The mean of a measure, and its standard error.
-pub(super) fn mean(courses: &[Course], measure: impl Fn(&Course) -> f64) -> (f64, f64) {
-    let runs = courses.len() as f64;
-    let mean = courses.iter().map(&measure).sum::<f64>() / runs;
-    let squares = courses.iter().map(|course| (measure(course) - mean).powi(2)).sum::<f64>();
+pub(super) fn mean(outcomes: &[Outcome], measure: impl Fn(&Outcome) -> f64) -> (f64, f64) {
+    let runs = outcomes.len() as f64;
+    let mean = outcomes.iter().map(&measure).sum::<f64>() / runs;
+    let squares = outcomes.iter().map(|outcome| (measure(outcome) - mean).powi(2)).sum::<f64>();
     (mean, (squares / (runs - 1.0) / runs).sqrt())
 }

@@ -54,20 +54,19 @@ pub(super) fn factory() -> Factory {
             members: BTreeSet::new(),
             pruned: BTreeMap::new(),
             recent: VecDeque::from([Vec::new()]),
-            asked: BTreeSet::new(),
+            requested: BTreeSet::new(),
         }
     })
 }
 
-/// The heartbeats for which a message is announced, and those for which a pruned link is left
-/// alone: mcache_gossip, and the prune back-off of a minute.
+/// The heartbeats for which a message is announced (`mcache_gossip`), and those for which a pruned
+/// link is not grafted (the prune backoff of one minute).
 const ANNOUNCED_FOR: usize = 3;
 const PRUNED_FOR: u32 = 60;
-/// The most messages announced by one node in one heartbeat, and asked for: max_ihave_length.
+/// The maximum messages announced, and requested, per heartbeat (`max_ihave_length`).
 const ANNOUNCED_MAX: usize = 5_000;
-/// Where many neighbours get no copies, one in so many hears what came, each heartbeat:
-/// GossipFactor.
-const ANNOUNCED_TO: usize = 4;
+/// Each heartbeat announces to at least 1/4 of the neighbours outside the mesh (`GossipFactor`).
+const ANNOUNCE_DIVISOR: usize = 4;
 
 #[derive(Debug)]
 struct Mesh {
@@ -80,16 +79,16 @@ struct Mesh {
     declines: Declines,
     /// The links that get copies.
     members: BTreeSet<LinkId>,
-    /// Links that were pruned, and until when none is grafted again.
+    /// Pruned links, and when each may be grafted again.
     pruned: BTreeMap<LinkId, Monotonic>,
-    /// The messages of the last heartbeats, the present one last.
+    /// The messages of each recent heartbeat, oldest first.
     recent: VecDeque<Vec<MessageId>>,
-    /// Messages that were announced and asked for since the last heartbeat.
-    asked: BTreeSet<MessageId>,
+    /// The announced messages requested since the last heartbeat.
+    requested: BTreeSet<MessageId>,
 }
 
 impl Mesh {
-    /// Takes in as many random links as are missing.
+    /// Adds random links until the mesh has `degree`, and returns them.
     fn graft(&mut self, cx: &mut Context<'_>) -> Vec<LinkId> {
         let (missing, now) = (self.degree.saturating_sub(self.members.len()), cx.now().monotonic);
         let candidates = cx.links().filter(|link| {
@@ -130,14 +129,14 @@ impl Mesh {
         let newest = self.recent.iter().rev().take(ANNOUNCED_FOR).flatten();
         let recent: Vec<About> = newest.take(ANNOUNCED_MAX).copied().map(About::from).collect();
         let others: Vec<LinkId> = cx.links().filter(|link| !self.members.contains(link)).collect();
-        let amount = self.lazy.max(others.len() / ANNOUNCED_TO);
+        let amount = self.lazy.max(others.len() / ANNOUNCE_DIVISOR);
         for link in cx.rng().sample(others, amount) {
             if !recent.is_empty() {
                 cx.signal_list(link, SignalKind::ANNOUNCE, &recent);
             }
         }
         self.recent.push_back(Vec::new());
-        // The last announcements have a heartbeat to be answered in.
+        // Keep one more heartbeat, so that the last announcements can be answered.
         if self.recent.len() > ANNOUNCED_FOR + 1 {
             self.recent.pop_front();
         }
@@ -176,7 +175,9 @@ impl Strategy for Mesh {
             SignalKind::PRUNE => self.prune(from, now),
             SignalKind::ANNOUNCE => {
                 for id in signal.ids() {
-                    if !cx.is_known(id) && self.asked.len() < ANNOUNCED_MAX && self.asked.insert(id)
+                    if !cx.is_known(id)
+                        && self.requested.len() < ANNOUNCED_MAX
+                        && self.requested.insert(id)
                     {
                         cx.signal(from, SignalKind::REQUEST, id);
                     }
@@ -195,7 +196,7 @@ impl Strategy for Mesh {
         }
         self.declines.on_heartbeat();
         let now = cx.now().monotonic;
-        self.asked.clear();
+        self.requested.clear();
         self.pruned.retain(|_, until| *until > now);
         self.members.retain(|link| cx.has_link(*link));
         if self.members.len() < self.low {
@@ -203,8 +204,8 @@ impl Strategy for Mesh {
                 cx.signal_list(link, SignalKind::GRAFT, &[]);
             }
         } else if self.members.len() > self.high {
-            let spare = self.members.len() - self.degree;
-            for link in cx.rng().sample(self.members.iter().copied(), spare) {
+            let excess = self.members.len() - self.degree;
+            for link in cx.rng().sample(self.members.iter().copied(), excess) {
                 self.prune(link, now);
                 cx.signal_list(link, SignalKind::PRUNE, &[]);
             }
@@ -239,21 +240,21 @@ mod tests {
     use super::super::ideal::{Ideal, complete};
 
     #[test]
-    fn copies_go_to_the_mesh_and_all_others_hear_of_them() {
+    fn reaches_all_with_bounded_copies() {
         let mut network = Ideal::new("mesh", &complete(200), 1);
         for origin in 0..20 {
-            let course = network.spread(origin, 1);
-            assert_eq!(course.reached, 200);
-            // Each node but the first sends to its members but one: 12 at most.
-            println!("{} copies", course.copies);
-            assert!((200 * 3..=200 * 11 + 1).contains(&course.copies), "{}", course.copies);
+            let outcome = network.spread(origin, 1);
+            assert_eq!(outcome.reached, 200);
+            // Each node except the origin sends to its up to 12 mesh links, except the sender.
+            println!("{} copies", outcome.copies);
+            assert!((200 * 3..=200 * 11 + 1).contains(&outcome.copies), "{}", outcome.copies);
         }
     }
 
     /// Gossipsub 1.1, "Adaptive Gossip Dissemination": three rounds of announcements to a quarter
     /// of the peers reach each with probability 1 - (3/4)^3.
     #[test]
-    fn a_hub_reaches_the_fraction_that_the_specification_predicts() {
+    fn hub_coverage_matches_specification() {
         const LEAVES: u32 = 199;
         let hub = (1..=LEAVES).collect();
         let star: Vec<Vec<u32>> = [hub].into_iter().chain((0..LEAVES).map(|_| vec![0])).collect();
@@ -265,9 +266,9 @@ mod tests {
     }
 
     #[test]
-    fn with_no_more_neighbours_than_members_it_is_a_flood() {
+    fn low_degree_behaves_like_flood() {
         let ring: Vec<Vec<u32>> = (0..30).map(|n| vec![(n + 29) % 30, (n + 1) % 30]).collect();
-        let course = Ideal::new("mesh", &ring, 1).spread(0, 1);
-        assert_eq!((course.reached, course.copies), (30, 31));
+        let outcome = Ideal::new("mesh", &ring, 1).spread(0, 1);
+        assert_eq!((outcome.reached, outcome.copies), (30, 31));
     }
 }

@@ -1,5 +1,5 @@
 //! Rumor mongering (Demers et al. 1987, section 1.4): a node spreads a message to random partners
-//! in rounds, and stops once its contacts are mostly needless.
+//! in rounds, and stops once its contacts are mostly redundant.
 //!
 //! - `mode`: `push` sends active messages to one random partner per round; `pull` polls one, even
 //!   when idle; `push-pull` does both.
@@ -23,8 +23,8 @@ use super::{
     Rounds, Signal, SignalKind, Strategy,
 };
 
-/// The defaults are the first line of the paper's first table: push, feedback, counter, k = 1. A
-/// round is a choice of this program.
+/// The defaults are the first row of the paper's table 1: push, feedback, counter, k = 1. The paper
+/// gives no round length.
 pub(super) fn factory() -> Factory {
     let summary =
         "rumor mongering: contact a node each round until a stop rule applies (Demers et al. 1987)";
@@ -32,7 +32,7 @@ pub(super) fn factory() -> Factory {
         let ms = Duration::from_millis;
         let modes = [("push", (true, false)), ("pull", (false, true)), ("push-pull", (true, true))];
         let (pushes, pulls) = settings.choice("mode", modes);
-        // A node that pulls needs no message to begin.
+        // A pulling node starts its rounds even without a message.
         let rounds = if pulls { Rounds::starting_at_once } else { Rounds::new };
         Mongering {
             pushes,
@@ -45,13 +45,13 @@ pub(super) fn factory() -> Factory {
                 settings.duration("round", ms(100), ms(1)..=ms(60_000)),
                 settings.round_phase(),
             ),
-            news: BTreeMap::new(),
+            rumors: BTreeMap::new(),
         }
     })
 }
 
-/// Most who ever hear of a message by themselves do within as many rounds: the last of a thousand
-/// nodes after 17, or 32 with a coin.
+/// Most deliveries happen within this many rounds. With 1,000 nodes, the last one takes about 17
+/// rounds, or 32 with `stop=coin`.
 const ROUNDS_MAX: u32 = 20;
 
 #[derive(Debug)]
@@ -63,74 +63,74 @@ struct Mongering {
     digest: bool,
     k: u32,
     rounds: Rounds,
-    /// The messages that this node spreads; with digests, all that it heard of lately.
-    news: BTreeMap<MessageId, Interest>,
+    /// The messages being spread. With digests, also those that recently stopped.
+    rumors: BTreeMap<MessageId, RumorState>,
 }
 
-/// The interest in one message.
+/// The spreading state of one message.
 #[derive(Debug, Default)]
-struct Interest {
-    /// The rounds that counted so far.
+struct RumorState {
+    /// The rounds counted towards the stop rule.
     counted: u32,
-    /// Whether it was news to some partner in this round, and whether some partner had it, or may
-    /// have.
+    /// Whether any contact in this round was useful, and whether any was redundant. Without
+    /// feedback, every contact is presumed redundant.
     useful: bool,
-    needless: bool,
-    /// It came in this round, which other nodes have as well. It is passed on from the next one on.
+    redundant: bool,
+    /// Whether it arrived in the current aligned round. It is spread from the next one on.
     is_fresh: bool,
-    is_over: bool,
-    /// The rounds since it came.
+    is_stopped: bool,
+    /// The rounds since it arrived.
     rounds: u32,
 }
 
-impl Interest {
-    fn is_spread(&self) -> bool {
-        !self.is_fresh && !self.is_over
+impl RumorState {
+    fn is_active(&self) -> bool {
+        !self.is_fresh && !self.is_stopped
     }
 }
 
 impl Mongering {
     fn begin(&mut self, cx: &mut Context<'_>, id: MessageId) {
         let is_fresh = self.rounds.are_aligned();
-        self.news.insert(id, Interest { is_fresh, ..Interest::default() });
+        self.rumors.insert(id, RumorState { is_fresh, ..RumorState::default() });
         self.rounds.wake(cx);
     }
 
-    /// Draws the conclusions from the last round; says whether the interest in a message lasts.
-    fn lasts(&self, interest: &mut Interest, rng: &mut Rng<'_>) -> bool {
-        interest.is_fresh = false;
-        interest.rounds += 1;
-        let useful = std::mem::take(&mut interest.useful);
-        let needless = std::mem::take(&mut interest.needless);
+    /// Applies the stop rule at the end of a round. Returns whether to keep spreading.
+    fn end_round(&self, state: &mut RumorState, rng: &mut Rng<'_>) -> bool {
+        state.is_fresh = false;
+        state.rounds += 1;
+        let useful = std::mem::take(&mut state.useful);
+        let redundant = std::mem::take(&mut state.redundant);
         if useful && self.rounds.are_aligned() {
-            interest.counted = 0;
+            state.counted = 0;
         }
-        // Where nobody answers, no round would ever count.
-        if useful || (!needless && interest.rounds < 2 * ROUNDS_MAX) {
+        // Rounds without feedback eventually count too, or an unanswered node would never stop.
+        if useful || (!redundant && state.rounds < 2 * ROUNDS_MAX) {
             return true;
         }
-        interest.counted += 1;
-        if self.by_coin { rng.below(self.k as usize) > 0 } else { interest.counted < self.k }
+        state.counted += 1;
+        if self.by_coin { rng.below(self.k as usize) > 0 } else { state.counted < self.k }
     }
 
-    /// The messages that a call names: with digests, the newest that this node has, as many as fit.
+    /// Returns the digest for a pull: the newest messages that fit, or none if digests are off.
     fn known(&self) -> Vec<About> {
         if !self.digest {
             return Vec::new();
         }
-        let mut known: Vec<_> = self.news.iter().map(|(id, it)| (it.rounds, *id)).collect();
+        let mut known: Vec<_> = self.rumors.iter().map(|(id, it)| (it.rounds, *id)).collect();
         known.sort_unstable();
         known.into_iter().take(ABOUT_MAX).map(|(_, id)| About::from(id)).collect()
     }
 
-    /// Sends a partner what this node spreads, but for what the partner is known to have.
+    /// Sends the active messages to a partner, except those in `known`.
     fn send(&mut self, cx: &mut Context<'_>, to: LinkId, known: &[About]) {
-        for (id, interest) in self.news.iter_mut().filter(|(_, interest)| interest.is_spread()) {
+        for (id, state) in self.rumors.iter_mut().filter(|(_, state)| state.is_active()) {
             if known.iter().any(|known| known.id == *id) {
-                interest.needless = true;
+                state.redundant = true;
                 continue;
             }
-            interest.needless |= !self.feedback;
+            state.redundant |= !self.feedback;
             cx.send_copy(to, *id);
         }
     }
@@ -149,10 +149,10 @@ impl Strategy for Mongering {
         kind: CopyKind,
     ) {
         // In aligned rounds, a node answers from what it knew at the start of the round.
-        let is_news = kind == CopyKind::First
+        let is_new = kind == CopyKind::First
             || (self.rounds.are_aligned() && message.age() <= self.rounds.elapsed(cx));
         if self.feedback {
-            let feedback = if is_news { SignalKind::NEWS } else { SignalKind::KNOWN };
+            let feedback = if is_new { SignalKind::NEWS } else { SignalKind::KNOWN };
             cx.signal(from, feedback, message.id());
         }
         if kind == CopyKind::First {
@@ -171,9 +171,9 @@ impl Strategy for Mongering {
             return self.send(cx, from, signal.about());
         }
         for id in signal.ids() {
-            let Some(interest) = self.news.get_mut(&id) else { continue };
-            interest.useful |= signal.kind() == SignalKind::NEWS;
-            interest.needless |= signal.kind() == SignalKind::KNOWN;
+            let Some(state) = self.rumors.get_mut(&id) else { continue };
+            state.useful |= signal.kind() == SignalKind::NEWS;
+            state.redundant |= signal.kind() == SignalKind::KNOWN;
         }
     }
 
@@ -181,13 +181,13 @@ impl Strategy for Mongering {
         if !self.rounds.begin(cx) {
             return;
         }
-        let mut news = std::mem::take(&mut self.news);
-        news.retain(|id, interest| {
-            interest.is_over |= !self.lasts(interest, cx.rng());
-            let is_told = !interest.is_over || (self.digest && interest.rounds < 2 * ROUNDS_MAX);
-            is_told && cx.is_stored(*id)
+        let mut rumors = std::mem::take(&mut self.rumors);
+        rumors.retain(|id, state| {
+            state.is_stopped |= !self.end_round(state, cx.rng());
+            let is_kept = !state.is_stopped || (self.digest && state.rounds < 2 * ROUNDS_MAX);
+            is_kept && cx.is_stored(*id)
         });
-        self.news = news;
+        self.rumors = rumors;
         if let Some(partner) = cx.random_link() {
             // Before the copies, which may reach the limit on actions.
             if self.pulls {
@@ -197,7 +197,7 @@ impl Strategy for Mongering {
                 self.send(cx, partner, &[]);
             }
         }
-        if self.pulls || !self.news.is_empty() {
+        if self.pulls || !self.rumors.is_empty() {
             self.rounds.repeat(cx);
         }
     }
@@ -207,7 +207,7 @@ impl Strategy for Mongering {
     }
 
     fn is_spreading(&self) -> bool {
-        self.news.values().any(|interest| !interest.is_over)
+        self.rumors.values().any(|state| !state.is_stopped)
     }
 
     fn max_delay(&self) -> Duration {
@@ -221,26 +221,26 @@ impl Strategy for Mongering {
 
 #[cfg(test)]
 mod tests {
-    use super::super::ideal::{Course, courses, mean};
+    use super::super::ideal::{Outcome, mean, outcomes};
     use crate::config::RoundPhase;
 
     const NODES: f64 = 1_000.0;
 
-    fn residue(course: &Course) -> f64 {
-        1.0 - course.reached as f64 / NODES
+    fn residue(outcome: &Outcome) -> f64 {
+        1.0 - outcome.reached as f64 / NODES
     }
 
-    /// Holds a mean over runs to a number of three digits that was had in another way. Chance
-    /// exceeds four standard errors once in 15,000 times, and the seeds are fixed.
+    /// Checks a mean against an independent three-digit value. A random error exceeds four standard
+    /// errors once in 15,000 trials, and the seeds are fixed.
     fn assert_near(what: &str, (mean, error): (f64, f64), expected: f64) {
         println!("{what}: {mean:.5} ± {error:.5}, expected {expected}");
         let most = 4.0 * error + expected * 0.005;
         assert!((mean - expected).abs() <= most, "{what}: {mean} ± {error}, not {expected}");
     }
 
-    /// Demers et al. 1987: tables 1 to 3, as an independent program gave them by the same rules.
+    /// Demers et al. 1987: tables 1 to 3, as reproduced by an independent simulation.
     #[test]
-    fn it_does_what_was_published_where_nodes_have_the_same_rounds() {
+    fn aligned_rounds_match_demers() {
         for (parameters, s, m, last) in [
             ("k=1", 0.174, 1.75, 16.8),
             ("k=2", 0.0369, 3.30, 16.9),
@@ -251,31 +251,31 @@ mod tests {
             ("mode=pull,k=2", 0.000581, 4.49, 15.2),
         ] {
             let strategy = format!("mongering:{parameters}");
-            let courses = courses(&strategy, 1_000, RoundPhase::Aligned, 40);
-            assert_near(&format!("{parameters}, residue"), mean(&courses, residue), s);
-            let traffic = mean(&courses, |course| course.copies as f64 / NODES);
+            let outcomes = outcomes(&strategy, 1_000, RoundPhase::Aligned, 40);
+            assert_near(&format!("{parameters}, residue"), mean(&outcomes, residue), s);
+            let traffic = mean(&outcomes, |outcome| outcome.copies as f64 / NODES);
             assert_near(&format!("{parameters}, traffic"), traffic, m);
-            let last_round = mean(&courses, |course| course.last_round as f64);
+            let last_round = mean(&outcomes, |outcome| outcome.last_round as f64);
             assert_near(&format!("{parameters}, last round"), last_round, last);
         }
     }
 
     #[test]
-    fn without_common_rounds_the_share_that_never_hears_solves_an_equation() {
+    fn unaligned_residue_matches_equation() {
         for k in 1..=3 {
             let strategy = format!("mongering:k={k}");
             let expected = (0..1_000).fold(0.1, |s: f64, _| (-f64::from(k + 1) * (1.0 - s)).exp());
-            let courses = courses(&strategy, 1_000, RoundPhase::Random, 60);
-            assert_near(&strategy, mean(&courses, residue), expected);
+            let outcomes = outcomes(&strategy, 1_000, RoundPhase::Random, 60);
+            assert_near(&strategy, mean(&outcomes, residue), expected);
         }
     }
 
     #[test]
-    fn with_a_digest_no_copy_is_needless() {
+    fn digest_avoids_redundant_copies() {
         for phase in [RoundPhase::Aligned, RoundPhase::Random] {
-            for course in courses("mongering:mode=pull,digest=yes,k=4", 1_000, phase, 5) {
-                assert_eq!(course.copies, course.reached - 1);
-                assert!(course.reached >= 998, "{}", course.reached);
+            for outcome in outcomes("mongering:mode=pull,digest=yes,k=4", 1_000, phase, 5) {
+                assert_eq!(outcome.copies, outcome.reached - 1);
+                assert!(outcome.reached >= 998, "{}", outcome.reached);
             }
         }
     }

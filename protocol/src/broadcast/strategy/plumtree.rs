@@ -47,7 +47,7 @@ pub(super) fn factory() -> Factory {
             ),
             optimisation: settings.integer("optimisation", 0, 0..=1_000),
             roots: settings.choice("roots", roots),
-            shared: Branches::default(),
+            shared: Tree::default(),
             trees: BTreeMap::new(),
             announced: BTreeMap::new(),
             due: Due::default(),
@@ -55,11 +55,10 @@ pub(super) fn factory() -> Factory {
     })
 }
 
-/// The most trees that are remembered: one for each of as many nodes that send. The tree of another
-/// begins anew.
+/// The maximum number of per-sender trees. Beyond it one is dropped, and rebuilt when needed.
 const TREES_MAX: usize = 1_024;
-/// The most messages that were announced and did not come; announcements of others are passed over.
-/// Repair finds those.
+/// The maximum number of announced messages that are awaited. Further announcements are ignored,
+/// and their messages are left to repair.
 const ANNOUNCED_MAX: usize = 10_000;
 
 #[derive(Debug)]
@@ -68,12 +67,12 @@ struct PlumTree {
     timeouts: GraftTimeouts,
     optimisation: u32,
     roots: Roots,
-    shared: Branches,
-    /// The trees of single senders.
-    trees: BTreeMap<NodeId, Branches>,
-    /// Messages that others have, and that did not come yet.
+    shared: Tree,
+    /// The per-sender trees.
+    trees: BTreeMap<NodeId, Tree>,
+    /// Announced messages that have not arrived.
     announced: BTreeMap<MessageId, Announced>,
-    /// When the first of them is due.
+    /// The earliest graft deadline.
     due: Due,
 }
 
@@ -85,33 +84,33 @@ enum Roots {
     Separate,
 }
 
-/// What this node knows of one tree.
+/// This node's state for one tree.
 #[derive(Clone, Debug, Default)]
-struct Branches {
-    /// The links that are no part of it.
+struct Tree {
+    /// The links outside the tree.
     lazy: BTreeSet<LinkId>,
-    /// The needless copies in a row on links that are part of it.
-    needless: BTreeMap<LinkId, u32>,
+    /// The consecutive duplicates on each eager link.
+    duplicates: BTreeMap<LinkId, u32>,
 }
 
-/// A message that was announced.
+/// The announcements of a missing message.
 #[derive(Debug)]
 struct Announced {
-    /// By whom, and how many links it had crossed there. The next to be grafted comes first.
+    /// The link and hop count of each announcement, in the order in which to graft.
     by: SmallVec<[(LinkId, u32); 2]>,
-    /// When the first of them is grafted.
+    /// When to graft the next link.
     due: Monotonic,
 }
 
 impl PlumTree {
-    /// Whether a message is the first of a sender that has no tree yet. Its id says so, and so all
-    /// nodes agree.
+    /// Returns whether a message uses the shared tree because it is its sender's first. This
+    /// depends only on the id, so all nodes agree.
     fn is_first_of_sender(&self, id: MessageId) -> bool {
         self.roots == Roots::PerSource && id.sequence == 1
     }
 
     /// The tree that a message spreads along.
-    fn branches(&mut self, id: MessageId) -> &mut Branches {
+    fn tree(&mut self, id: MessageId) -> &mut Tree {
         if self.roots == Roots::Shared || self.is_first_of_sender(id) {
             return &mut self.shared;
         }
@@ -122,14 +121,13 @@ impl PlumTree {
         self.trees.entry(root).or_insert_with(|| self.shared.clone())
     }
 
-    /// Sends copies along the tree, and announcements elsewhere. Nothing goes back to where the
-    /// message came from.
+    /// Sends copies on eager links and announcements on lazy links, except on `from`.
     fn relay(&mut self, cx: &mut Context<'_>, message: &Message<'_>, from: Option<LinkId>) {
         let id = message.id();
         self.timeouts.on_relayed(id, cx.now().monotonic);
-        let branches = self.branches(id);
+        let tree = self.tree(id);
         for link in cx.links().filter(|link| Some(*link) != from) {
-            if branches.lazy.contains(&link) {
+            if tree.lazy.contains(&link) {
                 cx.signal(link, SignalKind::ANNOUNCE, About { id, value: message.hops() });
             } else {
                 cx.send_copy(link, id);
@@ -137,20 +135,19 @@ impl PlumTree {
         }
     }
 
-    /// A message came over a link: was it announced over a shorter way? Then that way replaces this
-    /// one.
+    /// Replaces `from` in the tree with a link that announced the message in fewer hops, if any.
     fn optimise(&mut self, cx: &mut Context<'_>, message: &Message<'_>, from: LinkId) {
         let Some(announced) = self.announced.remove(&message.id()) else { return };
         let shortest = announced.by.iter().min_by_key(|(_, hops)| *hops);
-        // The next first message comes from elsewhere.
-        let is_worth_it = self.optimisation > 0 && !self.is_first_of_sender(message.id());
-        let Some(&(link, hops)) = shortest.filter(|_| is_worth_it) else { return };
-        // An announcement has one link yet to cross.
-        let over_it = hops.saturating_add(1);
-        if link != from && over_it.saturating_add(self.optimisation) <= message.hops() {
-            let branches = self.branches(message.id());
-            branches.lazy.remove(&link);
-            branches.lazy.insert(from);
+        // Do not optimise for a first message: the shared tree's next one has another origin.
+        let may_optimise = self.optimisation > 0 && !self.is_first_of_sender(message.id());
+        let Some(&(link, hops)) = shortest.filter(|_| may_optimise) else { return };
+        // An announced hop count excludes the announcing link.
+        let hops_via_link = hops.saturating_add(1);
+        if link != from && hops_via_link.saturating_add(self.optimisation) <= message.hops() {
+            let tree = self.tree(message.id());
+            tree.lazy.remove(&link);
+            tree.lazy.insert(from);
             cx.signal(link, SignalKind::GRAFT, message.id());
             cx.signal(from, SignalKind::PRUNE, message.id());
         }
@@ -184,23 +181,24 @@ impl Strategy for PlumTree {
     ) {
         self.timeouts.on_copy(message.id(), from, cx.now().monotonic);
         if kind == CopyKind::First {
-            let branches = self.branches(message.id());
-            branches.lazy.remove(&from);
-            branches.needless.remove(&from);
+            let tree = self.tree(message.id());
+            tree.lazy.remove(&from);
+            tree.duplicates.remove(&from);
             self.relay(cx, message, Some(from));
             return self.optimise(cx, message, from);
         }
         if kind == CopyKind::Excess {
-            // The message came from there before, by repair: the copy is late, not needless.
+            // Repair already brought the message over this link, so the copy is late, not
+            // redundant.
             return;
         }
         let prune_after = self.prune_after;
-        let branches = self.branches(message.id());
-        let needless = branches.needless.entry(from).or_default();
-        *needless += 1;
-        if *needless >= prune_after {
-            branches.needless.remove(&from);
-            branches.lazy.insert(from);
+        let tree = self.tree(message.id());
+        let duplicates = tree.duplicates.entry(from).or_default();
+        *duplicates += 1;
+        if *duplicates >= prune_after {
+            tree.duplicates.remove(&from);
+            tree.lazy.insert(from);
             cx.signal(from, SignalKind::PRUNE, message.id());
         }
     }
@@ -210,11 +208,11 @@ impl Strategy for PlumTree {
             match signal.kind() {
                 SignalKind::PRUNE => {
                     self.timeouts.on_prune(about.id, cx.now().monotonic);
-                    self.branches(about.id).lazy.insert(from);
+                    self.tree(about.id).lazy.insert(from);
                 }
                 SignalKind::GRAFT => {
-                    self.branches(about.id).lazy.remove(&from);
-                    // With 1, the message is asked for as well.
+                    self.tree(about.id).lazy.remove(&from);
+                    // A value of 1 also requests the message.
                     if about.value == 1 {
                         self.timeouts.on_relayed_late(about.id);
                         cx.send_copy(from, about.id);
@@ -228,7 +226,7 @@ impl Strategy for PlumTree {
         }
     }
 
-    /// Grafts the links over which messages were announced that did not come.
+    /// Grafts a link for each announced message that is overdue.
     fn on_timer(&mut self, cx: &mut Context<'_>) {
         let now = cx.now().monotonic;
         if !self.due.take_if_over(now) {
@@ -240,13 +238,13 @@ impl Strategy for PlumTree {
                 self.due.at(announced.due);
                 return true;
             }
-            // A link that is gone is no way.
+            // Skip links that are down.
             announced.by.retain(|(link, _)| cx.has_link(*link));
             if cx.is_known(*id) || announced.by.is_empty() {
                 return false;
             }
             let (link, _) = announced.by.remove(0);
-            self.branches(*id).lazy.remove(&link);
+            self.tree(*id).lazy.remove(&link);
             cx.signal(link, SignalKind::GRAFT, About { id: *id, value: 1 });
             self.timeouts.on_graft_sent(*id, link, now);
             announced.due = now + self.timeouts.retry();
@@ -254,10 +252,10 @@ impl Strategy for PlumTree {
             true
         });
         self.announced = announced;
-        // Links that are gone do not come back.
-        for branches in self.trees.values_mut().chain([&mut self.shared]) {
-            branches.lazy.retain(|link| cx.has_link(*link));
-            branches.needless.retain(|link, _| cx.has_link(*link));
+        // Link ids are not reused, so forget links that are down.
+        for tree in self.trees.values_mut().chain([&mut self.shared]) {
+            tree.lazy.retain(|link| cx.has_link(*link));
+            tree.duplicates.retain(|link, _| cx.has_link(*link));
         }
     }
 
@@ -288,25 +286,25 @@ mod tests {
     use rand::rngs::Xoshiro256PlusPlus;
     use rand::{RngExt, SeedableRng};
 
-    use super::super::ideal::{Course, Ideal, regular};
+    use super::super::ideal::{Ideal, Outcome, regular};
 
     const NODES: u32 = 1_000;
 
-    /// The relative message redundancy, m / (n − 1) − 1, of ten messages after twenty that built
-    /// the tree.
+    /// Returns the relative message redundancy, m / (n − 1) − 1, of ten messages after a warm-up of
+    /// twenty.
     fn redundancy(strategy: &str, one_sender: bool) -> f64 {
         let mut network = Ideal::new(strategy, &regular(NODES, 6, 1), 1);
         let mut rng = Xoshiro256PlusPlus::seed_from_u64(2);
         let mut sender = || if one_sender { 7 } else { rng.random_range(0..NODES) };
-        let courses: Vec<Course> = (0..30).map(|_| network.spread(sender(), 1)).collect();
-        assert!(courses.iter().all(|course| course.reached == NODES as usize));
-        let copies: usize = courses[20..].iter().map(|course| course.copies).sum();
+        let outcomes: Vec<Outcome> = (0..30).map(|_| network.spread(sender(), 1)).collect();
+        assert!(outcomes.iter().all(|outcome| outcome.reached == NODES as usize));
+        let copies: usize = outcomes[20..].iter().map(|outcome| outcome.copies).sum();
         copies as f64 / 10.0 / f64::from(NODES - 1) - 1.0
     }
 
-    /// Leitão et al. 2007, section 4: one sender has hardly a needless copy.
+    /// Leitão et al. 2007, section 4: with one sender, there are almost no duplicates.
     #[test]
-    fn a_tree_that_stands_carries_hardly_a_needless_copy() {
+    fn stable_tree_has_low_redundancy() {
         for (strategy, one_sender, most) in
             [("tree", true, 0.01), ("tree:roots=per-source", false, 0.1), ("tree", false, 0.5)]
         {

@@ -7,7 +7,7 @@
 
 use super::{Context, CopyKind, Factory, LinkId, Message, Strategy};
 
-/// 3 is what most texts begin with: enough to see a message spread, and too few to reach everybody.
+/// The default fanout of 3 is the usual textbook value. It reaches most nodes, but not all.
 pub(super) fn factory() -> Factory {
     Factory::new("push", "forward each new message to a few random neighbours", |settings| Push {
         fanout: settings.integer("fanout", 3, 1..=1_000) as usize,
@@ -16,7 +16,7 @@ pub(super) fn factory() -> Factory {
 
 #[derive(Debug)]
 struct Push {
-    /// How many partners get a copy; all of them where there are no more.
+    /// The number of partners that get a copy, or all if there are fewer.
     fanout: usize,
 }
 
@@ -43,24 +43,24 @@ impl Strategy for Push {
 
 #[cfg(test)]
 mod tests {
-    use super::super::ideal::{courses, mean};
+    use super::super::ideal::{mean, outcomes};
     use crate::config::RoundPhase;
 
     /// The final size equation for fanout 3, solved by iteration: .9405.
     #[test]
-    fn it_reaches_the_share_that_the_final_size_equation_gives() {
+    fn coverage_matches_final_size_equation() {
         let expected = (0..100).fold(1.0, |z: f64, _| 1.0 - (-3.0 * z).exp());
-        let courses = courses("push:fanout=3", 1_000, RoundPhase::Random, 100);
-        let (share, error) = mean(&courses, |course| course.reached as f64 / 1_000.0);
-        assert!((share - expected).abs() < 4.0 * error + 0.002, "{share} for {expected}");
+        let outcomes = outcomes("push:fanout=3", 1_000, RoundPhase::Random, 100);
+        let (coverage, error) = mean(&outcomes, |outcome| outcome.reached as f64 / 1_000.0);
+        assert!((coverage - expected).abs() < 4.0 * error + 0.002, "{coverage} for {expected}");
     }
 
     #[test]
-    fn each_node_that_it_reaches_sends_as_many_copies_as_the_fanout_says() {
+    fn each_node_sends_fanout_copies() {
         for (fanout, nodes) in [(5, 200), (500, 200)] {
             let strategy = format!("push:fanout={fanout}");
-            let course = courses(&strategy, nodes, RoundPhase::Random, 1)[0];
-            assert_eq!(course.copies, course.reached * fanout.min(nodes as usize - 1));
+            let outcome = outcomes(&strategy, nodes, RoundPhase::Random, 1)[0];
+            assert_eq!(outcome.copies, outcome.reached * fanout.min(nodes as usize - 1));
         }
     }
 }

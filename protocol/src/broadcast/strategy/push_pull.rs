@@ -19,15 +19,15 @@ use super::{
     Signal, SignalKind, Strategy,
 };
 
-/// With 3 a thousand nodes are reached in nearly all runs, and ten thousand. A round is a choice of
-/// this program.
+/// The default counter of 3 reaches all of 1,000 or 10,000 nodes in nearly every run. The paper
+/// gives no round length.
 pub(super) fn factory() -> Factory {
     let summary =
         "exchange rumors both ways each round, until a counter expires (Karp et al. 2000)";
     Factory::new("push-pull", summary, |settings| {
         let ms = Duration::from_millis;
         PushPull {
-            highest: settings.integer("counter", 3, 1..=100),
+            count_max: settings.integer("counter", 3, 1..=100),
             rounds: Rounds::starting_at_once(
                 settings.duration("round", ms(100), ms(1)..=ms(60_000)),
                 settings.round_phase(),
@@ -37,77 +37,75 @@ pub(super) fn factory() -> Factory {
     })
 }
 
-/// No message is spread by one node for longer: a million nodes are reached in fewer rounds.
-/// Counters alone may take for ever where so many messages are spread at a time that partners
-/// cannot name them all.
+/// The most rounds for which a node spreads a message, which is enough for a million nodes.
+/// Counters alone may never expire if more messages are active than one signal can list.
 const ROUNDS_MAX: u32 = 20;
 
 #[derive(Debug)]
 struct PushPull {
-    highest: u32,
+    count_max: u32,
     rounds: Rounds,
     /// The messages that this node spreads.
     spread: BTreeMap<MessageId, Count>,
 }
 
-/// How far this node has counted for a message.
+/// The median counter of one message.
 #[derive(Debug)]
 struct Count {
-    /// From 1 on; above the highest count it goes on until the last rounds are over.
+    /// Starts at 1. Above the maximum, it counts the final rounds.
     count: u32,
-    /// How many more partners had counted as far in this round than had not.
+    /// This round's partners with an equal or higher count, minus those with a lower one.
     ahead: i32,
-    /// Whether some partner was in its last rounds.
-    met_last: bool,
-    /// It came in this round: this node is none of those that spread it before the next.
+    /// Whether a partner was in its final rounds.
+    met_final: bool,
+    /// Whether it arrived in the current aligned round. It is spread from the next one on.
     is_fresh: bool,
-    /// The rounds since it came.
+    /// The rounds since it arrived.
     rounds: u32,
 }
 
 impl PushPull {
     fn begin(&mut self, id: MessageId) {
-        // Where nodes have no round in common, a message is passed on to whoever calls.
+        // Without aligned rounds, a new message is spread immediately.
         let is_fresh = self.rounds.are_aligned();
-        let count = Count { count: 1, ahead: 0, met_last: false, is_fresh, rounds: 0 };
+        let count = Count { count: 1, ahead: 0, met_final: false, is_fresh, rounds: 0 };
         self.spread.insert(id, count);
     }
 
-    /// Draws the conclusions from the last round. False once a message is no longer spread.
-    fn count(&self, count: &mut Count) -> bool {
+    /// Updates a counter at the end of a round. Returns whether to keep spreading.
+    fn end_round(&self, count: &mut Count) -> bool {
         let (is_fresh, ahead) =
             (std::mem::take(&mut count.is_fresh), std::mem::take(&mut count.ahead));
-        if count.count > self.highest {
+        if count.count > self.count_max {
             count.count += 1;
-        } else if std::mem::take(&mut count.met_last) {
-            count.count = self.highest + 1;
+        } else if std::mem::take(&mut count.met_final) {
+            count.count = self.count_max + 1;
         } else if !is_fresh && ahead > 0 {
             count.count += 1;
         }
         count.rounds += 1;
-        count.count <= 2 * self.highest && count.rounds < ROUNDS_MAX
+        count.count <= 2 * self.count_max && count.rounds < ROUNDS_MAX
     }
 
-    /// All that this node spreads goes to a partner. Gives how far it has counted.
+    /// Sends all active messages to a partner, and returns their counts.
     fn send(&self, cx: &mut Context<'_>, to: LinkId) -> Vec<About> {
         let all = || self.spread.iter().filter(|(_, count)| !count.is_fresh);
         all().for_each(|(id, _)| cx.send_copy(to, *id));
         all().map(|(id, count)| About { id: *id, value: count.count }).take(ABOUT_MAX).collect()
     }
 
-    /// What a caller spreads, and this node has spread long enough.
-    fn is_over(&self, cx: &Context<'_>, theirs: &[About]) -> Vec<About> {
-        let is_over = |id: &MessageId| cx.is_known(*id) && !self.spread.contains_key(id);
-        let over = theirs.iter().map(|their| their.id).filter(is_over);
-        over.map(|id| About { id, value: self.highest + 1 }).collect()
+    /// Returns the caller's messages that this node has finished spreading, marked as final.
+    fn finished(&self, cx: &Context<'_>, theirs: &[About]) -> Vec<About> {
+        let is_finished = |id: &MessageId| cx.is_known(*id) && !self.spread.contains_key(id);
+        let over = theirs.iter().map(|their| their.id).filter(is_finished);
+        over.map(|id| About { id, value: self.count_max + 1 }).collect()
     }
 
-    /// Compares with how far a partner has counted; messages that it did not name it does not
-    /// spread.
+    /// Compares the counters with a partner's. A message that it does not list has count 0.
     fn compare(&mut self, theirs: &[About]) {
         for (id, count) in &mut self.spread {
             let their = theirs.iter().find(|their| their.id == *id).map_or(0, |their| their.value);
-            count.met_last |= their > self.highest;
+            count.met_final |= their > self.count_max;
             count.ahead += if their >= count.count { 1 } else { -1 };
         }
     }
@@ -126,7 +124,7 @@ impl Strategy for PushPull {
 
     fn on_signal(&mut self, cx: &mut Context<'_>, from: LinkId, signal: &Signal<'_>) {
         if signal.kind() == SignalKind::CALL {
-            let mut counts = self.is_over(cx, signal.about());
+            let mut counts = self.finished(cx, signal.about());
             counts.extend(self.send(cx, from));
             counts.truncate(ABOUT_MAX);
             cx.signal_list(from, SignalKind::ANSWER, &counts);
@@ -139,7 +137,7 @@ impl Strategy for PushPull {
             return;
         }
         let mut spread = std::mem::take(&mut self.spread);
-        spread.retain(|id, count| self.count(count) && cx.is_stored(*id));
+        spread.retain(|id, count| self.end_round(count) && cx.is_stored(*id));
         self.spread = spread;
         if let Some(partner) = cx.random_link() {
             let counts = self.send(cx, partner);
@@ -167,19 +165,19 @@ impl Strategy for PushPull {
 
 #[cfg(test)]
 mod tests {
-    use super::super::ideal::{courses, mean};
+    use super::super::ideal::{mean, outcomes};
     use crate::config::RoundPhase;
 
-    /// Karp et al. 2000 give log₃ n + log₂ ln n rounds, here 9.1, and n ln ln n copies but for a
-    /// factor.
+    /// Karp et al. 2000 give log₃ n + log₂ ln n rounds, here 9.1, and n ln ln n copies up to a
+    /// constant factor.
     #[test]
-    fn a_thousand_nodes_are_reached_in_nine_rounds() {
-        // Where rounds begin at any time, a message goes more than one step in each.
+    fn rounds_match_karp_model() {
+        // With unaligned rounds, a message can travel several hops per round.
         for (phase, rounds) in [(RoundPhase::Aligned, 8.5..9.7), (RoundPhase::Random, 5.2..7.2)] {
-            let courses = courses("push-pull", 1_000, phase, 40);
-            let everywhere = courses.iter().filter(|course| course.reached == 1_000).count();
-            let (last, _) = mean(&courses, |course| course.last_round as f64);
-            let (copies, _) = mean(&courses, |course| course.copies as f64 / 1_000.0);
+            let outcomes = outcomes("push-pull", 1_000, phase, 40);
+            let everywhere = outcomes.iter().filter(|outcome| outcome.reached == 1_000).count();
+            let (last, _) = mean(&outcomes, |outcome| outcome.last_round as f64);
+            let (copies, _) = mean(&outcomes, |outcome| outcome.copies as f64 / 1_000.0);
             println!(
                 "{phase:?}: {everywhere} of 40 everywhere, {last} rounds, {copies} copies a node"
             );

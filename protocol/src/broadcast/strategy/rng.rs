@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn extreme_arguments_have_a_result() {
+    fn handles_extreme_arguments() {
         let mut source = Xoshiro256PlusPlus::seed_from_u64(1);
         let mut rng = Rng::new(&mut source);
         assert_eq!((rng.below(0), rng.duration_below(Duration::ZERO)), (0, Duration::ZERO));
@@ -71,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sample_favours_no_item() {
+    fn sample_is_uniform() {
         let mut source = Xoshiro256PlusPlus::seed_from_u64(1);
         let mut drawn = [0; 10];
         for _ in 0..10_000 {

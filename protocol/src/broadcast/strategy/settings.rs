@@ -292,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fraction_parses_exactly_or_not_at_all() {
+    fn fractions_parse_exactly_or_fail() {
         let values = Values::Fractions;
         for millionths in (0..=1_000_000).step_by(37).chain([1, 1_000_000]) {
             let percent = format!("{}.{:04}%", millionths / 10_000, millionths % 10_000);

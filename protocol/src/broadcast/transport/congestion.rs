@@ -41,7 +41,7 @@ const BURST_BYTES_MAX: usize = 128 << 10;
 /// The resolution of the pacing timer.
 const PACING_INTERVAL_MIN: Duration = Duration::from_millis(1);
 
-/// What the controller needs to know about a packet when its fate is known.
+/// What the controller needs to know about a packet once it is acknowledged or lost.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Sent {
     pub(super) at: Monotonic,
@@ -166,7 +166,7 @@ impl Controller {
         }
     }
 
-    /// Returns whether the fate of a packet says anything about the current window. A probe is so
+    /// Returns whether a packet's outcome says anything about the current window. A probe is so
     /// small that it may pass where data does not.
     fn counts(&mut self, now: Monotonic, sent: Sent, is_lost: bool) -> bool {
         if sent.bytes > 0 {
@@ -302,19 +302,19 @@ mod tests {
     }
 
     #[test]
-    fn it_fills_the_link_and_not_its_queue() {
+    fn fills_link_without_queueing() {
         let windows = windows(100, |_, packets| (queueing(50, packets), 0.0));
         assert!(windows[20..].iter().all(|packets| (50..=70).contains(packets)), "{windows:?}");
     }
 
     #[test]
-    fn loss_at_any_load_does_not_keep_the_window_small() {
+    fn tolerates_random_loss() {
         let windows = windows(300, |_, packets| (queueing(50, packets), 0.2));
         assert!(windows[200..].iter().sum::<usize>() / 100 > 40, "{windows:?}");
     }
 
     #[test]
-    fn loss_that_the_window_causes_does_not_become_usual() {
+    fn congestion_loss_is_not_tolerated() {
         let path = |_, packets: usize| (MS * 50, (1.0 - 50.0 / packets as f64).max(0.0));
         let windows = windows(1_000, path);
         let mean = windows[500..].iter().sum::<usize>() / 500;
@@ -322,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn it_recovers_after_the_route_has_become_longer() {
+    fn recovers_after_rtt_increase() {
         let path = |round, packets| (queueing(if round < 50 { 20 } else { 100 }, packets), 0.0);
         let windows = windows(400, path);
         assert!(windows[300..].iter().all(|packets| (100..=130).contains(packets)), "{windows:?}");

@@ -51,7 +51,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn an_ack_names_the_latest_packets_that_arrived(
+        fn ack_covers_recent_packets(
             packets in prop::collection::vec(0..300u64, 1..200),
         ) {
             let mut received = Received::default();

@@ -37,7 +37,7 @@ struct Upload {
     id: MessageId,
     order: Monotonic,
     unsent: ChunkSet,
-    /// The number of its packets whose fate is unknown.
+    /// The number of its packets that are neither acknowledged nor lost.
     packets: u32,
 }
 
@@ -73,7 +73,7 @@ impl Uploads {
         self.0.retain(|upload| upload.id != id);
     }
 
-    /// Records the fate of a packet. Lost chunks are sent again.
+    /// Records that a packet was acknowledged or lost. Lost chunks are sent again.
     pub(super) fn on_resolved(&mut self, (id, range): Chunks, is_lost: bool) {
         let Some(at) = self.0.iter().position(|upload| upload.id == id) else { return };
         let upload = &mut self.0[at];

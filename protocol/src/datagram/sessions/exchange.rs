@@ -90,7 +90,7 @@ struct Generation {
     messages: Option<(Message, Message)>,
     /// Whether the peer is known to have the keys.
     is_confirmed: bool,
-    made: Monotonic,
+    created_at: Monotonic,
     used: Monotonic,
 }
 
@@ -136,7 +136,7 @@ impl Exchange {
         let (current, age_max) =
             ([self.sending, self.receiving], rekey_after.saturating_add(EXPIRY_MARGIN));
         self.generations.retain(|it| {
-            now.since(it.made) < age_max
+            now.since(it.created_at) < age_max
                 && (current.contains(&Some(it.number)) || now.since(it.used) < UNUSED_KEPT)
         });
     }
@@ -150,7 +150,7 @@ impl Exchange {
         let (rekey_after, is_required) =
             (ring.security.rekey_after, ring.security.encryption == Encryption::Required);
         let interval = match self.sending_generation() {
-            Some(generation) if now.since(generation.made) < rekey_after => return None,
+            Some(generation) if now.since(generation.created_at) < rekey_after => return None,
             Some(_) => RETRY_INTERVAL,
             None if is_required => RETRY_INTERVAL_WAITING,
             None if self.attempts == TRANSITION_ATTEMPTS => rekey_after,
@@ -217,7 +217,7 @@ impl Exchange {
             ciphers: Box::new(ciphers),
             messages,
             is_confirmed: messages.is_none(),
-            made: now,
+            created_at: now,
             used: now,
         });
     }

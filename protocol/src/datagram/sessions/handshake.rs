@@ -1,13 +1,12 @@
-//! The parts of a handshake: nonces that need not be remembered, and the keys that follow from
-//! them.
+//! Stateless handshake nonces, and the derivation of session keys from them.
 //!
-//! A nonce is a keyed hash of this start of the node, of the peer, its address and the time, to a
-//! few seconds. So a node recognises its own nonces without a table that somebody could fill, and a
-//! nonce that comes back from its peer shows that the peer is at that address now. Pure functions;
-//! nothing is kept here.
+//! A nonce is a keyed hash of this node's start nonce, the peer, its address and the current epoch
+//! of a few seconds. A node can therefore verify its own nonces without a table that an attacker
+//! could fill, and a returned nonce proves that the peer is now at that address. All functions are
+//! pure.
 //!
-//! A node also says hello to its own number, which another node may have. These nonces are the same
-//! for all addresses: it must know its own hello again, wherever that comes from.
+//! A node also sends hellos to its own number, to detect another node that uses it. Those nonces
+//! omit the address, so that it recognises its own hello from any source.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -18,9 +17,9 @@ use crate::datagram::header::{Nonce, Nonces, SessionId};
 use crate::ids::{Incarnation, NodeId, Origin, PeerAddr};
 use crate::time::Monotonic;
 
-/// A nonce is good until the end of the epoch after the one that it was made in.
+/// A nonce is valid in the epoch of its creation and in the next.
 const EPOCH: Duration = Duration::from_secs(4);
-/// No nonce is good for longer than this.
+/// The maximum lifetime of a nonce.
 pub(super) const NONCE_LIFE_MAX: Duration = Duration::from_secs(8);
 
 const HELLO: &[u8] = b"gossip-network 2026 hello v2";
@@ -28,7 +27,7 @@ const WELCOME: &[u8] = b"gossip-network 2026 welcome v2";
 const SESSION: &[u8] = b"gossip-network 2026 session v2";
 const LAUNCH: &[u8] = b"gossip-network 2026 launch v2";
 
-/// The key that tags the datagrams of one session, and the session's name.
+/// The key that tags the datagrams of one session, and the session's id.
 pub(super) struct Secret {
     pub(super) key: Wiped,
     pub(super) id: SessionId,
@@ -36,18 +35,22 @@ pub(super) struct Secret {
     pub(super) serial: KeySerial,
 }
 
-/// The nonce of a node that says hello.
+/// Returns the nonce for a hello.
 pub(super) fn initiator_nonce(config: &Config, peer: PeerAddr, now: Monotonic) -> Nonce {
     nonce(config, HELLO, &[], peer, epoch(now))
 }
 
-/// Whether a node said hello with this nonce, to this peer at this address, within the last
-/// seconds.
-pub(super) fn is_our_hello(config: &Config, peer: PeerAddr, now: Monotonic, said: Nonce) -> bool {
-    lately(now).any(|epoch| nonce(config, HELLO, &[], peer, epoch) == said)
+/// Returns whether this is an unexpired hello nonce of this node for this peer and address.
+pub(super) fn is_our_hello(
+    config: &Config,
+    peer: PeerAddr,
+    now: Monotonic,
+    received: Nonce,
+) -> bool {
+    valid_epochs(now).any(|epoch| nonce(config, HELLO, &[], peer, epoch) == received)
 }
 
-/// The nonce of a node that answers a hello.
+/// Returns the nonce for a welcome.
 pub(super) fn responder_nonce(
     config: &Config,
     peer: PeerAddr,
@@ -57,19 +60,25 @@ pub(super) fn responder_nonce(
     nonce(config, WELCOME, &initiator.0, peer, epoch(now))
 }
 
-/// Whether a node welcomed this peer at this address with this nonce, within the last seconds.
+/// Returns whether this is an unexpired welcome nonce of this node for this peer and address.
 pub(super) fn is_our_welcome(
     config: &Config,
     peer: PeerAddr,
     now: Monotonic,
-    said: Nonces,
+    received: Nonces,
 ) -> bool {
-    lately(now)
-        .any(|epoch| nonce(config, WELCOME, &said.initiator.0, peer, epoch) == said.responder)
+    valid_epochs(now).any(|epoch| {
+        nonce(config, WELCOME, &received.initiator.0, peer, epoch) == received.responder
+    })
 }
 
-/// The session that both ends make of the nonces.
-pub(super) fn agreed(key: &Key, initiator: Origin, responder: Origin, nonces: Nonces) -> Secret {
+/// Derives a session's secret from the nonces. Both ends get the same result.
+pub(super) fn session_secret(
+    key: &Key,
+    initiator: Origin,
+    responder: Origin,
+    nonces: Nonces,
+) -> Secret {
     let mut hasher = blake3::Hasher::new_keyed(&key.0);
     hasher.update(SESSION);
     for end in [initiator, responder] {
@@ -79,7 +88,7 @@ pub(super) fn agreed(key: &Key, initiator: Origin, responder: Origin, nonces: No
     secret(&hasher)
 }
 
-/// The session of two nodes that were started together.
+/// Derives the session secret of two nodes that were launched together.
 pub(super) fn launched(
     key: &Key,
     launch: &[u8; 16],
@@ -103,8 +112,8 @@ fn secret(hasher: &blake3::Hasher) -> Secret {
     Secret { key, id: SessionId(id), serial: KeySerial::default() }
 }
 
-/// Whether both are the same place: an IPv6 socket shows an IPv4 address in another form.
-pub(super) fn same_place(a: SocketAddr, b: SocketAddr) -> bool {
+/// Compares addresses, treating an IPv4-mapped IPv6 address as its IPv4 form.
+pub(super) fn same_addr(a: SocketAddr, b: SocketAddr) -> bool {
     a == b || (a.ip().to_canonical(), a.port()) == (b.ip().to_canonical(), b.port())
 }
 
@@ -129,8 +138,8 @@ fn epoch(now: Monotonic) -> u64 {
     now.since(Monotonic(0)).as_secs() / EPOCH.as_secs()
 }
 
-/// The epochs whose nonces are still good.
-fn lately(now: Monotonic) -> impl Iterator<Item = u64> {
+/// The epochs whose nonces are still valid.
+fn valid_epochs(now: Monotonic) -> impl Iterator<Item = u64> {
     let epoch = epoch(now);
     epoch.saturating_sub(1)..=epoch
 }
@@ -149,46 +158,47 @@ mod tests {
     const AT: Monotonic = Monotonic(100_000_000_000);
 
     #[test]
-    fn a_nonce_is_good_for_one_start_one_peer_one_address_and_some_seconds() {
-        let (ours, there) = (settings(1), peer(8, "127.0.0.1:7008"));
-        let hello = initiator_nonce(&ours, there, AT);
-        let both = Nonces { initiator: hello, responder: responder_nonce(&ours, there, AT, hello) };
-        let good = |config: &Config, peer: PeerAddr, seconds: u64| {
+    fn nonce_binds_start_peer_address_time() {
+        let (ours, remote) = (settings(1), peer(8, "127.0.0.1:7008"));
+        let hello = initiator_nonce(&ours, remote, AT);
+        let both =
+            Nonces { initiator: hello, responder: responder_nonce(&ours, remote, AT, hello) };
+        let is_valid = |config: &Config, peer: PeerAddr, seconds: u64| {
             let now = AT + Duration::from_secs(seconds);
             let welcome = is_our_welcome(config, peer, now, both);
             assert_eq!(is_our_hello(config, peer, now, hello), welcome);
             welcome
         };
-        assert!(good(&ours, there, 0) && good(&ours, there, 4));
-        assert!(good(&ours, peer(8, "[::ffff:127.0.0.1]:7008"), 0), "the same place");
-        assert!(!good(&ours, there, 8));
-        assert!(!good(&settings(2), there, 0));
-        assert!(!good(&ours, peer(7, "127.0.0.1:7008"), 0));
-        assert!(!good(&ours, peer(8, "127.0.0.1:7009"), 0));
-        assert!(!good(&ours, peer(8, "127.0.0.2:7008"), 0));
+        assert!(is_valid(&ours, remote, 0) && is_valid(&ours, remote, 4));
+        assert!(is_valid(&ours, peer(8, "[::ffff:127.0.0.1]:7008"), 0), "IPv4-mapped address");
+        assert!(!is_valid(&ours, remote, 8));
+        assert!(!is_valid(&settings(2), remote, 0));
+        assert!(!is_valid(&ours, peer(7, "127.0.0.1:7008"), 0));
+        assert!(!is_valid(&ours, peer(8, "127.0.0.1:7009"), 0));
+        assert!(!is_valid(&ours, peer(8, "127.0.0.2:7008"), 0));
         let swapped = Nonces { initiator: both.responder, responder: both.initiator };
-        assert!(!is_our_welcome(&ours, there, AT, swapped));
+        assert!(!is_our_welcome(&ours, remote, AT, swapped));
     }
 
-    /// By the document's words.
+    /// Derives the keys independently, as the documentation specifies.
     #[test]
-    fn sessions_are_made_as_documented() {
+    fn key_derivation_matches_docs() {
         let key = Key([7; 32]);
         let origin = |node, incarnation| Origin { node: NodeId(node), incarnation };
         let nonces = Nonces { initiator: Nonce([1; 16]), responder: Nonce([2; 16]) };
-        let secret = agreed(&key, origin(9, 1), origin(8, 3), nonces);
-        let mut words = b"gossip-network 2026 session v2".to_vec();
-        words.extend([9, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 8, 0, 0, 0, 3, 0, 0, 0, 0, 0, 0, 0]);
-        words.extend([1; 16]);
-        words.extend([2; 16]);
+        let secret = session_secret(&key, origin(9, 1), origin(8, 3), nonces);
+        let mut input = b"gossip-network 2026 session v2".to_vec();
+        input.extend([9, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 8, 0, 0, 0, 3, 0, 0, 0, 0, 0, 0, 0]);
+        input.extend([1; 16]);
+        input.extend([2; 16]);
         let mut bytes = [0; 36];
-        blake3::Hasher::new_keyed(&key.0).update(&words).finalize_xof().fill(&mut bytes);
+        blake3::Hasher::new_keyed(&key.0).update(&input).finalize_xof().fill(&mut bytes);
         assert_eq!((&secret.key.0.0[..], &secret.id.0[..]), bytes.split_at(32));
         let launch = |a, b| launched(&key, &[5; 16], (NodeId(a), NodeId(b)), 1);
-        let mut words = b"gossip-network 2026 launch v2".to_vec();
-        words.extend([5; 16]);
-        words.extend([8, 0, 0, 0, 9, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0]);
-        blake3::Hasher::new_keyed(&key.0).update(&words).finalize_xof().fill(&mut bytes);
+        let mut input = b"gossip-network 2026 launch v2".to_vec();
+        input.extend([5; 16]);
+        input.extend([8, 0, 0, 0, 9, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0]);
+        blake3::Hasher::new_keyed(&key.0).update(&input).finalize_xof().fill(&mut bytes);
         for secret in [launch(8, 9), launch(9, 8)] {
             assert_eq!((&secret.key.0.0[..], &secret.id.0[..]), bytes.split_at(32));
         }

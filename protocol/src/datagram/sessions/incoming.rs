@@ -1,12 +1,12 @@
-//! Datagrams of each form, judged before anything is kept.
+//! Validates incoming datagrams of each form before any state is stored.
 
 use std::net::SocketAddr;
 
 use smallvec::SmallVec;
 
 use super::exchange::{Exchange, Step};
-use super::handshake::{Secret, same_place};
-use super::replay_window::Noted;
+use super::handshake::{Secret, same_addr};
+use super::replay_window::Receipt;
 use super::session::Session;
 use super::{Datagram, Entry, HELLO_INTERVAL, REPLIES_MAX, Sessions, handshake, me, sealed};
 use crate::config::{Config, Wiped};
@@ -16,7 +16,7 @@ use crate::ids::{Incarnation, NodeId, Origin, PeerAddr};
 use crate::report::Counters;
 use crate::time::Monotonic;
 
-/// A datagram that came in, and all that is needed to judge it.
+/// An incoming datagram and the state needed to validate it.
 pub(super) struct Incoming<'a, 's> {
     pub(super) sessions: &'s mut Sessions,
     pub(super) config: &'s Config,
@@ -27,7 +27,7 @@ pub(super) struct Incoming<'a, 's> {
 }
 
 impl<'a> Incoming<'a, '_> {
-    /// Frames in a session that is there.
+    /// Handles frames in an existing session.
     pub(super) fn in_session(
         &mut self,
         at: usize,
@@ -35,11 +35,11 @@ impl<'a> Incoming<'a, '_> {
         counter: u64,
     ) -> Result<Datagram<'a>, Dropped> {
         let (now, from, datagram) = (self.now, self.from, self.datagram);
-        let (sender, noted) = self.take(at, id, |it| it.take(now, from, counter, &datagram))?;
-        self.frames(sender, noted, datagram.frames)
+        let (sender, receipt) = self.take(at, id, |it| it.take(now, from, counter, &datagram))?;
+        self.frames(sender, receipt, datagram.frames)
     }
 
-    /// Encrypted frames, which `plain` receives. A datagram without any only confirms new keys.
+    /// Decrypts frames into `plain`. A datagram without frames only confirms new keys.
     pub(super) fn encrypted(
         &mut self,
         at: usize,
@@ -51,16 +51,16 @@ impl<'a> Incoming<'a, '_> {
         let could_encrypt = self.sessions.can_encrypt(at);
         let take =
             |session: &mut Session| session.take_encrypted(now, from, nonce, &datagram, plain);
-        let (sender, (noted, confirms)) = self.take(at, id, take)?;
+        let (sender, (receipt, confirms)) = self.take(at, id, take)?;
         if let Some(ring) = self.sessions.keyring.as_mut().filter(|_| confirms) {
             ring.key_exchanges += 1;
         }
         let has_first_keys = self.sessions.on_keys(at, now, could_encrypt);
-        let datagram = self.frames(sender, noted, plain)?;
+        let datagram = self.frames(sender, receipt, plain)?;
         Ok((has_first_keys || !datagram.frames.is_empty()).then_some(datagram))
     }
 
-    /// Has `take` check the datagram in its session.
+    /// Looks up the session and validates the datagram with `take`.
     fn take<T>(
         &mut self,
         at: usize,
@@ -69,10 +69,11 @@ impl<'a> Incoming<'a, '_> {
     ) -> Result<(Origin, T), Dropped> {
         let entry = &mut self.sessions.peers[at];
         let node = entry.node;
-        let is_over = entry.is_over(id);
+        let is_superseded = entry.is_superseded(id);
         let session = entry.session(id).ok_or(Dropped::Session)?;
-        // If each end sends in a session of its own, a response is all that it hears in that one.
-        if is_over
+        // A superseded session still accepts an awaited key exchange response. If each end sends in
+        // a different session, that is the only traffic received in ours.
+        if is_superseded
             && !(session.exchange().is_some_and(Exchange::awaits_response)
                 && !matches!(self.datagram.header, Header::Encrypted { .. })
                 && Step::is_response(self.datagram.frames))
@@ -81,13 +82,13 @@ impl<'a> Incoming<'a, '_> {
         }
         let (incarnation, heard) = (session.incarnation, session.heard);
         match take(session) {
-            Ok(noted) if is_over => {
+            Ok(receipt) if is_superseded => {
                 session.heard = heard;
-                Ok((Origin { node, incarnation }, noted))
+                Ok((Origin { node, incarnation }, receipt))
             }
-            Ok(noted) => {
-                // The peer uses the other session, and may never have got the first datagram of the
-                // newest.
+            Ok(receipt) => {
+                // The peer uses the other session, and may not have received the first datagram of
+                // the newest.
                 if entry
                     .newest
                     .as_ref()
@@ -95,34 +96,34 @@ impl<'a> Incoming<'a, '_> {
                 {
                     entry.swap();
                 }
-                Ok((Origin { node, incarnation }, noted))
+                Ok((Origin { node, incarnation }, receipt))
             }
             Err(reason) => {
                 if reason == Dropped::Elsewhere {
-                    self.ask_who_is_there(at);
+                    self.probe_new_address(at);
                 }
                 Err(reason)
             }
         }
     }
 
-    /// A member's datagram came from an address that is not its own: it moved, or somebody sends
-    /// what it sent. Only the node itself can answer.
-    fn ask_who_is_there(&mut self, at: usize) {
+    /// Sends a hello to the unexpected source address of an authentic datagram. Either the peer has
+    /// moved or the datagram is a replay, and only the real peer can reply.
+    fn probe_new_address(&mut self, at: usize) {
         let entry = &mut self.sessions.peers[at];
-        if entry.meeting().ask_elsewhere_from <= self.now {
-            entry.meeting().ask_elsewhere_from = self.now + HELLO_INTERVAL;
-            let (there, known) =
+        if entry.handshake_state().next_address_probe <= self.now {
+            entry.handshake_state().next_address_probe = self.now + HELLO_INTERVAL;
+            let (remote, known) =
                 (PeerAddr { node: entry.node, addr: self.from }, entry.incarnation());
-            self.say_hello(there, known, None);
+            self.say_hello(remote, known, None);
         }
     }
 
-    /// Asks whether a node with this one's number is there, and was there first. Seldom: the reason
-    /// may be a recording, and the address somebody else's by now.
-    fn ask_own_number(&mut self, addr: SocketAddr) {
-        if self.sessions.ask_own_number_from <= self.now {
-            self.sessions.ask_own_number_from = self.now + HELLO_INTERVAL;
+    /// Probes `addr` for an older node with this node's number. It is rate-limited, because the
+    /// trigger may be a replay and the address may now belong to someone else.
+    fn probe_own_number(&mut self, addr: SocketAddr) {
+        if self.sessions.next_own_number_probe <= self.now {
+            self.sessions.next_own_number_probe = self.now + HELLO_INTERVAL;
             self.say_hello(
                 PeerAddr { node: self.config.node, addr },
                 self.sessions.age_in_millis(self.now),
@@ -131,7 +132,7 @@ impl<'a> Incoming<'a, '_> {
         }
     }
 
-    /// Says hello, if there is room for one more answer.
+    /// Queues a hello unless the reply queue is full.
     fn say_hello(&mut self, to: PeerAddr, known: Incarnation, elsewhere: Option<SocketAddr>) {
         if self.may_reply() {
             let Self { config, now, counters, .. } = self;
@@ -139,8 +140,8 @@ impl<'a> Incoming<'a, '_> {
         }
     }
 
-    /// Frames, and the nonces of a session that may be there or not.
-    pub(super) fn opens(
+    /// Handles an opening, creating its session if necessary.
+    pub(super) fn on_opening(
         &mut self,
         sender: Origin,
         nonces: Nonces,
@@ -148,7 +149,7 @@ impl<'a> Incoming<'a, '_> {
     ) -> Result<(SessionId, Datagram<'a>), Dropped> {
         let Self { config, now, from, datagram, .. } = *self;
         let secrets = self.secrets(sender, me(config), nonces);
-        if let Ok(at) = self.sessions.place(sender.node)
+        if let Ok(at) = self.sessions.index_of(sender.node)
             && let Some(id) = secrets
                 .iter()
                 .map(|it| it.id)
@@ -156,44 +157,43 @@ impl<'a> Incoming<'a, '_> {
         {
             return Ok((id, self.in_session(at, id, counter)?));
         }
-        let there = PeerAddr { node: sender.node, addr: from };
-        if !handshake::is_our_welcome(config, there, now, nonces) {
+        let remote = PeerAddr { node: sender.node, addr: from };
+        if !handshake::is_our_welcome(config, remote, now, nonces) {
             return Err(Dropped::Session);
         }
-        let secret = self.tagging(secrets)?;
+        let secret = self.matching_secret(secrets)?;
         let id = secret.id;
         let mut session = Session::new(secret, sender.incarnation, from, None, now);
-        let noted = session.take(now, from, counter, &datagram)?;
-        let datagram = self.frames(sender, noted, datagram.frames)?;
-        self.make(sender, session)?;
+        let receipt = session.take(now, from, counter, &datagram)?;
+        let datagram = self.frames(sender, receipt, datagram.frames)?;
+        self.add_session(sender, session)?;
         Ok((id, datagram))
     }
 
-    /// The session that these nonces give with each of the network keys.
+    /// Derives one candidate session secret for each network key.
     fn secrets(
         &self,
         initiator: Origin,
         responder: Origin,
         nonces: Nonces,
     ) -> SmallVec<[Secret; 2]> {
-        let agreed = |(serial, key)| Secret {
+        let session_secret = |(serial, key)| Secret {
             serial,
-            ..handshake::agreed(key, initiator, responder, nonces)
+            ..handshake::session_secret(key, initiator, responder, nonces)
         };
-        self.sessions.keys(self.config).map(agreed).collect()
+        self.sessions.keys(self.config).map(session_secret).collect()
     }
 
-    /// The one with which the datagram is tagged.
-    fn tagging(&self, secrets: SmallVec<[Secret; 2]>) -> Result<Secret, Dropped> {
+    /// Returns the secret that verifies the datagram's tag.
+    fn matching_secret(&self, secrets: SmallVec<[Secret; 2]>) -> Result<Secret, Dropped> {
         secrets
             .into_iter()
             .find(|secret| self.datagram.is_tagged(&secret.key.0.0))
             .ok_or(Dropped::Tag)
     }
 
-    /// A peer that has no session asks for one. It may be a recording, so nothing is kept but the
-    /// answer.
-    pub(super) fn says_hello(
+    /// Handles a hello. It may be a replay, so nothing is stored except the reply.
+    pub(super) fn on_hello(
         &mut self,
         sender: Origin,
         receiver: NodeId,
@@ -207,96 +207,97 @@ impl<'a> Incoming<'a, '_> {
         }
         let key = self.sessions.keys(config).find(|(_, key)| self.datagram.is_tagged(&key.0));
         let key = Wiped(*key.ok_or(Dropped::Key)?.1);
-        let there = PeerAddr { node: sender.node, addr: from };
-        if sender.node == config.node && handshake::is_our_hello(config, there, now, initiator) {
+        let remote = PeerAddr { node: sender.node, addr: from };
+        if sender.node == config.node && handshake::is_our_hello(config, remote, now, initiator) {
             return Err(Dropped::Own);
         }
-        // The sender keeps to a node that has this one's number. Is it still there? Its answer will
-        // show.
+        // The sender has a session with another node that has our number. Check whether that node
+        // is still running.
         if let Some(addr) = elsewhere {
-            self.ask_own_number(addr);
+            self.probe_own_number(addr);
             return Ok(());
         }
         if sender.node == config.node {
-            // A welcome would end the one of the two that has run for longer. This node asks for
-            // one instead.
+            // A welcome makes its receiver stop. If the sender has run longer, this node is the one
+            // that should stop, so it requests a welcome instead.
             if known > self.sessions.age_in_millis(self.now) {
-                self.ask_own_number(from);
+                self.probe_own_number(from);
                 return Ok(());
             }
         } else if known > config.start.incarnation {
-            // True whenever it was said, so a recording of it does no harm.
+            // This stays true once it is true, so a replay is harmless.
             return Err(Dropped::Outdated(known));
         }
-        let entry = self.sessions.place(sender.node).ok().map(|at| &self.sessions.peers[at]);
+        let entry = self.sessions.index_of(sender.node).ok().map(|at| &self.sessions.peers[at]);
         let known = entry.map_or(0, Entry::incarnation);
-        // Where the peer was heard just now, it stays: neither a copy of a hello nor another node
-        // with its number diverts anything.
+        // An active peer keeps its address, so neither a replayed hello nor another node with its
+        // number can divert its traffic.
         let elsewhere = entry.and_then(Entry::heard).filter(|session| {
-            now.since(session.heard) < config.timing.suspect_after
-                && !same_place(session.addr, from)
+            now.since(session.heard) < config.timing.suspect_after && !same_addr(session.addr, from)
         });
         let elsewhere = elsewhere.map(|session| session.addr);
         if elsewhere.is_some() || sender.incarnation < known {
-            self.say_hello(there, known, elsewhere);
+            self.say_hello(remote, known, elsewhere);
             return Err(elsewhere.map_or(Dropped::Stale, |_| Dropped::Elsewhere));
         }
         if self.may_reply() {
-            let responder = handshake::responder_nonce(config, there, now, initiator);
+            let responder = handshake::responder_nonce(config, remote, now, initiator);
             let nonces = Nonces { initiator, responder };
-            let key = handshake::agreed(&key.0, sender, me(config), nonces).key;
+            let key = handshake::session_secret(&key.0, sender, me(config), nonces).key;
             let welcome = Header::Welcome { sender: me(config), receiver: sender.node, nonces };
-            self.sessions.replies.push((there, sealed(&welcome, &key.0)));
+            self.sessions.replies.push((remote, sealed(&welcome, &key.0)));
             self.counters.welcomes_sent += 1;
         }
         Ok(())
     }
 
-    /// An answer to a hello of this node, from where that went, within the last seconds.
-    pub(super) fn welcomes(
+    /// Handles a welcome. It must answer a recent hello of this node, from the address it was sent
+    /// to.
+    pub(super) fn on_welcome(
         &mut self,
         sender: Origin,
         receiver: NodeId,
         nonces: Nonces,
     ) -> Result<Option<Datagram<'a>>, Dropped> {
         let Self { config, now, from, .. } = *self;
-        let there = PeerAddr { node: sender.node, addr: from };
-        if receiver != config.node || !handshake::is_our_hello(config, there, now, nonces.initiator)
+        let remote = PeerAddr { node: sender.node, addr: from };
+        if receiver != config.node
+            || !handshake::is_our_hello(config, remote, now, nonces.initiator)
         {
             return Err(Dropped::Session);
         }
-        let secret = self.tagging(self.secrets(me(config), sender, nonces))?;
+        let secret = self.matching_secret(self.secrets(me(config), sender, nonces))?;
         if sender.node == config.node {
             return Err(Dropped::NumberTaken);
         }
-        if let Ok(at) = self.sessions.place(sender.node)
-            && self.sessions.peers[at].is_heard_there(sender, from, now, config)
+        if let Ok(at) = self.sessions.index_of(sender.node)
+            && self.sessions.peers[at].is_active_at(sender, from, now, config)
         {
             return Ok(None);
         }
-        if let Ok(at) = self.sessions.place(sender.node)
+        if let Ok(at) = self.sessions.index_of(sender.node)
             && let Some(session) = self.sessions.peers[at].session(secret.id)
         {
             let (is_unconfirmed, entry) = (session.is_unconfirmed(), &mut self.sessions.peers[at]);
-            // The peer answers again, so it does not have the one in use.
+            // A repeated welcome shows that the peer lacks the session that we send in.
             if is_unconfirmed && entry.before.as_ref().is_some_and(|s| s.id() == secret.id) {
                 entry.swap();
             }
             return Ok(None);
         }
-        if let Ok(at) = self.sessions.place(sender.node)
+        if let Ok(at) = self.sessions.index_of(sender.node)
             && self.sessions.peers[at].is_opening(sender, from, now)
         {
             return Ok(None);
         }
         let session = Session::new(secret, sender.incarnation, from, Some(nonces), now);
-        self.make(sender, session)?;
-        let (sender, incarnation) = (there, sender.incarnation);
+        self.add_session(sender, session)?;
+        let (sender, incarnation) = (remote, sender.incarnation);
         Ok(Some(Datagram { sender, incarnation, is_newest: true, frames: Frames::new() }))
     }
 
-    /// Enters a new session.
-    fn make(&mut self, peer: Origin, session: Session) -> Result<(), Dropped> {
+    /// Adds a new session to the table.
+    fn add_session(&mut self, peer: Origin, session: Session) -> Result<(), Dropped> {
         let Some(at) = self.sessions.ensure(self.config, self.now, peer.node) else {
             return Err(Dropped::Refused);
         };
@@ -309,10 +310,14 @@ impl<'a> Incoming<'a, '_> {
         }
         self.counters.sessions_made += 1;
         self.sessions.on_usable(at, self.now);
-        // Is it still where it was met? Then somebody passed on its handshake (RFC 9000, section
-        // 9.3.3).
-        if let Some(home) = self.sessions.peers[at].meeting().home {
-            self.say_hello(PeerAddr { node: peer.node, addr: home }, peer.incarnation, None);
+        // Probe the original address. If the peer is still there, an attacker forwarded its
+        // handshake (RFC 9000, section 9.3.3).
+        if let Some(original_addr) = self.sessions.peers[at].handshake_state().original_addr {
+            self.say_hello(
+                PeerAddr { node: peer.node, addr: original_addr },
+                peer.incarnation,
+                None,
+            );
         }
         Ok(())
     }
@@ -320,10 +325,10 @@ impl<'a> Incoming<'a, '_> {
     fn frames(
         &mut self,
         sender: Origin,
-        noted: Noted,
+        receipt: Receipt,
         bytes: &'a [u8],
     ) -> Result<Datagram<'a>, Dropped> {
-        let Noted { is_newest, lost, was_lost } = noted;
+        let Receipt { is_newest, lost, was_lost } = receipt;
         self.counters.datagrams_late += u64::from(was_lost);
         self.counters.datagrams_lost += lost;
         let frames = match bytes {
@@ -334,11 +339,10 @@ impl<'a> Incoming<'a, '_> {
         Ok(Datagram { sender: PeerAddr { node, addr: self.from }, incarnation, is_newest, frames })
     }
 
-    /// Whether there is room for one more answer. An answer that does not fit is lost, as on the
-    /// way.
+    /// Returns whether the reply queue has room. If not, the reply is counted as dropped.
     fn may_reply(&mut self) -> bool {
-        let may = self.sessions.replies.len() < REPLIES_MAX;
-        self.counters.limit_control_dropped += u64::from(!may);
-        may
+        let has_room = self.sessions.replies.len() < REPLIES_MAX;
+        self.counters.limit_control_dropped += u64::from(!has_room);
+        has_room
     }
 }

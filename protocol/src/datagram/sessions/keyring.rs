@@ -4,7 +4,7 @@ use zeroize::{Zeroize, Zeroizing};
 
 use crate::config::{Key, Keys, Security, Wiped};
 
-/// Names a network key at one node for as long as it has it. That of the configuration is 0.
+/// Identifies a network key while this node has it. The configured key has serial 0.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct KeySerial(u32);
 
@@ -84,7 +84,7 @@ impl Keyring {
         self.keys.iter().map(|key| key.fingerprint.clone()).collect()
     }
 
-    /// Returns a new ephemeral secret. The state moves on, so it cannot reproduce earlier ones.
+    /// Returns a new ephemeral secret. The state is ratcheted, so it cannot reproduce earlier ones.
     pub(super) fn draw_secret(&mut self) -> Wiped {
         let secret = derive("gossip-network 2026 ephemeral key v1", &[&self.entropy.0.0]);
         self.entropy = derive("gossip-network 2026 entropy ratchet v1", &[&self.entropy.0.0]);

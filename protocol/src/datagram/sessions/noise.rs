@@ -1,4 +1,4 @@
-//! The cryptography of encryption: the Noise handshake and the AEAD. No primitive is ours.
+//! The Noise handshake and the AEAD. All primitives come from third-party crates.
 
 use chacha20poly1305::{AeadInOut, ChaCha20Poly1305, KeyInit, Nonce};
 use snow::params::{CipherChoice, DHChoice, HashChoice};
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_response_leaves_the_handshake_usable() {
+    fn handshake_survives_invalid_response() {
         let key = |byte| Wiped(Key([byte; 32]));
         let (mut initiator, first) = Initiator::new(&key(1), key(2)).unwrap();
         assert!(respond(&key(9), key(3), &first).is_none(), "another pre-shared key");

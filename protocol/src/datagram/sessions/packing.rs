@@ -109,7 +109,8 @@ mod tests {
         config
     }
 
-    /// The frames sent to each receiver, as it takes them in, and the length of each datagram.
+    /// Packs the outbox. Returns each datagram's receiver, decoded frames and length, and the
+    /// counters.
     fn pack(outbox: &mut Outbox, config: &Config) -> (Vec<(u32, String, usize)>, Counters) {
         let (mut out, mut counters) = (Outputs::default(), Counters::default());
         let (mut sessions, settings) = (Sessions::new(config, NOW), config.clone());
@@ -147,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn frames_to_one_receiver_share_a_datagram_in_order() {
+    fn packs_frames_by_receiver() {
         let mut outbox = Outbox::default();
         send(&mut outbox, 3, &Frame::Leave);
         send(&mut outbox, 2, &Frame::Unlink);
@@ -160,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn every_receiver_gets_its_frames_in_order() {
+    fn preserves_order_per_receiver() {
         for receivers in [3u32, 9, 40] {
             let mut outbox = Outbox::default();
             for frame in 1..=20 {
@@ -175,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn first_copies_come_before_copies_that_go_back() {
+    fn first_copies_precede_acknowledgements() {
         let mut outbox = Outbox::default();
         let frame = outbox.encode(&Frame::Leave);
         outbox.put(peer(2), frame);
@@ -187,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn a_datagram_that_leaves_the_host_is_packed_for_any_path() {
+    fn remote_datagrams_fit_any_path() {
         for (ip, bytes_max) in [
             ("127.0.0.1", 8_192),
             ("::ffff:127.0.0.1", 8_192),
@@ -229,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn a_datagram_is_packed_no_larger_than_its_limit() {
+    fn respects_datagram_size_limit() {
         let mut config = config();
         config.limits_mut().packed_datagram_bytes_max = 150;
         let mut outbox = Outbox::default();

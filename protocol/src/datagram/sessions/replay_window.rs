@@ -1,16 +1,16 @@
-//! Which counters of a session were seen: each datagram counts once.
+//! Replay protection: accepts each counter of a session at most once.
 //!
-//! A ring of bits, as in RFC 6479: the highest counter so far, and for the last thousand or so
-//! whether each was seen. Late ones count, and a counter below the ring does not. Beside that a
-//! floor rises with time, so that datagrams that were recorded and never arrived cannot be saved up
-//! for later.
+//! The window is a ring bitmap, as in RFC 6479. It holds the highest counter so far and one bit for
+//! each of about a thousand before it. Late counters are accepted within the ring and rejected
+//! below it. In addition, a floor rises with time, so that an attacker cannot withhold datagrams
+//! and deliver them much later.
 
 use std::time::Duration;
 
 use crate::time::Monotonic;
 
-/// A datagram that was overtaken does not count any more after one to two times this.
-const OVERTAKEN_MAX: Duration = Duration::from_secs(2);
+/// A datagram is rejected once a later one arrived between one and two of these periods ago.
+const FLOOR_PERIOD: Duration = Duration::from_secs(2);
 
 const WORDS: u64 = 16;
 /// One word of the ring is always being reused.
@@ -19,17 +19,17 @@ const COUNTERS: u64 = (WORDS - 1) * 64;
 /// A bit for each of the latest counters.
 type Ring = [u64; WORDS as usize];
 
-/// A datagram that was overtaken has later gaps wait for this many times as many datagrams.
+/// After reordering, the loss threshold becomes this multiple of the observed reordering distance.
 const REORDERING_FACTOR: u64 = 4;
 
-/// What a counter shows.
+/// The result of recording a counter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Noted {
-    /// It is the highest so far.
+pub(super) struct Receipt {
+    /// Whether it is the highest counter so far.
     pub(super) is_newest: bool,
-    /// How many datagrams before it were lost, as is known since it is here.
+    /// The number of earlier datagrams that are now declared lost.
     pub(super) lost: u64,
-    /// It was taken for lost itself.
+    /// Whether this datagram had been declared lost.
     pub(super) was_lost: bool,
 }
 
@@ -38,25 +38,26 @@ pub(super) struct Noted {
 pub(super) struct ReplayWindow {
     /// One more than the highest counter seen; 0 before the first.
     top: u64,
-    /// `None` while no counter was left out: most sessions lose nothing for long.
+    /// Allocated at the first gap. Most sessions go a long time without loss.
     gaps: Option<Box<Gaps>>,
 }
 
-/// Which counters below the top were left out.
+/// Tracks the missing counters below the highest.
 #[derive(Debug)]
 struct Gaps {
     seen: Ring,
-    /// Gaps below this counter were judged. Those before the first one seen are nobody's loss: this
-    /// node may not have been there.
-    judged: u64,
-    /// A gap is a loss once more later datagrams than this are here: none, until the path reorders
-    /// (RFC 8985, section 6.2).
+    /// Loss detection has processed all counters below this. Those before the first one received
+    /// are not losses, because this node may not have been running.
+    checked_below: u64,
+    /// A gap is declared lost once more than this many later datagrams have arrived. It is 0 until
+    /// the path reorders (RFC 8985, section 6.2).
     reordering: u16,
-    /// No counter below counts.
+    /// Counters below this are rejected.
     floor: u64,
-    /// The next floor, and the time at which it was the top.
-    mark: u64,
-    marked: Monotonic,
+    /// The next floor, which is the value of `top` at the start of this period.
+    next_floor: u64,
+    /// When this period started.
+    period_start: Monotonic,
 }
 
 impl ReplayWindow {
@@ -65,10 +66,10 @@ impl ReplayWindow {
         self.top == 0
     }
 
-    /// Whether a datagram with this counter would count now.
+    /// Returns whether this counter would be accepted now.
     pub(super) fn admits(&self, counter: u64, now: Monotonic) -> bool {
         if counter >= self.top {
-            // The last number of all has no successor.
+            // `top` could not represent the successor of `u64::MAX`.
             return counter != u64::MAX;
         }
         let is_open =
@@ -76,12 +77,12 @@ impl ReplayWindow {
         self.top - counter <= COUNTERS && self.gaps.as_deref().is_some_and(is_open)
     }
 
-    /// Notes a counter that is admitted.
-    pub(super) fn note(&mut self, counter: u64, now: Monotonic) -> Noted {
+    /// Records a counter that [`ReplayWindow::admits`].
+    pub(super) fn note(&mut self, counter: u64, now: Monotonic) -> Receipt {
         let top = self.top;
         self.top = top.max(counter + 1);
         if self.gaps.is_none() && counter == top {
-            return Noted { is_newest: true, lost: 0, was_lost: false };
+            return Receipt { is_newest: true, lost: 0, was_lost: false };
         }
         let gaps = self.gaps.get_or_insert_with(|| Box::new(Gaps::first(top, counter, now)));
         gaps.note(top, counter, now)
@@ -89,42 +90,53 @@ impl ReplayWindow {
 }
 
 impl Gaps {
-    /// All counters below `top` were seen, and now a later one comes.
+    /// Creates the state for the first gap: everything below `top` has arrived, and `counter` is
+    /// higher.
     fn first(top: u64, counter: u64, now: Monotonic) -> Self {
         let mut seen = [0; WORDS as usize];
         for counter in top.saturating_sub(COUNTERS)..top {
             seen[Self::word(counter)] |= Self::bit(counter);
         }
-        let judged = if top == 0 { counter } else { top };
-        Self { seen, judged, reordering: 0, floor: 0, mark: counter, marked: now }
+        let checked_below = if top == 0 { counter } else { top };
+        Self {
+            seen,
+            checked_below,
+            reordering: 0,
+            floor: 0,
+            next_floor: counter,
+            period_start: now,
+        }
     }
 
-    /// Whether a counter within the ring was left out.
+    /// Whether a counter within the ring is missing.
     fn is_missing(&self, counter: u64) -> bool {
         self.seen[Self::word(counter)] & Self::bit(counter) == 0
     }
 
-    /// Counters below were overtaken two to four seconds ago, whether others came since or not.
+    /// Returns the current floor. Counters below it were overtaken at least two to four seconds
+    /// ago. It rises even if nothing arrives.
     fn floor_at(&self, now: Monotonic, top: u64) -> u64 {
-        match now.since(self.marked) {
-            since if since >= OVERTAKEN_MAX * 2 => top,
-            since if since >= OVERTAKEN_MAX => self.mark,
+        match now.since(self.period_start) {
+            since if since >= FLOOR_PERIOD * 2 => top,
+            since if since >= FLOOR_PERIOD => self.next_floor,
             _ => self.floor,
         }
     }
 
-    /// Notes a counter; `top` is the one before it came.
-    fn note(&mut self, top: u64, counter: u64, now: Monotonic) -> Noted {
-        if now.since(self.marked) >= OVERTAKEN_MAX {
-            // Periods follow each other without a gap, or a silence would add to their length.
-            let ended = self.marked + OVERTAKEN_MAX;
-            let marked = if now.since(ended) < OVERTAKEN_MAX { ended } else { now };
-            (self.floor, self.mark, self.marked) = (self.floor_at(now, top), top, marked);
+    /// Records a counter. `top` is the value from before its arrival.
+    fn note(&mut self, top: u64, counter: u64, now: Monotonic) -> Receipt {
+        if now.since(self.period_start) >= FLOOR_PERIOD {
+            // Start the next period where the last one ended, or a silence would lengthen it.
+            let ended = self.period_start + FLOOR_PERIOD;
+            let period_start = if now.since(ended) < FLOOR_PERIOD { ended } else { now };
+            (self.floor, self.next_floor, self.period_start) =
+                (self.floor_at(now, top), top, period_start);
             self.reordering -= self.reordering / 8;
         }
         let is_newest = counter >= top;
         if is_newest {
-            // The words between the highest counter so far and this one are of counters long ago.
+            // Clear the words that the ring reuses between the previous highest counter and this
+            // one.
             let before = top.saturating_sub(1) / 64;
             for word in 1..=(counter / 64 - before).min(WORDS) {
                 self.seen[((before + word) % WORDS) as usize] = 0;
@@ -134,11 +146,12 @@ impl Gaps {
             self.reordering = self.reordering.max(reordering as u16);
         }
         self.seen[Self::word(counter)] |= Self::bit(counter);
-        let (top, was_lost) = (top.max(counter + 1), counter < self.judged);
-        let from = self.judged.max(top.saturating_sub(COUNTERS));
-        self.judged = from.max((top - 1).saturating_sub(self.reordering.into()));
-        let lost = (from..self.judged).filter(|counter| self.is_missing(*counter)).count() as u64;
-        Noted { is_newest, lost, was_lost }
+        let (top, was_lost) = (top.max(counter + 1), counter < self.checked_below);
+        let from = self.checked_below.max(top.saturating_sub(COUNTERS));
+        self.checked_below = from.max((top - 1).saturating_sub(self.reordering.into()));
+        let lost =
+            (from..self.checked_below).filter(|counter| self.is_missing(*counter)).count() as u64;
+        Receipt { is_newest, lost, was_lost }
     }
 
     fn word(counter: u64) -> usize {
@@ -165,13 +178,13 @@ mod tests {
         let admitted = window.admits(counter, now);
         if admitted {
             window.note(counter, now);
-            assert!(!window.admits(counter, now), "{counter} counts again");
+            assert!(!window.admits(counter, now), "{counter} accepted twice");
         }
         admitted
     }
 
     #[test]
-    fn each_counter_counts_once_in_any_order() {
+    fn accepts_each_counter_once() {
         let mut window = ReplayWindow::default();
         for counter in [0, 1, 5, 3, 2, 4, 900, 6, 899] {
             assert!(arrives(&mut window, counter, 0), "{counter}");
@@ -182,21 +195,21 @@ mod tests {
     }
 
     #[test]
-    fn a_gap_is_a_loss_at_once_until_the_path_reorders() {
+    fn loss_threshold_adapts_to_reordering() {
         let mut window = ReplayWindow::default();
         let mut lost = |counter| window.note(counter, START).lost;
-        // What was sent before the first that came is nobody's loss.
+        // Counters before the first one received are not losses.
         assert_eq!([7, 8, 9].map(&mut lost), [0; 3]);
         assert_eq!([12, 14].map(&mut lost), [2, 1]);
-        // 13 was only late. So is 15, and 17 never comes.
+        // 13 and 15 are only late, and 17 is lost.
         assert_eq!([13, 16, 18, 19, 15].map(&mut lost), [0; 5]);
         assert_eq!((20..=37).map(&mut lost).sum::<u64>(), 0);
         assert_eq!([38, 39].map(&mut lost), [1, 0]);
-        assert!(lost(1_000_020) <= COUNTERS, "no more than the ring has room for");
+        assert!(lost(1_000_020) <= COUNTERS, "bounded by the ring size");
     }
 
     #[test]
-    fn counters_below_the_ring_do_not_count() {
+    fn rejects_counters_below_ring() {
         let mut window = ReplayWindow::default();
         assert!(arrives(&mut window, 10_000, 0));
         assert!(!arrives(&mut window, 10_000 - COUNTERS, 0));
@@ -204,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn the_end_of_numbers_is_no_special_place() {
+    fn handles_counters_near_maximum() {
         let mut window = ReplayWindow::default();
         assert!(arrives(&mut window, 7, 0));
         assert!(arrives(&mut window, 1 << 63, 0));
@@ -214,9 +227,9 @@ mod tests {
     }
 
     #[test]
-    fn what_was_overtaken_two_to_four_seconds_ago_does_not_count() {
+    fn rejects_long_overtaken_counters() {
         let mut window = ReplayWindow::default();
-        // Counters 10, 20, 30, … each 100 ms; those between are lost on the way, or kept back.
+        // Counters 10, 20, 30, … arrive 100 ms apart. Those in between are lost or withheld.
         for step in 1..=60 {
             assert!(arrives(&mut window, step * 10, step * 100));
         }
@@ -226,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn a_silence_makes_no_counter_count_later() {
+    fn floor_rises_during_silence() {
         for silent in [3_999, 3_600_000] {
             let mut window = ReplayWindow::default();
             for counter in (0..100).filter(|counter| *counter != 90) {
@@ -239,9 +252,9 @@ mod tests {
     }
 
     proptest! {
-        /// A datagram after a silence had those before it count for six seconds.
+        /// A silence must not extend the time for which a gap is accepted.
         #[test]
-        fn a_gap_stays_open_for_two_to_four_seconds(pauses in prop::collection::vec(0u64..5_000, 1..20)) {
+        fn gaps_expire_within_bounds(pauses in prop::collection::vec(0u64..5_000, 1..20)) {
             let (mut window, mut gaps, mut ms) = (ReplayWindow::default(), Vec::new(), 0);
             for (gap, pause) in (0..).step_by(2).zip(pauses) {
                 arrives(&mut window, gap + 1, ms);
@@ -255,13 +268,13 @@ mod tests {
             }
         }
 
-        /// As a set of all counters seen would decide, within the ring.
+        /// Within the ring, the window must agree with a set of all counters seen.
         #[test]
-        fn the_ring_agrees_with_a_set(steps in prop::collection::vec((0u64..3, 0u64..1_500), 1..300)) {
+        fn ring_matches_set_model(steps in prop::collection::vec((0u64..3, 0u64..1_500), 1..300)) {
             let (mut window, mut seen) = (ReplayWindow::default(), BTreeSet::new());
-            for (way, by) in steps {
+            for (direction, by) in steps {
                 let top = seen.last().map_or(0, |last| last + 1);
-                let counter = if way == 0 { top + by } else { top.saturating_sub(1 + by) };
+                let counter = if direction == 0 { top + by } else { top.saturating_sub(1 + by) };
                 let near = seen.last().is_none_or(|last| counter + COUNTERS > *last);
                 prop_assert_eq!(arrives(&mut window, counter, 0), near && !seen.contains(&counter));
                 if near {

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use super::exchange::Step;
-use super::handshake::same_place;
+use super::handshake::same_addr;
 use super::keyring::{KeySerial, Keyring};
 use super::session::Session;
 use super::{Datagram, Ended, Entry, REPLIES_MAX, Sessions};
@@ -33,14 +33,14 @@ pub(super) struct Unsent {
 
 impl Entry {
     /// Whether the previous session carries frames while the newest one exchanges keys. It does not
-    /// if the peer has probably dropped it, or if replies in it would not count here.
+    /// if the peer has probably dropped it, or if replies in it would be rejected here.
     fn sends_in_previous(&self) -> bool {
         let (Some(newest), Some(before)) = (&self.newest, &self.before) else { return false };
         before.can_encrypt()
             && !newest.can_encrypt()
             && before.serial == newest.serial
-            && same_place(before.addr, newest.addr)
-            && !self.is_over(before.id())
+            && same_addr(before.addr, newest.addr)
+            && !self.is_superseded(before.id())
     }
 
     /// The session for frames.
@@ -56,7 +56,7 @@ impl Entry {
     fn retain_keys(&mut self, now: Monotonic, ring: &Keyring) {
         let sessions = self.newest.iter().chain(self.before.as_deref());
         let gone: Vec<_> = sessions.filter(|it| !ring.has(it.serial)).map(Ended::of).collect();
-        gone.into_iter().for_each(|ended| self.meeting().note_ended(now, ended));
+        gone.into_iter().for_each(|ended| self.handshake_state().note_ended(now, ended));
         // Assigning drops a session where it is, which zeroes its keys there.
         if self.before.as_ref().is_some_and(|session| !ring.has(session.serial)) {
             self.before = None;
@@ -88,7 +88,7 @@ impl Sessions {
     /// Whether frames to this peer go out in clear text.
     pub(crate) fn is_clear(&self, node: NodeId) -> bool {
         self.encryption() != Encryption::Required
-            && !self.place(node).is_ok_and(|at| self.can_encrypt(at))
+            && !self.index_of(node).is_ok_and(|at| self.can_encrypt(at))
     }
 
     /// Takes the options of a node that has not run yet, and binds its launch sessions to the label.
@@ -98,7 +98,7 @@ impl Sessions {
         for entry in std::mem::take(&mut self.peers) {
             let Some(session) = &entry.newest else { continue };
             let peer = PeerAddr { node: entry.node, addr: session.addr };
-            self.know(config, launch, peer, session.incarnation, session.made);
+            self.know(config, launch, peer, session.incarnation, session.created_at);
         }
     }
 
@@ -140,19 +140,19 @@ impl Sessions {
                 return Err(Dropped::EncryptionRequired);
             }
             _ if encryption == Encryption::Off => return Ok(None),
-            // Lost, as on the way, before it costs any public-key work.
+            // Drop it before it costs any public-key work.
             Some(Step::Initiation { .. }) if self.steps.len() >= REPLIES_MAX => {
                 return Err(Dropped::Refused);
             }
             _ => {}
         }
-        let at = self.place(datagram.sender.node).map_err(|_| Dropped::Session)?;
+        let at = self.index_of(datagram.sender.node).map_err(|_| Dropped::Session)?;
         let (entry, ring) =
             (&mut self.peers[at], self.keyring.as_deref_mut().ok_or(Dropped::Session)?);
         let could_encrypt = entry.can_encrypt();
         let Some(step) = step else {
             ring.dropped_clear += 1;
-            let since = *entry.meeting().clear_since.get_or_insert(now);
+            let since = *entry.handshake_state().clear_since.get_or_insert(now);
             // A peer in transition stops once it has the keys.
             self.secure(at, now);
             let is_persistent = !could_encrypt && now.since(since) >= CLEAR_REPORTED_AFTER;
@@ -170,7 +170,7 @@ impl Sessions {
     pub(super) fn on_keys(&mut self, at: usize, now: Monotonic, could_encrypt: bool) -> bool {
         let is_new = !could_encrypt && self.peers[at].can_encrypt();
         if is_new {
-            self.peers[at].meeting().clear_since = None;
+            self.peers[at].handshake_state().clear_since = None;
             self.on_usable(at, now);
         }
         is_new
@@ -188,7 +188,7 @@ impl Sessions {
         counters: &mut Counters,
     ) {
         for Unsent { to, session, step } in std::mem::take(&mut self.steps) {
-            let entry = self.place(to).ok().map(|at| &mut self.peers[at]);
+            let entry = self.index_of(to).ok().map(|at| &mut self.peers[at]);
             let Some(session) = entry.and_then(|entry| entry.session(session)) else { continue };
             let start = out.bytes.len();
             match step.encode() {
@@ -224,8 +224,9 @@ impl Sessions {
             entry.retain_keys(now, ring);
             if let Some(peer) = peer {
                 // The peer keeps sending in the old session until a datagram opens the new one.
-                let meeting = entry.meeting();
-                (meeting.waiting.summary, meeting.said_hello) = (true, Some(now));
+                let handshake_state = entry.handshake_state();
+                (handshake_state.waiting.summary, handshake_state.hello_sent_at) =
+                    (true, Some(now));
                 cut_off.push(peer);
             }
         }
@@ -247,7 +248,7 @@ impl Sessions {
         else {
             return None;
         };
-        let entry = &self.peers[self.place(to).ok()?];
+        let entry = &self.peers[self.index_of(to).ok()?];
         let session =
             entry.newest.iter().chain(entry.before.as_deref()).find(|it| it.id() == session)?;
         let (frames, tag) = datagram.noise_message()?;
@@ -266,7 +267,7 @@ impl Sessions {
     /// Tags any frames in the newest session with a peer, whether the node encrypts or not.
     #[cfg(any(test, feature = "testing"))]
     pub(crate) fn forge(&mut self, config: &Config, to: NodeId, frames: &[u8]) -> Option<Vec<u8>> {
-        let (at, mut bytes) = (self.place(to).ok()?, Vec::new());
+        let (at, mut bytes) = (self.index_of(to).ok()?, Vec::new());
         self.peers[at].newest.as_mut()?.seal_clear(config, &mut bytes, |it| it.extend(frames));
         Some(bytes)
     }

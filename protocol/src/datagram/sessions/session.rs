@@ -4,9 +4,9 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::exchange::{Exchange, Step};
-use super::handshake::{Secret, same_place};
+use super::handshake::{Secret, same_addr};
 use super::keyring::{KeySerial, Keyring};
-use super::replay_window::{Noted, ReplayWindow};
+use super::replay_window::{Receipt, ReplayWindow};
 use crate::config::{Config, Wiped};
 use crate::datagram::header::{self, Dropped, Header, KeyId, Nonces, Sealed, SessionId};
 use crate::ids::{Incarnation, Origin};
@@ -20,22 +20,20 @@ pub(super) struct Session {
     /// Only if the node encrypts.
     exchange: Option<Box<Exchange>>,
     id: SessionId,
-    /// The peer's.
+    /// The peer's incarnation.
     pub(super) incarnation: Incarnation,
-    /// Where the peer showed that it is. Its datagrams come from nowhere else, and ours go nowhere
-    /// else.
+    /// The peer's verified address. Datagrams are only accepted from it and sent to it.
     pub(super) addr: SocketAddr,
-    /// Sent along until the peer is known to have the session: only where this end said hello.
+    /// Included in each datagram until the peer confirms the session. Only the initiator has them.
     nonces: Option<Box<Nonces>>,
     /// The features that the peer shares with this node, once they are known.
     pub(super) features: Option<u8>,
     /// The next counter.
     sent: u64,
     window: ReplayWindow,
-    /// When the peer last sent a datagram that none had overtaken; at first, when the session was
-    /// made.
+    /// When a datagram with a new highest counter last arrived; initially the creation time.
     pub(super) heard: Monotonic,
-    pub(super) made: Monotonic,
+    pub(super) created_at: Monotonic,
 }
 
 impl Session {
@@ -59,7 +57,7 @@ impl Session {
             sent: 0,
             window,
             heard: now,
-            made: now,
+            created_at: now,
         }
     }
 
@@ -67,7 +65,7 @@ impl Session {
         self.id
     }
 
-    /// Whether no datagram of this session came in yet.
+    /// Returns whether no datagram has been received in this session.
     pub(super) fn is_unused(&self) -> bool {
         self.window.is_unused()
     }
@@ -77,14 +75,14 @@ impl Session {
         self.nonces.is_some()
     }
 
-    /// Takes a datagram, if it counts: once, from where the peer is.
+    /// Accepts a datagram if it is not a replay, has a valid tag and comes from the peer's address.
     pub(super) fn take(
         &mut self,
         now: Monotonic,
         from: SocketAddr,
         counter: u64,
         datagram: &Sealed<'_>,
-    ) -> Result<Noted, Dropped> {
+    ) -> Result<Receipt, Dropped> {
         if !self.window.admits(counter, now) {
             return Err(Dropped::Replayed);
         }
@@ -103,31 +101,37 @@ impl Session {
         (key, counter): (KeyId, u64),
         datagram: &Sealed<'_>,
         plain: &mut Vec<u8>,
-    ) -> Result<(Noted, bool), Dropped> {
+    ) -> Result<(Receipt, bool), Dropped> {
         if !self.window.admits(counter, now) {
             return Err(Dropped::Replayed);
         }
         let generation =
             self.exchange.as_ref().and_then(|it| it.decrypt(key, counter, datagram, plain));
         let generation = generation.ok_or(Dropped::Tag)?;
-        let noted = self.accept(now, from, counter)?;
+        let receipt = self.accept(now, from, counter)?;
         let exchange = self.exchange.as_mut();
-        let confirms = exchange.is_some_and(|it| it.on_received(now, generation, noted.is_newest));
-        Ok((noted, confirms))
+        let confirms =
+            exchange.is_some_and(|it| it.on_received(now, generation, receipt.is_newest));
+        Ok((receipt, confirms))
     }
 
-    fn accept(&mut self, now: Monotonic, from: SocketAddr, counter: u64) -> Result<Noted, Dropped> {
-        // Not noted: should this be a copy from elsewhere, the original still counts.
-        if !same_place(from, self.addr) {
+    fn accept(
+        &mut self,
+        now: Monotonic,
+        from: SocketAddr,
+        counter: u64,
+    ) -> Result<Receipt, Dropped> {
+        // Leave the counter unrecorded, so that the original is still accepted if this is a replay.
+        if !same_addr(from, self.addr) {
             return Err(Dropped::Elsewhere);
         }
-        let noted = self.window.note(counter, now);
-        // One that was overtaken may have been held back, so it is no sign of life.
-        if noted.is_newest {
+        let receipt = self.window.note(counter, now);
+        // An older datagram may have been withheld, so it is not evidence that the peer is alive.
+        if receipt.is_newest {
             self.heard = now;
         }
         self.nonces = None;
-        Ok(noted)
+        Ok(receipt)
     }
 
     pub(super) fn can_encrypt(&self) -> bool {

@@ -7,8 +7,8 @@ use crate::datagram::outbox::{Encoded, FRAME_BYTES_MAX};
 use crate::datagram::purpose::Purpose;
 use crate::time::Monotonic;
 
-/// Older frames are dropped: they have been retransmitted meanwhile, or repair requests them.
-/// A handshake takes one RTT, and its nonces are good for at least this long.
+/// Older frames are dropped: they have been retransmitted meanwhile, or repair requests them. A
+/// handshake takes one RTT, and its nonces are valid for at least this long.
 const TIME_MAX: Duration = Duration::from_secs(4);
 
 /// The frames to one peer.
@@ -25,7 +25,7 @@ pub(super) struct Waiting {
 }
 
 impl Waiting {
-    /// Has a frame wait. False if it is lost for want of room.
+    /// Queues a frame. Returns false if it is dropped because the queue is full.
     pub(super) fn put(&mut self, frame: Encoded, buffer: &[u8], now: Monotonic) -> bool {
         if !self.is_fresh(now) {
             *self = Self { since: now, summary: self.summary, ..Self::default() };
@@ -40,7 +40,7 @@ impl Waiting {
         fits
     }
 
-    /// Whether there is something that is worth to be sent.
+    /// Returns whether frames are queued and have not expired.
     pub(super) fn is_fresh(&self, now: Monotonic) -> bool {
         !self.frames.is_empty() && now.since(self.since) < TIME_MAX
     }

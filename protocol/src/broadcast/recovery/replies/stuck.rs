@@ -62,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_stuck_message_is_retransmitted_with_backoff() {
+    fn stuck_message_backs_off() {
         let (mut messages, to, id) = (StuckMessages::default(), NodeId(2), MessageId::new(1, 1, 1));
         let mut now = Monotonic(1);
         let mut waits = Vec::new();
@@ -73,9 +73,9 @@ mod tests {
             }
             waits.push(now.since(began).as_secs());
             let is_stuck = messages.on_sent(now, to, id);
-            assert_eq!(is_stuck, waits.len() == 8, "told once");
+            assert_eq!(is_stuck, waits.len() == 8, "reported once");
         }
         assert_eq!(waits, [0, 0, 0, 0, 0, 0, 0, 0, 1, 2, 4, 8, 16, 30, 30, 30]);
-        assert!(messages.may_send(now, NodeId(3), id), "to others at once");
+        assert!(messages.may_send(now, NodeId(3), id), "the backoff is per peer");
     }
 }

@@ -1,4 +1,4 @@
-//! IDONTWANT (gossipsub 1.2): a node that receives a large message tells its mesh neighbours at
+//! IDONTWANT (gossipsub 1.2): a node that receives a large message notifies its mesh neighbours at
 //! once, so that they can skip their copies.
 
 use std::collections::BTreeSet;

@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn timeouts_follow_the_rtt_unless_they_are_fixed() {
+    fn timeouts_follow_rtt_unless_fixed() {
         assert_eq!(after_a_prune(AUTO, AUTO, 200), [MS * 800, MS * 400]);
         assert_eq!(after_a_prune(AUTO, AUTO, 2), [FIRST_MIN, RETRY_MIN]);
         assert_eq!(after_a_prune(AUTO, AUTO, 60_000), [FIRST_MIN, RETRY_MIN]);
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn a_graft_is_timed_until_the_copy_on_its_own_link() {
+    fn graft_sample_needs_same_link() {
         let mut timeouts = GraftTimeouts::new(AUTO, AUTO);
         timeouts.on_graft_sent(id(1), LinkId(1), at(0));
         timeouts.on_graft_sent(id(1), LinkId(2), at(50));
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn a_prune_after_a_grafted_copy_is_no_sample() {
+    fn ignores_prune_after_grafted_copy() {
         let mut timeouts = GraftTimeouts::new(AUTO, AUTO);
         timeouts.on_relayed(id(1), at(0));
         timeouts.on_relayed_late(id(1));
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stream_is_timed_in_bounded_memory() {
+    fn stream_uses_bounded_memory() {
         let mut timeouts = GraftTimeouts::new(AUTO, AUTO);
         (0..60_000).for_each(|ms| timeouts.on_relayed(id(ms), at(ms)));
         assert!(timeouts.relayed.len() <= 41);
