@@ -20,6 +20,7 @@ pub(crate) mod folder;
 mod inputs;
 mod limits;
 mod memory;
+pub(crate) mod node_options;
 pub(crate) mod notice;
 mod observer;
 pub(crate) mod overrides;

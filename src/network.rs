@@ -53,7 +53,7 @@ pub(crate) use launcher::OPTIONS_FLAG;
 pub use reconfigure::Rewired;
 pub(crate) use state::NetworkDir;
 pub(crate) use state::join::Join;
-pub(crate) use state::options::NodeOptions;
+pub(crate) use state::options::LaunchOptions;
 use state::place;
 pub use state::place::Elsewhere;
 pub(crate) use state::place::host as host_name;
@@ -263,7 +263,7 @@ impl StateDir {
         progress: &mut dyn FnMut(Progress),
         interrupted: &AtomicBool,
     ) -> Result<Record, Error> {
-        self.start_joining(spec, None, &NodeOptions::default(), progress, interrupted)
+        self.start_joining(spec, None, &LaunchOptions::default(), progress, interrupted)
     }
 
     /// Like [`StateDir::start`]. With `cluster`, the nodes use its key and join it.
@@ -271,7 +271,7 @@ impl StateDir {
         &self,
         spec: &StartSpec,
         cluster: Option<&(Join, Key)>,
-        options: &NodeOptions,
+        options: &LaunchOptions,
         progress: &mut dyn FnMut(Progress),
         interrupted: &AtomicBool,
     ) -> Result<Record, Error> {

@@ -6,9 +6,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use gossip_protocol::{
-    ClusterOptions, ClusterOptionsError, Config, ConfigError, DeliveryOptions, Encryption,
-    Incarnation, Key, Keys, Limits, NodeId, PeerAddr, Security, SecurityError, SlowPeers,
-    Spreading, Start, Timing, incarnation_at,
+    ClusterOptions, ClusterOptionsError, Config, ConfigError, Encryption, Incarnation, Key, Keys,
+    Limits, NodeId, NodeOptions, PeerAddr, Security, SecurityError, SlowPeers, Spreading, Start,
+    Timing, incarnation_at,
 };
 
 use crate::discovery::{self, ParseSeedError};
@@ -73,9 +73,7 @@ pub struct Builder {
     listen: Option<SocketAddr>,
     seeds: Vec<String>,
     cluster: ClusterOptions,
-    slow_peers: SlowPeers,
-    batch: Duration,
-    delivery: DeliveryOptions,
+    options: NodeOptions,
     handover_timeout: Duration,
     clock: Clock,
     #[cfg(feature = "control")]
@@ -108,9 +106,7 @@ impl Builder {
             listen: None,
             seeds: Vec::new(),
             cluster,
-            slow_peers: SlowPeers::default(),
-            batch: Duration::ZERO,
-            delivery: DeliveryOptions::default(),
+            options: NodeOptions::default(),
             handover_timeout: HANDOVER_TIMEOUT,
             clock: Clock::default(),
             #[cfg(feature = "control")]
@@ -233,26 +229,32 @@ impl Builder {
         self
     }
 
-    /// Sets whether senders wait for a neighbour that is about to fall out of retention.
-    pub fn slow_peers(self, slow_peers: SlowPeers) -> Self {
-        Self { slow_peers, ..self }
+    /// Replaces all [`NodeOptions`], including any that the next four methods have set.
+    pub fn options(self, options: NodeOptions) -> Self {
+        Self { options, ..self }
     }
 
-    /// Holds short messages for up to `time` on each link, so that they share datagrams. It is off
-    /// by default; see [`Node::set_batch`](gossip_protocol::Node::set_batch).
-    pub fn batch(self, time: Duration) -> Self {
-        Self { batch: time, ..self }
-    }
-
-    /// Sets [`DeliveryOptions::gap_timeout`].
-    pub fn gap_timeout(mut self, timeout: Duration) -> Self {
-        self.delivery.gap_timeout = timeout;
+    /// Sets [`NodeOptions::slow_peers`].
+    pub fn slow_peers(mut self, slow_peers: SlowPeers) -> Self {
+        self.options.slow_peers = slow_peers;
         self
     }
 
-    /// Evicts messages this long after they arrive, even if the limits would allow more.
+    /// Sets [`NodeOptions::batch`].
+    pub fn batch(mut self, time: Duration) -> Self {
+        self.options.batch = time;
+        self
+    }
+
+    /// Sets [`NodeOptions::gap_timeout`].
+    pub fn gap_timeout(mut self, timeout: Duration) -> Self {
+        self.options.gap_timeout = timeout;
+        self
+    }
+
+    /// Sets [`NodeOptions::retention_age`].
     pub fn retention_age(mut self, age: Duration) -> Self {
-        self.delivery.retention_age = Some(age);
+        self.options.retention_age = Some(age);
         self
     }
 
@@ -363,9 +365,7 @@ impl Builder {
         if let Some(path) = &self.key_file {
             runtime.watch_key_file(path)?;
         }
-        runtime.set_slow_peers(self.slow_peers);
-        runtime.set_batch(self.batch);
-        runtime.set_delivery(self.delivery);
+        runtime.set_options(self.options.clone());
         runtime.set_handover_timeout(self.handover_timeout);
         Ok(runtime)
     }

@@ -30,7 +30,7 @@ use std::time::Duration;
 use crossbeam_channel::Sender;
 use gossip_protocol::{
     Config, DeliveryOptions, Event, FaultCounts, FaultRule, Faults, MessageId, Monotonic, Node,
-    Notice, Now, Outputs, SlowPeers, Survey, SurveyId, Wall,
+    NodeOptions, Notice, Now, Outputs, SlowPeers, Survey, SurveyId, Wall,
 };
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
@@ -139,7 +139,6 @@ pub struct Runtime {
     /// The fault injector between the node and the socket.
     pub(crate) faults: Faults,
     number: gossip_protocol::NodeId,
-    delivery: Option<DeliveryOptions>,
     pub(crate) queue: Arc<CommandQueue>,
     commands: Commands,
     subscribers: Subscribers,
@@ -240,7 +239,6 @@ impl Runtime {
             admission: Admission::default(),
             after_flush: Vec::new(),
             clock,
-            delivery: None,
             readers: Readers::default(),
             replica_waits: ReplicaWaits::default(),
             surveys: Vec::new(),
@@ -290,25 +288,28 @@ impl Runtime {
         Stopper(Arc::clone(&self.queue))
     }
 
-    /// Sets what the node does when a neighbour is about to fall out of retention. The default is
-    /// [`SlowPeers::Wait`].
+    /// Replaces the node's options.
+    pub fn set_options(&mut self, options: NodeOptions) {
+        self.node.set_options(options);
+    }
+
+    /// Sets [`NodeOptions::slow_peers`].
     pub fn set_slow_peers(&mut self, slow_peers: SlowPeers) {
         self.node.set_slow_peers(slow_peers);
     }
 
-    /// Sets the batch time; see [`Node::set_batch`].
+    /// Sets [`NodeOptions::batch`].
     pub fn set_batch(&mut self, time: Duration) {
         self.node.set_batch(time);
     }
 
-    /// Sets whether the node passes on the messages of others; see [`Node::set_relaying`].
+    /// Sets [`NodeOptions::relaying`].
     pub fn set_relaying(&mut self, is_relaying: bool) {
         self.node.set_relaying(is_relaying);
     }
 
-    /// Sets the gap timeout and the retention by age.
+    /// Sets [`NodeOptions::gap_timeout`] and [`NodeOptions::retention_age`].
     pub fn set_delivery(&mut self, options: DeliveryOptions) {
-        self.delivery = Some(options);
         self.node.set_delivery(self.clock.now(), options);
     }
 

@@ -6,21 +6,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub use cluster::{ClusterOptions, ClusterOptionsError};
-pub use delivery::DeliveryOptions;
 pub(crate) use keys::Wiped;
 pub use keys::{Keys, ParseKeysError};
+pub use options::{DeliveryOptions, NodeOptions, SlowPeers};
 pub use security::{Encryption, Security, SecurityError};
 use serde::{Deserialize, Serialize};
-pub use slow_peers::SlowPeers;
 pub use spreading::{PARAMETERS_MAX, PartnerChoice, RoundPhase, Spreading, StrategyChoice};
 
 use crate::ids::{NodeId, PeerAddr, Start};
 
 mod cluster;
-mod delivery;
 mod keys;
+mod options;
 mod security;
-mod slow_peers;
 mod spreading;
 
 /// The network's shared secret. Datagrams that it does not authenticate are dropped.
@@ -235,7 +233,7 @@ pub const UDP_PAYLOAD_BYTES_MAX: usize = 65_507;
 /// The highest relay limit (`--relays`): copies of one message that a node may send per link.
 pub const RELAYS_MAX: u8 = 16;
 
-/// The longest batch time; see [`Node::set_batch`](crate::Node::set_batch).
+/// The longest batch time; see [`NodeOptions::batch`].
 pub const BATCH_MAX: Duration = Duration::from_secs(1);
 
 table! {

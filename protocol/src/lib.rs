@@ -9,7 +9,8 @@
 //! # Driving a node
 //!
 //! Build a [`Config`] with the node's number, the network's [`Key`], a seed and the initial
-//! neighbours. Check it with [`Config::validate`], call [`Node::new`], and then loop:
+//! neighbours. Check it with [`Config::validate`], call [`Node::new`], pass any
+//! [`NodeOptions`] to [`Node::set_options`], and then loop:
 //!
 //! 1. Wait for a datagram until [`Node::deadline`].
 //! 2. Pass each pending datagram to [`Node::receive`]. Invalid ones are counted and dropped.
@@ -176,7 +177,9 @@ mod time;
 
 pub use broadcast::store::RestoreError;
 pub use broadcast::strategy::{self, StrategyError};
-pub use config::{BATCH_MAX, Encryption, Keys, ParseKeysError, Security, SecurityError};
+pub use config::{
+    BATCH_MAX, Encryption, Keys, NodeOptions, ParseKeysError, Security, SecurityError,
+};
 pub use config::{
     ClusterOptions, ClusterOptionsError, Config, ConfigError, DeliveryOptions, Key, Limits,
     MESSAGE_BYTES_MAX, PartnerChoice, RELAYS_MAX, RoundPhase, SlowPeers, Spreading, StrategyChoice,

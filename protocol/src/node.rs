@@ -14,7 +14,7 @@ use report_once::ReportOnce;
 use crate::aggregation::Aggregation;
 use crate::broadcast::{self, Broadcast};
 use crate::capabilities;
-use crate::config::{Config, RELAYS_MAX, StrategyChoice, WHOLE_BYTES_MAX};
+use crate::config::{Config, NodeOptions, RELAYS_MAX, StrategyChoice, WHOLE_BYTES_MAX};
 use crate::datagram::discovery;
 use crate::datagram::frame::{Frame, Rumor};
 use crate::datagram::header::{self, Dropped, MAGIC};
@@ -34,6 +34,7 @@ mod aggregating;
 mod cluster;
 mod delivery;
 mod driver_counts;
+mod options;
 mod persistence;
 mod report_once;
 mod security;
@@ -56,6 +57,8 @@ pub struct Node {
     pub(crate) aggregation: Aggregation,
     /// Allocated on first use, to keep simulated nodes small.
     surveys: Option<Box<Surveys>>,
+    /// `None` for the defaults, for the same reason.
+    options: Option<Box<NodeOptions>>,
     report_once: ReportOnce,
     last_was_in_session: bool,
 }
@@ -80,6 +83,7 @@ impl Node {
             broadcast,
             aggregation,
             surveys: None,
+            options: None,
             report_once,
             last_was_in_session: false,
         };
@@ -153,7 +157,7 @@ impl Node {
         early_send: Option<EarlySend<'_>>,
     ) {
         self.fx.set_time(now);
-        // First of all: a node that was stopped must not take its own absence for others' silence.
+        // First, so that a node that was paused does not mistake its pause for silent peers.
         self.membership.notice_own_absence(&self.fx);
         self.sync_layers();
         self.fx.counters.datagrams_received += 1;
@@ -170,7 +174,7 @@ impl Node {
         let (lost, late) = (counters.datagrams_lost, counters.datagrams_late);
         let datagram = match sessions.open(config, now.monotonic, from, bytes, plain, counters) {
             Ok(Some(datagram)) => datagram,
-            // Of no concern to membership and broadcast.
+            // A handshake datagram, which has no frames.
             Ok(None) => {
                 self.last_was_in_session = header::read(bytes).is_ok_and(|it| it.is_in_session());
                 return;
@@ -182,7 +186,7 @@ impl Node {
         if self.fx.counters.datagrams_late > late {
             self.broadcast.on_reordering();
         }
-        // It came in a session, so it shows that this incarnation of the sender lives, and where.
+        // The session proves that this incarnation of the sender is alive at this address.
         let sender = datagram.sender;
         if datagram.is_newest && !self.membership.hear(&mut self.fx, sender, datagram.incarnation) {
             // The sessions have forgotten the newer incarnation, or they would have caught this.
@@ -192,7 +196,7 @@ impl Node {
             counters.dropped_stale += 1;
             return;
         }
-        // Before the frames: a sender that came back or started anew has another link now.
+        // Before the frames: a sender that recovered or restarted has a new link.
         self.sync_layers();
         if datagram.frames.is_empty() {
             self.membership.on_session(&mut self.fx, sender.node);
@@ -206,7 +210,7 @@ impl Node {
         if let Some(rumor) = lone_rumor(sender.node, &datagram.frames) {
             self.on_rumor(sender.node, &rumor, early_send);
         } else {
-            // One that was overtaken may have been held back, so it shows no life.
+            // A reordered datagram may be a delayed replay, so it does not prove liveness.
             let counts = |frame: &&Frame<'_>| datagram.is_newest || !frame.shows_life();
             for frame in datagram.frames.iter().filter(counts) {
                 self.on_frame(sender.node, frame, &datagram.frames);

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use gossip_protocol::{
     self as protocol, Buffers, Config, Counters, FaultRule, Key, Limits, MessageId, Node, NodeId,
-    Now, Outputs, PartnerChoice, Refused, SlowPeers, Spreading, Start, Topic, TrafficCounters,
+    NodeOptions, Now, Outputs, PartnerChoice, Refused, Spreading, Start, Topic, TrafficCounters,
     Volume, Wall,
 };
 use rand::rngs::Xoshiro256PlusPlus;
@@ -148,8 +148,7 @@ pub struct Simulation {
     addresses: Addresses,
     /// The paths between hosts; `None` on loopback.
     paths: Option<Box<Paths>>,
-    slow_peers: SlowPeers,
-    batch: Duration,
+    node_options: NodeOptions,
     /// The nodes that relay nothing after their next start.
     non_relaying: BTreeSet<u32>,
     /// The size to which [`Action::Send`] cuts or pads its text.
@@ -225,8 +224,7 @@ impl Simulation {
             network,
             addresses,
             paths,
-            slow_peers: SlowPeers::default(),
-            batch: Duration::ZERO,
+            node_options: NodeOptions::default(),
             non_relaying: BTreeSet::new(),
             payload_bytes: None,
             config: Config {
@@ -307,9 +305,9 @@ impl Simulation {
             self.at = at;
             self.prefetch();
             match (event, member) {
-                (Event::Act(place), _) => {
+                (Event::Act(index), _) => {
                     self.to_do -= 1;
-                    self.act(&self.actions[place].clone());
+                    self.act(&self.actions[index].clone());
                 }
                 (_, None) => {}
                 (Event::Datagram { from, bytes }, Some(to)) => {
@@ -337,10 +335,10 @@ impl Simulation {
         &mut self,
         within: Duration,
         step: Duration,
-        mut so: impl FnMut(&Self) -> bool,
+        mut is_done: impl FnMut(&Self) -> bool,
     ) -> Result<Option<Duration>, Violation> {
         let began = self.elapsed();
-        while !so(self) {
+        while !is_done(self) {
             if self.elapsed() - began >= within {
                 return Ok(None);
             }

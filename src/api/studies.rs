@@ -65,6 +65,8 @@ pub(crate) struct Workload {
     pub(crate) non_relaying: Option<NodeSelection>,
     /// How long nodes hold frames; 0 if they do not.
     pub(crate) batch_us: u64,
+    /// The node options that differ from their defaults. The names of durations end in `_us`.
+    pub(crate) node_options: BTreeMap<String, serde_json::Value>,
     /// The limits that differ from their defaults.
     pub(crate) limits: BTreeMap<String, u64>,
     /// The timings that differ from their defaults. The names of durations end in `_us`.

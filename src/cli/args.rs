@@ -17,8 +17,8 @@ pub(crate) use crate::experiment::value::{delay, fraction, merge_ranges, node};
 
 pub(crate) mod network_choice;
 pub(crate) mod node_choice;
+pub(crate) mod node_options;
 pub(crate) mod security;
-pub(crate) mod sending;
 pub(crate) mod strategy_options;
 pub(crate) mod timeout;
 pub(crate) mod topology_choice;
@@ -28,8 +28,7 @@ const NETWORK_NAME_CHARACTERS_MAX: usize = 64;
 
 /// Lets an option be set by its `GOSSIP_*` variable, in which commas separate repeated values.
 pub(crate) fn with_variable(arg: Arg) -> Arg {
-    let name = arg.get_long().unwrap_or(arg.get_id().as_str());
-    let variable = format!("GOSSIP_{}", name.to_uppercase().replace('-', "_"));
+    let variable = variable(arg.get_long().unwrap_or(arg.get_id().as_str()));
     let delimiter = matches!(arg.get_action(), ArgAction::Append).then_some(',');
     let arg = arg.value_delimiter(delimiter);
     // Templates leave a variable empty to mean that it is not set.
@@ -37,6 +36,11 @@ pub(crate) fn with_variable(arg: Arg) -> Arg {
         return arg;
     }
     arg.env(variable).hide_env(true)
+}
+
+/// The name of an option's environment variable.
+fn variable(option: &str) -> String {
+    format!("GOSSIP_{}", option.to_uppercase().replace('-', "_"))
 }
 
 /// Parses a network name. It becomes part of a path, so only safe characters are allowed.

@@ -65,8 +65,7 @@ Examples:
   gossip simulate random 5 -n 10000";
 
 /// Options that only `--help` shows, so that `-h` fits on a screen.
-const RARE: [&str; 24] = [
-    "batch",
+const RARE: [&str; 21] = [
     "undirected",
     "largest_piece",
     "separator",
@@ -75,8 +74,6 @@ const RARE: [&str; 24] = [
     "encoding",
     "limits",
     "timing",
-    "retention_age",
-    "gap_timeout",
     "handover_timeout",
     "repair",
     "overlay",

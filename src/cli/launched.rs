@@ -24,7 +24,7 @@ use crate::cli::error::not_listening;
 use crate::cli::render::events;
 use crate::cli::render::time::TimeZone;
 use crate::cli::{Error, key_changes, output};
-use crate::network::{CappedLog, NodeOptions, OPTIONS_FLAG, Started, StateDir, failed_exit};
+use crate::network::{CappedLog, LaunchOptions, OPTIONS_FLAG, Started, StateDir, failed_exit};
 
 /// An upper bound on the configuration, far above any valid size.
 const SPEC_BYTES_MAX: u64 = 1 << 20;
@@ -114,17 +114,16 @@ fn prepare() -> Result<(NodeId, Runtime), Started> {
     }
 }
 
-/// Applies the [`NodeOptions`] in the arguments, if there are any.
+/// Applies the [`LaunchOptions`] in the arguments, if there are any.
 fn apply_options(runtime: &mut Runtime, node: NodeId, configured: Key) -> Result<(), String> {
     let arguments: Vec<String> = env::args_os().map(|it| it.to_string_lossy().into()).collect();
     // The launcher passes `--network NAME` before them.
     let [.., network, last] = &arguments[..] else { return Ok(()) };
     let Some(json) = last.strip_prefix(OPTIONS_FLAG) else { return Ok(()) };
-    let options: NodeOptions =
+    let mut options: LaunchOptions =
         serde_json::from_str(json).map_err(|error| format!("invalid options: {error}"))?;
-    runtime.set_slow_peers(options.slow_peers);
-    runtime.set_batch(options.batch);
-    runtime.set_relaying(!options.non_relaying.contains(&node.0));
+    options.node.relaying &= !options.non_relaying.contains(&node.0);
+    runtime.set_options(options.node);
     runtime.secure(options.security).map_err(|error| error.to_string())?;
     let Some(path) = options.key_file.filter(|path| path.is_file()) else { return Ok(()) };
     runtime.set_keys(configured.into());

@@ -162,7 +162,7 @@ impl ExperimentFile {
                 || scenario.workload.regions.is_some()
                 || scenario.workload.churn().is_some()
                 || scenario.workload.is_large()
-                || !scenario.workload.batch.is_zero()
+                || !scenario.workload.node_options.batch.is_zero()
         };
         if let Some(key) = measured.as_ref().filter(|_| cases.iter().any(waits)) {
             return Err(locate(mistake(key, FileError::MeasuredHopsWithWaits)));

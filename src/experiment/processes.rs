@@ -35,7 +35,7 @@ use super::observer::Observer;
 use super::topology::complement;
 use crate::network::query::QueryError;
 use crate::network::{
-    self, Fault, NodeOptions, Record, Settings, StartSpec, StateDir, query, trace,
+    self, Fault, LaunchOptions, Record, Settings, StartSpec, StateDir, query, trace,
 };
 
 mod snapshot;
@@ -201,10 +201,10 @@ impl<'a> Network<'a> {
                 },
             })
         };
-        let options = NodeOptions {
-            batch: workload.batch,
+        let options = LaunchOptions {
+            node: workload.node_options.clone(),
             non_relaying: workload.non_relaying.clone(),
-            ..NodeOptions::default()
+            ..LaunchOptions::default()
         };
         let regions = workload.regions.as_ref();
         let region_rules = regions.map(|it| workload::region_rules(it, case.topology.nodes()));
@@ -372,7 +372,8 @@ impl<'a> Network<'a> {
         let began = clock::now().monotonic;
         let own = experiment.links.iter().filter_map(|(_, it)| Some(it.latency? + it.jitter));
         let of_regions = self.region_rules.iter().map(|rule| rule.effect.delay);
-        let latency = own.chain(of_regions).fold(self.latency, Duration::max) + self.workload.batch;
+        let latency = own.chain(of_regions).fold(self.latency, Duration::max)
+            + self.workload.node_options.batch;
         let slowest = latency + experiment.effect.jitter + experiment.effect.delay;
         let quiet_period = POLL_INTERVAL.max(slowest * 4);
         let (mut last, mut differences, mut settles_at) = (None, 0, began);

@@ -53,7 +53,7 @@ const KEYS: [&str; 22] = [
 
 /// All keys of a scenario except `at`.
 pub(crate) fn keys() -> impl Iterator<Item = &'static str> {
-    KEYS.into_iter().chain(workload::KEYS).chain(timeline::fault_keys())
+    KEYS.into_iter().chain(workload::KEYS.iter().copied()).chain(timeline::fault_keys())
 }
 
 /// The network, workload and faults of a run, for either backend.

@@ -4,18 +4,18 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::num::NonZeroU64;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
-use gossip_protocol::{Limits, Timing};
+use gossip_protocol::{Limits, NodeOptions, Timing};
 use gossip_sim::simulator::experiment::{Chosen, Churn, Experiment, Incident, Workload};
 use gossip_sim::simulator::{Host, Hosts, Regions, Shaper};
 use serde::de::{self, Deserialize, Deserializer, MapAccess, Visitor};
 
 use super::error::{Error, InputKind, WorkloadError};
-use super::overrides;
 use super::topology::BuiltTopology;
 use super::value::{self, Scalar, ValueError};
+use super::{node_options, overrides};
 
 mod classes;
 pub(crate) mod latency_matrix;
@@ -25,7 +25,11 @@ pub(crate) use classes::{Class, Classes};
 pub(crate) use latency_matrix::LatencyMatrix;
 
 /// The keys of a workload, which are also the names of its flags.
-pub(crate) const KEYS: [&str; 11] = [
+pub(crate) static KEYS: LazyLock<Vec<&str>> = LazyLock::new(|| {
+    OWN_KEYS.into_iter().chain(node_options::KEYS.iter().map(|key| key.name)).collect()
+});
+/// The [`KEYS`] that are not node options.
+pub(crate) const OWN_KEYS: [&str; 10] = [
     "size",
     "uplink",
     "downlink",
@@ -34,7 +38,6 @@ pub(crate) const KEYS: [&str; 11] = [
     "churn",
     "downtime",
     "non-relaying",
-    "batch",
     "limit",
     "timing",
 ];
@@ -70,7 +73,7 @@ pub(crate) struct WorkloadSpec {
     pub(crate) churn_per_second: f64,
     pub(crate) downtime: Option<Duration>,
     pub(crate) non_relaying: Option<Chosen>,
-    pub(crate) batch: Duration,
+    pub(crate) node_options: NodeOptions,
     pub(crate) limits: Limits,
     pub(crate) timing: Timing,
 }
@@ -98,10 +101,13 @@ impl WorkloadSpec {
                 let nodes = syntax::non_relaying(text)?;
                 self.non_relaying = (nodes != Chosen::Share(0.0)).then_some(nodes);
             }
-            "batch" => self.batch = syntax::batch(text)?,
             "limit" => self.limits = overrides::apply(&self.limits, text)?,
             "timing" => self.timing = overrides::apply(&self.timing, text)?,
-            _ => return Err(ValueError::Keyword(KEYS.into())),
+            _ => {
+                let option = node_options::KEYS.iter().find(|option| option.name == key);
+                let option = option.ok_or_else(|| ValueError::Keyword(KEYS.clone()))?;
+                (option.set)(&mut self.node_options, text)?;
+            }
         }
         Ok(())
     }
@@ -164,7 +170,7 @@ impl WorkloadSpec {
             && self.regions.is_none()
             && self.churn().is_none()
             && self.non_relaying.is_none()
-            && self.batch.is_zero()
+            && self.node_options == NodeOptions::default()
             && (&self.limits, &self.timing) == (&Limits::default(), &Timing::default())
     }
 
@@ -221,7 +227,7 @@ impl WorkloadSpec {
     pub(super) fn resolve(&self, experiment: &Experiment, topology: &BuiltTopology) -> Workload {
         let (nodes, seed) = (with_added(experiment, topology.nodes()), experiment.seeds.graph);
         let mut workload = Workload::default();
-        (workload.payload_bytes, workload.batch) = (self.size, self.batch);
+        (workload.payload_bytes, workload.node_options) = (self.size, self.node_options.clone());
         (workload.limits, workload.timing) = (self.limits.clone(), self.timing.clone());
         workload.churn = self.churn();
         if self.bandwidth_source(topology).is_some() {

@@ -26,7 +26,7 @@ use rustix::process::Signal;
 
 use super::state::NetworkDir;
 use super::{
-    Error, Join, NodeOptions, NodeRecord, ProcessId, Progress, Started, fan_out, faults, limits,
+    Error, Join, LaunchOptions, NodeRecord, ProcessId, Progress, Started, fan_out, faults, limits,
     metrics_addr, node_log, ports,
 };
 
@@ -54,7 +54,7 @@ const ANSWER_BYTES_MAX: usize = 64 << 10;
 /// How much of a node's log is shown when it could not start.
 const SAID_LINES_MAX: usize = 5;
 
-/// The argument that precedes the [`NodeOptions`] of a launched node, as JSON. They are not part of
+/// The argument that precedes the [`LaunchOptions`] of a launched node, as JSON. They are not part of
 /// the configuration on stdin, whose format is released.
 pub(crate) const OPTIONS_FLAG: &str = "--options=";
 
@@ -68,7 +68,7 @@ pub(super) struct Launcher<'a> {
     pub(super) metrics: Option<SocketAddr>,
     /// The cluster that its nodes join, if any.
     pub(super) join: Option<&'a Join>,
-    pub(super) options: &'a NodeOptions,
+    pub(super) options: &'a LaunchOptions,
     pub(super) interrupted: &'a AtomicBool,
     pub(super) progress: &'a mut dyn FnMut(Progress),
 }
@@ -182,7 +182,7 @@ impl Launcher<'_> {
             codec::encode_into(&join.cluster_config(config.node), &mut spec);
         }
         let spec = in_memory(&spec).map_err(|error| self.not_spawned(error, total))?;
-        let options = Some(self.options).filter(|options| **options != NodeOptions::default());
+        let options = Some(self.options).filter(|options| **options != LaunchOptions::default());
         let options = options.map(|options| {
             OPTIONS_FLAG.to_owned() + &serde_json::to_string(options).expect("they are plain data")
         });
@@ -359,7 +359,7 @@ mod tests {
             faults: &[],
             metrics: None,
             join: None,
-            options: &NodeOptions::default(),
+            options: &LaunchOptions::default(),
             interrupted: &interrupted,
             progress: &mut progress,
         };
@@ -466,7 +466,7 @@ mod tests {
             faults: &[],
             metrics: None,
             join: None,
-            options: &NodeOptions::default(),
+            options: &LaunchOptions::default(),
             interrupted: &interrupted,
             progress: &mut |_| {},
         };

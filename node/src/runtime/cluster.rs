@@ -229,9 +229,7 @@ impl Runtime {
         // Subscriptions and the data directory expect indexes to keep rising.
         let none = std::iter::empty::<(&[u8], bool)>();
         node.restore(now, None, self.node.stored().end, none).expect("a new node is empty");
-        if let Some(delivery) = self.delivery {
-            node.set_delivery(now, delivery);
-        }
+        node.set_options(self.node.options().clone());
         #[cfg(feature = "storage")]
         if let Some(journal) = &mut self.journal {
             journal.on_node_replaced(&mut node);
@@ -264,9 +262,6 @@ fn take_over(now: Now, old: &Node, new: &mut Node) {
     // Copies for a peer without a session are counted, but only wait.
     let had_session = status.counters.sessions_made > 0;
     new.set_value(status.value);
-    new.set_batch(old.batch());
-    new.set_relaying(old.is_relaying());
-    new.set_slow_peers(old.transport_status().slow_peers);
     let own = own_messages(old, status.node);
     let evicted = status.counters.accepted.saturating_sub(own.len() as u64);
     let (unsent, sent): (Vec<_>, Vec<_>) =
@@ -394,11 +389,14 @@ mod tests {
     }
 
     #[test]
-    fn the_policy_for_slow_peers_survives_a_new_number() {
+    fn options_survive_a_new_number() {
         let cluster = ClusterConfig { redraw_number: true, ..ClusterConfig::default() };
         let mut runtime = bind(&config(1), &cluster).unwrap();
         runtime.set_slow_peers(SlowPeers::Skip);
+        runtime.set_batch(Duration::from_millis(5));
+        let options = runtime.node.options().clone();
         assert!(runtime.redraw_number(crate::runtime::clock::now()));
+        assert_eq!(*runtime.node.options(), options);
         assert_eq!(runtime.node.transport_status().slow_peers, SlowPeers::Skip);
     }
 

@@ -1,7 +1,6 @@
 //! The node's interface for applications: topics, subscriptions, gaps, replicas and handover.
 
 use super::Node;
-use crate::config::DeliveryOptions;
 use crate::ids::MessageId;
 use crate::ids::topic::Topic;
 use crate::report::Refused;
@@ -10,12 +9,6 @@ use crate::subscription::{Batch, StartAt, Subscription};
 use crate::time::Now;
 
 impl Node {
-    /// Sets the gap timeout and the retention by age.
-    pub fn set_delivery(&mut self, now: Now, options: DeliveryOptions) {
-        self.fx.set_time(now);
-        self.broadcast.set_delivery(&mut self.fx, options);
-    }
-
     /// Like [`Node::send`], with a topic. Peers of release 577b404 get only messages with the empty
     /// topic.
     ///

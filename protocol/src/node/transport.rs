@@ -1,52 +1,10 @@
-//! The node's interface for batching, relaying, large messages, congestion control and slow peers.
-
-use std::time::Duration;
+//! The node's interface for large messages, congestion control and slow peers.
 
 use super::Node;
-use crate::config::{BATCH_MAX, SlowPeers};
 use crate::ids::PeerAddr;
 use crate::report::transport::TransportStatus;
 
 impl Node {
-    /// Holds short messages and their acknowledgements for up to `time` on each link, so that they
-    /// share datagrams. Zero, the default, turns batching off. Times above [`BATCH_MAX`] are capped.
-    ///
-    /// A batch leaves early when it fills a datagram, or when an urgent frame goes to that peer.
-    /// All nodes of a network should have the same time. [`Node::leave`] ends batching.
-    pub fn set_batch(&mut self, time: Duration) {
-        let time = time.min(BATCH_MAX);
-        if time != self.batch() {
-            self.fx.batches.get_or_insert_default().time = time;
-            self.broadcast.links.batch_us = time.as_micros() as u32;
-        }
-    }
-
-    /// Returns the batch time; see [`Node::set_batch`].
-    #[must_use]
-    pub fn batch(&self) -> Duration {
-        self.fx.batch_time()
-    }
-
-    /// Sets whether the node passes on the messages of others. The default is `true`.
-    ///
-    /// A node that does not relay models a free rider. It receives, acknowledges and sends its own
-    /// messages, but supplies no other message, not even for repair. Nodes that only it connects
-    /// to the rest may therefore miss messages. Call this right after [`Node::new`].
-    pub fn set_relaying(&mut self, is_relaying: bool) {
-        self.fx.is_relaying = is_relaying;
-    }
-
-    /// Returns whether the node passes on the messages of others; see [`Node::set_relaying`].
-    #[must_use]
-    pub fn is_relaying(&self) -> bool {
-        self.fx.is_relaying
-    }
-
-    /// Sets what the node does when a neighbour is about to fall out of retention.
-    pub fn set_slow_peers(&mut self, slow_peers: SlowPeers) {
-        self.broadcast.flow.slow_peers = slow_peers;
-    }
-
     /// Returns the state of congestion control, large messages and slow peers.
     #[must_use]
     pub fn transport_status(&self) -> TransportStatus {

@@ -1,45 +1,43 @@
-//! Hostile scenarios drawn at random: a seed makes a plan, a plan makes a run.
+//! Random fault scenarios. A seed determines a [`Plan`], and the plan determines the run.
 //!
-//! For a while everything goes wrong that can: loss, delay, duplication, reordering, flipped
-//! bits, cuts, partitions, crashes, restarts, pauses, late joiners, clock steps, rubbish. Then
-//! all faults are over, and within 90 s the network must be at rest as
-//! [`Simulation::unrest`] understands it, stay so, and be quiet.
+//! First come the faults: loss, delay, duplication, reordering, bit flips, cuts, partitions,
+//! crashes, restarts, pauses, late joiners, clock steps and garbage. Then all faults end. Within
+//! 90 s the network must be at rest, as [`Simulation::unrest`] defines it, and stay idle.
 
 use std::error::Error;
 use std::time::Duration;
 
 use draw::Draw;
 use draw::hazards::{Hazard, hosts};
-use gossip_protocol::{DeliveryOptions, Keys, Security};
+use gossip_protocol::{Keys, NodeOptions, Security};
 
 use crate::simulator::{Action, Application, Hosts, Options, Simulation};
 
 pub mod draw;
 
-/// Each living node must have each message this long after the last fault; mostly a second is enough.
+/// Every live node must have every message this long after the last fault. A second is typical.
 const EVERYWHERE_WITHIN: Duration = Duration::from_secs(35);
 /// The network must be at rest this long after the last fault.
 ///
-/// Nearly always that takes a second or two. Waits may add up: a node not yet heard from is waited
-/// for during 30 s; if a part of the overlay then closes upon itself, it takes some 40 s more to
-/// be sure of that. The dead are probed after an eighth of the time they have been dead for,
-/// which is at most 45 s.
+/// A second or two is typical, but timeouts can add up. A neighbour that has never answered is
+/// waited for 30 s. If part of the overlay then forms an island, detecting that takes about 40 s
+/// more. A dead peer is probed after an eighth of the time since it died, which is at most 45 s.
 const REST_WITHIN: Duration = Duration::from_secs(90);
-/// And it must stay so, and be quiet, for this long.
+/// How long the network must then stay at rest.
 const QUIET_FOR: Duration = Duration::from_secs(10);
-/// No sender waits longer for its window. A neighbour that is gone is suspected after 2 s. One that does not
-/// hear this node any more says so 2 s later, in its next heartbeat, which comes within 1.25 s; every second one may be
-/// lost. Then back-pressure lasts for another 0.1 s, and it may take 1 s until the window is renewed.
+/// The longest that a send window may stay closed. A dead neighbour is suspected after 2 s. One that
+/// no longer hears this node reports that 2 s later, in a heartbeat, which comes within 1.25 s; one
+/// of two may be lost. Back-pressure then lasts another 0.1 s, and the window reopens within 1 s.
 const HELD_UP_FOR: Duration = Duration::from_millis(2_000 + 2 * 1_250 + 100 + 1_000);
-/// How often to look whether all is well.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+/// How often the conditions are checked.
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// The most datagrams a second that each end of a link sends in a network at rest.
 const IDLE_DATAGRAMS_PER_END: f64 = 1.0;
 
 /// A scenario.
 #[derive(Clone, Debug)]
 pub struct Plan {
-    /// The seed that it follows from.
+    /// The seed from which it was drawn.
     pub seed: u64,
     /// The hazards that may be in it.
     pub hazards: Vec<Hazard>,
@@ -49,8 +47,8 @@ pub struct Plan {
     pub hosts: Option<Hosts>,
     /// The application of each node, node 1 first.
     pub applications: Vec<Application>,
-    /// The gap timeout and the retention by age, if they are set.
-    pub delivery: Option<DeliveryOptions>,
+    /// The options of all nodes.
+    pub node_options: NodeOptions,
     /// The encryption and label of each node, node 1 first; empty for the defaults.
     pub security: Vec<Security>,
     /// When which node gets which keys, by time.
@@ -59,8 +57,6 @@ pub struct Plan {
     pub late: Vec<u32>,
     /// All actions by time.
     pub actions: Vec<(Duration, Action)>,
-    /// How long all nodes hold frames.
-    pub batch: Duration,
     /// When faults are over.
     pub faulty_for: Duration,
 }
@@ -72,13 +68,13 @@ pub struct Outcome {
     pub messages: usize,
     /// How many datagrams were sent.
     pub datagrams: u64,
-    /// How much time of the simulation it took.
+    /// The simulated duration.
     pub elapsed: Duration,
-    /// How long after the last fault everything was everywhere.
+    /// How long after the last fault every node had every message.
     pub everywhere_after: Duration,
     /// How long after the last fault the network was at rest.
     pub rest_after: Duration,
-    /// The longest time that a node which always had something to send accepted nothing.
+    /// The longest time that the send window of a busy sender stayed closed.
     pub held_up: Duration,
 }
 
@@ -88,8 +84,8 @@ impl Plan {
         Draw::plan(seed, hazards)
     }
 
-    /// Plays it, and checks all promises. Returns a line for everything that happened, if the
-    /// options say so, and the outcome or the promise that was broken.
+    /// Runs the plan and checks all guarantees. Returns the event log, if the options enable it, and
+    /// the outcome or the guarantee that was broken.
     pub fn run_traced(&self) -> (Vec<String>, Result<Outcome, String>) {
         let mut simulation = match self.hosts.clone() {
             Some(hosts) => Simulation::on_hosts(self.options.clone(), hosts),
@@ -101,10 +97,7 @@ impl Plan {
         for (node, security) in (1..).zip(&self.security) {
             simulation.set_security(node, security).expect("only valid options are drawn");
         }
-        simulation.set_batch(self.batch);
-        if let Some(options) = self.delivery {
-            simulation.set_delivery(options);
-        }
+        simulation.set_node_options(self.node_options.clone());
         for node in (1..=simulation.nodes()).filter(|node| !self.late.contains(node)) {
             simulation.start(node);
         }
@@ -132,7 +125,7 @@ impl Plan {
         self.check_quiet(simulation, datagrams)?;
         simulation.check_paths()?;
         check_delivered(simulation, allowance)?;
-        // Nodes that retain little, or may have next to nothing in flight, wait for each other all the time: nothing need be broken.
+        // With tiny limits on retention or messages in flight, long waits are normal.
         let limits = &self.options.limits;
         let has_room = limits.messages_max >= 1_000 && limits.in_flight_max >= 8;
         if has_room && simulation.held_up() > HELD_UP_FOR + allowance {
@@ -153,15 +146,15 @@ impl Plan {
         simulation: &mut Simulation,
         within: Duration,
     ) -> Result<Duration, Box<dyn Error>> {
-        let amiss = |s: &Simulation| s.apart().or_else(|| s.lacking());
-        let took = simulation.run_until(within, LOOK_EVERY, |s| amiss(s).is_none())?;
+        let problem = |s: &Simulation| s.apart().or_else(|| s.lacking());
+        let took = simulation.run_until(within, CHECK_INTERVAL, |s| problem(s).is_none())?;
         took.ok_or_else(|| {
-            let amiss = amiss(simulation).unwrap_or_default();
-            format!("{amiss}, {within:?} after the last fault").into()
+            let problem = problem(simulation).unwrap_or_default();
+            format!("{problem}, {within:?} after the last fault").into()
         })
     }
 
-    /// Waits until all is well, and stays so.
+    /// Waits until the network is at rest and stays at rest.
     fn come_to_rest(
         simulation: &mut Simulation,
         within: Duration,
@@ -169,7 +162,7 @@ impl Plan {
         let began = simulation.elapsed();
         loop {
             let left = within.saturating_sub(simulation.elapsed() - began);
-            let rest = simulation.run_until(left, LOOK_EVERY, |s| s.unrest().is_none())?;
+            let rest = simulation.run_until(left, CHECK_INTERVAL, |s| s.unrest().is_none())?;
             if rest.is_none() {
                 let unrest = simulation.unrest().unwrap_or_default();
                 return Err(format!("{unrest}, {within:?} after the last fault").into());
@@ -187,15 +180,15 @@ impl Plan {
         }
     }
 
-    /// The datagrams of a time in which nothing is delivered. Where little is retained, a shuffle may still bring messages
-    /// that all neighbours have evicted.
+    /// Counts the datagrams of a period without deliveries. With little retention, a shuffle partner
+    /// may still supply messages that all neighbours have evicted.
     fn datagrams_at_rest(simulation: &mut Simulation) -> Result<u64, Box<dyn Error>> {
-        let mut calm_since = simulation.counters().delivered;
+        let mut delivered_before = simulation.counters().delivered;
         for _ in 0..REST_WITHIN.as_secs() / QUIET_FOR.as_secs() {
             let before = simulation.traffic().datagrams;
             simulation.run_for(QUIET_FOR)?;
             let delivered = simulation.counters().delivered;
-            if std::mem::replace(&mut calm_since, delivered) == delivered {
+            if std::mem::replace(&mut delivered_before, delivered) == delivered {
                 return Ok(simulation.traffic().datagrams - before);
             }
         }
@@ -207,9 +200,9 @@ impl Plan {
     fn check_quiet(&self, simulation: &Simulation, datagrams: u64) -> Result<(), String> {
         let living = simulation.living();
         let links: usize = living.iter().map(|node| simulation.links(*node)).sum();
-        // Each node shuffles every seven seconds on average, with itself as one of two. A node
-        // that lost all its neighbours asks another one every second.
-        // Strategies in which everybody calls somebody do so ten times a second, and are answered.
+        // Each node shuffles every seven seconds on average, on either side of the exchange. A node
+        // without neighbours asks for a link every second.
+        // A strategy that polls when idle does so ten times a second, and each poll is answered.
         let calls = if self.options.spreading.strategy.calls_at_rest() { 20.0 } else { 0.0 };
         let nodes = living.len() as f64 * (1.5 + calls);
         // A heartbeat, the name of the component and the summary are three datagrams where they do not fit into one.
@@ -231,6 +224,6 @@ pub fn check_delivered(
 ) -> Result<(), Box<dyn Error>> {
     // A comparison with a neighbour, and two gap timeouts with the pauses of any strategy.
     let within = Duration::from_secs(30) + allowance;
-    simulation.run_until(within, LOOK_EVERY, |s| s.undelivered().is_none())?;
+    simulation.run_until(within, CHECK_INTERVAL, |s| s.undelivered().is_none())?;
     simulation.undelivered().map_or(Ok(()), |what| Err(format!("at rest, {what}").into()))
 }

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use gossip_protocol::{
-    Config, FaultRule, Incarnation, Node, NodeId, NodeRanges, Now, SlowPeers, Start,
-    StrategyChoice, Timing, incarnation_at,
+    Config, DeliveryOptions, FaultRule, Incarnation, Node, NodeId, NodeOptions, NodeRanges, Now,
+    SlowPeers, Start, StrategyChoice, Timing, incarnation_at,
 };
 use rand::Rng;
 
@@ -151,7 +151,7 @@ impl Simulation {
             Action::StepWall { node, by_ms } => {
                 self.members[*node as usize - 1].wall_off += by_ms * 1_000_000;
             }
-            Action::Rubbish { node, bytes } => self.throw_rubbish(*node, *bytes),
+            Action::Rubbish { node, bytes } => self.send_garbage(*node, *bytes),
             Action::Replay { back, from, to } => self.replay(*back, *from, *to),
         }
     }
@@ -206,7 +206,7 @@ impl Simulation {
         member.starts += 1;
         member.lives += 1;
         member.life = Life::Up;
-        member.is_relaying = !self.non_relaying.contains(&node);
+        member.is_relaying = self.node_options.relaying && !self.non_relaying.contains(&node);
         let peers = |nodes: &[u32]| {
             let others = nodes.iter().filter(|node| **node != number.0);
             others.map(|node| self.addresses.peer(*node)).collect()
@@ -215,7 +215,7 @@ impl Simulation {
         let seed = self.rng.next_u64();
         let nonce = (u128::from(seed) << 64 | u128::from(self.at)).to_le_bytes();
         let start = Start { incarnation, nonce };
-        // Those that start at once are launched together, as all that they are told of.
+        // The initial nodes share a launch, and with it their first sessions.
         let is_launched = self.at == 0 && incarnation == 1 && node <= self.first_nodes;
         let security = self.security.get(&node);
         let config = Config {
@@ -238,9 +238,7 @@ impl Simulation {
             self.checker.on_start(member.id, settings.encryption());
         }
         started.tell_messages(!member.is_silent);
-        started.set_slow_peers(self.slow_peers);
-        started.set_batch(self.batch);
-        started.set_relaying(member.is_relaying);
+        started.set_options(with_relaying(&self.node_options, member.is_relaying));
         member.node = Some(Box::new(started));
         self.living += 1;
         self.start_application(at);
@@ -324,31 +322,42 @@ impl Simulation {
         }
     }
 
-    /// Sets what all nodes, including those that start later, do about a slow neighbour.
-    pub fn set_slow_peers(&mut self, slow_peers: SlowPeers) {
-        self.slow_peers = slow_peers;
-        for node in self.members.iter_mut().filter_map(|member| member.node.as_mut()) {
-            node.set_slow_peers(slow_peers);
+    /// Sets the options of all nodes, including those that start later.
+    /// [`NodeOptions::relaying`] applies from a node's next start on.
+    pub fn set_node_options(&mut self, options: NodeOptions) {
+        self.change_options(|current| *current = options);
+    }
+
+    fn change_options(&mut self, change: impl FnOnce(&mut NodeOptions)) {
+        change(&mut self.node_options);
+        for member in &mut self.members {
+            if let Some(node) = &mut member.node {
+                node.set_options(with_relaying(&self.node_options, member.is_relaying));
+            }
         }
         for node in self.living() {
             self.ask(node, |_, _| ());
         }
     }
 
-    /// Sets how long all nodes, including those that start later, hold frames: see
-    /// [`Node::set_batch`].
+    /// Sets [`NodeOptions::slow_peers`] for all nodes.
+    pub fn set_slow_peers(&mut self, slow_peers: SlowPeers) {
+        self.change_options(|options| options.slow_peers = slow_peers);
+    }
+
+    /// Sets [`NodeOptions::batch`] for all nodes.
     pub fn set_batch(&mut self, batch: Duration) {
-        self.batch = batch;
-        for node in self.members.iter_mut().filter_map(|member| member.node.as_mut()) {
-            node.set_batch(batch);
-        }
-        for node in self.living() {
-            self.ask(node, |_, _| ());
-        }
+        self.change_options(|options| options.batch = batch);
+    }
+
+    /// Sets [`NodeOptions::gap_timeout`] and [`NodeOptions::retention_age`] for all nodes.
+    pub fn set_delivery(&mut self, options: DeliveryOptions) {
+        let new = (options.gap_timeout, options.retention_age);
+        self.change_options(|options| (options.gap_timeout, options.retention_age) = new);
     }
 
     /// Sets whether a node passes on the messages of others, from its next start on: see
-    /// [`Node::set_relaying`]. The node may be one that has yet to be [added](Action::Add).
+    /// [`NodeOptions::relaying`]. The node may be one that has yet to be [added](Action::Add).
     pub fn set_relaying(&mut self, node: u32, is_relaying: bool) {
         if is_relaying {
             self.non_relaying.remove(&node);
@@ -374,11 +383,11 @@ impl Simulation {
     }
 
     /// Sends random bytes from the preceding node's address, so that the source is a member.
-    fn throw_rubbish(&mut self, node: u32, bytes: u16) {
-        let mut rubbish = vec![0; bytes.into()];
-        self.rng.fill_bytes(&mut rubbish);
+    fn send_garbage(&mut self, node: u32, bytes: u16) {
+        let mut garbage = vec![0; bytes.into()];
+        self.rng.fill_bytes(&mut garbage);
         let from = (node + self.nodes() - 2) % self.nodes();
-        self.arrive(from, node - 1, &rubbish);
+        self.arrive(from, node - 1, &garbage);
     }
 
     /// Starts an eavesdropper that records all datagrams.
@@ -389,7 +398,7 @@ impl Simulation {
     /// The datagrams that the eavesdropper has retained, newest first.
     #[must_use]
     pub fn recorded(&self) -> Vec<Recorded> {
-        self.eavesdropper.iter().flat_map(|ears| ears.recorded()).cloned().collect()
+        self.eavesdropper.iter().flat_map(|it| it.recorded()).cloned().collect()
     }
 
     fn replay(&mut self, back: u32, from: Option<u32>, to: Option<u32>) {
@@ -406,10 +415,16 @@ impl Simulation {
     ///
     /// If [`Simulation::listen`] has not been called.
     pub fn inject(&mut self, (from, to, bytes): Recorded) {
-        let ears = self.eavesdropper.as_mut().expect("it listens before it sends");
+        let eavesdropper = self.eavesdropper.as_mut().expect("`listen` was called");
         if from >= self.members.len() as u32 {
-            ears.sends(from, bytes.len());
+            eavesdropper.sends(from, bytes.len());
         }
         self.arrive(from, to, &bytes);
     }
+}
+
+fn with_relaying(options: &NodeOptions, is_relaying: bool) -> NodeOptions {
+    let mut options = options.clone();
+    options.relaying = is_relaying;
+    options
 }

@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use gossip_protocol::{DeliveryOptions, Item, MessageId, Node, Now, Topic};
+use gossip_protocol::{Item, MessageId, Node, Now, Topic};
 
 use super::disk::Disk;
 use super::holders::Holders;
@@ -60,7 +60,6 @@ pub(super) struct Running {
 #[derive(Debug, Default)]
 pub(super) struct Applications {
     running: Vec<Running>,
-    options: Option<DeliveryOptions>,
     holders: Holders,
 }
 
@@ -102,14 +101,6 @@ impl Simulation {
         running.behaviour = application;
         running.subscriber.unsubscribe();
         self.ask(node, |_, _| ());
-    }
-
-    /// Sets the gap timeout and the retention by age of all nodes, including those that start later.
-    pub fn set_delivery(&mut self, options: DeliveryOptions) {
-        self.applications.get_or_insert_default().options = Some(options);
-        for at in 0..self.members.len() {
-            self.drive(at, |node, now, _| node.set_delivery(now, options));
-        }
     }
 
     /// Returns what a node's subscriber has read since the last call, if its application
@@ -158,16 +149,12 @@ impl Simulation {
         running.is_some_and(|it| it.disk.is_used())
     }
 
-    /// Configures a node that has just started, and restores its messages.
+    /// Restores the messages of a node that has just started.
     pub(super) fn start_application(&mut self, at: usize) {
         let (Some(all), member) = (&mut self.applications, &mut self.members[at]) else { return };
-        let (now, options, has_own_number) =
-            (member.now(self.at), all.options, member.number == member.id);
+        let (now, has_own_number) = (member.now(self.at), member.number == member.id);
         let (running, Some(node)) = (all.of(at), &mut member.node) else { return };
         running.subscriber.on_start(running.behaviour.forgets_cursor);
-        if let Some(options) = options {
-            node.set_delivery(now, options);
-        }
         if running.disk.is_used() && has_own_number {
             if let Err(error) = running.disk.restore(node, now) {
                 self.checker.violated(self.at, member.id, format!("was not restored: {error}"));

@@ -186,7 +186,7 @@ impl Experiment {
         };
         simulation.payload_bytes = workload.payload_bytes;
         simulation.set_timing(workload.timing.clone());
-        simulation.set_batch(workload.batch);
+        simulation.set_node_options(workload.effective_options());
         simulation.set_regions(workload.regions.clone());
         workload.non_relaying.iter().for_each(|node| simulation.set_relaying(*node, false));
         simulation.set_faults(incidents::everywhere(self.effect));

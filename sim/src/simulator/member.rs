@@ -10,7 +10,7 @@ use rand::rngs::Xoshiro256PlusPlus;
 
 /// When the wall clocks of all nodes begin: 2026-01-01.
 const WALL_START: u64 = 1_767_225_600_000_000_000;
-/// The time on a right wall clock at a time of the simulation.
+/// The reading of an accurate wall clock at a simulated time.
 pub(super) fn wall(at: u64) -> u64 {
     WALL_START + at
 }
@@ -35,49 +35,49 @@ pub enum Life {
     Left,
 }
 
-/// One member.
+/// A simulated host. It outlives the nodes that run on it.
 #[derive(Debug)]
 pub(super) struct Member {
     pub(super) id: NodeId,
     pub(super) life: Life,
     pub(super) node: Option<Box<Node>>,
-    /// The node as it was when it died, until it starts anew.
+    /// The node as it was when it died, until it restarts.
     pub(super) dead: Option<Box<Node>>,
-    /// The stage of faults behind it; none where it has nothing to do.
+    /// The fault injector for its outgoing datagrams; `None` if it has never had a rule.
     pub(super) faults: Option<Box<Faults>>,
-    /// The number that it has in the network: its own, unless somebody got that wrong.
+    /// The number that it runs under: `id`, unless it is misconfigured.
     pub(super) number: NodeId,
     /// Its latest incarnation; 0 before the first start.
     pub(super) incarnation: Incarnation,
     /// How often it started.
     pub(super) starts: u32,
-    /// How many incarnations it had.
+    /// How many incarnations it had. A running node may raise its own.
     pub(super) lives: u32,
-    /// Nobody listens to it: its messages are not told.
+    /// Whether it has no subscriber, and so emits no message events.
     pub(super) is_silent: bool,
     /// Whether its node passes on the messages of others.
     pub(super) is_relaying: bool,
-    /// The neighbours it starts with, and the seed of the sample that it is told of.
+    /// Its initial neighbours, and the seed of its initial address sample.
     pub(super) neighbours: Box<[u32]>,
     pub(super) sample_seed: u64,
-    /// Was told to leave.
+    /// Whether it has begun a graceful shutdown.
     pub(super) leaving: bool,
-    /// How far its monotonic clock is ahead of the simulation's: no two agree, as on no two hosts.
+    /// How far its monotonic clock is ahead of the simulation's. As on real hosts, all differ.
     pub(super) ahead: u64,
-    /// How far its wall clock is off.
+    /// The error of its wall clock, in nanoseconds.
     pub(super) wall_off: i64,
-    /// When its armed deadline is over; `u64::MAX` for none.
+    /// When its timer expires; `u64::MAX` if none is armed.
     pub(super) armed: u64,
-    /// The datagrams that it has not taken in yet, each with its sender.
+    /// The receive buffer: unread datagrams, each with its sender's index.
     pub(super) buffer: VecDeque<(u32, Vec<u8>)>,
     pub(super) buffered_bytes: usize,
     pub(super) drain_scheduled: bool,
-    /// How often it ticked in the second that began last.
+    /// The start of the current one-second window, and the number of ticks in it.
     pub(super) ticks: (u64, u32),
 }
 
 impl Member {
-    /// One that has not started. Its seed and its clock are drawn.
+    /// Creates a member that has not started, with a random seed and clock offset.
     pub(super) fn new(id: NodeId, neighbours: Vec<u32>, rng: &mut Xoshiro256PlusPlus) -> Self {
         Self {
             id,
@@ -104,8 +104,7 @@ impl Member {
         }
     }
 
-    /// Notes the incarnation that its node has now: it may have taken a later one than it started
-    /// with.
+    /// Records the node's current incarnation, which it may have raised since its start.
     pub(super) fn note_incarnation(&mut self) {
         let Some(incarnation) = self.node.as_ref().map(|node| node.incarnation()) else { return };
         if incarnation != self.incarnation {
@@ -120,14 +119,14 @@ impl Member {
         Now { monotonic: Monotonic(at + self.ahead), wall: Wall(wall) }
     }
 
-    /// When its node is due, in the simulation's time.
+    /// When its node or its fault injector must next run, in the simulation's time.
     pub(super) fn due(&self) -> Option<u64> {
         let held_back = self.faults.as_ref().and_then(|faults| faults.deadline());
         let deadline = Monotonic::earliest([self.node.as_ref()?.deadline(), held_back])?;
         Some(deadline.0.saturating_sub(self.ahead))
     }
 
-    /// Has the node mistreat the datagrams that it sends by these rules.
+    /// Sets the fault rules for its outgoing datagrams.
     pub(super) fn set_faults(&mut self, shared: &Config, rules: &[FaultRule]) {
         if rules.is_empty() && self.faults.is_none() {
             return;
@@ -136,7 +135,7 @@ impl Member {
         self.faults.get_or_insert_with(|| Box::new(Faults::new(&config))).set(rules);
     }
 
-    /// Has the stage of faults treat the datagrams of a flush. Says whether it holds any back.
+    /// Applies the fault rules to the datagrams of a flush. Returns whether any are delayed.
     pub(super) fn treat(&mut self, now: Now, out: &mut Outputs) -> bool {
         let Some(faults) = &mut self.faults else { return false };
         let counts = faults.treat(now.monotonic, out);
@@ -162,7 +161,7 @@ impl Member {
         Some((from, bytes))
     }
 
-    /// It is gone, with all it had.
+    /// Stops the node, and discards its timer and its buffered and delayed datagrams.
     pub(super) fn end(&mut self, life: Life) {
         self.life = life;
         self.dead = self.node.take();

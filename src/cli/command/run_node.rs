@@ -16,11 +16,12 @@ use gossip_sim::topology::Kind;
 use nix::sys::signal::{SigSet, Signal};
 
 use crate::cli::args::node_choice::{self, NodeChoice};
+use crate::cli::args::node_options::NodeOptionFlags;
 use crate::cli::args::security::SecurityChoice;
-use crate::cli::args::sending::SendingChoice;
 use crate::cli::args::strategy_options;
 use crate::cli::logging::{Log, LogLevel};
 use crate::cli::{Error, Global, args, interrupt, key_changes, key_file, limit_options, output};
+use crate::experiment::node_options;
 use crate::network::{self, NodeRecord, ProcessId, StateDir};
 
 mod error;
@@ -78,14 +79,8 @@ pub(crate) struct Args {
     /// Keep the node's number, peers, messages and read marks in this directory [default: memory]
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
-    /// Evict messages this long after they arrive, such as 24h [default: only at the limits]
-    #[arg(long, value_name = "TIME", value_parser = time)]
-    retention_age: Option<Duration>,
-    /// How long to wait for a message that no peer offers before reporting a gap [default: 5s]
-    #[arg(long, value_name = "TIME", value_parser = time)]
-    gap_timeout: Option<Duration>,
     /// How long a stopping node tries to hand over its own messages [default: 8s]
-    #[arg(long, value_name = "TIME", value_parser = time)]
+    #[arg(long, value_name = "TIME", value_parser = node_options::positive)]
     handover_timeout: Option<Duration>,
     /// Serve /metrics, /health and /ready over HTTP: PORT on loopback, or IP:PORT
     #[arg(long, value_name = "ADDR", value_parser = args::metrics)]
@@ -100,7 +95,7 @@ pub(crate) struct Args {
     #[arg(long, value_name = "I", value_parser = args::integer::<u64>(1..=INCARNATION_MAX))]
     incarnation: Option<Incarnation>,
     #[command(flatten)]
-    sending: SendingChoice,
+    options: NodeOptionFlags<true>,
     #[command(flatten)]
     security: SecurityChoice,
 
@@ -113,11 +108,6 @@ const INCARNATION_MAX: u64 = (1 << 53) - 1;
 
 fn seed(text: &str) -> Result<Seed, ParseSeedError> {
     text.trim().parse()
-}
-
-fn time(text: &str) -> Result<Duration, String> {
-    let time = gossip_protocol::parse_duration(text).map_err(|error| error.to_string())?;
-    if time.is_zero() { Err("the time must be greater than zero".into()) } else { Ok(time) }
 }
 
 /// Commands take a name wherever they take a node, so it must not look like one.
@@ -256,8 +246,7 @@ fn configure(args: &Args, node: NodeId) -> Result<(Builder, Keys), Error> {
         .limits(settings.limits)
         .timing(settings.timing)
         .spreading(settings.spreading)
-        .slow_peers(args.sending.slow_peers)
-        .batch(args.sending.batch.unwrap_or_default())
+        .options(args.options.0.clone())
         .control_port();
     let name = args.name.clone().or_else(|| name(&network::host_name()).ok());
     builder = name.into_iter().fold(builder, Builder::name);
@@ -269,8 +258,6 @@ fn configure(args: &Args, node: NodeId) -> Result<(Builder, Keys), Error> {
     builder = args.links.into_iter().fold(builder, Builder::links);
     builder = args.metrics.into_iter().fold(builder, Builder::metrics);
     builder = args.data_dir.iter().fold(builder, Builder::data_dir);
-    builder = args.retention_age.into_iter().fold(builder, Builder::retention_age);
-    builder = args.gap_timeout.into_iter().fold(builder, Builder::gap_timeout);
     builder = args.handover_timeout.into_iter().fold(builder, Builder::handover_timeout);
     Ok((builder, keys))
 }

@@ -133,7 +133,7 @@ pub(crate) struct Args {
     /// Replay the output of `trace-message --json` over the same links; - reads stdin. With --html,
     /// chart the real and the simulated coverage
     #[arg(long, value_name = "FILE", conflicts_with_all = REPLAYED)]
-    #[arg(conflicts_with_all = workload::KEYS)]
+    #[arg(conflicts_with_all = workload::KEYS.iter())]
     replay: Option<PathBuf>,
     #[command(flatten)]
     pictures: Pictures,

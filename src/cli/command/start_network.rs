@@ -9,8 +9,8 @@ use gossip_sim::topology::Kind;
 use gossip_sim::topology::measure::Figures;
 
 use crate::api;
+use crate::cli::args::node_options::NodeOptionFlags;
 use crate::cli::args::security::SecurityChoice;
-use crate::cli::args::sending::SendingChoice;
 use crate::cli::args::strategy_options;
 use crate::cli::args::topology_choice;
 use crate::cli::interrupt::{self, Interrupt};
@@ -22,7 +22,7 @@ use crate::cli::{
     stop,
 };
 use crate::experiment::spreading::FULL_WATCHED_MAX;
-use crate::network::{self, Join, NodeOptions, Record, StartSpec, StateDir};
+use crate::network::{self, Join, LaunchOptions, Record, StartSpec, StateDir};
 use crate::picture::Picture;
 
 pub(crate) const USAGE: &str = "gossip start-network [TOPOLOGY] [OPTIONS]";
@@ -68,7 +68,7 @@ pub(crate) struct Args {
     #[arg(long, value_name = "FILE", requires = "join")]
     key_file: Option<PathBuf>,
     #[command(flatten)]
-    sending: SendingChoice,
+    options: NodeOptionFlags<true>,
     #[command(flatten)]
     security: SecurityChoice,
 
@@ -189,9 +189,8 @@ fn started(
     let state = StateDir::from_env()?;
     let may_move = args.ports_origin.is_none();
     let key_file = args.key_file.as_ref().and_then(|path| std::path::absolute(path).ok());
-    let options = NodeOptions {
-        slow_peers: args.sending.slow_peers,
-        batch: args.sending.batch.unwrap_or_default(),
+    let options = LaunchOptions {
+        node: args.options.0.clone(),
         non_relaying: Vec::new(),
         security: args.security.security(),
         // The options are stored as JSON.

@@ -132,7 +132,7 @@ mod tests {
                      --partners everybody --round-phase aligned --time-limit 2min --graph-seed 7 \
                      --noise-seed 8 --size 50kB --uplink 1Mbit:1-4,2Mbit --downlink 3Mbit \
                      --regions a.csv --placement a,b --churn 1%/s --downtime 2s --batch 5ms \
-                     --non-relaying 10% --limit paths-max=2 --timing probes=3 \
+                     --non-relaying 10% --limit paths-max=2 --timing probes=3 --slow-peers skip \
                      --loss 0.1 --kill 10% --heal --at 2s";
         let toml = r#"
             topology = "random 4"
@@ -161,6 +161,7 @@ mod tests {
             churn = "1%/s"
             downtime = "2s"
             batch = "5ms"
+            slow-peers = "skip"
             non-relaying = 0.1
             limit = "paths-max=2"
             timing = "probes=3"

@@ -7,6 +7,7 @@ use gossip_sim::simulator::experiment::Chosen;
 use serde_json::{Map, Value};
 
 use crate::api;
+use crate::cli::args::node_options;
 use crate::cli::limit_options::{hyphened, shown};
 use crate::cli::render::count;
 use crate::cli::render::faults::{percent, ranges};
@@ -51,7 +52,7 @@ pub(super) fn conditions(
         format!("churn {rate}/s for {} with {downtime} downtime", exact(period))
     }));
     parts.extend(workload.non_relaying.iter().map(|it| format!("{} non-relaying", nodes(it))));
-    parts.extend((!workload.batch.is_zero()).then(|| format!("batch {}", exact(workload.batch))));
+    parts.extend(node_options::text(&workload.node_options));
     let overrides = changed(&workload.limits).into_iter().chain(changed(&workload.timing));
     parts.extend(overrides.map(|(name, value)| format!("{}={}", hyphened(&name), shown(&value))));
     parts.iter().map(|part| format!(", {part}")).collect()
@@ -131,7 +132,8 @@ pub(super) fn json(
             period_us: micros(period),
         }),
         non_relaying: workload.non_relaying.as_ref().map(selection),
-        batch_us: micros(workload.batch),
+        batch_us: micros(workload.node_options.batch),
+        node_options: node_options::json(&workload.node_options),
         limits: numbers(changed(&workload.limits)).collect(),
         timing: numbers(changed(&workload.timing)).collect(),
     }

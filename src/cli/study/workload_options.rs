@@ -5,7 +5,8 @@
 use clap::error::ErrorKind;
 use clap::{Arg, ArgAction, ArgMatches, Command};
 
-use crate::experiment::workload::{KEYS, OVERRIDE_KEYS, WorkloadSpec};
+use crate::cli::args::node_options::NodeOptionFlags;
+use crate::experiment::workload::{OVERRIDE_KEYS, OWN_KEYS, WorkloadSpec};
 
 /// The workload flags.
 #[derive(Debug, Default)]
@@ -34,7 +35,6 @@ fn help(key: &str) -> (&'static str, &'static str) {
         "non-relaying" => {
             ("NODES", "Nodes, or a percentage of all, that receive messages but pass none on")
         }
-        "batch" => ("TIME", "Hold frames for up to this long, to send fewer datagrams; at most 1s"),
         "limit" => ("NAME=VALUE", "Override a node limit; repeatable (see `gossip help limits`)"),
         "timing" => (
             "NAME=TIME",
@@ -60,7 +60,7 @@ impl clap::Args for WorkloadOptions {
             };
             arg.help_heading("Workload").hide_short_help(true).action(action).value_parser(validate)
         };
-        command.args(KEYS.map(arg))
+        NodeOptionFlags::<false>::augment_args(command.args(OWN_KEYS.map(arg)))
     }
 
     fn augment_args_for_update(command: Command) -> Command {
@@ -76,7 +76,8 @@ impl clap::FromArgMatches for WorkloadOptions {
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
-        for key in KEYS {
+        self.spec.node_options = NodeOptionFlags::<false>::from_arg_matches(matches)?.0;
+        for key in OWN_KEYS {
             for text in matches.get_many::<String>(key).into_iter().flatten() {
                 let invalid = |error| clap::Error::raw(ErrorKind::ValueValidation, error);
                 self.spec.set(key, text).map_err(invalid)?;

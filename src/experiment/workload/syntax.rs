@@ -2,9 +2,8 @@
 
 use std::num::NonZeroU64;
 use std::sync::Arc;
-use std::time::Duration;
 
-use gossip_protocol::{BATCH_MAX, MESSAGE_BYTES_MAX, parse_duration};
+use gossip_protocol::MESSAGE_BYTES_MAX;
 use gossip_sim::simulator::experiment::Chosen;
 use gossip_sim::topology::file::link_traits::parse_bandwidth;
 
@@ -33,16 +32,6 @@ pub(crate) fn size(text: &str) -> Result<usize, ValueError> {
         0 => Err(ValueError::Size),
         bytes if bytes > MESSAGE_BYTES_MAX => Err(ValueError::TooLarge("16MiB")),
         bytes => Ok(bytes),
-    }
-}
-
-/// Parses a batch time; `0` and `off` turn batching off.
-pub(crate) fn batch(text: &str) -> Result<Duration, ValueError> {
-    match parse_duration(text) {
-        Ok(batch) if batch > BATCH_MAX => Err(ValueError::TooLarge("1s")),
-        Ok(batch) => Ok(batch),
-        Err(_) if matches!(text, "0" | "off") => Ok(Duration::ZERO),
-        Err(_) => Err(ValueError::Duration),
     }
 }
 
@@ -129,13 +118,11 @@ mod tests {
     }
 
     #[test]
-    fn bandwidths_and_batch_times_are_bounded() {
-        assert!(bandwidths("10kbit,1Tbit,unlimited").is_ok() && batch("1s").is_ok());
+    fn bandwidths_are_bounded() {
+        assert!(bandwidths("10kbit,1Tbit,unlimited").is_ok());
         for text in ["50", "50MB", "50MB/s", "9kbit", "1.1Tbit", "1,5Mbit"] {
             assert!(bandwidths(text).is_err(), "{text:?}");
         }
-        assert_eq!(["0", "0ms", "off"].map(|it| batch(it).unwrap()), [Duration::ZERO; 3]);
-        assert!(batch("1001ms").is_err() && batch("100").is_err());
     }
 
     proptest! {
@@ -163,7 +150,6 @@ mod tests {
         ) {
             let text = parts.concat();
             prop_assert!(size(&text).iter().all(|it| (1..=MESSAGE_BYTES_MAX).contains(it)));
-            prop_assert!(batch(&text).iter().all(|it| *it <= BATCH_MAX));
             prop_assert!(churn(&text).iter().all(|it| (0.0..=1.0).contains(it)));
             for class in bandwidths(&text).iter().flat_map(Classes::iter) {
                 prop_assert!(class.value.is_some_and(|it| it.get() <= BANDWIDTH_MAX));

@@ -5,14 +5,13 @@
 use std::fs::{self, File};
 use std::io::Write;
 use std::path::PathBuf;
-use std::time::Duration;
 
-use gossip_protocol::{Security, SlowPeers};
+use gossip_protocol::{NodeOptions, Security};
 use serde::{Deserialize, Serialize};
 
 use super::trusted_files::{open_to_write, read_file};
 use super::{NetworkDir, Versioned, unless_gone};
-use crate::network::{Error, Record};
+use crate::network::{Error, Record, StateDir};
 
 /// The file's name, and the version of its format.
 pub(super) const FILE: &str = "options.json";
@@ -24,15 +23,15 @@ struct Options {
     /// Identifies the network, because release 577b404 leaves the file behind when it stops one.
     started_at: u64,
     #[serde(flatten)]
-    node: NodeOptions,
+    node: LaunchOptions,
 }
 
 /// What every node of a network gets beside its configuration. It contains no secret.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct NodeOptions {
-    pub(crate) slow_peers: SlowPeers,
-    pub(crate) batch: Duration,
+pub(crate) struct LaunchOptions {
+    #[serde(flatten)]
+    pub(crate) node: NodeOptions,
     /// The nodes that pass on no messages of others.
     pub(crate) non_relaying: Vec<u32>,
     pub(crate) security: Security,
@@ -40,15 +39,22 @@ pub(crate) struct NodeOptions {
     pub(crate) key_file: Option<PathBuf>,
 }
 
+impl StateDir {
+    /// The options of the nodes that `start-network` launched for this network.
+    pub(crate) fn node_options(&self, record: &Record) -> Result<NodeOptions, Error> {
+        Ok(self.network(&record.name)?.read_options(record)?.node)
+    }
+}
+
 impl NetworkDir {
     /// Call it with the lock held, before the record is written.
     pub(in crate::network) fn write_options(
         &self,
         record: &Record,
-        node: &NodeOptions,
+        node: &LaunchOptions,
     ) -> Result<(), Error> {
         let path = self.path.join(FILE);
-        if *node == NodeOptions::default() {
+        if *node == LaunchOptions::default() {
             return unless_gone(fs::remove_file(&path)).map_err(Error::state("remove", &path));
         }
         let options =
@@ -59,9 +65,9 @@ impl NetworkDir {
     }
 
     /// The options with which the network was started.
-    pub(in crate::network) fn read_options(&self, record: &Record) -> Result<NodeOptions, Error> {
+    pub(in crate::network) fn read_options(&self, record: &Record) -> Result<LaunchOptions, Error> {
         let path = self.path.join(FILE);
-        let Some((text, _)) = read_file(&path)? else { return Ok(NodeOptions::default()) };
+        let Some((text, _)) = read_file(&path)? else { return Ok(LaunchOptions::default()) };
         let corrupt =
             |error| Error::StateBroken(path.clone(), format!("truncated or corrupt: {error}"));
         let Versioned { version } = serde_json::from_slice(&text).map_err(corrupt)?;
@@ -70,29 +76,42 @@ impl NetworkDir {
         }
         let options: Options = serde_json::from_slice(&text).map_err(corrupt)?;
         let is_current = options.started_at == record.started_at;
-        Ok(if is_current { options.node } else { NodeOptions::default() })
+        Ok(if is_current { options.node } else { LaunchOptions::default() })
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
+    use gossip_protocol::SlowPeers;
+
     use super::*;
     use crate::network::ProcessId;
     use crate::network::test_support::{TempDir, record, remember};
 
     #[test]
-    fn the_choice_applies_only_to_the_network_that_made_it() {
+    fn options_apply_only_to_their_network() {
         let temp = TempDir::new();
         let record = record("default", &[ProcessId::current().unwrap()]);
         let dir = remember(&temp.state(), &record);
-        assert_eq!(dir.read_options(&record).unwrap().slow_peers, SlowPeers::Wait);
-        dir.write_options(
-            &record,
-            &NodeOptions { slow_peers: SlowPeers::Skip, ..NodeOptions::default() },
-        )
-        .unwrap();
-        assert_eq!(dir.read_options(&record).unwrap().slow_peers, SlowPeers::Skip);
+        assert_eq!(dir.read_options(&record).unwrap(), LaunchOptions::default());
+        let mut options = LaunchOptions::default();
+        options.node.retention_age = Some(Duration::from_secs(3));
+        dir.write_options(&record, &options).unwrap();
+        assert_eq!(temp.state().node_options(&record).unwrap(), options.node);
         let later = Record { started_at: record.started_at + 1, ..record };
-        assert_eq!(dir.read_options(&later).unwrap().slow_peers, SlowPeers::Wait);
+        assert_eq!(dir.read_options(&later).unwrap(), LaunchOptions::default());
+    }
+
+    #[test]
+    fn reads_the_file_of_0_1_1() {
+        let text = r#"{"version":1,"started_at":7,"slow_peers":"skip","batch":{"secs":0,
+            "nanos":5000000},"non_relaying":[2],"security":{"encryption":"off","label":null,
+            "rekey_after":{"secs":120,"nanos":0}},"key_file":null}"#;
+        let mut expected = LaunchOptions { non_relaying: vec![2], ..LaunchOptions::default() };
+        expected.node.slow_peers = SlowPeers::Skip;
+        expected.node.batch = Duration::from_millis(5);
+        assert_eq!(serde_json::from_str::<Options>(text).unwrap().node, expected);
     }
 }

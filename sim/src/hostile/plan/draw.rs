@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use gossip_protocol::{DeliveryOptions, Effect, FaultRule, Keys, Limits, Security};
+use gossip_protocol::{Effect, FaultRule, Keys, Limits, NodeOptions, Security};
 use hazards::{Hazard, least_of};
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
@@ -13,23 +13,22 @@ use crate::topology::{self, Graph, Kind};
 
 pub mod hazards;
 
-/// A plan in the making.
+/// A plan that is being drawn.
 pub(super) struct Draw {
     rng: Xoshiro256PlusPlus,
     nodes: u32,
     options: Options,
     hosts: Option<Hosts>,
     applications: Vec<Application>,
-    delivery: Option<DeliveryOptions>,
+    node_options: NodeOptions,
     security: Vec<Security>,
     key_changes: Vec<(Duration, (u32, Keys))>,
-    batch: Duration,
     faulty_for: Duration,
     actions: Vec<(Duration, Action)>,
     /// Which nodes are up, as far as the plan goes, in the order of its actions.
     up: Vec<bool>,
     late: Vec<u32>,
-    /// The faults that meet all datagrams, and the cuts in force.
+    /// The faults that apply to all datagrams, and the current cuts.
     everywhere: Vec<FaultRule>,
     cuts: Vec<FaultRule>,
 }
@@ -48,10 +47,9 @@ impl Draw {
             options: Options::new(&Graph::default(), 0),
             hosts: None,
             applications: vec![Application::default(); nodes as usize],
-            delivery: None,
+            node_options: NodeOptions::default(),
             security: Vec::new(),
             key_changes: Vec::new(),
-            batch: Duration::ZERO,
             faulty_for,
             actions: Vec::new(),
             up: vec![true; nodes as usize],
@@ -63,13 +61,13 @@ impl Draw {
         draw.messages();
         draw.late_joiners();
         draw.general_faults();
-        let mishaps = draw.rng.random_range(0..16);
-        let mut times: Vec<Duration> = (0..mishaps).map(|_| draw.time()).collect();
+        let faults = draw.rng.random_range(0..16);
+        let mut times: Vec<Duration> = (0..faults).map(|_| draw.time()).collect();
         times.sort_unstable();
         for at in times {
-            draw.mishap(at);
+            draw.fault(at);
         }
-        draw.make_good();
+        draw.end_faults();
         draw.replays();
         hazards.iter().for_each(|hazard| hazard.draw(seed, &mut draw));
         // Stable: actions of the same time keep their order.
@@ -78,12 +76,11 @@ impl Draw {
             options,
             hosts,
             applications,
-            delivery,
+            node_options,
             security,
             key_changes,
             late,
             actions,
-            batch,
             ..
         } = draw;
         let hazards = hazards.to_vec();
@@ -93,12 +90,11 @@ impl Draw {
             options,
             hosts,
             applications,
-            delivery,
+            node_options,
             security,
             key_changes,
             late,
             actions,
-            batch,
             faulty_for,
         }
     }
@@ -154,7 +150,7 @@ impl Draw {
         self.rng.random_range(1..=self.nodes)
     }
 
-    /// Some time while there are faults.
+    /// A random time before the faults end.
     fn time(&mut self) -> Duration {
         let end = u64::try_from(self.faulty_for.as_micros()).expect("a few seconds");
         Duration::from_micros(self.rng.random_range(0..end))
@@ -203,33 +199,33 @@ impl Draw {
             self.at(Duration::ZERO, Action::NodeFaults(vec![rule]));
         } else {
             self.everywhere = vec![rule];
-            self.tell_faults(Duration::ZERO);
+            self.update_faults(Duration::ZERO);
         }
     }
 
-    fn tell_faults(&mut self, at: Duration) {
+    fn update_faults(&mut self, at: Duration) {
         let rules = self.everywhere.iter().chain(&self.cuts).cloned().collect();
         self.at(at, Action::Faults(rules));
     }
 
     fn effect(&mut self) -> Effect {
-        let mut share = |most: f64| {
+        let mut fraction = |most: f64| {
             let on = self.rng.random_bool(0.5);
             if on { self.rng.random_range(0.0..most) } else { 0.0 }
         };
         Effect {
-            loss: share(0.5),
-            delay: Duration::from_secs_f64(share(0.05)),
-            jitter: Duration::from_secs_f64(share(0.05)),
-            duplicate: share(0.3),
-            reorder: share(0.3),
-            corrupt: share(0.05),
+            loss: fraction(0.5),
+            delay: Duration::from_secs_f64(fraction(0.05)),
+            jitter: Duration::from_secs_f64(fraction(0.05)),
+            duplicate: fraction(0.3),
+            reorder: fraction(0.3),
+            corrupt: fraction(0.05),
             bandwidth: None,
         }
     }
 
-    /// One thing that goes wrong. Later ones follow in time.
-    fn mishap(&mut self, at: Duration) {
+    /// Draws one fault. Call it in the order of time.
+    fn fault(&mut self, at: Duration) {
         match self.below(12) {
             0 => self.crash_some(at),
             1 | 2 => {
@@ -245,12 +241,12 @@ impl Draw {
             7 => self.cut_some(at),
             8 => {
                 self.cuts.clear();
-                self.tell_faults(at);
+                self.update_faults(at);
             }
             9 => {
                 if !self.everywhere.is_empty() {
                     self.everywhere[0].effect = self.effect();
-                    self.tell_faults(at);
+                    self.update_faults(at);
                 }
             }
             10 => {
@@ -264,7 +260,7 @@ impl Draw {
         }
     }
 
-    /// How many more nodes may go: at least half stay.
+    /// How many more nodes may stop: at least half keep running.
     fn spare(&self) -> usize {
         let down = self.up.iter().filter(|up| !**up).count();
         (self.nodes as usize / 2).saturating_sub(down)
@@ -274,7 +270,7 @@ impl Draw {
         self.up[node as usize - 1] && !self.late.contains(&node)
     }
 
-    /// Has a node stop, unless it is down or too few would be left.
+    /// Stops a node, unless it is down or too few would be left.
     fn stop(&mut self, at: Duration, node: u32, stop: fn(u32) -> Action) {
         if self.spare() > 0 && self.is_up(node) {
             self.up[node as usize - 1] = false;
@@ -282,7 +278,7 @@ impl Draw {
         }
     }
 
-    /// Up to half of all nodes at once, next to each other or not.
+    /// Crashes up to half of all nodes at once, with consecutive or random numbers.
     fn crash_some(&mut self, at: Duration) {
         let count = self.below(self.nodes as usize / 2 + 1);
         let adjacent = self.rng.random_bool(0.5).then(|| self.node());
@@ -324,10 +320,10 @@ impl Draw {
             let (a, b) = (self.node(), self.node());
             self.cuts.push(cut((a, a), (b, b)));
         }
-        self.tell_faults(at);
+        self.update_faults(at);
     }
 
-    /// Somebody records what is sent, and sends some of it again, as long as there are other faults.
+    /// Draws an eavesdropper that replays datagrams until the faults end.
     fn replays(&mut self) {
         if self.rng.random_bool(0.66) {
             return;
@@ -346,8 +342,8 @@ impl Draw {
         }
     }
 
-    /// All faults are over; paused nodes go on. A few messages show that all is well.
-    fn make_good(&mut self) {
+    /// Ends all faults, resumes paused nodes, and sends two messages that must arrive.
+    fn end_faults(&mut self) {
         let end = self.faulty_for;
         self.at(end, Action::Faults(vec![]));
         self.at(end, Action::NodeFaults(vec![]));

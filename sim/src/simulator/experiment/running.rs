@@ -234,7 +234,7 @@ impl Simulation {
             node.owes_copies() || (member.life == Life::Up && node.in_flight() > 0)
         };
         let on_hosts = self.paths.as_ref().map_or(0, |paths| paths.longest_delay());
-        let slowest = nanos(self.network.slowest + self.batch) + on_hosts;
+        let slowest = nanos(self.network.slowest + self.node_options.batch) + on_hosts;
         let anti_entropy_wait = nanos(self.config.timing.summary_interval_max);
         self.at > self.last_activity_at + 2 * slowest
             && self.last_difference_at.is_none_or(|at| self.at > at + anti_entropy_wait)

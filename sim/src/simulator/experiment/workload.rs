@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use gossip_protocol::{Limits, Timing};
+use gossip_protocol::{Limits, NodeOptions, Timing};
 
 use super::Experiment;
 use crate::simulator::{Hosts, Regions};
@@ -39,7 +39,9 @@ pub struct Workload {
     pub limits: Limits,
     /// The timeouts and intervals of every node.
     pub timing: Timing,
-    /// How long nodes hold frames: see [`Node::set_batch`](gossip_protocol::Node::set_batch).
+    /// The options of every node.
+    pub node_options: NodeOptions,
+    /// Overrides [`NodeOptions::batch`] in `node_options`, unless it is zero.
     pub batch: Duration,
     /// Puts each node on a host of its own. `None` keeps them on loopback.
     pub hosts: Option<Hosts>,
@@ -80,6 +82,14 @@ impl Churn {
 }
 
 impl Workload {
+    pub(super) fn effective_options(&self) -> NodeOptions {
+        let mut options = self.node_options.clone();
+        if !self.batch.is_zero() {
+            options.batch = self.batch;
+        }
+        options
+    }
+
     /// The payload of a planned message: its text, cut or padded to [`Workload::payload_bytes`].
     #[must_use]
     pub fn payload(&self, text: &str) -> Vec<u8> {

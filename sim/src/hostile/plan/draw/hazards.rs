@@ -1,7 +1,6 @@
-//! Hazards that are drawn into a plan beside what all plans have.
+//! Optional hazards, drawn in addition to the faults that every plan has.
 //!
-//! Each has a generator of its own, made of the seed. So each can be switched on by itself, and
-//! what else there is in the plan stays the same.
+//! Each has its own RNG, derived from the seed, so enabling one leaves the rest of a plan unchanged.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,14 +20,14 @@ pub(in crate::hostile) mod hosts;
 /// One hazard.
 #[derive(Clone, Copy, Debug)]
 pub struct Hazard {
-    /// What it is selected by.
+    /// The name that selects it.
     pub name: &'static str,
-    /// One in so many plans has it.
+    /// Its probability is `1 / one_in`.
     one_in: usize,
     draw: fn(&mut Draw),
 }
 
-/// All of them. New ones come last: generators differ by the place.
+/// All hazards. Append new ones, because a hazard's RNG depends on its index.
 pub const ALL: [Hazard; 13] = [
     Hazard { name: "broken-links", one_in: 3, draw: break_links },
     Hazard { name: "links-made", one_in: 3, draw: make_links },
@@ -46,23 +45,23 @@ pub const ALL: [Hazard; 13] = [
 ];
 
 impl Hazard {
-    /// Draws it into a plan, or not.
+    /// Adds the hazard to a plan, with its probability.
     pub(super) fn draw(&self, seed: u64, draw: &mut Draw) {
-        let place = ALL.iter().position(|hazard| hazard.name == self.name);
-        let place = 1 + place.expect("a hazard of the list") as u64;
-        draw.rng = Xoshiro256PlusPlus::seed_from_u64(seed ^ place << 56);
+        let index = ALL.iter().position(|hazard| hazard.name == self.name);
+        let index = 1 + index.expect("a hazard of the list") as u64;
+        draw.rng = Xoshiro256PlusPlus::seed_from_u64(seed ^ index << 56);
         if draw.below(self.one_in) == 0 {
             (self.draw)(draw);
         }
     }
 }
 
-/// All nodes hold frames, for up to the longest time that they accept.
+/// All nodes batch, for up to the maximum time.
 fn batch(draw: &mut Draw) {
-    draw.batch = BATCH_MAX / [1, 10, 10, 100, 1_000][draw.below(5)];
+    draw.node_options.batch = BATCH_MAX / [1, 10, 10, 100, 1_000][draw.below(5)];
 }
 
-/// Two nodes that stay up, if there are so many.
+/// Picks two nodes that stay up, if at least four do.
 fn two_up(draw: &mut Draw) -> Option<(u32, u32)> {
     let mut up: Vec<u32> = (1..=draw.nodes).filter(|node| draw.is_up(*node)).collect();
     if up.len() < 4 {
@@ -72,7 +71,7 @@ fn two_up(draw: &mut Draw) -> Option<(u32, u32)> {
     Some((first, up[draw.below(up.len())]))
 }
 
-/// One or two links carry nothing any more, one way or both: between first neighbours, mostly.
+/// Breaks one or two links for good, in one or both directions, usually between initial neighbours.
 fn break_links(draw: &mut Draw) {
     for _ in 0..=draw.below(2) {
         let Some((mut from, to)) = two_up(draw) else { return };
@@ -88,7 +87,7 @@ fn break_links(draw: &mut Draw) {
     }
 }
 
-/// Somebody links nodes by hand, or all of them anew.
+/// An operator adds links or rewires the network.
 fn make_links(draw: &mut Draw) {
     for _ in 0..=draw.below(4) {
         let at = draw.time();
@@ -105,7 +104,7 @@ fn make_links(draw: &mut Draw) {
 
 /// Some limits are the smallest that are allowed.
 fn take_least_limits(draw: &mut Draw) {
-    // Not the longest text, nor what a network of that many nodes needs to stay connected and to know all messages.
+    // The message size, and the limits that connectivity and deduplication need, keep their defaults.
     let limits: [fn(&mut Limits) -> &mut usize; 11] = [
         |limits| &mut limits.packed_datagram_bytes_max,
         |limits| &mut limits.in_flight_max,
@@ -143,7 +142,7 @@ pub(super) fn least_of(limit: fn(&mut Limits) -> &mut usize, nodes: u32) -> usiz
     allowed
 }
 
-/// A node is started with the number of another one, and for a while nobody notices.
+/// A node runs with another node's number for a while.
 fn take_a_number_twice(draw: &mut Draw) {
     let Some((node, number)) = two_up(draw) else { return };
     let at = draw.time();
@@ -158,7 +157,7 @@ fn take_a_number_twice(draw: &mut Draw) {
     }
 }
 
-/// A node ends again and again, and is started by its supervisor each time.
+/// A node is in a crash loop.
 fn restart_quickly(draw: &mut Draw) {
     let Some((node, _)) = two_up(draw) else { return };
     let mut at = draw.time();
@@ -183,10 +182,10 @@ fn restart_with_another_clock(draw: &mut Draw) {
     }
 }
 
-/// Nobody listens to most nodes, or to any.
+/// Most or all nodes have no subscriber.
 fn silence(draw: &mut Draw) {
-    let share = [0.8, 1.0][draw.below(2)];
-    let silent = (1..=draw.nodes).filter(|_| draw.rng.random_bool(share));
+    let fraction = [0.8, 1.0][draw.below(2)];
+    let silent = (1..=draw.nodes).filter(|_| draw.rng.random_bool(fraction));
     draw.options.silent = silent.collect();
 }
 
@@ -198,7 +197,7 @@ fn feed(draw: &mut Draw) {
         draw.at(at, Action::Feed { node, texts });
         draw.at(Duration::MAX, Action::Feed { node, texts: 0 });
     }
-    // So that a few texts fill a link.
+    // So that a few messages fill a link.
     if draw.rng.random_bool(0.7) {
         Arc::make_mut(&mut draw.options.limits).in_flight_max = draw.rng.random_range(8..64);
     }

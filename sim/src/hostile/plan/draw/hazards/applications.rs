@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use gossip_protocol::{DeliveryOptions, Topic};
+use gossip_protocol::Topic;
 use rand::RngExt;
 
 use crate::hostile::plan::draw::Draw;
@@ -36,12 +36,11 @@ pub(super) fn draw(draw: &mut Draw) {
         (application.replicas, application.hand_over_timeout) =
             (replicas, Duration::from_millis(hand_over_ms));
     }
-    let mut options = DeliveryOptions::default();
     if draw.rng.random_bool(0.3) {
-        options.gap_timeout = Duration::from_millis(draw.rng.random_range(0..2_000));
+        draw.node_options.gap_timeout = Duration::from_millis(draw.rng.random_range(0..2_000));
     }
     if draw.rng.random_bool(0.3) {
-        options.retention_age = Some(Duration::from_millis(draw.rng.random_range(1_000..20_000)));
+        draw.node_options.retention_age =
+            Some(Duration::from_millis(draw.rng.random_range(1_000..20_000)));
     }
-    draw.delivery = Some(options);
 }

@@ -1,0 +1,97 @@
+//! [`NodeOptions`]: the options of a node that [`Config`](crate::Config) has no field for.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+/// The options that [`Node::set_options`](crate::Node::set_options) applies.
+///
+/// Later releases add fields, so store it in a format that has field names, such as JSON. Missing
+/// fields then take their defaults, and unknown ones are ignored.
+///
+/// ```
+/// # use std::time::Duration;
+/// let mut options = gossip_protocol::NodeOptions::default();
+/// options.batch = Duration::from_millis(20);
+/// ```
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct NodeOptions {
+    /// What the node does when a neighbour is about to fall out of retention.
+    pub slow_peers: SlowPeers,
+    /// How long short messages and their acknowledgements wait on each link, so that they share
+    /// datagrams. Zero, the default, turns batching off. Times above
+    /// [`BATCH_MAX`](crate::BATCH_MAX) are capped.
+    ///
+    /// A batch leaves early when it fills a datagram, or when an urgent frame goes to that peer.
+    /// All nodes of a network should have the same time.
+    pub batch: Duration,
+    /// How long a message that no peer offers delays its sender's later ones before it is reported
+    /// as a gap. The delay is up to twice this, and longer on paths with a long RTT. While the
+    /// message is being fetched, or the node has no live neighbour, it is up to 60 times this.
+    ///
+    /// A shorter timeout reports gaps for messages that would still have arrived. The default is
+    /// 5 s, and values below 10 ms count as 10 ms.
+    pub gap_timeout: Duration,
+    /// How long after its arrival a message is evicted, by the wall clock. By default, only the
+    /// limits on messages and bytes evict.
+    pub retention_age: Option<Duration>,
+    /// Whether the node passes on the messages of others. The default is `true`.
+    ///
+    /// A node that does not relay models a free rider. It receives, acknowledges and sends its own
+    /// messages, but supplies no other message, not even for repair. Nodes that only it connects
+    /// to the rest may therefore miss messages. Change this only before the node's first input.
+    pub relaying: bool,
+}
+
+impl NodeOptions {
+    pub(crate) const DEFAULT: Self = Self {
+        slow_peers: SlowPeers::Wait,
+        batch: Duration::ZERO,
+        gap_timeout: Duration::from_secs(5),
+        retention_age: None,
+        relaying: true,
+    };
+
+    pub(crate) fn delivery(&self) -> DeliveryOptions {
+        DeliveryOptions { gap_timeout: self.gap_timeout, retention_age: self.retention_age }
+    }
+}
+
+impl Default for NodeOptions {
+    fn default() -> Self {
+        Self::DEFAULT
+    }
+}
+
+/// What a node does when a neighbour is about to fall out of retention.
+///
+/// Until then a slow neighbour reads from the store at its own pace and delays nobody.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[non_exhaustive]
+pub enum SlowPeers {
+    /// Hold all senders until the neighbour catches up or is declared dead.
+    #[default]
+    Wait,
+    /// Keep accepting messages. The neighbour misses those that are evicted before it has them.
+    Skip,
+}
+
+/// The two [`NodeOptions`] that [`Node::set_delivery`](crate::Node::set_delivery) sets.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct DeliveryOptions {
+    /// See [`NodeOptions::gap_timeout`].
+    pub gap_timeout: Duration,
+    /// See [`NodeOptions::retention_age`].
+    pub retention_age: Option<Duration>,
+}
+
+impl Default for DeliveryOptions {
+    fn default() -> Self {
+        NodeOptions::DEFAULT.delivery()
+    }
+}

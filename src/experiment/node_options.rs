@@ -1,0 +1,111 @@
+//! The [`NodeOptions`] that users can set, with their syntax.
+//!
+//! Each row of [`KEYS`] is a flag of `run-node`, `start-network` and `simulate`, a `GOSSIP_*`
+//! variable and a key of experiment files.
+
+use std::time::Duration;
+
+use gossip_protocol::{BATCH_MAX, NodeOptions, SlowPeers, parse_duration};
+
+use super::value::{self, ValueError};
+
+/// One option.
+pub(crate) struct Key {
+    /// The name of its field, with hyphens.
+    pub(crate) name: &'static str,
+    pub(crate) value_name: &'static str,
+    pub(crate) help: &'static str,
+    /// Parses a value and stores it.
+    pub(crate) set: fn(&mut NodeOptions, &str) -> Result<(), ValueError>,
+}
+
+pub(crate) const KEYS: &[Key] = &[
+    Key {
+        name: "slow-peers",
+        value_name: "wait|skip",
+        help: "If a neighbour is about to fall out of retention, hold senders until it catches \
+               up (wait) or let it miss messages (skip) [default: wait]",
+        set: |options, text| {
+            let policies = [("wait", SlowPeers::Wait), ("skip", SlowPeers::Skip)];
+            value::keyword(text, &policies).map(|policy| options.slow_peers = policy)
+        },
+    },
+    Key {
+        name: "batch",
+        value_name: "TIME",
+        help: "Hold short messages this long on each link, so that they share datagrams; at most \
+               1s [default: off]",
+        set: |options, text| batch(text).map(|time| options.batch = time),
+    },
+    Key {
+        name: "gap-timeout",
+        value_name: "TIME",
+        help: "How long to wait for a message that no peer offers before reporting a gap \
+               [default: 5s]",
+        set: |options, text| positive(text).map(|time| options.gap_timeout = time),
+    },
+    Key {
+        name: "retention-age",
+        value_name: "TIME",
+        help: "Evict messages this long after they arrive, such as 24h [default: only at the \
+               limits]",
+        set: |options, text| positive(text).map(|time| options.retention_age = Some(time)),
+    },
+];
+
+/// Parses a batch time; `0` and `off` turn batching off.
+fn batch(text: &str) -> Result<Duration, ValueError> {
+    match parse_duration(text) {
+        Ok(batch) if batch > BATCH_MAX => Err(ValueError::TooLarge("1s")),
+        Ok(batch) => Ok(batch),
+        Err(_) if matches!(text, "0" | "off") => Ok(Duration::ZERO),
+        Err(_) => Err(ValueError::Duration),
+    }
+}
+
+/// Parses a duration above zero.
+pub(crate) fn positive(text: &str) -> Result<Duration, ValueError> {
+    parse_duration(text).ok().filter(|time| !time.is_zero()).ok_or(ValueError::Duration)
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::experiment::overrides::{changed, fields};
+
+    #[test]
+    fn every_option_has_a_key() {
+        let fields = fields(&NodeOptions::default());
+        // `--non-relaying` selects the nodes for which that one is false.
+        let names = fields.keys().filter(|name| *name != "relaying");
+        let names: Vec<_> = names.map(|name| name.replace('_', "-")).collect();
+        assert_eq!(names, KEYS.iter().map(|key| key.name).collect::<Vec<_>>());
+    }
+
+    #[test]
+    fn batch_time_is_bounded() {
+        assert_eq!(["0", "0ms", "off"].map(|it| batch(it).unwrap()), [Duration::ZERO; 3]);
+        assert_eq!(batch("1s").unwrap(), BATCH_MAX);
+        assert!(batch("1001ms").is_err() && batch("100").is_err());
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig {
+            rng_seed: proptest::test_runner::RngSeed::Fixed(1),
+            ..ProptestConfig::default()
+        })]
+
+        #[test]
+        fn a_key_sets_only_its_field(text in "skip|[0-9.]{1,5}(us|ms|s|d)?|.{0,8}") {
+            for key in KEYS {
+                let mut options = NodeOptions::default();
+                let is_valid = (key.set)(&mut options, &text).is_ok();
+                let is_own = |name: &String| is_valid && name.replace('_', "-") == key.name;
+                prop_assert!(changed(&options).keys().all(is_own));
+                prop_assert!(options.batch <= BATCH_MAX && !options.gap_timeout.is_zero());
+            }
+        }
+    }
+}
