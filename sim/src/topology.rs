@@ -33,7 +33,7 @@ pub const LINKS_MAX: u64 = 20_000_000;
 /// The RNG for all topologies: fast, seedable and portable.
 type Generator = Xoshiro256PlusPlus;
 
-/// Two linked nodes, counted from 0. Only graphs that leave this module count from 1.
+/// A pair of zero-based node indices. Only the finished [`Graph`] numbers its nodes from 1.
 type Link = (u32, u32);
 
 /// Inclusive bounds on the degree of a node.
@@ -46,16 +46,16 @@ pub struct Bounds {
 }
 
 /// By default the minimum degree is 2, and the maximum is 2 above the minimum.
-const LINKS_MIN_DEFAULT: u32 = 2;
-const SPREAD_DEFAULT: u32 = 2;
+const DEGREE_MIN_DEFAULT: u32 = 2;
+const DEGREE_RANGE_DEFAULT: u32 = 2;
 
 impl Bounds {
     /// Fills in missing bounds with defaults that suit a network of `nodes` nodes.
     #[must_use]
     pub fn given(min: Option<u32>, max: Option<u32>, nodes: u32) -> Self {
-        let most = max.unwrap_or(u32::MAX).min(nodes.saturating_sub(1)).max(1);
-        let min = min.unwrap_or(LINKS_MIN_DEFAULT.min(most));
-        Self { min, max: max.unwrap_or(min.saturating_add(SPREAD_DEFAULT)) }
+        let highest = max.unwrap_or(u32::MAX).min(nodes.saturating_sub(1)).max(1);
+        let min = min.unwrap_or(DEGREE_MIN_DEFAULT.min(highest));
+        Self { min, max: max.unwrap_or(min.saturating_add(DEGREE_RANGE_DEFAULT)) }
     }
 }
 
@@ -217,7 +217,7 @@ pub fn build(kind: Kind, nodes: u32, seed: u64) -> Result<(Graph, Vec<Adapted>),
         let links = with_default_degree(nodes, &mut rng, &mut adapted);
         return Ok((graph(nodes, links), adapted));
     }
-    let mut draw = || match kind.for_nodes(nodes) {
+    let mut generate = || match kind.for_nodes(nodes) {
         Kind::Random { degree } => {
             regular::links(nodes, degree.unwrap_or(DEGREE_DEFAULT), None, &mut rng)
         }
@@ -231,14 +231,15 @@ pub fn build(kind: Kind, nodes: u32, seed: u64) -> Result<(Graph, Vec<Adapted>),
         Kind::Geometric { radius } => stochastic::geometric(nodes, radius.unwrap_or(2.0), &mut rng),
         Kind::Islands { islands } => stochastic::islands(nodes, islands, &mut rng),
         kind => {
-            let mut links = deterministic::links(kind, nodes).expect("the others are drawn");
+            let mut links =
+                deterministic::links(kind, nodes).expect("random kinds are handled above");
             if let Kind::ImperfectGrid { .. } = kind {
                 stochastic::add_one_each(nodes, &mut links, &mut rng);
             }
             links
         }
     };
-    let (links, before) = stochastic::connected(nodes, &mut draw)
+    let (links, before) = stochastic::connected(nodes, &mut generate)
         .map_err(|draws| Error::Apart { kind: kind.for_nodes(nodes), nodes, draws })?;
     let sides = deterministic::sides(kind, nodes).filter(|_| kind != Kind::Hypercube);
     adapted.extend(sides.map(|sides| Adapted::Sides { sides }));
@@ -253,9 +254,9 @@ fn with_default_degree(nodes: u32, rng: &mut Generator, adapted: &mut Vec<Adapte
         adapted.push(Adapted::Degree { degree });
     }
     let odd = nodes % 2 == 1 && degree % 2 == 1;
-    let one_more = odd.then(|| rng.random_range(0..nodes));
-    adapted.extend(one_more.map(|index| Adapted::OneMore { node: index + 1 }));
-    regular::links(nodes, degree, one_more, rng)
+    let extra_link_at = odd.then(|| rng.random_range(0..nodes));
+    adapted.extend(extra_link_at.map(|index| Adapted::OneMore { node: index + 1 }));
+    regular::links(nodes, degree, extra_link_at, rng)
 }
 
 /// Generates a simple, connected random graph with all degrees within `bounds`.
@@ -300,14 +301,14 @@ pub fn neighbours(graph: &Graph, node: u32) -> Vec<u32> {
 /// can reconnect a network even after half of it has failed.
 #[must_use]
 pub fn sample(nodes: u32, node: u32, count: usize, seed: u64) -> Vec<u32> {
-    // Seeds are scrambled before use, so neighbouring ones do for unrelated generators. The
-    // high half leaves the seeds near `seed` to other draws.
+    // The generator scrambles its seed, so similar seeds give unrelated streams. The node number
+    // goes in the high half, which leaves the seeds near `seed` free for other uses.
     let mut rng = Generator::seed_from_u64(seed ^ (u64::from(node) << 32));
     let others = nodes.saturating_sub(1) as usize;
     seq::index::sample(&mut rng, others, count.min(others))
         .iter()
         .map(|index| {
-            let number = u32::try_from(index).expect("an index below a u32 fits one") + 1;
+            let number = u32::try_from(index).expect("the index is below `nodes`") + 1;
             if number < node { number } else { number + 1 }
         })
         .collect()
@@ -348,14 +349,14 @@ fn check(kind: Kind, nodes: u32) -> Result<(), Error> {
         }
         _ => {}
     }
-    match links_expected(kind, nodes) {
+    match expected_links(kind, nodes) {
         links if links > LINKS_MAX => Err(Error::TooManyLinks { links }),
         _ => Ok(()),
     }
 }
 
-/// About how many links a topology will have.
-fn links_expected(kind: Kind, nodes: u32) -> u64 {
+/// The approximate number of links in a topology.
+fn expected_links(kind: Kind, nodes: u32) -> u64 {
     let pairs = f64::from(nodes) * f64::from(nodes - 1) / 2.0;
     let links_per_node = match kind.for_nodes(nodes) {
         Kind::Line | Kind::Circular | Kind::Star | Kind::Tree { .. } | Kind::FromFile => 1.0,
@@ -391,7 +392,7 @@ fn graph(nodes: u32, mut links: Vec<Link>) -> Graph {
     graph
 }
 
-/// Normalizes a link so that its lower end is first.
+/// Normalises a link so that its lower end is first.
 fn ordered((a, b): Link) -> Link {
     if a < b { (a, b) } else { (b, a) }
 }
@@ -401,7 +402,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bounds_that_are_not_given_are_sensible() {
+    fn missing_bounds_get_defaults() {
         let given = |min, max, nodes| {
             let Bounds { min, max } = Bounds::given(min, max, nodes);
             (min, max)
@@ -415,7 +416,7 @@ mod tests {
     }
 
     #[test]
-    fn a_topology_that_would_fill_the_memory_is_refused() {
+    fn rejects_too_many_links() {
         let complete = Kind::Random { degree: Some(65_533) };
         let refused = build(complete, 65_534, 1).map(|_| ());
         assert_eq!(refused, Err(Error::TooManyLinks { links: 2_147_319_811 }));

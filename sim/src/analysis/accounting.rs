@@ -1,15 +1,15 @@
 //! What a run sent and how much repair contributed, counted by the same rules on any backend.
 //!
 //! Traffic that messages cause is a cost per message. [Idle traffic](TrafficCounters::idle) grows
-//! with the length of a run instead, so it is measured apart, as a rate over an
+//! with the length of a run instead, so it is measured separately, as a rate over an
 //! [`IdleWindow`](crate::simulator::experiment::IdleWindow).
 
 use std::time::Duration;
 
 use gossip_protocol::{Timing, TrafficCounters, Volume};
 
-/// The observations of a run that an [`Account`](super::summary::Account) lacks. The default is
-/// that nothing is known.
+/// Measurements of a run in addition to its [`Account`](super::summary::Account). By default, all
+/// are unknown.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 #[non_exhaustive]
 pub struct Accounting {

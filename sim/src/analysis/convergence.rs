@@ -19,7 +19,7 @@ pub struct Estimates {
 }
 
 impl Estimates {
-    /// Summarizes the nodes' state, given the `exact` result.
+    /// Summarises the nodes' state, given the `exact` result.
     #[must_use]
     pub fn of(held: &[Held], exact: f64) -> Self {
         let estimates = || held.iter().filter(|(_, weight)| *weight != 0.0).map(|(v, w)| v / w);
@@ -45,7 +45,7 @@ mod tests {
 
     #[test]
     fn nodes_without_weight_have_no_estimate() {
-        // A count of three: all weight is at the starter.
+        // Counting three nodes: initially, the initiator has all the weight.
         let start = Estimates::of(&[(1.0, 1.0), (1.0, 0.0), (1.0, 0.0)], 3.0);
         assert_eq!(start, Estimates { lowest: Some(1.0), highest: None, variance: 6.0 });
         assert!(!start.agree(100.0));
@@ -55,7 +55,7 @@ mod tests {
     }
 
     #[test]
-    fn estimates_agree_as_far_as_they_lie_together() {
+    fn estimates_agree_within_tolerance() {
         let estimates = Estimates::of(&[(4.0, 2.0), (3.0, 1.0)], 2.5);
         assert_eq!((estimates.lowest, estimates.highest), (Some(2.0), Some(3.0)));
         assert_eq!((estimates.agree(1.0), estimates.agree(0.9)), (true, false));

@@ -98,8 +98,8 @@ fn last_delivery(run: &Measured) -> Option<Duration> {
 /// The coverage that a message is known to have at a time. At first, only its origin has it.
 fn level_at(message: &Message, after: Duration) -> f64 {
     let level = message.reached_after.iter().rposition(|time| time.is_some_and(|it| it <= after));
-    let have = level.map_or(1, |level| rank(message.nodes, STEPS[level]));
-    coverage(have.min(message.reached), message.nodes)
+    let reached = level.map_or(1, |level| rank(message.nodes, STEPS[level]));
+    coverage(reached.min(message.reached), message.nodes)
 }
 
 #[cfg(test)]
@@ -111,7 +111,7 @@ mod tests {
     use crate::topology::{self, Kind};
 
     #[test]
-    fn a_curve_follows_the_true_coverage_from_below() {
+    fn curve_is_tight_lower_bound() {
         let lossy = Experiment {
             effect: Effect { loss: 0.3, jitter: Duration::from_millis(1), ..Effect::default() },
             spreading: Spreading { repair: false, ..Spreading::default() },
@@ -130,15 +130,15 @@ mod tests {
             assert!(!scale.is_log);
             let curve = curve(&[&run], &scale.moments);
             for (after, estimate) in &curve {
-                let too_low = spread.coverage_after(*after) - estimate.mean;
-                assert!((0.0..0.05).contains(&too_low), "{kind}, {after:?}: {too_low}");
+                let shortfall = spread.coverage_after(*after) - estimate.mean;
+                assert!((0.0..0.05).contains(&shortfall), "{kind}, {after:?}: {shortfall}");
             }
             assert_eq!(curve.last().unwrap().1.mean, spread.coverage());
         }
     }
 
     #[test]
-    fn curves_of_very_different_length_have_a_scale_that_shows_both() {
+    fn different_durations_use_log_scale() {
         let run = |latency| {
             let (graph, _) = topology::build(Kind::Circular, 100, 1).unwrap();
             let outcome = Experiment { latency, ..Experiment::default() }.run(&graph).unwrap();
@@ -147,7 +147,7 @@ mod tests {
         let (fast, slow) = (run(Duration::from_millis(1)), run(Duration::from_millis(100)));
         let scale = Scale::of(&[vec![&fast], vec![&slow]]);
         assert!(scale.is_log);
-        let by_then = scale.moments.iter().filter(|after| **after < Duration::from_millis(50));
-        assert!((20..80).contains(&by_then.count()), "{:?}", scale.moments);
+        let early = scale.moments.iter().filter(|after| **after < Duration::from_millis(50));
+        assert!((20..80).contains(&early.count()), "{:?}", scale.moments);
     }
 }

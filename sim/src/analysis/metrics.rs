@@ -50,7 +50,7 @@ impl Spread {
     /// The number of nodes that have the message, including the origin.
     #[must_use]
     pub fn reached(&self) -> u64 {
-        self.have(self.deliveries.len())
+        self.reached_with(self.deliveries.len())
     }
 
     /// The fraction of nodes that have the message, including the origin. With several messages,
@@ -63,8 +63,8 @@ impl Spread {
     /// The coverage at `time` after the message was sent.
     #[must_use]
     pub fn coverage_after(&self, time: Duration) -> f64 {
-        let by_then = self.deliveries.partition_point(|delivery| delivery.after <= time);
-        coverage(self.have(by_then), self.nodes)
+        let delivered = self.deliveries.partition_point(|delivery| delivery.after <= time);
+        coverage(self.reached_with(delivered), self.nodes)
     }
 
     /// The coverage at time zero and after each change. More than `points_max` points are
@@ -122,7 +122,7 @@ impl Spread {
     }
 
     /// The number of nodes reached after this many deliveries, including origins.
-    fn have(&self, deliveries: usize) -> u64 {
+    fn reached_with(&self, deliveries: usize) -> u64 {
         self.origins + deliveries as u64
     }
 }
@@ -154,7 +154,7 @@ impl Message {
         self.reached != Self::UNKNOWN_COUNT && self.nodes != Self::UNKNOWN_COUNT
     }
 
-    /// Summarizes the deliveries of one message.
+    /// Summarises the deliveries of one message.
     #[must_use]
     pub fn of(id: MessageId, sent_after: Duration, spread: &Spread) -> Self {
         Self {
@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn a_perfect_tree_has_no_redundancy() {
+    fn spanning_tree_has_no_redundancy() {
         // A binary tree of 15 nodes: each but the root gets exactly one copy.
         let tree = spread(15, [1; 2].into_iter().chain([2; 4]).chain([3; 8]));
         assert_eq!(tree.relative_message_redundancy(14), Some(0.0));
@@ -242,8 +242,8 @@ mod tests {
     }
 
     #[test]
-    fn a_flooded_ring_carries_each_message_over_each_link_each_way() {
-        // 32 nodes, 32 links, R copies each way; both ways round meet opposite the origin.
+    fn flooded_ring_metrics() {
+        // 32 nodes, 32 links, R copies each way. The two directions meet opposite the origin.
         let hops = || (1..16).chain(1..=16);
         let ring = spread(32, hops());
         assert_eq!(ring.last_delivery_hop(), 16);
@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn a_star_sends_what_its_centre_sends() {
+    fn star_has_no_redundancy() {
         // From the centre: a copy to each leaf, and none back. From a leaf: one more to the
         // centre, and none back to that leaf.
         let centre = spread(9, [1; 8]);
@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn one_node_alone_has_its_message_and_no_redundancy() {
+    fn single_node_metrics() {
         let alone = spread(1, []);
         assert_eq!(alone.coverage(), 1.0);
         assert_eq!(alone.relative_message_redundancy(0), None);
@@ -282,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn coverage_counts_nodes_that_were_missed() {
+    fn coverage_counts_missed_nodes() {
         let half = spread(10, [1, 1, 2, 2]);
         assert_eq!(half.coverage(), 0.5);
         assert_eq!((half.time_to(0.5), half.time_to(0.6)), (Some(HOP * 2), None));

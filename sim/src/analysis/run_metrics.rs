@@ -144,8 +144,8 @@ pub struct Summary {
     pub figure: Figure,
     /// Its mean over the runs that have it.
     pub estimate: Estimate,
-    /// The 95 % confidence interval: Wilson's for a proportion, and otherwise Student's t, cut to
-    /// the metric's range. `None` for a mean of one run.
+    /// The 95 % confidence interval: Wilson's for a proportion, and otherwise Student's t, clamped
+    /// to the metric's range. `None` for a mean of one run.
     pub interval: Option<Interval>,
     /// The counts, if the metric is a proportion of trials. Only `atomic_share` is: coverage is a
     /// mean over runs, because the nodes of one run do not succeed or fail independently.
@@ -156,7 +156,7 @@ pub struct Summary {
 }
 
 impl Summary {
-    /// Summarizes the named metric. Returns `None` if no run has it.
+    /// Summarises the named metric. Returns `None` if no run has it.
     #[must_use]
     pub fn of<'a>(runs: impl IntoIterator<Item = &'a RunMetrics>, name: &str) -> Option<Self> {
         let figure = metric(name)?;

@@ -68,12 +68,12 @@ impl Estimate {
         Some(Self { runs: values.len(), mean, margin, error })
     }
 
-    /// Returns the 95 % confidence interval, cut to the `possible` values. `None` for a single run.
+    /// Returns the 95 % confidence interval, clamped to `possible`. `None` for a single run.
     #[must_use]
     pub fn interval(&self, possible: RangeInclusive<f64>) -> Option<Interval> {
-        let cut = |value: f64| value.clamp(*possible.start(), *possible.end());
+        let clamp = |value: f64| value.clamp(*possible.start(), *possible.end());
         let margin = self.margin?;
-        Some(Interval { low: cut(self.mean - margin), high: cut(self.mean + margin) })
+        Some(Interval { low: clamp(self.mean - margin), high: clamp(self.mean + margin) })
     }
 }
 
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn student_errors_match_the_t_distribution() {
+    fn student_errors_match_t_distribution() {
         // A two-sided probability of 0.27 %.
         for (runs, expected) in
             [(2, 235.80), (3, 19.21), (10, 4.09), (30, 3.28), (500, 3.02), (100_000, 3.0)]
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn a_proportion_has_a_wilson_interval() {
+    fn proportion_has_wilson_interval() {
         assert_eq!(Proportion::of([]), None);
         let interval = |successes, trials| Proportion { successes, trials }.interval();
         for (successes, trials, low, high) in [
@@ -219,14 +219,14 @@ mod tests {
     }
 
     #[test]
-    fn an_interval_stays_in_the_possible_range() {
+    fn interval_is_clamped() {
         let interval = |values: &[f64]| Estimate::of(values).unwrap().interval(0.0..=1.0);
         assert_eq!(interval(&[0.1, 0.9]), Some(Interval { low: 0.0, high: 1.0 }));
         assert_eq!(interval(&[0.5]), None);
     }
 
     #[test]
-    fn an_estimate_has_a_t_interval() {
+    fn estimate_has_t_interval() {
         assert_eq!(Estimate::of(&[]), None);
         assert_eq!(
             Estimate::of(&[7.0]),

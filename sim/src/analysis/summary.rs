@@ -167,8 +167,8 @@ impl Measured {
 }
 
 /// The mean time to this coverage in microseconds, if every message reached it.
-fn time_to(messages: &[Message], share: f64) -> Option<f64> {
-    let step = STEPS.iter().position(|step| *step == share)?;
+fn time_to(messages: &[Message], fraction: f64) -> Option<f64> {
+    let step = STEPS.iter().position(|step| *step == fraction)?;
     let times = messages.iter().map(|message| message.reached_after[step]);
     let sum = times.sum::<Option<Duration>>().filter(|_| !messages.is_empty())?;
     Some(micros(sum) / messages.len() as f64)
@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn every_figure_of_a_flooded_ring_is_known() {
+    fn flooded_ring_metrics() {
         let measured = run(&Experiment { messages: 2, from: Some(1), ..Experiment::default() }, 32);
         for (name, expected) in [
             ("coverage", 1.0),
@@ -227,12 +227,12 @@ mod tests {
             ("copies_per_node", 2.0),
             ("repairs", 0.0),
             ("load", 2.0),
-            // Opposite the origin, two more copies hold the text.
+            // Opposite the origin, two more copies carry the payload.
             ("relative_message_redundancy", 66.0 / 62.0 - 1.0),
         ] {
             assert_eq!(measured.value(name), Some(expected), "{name}");
         }
-        // A flood has no rounds; all else has a value.
+        // A flood has no rounds. Every other metric has a value.
         let missing: Vec<&str> = FIGURES
             .iter()
             .filter(|figure| measured.value(figure.name).is_none())
@@ -242,14 +242,14 @@ mod tests {
     }
 
     #[test]
-    fn messages_of_the_warm_up_count_for_nothing() {
+    fn excludes_warm_up_messages() {
         let strategy: StrategyChoice = "tree".parse().unwrap();
         let spreading = Spreading { strategy, ..Spreading::default() };
         let cold = Experiment { spreading, from: Some(1), ..Experiment::default() };
         let warm = Experiment { warm_up: 3, ..cold.clone() };
         let (cold, warm) = (run(&cold, 32), run(&warm, 32));
         assert_eq!((cold.messages.len(), warm.messages.len()), (1, 1));
-        // The first message floods; once the tree stands, each node gets one copy.
+        // The first message is flooded. Once the tree is built, each node gets one copy.
         assert!(cold.value("copies") > Some(32.0), "{:?}", cold.value("copies"));
         assert_eq!((warm.value("copies"), warm.value("load")), (Some(31.0), Some(2.0)));
         assert_eq!(warm.messages[0].sent_after, Duration::ZERO);

@@ -83,7 +83,7 @@ pub struct DieOut {
 /// `None` if no such model applies.
 #[must_use]
 pub fn die_out(experiment: &Experiment, shape: &Shape) -> Option<DieOut> {
-    laws(experiment, shape).into_iter().find(|law| law.figure == "coverage")?;
+    laws(experiment, shape).into_iter().find(|prediction| prediction.figure == "coverage")?;
     let (text, loss) = (experiment.spreading.strategy.to_string(), experiment.effect.loss);
     match text.split(':').next()? {
         "flood" => Some(DieOut::of_flood(shape.degree_min as f64, loss)),
@@ -95,7 +95,7 @@ pub fn die_out(experiment: &Experiment, shape: &Shape) -> Option<DieOut> {
 impl DieOut {
     /// By symmetry, a flood is as likely to die out as to miss a given node.
     fn of_flood(degree: f64, loss: f64) -> Self {
-        let coverage = covered_by_flood(degree, loss);
+        let coverage = flood_coverage(degree, loss);
         Self { probability: 1.0 - coverage, coverage }
     }
 
@@ -138,8 +138,8 @@ pub fn coverage_bound(experiment: &Experiment, shape: &Shape) -> Option<Vec<(Dur
     Some(bound)
 }
 
-fn law(figure: &'static str, value: f64, source: &'static str) -> Law {
-    Law { figure, value, source }
+fn prediction(metric: &'static str, value: f64, source: &'static str) -> Law {
+    Law { figure: metric, value, source }
 }
 
 /// The network size from which the asymptotic models are accurate to about 1 %.
@@ -160,28 +160,32 @@ fn number(text: &str, name: &str) -> Option<f64> {
 }
 
 fn of_flood(experiment: &Experiment, shape: &Shape) -> Vec<Law> {
-    let mut laws = Vec::new();
+    let mut predictions = Vec::new();
     if experiment.spreading.partners == PartnerChoice::Everybody {
-        return laws;
+        return predictions;
     }
     let loss = experiment.effect.loss;
     if loss == 0.0 && shape.degree_min >= 2 {
         let copies = 2.0 * shape.links as f64 * f64::from(experiment.relays);
         let copies = copies / f64::from(shape.nodes);
-        laws.push(law("copies_per_node", copies, "2·E·R copies over E links (exact)"));
+        predictions.push(prediction(
+            "copies_per_node",
+            copies,
+            "2·E·R copies over E links (exact)",
+        ));
     }
     if shape.is_random_regular
         && shape.nodes >= ASYMPTOTIC_NODES_MIN
         && !experiment.spreading.repair
         && experiment.relays == 1
     {
-        laws.push(law(
+        predictions.push(prediction(
             "coverage",
             DieOut::of_flood(shape.degree_min as f64, loss).mean_coverage(),
             "z², h = (p+(1−p)h)^(d−1): Galton, Watson 1875",
         ));
     }
-    laws
+    predictions
 }
 
 fn of_push(experiment: &Experiment, shape: &Shape, text: &str) -> Vec<Law> {
@@ -192,21 +196,22 @@ fn of_push(experiment: &Experiment, shape: &Shape, text: &str) -> Vec<Law> {
     let loss = experiment.effect.loss;
     let coverage = DieOut::of_push(fanout, loss).mean_coverage();
     let source = "z = 1 − e^(−f(1−p)z): Kermack and McKendrick 1927";
-    let copies = law("copies_per_node", fanout * coverage, "f copies per node reached (exact)");
-    vec![law("coverage", coverage, source), copies]
+    let copies =
+        prediction("copies_per_node", fanout * coverage, "f copies per node reached (exact)");
+    vec![prediction("coverage", coverage, source), copies]
 }
 
 fn of_mongering(experiment: &Experiment, shape: &Shape, text: &str) -> Vec<Law> {
     let is_plain = text.contains(":mode=push,stop=counter,feedback=yes,digest=no,");
-    let at_any_time = experiment.spreading.rounds == RoundPhase::Random;
+    let is_asynchronous = experiment.spreading.rounds == RoundPhase::Random;
     let applies = is_plain
-        && at_any_time
+        && is_asynchronous
         && is_uniform_gossip(experiment, shape)
         && experiment.effect.loss == 0.0;
     let k = number(text, "k").filter(|_| applies);
     // The residue s solves the same equation.
     let source = "residue s = e^(−(k+1)(1−s)): Demers et al. 1987";
-    k.map(|k| law("coverage", final_size(k + 1.0), source)).into_iter().collect()
+    k.map(|k| prediction("coverage", final_size(k + 1.0), source)).into_iter().collect()
 }
 
 fn of_push_pull(experiment: &Experiment, shape: &Shape) -> Vec<Law> {
@@ -216,7 +221,7 @@ fn of_push_pull(experiment: &Experiment, shape: &Shape) -> Vec<Law> {
     }
     let nodes = f64::from(shape.nodes);
     let rounds = nodes.log(3.0) + nodes.ln().log2();
-    vec![law("rounds", rounds, "log₃ n + log₂ ln n: Karp et al. 2000")]
+    vec![prediction("rounds", rounds, "log₃ n + log₂ ln n: Karp et al. 2000")]
 }
 
 fn of_tree(experiment: &Experiment, shape: &Shape) -> Vec<Law> {
@@ -226,7 +231,7 @@ fn of_tree(experiment: &Experiment, shape: &Shape) -> Vec<Law> {
     }
     let nodes = f64::from(shape.nodes);
     let source = "n − 1 copies along a tree: Leitão et al. 2007";
-    vec![law("copies_per_node", (nodes - 1.0) / nodes, source)]
+    vec![prediction("copies_per_node", (nodes - 1.0) / nodes, source)]
 }
 
 /// The final size of an epidemic with reproduction number `r`: the positive solution of z = 1 −
@@ -247,13 +252,13 @@ fn extinction_probability(fanout: f64, loss: f64) -> f64 {
 
 /// The coverage of a flood on a random d-regular graph with loss rate p. A link fails to deliver
 /// the message with probability h = (p + (1 − p)h)^(d − 1).
-fn covered_by_flood(degree: f64, loss: f64) -> f64 {
-    let mut nobody = 0.0;
-    let silent = |nobody: f64| loss + (1.0 - loss) * nobody;
+fn flood_coverage(degree: f64, loss: f64) -> f64 {
+    let mut h = 0.0;
+    let link_fails = |h: f64| loss + (1.0 - loss) * h;
     for _ in 0..10_000 {
-        nobody = silent(nobody).powf(degree - 1.0);
+        h = link_fails(h).powf(degree - 1.0);
     }
-    1.0 - silent(nobody).powf(degree)
+    1.0 - link_fails(h).powf(degree)
 }
 
 #[cfg(test)]
@@ -265,53 +270,59 @@ mod tests {
     const RANDOM_3: Shape =
         Shape { nodes: 1_000, links: 1_500, degree_min: 3, is_random_regular: true };
 
-    fn of(strategy: &str, change: impl FnOnce(&mut Experiment)) -> Vec<(&'static str, f64)> {
+    fn predict(strategy: &str, change: impl FnOnce(&mut Experiment)) -> Vec<(&'static str, f64)> {
         let strategy = strategy.parse().unwrap();
         let partners = PartnerChoice::Everybody;
         let spreading = Spreading { strategy, partners, repair: false, ..Spreading::default() };
         let mut experiment = Experiment { spreading, ..Experiment::default() };
         change(&mut experiment);
-        laws(&experiment, &RANDOM_3).into_iter().map(|law| (law.figure, law.value)).collect()
+        laws(&experiment, &RANDOM_3)
+            .into_iter()
+            .map(|prediction| (prediction.figure, prediction.value))
+            .collect()
     }
 
-    fn assert_near(laws: &[(&str, f64)], expected: &[(&str, f64)]) {
-        assert_eq!(laws.len(), expected.len(), "{laws:?}");
-        for ((figure, value), (other, near)) in laws.iter().zip(expected) {
-            assert!(figure == other && (value - near).abs() < 1e-3, "{laws:?}, not {expected:?}");
+    fn assert_near(actual: &[(&str, f64)], expected: &[(&str, f64)]) {
+        assert_eq!(actual.len(), expected.len(), "{actual:?}");
+        for ((name, value), (expected_name, expected_value)) in actual.iter().zip(expected) {
+            assert!(
+                name == expected_name && (value - expected_value).abs() < 1e-3,
+                "{actual:?}, not {expected:?}"
+            );
         }
     }
 
-    /// The numbers are those that independent programs found.
+    /// The expected values were computed by independent programs.
     #[test]
-    fn laws_have_their_known_values() {
+    fn predictions_match_known_values() {
         let same = |_: &mut Experiment| {};
         assert_near(
-            &of("push:fanout=3", same),
+            &predict("push:fanout=3", same),
             &[("coverage", 0.9405), ("copies_per_node", 2.8214)],
         );
-        assert_near(&of("mongering", same), &[("coverage", 1.0 - 0.2032)]);
-        assert_near(&of("mongering:k=2", same), &[("coverage", 1.0 - 0.0595)]);
+        assert_near(&predict("mongering", same), &[("coverage", 1.0 - 0.2032)]);
+        assert_near(&predict("mongering:k=2", same), &[("coverage", 1.0 - 0.0595)]);
         let aligned = |it: &mut Experiment| it.spreading.rounds = RoundPhase::Aligned;
-        assert_near(&of("push-pull", aligned), &[("rounds", 9.076)]);
+        assert_near(&predict("push-pull", aligned), &[("rounds", 9.076)]);
         let lossy = |it: &mut Experiment| {
             it.spreading.partners = PartnerChoice::Neighbours;
             it.effect = Effect { loss: 0.2, ..Effect::default() };
         };
-        assert_near(&of("flood", lossy), &[("coverage", 0.969)]);
+        assert_near(&predict("flood", lossy), &[("coverage", 0.969)]);
         let plain = |it: &mut Experiment| it.spreading.partners = PartnerChoice::Neighbours;
-        assert_near(&of("flood", plain), &[("copies_per_node", 3.0), ("coverage", 1.0)]);
+        assert_near(&predict("flood", plain), &[("copies_per_node", 3.0), ("coverage", 1.0)]);
     }
 
     #[test]
-    fn where_its_conditions_are_not_met_there_is_no_law() {
+    fn no_prediction_outside_assumptions() {
         let repaired = |it: &mut Experiment| it.spreading.repair = true;
-        let near = |it: &mut Experiment| it.spreading.partners = PartnerChoice::Neighbours;
+        let neighbours = |it: &mut Experiment| it.spreading.partners = PartnerChoice::Neighbours;
         let aligned = |it: &mut Experiment| it.spreading.rounds = RoundPhase::Aligned;
-        assert_near(&of("push", repaired), &[]);
-        assert_near(&of("push", near), &[]);
-        assert_near(&of("mongering", aligned), &[]);
-        assert_near(&of("mongering:mode=pull", |_| {}), &[]);
-        assert_near(&of("tree", |_| {}), &[]);
+        assert_near(&predict("push", repaired), &[]);
+        assert_near(&predict("push", neighbours), &[]);
+        assert_near(&predict("mongering", aligned), &[]);
+        assert_near(&predict("mongering:mode=pull", |_| {}), &[]);
+        assert_near(&predict("tree", |_| {}), &[]);
     }
 
     #[test]
@@ -327,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flood_stays_below_the_coverage_bound_and_meets_it_on_a_ring() {
+    fn flood_respects_coverage_bound() {
         use crate::topology::{Kind, build};
         for (kind, degree) in [(Kind::Circular, 2), (Kind::Random { degree: Some(4) }, 4)] {
             let (graph, _) = build(kind, 60, 1).unwrap();
@@ -345,8 +356,8 @@ mod tests {
     }
 
     #[test]
-    fn a_decimal_digit_takes_push_sum_some_seven_rounds() {
-        // The error is the square root of the variance.
+    fn convergence_rates_match_known_values() {
+        // The error is the square root of the variance, so one decimal digit takes about 7 rounds.
         let rounds = 2.0 / -push_sum(1_000_000).log10();
         assert!((rounds - 6.64).abs() < 0.01, "{rounds}");
         assert!((PUSH_PULL - 0.5 * (-0.5f64).exp()).abs() < 1e-15);

@@ -45,7 +45,7 @@ pub struct Trace {
     /// The node that sent the message.
     pub origin: NodeId,
     /// The send time by the origin's wall clock, in nanoseconds since the Unix epoch.
-    #[serde(skip)] // writing it takes a calendar, which `cli` has
+    #[serde(skip)] // formatted by the CLI, which has a date library
     pub sent_at: Wall,
     /// The maximum number of copies that a node may send on each link.
     pub relays: u8,
@@ -133,8 +133,8 @@ impl Trace {
         let node = |(at, said): (usize, &Said)| {
             let receipt = held(said).map(|info| Receipt::of(info, sent_at));
             let is_cut = |holder: &NodeId| faults.cut(said.node.0, holder.0);
-            let ways = || (reached[at].is_some(), uncut[at] || holders.iter().any(is_cut));
-            let lacks = receipt.is_none().then(|| lacks(said, ways()));
+            let reachability = || (reached[at].is_some(), uncut[at] || holders.iter().any(is_cut));
+            let lacks = receipt.is_none().then(|| lacks(said, reachability()));
             let (node, state, distance) = (said.node, said.state, distances[at]);
             let away = faults.past.away((node, state), sent_at);
             let (has, passed_on) = (Has::Unknown, None);
@@ -142,11 +142,14 @@ impl Trace {
         };
         let mut nodes: Vec<TraceNode> = said.iter().enumerate().map(node).collect();
         let paths = || said.iter().filter_map(held).flat_map(|info| &info.paths);
-        let mut passed_on = tree::on_the_way(paths());
+        let mut passed_on = tree::intermediate_nodes(paths());
         // Prefer first copies, which have an arrival time.
         passed_on.extend(Tree::of(origin, &nodes).passed_on());
         for (node, said) in nodes.iter_mut().zip(&said) {
-            node.settle(passed_on.remove(&node.node), said.holding == Some(Holding::Unknown));
+            node.infer_delivery(
+                passed_on.remove(&node.node),
+                said.holding == Some(Holding::Unknown),
+            );
         }
         let paths: Vec<&Path> = paths().map(|kept| &kept.path).collect();
         let copies = (relays, any.copy_bytes_min());
@@ -278,17 +281,17 @@ fn held(said: &Said) -> Option<&MessageInfo> {
 /// Lists what the nodes report having sent, and whether every report is complete.
 fn sent(said: &[Said]) -> (Vec<TraceSent>, bool) {
     let known = |node| said.binary_search_by_key(&node, |said| said.node).is_ok();
-    let (mut list, mut is_all) = (Vec::new(), true);
+    let (mut list, mut is_complete) = (Vec::new(), true);
     for (from, holding) in said.iter().map(|said| (said.node, &said.holding)) {
         let Some(Holding::Held(_, sent)) = holding else { continue };
         let to_known = sent.list.iter().filter(|(to, ..)| known(*to));
         list.extend(to_known.map(|&(to, what, count)| TraceSent { from, to, what, count }));
-        is_all &= sent.is_all;
+        is_complete &= sent.is_all;
     }
-    (list, is_all)
+    (list, is_complete)
 }
 
-/// Serializes a message ID in its display form.
+/// Serialises a message ID in its display form.
 fn as_text<S: Serializer>(value: &MessageId, to: S) -> Result<S::Ok, S::Error> {
     to.collect_str(value)
 }
@@ -308,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn a_ring_is_put_together() {
+    fn builds_trace_of_ring() {
         let trace = trace(ring(8, 1), &[]);
         assert_eq!((trace.nodes.len(), trace.links.len()), (8, 8));
         let five = trace.node(NodeId(5)).unwrap().receipt.as_ref().unwrap();
@@ -320,22 +323,22 @@ mod tests {
     }
 
     #[test]
-    fn links_to_nodes_of_another_record_are_left_out() {
+    fn omits_links_to_unobserved_nodes() {
         let mut nodes = ring(8, 1);
         nodes[0].peers.extend(said(1, None, &[99]).peers);
         assert_eq!(trace(nodes, &[]).links.len(), 8);
     }
 
     #[test]
-    fn a_message_that_no_node_holds_has_no_trace() {
+    fn no_trace_without_holder() {
         let said = vec![said(1, Some(Holding::Unknown), &[]), said(2, Some(Holding::Gone), &[])];
         assert_eq!(Trace::of("default", ID.parse().unwrap(), said, &Faults::default()), None);
     }
 
-    /// Its neighbours sent it copies before they found out: more than a flood over the links of the
-    /// others costs.
+    /// The neighbours sent it copies before detecting the failure, so the cost exceeds that of a
+    /// flood among the surviving nodes.
     #[test]
-    fn there_is_no_theory_where_a_neighbour_has_just_died() {
+    fn no_theory_after_neighbour_failure() {
         let theory = |nodes: Vec<Said>| trace(nodes, &[]).figures.copies.theory;
         let mut nodes = ring(8, 1);
         assert!(theory(nodes.clone()).is_some());
@@ -343,8 +346,8 @@ mod tests {
         assert_eq!(theory(nodes), None);
     }
 
-    /// A ring of eight in which nodes 3 and 5 are down by now, and 5 got its copy last.
-    fn two_died(past: Past) -> Trace {
+    /// A ring of eight in which nodes 3 and 5 are now down. Node 5 was the last to get the message.
+    fn two_nodes_down(past: Past) -> Trace {
         let mut nodes = ring(8, 1);
         for node in [3, 5] {
             nodes[node - 1] = state(said(node as u32, None, &[]), NodeState::Down);
@@ -354,8 +357,8 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_does_not_tell_had_the_message_if_others_got_it_there() {
-        let trace = two_died(Past::default());
+    fn infers_delivery_from_first_copies() {
+        let trace = two_nodes_down(Past::default());
         let three = trace.node(NodeId(3)).unwrap();
         let passed_on = PassedOn { by_us: Some(300.5), from: Some(NodeId(2)), hops: 2 };
         assert_eq!((three.has, three.passed_on), (Has::Yes, Some(passed_on)));
@@ -366,8 +369,8 @@ mod tests {
     }
 
     #[test]
-    fn a_node_on_the_way_of_any_copy_had_the_message() {
-        // Node 5 infected nobody, and its copy went on to node 4 all the same.
+    fn infers_delivery_from_duplicates() {
+        // Node 5 delivered no first copy, but its duplicate reached node 4.
         let mut nodes = ring(8, 1);
         keep(&mut nodes[3], &[Some(1), Some(8), Some(7), Some(6), Some(5), Some(4)]);
         nodes[4] = state(said(5, None, &[]), NodeState::Down);
@@ -377,20 +380,20 @@ mod tests {
         assert_eq!((five.has, five.passed_on), (Has::Yes, Some(passed_on)));
         let coverage = trace.figures.coverage;
         assert_eq!((coverage.have, coverage.value, trace.unknown()), (8, Some(1.0), 0));
-        assert_eq!(trace.figures.time_to_us.p100, None, "nobody knows when it got there");
+        assert_eq!(trace.figures.time_to_us.p100, None, "the arrival time at node 5 is unknown");
         assert_eq!(trace.figures.time_to_us.p90, None);
         assert_eq!(trace.figures.coverage_over_time.last().unwrap().coverage, 1.0);
     }
 
     #[test]
-    fn a_node_that_was_started_again_had_the_message_before() {
+    fn infers_delivery_before_restart() {
         let mut nodes = ring(8, 1);
         // It got the message back from the node that it had sent it to.
         nodes[2] = held(3, &[1, 2, 3, 4, 3], 0, &[2, 4]);
-        let again = trace(nodes.clone(), &[]);
-        let three = again.node(NodeId(3)).unwrap();
+        let restarted = trace(nodes.clone(), &[]);
+        let three = restarted.node(NodeId(3)).unwrap();
         assert_eq!((three.arrival(), three.from()), (Some((Some(300.5), 2)), Some(NodeId(2))));
-        assert_eq!(three.receipt.as_ref().unwrap().hops, 4, "both are told");
+        assert_eq!(three.receipt.as_ref().unwrap().hops, 4, "the later copy is also reported");
         nodes[2] = said(3, Some(Holding::Unknown), &[2, 4]);
         let without = trace(nodes, &[]);
         assert_eq!(without.lacking()[&(Has::Yes, Lacks::Restarted)], [NodeId(3)]);
@@ -398,7 +401,7 @@ mod tests {
     }
 
     #[test]
-    fn without_repair_nobody_is_promised_a_message() {
+    fn message_is_missed_without_repair() {
         let mut nodes = ring(8, 1);
         nodes[4] = said(5, Some(Holding::Unknown), &[4, 6]);
         let trace = trace(nodes, &[]);
@@ -411,7 +414,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_behind_a_fault_are_cut_off_too() {
+    fn nodes_behind_partition_are_cut_off() {
         let without =
             |node: u32| said(node, Some(Holding::Unknown), &[(node + 6) % 8 + 1, node % 8 + 1]);
         let nodes: Vec<Said> =
@@ -422,8 +425,8 @@ mod tests {
     }
 
     #[test]
-    fn what_was_the_matter_is_told_with_its_time() {
-        let sent_at = two_died(Past::default()).sent_at.0;
+    fn reports_fault_periods() {
+        let sent_at = two_nodes_down(Past::default()).sent_at.0;
         let period = |from: u64, until: Option<u64>| Period {
             from: Wall(sent_at - 1_000_000 + from),
             until: until.map(|until| Wall(sent_at - 1_000_000 + until)),
@@ -431,7 +434,7 @@ mod tests {
         let partition =
             Faults { partitions: vec![vec![vec![(1, 4)], vec![(5, 8)]]], ..Faults::default() };
         let away = |period, node| (period, NodeId(node), NodeState::Down);
-        let trace = two_died(Past {
+        let trace = two_nodes_down(Past {
             faults: vec![
                 (period(0, Some(900_000)), partition.clone()),
                 (period(0, Some(1_200_000)), partition.clone()),
@@ -446,18 +449,18 @@ mod tests {
         assert_eq!(
             *cut(4),
             [span(-1_000.0, Some(200.0)), span(4_000.0, None)],
-            "one was over before"
+            "the first fault ended before the message was sent"
         );
         assert!(cut(1).is_empty() && !trace.past_known);
         let down = |from_us| vec![Away { state: NodeState::Down, span: span(from_us, None) }];
         assert_eq!(trace.node(NodeId(3)).unwrap().away, down(6_000.0));
         let five = trace.node(NodeId(5)).unwrap();
-        assert_eq!((&five.away, five.has), (&down(-600.0), Has::No), "it was never there");
-        assert_eq!(trace.figures.coverage.nodes, 7, "so nobody misses it");
+        assert_eq!((&five.away, five.has), (&down(-600.0), Has::No), "down since before sending");
+        assert_eq!(trace.figures.coverage.nodes, 7, "node 5 is excluded from coverage");
     }
 
     #[test]
-    fn nodes_without_the_message_are_listed_with_the_reason() {
+    fn groups_missing_nodes_by_reason() {
         let mut nodes = vec![
             held(1, &[1], 0, &[2, 3, 7]),
             said(2, Some(Holding::Unknown), &[1]),

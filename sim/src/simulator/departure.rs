@@ -4,7 +4,7 @@ use super::pcapng::Capture;
 use super::virtual_network::node_at;
 use super::{Event, Simulation, member, nanos};
 
-/// Enough for a heartbeat, or a short text with its path.
+/// The size of a pooled buffer: enough for a heartbeat, or a short message with its path.
 const POOLED_BYTES: usize = 104;
 /// Limits the memory that the pool retains.
 const POOLED_MAX: usize = 20_000;
@@ -37,31 +37,31 @@ impl Simulation {
         let (from, nodes) = (members[at].id, members.len() as u32);
         for (to, bytes) in out.datagrams() {
             let Some(to) = node_at(to) else { continue };
-            if let (Some(ears), true) = (eavesdropper.as_mut(), to.0 > nodes) {
-                ears.gets(*time, from, to.0 - 1, bytes.len(), checker);
+            if let (Some(eavesdropper), true) = (eavesdropper.as_mut(), to.0 > nodes) {
+                eavesdropper.on_receive(*time, from, to.0 - 1, bytes.len(), checker);
             }
             if to.0 > nodes {
                 continue;
             }
-            if let Some(ears) = eavesdropper {
-                ears.hear((from.0 - 1, to.0 - 1, bytes.into()));
+            if let Some(eavesdropper) = eavesdropper {
+                eavesdropper.record((from.0 - 1, to.0 - 1, bytes.into()));
             }
             checker.on_send(*time, members, (at, to), bytes);
-            let decided = network.carry(*time, from, to, bytes);
+            let decision = network.carry(*time, from, to, bytes);
             let passes = match &mut self.paths {
-                Some(paths) => paths.send(*time, (from, to), bytes, decided.as_ref(), queue),
-                None => decided.is_some(),
+                Some(paths) => paths.send(*time, (from, to), bytes, decision.as_ref(), queue),
+                None => decision.is_some(),
             };
             if let Some(capture) = &mut self.capture {
                 let ends = (self.addresses.of(from), self.addresses.of(to));
                 capture.add(member::wall(*time), ends, bytes, !passes);
             }
-            let (Some(decided), None) = (decided, &self.paths) else { continue };
-            let bytes = decided.changed.as_deref().unwrap_or(bytes);
-            for _ in 0..decided.copies {
+            let (Some(decision), None) = (decision, &self.paths) else { continue };
+            let bytes = decision.changed.as_deref().unwrap_or(bytes);
+            for _ in 0..decision.copies {
                 let bytes = self.pool.copy(bytes);
                 let event = Event::Datagram { from: from.0 - 1, bytes };
-                queue.schedule(*time + nanos(decided.delay), Some(to.0 - 1), event);
+                queue.schedule(*time + nanos(decision.delay), Some(to.0 - 1), event);
             }
         }
         out.clear();

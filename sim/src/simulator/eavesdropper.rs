@@ -15,12 +15,12 @@ use super::virtual_network::node_at;
 
 /// The number of addresses that the eavesdropper owns: those of the numbers after the last node.
 pub const EARS: u32 = 2;
-/// How many of the latest datagrams it keeps.
-const RECENT: usize = 256;
-/// And how many of those before, of which it keeps one in so many.
-const OLD: usize = 256;
-const ONE_IN: u64 = 37;
-/// More than so many times the bytes that it sent is an amplification.
+/// The number of most recent datagrams that are kept.
+const RECENT_MAX: usize = 256;
+/// The size of a sparse sample that reaches further back: one in every `SAMPLE_INTERVAL` datagrams.
+const SAMPLE_MAX: usize = 256;
+const SAMPLE_INTERVAL: u64 = 37;
+/// The maximum ratio of bytes received to bytes sent at one of the eavesdropper's addresses.
 const AMPLIFICATION_MAX: usize = 3;
 
 /// A recorded datagram: sender index, receiver index (both from 0), and bytes.
@@ -29,42 +29,43 @@ pub type Recorded = (u32, u32, Arc<[u8]>);
 #[derive(Debug, Default)]
 pub(super) struct Eavesdropper {
     recent: VecDeque<Recorded>,
-    old: VecDeque<Recorded>,
-    heard: u64,
-    /// By place: bytes sent from there, and received there.
+    sample: VecDeque<Recorded>,
+    observed: u64,
+    /// The bytes sent and received at each address, by node index.
     balance: BTreeMap<u32, (usize, usize)>,
-    /// The hashes of all datagrams that counted somewhere.
-    counted: HashSet<blake3::Hash>,
+    /// The hashes of all datagrams that any node accepted.
+    accepted: HashSet<blake3::Hash>,
 }
 
 impl Eavesdropper {
-    /// A datagram is sent, whatever becomes of it.
-    pub(super) fn hear(&mut self, datagram: Recorded) {
-        self.heard += 1;
-        if self.heard.is_multiple_of(ONE_IN) {
-            self.old.push_back(datagram.clone());
-            if self.old.len() > OLD {
-                self.old.pop_front();
+    /// Records a datagram that was sent, whether or not it arrives.
+    pub(super) fn record(&mut self, datagram: Recorded) {
+        self.observed += 1;
+        if self.observed.is_multiple_of(SAMPLE_INTERVAL) {
+            self.sample.push_back(datagram.clone());
+            if self.sample.len() > SAMPLE_MAX {
+                self.sample.pop_front();
             }
         }
         self.recent.push_back(datagram);
-        if self.recent.len() > RECENT {
+        if self.recent.len() > RECENT_MAX {
             self.recent.pop_front();
         }
     }
 
-    /// All that it has, the latest first.
+    /// The recorded datagrams: the recent ones, then the sample, each newest first.
     pub(super) fn recorded(&self) -> impl Iterator<Item = &Recorded> {
-        self.recent.iter().rev().chain(self.old.iter().rev())
+        self.recent.iter().rev().chain(self.sample.iter().rev())
     }
 
-    /// It sends bytes from one of its places.
+    /// Records that the eavesdropper sent `bytes` from the address at index `from`.
     pub(super) fn sends(&mut self, from: u32, bytes: usize) {
         self.balance.entry(from).or_default().0 += bytes;
     }
 
-    /// A node sends to one of its places.
-    pub(super) fn gets(
+    /// Records that a node sent `bytes` to one of the eavesdropper's addresses, and checks for
+    /// amplification.
+    pub(super) fn on_receive(
         &mut self,
         at: u64,
         from: NodeId,
@@ -80,20 +81,20 @@ impl Eavesdropper {
         }
     }
 
-    /// A node took a datagram in.
+    /// Records that a node accepted a datagram, and checks that it was not accepted before.
     pub(super) fn counts(&mut self, at: u64, by: NodeId, bytes: &[u8], checker: &mut Checker) {
-        let is_first = self.counted.insert(blake3::hash(bytes));
+        let is_first = self.accepted.insert(blake3::hash(bytes));
         if !is_first {
             let what = format!("accepted a replayed datagram: {}", inspect::describe(bytes));
             checker.violated(at, by, what);
         }
     }
 
-    /// A node's peers are where nodes are.
+    /// Checks that all of a node's peer addresses belong to nodes.
     pub(super) fn check(at: u64, member: &Member, nodes: u32, checker: &mut Checker) {
         let Some(node) = &member.node else { return };
-        let theirs = node.addresses().find(|addr| node_at(*addr).is_none_or(|at| at.0 > nodes));
-        if let Some(addr) = theirs {
+        let foreign = node.addresses().find(|addr| node_at(*addr).is_none_or(|at| at.0 > nodes));
+        if let Some(addr) = foreign {
             checker.violated(
                 at,
                 member.id,
@@ -103,7 +104,7 @@ impl Eavesdropper {
     }
 }
 
-/// Lets a node take a datagram in, and says whether frames in it counted.
+/// Calls `receive`, and returns whether the node accepted the datagram and it contained frames.
 pub(super) fn counted(node: &mut Node, bytes: &[u8], receive: impl FnOnce(&mut Node)) -> bool {
     let dropped = |node: &Node| {
         let counters = node.counters();

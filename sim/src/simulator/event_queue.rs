@@ -14,140 +14,155 @@ use super::Event;
 
 mod prefetch;
 
-/// A slot is two to this power of nanoseconds long: 65 µs. Short delays take several slots, and so
-/// do most deadlines.
-const SLOT_BITS: u32 = 16;
+/// A bucket spans 2¹⁶ ns, about 65 µs. Even short delays span several buckets, as do most
+/// deadlines.
+const BUCKET_BITS: u32 = 16;
 
-/// Slots of fewer events get memory of their own.
-const LARGE: usize = 1_000;
+/// Buckets with fewer events than this do not reuse the spare buffer.
+const LARGE_BUCKET: usize = 1_000;
 
-/// One event. No two have the same number, so events themselves are never compared.
+/// A scheduled event. Each has a unique `sequence`, so ordering never compares the `event` field.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Entry {
     at: u64,
-    /// When it is the turn of the node that it happens to; `None` for what happens to all.
-    turn: Option<u32>,
-    number: u64,
+    /// The node's rank among simultaneous events; see [`node_order`]. `None` for a global event,
+    /// which comes first.
+    rank: Option<u32>,
+    sequence: u64,
     event: Event,
 }
 
 impl Entry {
-    /// Orders the entries of one slot as their fields do. One integer sorts much faster.
-    fn order_in_slot(&self) -> u128 {
-        let turn = self.turn.map_or(0, |turn| u64::from(turn) + 1);
-        u128::from((self.at % (1 << SLOT_BITS)) << 33 | turn) << 64 | u128::from(self.number)
+    /// A sort key that orders the entries of one bucket as `Ord` does. One integer sorts much
+    /// faster.
+    fn order_in_bucket(&self) -> u128 {
+        let rank = self.rank.map_or(0, |rank| u64::from(rank) + 1);
+        u128::from((self.at % (1 << BUCKET_BITS)) << 33 | rank) << 64 | u128::from(self.sequence)
     }
 }
 
-/// The events to come.
+/// The pending events.
 #[derive(Debug, Default)]
 pub(super) struct EventQueue {
-    /// The slots to come, in no order within.
+    /// The future buckets, each unsorted.
     later: BTreeMap<u64, Vec<Entry>>,
-    /// The slot whose time it is, the next event last.
-    now: Vec<Entry>,
-    slot: u64,
-    /// Events that were scheduled for that slot since it was put in order.
+    /// The current bucket, sorted with the next event last.
+    current: Vec<Entry>,
+    bucket: u64,
+    /// Events scheduled for the current bucket after it was sorted.
     added: BinaryHeap<Reverse<Entry>>,
-    /// The memory of the largest slot that is over.
+    /// The empty buffer of the largest finished bucket, kept for reuse.
     spare: Vec<Entry>,
     scheduled: u64,
 }
 
 impl EventQueue {
-    /// Adds an event, no earlier than the last one that was taken out.
+    /// Adds an event. It must not be earlier than the last one that was removed.
     pub(super) fn schedule(&mut self, at: u64, node: Option<u32>, event: Event) {
         self.scheduled += 1;
-        let turn = node.map(|node| turn(at, node));
-        let entry = Entry { at, turn, number: self.scheduled, event };
-        let slot = at >> SLOT_BITS;
-        if slot <= self.slot {
+        let rank = node.map(|node| node_order(at, node));
+        let entry = Entry { at, rank, sequence: self.scheduled, event };
+        let bucket = at >> BUCKET_BITS;
+        if bucket <= self.bucket {
             return self.added.push(Reverse(entry));
         }
-        let entries = self.later.entry(slot).or_default();
-        // A large slot that outgrows its memory moves into that of another, or it would move again
-        // and again.
+        let entries = self.later.entry(bucket).or_default();
+        // A large bucket that is full moves into the spare buffer, to avoid repeated reallocation.
         let is_full = entries.len() == entries.capacity();
-        if is_full && (LARGE..self.spare.capacity()).contains(&entries.len()) {
+        if is_full && (LARGE_BUCKET..self.spare.capacity()).contains(&entries.len()) {
             self.spare.append(entries);
             std::mem::swap(&mut self.spare, entries);
         }
         entries.push(entry);
     }
 
-    /// The event that is about so many behind the next, and its node, if that is known already.
+    /// Peeks at the event roughly `by` positions after the next one, and its node index. Returns
+    /// `None` beyond the sorted bucket, and for a global event.
     fn ahead(&self, by: usize) -> Option<(u32, &Event)> {
-        let entry = self.now.iter().nth_back(by)?;
-        Some((turn(entry.at, entry.turn?), &entry.event))
+        let entry = self.current.iter().nth_back(by)?;
+        Some((node_order(entry.at, entry.rank?), &entry.event))
     }
 
-    /// Takes out the next event that happens no later than `until`: its time, its node, and what it
-    /// is.
+    /// Removes the next event that is due by `until`, and returns its time, its node index and the
+    /// event.
     pub(super) fn next(&mut self, until: u64) -> Option<(u64, Option<u32>, Event)> {
-        if self.now.is_empty() && self.added.is_empty() {
+        if self.current.is_empty() && self.added.is_empty() {
             let first =
-                self.later.first_entry().filter(|first| *first.key() <= until >> SLOT_BITS)?;
-            let (slot, entries) = first.remove_entry();
-            let over = std::mem::replace(&mut self.now, entries);
-            if over.capacity() > self.spare.capacity() {
-                self.spare = over;
+                self.later.first_entry().filter(|first| *first.key() <= until >> BUCKET_BITS)?;
+            let (bucket, entries) = first.remove_entry();
+            let finished = std::mem::replace(&mut self.current, entries);
+            if finished.capacity() > self.spare.capacity() {
+                self.spare = finished;
             }
-            self.slot = slot;
-            self.now.sort_unstable_by_key(|entry| Reverse(entry.order_in_slot()));
+            self.bucket = bucket;
+            self.current.sort_unstable_by_key(|entry| Reverse(entry.order_in_bucket()));
         }
-        let (ordered, added) = (self.now.last(), self.added.peek().map(|Reverse(added)| added));
-        let is_added = ordered.is_none_or(|ordered| added.is_some_and(|added| added < ordered));
-        let next = if is_added { added } else { ordered };
+        let (sorted, added) = (self.current.last(), self.added.peek().map(|Reverse(added)| added));
+        let is_added = sorted.is_none_or(|sorted| added.is_some_and(|added| added < sorted));
+        let next = if is_added { added } else { sorted };
         next.filter(|next| next.at <= until)?;
         let next =
-            if is_added { self.added.pop().map(|Reverse(next)| next) } else { self.now.pop() };
-        next.map(|Entry { at, turn: its, event, .. }| (at, its.map(|its| turn(at, its)), event))
+            if is_added { self.added.pop().map(|Reverse(next)| next) } else { self.current.pop() };
+        next.map(|Entry { at, rank, event, .. }| (at, rank.map(|rank| node_order(at, rank)), event))
     }
 }
 
-/// When it is the turn of the node at this place; and the place of the node whose turn it is then.
-fn turn(at: u64, place: u32) -> u32 {
-    if at.count_ones().is_multiple_of(2) { place } else { !place }
+/// Maps a node index to its rank among the events at time `at`. The order is reversed at about half
+/// of all instants. The function is its own inverse.
+fn node_order(at: u64, index: u32) -> u32 {
+    if at.count_ones().is_multiple_of(2) { index } else { !index }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// Schedules deadlines, each for a node, and takes out all that are due by then.
-    fn taken(queue: &mut EventQueue, events: &[(u64, u32)], until: u64) -> Vec<(u64, u32)> {
+    /// Schedules a deadline for each `(time, node)`, then removes all events that are due by
+    /// `until`.
+    fn schedule_and_drain(
+        queue: &mut EventQueue,
+        events: &[(u64, u32)],
+        until: u64,
+    ) -> Vec<(u64, u32)> {
         events.iter().for_each(|(at, node)| queue.schedule(*at, Some(*node), Event::Deadline));
         let next = || queue.next(until).map(|(at, node, _)| (at, node.unwrap()));
         std::iter::from_fn(next).collect()
     }
 
     #[test]
-    fn events_come_by_time_and_then_node_by_node() {
+    fn orders_by_time_then_node() {
         let mut queue = EventQueue::default();
         let soon = [(5, 2), (3, 2), (5, 1), (9, 5), (3, 1)];
-        assert_eq!(taken(&mut queue, &soon, 5), [(3, 1), (3, 2), (5, 1), (5, 2)]);
-        let slot = 1 << SLOT_BITS;
-        let later = [(3 * slot, 1), (7 * slot + 2, 4), (7 * slot + 1, 9), (8, 6)];
-        assert_eq!(taken(&mut queue, &later, 3 * slot), [(8, 6), (9, 5), (3 * slot, 1)]);
-        // Into the slot that was put in order, and behind it.
+        assert_eq!(schedule_and_drain(&mut queue, &soon, 5), [(3, 1), (3, 2), (5, 1), (5, 2)]);
+        let bucket = 1 << BUCKET_BITS;
+        let later = [(3 * bucket, 1), (7 * bucket + 2, 4), (7 * bucket + 1, 9), (8, 6)];
         assert_eq!(
-            taken(&mut queue, &[(7 * slot, 3)], 7 * slot + 1),
-            [(7 * slot, 3), (7 * slot + 1, 9)]
+            schedule_and_drain(&mut queue, &later, 3 * bucket),
+            [(8, 6), (9, 5), (3 * bucket, 1)]
         );
-        assert_eq!(taken(&mut queue, &[(7 * slot + 2, 1)], 7 * slot + 1), []);
-        assert_eq!(taken(&mut queue, &[], u64::MAX), [(7 * slot + 2, 1), (7 * slot + 2, 4)]);
+        // An event is added ahead of those already in its bucket, then one after that bucket was
+        // sorted.
+        assert_eq!(
+            schedule_and_drain(&mut queue, &[(7 * bucket, 3)], 7 * bucket + 1),
+            [(7 * bucket, 3), (7 * bucket + 1, 9)]
+        );
+        assert_eq!(schedule_and_drain(&mut queue, &[(7 * bucket + 2, 1)], 7 * bucket + 1), []);
+        assert_eq!(
+            schedule_and_drain(&mut queue, &[], u64::MAX),
+            [(7 * bucket + 2, 1), (7 * bucket + 2, 4)]
+        );
         assert!(queue.next(u64::MAX).is_none());
     }
 
     #[test]
-    fn no_node_always_comes_first() {
+    fn node_order_alternates() {
         let mut queue = EventQueue::default();
-        let all = taken(&mut queue, &[(6, 1), (6, 2), (7, 1), (7, 2)], 7);
+        let all = schedule_and_drain(&mut queue, &[(6, 1), (6, 2), (7, 1), (7, 2)], 7);
         assert_eq!(all, [(6, 1), (6, 2), (7, 2), (7, 1)]);
     }
 
     #[test]
-    fn what_happens_to_one_node_at_one_instant_keeps_its_order() {
+    fn simultaneous_node_events_are_fifo() {
         let mut queue = EventQueue::default();
         let datagram = |from| Event::Datagram { from, bytes: [].into() };
         for (node, from) in [(7, 3), (2, 9), (7, 1), (7, 2)] {
@@ -158,6 +173,6 @@ mod tests {
         let expected = [(Some(2), 9), (Some(7), 3), (Some(7), 1), (Some(7), 2)];
         let expected = expected.map(|(node, from)| (node, datagram(from)));
         let all: Vec<_> = std::iter::once((None, Event::Act(0))).chain(expected).collect();
-        assert_eq!(order.collect::<Vec<_>>(), all, "what happens to all comes first");
+        assert_eq!(order.collect::<Vec<_>>(), all, "global events come first");
     }
 }

@@ -15,7 +15,7 @@ pub(super) struct Feed {
     texts: u32,
     /// The length of each random payload; `None` for [`TEXT`].
     bytes: Option<usize>,
-    /// Since when it has waited for its window.
+    /// The time at which it began to wait for its send window.
     since: u64,
 }
 
@@ -43,22 +43,23 @@ impl Simulation {
 
     /// The result of [`Node::send_window`] at a node; 0 if the node is not up.
     pub fn send_window(&mut self, node: u32) -> usize {
-        self.ask_window(node, Node::send_window)
+        self.query_window(node, Node::send_window)
     }
 
     /// Like [`Simulation::send_window`], for messages of `bytes`. A short message does not wait for
     /// large ones.
     pub fn send_window_for(&mut self, node: u32, bytes: usize) -> usize {
-        self.ask_window(node, |node, now| node.send_window_for(now, bytes))
+        self.query_window(node, |node, now| node.send_window_for(now, bytes))
     }
 
-    fn ask_window(&mut self, node: u32, window: impl FnOnce(&mut Node, Now) -> usize) -> usize {
+    fn query_window(&mut self, node: u32, window: impl FnOnce(&mut Node, Now) -> usize) -> usize {
         let at = node as usize - 1;
         let member = &mut self.members[at];
         let now = member.now(self.at);
         let node = member.node.as_mut().filter(|_| member.life == Life::Up);
         let window = node.map_or(0, |node| window(node, now));
-        // A closed window starts a timer. A node that missed it would take itself for paused.
+        // A closed window starts a timer. If that did not fire, the node would conclude that it had
+        // been paused.
         self.arm(at);
         window
     }

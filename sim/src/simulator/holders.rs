@@ -1,4 +1,4 @@
-//! Checks what a node claims about the other holders of a message against who really got it.
+//! Checks a node's claims about other holders of a message against the actual deliveries.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +9,7 @@ use super::member::Member;
 /// The records that the running nodes cannot supply.
 #[derive(Debug, Default)]
 pub(super) struct Holders {
-    /// The nodes that have ended with each message: their members, and the numbers they ran under.
+    /// For each message, the nodes that had it when they stopped, as member and node number.
     ended: BTreeMap<MessageId, BTreeSet<(NodeId, NodeId)>>,
     /// By member index, the messages that it accepted and no other member had at the last check.
     unshared: BTreeMap<usize, Vec<MessageId>>,
@@ -49,7 +49,8 @@ impl Holders {
         Ok(())
     }
 
-    /// Checks that a node names each stored message that it accepted and no other member got.
+    /// Checks that a node reports as unshared each stored message that it accepted and no other
+    /// member received.
     pub(super) fn check_unshared(&mut self, members: &[Member], at: usize) -> Result<(), String> {
         let (me, Some(node)) = (members[at].id, &members[at].node) else { return Ok(()) };
         let Some(mut ids) = self.unshared.remove(&at) else { return Ok(()) };
@@ -57,10 +58,10 @@ impl Holders {
         if ids.is_empty() {
             return Ok(());
         }
-        let named: BTreeSet<MessageId> = node.unshared().collect();
-        let omitted = ids.iter().copied().find(|id| node.holds(*id) && !named.contains(id));
+        let reported: BTreeSet<MessageId> = node.unshared().collect();
+        let omitted = ids.iter().copied().find(|id| node.holds(*id) && !reported.contains(id));
         self.unshared.insert(at, ids);
-        // A node without peers is meant to be alone, and has nobody to hand over to.
+        // A node without peers is standalone, so it needs no handover.
         match omitted.filter(|_| !node.links().is_empty()) {
             Some(id) => Err(format!("takes {id} for shared, but no other node got it")),
             None => Ok(()),

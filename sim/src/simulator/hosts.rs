@@ -127,7 +127,7 @@ pub struct LinkTraffic {
     pub dropped_packets: u64,
     /// Their total size.
     pub dropped_bytes: u64,
-    /// The most bytes that the queue has held.
+    /// The peak size of the queue in bytes.
     pub queue_peak_bytes: u64,
 }
 
@@ -147,7 +147,8 @@ pub(super) struct Paths {
     /// Indexed by node number, up to the highest that has sent or received.
     ends: Vec<End>,
     intact: Intact,
-    /// The longest that a packet has spent in an uplink and the hosts' delays, and in a downlink.
+    /// The longest delays so far, in nanoseconds: in an uplink plus the hosts' own delays, and in a
+    /// downlink.
     longest_delays: (u64, u64),
     rng: Xoshiro256PlusPlus,
 }
@@ -203,7 +204,7 @@ impl Simulation {
         })
     }
 
-    /// A packet reaches the downlink of the member at index `to`.
+    /// Handles a packet that reaches the downlink of the member at index `to`.
     pub(super) fn on_packet(&mut self, to: u32, packet: &Packet) {
         let Some(paths) = &mut self.paths else { return };
         if let Some((at, from, bytes)) = paths.receive(self.at, NodeId(to + 1), packet) {
@@ -224,7 +225,7 @@ impl Paths {
         }
     }
 
-    /// The most that hosts have added to the latency of a path so far, in nanoseconds.
+    /// The largest delay that hosts have added to a path so far, in nanoseconds.
     pub(super) fn longest_delay(&self) -> u64 {
         self.longest_delays.0 + self.longest_delays.1
     }
@@ -235,15 +236,15 @@ impl Paths {
         &mut self.ends[node.0 as usize]
     }
 
-    /// Sends a datagram, and schedules its packets at the receiver's downlink. `decided` is what
-    /// the network does to it; one that the network loses still occupies the uplink. Returns
+    /// Sends a datagram, and schedules its packets at the receiver's downlink. `decision` is `None`
+    /// if the network loses the datagram, which then still occupies the uplink. Returns
     /// whether all packets reach the downlink.
     pub(super) fn send(
         &mut self,
         now: u64,
         (from, to): (NodeId, NodeId),
         bytes: &[u8],
-        decided: Option<&Decision>,
+        decision: Option<&Decision>,
         events: &mut EventQueue,
     ) -> bool {
         let (sender, receiver) = (self.end(from).host, self.end(to).host);
@@ -257,13 +258,13 @@ impl Paths {
             (!is_lost).then_some((departure, size))
         };
         let survivors: Vec<_> = sizes.filter_map(survives).collect();
-        let Some(decided) = decided else { return false };
-        let delay = nanos(decided.delay + sender.delay + receiver.delay);
+        let Some(decision) = decision else { return false };
+        let delay = nanos(decision.delay + sender.delay + receiver.delay);
         let queued = survivors.last().map_or(0, |(departure, _)| departure - now);
-        self.longest_delays.0 = self.longest_delays.0.max(queued + delay - nanos(decided.delay));
+        self.longest_delays.0 = self.longest_delays.0.max(queued + delay - nanos(decision.delay));
         let is_intact = survivors.len() == count;
-        for _ in 0..decided.copies {
-            let bytes = decided.changed.as_deref().unwrap_or(bytes);
+        for _ in 0..decision.copies {
+            let bytes = decision.changed.as_deref().unwrap_or(bytes);
             let datagram = is_intact.then(|| self.intact.insert(from, bytes.to_vec()));
             for (number, (departure, size)) in (1..).zip(&survivors) {
                 let packet = Packet { datagram, bytes: *size as u32, is_last: number == count };
@@ -306,9 +307,15 @@ mod tests {
     fn arrivals(hosts: Hosts, senders: &[u32], bytes: usize) -> (Vec<u64>, Paths) {
         let (mut paths, mut events) = (Paths { hosts, ..Paths::new(1) }, EventQueue::default());
         let delay = Duration::from_millis(1);
-        let decided = Decision { copies: 1, delay, changed: None, bandwidth: None };
+        let decision = Decision { copies: 1, delay, changed: None, bandwidth: None };
         for from in senders {
-            paths.send(0, (NodeId(*from), NodeId(1)), &vec![0; bytes], Some(&decided), &mut events);
+            paths.send(
+                0,
+                (NodeId(*from), NodeId(1)),
+                &vec![0; bytes],
+                Some(&decision),
+                &mut events,
+            );
         }
         let mut arrivals = Vec::new();
         while let Some((at, _, Event::Packet(packet))) = events.next(u64::MAX) {
@@ -319,7 +326,7 @@ mod tests {
     }
 
     #[test]
-    fn datagrams_above_the_mtu_are_fragmented() {
+    fn fragments_datagrams_above_mtu() {
         let sizes = |bytes, mtu| packet_sizes(bytes, mtu).collect::<Vec<_>>();
         assert_eq!(sizes(0, 1_500), [28]);
         assert_eq!(sizes(1_472, 1_500), [1_500]);
@@ -330,22 +337,22 @@ mod tests {
     }
 
     #[test]
-    fn one_lost_fragment_loses_the_datagram() {
+    fn lost_fragment_loses_datagram() {
         let lossy = Hosts { packet_loss: 0.05, ..Hosts::default() };
-        // 0.95 and 0.95⁴¹ = 0.12 of them.
+        // The survival rate is 0.95 with one packet, and 0.95⁴¹ = 0.12 with 41 fragments.
         assert!((920..980).contains(&arrivals(lossy.clone(), &[2; 1_000], 1_200).0.len()));
         assert!((80..160).contains(&arrivals(lossy, &[2; 1_000], 60_000).0.len()));
     }
 
     #[test]
-    fn a_path_may_drop_all_fragments() {
+    fn path_can_drop_fragments() {
         let hosts = Hosts { mtu: 1_280, drop_fragments: true, ..Hosts::default() };
         assert_eq!(arrivals(hosts.clone(), &[2], 1_252).0, [1_000]);
         assert!(arrivals(hosts, &[2], 1_253).0.is_empty());
     }
 
     #[test]
-    fn senders_share_a_downlink_but_not_their_uplinks() {
+    fn senders_share_only_the_downlink() {
         // A packet of 1,000 bytes takes 1 ms.
         let host = Host::behind(Shaper::new(8_000_000, 2_000));
         let (times, paths) = arrivals(Hosts { host, ..Hosts::default() }, &[2, 3, 4], 972);
@@ -356,7 +363,7 @@ mod tests {
     }
 
     #[test]
-    fn a_datagram_that_overflows_a_queue_is_lost() {
+    fn queue_overflow_loses_datagram() {
         for node in [1, 2] {
             let exceptions = [(node, Host::behind(Shaper::new(1_000_000, 15_000)))].into();
             let hosts = Hosts { exceptions, ..Hosts::default() };
@@ -366,7 +373,7 @@ mod tests {
     }
 
     #[test]
-    fn the_delays_of_both_hosts_add_to_the_latency() {
+    fn host_delays_add_to_latency() {
         let host = Host { delay: Duration::from_millis(10), ..Host::default() };
         assert_eq!(arrivals(Hosts { host, ..Hosts::default() }, &[2], 1).0, [21_000]);
     }

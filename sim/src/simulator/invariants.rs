@@ -16,7 +16,7 @@ use super::virtual_network::{Addresses, node_at};
 const TICKS_PER_SECOND_MAX: u32 = 1_000;
 /// The largest UDP payload that a node may send to another host.
 const HOST_DATAGRAM_BYTES_MAX: usize = 1_200;
-/// The longest payload that the checker keeps. Of a longer one it keeps the hash.
+/// The longest payload that the checker stores in full. Longer ones are stored as a hash.
 const KEPT_BYTES_MAX: usize = 1_200;
 
 /// A violated protocol invariant.
@@ -43,7 +43,7 @@ pub enum Checks {
 /// The time of an order stamp, and its tie-break.
 pub(super) type Stamp = (u64, MessageId);
 
-/// One message that was accepted somewhere.
+/// The record of a message that its origin accepted.
 #[derive(Debug)]
 pub(super) struct Sent {
     pub(super) at: u64,
@@ -53,13 +53,13 @@ pub(super) struct Sent {
     pub(super) sent_at: Wall,
     pub(super) stamp_time: u64,
     relays: u8,
-    /// When it last got to anybody.
+    /// The time of its latest delivery to any member.
     pub(super) last_at: u64,
-    /// How the message first got to each member, in the order of members.
+    /// The first delivery to each member, by member index.
     pub(super) receipts: Vec<Receipt>,
     /// The number of those first deliveries that had a repair on their path.
     pub(super) repaired: u64,
-    /// Flood copies by sender, which of its starts that was, and receiver.
+    /// The number of flood copies sent, keyed by sender, the sender's start count, and receiver.
     copies: HashMap<(NodeId, u32, u32), u8>,
 }
 
@@ -87,32 +87,32 @@ impl Payload {
     }
 }
 
-/// How a message first got to a member. One that was started again has it from another start on.
+/// The first delivery of a message to a member. A delivery after a restart updates only `start`.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Receipt {
     pub(super) at: u64,
-    /// 0 for the message's own origin, and where it did not arrive.
+    /// 0 at the origin, or if the message has not arrived.
     pub(super) hops: u32,
-    /// Since which start the member has it; 0: it has not.
+    /// The member's start count at the latest delivery; 0 if there was none.
     start: u32,
 }
 
 impl Receipt {
-    /// Whether it ever did.
+    /// Whether the member ever received the message.
     pub(super) fn came(&self) -> bool {
         self.start > 0
     }
 }
 
 impl Sent {
-    /// Whether a member, as it is now, got the message.
+    /// Whether a member has received the message since its latest start.
     pub(super) fn is_at(&self, member: &Member) -> bool {
         let receipt = &self.receipts[member.id.0 as usize - 1];
         receipt.start > 0 && receipt.start == member.starts
     }
 
-    /// Notes that a member got the message.
-    fn arrives(&mut self, at: u64, member: &Member, hops: u32) {
+    /// Records a delivery to a member.
+    fn on_arrival(&mut self, at: u64, member: &Member, hops: u32) {
         self.last_at = at;
         let receipt = &mut self.receipts[member.id.0 as usize - 1];
         if receipt.start == 0 {
@@ -128,19 +128,20 @@ pub(super) struct Checker {
     checks: Checks,
     addresses: Addresses,
     pub(super) sent: BTreeMap<MessageId, Sent>,
-    /// Nodes double or change what they send, so copies cannot be counted.
+    /// Whether faults make nodes duplicate or corrupt their datagrams, so that copies cannot be
+    /// counted.
     pub(super) nodes_tamper: bool,
     is_flood: bool,
-    /// The longest that any node waits before it suspects a neighbour.
+    /// The longest suspicion timeout of any node.
     pub(super) suspect_after: Duration,
-    /// The messages that living members have, over all members.
+    /// The number of messages delivered to live members, summed over those members.
     pub(super) held: u64,
-    /// When a member last took in a datagram of another, by sender and receiver.
-    carried: HashMap<(NodeId, NodeId), u64>,
-    /// When members last went on after a pause.
+    /// The time of the last datagram received, keyed by sender and receiver.
+    last_carried: HashMap<(NodeId, NodeId), u64>,
+    /// The time at which each member last resumed after a pause.
     pub(super) resumed: HashMap<NodeId, u64>,
     secrecy: Option<Box<Secrecy>>,
-    /// The address of each [`Event::OtherKey`], as a node.
+    /// The node at the address reported by each [`Event::OtherKey`].
     pub(super) other_keys: Vec<NodeId>,
     pub(super) violation: Option<Violation>,
 }
@@ -155,7 +156,7 @@ impl Checker {
             is_flood: strategy == StrategyChoice::default(),
             suspect_after: Timing::default().suspect_after,
             held: 0,
-            carried: HashMap::default(),
+            last_carried: HashMap::default(),
             resumed: HashMap::default(),
             secrecy: None,
             other_keys: Vec::new(),
@@ -163,20 +164,20 @@ impl Checker {
         }
     }
 
-    /// Notes the first violation; later ones follow from it.
+    /// Records a violation unless there already is one. Later violations follow from the first.
     pub(super) fn violated(&mut self, at: u64, node: NodeId, what: impl Into<String>) {
         let violation = Violation { at: Duration::from_nanos(at), node, what: what.into() };
         self.violation.get_or_insert(violation);
     }
 
-    /// Notes the encryption with which a member starts.
+    /// Records the encryption with which a member starts.
     pub(super) fn on_start(&mut self, member: NodeId, encryption: Encryption) {
         if self.checks == Checks::All && (encryption != Encryption::Off || self.secrecy.is_some()) {
             self.secrecy.get_or_insert_default().on_start(member, encryption);
         }
     }
 
-    /// Whether a member has to be checked for accepting clear text.
+    /// Whether a member requires encryption, and so must not accept clear text.
     pub(super) fn requires_encryption(&self, member: NodeId) -> bool {
         self.secrecy.as_ref().is_some_and(|secrecy| secrecy.requires_encryption(member))
     }
@@ -188,7 +189,7 @@ impl Checker {
         }
     }
 
-    /// Notes that a node accepted a message. Called before anything of it is sent.
+    /// Records that a node accepted a message. Must be called before any copy is sent.
     pub(super) fn accepted(
         &mut self,
         at: u64,
@@ -210,31 +211,31 @@ impl Checker {
             repaired: 0,
             copies,
         };
-        sent.arrives(at, member, 0);
+        sent.on_arrival(at, member, 0);
         self.held += 1;
         if self.sent.insert(id, sent).is_some() {
             self.violated(at, member.id, format!("assigned the ID {id} to two messages"));
         }
     }
 
-    /// Notes the messages that a member knows from its disk, and returns their highest stamp.
+    /// Records the messages that a member restored from its disk, and returns their highest stamp.
     pub(super) fn restored(&mut self, at: u64, member: &Member) -> Option<Stamp> {
         let node = member.node.as_ref()?;
         let mut latest = None;
         for (id, sent) in self.sent.iter_mut().filter(|(id, _)| node.knows(**id)) {
-            sent.arrives(at, member, 0);
+            sent.on_arrival(at, member, 0);
             self.held += 1;
             latest = latest.max(Some((sent.stamp_time, *id)));
         }
         latest
     }
 
-    /// Notes that there is one more member.
+    /// Records that a member was added.
     pub(super) fn added(&mut self) {
         self.sent.values_mut().for_each(|sent| sent.receipts.push(Receipt::default()));
     }
 
-    /// Notes that a member is gone, with all messages that it had.
+    /// Records that a member stopped, so that its messages no longer count as held.
     pub(super) fn ended(&mut self, member: &Member) {
         self.held -= self.sent.values().filter(|sent| sent.is_at(member)).count() as u64;
     }
@@ -248,18 +249,18 @@ impl Checker {
         let Some(sent) = self.sent.get_mut(id) else {
             return self.violated(at, member.id, format!("delivered {id}, which nobody sent"));
         };
-        let (altered, again) = (!sent.payload.matches(payload), sent.is_at(member));
+        let (altered, is_duplicate) = (!sent.payload.matches(payload), sent.is_at(member));
         if !sent.receipts[member.id.0 as usize - 1].came() {
             let node = member.node.as_ref();
             sent.repaired += u64::from(node.is_some_and(|node| node.was_repaired(*id)));
         }
-        sent.arrives(at, member, *hops);
-        self.held += u64::from(!again);
+        sent.on_arrival(at, member, *hops);
+        self.held += u64::from(!is_duplicate);
         if altered {
             let shown = &payload[..payload.len().min(KEPT_BYTES_MAX)];
             self.violated(at, member.id, format!("delivered {id} altered: {shown:?}"));
         }
-        if again {
+        if is_duplicate {
             self.violated(at, member.id, format!("delivered {id} twice"));
         }
         if self.checks == Checks::All {
@@ -267,9 +268,10 @@ impl Checker {
         }
     }
 
-    /// The first path starts at the origin, ends here, and came over `from`.
+    /// Checks that the first stored path agrees with the sender and hop count of the delivery,
+    /// `via`.
     fn check_first_path(&mut self, at: u64, member: &Member, id: MessageId, via: (NodeId, u32)) {
-        // Evicted again at once where limits are tiny.
+        // With very small limits, the message may already be evicted.
         let Some(info) = member.node.as_ref().and_then(|node| node.message(id)) else { return };
         let Some(first) = info.paths.first() else {
             return self.violated(at, member.id, format!("{id} came without a path"));
@@ -285,8 +287,8 @@ impl Checker {
         self.check_paths(at, member, id);
     }
 
-    /// All paths kept of a message start at its origin, end here, and have as many hops as
-    /// they say.
+    /// Checks that each stored path of a message starts at its origin, ends at this member, and
+    /// matches its hop count.
     pub(super) fn check_paths(&mut self, at: u64, member: &Member, id: MessageId) {
         let Some(info) = member.node.as_ref().and_then(|node| node.message(id)) else { return };
         for path in &info.paths {
@@ -309,7 +311,7 @@ impl Checker {
         (from, to): (usize, NodeId),
         bytes: &[u8],
     ) {
-        // A node that holds datagrams back ticks for each of them.
+        // A node that delays datagrams ticks for each of them, which is not a busy loop.
         members[from].ticks.1 = members[from].ticks.1.saturating_sub(2);
         if self.checks != Checks::All {
             return;
@@ -324,8 +326,8 @@ impl Checker {
         if self.nodes_tamper {
             return;
         }
-        // A node that did not start yet counts as in its first life.
-        let (lives, from) = (members[to.0 as usize - 1].lives.max(1), &members[from]);
+        // A node that has not started yet counts as being in its first incarnation.
+        let (incarnations, from) = (members[to.0 as usize - 1].lives.max(1), &members[from]);
         let encrypted = self.secrecy.as_ref().and_then(|secrecy| secrecy.contents(bytes));
         let encrypted = encrypted.map(|contents| contents.rumors.clone());
         let check = |rumor: inspect::RumorSeen| {
@@ -336,15 +338,16 @@ impl Checker {
                 let what = format!("does not relay, but sent {} to node {to}", rumor.id);
                 return self.violated(at, from.id, what);
             }
-            // Other strategies than the flood may send a neighbour the same again.
+            // Repair, and strategies other than the flood, may send a neighbour the same message
+            // again.
             if rumor.repaired || !self.is_flood {
                 return;
             }
-            // Nothing is left over in the sender's next life.
+            // The count starts again when the sender restarts.
             let link = (from.id, from.starts, to.0);
             let copies = sent.copies.entry(link).or_default();
             *copies += 1;
-            if u32::from(*copies) > u32::from(sent.relays) * lives {
+            if u32::from(*copies) > u32::from(sent.relays) * incarnations {
                 let what = format!("sent copy {copies} of {} to node {to}", rumor.id);
                 self.violated(at, from.id, what);
             }
@@ -365,36 +368,38 @@ impl Checker {
         }
     }
 
-    /// Notes that a member took in a datagram of another. An answer counts for both ways: the
-    /// member cannot tell the last ones over a broken link from those over a slow one.
+    /// Records that a member received a datagram. A reply counts for both directions, because the
+    /// member cannot distinguish the last replies on a broken link from replies on a slow one.
     pub(super) fn carried(&mut self, at: u64, from: NodeId, to: NodeId, bytes: &[u8]) {
         if self.checks == Checks::All {
-            self.carried.insert((from, to), at);
+            self.last_carried.insert((from, to), at);
             let encrypted = self.secrecy.as_ref().and_then(|secrecy| secrecy.contents(bytes));
             if encrypted.map_or_else(|| inspect::answers(bytes), |contents| contents.answers) {
-                self.carried.insert((to, from), at);
+                self.last_carried.insert((to, from), at);
             }
         }
     }
 
-    /// Checks, before a node's next input, that nothing broken holds up senders for longer than the
-    /// time of suspicion: no message is waited for that long on a link that carried nothing
-    /// meanwhile, one way or both.
+    /// Checks, before a node's next input, that a broken link does not block senders for longer
+    /// than the suspicion timeout. A link counts as broken while at least one direction carries
+    /// nothing.
     pub(super) fn check_waits(&mut self, at: u64, member: &Member) {
         let Some(node) = member.node.as_ref().filter(|_| self.checks == Checks::All) else {
             return;
         };
-        let (me, most) = (member.id, self.suspect_after);
+        let (me, timeout) = (member.id, self.suspect_after);
         for peer in node.awaited() {
             let Some(other) = node_at(peer.addr) else { continue };
-            let worked = self.carried.get(&(me, other)).min(self.carried.get(&(other, me)));
-            let broken = Duration::from_nanos(at - worked.max(self.resumed.get(&me)).unwrap_or(&0));
-            if broken <= most {
+            let last_worked =
+                self.last_carried.get(&(me, other)).min(self.last_carried.get(&(other, me)));
+            let broken =
+                Duration::from_nanos(at - last_worked.max(self.resumed.get(&me)).unwrap_or(&0));
+            if broken <= timeout {
                 continue;
             }
             let Some(since) = node.in_flight_since(peer.node) else { continue };
             let waited = member.now(at).monotonic.since(since).min(broken);
-            if waited > most {
+            if waited > timeout {
                 self.violated(at, me, format!("waited {waited:?} on the broken link to {other}"));
             }
         }
@@ -435,7 +440,7 @@ impl Checker {
         }
     }
 
-    /// Notes that a node was driven by its own deadline.
+    /// Records that a node's timer fired, and checks that it is not busy-looping.
     pub(super) fn ticked(&mut self, at: u64, member: &mut Member) {
         let second = at / 1_000_000_000;
         if member.ticks.0 != second {

@@ -8,9 +8,9 @@ use std::net::{Ipv4Addr, SocketAddrV4};
 
 /// Packets begin with their IP header: `LINKTYPE_RAW`.
 const LINK_TYPE: u32 = 101;
-/// Says that times are in units of 10⁻⁹ s (`if_tsresol`, one byte and three of padding).
+/// The option that sets the timestamp unit to 10⁻⁹ s (`if_tsresol`, one byte and three of padding).
 const TIMES_IN_NANOSECONDS: [u8; 8] = [9, 0, 1, 0, 9, 0, 0, 0];
-/// No more options.
+/// Terminates a list of options (`opt_endofopt`).
 const END_OF_OPTIONS: [u8; 4] = [0; 4];
 /// The comment on datagrams that do not arrive (`opt_comment`, four bytes).
 const LOST: [u8; 8] = [1, 0, 4, 0, b'l', b'o', b's', b't'];
@@ -19,7 +19,7 @@ const IP_HEADER_BYTES: usize = 20;
 const UDP_HEADER_BYTES: usize = 8;
 const UDP: u8 = 17;
 
-/// Captured datagrams that nobody has taken yet.
+/// The capture bytes that the caller has not drained yet.
 #[derive(Debug)]
 pub(super) struct Capture {
     bytes: Vec<u8>,
@@ -33,7 +33,7 @@ impl Capture {
             0x0a0d_0d0a,
             &[&byte_order.to_le_bytes(), &version.to_le_bytes(), &unknown_length.to_le_bytes()],
         );
-        // Packets of any length are captured whole: 0.
+        // A snapshot length of 0 means that packets are not truncated.
         capture
             .block(1, &[&LINK_TYPE.to_le_bytes(), &[0; 4], &TIMES_IN_NANOSECONDS, &END_OF_OPTIONS]);
         capture
@@ -49,15 +49,15 @@ impl Capture {
     ) {
         let length = IP_HEADER_BYTES + UDP_HEADER_BYTES + datagram.len();
         let [high, low] = [(at >> 32) as u32, at as u32].map(u32::to_le_bytes);
-        let length_told = (length as u32).to_le_bytes();
+        let length_field = (length as u32).to_le_bytes();
         let padding = &[0; 3][..length.next_multiple_of(4) - length];
         let options: &[&[u8]] = if is_lost { &[&LOST, &END_OF_OPTIONS] } else { &[] };
         let packet: [&[u8]; 9] = [
             &[0; 4], // The interface.
             &high,
             &low,
-            &length_told,
-            &length_told,
+            &length_field,
+            &length_field,
             &ip_header(*from.ip(), *to.ip(), length),
             &udp_header(from.port(), to.port(), datagram.len()),
             datagram,
@@ -66,7 +66,7 @@ impl Capture {
         self.block(6, &[&packet[..], options].concat());
     }
 
-    /// A block: its kind, its length, what is in it, and its length again.
+    /// Appends a block: its type, its length, its body, and its length again.
     fn block(&mut self, kind: u32, parts: &[&[u8]]) {
         let length = 12 + parts.iter().map(|part| part.len()).sum::<usize>();
         let length = (length as u32).to_le_bytes();
@@ -76,7 +76,7 @@ impl Capture {
         self.bytes.extend_from_slice(&length);
     }
 
-    /// All bytes since the last time.
+    /// Drains the bytes written since the last call.
     pub(super) fn take(&mut self) -> Vec<u8> {
         std::mem::take(&mut self.bytes)
     }
@@ -86,7 +86,7 @@ impl Capture {
 fn ip_header(from: Ipv4Addr, to: Ipv4Addr, length: usize) -> [u8; IP_HEADER_BYTES] {
     let [high, low] = (length as u16).to_be_bytes();
     let ([a, b, c, d], [e, f, g, h]) = (from.octets(), to.octets());
-    // Version and header length; no fragments; 64 hops to live.
+    // Version 4 with a 20-byte header, "don't fragment", and a TTL of 64.
     let mut header = [0x45, 0, high, low, 0, 0, 0x40, 0, 64, UDP, 0, 0, a, b, c, d, e, f, g, h];
     let words = header.chunks_exact(2).map(|word| u32::from(word[0]) << 8 | u32::from(word[1]));
     let sum: u32 = words.sum();
@@ -96,7 +96,8 @@ fn ip_header(from: Ipv4Addr, to: Ipv4Addr, length: usize) -> [u8; IP_HEADER_BYTE
     header
 }
 
-/// The header of a UDP datagram with as many bytes; without a checksum, which RFC 768 allows.
+/// The header of a UDP datagram with a payload of `bytes`. It has no checksum, which RFC 768
+/// allows.
 fn udp_header(from: u16, to: u16, bytes: usize) -> [u8; UDP_HEADER_BYTES] {
     let [[a, b], [c, d]] = [from, to].map(u16::to_be_bytes);
     let [high, low] = ((UDP_HEADER_BYTES + bytes) as u16).to_be_bytes();

@@ -14,15 +14,15 @@ impl Simulation {
     /// hold, has no incomplete message, and has an accurate view of its neighbours.
     #[must_use]
     pub fn unrest(&self) -> Option<String> {
-        self.mistaken()
+        self.inaccurate_view()
             .or_else(|| self.apart())
             .or_else(|| self.lacking())
-            .or_else(|| self.fetching())
+            .or_else(|| self.incomplete_message())
     }
 
     /// Describes the first node with an incomplete message. If no node can supply the rest, the
     /// message has to be abandoned.
-    fn fetching(&self) -> Option<String> {
+    fn incomplete_message(&self) -> Option<String> {
         let is_fetching = |node: &Node| node.transport_status().incomplete_messages > 0;
         let member = self.alive().find(|member| member.node.as_deref().is_some_and(is_fetching))?;
         Some(format!("node {} has an incomplete message", member.id))
@@ -49,27 +49,27 @@ impl Simulation {
     }
 
     /// Describes the first inaccurate view of a neighbour.
-    fn mistaken(&self) -> Option<String> {
+    fn inaccurate_view(&self) -> Option<String> {
         for member in self.alive() {
             for (peer, state) in links(member) {
-                let lives = self.member(peer).is_some_and(|peer| peer.life == Life::Up);
-                let works = lives && !self.is_broken(member.id, peer);
-                let right = match state {
+                let is_up = self.member(peer).is_some_and(|peer| peer.life == Life::Up);
+                let works = is_up && !self.is_broken(member.id, peer);
+                let is_accurate = match state {
                     PeerState::Alive => works,
-                    // A node with too few links keeps asking those it heard of.
+                    // A node with too few links keeps trying to join the peers that it knows of.
                     PeerState::Joining => !works && self.neighbours(member.id.0).len() < 2,
                     PeerState::Suspected => false,
                     PeerState::Dead => {
-                        !lives
-                            || self.is_out_of_reach(member.id, peer)
-                            || self.is_known_elsewhere(member, peer)
+                        !is_up
+                            || self.is_unreachable(member.id, peer)
+                            || self.has_stale_address(member, peer)
                     }
-                    PeerState::Cut => (lives && !works) || self.is_known_elsewhere(member, peer),
+                    PeerState::Cut => (is_up && !works) || self.has_stale_address(member, peer),
                     // The link is gone; the peer may have come back elsewhere since.
                     PeerState::Removed => true,
                 };
                 let (node, peer) = (member.id.0, peer.0);
-                if !right {
+                if !is_accurate {
                     return Some(format!("node {node} considers node {peer} {state:?}"));
                 }
                 if state == PeerState::Alive && !self.linked(peer, node) {
@@ -82,21 +82,21 @@ impl Simulation {
         None
     }
 
-    /// Whether a node knows a peer only at the address of another member, which had the peer's
-    /// number for a while. No link leads to it there.
-    fn is_known_elsewhere(&self, member: &Member, peer: NodeId) -> bool {
+    /// Whether a node knows a peer only at the address of another member that temporarily used the
+    /// peer's number. The peer cannot be reached at that address.
+    fn has_stale_address(&self, member: &Member, peer: NodeId) -> bool {
         let known = member.node.iter().flat_map(|node| node.peers()).find(|it| it.node == peer);
-        let there = known.and_then(|known| node_at(known.addr));
-        there.is_some_and(|there| self.numbers_taken.contains(&(there, peer)))
+        let owner = known.and_then(|known| node_at(known.addr));
+        owner.is_some_and(|owner| self.numbers_taken.contains(&(owner, peer)))
     }
 
     /// Whether neither a node nor any of its neighbours can ever get an answer from a peer.
-    fn is_out_of_reach(&self, node: NodeId, peer: NodeId) -> bool {
-        let mut askers = self.neighbours(node.0).into_iter().map(NodeId).chain([node]);
-        askers.all(|asker| self.is_broken(asker, peer))
+    fn is_unreachable(&self, node: NodeId, peer: NodeId) -> bool {
+        let mut probers = self.neighbours(node.0).into_iter().map(NodeId).chain([node]);
+        probers.all(|prober| self.is_broken(prober, peer))
     }
 
-    /// Whether the link between two nodes carries nothing, one way at least.
+    /// Whether the link between two nodes is broken in at least one direction.
     fn is_broken(&self, a: NodeId, b: NodeId) -> bool {
         [(a, b), (b, a)].iter().any(|link| self.network.broken.contains(link))
     }
@@ -130,16 +130,17 @@ impl Simulation {
     /// permanently broken.
     #[must_use]
     pub fn apart(&self) -> Option<String> {
-        let places = |member: &Member| {
+        let adjacency_list = |member: &Member| {
             self.neighbours(member.id.0).into_iter().map(|peer| peer as usize - 1).collect()
         };
-        let neighbours: Vec<Vec<usize>> = self.members.iter().map(places).collect();
-        let place = |member: &Member| member.id.0 as usize - 1;
-        let hops = measure::hops(&neighbours, [place(self.alive().next()?)]);
-        let is_reached = |member: &&Member| hops[place(member)].is_some();
-        let has_way =
+        let neighbours: Vec<Vec<usize>> = self.members.iter().map(adjacency_list).collect();
+        let index = |member: &Member| member.id.0 as usize - 1;
+        let hops = measure::hops(&neighbours, [index(self.alive().next()?)]);
+        let is_reached = |member: &&Member| hops[index(member)].is_some();
+        let has_working_link =
             |to: NodeId| self.alive().filter(is_reached).any(|it| !self.is_broken(it.id, to));
-        let apart = self.alive().find(|member| !is_reached(member) && has_way(member.id))?;
+        let apart =
+            self.alive().find(|member| !is_reached(member) && has_working_link(member.id))?;
         Some(format!("node {} is unreachable", apart.id))
     }
 
@@ -160,7 +161,7 @@ impl Simulation {
     }
 }
 
-/// A node's neighbours, as it sees them.
+/// A node's peers and their states, according to that node.
 fn links(member: &Member) -> Vec<(NodeId, PeerState)> {
     member.node.as_ref().map_or_else(Vec::new, |node| node.links())
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The region of each node, and the one-way latency from each region to each.
+/// The region of each node, and the one-way latency between each pair of regions.
 ///
 /// ```
 /// use std::time::Duration;

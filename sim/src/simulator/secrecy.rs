@@ -22,7 +22,8 @@ pub(super) struct Secrecy {
     requiring: BTreeSet<NodeId>,
     /// The hashes of all keys that any start of any node has used, each with its nonces.
     nonces: HashMap<[u8; 32], HashSet<u64>>,
-    /// By tag. The sender's key may be gone by the time that a datagram leaves or arrives.
+    /// Keyed by authentication tag. Stored because the sender's key may be gone by the time that a
+    /// datagram leaves or arrives.
     contents: HashMap<[u8; TAG_BYTES], Contents>,
 }
 
@@ -93,7 +94,7 @@ mod tests {
     use crate::topology::{self, Kind};
 
     #[test]
-    fn a_repeated_nonce_is_a_violation() {
+    fn detects_nonce_reuse() {
         let mut secrecy = Secrecy::default();
         let mut send = |key, nonce| {
             let revealed = inspect::Revealed { clear: Vec::new(), key: [key; 32], nonce };
@@ -104,7 +105,7 @@ mod tests {
 
     /// The checks of a node that requires encryption, applied to one that has it off.
     #[test]
-    fn sending_or_accepting_clear_text_is_a_violation() {
+    fn detects_clear_text() {
         let graph = topology::build(Kind::Line, 2, 1).unwrap().0;
         let mut simulation = Simulation::new(Options::new(&graph, 1));
         simulation.listen();

@@ -14,16 +14,16 @@ use rand::rngs::Xoshiro256PlusPlus;
 use super::{Regions, nanos};
 use crate::topology::file::link_traits::LinkTraits;
 
-/// The first node's port; as the launcher counts them.
+/// The port of node 1, the same as in the launcher.
 const FIRST_PORT: u32 = 7001;
-/// Nodes per IP address; the next ones get the next address.
+/// The number of nodes per loopback address. Further nodes use the next address.
 const NODES_PER_ADDRESS: u32 = 58_000;
 /// The host of node N has this address plus N.
 const HOSTS_NETWORK: Ipv4Addr = Ipv4Addr::new(100, 64, 0, 0);
 /// The size of that network, a /10.
 const HOSTS_MAX: u32 = 1 << 22;
 
-/// Where nodes have their addresses. The protocol sends larger datagrams to loopback.
+/// The address scheme of a simulation. The protocol sends larger datagrams to loopback.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Addresses {
     Loopback,
@@ -54,7 +54,7 @@ fn loopback_addr(node: NodeId) -> SocketAddrV4 {
     SocketAddrV4::new(Ipv4Addr::from(ip), port)
 }
 
-/// Whose address this is; `None` if it is nobody's.
+/// The node that has this address, if any.
 pub(super) fn node_at(addr: SocketAddr) -> Option<NodeId> {
     let SocketAddr::V4(addr) = addr else { return None };
     let host = u32::from(*addr.ip()).wrapping_sub(HOSTS_NETWORK.into());
@@ -70,29 +70,31 @@ pub(super) fn node_at(addr: SocketAddr) -> Option<NodeId> {
 /// Carries datagrams between nodes.
 #[derive(Debug)]
 pub(super) struct Network {
-    /// How long a datagram takes at least, where its link says nothing else.
+    /// The minimum latency of links that have none of their own.
     pub(super) latency: Duration,
-    /// The times that one is drawn from instead, if there are any: lists in ascending order, and
-    /// the one in use.
+    /// Measured hop times, which replace `latency` unless empty. Each list comes from one real
+    /// message and is sorted.
     pub(super) hop_times: Arc<[Vec<Duration>]>,
+    /// The index of the list in use.
     hop_list: usize,
-    /// Latencies that take precedence over both.
+    /// Latencies between regions, which take precedence over `latency` and `hop_times`.
     pub(super) regions: Option<Regions>,
-    /// When the last datagram with such a time gets to each node, in nanoseconds.
+    /// For each node, the arrival time of the last datagram with a measured hop time, in
+    /// nanoseconds.
     last_arrivals: BTreeMap<NodeId, u64>,
-    /// The links that have traits, each from its lower to its higher number.
+    /// The properties of individual links, keyed by node pair with the lower number first.
     links: BTreeMap<(u32, u32), LinkTraits>,
-    /// What waits for those that have a bandwidth, from one node to another.
+    /// The queues of links with a bandwidth limit, keyed by sender and receiver.
     queues: BTreeMap<(NodeId, NodeId), LinkQueue>,
-    /// The partitions, each by the nodes that are cut off from all others: sorted ranges.
+    /// For each partition, the nodes that it cuts off from all others, as sorted ranges.
     partitions: Vec<NodeRanges>,
-    /// In force one after another, as on a node's own fault lab.
+    /// The fault rules, applied in order, as in a node's own fault injection.
     pub(super) rules: Vec<FaultRule>,
-    /// The links that carry nothing any more, each from one node to another.
+    /// The permanently broken links, as sender and receiver.
     pub(super) broken: BTreeSet<(NodeId, NodeId)>,
     rng: Xoshiro256PlusPlus,
     pub(super) traffic: Traffic,
-    /// The longest that a datagram took so far.
+    /// The longest delay of any datagram so far.
     pub(super) slowest: Duration,
 }
 
@@ -128,17 +130,17 @@ impl Network {
         }
     }
 
-    /// Cuts these nodes off from all others. They are ranges in ascending order.
+    /// Cuts these nodes off from all others. The ranges must be sorted.
     pub(super) fn part(&mut self, nodes: &NodeRanges) {
         self.partitions.push(nodes.clone());
     }
 
-    /// Ends partitions and faults.
+    /// Removes all partitions and fault rules.
     pub(super) fn heal(&mut self) {
         (self.partitions, self.rules) = (Vec::new(), Vec::new());
     }
 
-    fn is_parted(&self, from: NodeId, to: NodeId) -> bool {
+    fn is_partitioned(&self, from: NodeId, to: NodeId) -> bool {
         // There may be thousands of ranges.
         let is_in = |nodes: &NodeRanges, node: NodeId| {
             let after = nodes.partition_point(|(first, _)| *first <= node.0);
@@ -147,19 +149,20 @@ impl Network {
         self.partitions.iter().any(|nodes| is_in(nodes, from) != is_in(nodes, to))
     }
 
-    /// Goes by the times of another real message. A machine that stalls delays many hops of one
-    /// message, not one hop of many.
+    /// Switches to the hop times of a random real message. Lists are kept separate because a
+    /// machine that stalls delays many hops of one message, not one hop of many messages.
     pub(super) fn draw_hop_times(&mut self) {
         if self.hop_times.len() > 1 {
             self.hop_list = self.rng.random_range(0..self.hop_times.len());
         }
     }
 
-    /// How long a datagram takes to a node, where its link says nothing else.
+    /// The latency of a datagram to a node, if neither its link nor a region sets one.
     ///
-    /// Beyond the shortest, a measured time is that which the receiver waited for a processor. Once
-    /// it has one, it takes in all that came meanwhile. With a time for each datagram a node would
-    /// get the shortest of several, and be faster than was measured.
+    /// The excess of a measured time over the shortest one is time that the receiver waited for a
+    /// CPU. Once it runs, it reads everything that arrived meanwhile, so those datagrams share one
+    /// arrival time. With an independent time for each, the node would get the minimum of several
+    /// samples, and be faster than was measured.
     fn hop_time(&mut self, now: u64, to: NodeId) -> Duration {
         let times = self.hop_times.get(self.hop_list).map_or(&[][..], Vec::as_slice);
         let Some(shortest) = times.first() else { return self.latency };
@@ -180,29 +183,29 @@ impl Network {
     ) -> Option<Decision> {
         self.traffic.datagrams += 1;
         self.traffic.bytes += bytes.len() as u64;
-        if self.broken.contains(&(from, to)) || self.is_parted(from, to) {
+        if self.broken.contains(&(from, to)) || self.is_partitioned(from, to) {
             return None;
         }
-        let concerns = |rule: &&FaultRule| rule.concerns_sender(from) && rule.concerns_receiver(to);
-        let traits = self.links.get(&(from.0.min(to.0), from.0.max(to.0)));
-        let of_link = traits.map(|&LinkTraits { jitter, loss, bandwidth, .. }| Effect {
+        let applies = |rule: &&FaultRule| rule.concerns_sender(from) && rule.concerns_receiver(to);
+        let properties = self.links.get(&(from.0.min(to.0), from.0.max(to.0)));
+        let of_link = properties.map(|&LinkTraits { jitter, loss, bandwidth, .. }| Effect {
             bandwidth,
             jitter,
             loss,
             ..Effect::default()
         });
-        let effects = self.rules.iter().filter(concerns).map(|rule| rule.effect).chain(of_link);
-        let decided = decide(effects, bytes, &mut self.rng)?;
-        let of_link = traits.and_then(|traits| traits.latency);
+        let effects = self.rules.iter().filter(applies).map(|rule| rule.effect).chain(of_link);
+        let decision = decide(effects, bytes, &mut self.rng)?;
+        let of_link = properties.and_then(|properties| properties.latency);
         let of_regions = || self.regions.as_ref()?.latency(from.0, to.0);
         let latency = of_link.or_else(of_regions).unwrap_or_else(|| self.hop_time(now, to));
-        let mut delay = decided.delay + latency;
-        if let Some(bandwidth) = decided.bandwidth {
+        let mut delay = decision.delay + latency;
+        if let Some(bandwidth) = decision.bandwidth {
             let queue = self.queues.entry((from, to)).or_default();
             delay += queue.add(Monotonic(now), bytes.len(), bandwidth)?;
         }
         self.slowest = self.slowest.max(delay);
-        Some(Decision { delay, ..decided })
+        Some(Decision { delay, ..decision })
     }
 }
 
@@ -213,7 +216,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_node_has_an_address_of_its_own() {
+    fn addresses_round_trip() {
         for node in [1, 2, 58_000, 58_001, 116_001, 10_000_000].map(NodeId) {
             assert_eq!(node_at(loopback_addr(node).into()), Some(node));
         }
@@ -222,28 +225,28 @@ mod tests {
         let host = Addresses::Hosts.of(NodeId(258));
         assert_eq!(host.to_string(), "100.64.1.2:7001");
         assert_eq!(node_at(host.into()), Some(NodeId(258)));
-        for nobody in ["127.0.0.1:7000", "127.0.0.1:65500", "10.0.0.1:7001", "[::1]:7001"] {
-            assert_eq!(node_at(nobody.parse().unwrap()), None, "{nobody}");
+        for unassigned in ["127.0.0.1:7000", "127.0.0.1:65500", "10.0.0.1:7001", "[::1]:7001"] {
+            assert_eq!(node_at(unassigned.parse().unwrap()), None, "{unassigned}");
         }
     }
 
     #[test]
-    fn a_link_has_traits_of_its_own_both_ways() {
+    fn link_properties_apply_both_ways() {
         let slow = LinkTraits { latency: Some(Duration::from_millis(20)), ..Default::default() };
         let lost = LinkTraits { loss: 1.0, ..LinkTraits::default() };
         let links = [((1, 2), slow), ((2, 3), lost)];
         let rng = Xoshiro256PlusPlus::seed_from_u64(1);
         let mut network = Network::new(Duration::from_millis(1), &links, rng);
         let mut delay = |from, to| {
-            let decided = network.carry(0, NodeId(from), NodeId(to), b"x");
-            decided.map(|decided| decided.delay.as_millis())
+            let decision = network.carry(0, NodeId(from), NodeId(to), b"x");
+            decision.map(|decision| decision.delay.as_millis())
         };
         assert_eq!([delay(1, 2), delay(2, 1), delay(1, 3)], [Some(20), Some(20), Some(1)]);
         assert_eq!([delay(2, 3), delay(3, 2)], [None, None]);
     }
 
     #[test]
-    fn two_cuts_part_both_ways_and_one_cut_one_way() {
+    fn loss_rules_are_directional() {
         let cut = |from, to| {
             let effect = Effect { loss: 1.0, ..Effect::default() };
             FaultRule { from: vec![from], to: vec![to], effect }
@@ -260,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn a_partition_cuts_nodes_off_from_all_others_until_it_heals() {
+    fn partition_blocks_until_healed() {
         let mut network = Network::new(Duration::ZERO, &[], Xoshiro256PlusPlus::seed_from_u64(1));
         let passes = |network: &mut Network, from, to| {
             network.carry(0, NodeId(from), NodeId(to), b"x").is_some()
@@ -275,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn datagrams_with_measured_times_get_to_a_node_in_order() {
+    fn measured_hop_times_preserve_order() {
         let rng = rand::SeedableRng::seed_from_u64(1);
         let mut network = Network::new(Duration::ZERO, &[], rng);
         network.hop_times = [(1..=100).map(Duration::from_micros).collect()].into();

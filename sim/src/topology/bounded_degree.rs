@@ -11,64 +11,64 @@ use rand::seq::SliceRandom;
 
 use super::{Generator, Link, ordered, regular};
 
-/// The links of a simple connected graph in which each node has from `min` to `max` links.
+/// Generates a simple connected graph with all degrees from `min` to `max`.
 ///
-/// `min` must be from 1 to one less than `nodes`, and `max` no less. Two links must be allowed
-/// where there are more than two nodes, and an even sum of degrees be possible.
+/// Requires `1 <= min < nodes` and `min <= max`. With more than two nodes, `max` must be at least
+/// 2. The bounds must allow an even sum of degrees.
 pub(super) fn links(nodes: u32, min: u32, max: u32, rng: &mut Generator) -> Vec<Link> {
     let max = max.min(nodes - 1);
     let mut links = if min == 1 {
         tree(nodes, max, rng)
     } else {
         let odd = nodes % 2 == 1 && min % 2 == 1;
-        let one_more = odd.then(|| rng.random_range(0..nodes));
-        regular::links(nodes, min, one_more, rng)
+        let extra_link_at = odd.then(|| rng.random_range(0..nodes));
+        regular::links(nodes, min, extra_link_at, rng)
     };
     fill(nodes, min, max, &mut links, rng);
     links
 }
 
-/// A random tree in which no node has more than `max` links: one node after the other is linked
-/// to one of those before it that has room. The last one always has.
+/// Generates a random tree with a maximum degree of `max`. Each node is linked to an earlier one
+/// that is below that degree. The most recently added node always qualifies.
 fn tree(nodes: u32, max: u32, rng: &mut Generator) -> Vec<Link> {
     let mut order: Vec<u32> = (0..nodes).collect();
     order.shuffle(rng);
-    let mut room = vec![max; nodes as usize];
+    let mut free_stubs = vec![max; nodes as usize];
     let mut open: Vec<u32> = Vec::new();
     let mut links = Vec::new();
     for node in order {
         if !open.is_empty() {
-            let place = rng.random_range(0..open.len());
-            let other = open[place];
+            let index = rng.random_range(0..open.len());
+            let other = open[index];
             links.push((other, node));
-            room[node as usize] -= 1;
-            room[other as usize] -= 1;
-            if room[other as usize] == 0 {
-                open.swap_remove(place);
+            free_stubs[node as usize] -= 1;
+            free_stubs[other as usize] -= 1;
+            if free_stubs[other as usize] == 0 {
+                open.swap_remove(index);
             }
         }
-        if room[node as usize] > 0 {
+        if free_stubs[node as usize] > 0 {
             open.push(node);
         }
     }
     links
 }
 
-/// Adds links at random, until the nodes have as many as each of them drew, or nearly.
+/// Draws a target degree for each node, and adds random links to approach it.
 fn fill(nodes: u32, min: u32, max: u32, links: &mut Vec<Link>, rng: &mut Generator) {
     let mut free: Vec<u32> = (0..nodes).map(|_| rng.random_range(min..=max)).collect();
     for &(a, b) in &*links {
         free[a as usize] = free[a as usize].saturating_sub(1);
         free[b as usize] = free[b as usize].saturating_sub(1);
     }
-    let mut ends: Vec<u32> = Vec::new();
+    let mut stubs: Vec<u32> = Vec::new();
     for (node, &free) in (0u32..).zip(&free) {
-        ends.extend((0..free).map(|_| node));
+        stubs.extend((0..free).map(|_| node));
     }
-    ends.shuffle(rng);
-    // Only ever asked whether a link is there: no order of a hash table can show.
+    stubs.shuffle(rng);
+    // Used only for lookups, so hash order cannot affect the result.
     let mut present: HashSet<Link> = links.iter().copied().map(ordered).collect();
-    for pair in ends.chunks_exact(2) {
+    for pair in stubs.chunks_exact(2) {
         let link = ordered((pair[0], pair[1]));
         if link.0 != link.1 && present.insert(link) {
             links.push(link);
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn degrees_keep_to_the_bounds_and_the_graph_is_simple_and_connected() {
+    fn simple_connected_and_within_bounds() {
         for nodes in 2..20 {
             for min in 1..nodes {
                 for max in min..=nodes {
@@ -100,11 +100,11 @@ mod tests {
                             let degree = peers.len();
                             assert!((min as usize..=max as usize).contains(&degree), "{case}");
                             peers.dedup();
-                            assert_eq!(peers.len(), degree, "{case}: linked twice");
-                            assert!(!peers.contains(&node), "{case}: linked to itself");
+                            assert_eq!(peers.len(), degree, "{case}: parallel link");
+                            assert!(!peers.contains(&node), "{case}: self-loop");
                         }
                         let hops = measure::distances(&graph, 1);
-                        assert!(hops.iter().all(Option::is_some), "{case}: in parts");
+                        assert!(hops.iter().all(Option::is_some), "{case}: disconnected");
                     }
                 }
             }
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn impossible_bounds_are_refused_with_the_reason() {
+    fn rejects_impossible_bounds() {
         let refused = |nodes, min, max| match built(nodes, min, max, 1) {
             Err(Error::Bounds { why, .. }) => Some(why),
             _ => None,
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_draw_from_the_whole_range() {
+    fn degrees_cover_the_range() {
         let graph = built(1_000, 2, 6, 7).unwrap();
         let with = |degree| (1..=1_000).filter(|&n| neighbours(&graph, n).len() == degree).count();
         // About 200 each; the seed is fixed, so this cannot fail by chance.
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn the_seed_decides() {
+    fn seed_determines_graph() {
         let links = |seed| built(50, 2, 4, seed).unwrap().edge_indices().count();
         let edges = |seed| {
             let graph = built(50, 2, 4, seed).unwrap();
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn a_tree_leaves_no_node_alone_and_none_crowded() {
+    fn tree_respects_degree_bounds() {
         for seed in 0..50 {
             let links = tree(40, 2, &mut Generator::seed_from_u64(seed));
             assert_eq!(links.len(), 39);

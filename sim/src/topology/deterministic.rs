@@ -16,13 +16,13 @@ pub(super) fn links(kind: Kind, nodes: u32) -> Option<Vec<Link>> {
         Kind::Full => (0..nodes).flat_map(|a| (a + 1..nodes).map(move |b| (a, b))).collect(),
         Kind::Grid { .. } | Kind::ImperfectGrid { .. } => grid(&sides(kind, nodes)?, false),
         Kind::Torus { .. } => grid(&sides(kind, nodes)?, true),
-        // A side of two nodes in each dimension.
+        // A hypercube is a grid with two nodes along each dimension.
         Kind::Hypercube => grid(&sides(kind, nodes)?, false),
         _ => return None,
     })
 }
 
-/// Each node with the next, the last with the first. Two nodes share one link, not two.
+/// Links each node to the next, and the last to the first. Two nodes get a single link.
 fn ring(nodes: u32) -> Vec<Link> {
     let mut links: Vec<Link> = (1..nodes).map(|node| (node - 1, node)).collect();
     if nodes > 2 {
@@ -31,46 +31,46 @@ fn ring(nodes: u32) -> Vec<Link> {
     links
 }
 
-/// The links of a grid with these sides; of a torus, if its edges are joined.
-fn grid(sides: &[u32], joined: bool) -> Vec<Link> {
+/// The links of a grid with these side lengths, or of a torus if it `wraps` around.
+fn grid(sides: &[u32], wraps: bool) -> Vec<Link> {
     let nodes: u32 = sides.iter().product();
     let mut links = Vec::new();
-    // How far apart the numbers of two neighbours are, in the dimension at hand.
-    let mut step = 1;
+    // The difference between the indices of neighbours along the current dimension.
+    let mut stride = 1;
     for &side in sides.iter().rev() {
         for node in 0..nodes {
-            match node / step % side {
-                place if place + 1 < side => links.push((node, node + step)),
-                _ if joined => links.push((node - (side - 1) * step, node)),
+            match node / stride % side {
+                position if position + 1 < side => links.push((node, node + stride)),
+                _ if wraps => links.push((node - (side - 1) * stride, node)),
                 _ => {}
             }
         }
-        step *= side;
+        stride *= side;
     }
     links
 }
 
-/// The sides of a grid, torus or hypercube of so many nodes, in ascending order; `None` where there
-/// is none.
+/// The side lengths of a grid, torus or hypercube with exactly `nodes` nodes, in ascending order.
+/// Returns `None` if no such shape exists.
 pub(super) fn sides(kind: Kind, nodes: u32) -> Option<Vec<u32>> {
     match kind {
         Kind::Hypercube if nodes.is_power_of_two() => Some(vec![2; nodes.ilog2() as usize]),
         Kind::Grid { dimensions } | Kind::ImperfectGrid { dimensions } => {
             factors(nodes, dimensions, 2)
         }
-        // Two nodes side by side would be linked twice.
+        // With a side length of 2, wrapping around would duplicate a link.
         Kind::Torus { dimensions } => factors(nodes, dimensions, 3),
         _ => None,
     }
 }
 
-/// So many factors of a number, none below `least`, in ascending order and with the least sum: the
-/// most compact grid there is.
-fn factors(number: u32, count: u32, least: u32) -> Option<Vec<u32>> {
+/// Splits `number` into `count` ascending factors of at least `min`. Chooses those with the
+/// smallest sum, which give the most compact grid.
+fn factors(number: u32, count: u32, min: u32) -> Option<Vec<u32>> {
     if count <= 1 {
-        return (number >= least).then(|| vec![number]);
+        return (number >= min).then(|| vec![number]);
     }
-    let first = (least..).take_while(|side| side.checked_pow(count).is_some_and(|it| it <= number));
+    let first = (min..).take_while(|side| side.checked_pow(count).is_some_and(|it| it <= number));
     let with = |side: u32| {
         let others = factors(number / side, count - 1, side)?;
         Some([vec![side], others].concat())
@@ -79,7 +79,7 @@ fn factors(number: u32, count: u32, least: u32) -> Option<Vec<u32>> {
     found.min_by_key(|sides| sides.iter().sum::<u32>())
 }
 
-/// The nearest numbers of nodes below and above for which there is such a grid, and their sides.
+/// The nearest valid node counts below and above `nodes`, each with its side lengths.
 pub(super) fn sizes_near(kind: Kind, nodes: u32) -> Vec<(u32, Vec<u32>)> {
     let with_sides = |nodes| Some((nodes, sides(kind, nodes)?));
     if kind == Kind::Hypercube {
@@ -99,14 +99,14 @@ mod tests {
     const GRID: Kind = Kind::Grid { dimensions: 2 };
 
     #[test]
-    fn a_ring_of_two_is_one_link() {
+    fn two_node_ring_has_one_link() {
         assert_eq!(ring(1), []);
         assert_eq!(ring(2), [(0, 1)]);
         assert_eq!(ring(3), [(0, 1), (1, 2), (0, 2)]);
     }
 
     #[test]
-    fn a_grid_is_as_nearly_square_as_its_number_of_nodes_allows() {
+    fn chooses_most_compact_grid() {
         assert_eq!(sides(GRID, 30), Some(vec![5, 6]));
         assert_eq!(sides(GRID, 36), Some(vec![6, 6]));
         assert_eq!(sides(GRID, 22), Some(vec![2, 11]));
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn the_nearest_sizes_are_named_with_their_sides() {
+    fn suggests_nearest_sizes() {
         assert_eq!(sizes_near(GRID, 31), [(30, vec![5, 6]), (32, vec![4, 8])]);
         assert_eq!(sizes_near(GRID, 2), [(4, vec![2, 2])]);
         let cubes: Vec<u32> = sizes_near(Kind::Hypercube, 1000).iter().map(|near| near.0).collect();
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn links_of_small_shapes_are_these() {
+    fn small_graphs_have_expected_links() {
         let of = |kind, nodes| {
             let mut links = links(kind, nodes).unwrap();
             links.sort_unstable();

@@ -118,18 +118,18 @@ pub struct Parameter {
 type Values = [Option<f64>; 2];
 
 /// An integer parameter.
-const fn whole(name: &'static str, default: u32, range: (u32, u32)) -> Parameter {
+const fn integer_parameter(name: &'static str, default: u32, range: (u32, u32)) -> Parameter {
     let range = (range.0 as f64, range.1 as f64);
     Parameter { name, default: Some(default as f64), otherwise: "", range, is_whole: true }
 }
 
 /// A probability.
-const fn share(name: &'static str, default: f64) -> Parameter {
+const fn probability_parameter(name: &'static str, default: f64) -> Parameter {
     Parameter { name, default: Some(default), otherwise: "", range: (0.0, 1.0), is_whole: false }
 }
 
-/// Two dimensions, unless three are asked for.
-const DIMENSIONS: &[Parameter] = &[whole("D", 2, (2, 3))];
+/// The number of dimensions: 2 (the default) or 3.
+const DIMENSIONS: &[Parameter] = &[integer_parameter("D", 2, (2, 3))];
 
 /// All generated topologies, in the order that help lists them.
 pub const ALL: [Entry; 15] = [
@@ -158,7 +158,7 @@ pub const ALL: [Entry; 15] = [
         name: "tree",
         also: None,
         about: "a balanced tree with K children per node, rooted at node 1",
-        parameters: &[whole("K", 2, (1, 1_000))],
+        parameters: &[integer_parameter("K", 2, (1, 1_000))],
         make: |[k, _]| Kind::Tree { children: integer(k) },
     },
     Entry {
@@ -227,7 +227,7 @@ pub const ALL: [Entry; 15] = [
         also: None,
         about: "a ring of K nearest neighbours, with each link rewired with probability \
                 BETA (Watts and Strogatz 1998)",
-        parameters: &[whole("K", 4, (2, 1_000)), share("BETA", 0.1)],
+        parameters: &[integer_parameter("K", 4, (2, 1_000)), probability_parameter("BETA", 0.1)],
         make: |[k, beta]| Kind::SmallWorld { nearest: integer(k), rewired: number(beta) },
     },
     Entry {
@@ -235,7 +235,7 @@ pub const ALL: [Entry; 15] = [
         also: None,
         about: "preferential attachment with M links per new node, closing a triangle \
                 with probability P (Holme and Kim 2002)",
-        parameters: &[whole("M", 3, (1, 1_000)), share("P", 0.5)],
+        parameters: &[integer_parameter("M", 3, (1, 1_000)), probability_parameter("P", 0.5)],
         make: |[m, p]| Kind::Powerlaw { links: integer(m), triangles: number(p) },
     },
     Entry {
@@ -256,14 +256,14 @@ pub const ALL: [Entry; 15] = [
         name: "islands",
         also: None,
         about: "K random clusters joined in a ring (after the caveman graphs of Watts 1999)",
-        parameters: &[whole("K", 4, (2, 1_000))],
+        parameters: &[integer_parameter("K", 4, (2, 1_000))],
         make: |[k, _]| Kind::Islands { islands: integer(k) },
     },
 ];
 
 /// The value of a parameter that has a default.
 fn number(value: Option<f64>) -> f64 {
-    value.expect("it is given, or has a default")
+    value.expect("the parameter has a default")
 }
 
 /// The value of an integer parameter that has a default.
@@ -317,8 +317,8 @@ impl Entry {
     /// Looks up a topology by name or alias, ignoring case.
     #[must_use]
     pub fn named(name: &str) -> Option<&'static Self> {
-        let is_meant = |own: &str| own.eq_ignore_ascii_case(name);
-        const { &ALL }.iter().find(|entry| is_meant(entry.name) || entry.also.is_some_and(is_meant))
+        let is_match = |own: &str| own.eq_ignore_ascii_case(name);
+        const { &ALL }.iter().find(|entry| is_match(entry.name) || entry.also.is_some_and(is_match))
     }
 
     /// The usage string, such as `small-world[:K,BETA]`.
@@ -336,10 +336,10 @@ impl Entry {
     /// Parses the parameter at this index.
     fn value(&'static self, at: usize, text: &str) -> Result<f64, KindError> {
         let parameter = &self.parameters[at];
-        let (least, most) = parameter.range;
+        let (min, max) = parameter.range;
         let fits = |value: &f64| {
-            let is_enough = *value >= least && (*value > 0.0 || parameter.default.is_some());
-            is_enough && *value <= most && (!parameter.is_whole || value.fract() == 0.0)
+            let meets_minimum = *value >= min && (*value > 0.0 || parameter.default.is_some());
+            meets_minimum && *value <= max && (!parameter.is_whole || value.fract() == 0.0)
         };
         let is_plain = text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
         let value = text.parse().ok().filter(fits).filter(|_| is_plain);
@@ -356,11 +356,11 @@ impl Parameter {
     /// Describes the valid values, such as `a whole number from 2 to 1000`.
     #[must_use]
     pub fn range_text(&self) -> String {
-        let (least, most) = self.range;
+        let (min, max) = self.range;
         let number = if self.is_whole { "whole number" } else { "number" };
-        match (least, self.default) {
-            (0.0, None) => format!("a {number} above 0, up to {most}"),
-            _ => format!("a {number} from {least} to {most}"),
+        match (min, self.default) {
+            (0.0, None) => format!("a {number} above 0, up to {max}"),
+            _ => format!("a {number} from {min} to {max}"),
         }
     }
 
@@ -385,18 +385,20 @@ impl Kind {
                 Self::Random { degree: Some(DEGREE_DEFAULT.min(nodes.saturating_sub(1))) }
             }
             Self::ErdosRenyi { probability: None } => {
-                let probability = Some(short(2.0 * count.ln() / count).min(1.0));
+                let probability = Some(round_for_display(2.0 * count.ln() / count).min(1.0));
                 Self::ErdosRenyi { probability }
             }
             Self::Geometric { radius: None } => {
                 let area = 2.0 * count.ln() / count;
-                Self::Geometric { radius: Some(short((area / std::f64::consts::PI).sqrt())) }
+                Self::Geometric {
+                    radius: Some(round_for_display((area / std::f64::consts::PI).sqrt())),
+                }
             }
             kind => kind,
         }
     }
 
-    /// Its name, and the values of its parameters.
+    /// Returns the name and the parameter values.
     fn parts(self) -> (&'static str, Values) {
         let whole = |value: u32| [Some(f64::from(value)), None];
         match self {
@@ -425,8 +427,8 @@ impl Kind {
 }
 
 /// Rounds to three significant digits, for display and retyping.
-fn short(value: f64) -> f64 {
-    format!("{value:.2e}").parse().expect("a number that was just written")
+fn round_for_display(value: f64) -> f64 {
+    format!("{value:.2e}").parse().expect("a formatted number parses")
 }
 
 impl FromStr for Kind {
@@ -457,12 +459,12 @@ impl fmt::Display for Kind {
         let (name, values) = self.parts();
         f.write_str(name)?;
         for (at, value) in values.iter().flatten().enumerate() {
-            let between = match (at, self) {
+            let separator = match (at, self) {
                 (0, Self::Random { .. }) => ' ',
                 (0, _) => ':',
                 _ => ',',
             };
-            write!(f, "{between}{value}")?;
+            write!(f, "{separator}{value}")?;
         }
         Ok(())
     }
@@ -473,8 +475,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_kind_reads_as_one_would_type_it() {
-        for (text, whole) in [
+    fn parse_and_display_round_trip() {
+        for (text, canonical) in [
             ("line", "line"),
             ("ring", "circular"),
             ("circular", "circular"),
@@ -493,14 +495,14 @@ mod tests {
             ("islands:3", "islands:3"),
         ] {
             let kind: Kind = text.parse().unwrap();
-            assert_eq!(kind.to_string(), whole, "{text}");
-            assert_eq!(whole.replace(' ', ":").parse(), Ok(kind), "{whole}");
+            assert_eq!(kind.to_string(), canonical, "{text}");
+            assert_eq!(canonical.replace(' ', ":").parse(), Ok(kind), "{canonical}");
         }
         assert_eq!("powerlaw".parse(), Ok(Kind::POWERLAW));
     }
 
     #[test]
-    fn every_shape_is_found_by_its_name_and_goes_by_it() {
+    fn names_match_parser_and_json() {
         for entry in &ALL {
             let kind: Kind = entry.name.parse().unwrap();
             assert_eq!(kind.parts().0, entry.name);
@@ -511,32 +513,29 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_one_is_refused_with_the_reason() {
-        let refused = |text: &str| text.parse::<Kind>().unwrap_err().to_string();
-        assert_eq!(refused("mesh"), "unknown topology 'mesh'");
-        assert_eq!(refused("line:3"), "line takes no parameter");
-        assert_eq!(refused("tree:3,4"), "tree takes one parameter");
-        assert_eq!(refused("powerlaw:3,0.5,1"), "powerlaw takes 2 parameters");
+    fn rejects_invalid_kinds() {
+        let error = |text: &str| text.parse::<Kind>().unwrap_err().to_string();
+        assert_eq!(error("mesh"), "unknown topology 'mesh'");
+        assert_eq!(error("line:3"), "line takes no parameter");
+        assert_eq!(error("tree:3,4"), "tree takes one parameter");
+        assert_eq!(error("powerlaw:3,0.5,1"), "powerlaw takes 2 parameters");
         assert_eq!(
-            refused("tree:0"),
+            error("tree:0"),
             "invalid value '0' for K: expected a whole number from 1 to 1000"
         );
+        assert_eq!(error("grid:4"), "invalid value '4' for D: expected a whole number from 2 to 3");
         assert_eq!(
-            refused("grid:4"),
-            "invalid value '4' for D: expected a whole number from 2 to 3"
-        );
-        assert_eq!(
-            refused("small-world:,1"),
+            error("small-world:,1"),
             "invalid value '' for K: expected a whole number from 2 to 1000"
         );
         for text in ["0", "1.1", "-1", "nan", "1e-1", "many"] {
             let why = format!("invalid value '{text}' for P: expected a number above 0, up to 1");
-            assert_eq!(refused(&format!("erdos-renyi:{text}")), why);
+            assert_eq!(error(&format!("erdos-renyi:{text}")), why);
         }
     }
 
     #[test]
-    fn defaults_that_follow_from_the_number_of_nodes_can_be_typed() {
+    fn derived_defaults_are_rounded() {
         let text = |name: &str, nodes| name.parse::<Kind>().unwrap().for_nodes(nodes).to_string();
         assert_eq!(text("random", 3), "random 2");
         assert_eq!(text("erdos-renyi", 1000), "erdos-renyi:0.0138");

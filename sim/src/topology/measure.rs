@@ -8,9 +8,9 @@ use rand::seq::index;
 use super::{Generator, Graph};
 
 /// The budget of node and link visits for exact distances: about half a second.
-const LOOKS_MAX: usize = 50_000_000;
+const EXACT_VISITS_MAX: usize = 50_000_000;
 /// The budget when sampling, which is lower because large graphs miss the cache.
-const LOOKS_OF_SAMPLE: usize = 5_000_000;
+const SAMPLED_VISITS_MAX: usize = 5_000_000;
 /// The minimum sample size.
 const SAMPLE_MIN: usize = 10;
 
@@ -48,30 +48,30 @@ impl Figures {
     /// If the graph has no node.
     #[must_use]
     pub fn of(graph: &Graph) -> Self {
-        let neighbours = places(graph);
+        let neighbours = adjacency_lists(graph);
         let (nodes, links) = (neighbours.len(), graph.edge_count());
         let degrees = || neighbours.iter().map(Vec::len);
-        let looks = nodes + 2 * links;
-        let measured = match looks.saturating_mul(nodes) {
-            0..=LOOKS_MAX => nodes,
-            _ => (LOOKS_OF_SAMPLE / looks).max(SAMPLE_MIN),
+        let visits_per_search = nodes + 2 * links;
+        let source_count = match visits_per_search.saturating_mul(nodes) {
+            0..=EXACT_VISITS_MAX => nodes,
+            _ => (SAMPLED_VISITS_MAX / visits_per_search).max(SAMPLE_MIN),
         };
         let (mut diameter, mut sum) = (0, 0);
         let mut farthest = 0;
-        // A fixed seed: the same graph has the same figures.
-        let drawn = index::sample(&mut Generator::seed_from_u64(1), nodes, measured);
-        for sources in drawn.into_vec().chunks(u64::BITS as usize) {
+        // The seed is fixed, so that a graph always gives the same metrics.
+        let sampled = index::sample(&mut Generator::seed_from_u64(1), nodes, source_count);
+        for sources in sampled.into_vec().chunks(u64::BITS as usize) {
             let found = Distances::of(&neighbours, sources);
             sum += found.sum;
             if found.longest > diameter {
                 (diameter, farthest) = (found.longest, found.farthest);
             }
         }
-        if measured < nodes {
-            // The node farthest from one of a sample is likely to lie at the edge, and to see the
-            // other edge.
-            let seen = hops(&neighbours, [farthest]).into_iter().flatten().max();
-            diameter = diameter.max(seen.unwrap_or(0));
+        if source_count < nodes {
+            // The node farthest from a sampled one is probably peripheral, so a second search from
+            // it gives a better lower bound on the diameter.
+            let eccentricity = hops(&neighbours, [farthest]).into_iter().flatten().max();
+            diameter = diameter.max(eccentricity.unwrap_or(0));
         }
         Self {
             nodes,
@@ -79,8 +79,8 @@ impl Figures {
             degree_min: degrees().min().expect("there is a node"),
             degree_max: degrees().max().expect("there is a node"),
             diameter,
-            mean_path: sum as f64 / (measured * (nodes - 1)).max(1) as f64,
-            sample: (measured < nodes).then_some(measured),
+            mean_path: sum as f64 / (source_count * (nodes - 1)).max(1) as f64,
+            sample: (source_count < nodes).then_some(source_count),
         }
     }
 
@@ -96,7 +96,7 @@ impl Figures {
 struct Distances {
     sum: u64,
     longest: u32,
-    /// The lowest node at that distance from the first source that has one.
+    /// The lowest node index at distance `longest`, from the first source that has such a node.
     farthest: usize,
 }
 
@@ -145,11 +145,11 @@ pub fn hops(neighbours: &[Vec<usize>], from: impl IntoIterator<Item = usize>) ->
     for (start, _) in &queue {
         hops[*start] = Some(0);
     }
-    while let Some((at, far)) = queue.pop_front() {
+    while let Some((at, distance)) = queue.pop_front() {
         for &next in &neighbours[at] {
             if hops[next].is_none() {
-                hops[next] = Some(far + 1);
-                queue.push_back((next, far + 1));
+                hops[next] = Some(distance + 1);
+                queue.push_back((next, distance + 1));
             }
         }
     }
@@ -163,11 +163,14 @@ pub fn hops(neighbours: &[Vec<usize>], from: impl IntoIterator<Item = usize>) ->
 /// If there is no such node.
 #[must_use]
 pub fn distances(graph: &Graph, node: u32) -> Vec<Option<u32>> {
-    hops(&places(graph), [(node as usize).checked_sub(1).expect("nodes are numbered from 1")])
+    hops(
+        &adjacency_lists(graph),
+        [(node as usize).checked_sub(1).expect("nodes are numbered from 1")],
+    )
 }
 
-/// The neighbours of each node, counted from 0.
-fn places(graph: &Graph) -> Vec<Vec<usize>> {
+/// The adjacency lists of a graph, with zero-based indices.
+fn adjacency_lists(graph: &Graph) -> Vec<Vec<usize>> {
     let of = |index| graph.neighbors(index).map(|next| next.index()).collect();
     graph.node_indices().map(of).collect()
 }
@@ -182,13 +185,13 @@ mod tests {
     }
 
     #[test]
-    fn hops_on_a_ring_count_the_shorter_way_round() {
+    fn ring_distances_take_shorter_path() {
         let ring = built(Kind::Circular, 6);
         assert_eq!(distances(&ring, 2), [1, 0, 1, 2, 3, 2].map(Some));
     }
 
     #[test]
-    fn a_node_out_of_reach_has_no_distance() {
+    fn unreachable_node_has_no_distance() {
         let mut graph = built(Kind::Circular, 3);
         graph.add_node(4);
         assert_eq!(distances(&graph, 1)[3], None);
@@ -196,23 +199,23 @@ mod tests {
     }
 
     #[test]
-    fn figures_have_known_answers() {
-        let figures = |kind, nodes| Figures::of(&built(kind, nodes));
-        let ring = figures(Kind::Circular, 6);
+    fn metrics_match_known_values() {
+        let metrics = |kind, nodes| Figures::of(&built(kind, nodes));
+        let ring = metrics(Kind::Circular, 6);
         assert_eq!((ring.links, ring.degree_min, ring.degree_max), (6, 2, 2));
         // 1, 1, 2, 2 and 3 hops to the others.
         assert_eq!((ring.diameter, ring.mean_path, ring.sample), (3, 1.8, None));
-        let star = figures(Kind::Star, 5);
+        let star = metrics(Kind::Star, 5);
         assert_eq!((star.degree_min, star.degree_max, star.degree_mean()), (1, 4, 1.6));
         assert_eq!((star.diameter, star.mean_path), (2, 1.6));
-        let single = figures(Kind::Circular, 1);
+        let single = metrics(Kind::Circular, 1);
         assert_eq!((single.diameter, single.mean_path, single.degree_mean()), (0, 0.0, 0.0));
     }
 
     #[test]
-    fn a_search_from_many_sources_finds_what_single_searches_find() {
+    fn multi_source_search_matches_single_searches() {
         for kind in [Kind::Circular, Kind::Star, Kind::Line, Kind::Random { degree: Some(3) }] {
-            let neighbours = places(&built(kind, 150));
+            let neighbours = adjacency_lists(&built(kind, 150));
             let sources: Vec<usize> = (0..64).map(|at| at * 37 % 150).collect();
             let mut expected = Distances::default();
             for source in &sources {
@@ -228,11 +231,11 @@ mod tests {
     }
 
     #[test]
-    fn of_a_large_graph_a_sample_is_measured() {
+    fn large_graph_is_sampled() {
         let line = Figures::of(&built(Kind::Line, 20_000));
         assert_eq!(line.sample, Some(83));
         assert_eq!(line.diameter, 19_999, "an end of the line is farthest from any node");
-        // A third of its length, as for two points on a stretch.
+        // The mean distance between two random points on a segment is a third of its length.
         assert!((line.mean_path / 20_000.0 - 1.0 / 3.0).abs() < 0.01, "{}", line.mean_path);
     }
 }

@@ -12,32 +12,33 @@ use rand::RngExt;
 
 use super::{Generator, Link};
 
-/// The links of such a graph of more than `newcomers_links` nodes.
+/// Generates a Holme–Kim graph. `nodes` must exceed `links_per_node`.
 ///
-/// `newcomers_links` is the paper's m, the links that a newcomer makes, and `triangle_probability`
-/// its P_t: how often a further one of these closes a triangle.
+/// `links_per_node` is the paper's m, the number of links that each new node adds.
+/// `triangle_probability` is its P_t, the probability that a link after the first closes a
+/// triangle.
 pub(super) fn links(
     nodes: u32,
-    newcomers_links: u32,
+    links_per_node: u32,
     triangle_probability: f64,
     rng: &mut Generator,
 ) -> Vec<Link> {
-    let mut growing = Growing::with_first_nodes(nodes, newcomers_links);
-    for newcomer in newcomers_links..nodes {
-        growing.add(newcomer, newcomers_links, triangle_probability, rng);
+    let mut growing = GrowingGraph::with_first_nodes(nodes, links_per_node);
+    for new_node in links_per_node..nodes {
+        growing.add(new_node, links_per_node, triangle_probability, rng);
     }
     growing.links
 }
 
-struct Growing {
+struct GrowingGraph {
     links: Vec<Link>,
-    /// Every end of every link: a uniform draw from these is preferential attachment.
+    /// Both ends of every link. A uniform sample from this list gives preferential attachment.
     ends: Vec<u32>,
-    /// By node, in the order in which they came.
+    /// The neighbours of each node, in the order in which they were linked.
     neighbours: Vec<Vec<u32>>,
 }
 
-impl Growing {
+impl GrowingGraph {
     fn with_first_nodes(nodes: u32, first: u32) -> Self {
         let links = nodes as usize * first as usize;
         let mut growing = Self {
@@ -53,45 +54,47 @@ impl Growing {
         growing
     }
 
-    fn add(&mut self, newcomer: u32, links: u32, triangle_probability: f64, rng: &mut Generator) {
-        let mut attached = self.attach(newcomer, rng);
+    fn add(&mut self, new_node: u32, links: u32, triangle_probability: f64, rng: &mut Generator) {
+        let mut attached = self.attach(new_node, rng);
         for _ in 1..links {
             let closes = rng.random_bool(triangle_probability);
-            match closes.then(|| self.triangle(newcomer, attached, rng)).flatten() {
-                Some(third) => self.link(newcomer, third),
-                // Also where all neighbours of the one drawn last are linked already.
-                None => attached = self.attach(newcomer, rng),
+            match closes.then(|| self.triangle(new_node, attached, rng)).flatten() {
+                Some(third) => self.link(new_node, third),
+                // Also the fallback if the new node is already linked to all neighbours of
+                // `attached`.
+                None => attached = self.attach(new_node, rng),
             }
         }
     }
 
-    /// Links the newcomer to a node drawn by its number of links, and returns that node.
-    fn attach(&mut self, newcomer: u32, rng: &mut Generator) -> u32 {
-        // Where each newcomer makes one link, it begins with one node, which has none.
+    /// Links the new node to one chosen with probability proportional to its degree, and returns
+    /// the chosen node.
+    fn attach(&mut self, new_node: u32, rng: &mut Generator) -> u32 {
+        // With m = 1, the initial graph is a single node without links.
         if self.ends.is_empty() {
-            self.link(newcomer, 0);
+            self.link(new_node, 0);
             return 0;
         }
         loop {
-            // This comes to an end: a newcomer makes no more links than there are nodes
-            // before it, and each of those has ends in the list.
+            // The loop terminates: a new node adds no more links than there are earlier nodes, and
+            // each earlier node appears in `ends`.
             let node = self.ends[rng.random_range(0..self.ends.len())];
-            if node != newcomer && !self.neighbours[newcomer as usize].contains(&node) {
-                self.link(newcomer, node);
+            if node != new_node && !self.neighbours[new_node as usize].contains(&node) {
+                self.link(new_node, node);
                 return node;
             }
         }
     }
 
-    /// A neighbour of `attached` that the newcomer is not linked to, if there is one.
-    fn triangle(&self, newcomer: u32, attached: u32, rng: &mut Generator) -> Option<u32> {
-        let known = &self.neighbours[newcomer as usize];
-        let open: Vec<u32> = self.neighbours[attached as usize]
+    /// Chooses a random neighbour of `attached` that the new node is not yet linked to, if any.
+    fn triangle(&self, new_node: u32, attached: u32, rng: &mut Generator) -> Option<u32> {
+        let known = &self.neighbours[new_node as usize];
+        let candidates: Vec<u32> = self.neighbours[attached as usize]
             .iter()
             .copied()
-            .filter(|node| *node != newcomer && !known.contains(node))
+            .filter(|node| *node != new_node && !known.contains(node))
             .collect();
-        (!open.is_empty()).then(|| open[rng.random_range(0..open.len())])
+        (!candidates.is_empty()).then(|| candidates[rng.random_range(0..candidates.len())])
     }
 
     fn link(&mut self, a: u32, b: u32) {
@@ -109,14 +112,14 @@ mod tests {
     use super::super::{Graph, Kind, build, graph, neighbours};
     use super::*;
 
-    /// How many of the pairs of a node's neighbours are linked to each other: 0.0 none, 1.0 all.
-    /// With fewer than two neighbours there is no pair, and it is 0.0.
+    /// The local clustering coefficient: the fraction of pairs of a node's neighbours that are
+    /// linked. It is 0 with fewer than two neighbours.
     fn clustering_of(graph: &Graph, node: u32) -> f64 {
         let neighbours = neighbours(graph, node);
         let mut pairs = 0u32;
         let mut linked = 0u32;
-        for (place, &a) in neighbours.iter().enumerate() {
-            for &b in &neighbours[place + 1..] {
+        for (index, &a) in neighbours.iter().enumerate() {
+            for &b in &neighbours[index + 1..] {
                 pairs += 1;
                 linked += u32::from(graph.contains_edge((a - 1).into(), (b - 1).into()));
             }
@@ -137,8 +140,8 @@ mod tests {
     }
 
     #[test]
-    fn triangles_raise_the_clustering_above_that_of_plain_preferential_attachment() {
-        // 20 seeds each. Seen: 0.04 to 0.07 without triangles, 0.28 to 0.32 with them.
+    fn triangles_raise_clustering() {
+        // Observed over these seeds: 0.04 to 0.07 without triangles, 0.28 to 0.32 with them.
         for seed in 0..20 {
             let clustered = |triangle_probability| {
                 let mut rng = Generator::seed_from_u64(seed);
@@ -151,20 +154,19 @@ mod tests {
     }
 
     #[test]
-    fn a_triangle_is_closed_whenever_there_is_one_to_close() {
-        // Then every newcomer has two neighbours that know each other.
+    fn probability_one_always_closes_triangles() {
+        // With probability 1, every new node has two neighbours that are linked to each other.
         for seed in 0..20 {
             let mut rng = Generator::seed_from_u64(seed);
             let graph = graph(100, links(100, 3, 1.0, &mut rng));
-            let least = (1..=100).map(|node| clustering_of(&graph, node));
-            assert!(least.fold(1.0, f64::min) > 0.0, "seed {seed}");
+            let coefficients = (1..=100).map(|node| clustering_of(&graph, node));
+            assert!(coefficients.fold(1.0, f64::min) > 0.0, "seed {seed}");
         }
     }
 
     #[test]
-    fn powerlaw_topologies_cluster_and_random_ones_do_not() {
-        // 20 seeds. Seen with 500 nodes: 0.28 to 0.32, where the same without triangles has
-        // 0.04 to 0.07.
+    fn clusters_more_than_random_graph() {
+        // Observed over these seeds: 0.28 to 0.32, against 0.04 to 0.07 without triangles.
         for seed in 0..20 {
             let powerlaw = clustering(&built(Kind::POWERLAW, 500, seed));
             let random = clustering(&built(Kind::Random { degree: Some(6) }, 500, seed));
@@ -174,19 +176,19 @@ mod tests {
     }
 
     #[test]
-    fn with_one_link_a_newcomer_makes_a_tree() {
+    fn one_link_per_node_gives_tree() {
         let tree = links(50, 1, 0.5, &mut Generator::seed_from_u64(1));
         assert_eq!(tree.len(), 49);
         assert!((1..50).all(|node| tree.iter().any(|link| link.0 == node)));
     }
 
     #[test]
-    fn clustering_has_known_answers() {
+    fn clustering_matches_known_values() {
         let near = |a: f64, b: f64| (a - b).abs() < 1e-12;
         assert!(near(clustering(&built(Kind::Circular, 3, 1)), 1.0));
         assert!(near(clustering(&built(Kind::Circular, 9, 1)), 0.0));
         assert!(near(clustering(&built(Kind::Random { degree: Some(8) }, 9, 1)), 1.0));
-        // A square with one diagonal: 1 where two of the three neighbours lie, 2/3 elsewhere.
+        // A square with one diagonal: 2/3 at the ends of the diagonal, and 1 at the other nodes.
         let mut square = built(Kind::Circular, 4, 1);
         square.add_edge(0.into(), 2.into(), ());
         assert!(near(clustering(&square), (1.0 + 1.0 + 2.0 / 3.0 + 2.0 / 3.0) / 4.0));

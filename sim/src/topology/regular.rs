@@ -19,24 +19,24 @@ use rand::seq::SliceRandom;
 
 use super::{Generator, Link, ordered};
 
-/// The links of a simple connected graph in which each node has `degree` links, except that
-/// node `one_more` has one more.
+/// Generates a simple connected graph in which each node has `degree` links. The node
+/// `extra_link_at`, if any, has one more.
 ///
-/// The degrees must add up to an even number, and be below `nodes`. Degree 1 is for two nodes.
+/// The degrees must be below `nodes` and have an even sum. Degree 1 is valid only for two nodes.
 pub(super) fn links(
     nodes: u32,
     degree: u32,
-    one_more: Option<u32>,
+    extra_link_at: Option<u32>,
     rng: &mut Generator,
 ) -> Vec<Link> {
     let mut degrees = vec![degree; nodes as usize];
-    if let Some(node) = one_more {
+    if let Some(node) = extra_link_at {
         degrees[node as usize] += 1;
     }
     if degree > (nodes - 1) / 2 {
-        // With so many links, drawing the few that are absent is quick where drawing those
-        // that are there would run out of room for swaps. Linked to at least half of all
-        // others, no part of the graph can be without the rest.
+        // A dense graph leaves too few absent links for swaps, so generate its sparse complement
+        // instead. The result is connected, because each node is linked to at least half of the
+        // others.
         for degree in &mut degrees {
             *degree = nodes - 1 - *degree;
         }
@@ -49,50 +49,52 @@ pub(super) fn links(
 
 /// A random simple graph with these degrees.
 fn simple(degrees: &[u32], rng: &mut Generator) -> Vec<Link> {
-    let mut ends: Vec<u32> = Vec::new();
+    let mut stubs: Vec<u32> = Vec::new();
     for (node, &degree) in (0u32..).zip(degrees) {
-        ends.extend((0..degree).map(|_| node));
+        stubs.extend((0..degree).map(|_| node));
     }
     loop {
-        ends.shuffle(rng);
-        if let Some(links) = pair(&ends, rng) {
+        stubs.shuffle(rng);
+        if let Some(links) = pair(&stubs, rng) {
             return links;
         }
-        // No swap could mend the last pair. With degrees below half of the nodes that takes
-        // most pairs to be bad at once: rare in tiny graphs, unheard of in others.
+        // No swap could fix some pair, so retry. With degrees below half the number of nodes, that
+        // requires most pairs to be invalid: rare in tiny graphs, and negligible in larger ones.
     }
 }
 
-/// Joins the ends two by two, and mends what is not simple; `None` if something cannot be.
-fn pair(ends: &[u32], rng: &mut Generator) -> Option<Vec<Link>> {
-    let mut links = Vec::with_capacity(ends.len() / 2);
-    // Only ever asked whether a link is there: no order of a hash table can show.
-    let mut present = HashSet::with_capacity(ends.len() / 2);
-    let mut bad = Vec::new();
-    for pair in ends.chunks_exact(2) {
+/// Pairs consecutive stubs, then removes self-loops and parallel links by swaps. Returns `None` if
+/// one cannot be removed.
+fn pair(stubs: &[u32], rng: &mut Generator) -> Option<Vec<Link>> {
+    let mut links = Vec::with_capacity(stubs.len() / 2);
+    // Used only for lookups, so hash order cannot affect the result.
+    let mut present = HashSet::with_capacity(stubs.len() / 2);
+    let mut invalid = Vec::new();
+    for pair in stubs.chunks_exact(2) {
         let link = (pair[0], pair[1]);
         if link.0 != link.1 && present.insert(ordered(link)) {
             links.push(link);
         } else {
-            bad.push(link);
+            invalid.push(link);
         }
     }
-    for link in bad {
-        mend(link, &mut links, &mut present, rng)?;
+    for link in invalid {
+        add_or_swap(link, &mut links, &mut present, rng)?;
     }
     Some(links)
 }
 
-/// Adds a link to a simple graph, keeping all degrees: where it is a loop or there already, it
-/// swaps ends with another one. The search begins at a random link.
-fn mend(
+/// Adds a link to a simple graph. A self-loop or parallel link swaps ends with another link, which
+/// preserves all degrees. The search for that link starts at a random index. Returns `None` if
+/// there is no suitable link.
+fn add_or_swap(
     (a, b): Link,
     links: &mut Vec<Link>,
     present: &mut HashSet<Link>,
     rng: &mut Generator,
 ) -> Option<()> {
     let absent = |x, y, present: &HashSet<Link>| x != y && !present.contains(&ordered((x, y)));
-    // An earlier swap may have taken the other of two equal links away.
+    // An earlier swap may have removed the link that this one duplicated.
     if absent(a, b, present) {
         present.insert(ordered((a, b)));
         links.push((a, b));
@@ -103,56 +105,57 @@ fn mend(
     }
     let start = rng.random_range(0..links.len());
     let flip: bool = rng.random();
-    let (place, c, d) = (start..links.len()).chain(0..start).find_map(|place| {
-        let (x, y) = links[place];
+    let (index, c, d) = (start..links.len()).chain(0..start).find_map(|index| {
+        let (x, y) = links[index];
         let [first, second] = if flip { [(y, x), (x, y)] } else { [(x, y), (y, x)] };
         [first, second]
             .into_iter()
             .find(|&(c, d)| absent(a, c, present) && absent(b, d, present))
-            .map(|(c, d)| (place, c, d))
+            .map(|(c, d)| (index, c, d))
     })?;
-    // The two new links cannot be one and the same: for that, b would have to be c and a be d,
-    // and this link be there already; or the node be linked to itself, and c be d.
+    // The two new links differ. Otherwise either b = c and a = d, so (a, c) would already exist, or
+    // a = b and c = d, so (c, d) would be a self-loop.
     present.remove(&ordered((c, d)));
     present.insert(ordered((a, c)));
     present.insert(ordered((b, d)));
-    links[place] = (a, c);
+    links[index] = (a, c);
     links.push((b, d));
     Some(())
 }
 
-/// Joins all parts of a simple graph, keeping all degrees. Every part must have a cycle, as it
-/// has where every node has two links or more.
+/// Joins all components of a simple graph, preserving all degrees. Every component must contain a
+/// cycle, which holds if the minimum degree is at least 2.
 ///
-/// A link that closes a cycle may go without cutting its part in two. So two parts, each
-/// missing one such link, are whole; the four ends, joined crosswise, make them one, in which
-/// the second of the new links closes a cycle again.
+/// Removing a link on a cycle leaves its component connected. So one such link is removed from each
+/// of two components, and the four ends are reconnected crosswise. That merges the components, and
+/// the two new links again lie on a cycle.
 fn connect(nodes: u32, links: &mut [Link], rng: &mut Generator) {
-    let mut parts = UnionFind::<u32>::new(nodes as usize);
+    let mut components = UnionFind::<u32>::new(nodes as usize);
     let closing: Vec<usize> = (0..links.len())
-        .filter(|&place| {
-            let (a, b) = links[place];
-            !parts.union(a, b)
+        .filter(|&index| {
+            let (a, b) = links[index];
+            !components.union(a, b)
         })
         .collect();
-    // The links that close a cycle in the part of the first of them, which takes in all others.
-    let mut ours: Vec<usize> = Vec::new();
-    for place in closing {
-        let Some(&one) = ours.first() else {
-            ours.push(place);
+    // The cycle-closing links of the main component. That is the component of the first such link,
+    // and it absorbs all others.
+    let mut main_closing: Vec<usize> = Vec::new();
+    for index in closing {
+        let Some(&first) = main_closing.first() else {
+            main_closing.push(index);
             continue;
         };
-        if parts.equiv(links[place].0, links[one].0) {
-            ours.push(place);
+        if components.equiv(links[index].0, links[first].0) {
+            main_closing.push(index);
             continue;
         }
-        let other = ours[rng.random_range(0..ours.len())];
+        let other = main_closing[rng.random_range(0..main_closing.len())];
         let (a, b) = links[other];
-        let (c, d) = if rng.random() { links[place] } else { (links[place].1, links[place].0) };
-        // Which of the two counts as closing is a matter of choice.
-        links[place] = (a, c);
+        let (c, d) = if rng.random() { links[index] } else { (links[index].1, links[index].0) };
+        // Either new link could be the cycle-closing one. `other` is already listed as such.
+        links[index] = (a, c);
         links[other] = (b, d);
-        parts.union(a, c);
+        components.union(a, c);
     }
 }
 
@@ -172,35 +175,35 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_loop_is_mended_by_a_swap() {
+    fn swap_removes_self_loop() {
         let mut links = vec![(1, 2)];
         let mut present = HashSet::from([(1, 2)]);
         let mut rng = Generator::seed_from_u64(1);
-        mend((0, 0), &mut links, &mut present, &mut rng).unwrap();
+        add_or_swap((0, 0), &mut links, &mut present, &mut rng).unwrap();
         links.iter_mut().for_each(|link| *link = ordered(*link));
         links.sort_unstable();
         assert_eq!(links, [(0, 1), (0, 2)]);
     }
 
     #[test]
-    fn a_second_link_between_two_nodes_is_mended_by_a_swap() {
+    fn swap_removes_parallel_link() {
         let mut links = vec![(0, 1), (2, 3)];
         let mut present = HashSet::from([(0, 1), (2, 3)]);
         let mut rng = Generator::seed_from_u64(1);
-        mend((1, 0), &mut links, &mut present, &mut rng).unwrap();
+        add_or_swap((1, 0), &mut links, &mut present, &mut rng).unwrap();
         assert_eq!(present.len(), 3);
         assert!(present.contains(&(0, 1)) && !present.contains(&(2, 3)));
     }
 
     #[test]
-    fn ends_that_no_swap_can_mend_give_no_links() {
+    fn pairing_fails_without_valid_swap() {
         let mut rng = Generator::seed_from_u64(1);
         assert_eq!(pair(&[0, 0], &mut rng), None);
         assert_eq!(pair(&[0, 1, 0, 1], &mut rng), None);
     }
 
     #[test]
-    fn many_rings_become_one() {
+    fn connect_merges_components() {
         for seed in 0..100 {
             let mut rng = Generator::seed_from_u64(seed);
             // 20 triangles, degree 2.
@@ -208,11 +211,11 @@ mod tests {
                 .flat_map(|n| [(3 * n, 3 * n + 1), (3 * n + 1, 3 * n + 2), (3 * n + 2, 3 * n)])
                 .collect();
             connect(60, &mut links, &mut rng);
-            let mut parts = UnionFind::<u32>::new(60);
-            let joined = links.iter().filter(|link| parts.union(link.0, link.1)).count();
-            assert_eq!(joined, 59, "seed {seed}: not one part");
-            let different: HashSet<Link> = links.iter().copied().map(ordered).collect();
-            assert_eq!(different.len(), 60, "seed {seed}: not simple");
+            let mut components = UnionFind::<u32>::new(60);
+            let joined = links.iter().filter(|link| components.union(link.0, link.1)).count();
+            assert_eq!(joined, 59, "seed {seed}: disconnected");
+            let distinct: HashSet<Link> = links.iter().copied().map(ordered).collect();
+            assert_eq!(distinct.len(), 60, "seed {seed}: not simple");
         }
     }
 }

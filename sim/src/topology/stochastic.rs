@@ -12,46 +12,45 @@ use rand::seq::SliceRandom;
 use super::{DEGREE_DEFAULT, Generator, Link, ordered, regular};
 
 /// The maximum number of attempts to get a connected graph.
-const DRAWS_MAX: u32 = 1_000;
+const ATTEMPTS_MAX: u32 = 1_000;
 
 /// The budget of nodes and links for failed attempts: about one second.
-const DRAWN_MAX: usize = 20_000_000;
+const WORK_MAX: usize = 20_000_000;
 
 /// Regenerates until the graph is connected. Returns its links and the number of discarded
 /// attempts, or the number of attempts on failure.
 pub(super) fn connected(
     nodes: u32,
-    mut draw: impl FnMut() -> Vec<Link>,
+    mut generate: impl FnMut() -> Vec<Link>,
 ) -> Result<(Vec<Link>, u32), u32> {
-    let mut drawn = 0;
-    for before in 0..DRAWS_MAX {
-        let links = draw();
-        let mut parts = UnionFind::<u32>::new(nodes as usize);
-        let joined = links.iter().filter(|(a, b)| parts.union(*a, *b)).count();
+    let mut work = 0;
+    for discarded in 0..ATTEMPTS_MAX {
+        let links = generate();
+        let mut components = UnionFind::<u32>::new(nodes as usize);
+        let joined = links.iter().filter(|(a, b)| components.union(*a, *b)).count();
         if joined + 1 == nodes as usize {
-            return Ok((links, before));
+            return Ok((links, discarded));
         }
-        drawn += nodes as usize + links.len();
-        if drawn >= DRAWN_MAX {
-            return Err(before + 1);
+        work += nodes as usize + links.len();
+        if work >= WORK_MAX {
+            return Err(discarded + 1);
         }
     }
-    Err(DRAWS_MAX)
+    Err(ATTEMPTS_MAX)
 }
 
-/// Each two nodes are linked with the same probability, above 0.
+/// Links each pair of nodes independently with `probability`, which must be above 0.
 ///
-/// Instead of asking for each pair whether it is linked, this draws how many pairs are passed over
-/// until the next one that is (Batagelj and Brandes, "Efficient generation of large random
-/// networks", 2005).
+/// Instead of testing every pair, this samples the number of pairs to skip before the next link
+/// (Batagelj and Brandes, "Efficient generation of large random networks", 2005).
 pub(super) fn erdos_renyi(nodes: u32, probability: f64, rng: &mut Generator) -> Vec<Link> {
     let mut links = Vec::new();
-    // Of node b, the pairs with all nodes before it; a counts on through the pairs of the next
-    // ones.
+    // Pairs (a, b) with a < b are enumerated by b, then by a. When a reaches b, it carries into the
+    // next b.
     let (mut a, mut b) = (0u64, 1u64);
     loop {
-        let passed = (1.0 - rng.random::<f64>()).ln() / (1.0 - probability).ln();
-        a = a.saturating_add(passed as u64);
+        let skipped = (1.0 - rng.random::<f64>()).ln() / (1.0 - probability).ln();
+        a = a.saturating_add(skipped as u64);
         while a >= b && b < u64::from(nodes) {
             a -= b;
             b += 1;
@@ -64,30 +63,31 @@ pub(super) fn erdos_renyi(nodes: u32, probability: f64, rng: &mut Generator) -> 
     }
 }
 
-/// A ring on which each node is linked with the `nearest` ones, an even number, and then each link
-/// is led to a node drawn at random, with a probability (Watts and Strogatz, "Collective dynamics
-/// of 'small-world' networks", 1998).
+/// Links each node on a ring to its `nearest` neighbours, an even number, then rewires each link to
+/// a random node with probability `rewired` (Watts and Strogatz, "Collective dynamics of
+/// 'small-world' networks", 1998).
 pub(super) fn small_world(
     nodes: u32,
     nearest: u32,
     rewired: f64,
     rng: &mut Generator,
 ) -> Vec<Link> {
-    let pairs = (1..=nearest / 2).flat_map(|far| (0..nodes).map(move |a| (a, (a + far) % nodes)));
+    let pairs =
+        (1..=nearest / 2).flat_map(|offset| (0..nodes).map(move |a| (a, (a + offset) % nodes)));
     let mut links: Vec<Link> = pairs.collect();
-    // Only ever asked whether a link is there: no order of a hash table can show.
+    // Used only for lookups, so hash order cannot affect the result.
     let mut present: HashSet<Link> = links.iter().copied().map(ordered).collect();
     for link in &mut links {
         if !rng.random_bool(rewired) {
             continue;
         }
-        // Where a node is linked with nearly all others, there may be nowhere to lead the link to.
-        let mut elsewhere = (0..nodes).map(|_| ordered((link.0, rng.random_range(0..nodes))));
+        // The attempts are bounded, because a node may already be linked to nearly all others.
+        let mut candidates = (0..nodes).map(|_| ordered((link.0, rng.random_range(0..nodes))));
         let free = |new: &Link| new.0 != new.1 && !present.contains(new);
-        if let Some(new) = elsewhere.find(free) {
+        if let Some(new) = candidates.find(free) {
             present.remove(&ordered(*link));
             present.insert(new);
-            // The first end stays the one whose link it is.
+            // Keep the first end in place; only the second is rewired.
             let other = if new.0 == link.0 { new.1 } else { new.0 };
             *link = (link.0, other);
         }
@@ -95,14 +95,14 @@ pub(super) fn small_world(
     links
 }
 
-/// Nodes are anywhere in a square of side 1, and linked where they are nearer than `radius`.
+/// Places nodes uniformly in the unit square, and links those closer than `radius`.
 pub(super) fn geometric(nodes: u32, radius: f64, rng: &mut Generator) -> Vec<Link> {
-    let mut places: Vec<(f64, f64)> = (0..nodes).map(|_| (rng.random(), rng.random())).collect();
-    // Numbered from left to right, so that only nodes a little further on can be near.
-    places.sort_by(|a, b| a.0.total_cmp(&b.0));
+    let mut points: Vec<(f64, f64)> = (0..nodes).map(|_| (rng.random(), rng.random())).collect();
+    // Sorted by x, so that the search for close nodes can stop early.
+    points.sort_by(|a, b| a.0.total_cmp(&b.0));
     let mut links = Vec::new();
-    for (a, here) in (0..).zip(&places) {
-        let reach = places[a as usize + 1..].iter().take_while(|there| there.0 - here.0 < radius);
+    for (a, here) in (0..).zip(&points) {
+        let reach = points[a as usize + 1..].iter().take_while(|there| there.0 - here.0 < radius);
         let near = (a + 1..).zip(reach).filter(|(_, there)| {
             let (x, y) = (there.0 - here.0, there.1 - here.1);
             x * x + y * y < radius * radius
@@ -112,8 +112,7 @@ pub(super) fn geometric(nodes: u32, radius: f64, rng: &mut Generator) -> Vec<Lin
     links
 }
 
-/// Random topologies of as nearly equal size as can be, each linked with the next, and the last
-/// with the first.
+/// Generates random regular clusters of nearly equal size, joined in a ring by single links.
 pub(super) fn islands(nodes: u32, islands: u32, rng: &mut Generator) -> Vec<Link> {
     let first = |island: u32| (u64::from(nodes) * u64::from(island) / u64::from(islands)) as u32;
     let mut links = Vec::new();
@@ -121,31 +120,32 @@ pub(super) fn islands(nodes: u32, islands: u32, rng: &mut Generator) -> Vec<Link
         let (start, size) = (first(island), first(island + 1) - first(island));
         let degree = DEGREE_DEFAULT.min(size - 1);
         let odd = size % 2 == 1 && degree % 2 == 1;
-        let one_more = odd.then(|| rng.random_range(0..size));
-        let inner = regular::links(size, degree, one_more, rng).into_iter();
+        let extra_link_at = odd.then(|| rng.random_range(0..size));
+        let inner = regular::links(size, degree, extra_link_at, rng).into_iter();
         links.extend(inner.map(|(a, b)| (start + a, start + b)));
-        // Two islands share one link, not two.
+        // If there are only two islands, they get a single link.
         if island > 0 || islands > 2 {
-            let before = (island + islands - 1) % islands;
-            let there = rng.random_range(first(before)..first(before + 1));
-            links.push((there, start + rng.random_range(0..size)));
+            let previous = (island + islands - 1) % islands;
+            let bridge_end = rng.random_range(first(previous)..first(previous + 1));
+            links.push((bridge_end, start + rng.random_range(0..size)));
         }
     }
     links
 }
 
-/// Adds one link from each node to another that it is not linked with, wherever there is one. Each
-/// node gets one, as far as that works out; the last ones may have to share.
+/// Gives each node one extra random link, unless it is already linked to all others. Nodes are
+/// paired with each other if possible. One without a partner links to a node that already has its
+/// extra link.
 pub(super) fn add_one_each(nodes: u32, links: &mut Vec<Link>, rng: &mut Generator) {
-    // Only ever asked whether a link is there: no order of a hash table can show.
+    // Used only for lookups, so hash order cannot affect the result.
     let mut present: HashSet<Link> = links.iter().copied().map(ordered).collect();
-    let mut left: Vec<u32> = (0..nodes).collect();
-    left.shuffle(rng);
-    while let Some(node) = left.pop() {
+    let mut unpaired: Vec<u32> = (0..nodes).collect();
+    unpaired.shuffle(rng);
+    while let Some(node) = unpaired.pop() {
         let is_free = |other: u32| other != node && !present.contains(&ordered((node, other)));
-        // They are shuffled: the last that will do is as good as any.
-        let other = match left.iter().rposition(|other| is_free(*other)) {
-            Some(place) => Some(left.remove(place)),
+        // The list is shuffled, so the last eligible node is a random choice.
+        let other = match unpaired.iter().rposition(|other| is_free(*other)) {
+            Some(index) => Some(unpaired.remove(index)),
             None => {
                 let start = rng.random_range(0..nodes);
                 (start..nodes).chain(0..start).find(|other| is_free(*other))
@@ -164,54 +164,55 @@ mod tests {
 
     use super::*;
 
-    fn dice(seed: u64) -> Generator {
+    fn seeded_rng(seed: u64) -> Generator {
         Generator::seed_from_u64(seed)
     }
 
     #[test]
-    fn each_pair_is_linked_with_the_same_probability() {
-        // 10 pairs, 20,000 draws with 0.3: 6,000 of each, with a standard deviation of 65.
-        let mut rng = dice(1);
-        let mut times = [[0; 5]; 5];
+    fn erdos_renyi_links_pairs_uniformly() {
+        // In 20,000 graphs, each of the 10 pairs is linked about 6,000 times, with a standard
+        // deviation of 65.
+        let mut rng = seeded_rng(1);
+        let mut counts = [[0; 5]; 5];
         for _ in 0..20_000 {
             for (a, b) in erdos_renyi(5, 0.3, &mut rng) {
                 assert!(a < b && b < 5);
-                times[a as usize][b as usize] += 1;
+                counts[a as usize][b as usize] += 1;
             }
         }
         for a in 0..5 {
-            assert!((a + 1..5).all(|b| (5_700..6_300).contains(&times[a][b])), "{times:?}");
+            assert!((a + 1..5).all(|b| (5_700..6_300).contains(&counts[a][b])), "{counts:?}");
         }
         assert_eq!(erdos_renyi(20, 1.0, &mut rng).len(), 190);
         assert_eq!(erdos_renyi(1, 0.5, &mut rng), []);
     }
 
     #[test]
-    fn a_small_world_keeps_its_links_in_number_and_leads_some_elsewhere() {
-        let ring = small_world(100, 4, 0.0, &mut dice(1));
+    fn rewiring_preserves_link_count() {
+        let ring = small_world(100, 4, 0.0, &mut seeded_rng(1));
         assert!(ring.iter().all(|(a, b)| [1, 2].contains(&((b + 100 - a) % 100))));
         for rewired in [0.1, 1.0] {
-            let links = small_world(100, 4, rewired, &mut dice(1));
-            let different: HashSet<Link> = links.iter().copied().map(ordered).collect();
-            assert_eq!((links.len(), different.len()), (200, 200));
-            let led = links.iter().filter(|link| !ring.contains(link)).count() as f64;
-            assert!((led / 200.0 - rewired).abs() < 0.1, "{led} with {rewired}");
+            let links = small_world(100, 4, rewired, &mut seeded_rng(1));
+            let distinct: HashSet<Link> = links.iter().copied().map(ordered).collect();
+            assert_eq!((links.len(), distinct.len()), (200, 200));
+            let changed = links.iter().filter(|link| !ring.contains(link)).count() as f64;
+            assert!((changed / 200.0 - rewired).abs() < 0.1, "{changed} with {rewired}");
         }
     }
 
     #[test]
-    fn nodes_of_a_geometric_topology_are_linked_where_they_are_near() {
-        // Inside, a node has nodes × π r² neighbours, 31 here; fewer near an edge.
-        let links = geometric(1_000, 0.1, &mut dice(1));
+    fn geometric_degree_matches_radius() {
+        // An interior node has nodes × π r² neighbours, 31 here. One near the border has fewer.
+        let links = geometric(1_000, 0.1, &mut seeded_rng(1));
         let degree = 2.0 * links.len() as f64 / 1_000.0;
         assert!((26.0..31.4).contains(&degree), "{degree}");
-        assert_eq!(geometric(10, 1.5, &mut dice(1)).len(), 45);
+        assert_eq!(geometric(10, 1.5, &mut seeded_rng(1)).len(), 45);
     }
 
     #[test]
-    fn islands_are_joined_by_one_link_each() {
+    fn single_links_join_islands() {
         for (nodes, count, bridges) in [(40, 4, 4), (41, 4, 4), (20, 2, 1), (7, 3, 3)] {
-            let links = islands(nodes, count, &mut dice(1));
+            let links = islands(nodes, count, &mut seeded_rng(1));
             let island = |node: u32| (0..count).rfind(|it| nodes * it / count <= node);
             let between = links.iter().filter(|(a, b)| island(*a) != island(*b)).count();
             assert_eq!(between, bridges, "{nodes} nodes on {count} islands");
@@ -219,11 +220,11 @@ mod tests {
     }
 
     #[test]
-    fn each_node_gets_one_link_more() {
+    fn each_node_gets_extra_link() {
         for nodes in [16, 17, 200] {
             let mut links: Vec<Link> = (1..nodes).map(|node| (node - 1, node)).collect();
             let before = links.len();
-            add_one_each(nodes, &mut links, &mut dice(3));
+            add_one_each(nodes, &mut links, &mut seeded_rng(3));
             let more = &links[before..];
             assert!((0..nodes).all(|node| more.iter().any(|(a, b)| *a == node || *b == node)));
             assert!(more.len() <= nodes as usize / 2 + 2, "{nodes}: {}", more.len());
@@ -231,10 +232,10 @@ mod tests {
     }
 
     #[test]
-    fn a_draw_that_leaves_nodes_apart_is_thrown_away() {
-        let mut draws = vec![vec![(0, 1), (1, 2)], vec![(0, 1)], vec![]];
-        assert_eq!(connected(3, || draws.pop().unwrap()), Ok((vec![(0, 1), (1, 2)], 2)));
-        assert_eq!(connected(3, Vec::new), Err(DRAWS_MAX));
-        assert_eq!(connected(DRAWN_MAX as u32 / 2, Vec::new), Err(2));
+    fn retries_until_connected() {
+        let mut attempts = vec![vec![(0, 1), (1, 2)], vec![(0, 1)], vec![]];
+        assert_eq!(connected(3, || attempts.pop().unwrap()), Ok((vec![(0, 1), (1, 2)], 2)));
+        assert_eq!(connected(3, Vec::new), Err(ATTEMPTS_MAX));
+        assert_eq!(connected(WORK_MAX as u32 / 2, Vec::new), Err(2));
     }
 }

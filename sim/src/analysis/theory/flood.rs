@@ -36,7 +36,7 @@ mod tests {
     }
 
     #[test]
-    fn without_leaves_every_link_carries_the_limit_each_way() {
+    fn every_link_saturates_without_leaves() {
         let complete: Vec<Vec<usize>> =
             (0..5).map(|n| (0..5).filter(|other| *other != n).collect()).collect();
         for graph in [ring(3), ring(32), complete] {
@@ -56,7 +56,7 @@ mod tests {
         tail[0].push(3);
         tail.push(vec![0]);
         assert_eq!(flood_copies(&tail, 1, 3), 3 * 6 + 3);
-        // From its end: one copy in, and R back, which go no further.
+        // From the end of the tail: one copy in, and R back, which go no further.
         assert_eq!(flood_copies(&tail, 3, 3), 3 * 6 + 1 + 3);
     }
 }

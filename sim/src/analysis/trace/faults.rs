@@ -24,10 +24,10 @@ impl Faults {
     /// Whether traffic between two nodes is blocked in both directions.
     pub fn cut(&self, a: u32, b: u32) -> bool {
         let between = |groups: &Vec<NodeRanges>| {
-            // A node in no group is cut off from nobody.
+            // A partition does not affect nodes that are in none of its groups.
             matches!((group(groups, a), group(groups, b)), (Some(a), Some(b)) if a != b)
         };
-        // Rules can do the same as a partition.
+        // Rules with total loss in both directions have the effect of a partition.
         let lost = |from, to| {
             let lost = |rule: &FaultRule| rule.effect.loss >= 1.0 && applies(rule, from, to);
             self.rules.iter().any(lost)

@@ -20,16 +20,16 @@ use crate::analysis::theory::flood_copies;
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct Figure {
     /// The measured value.
-    #[serde(serialize_with = "plain")]
+    #[serde(serialize_with = "serialise_number")]
     pub value: f64,
     /// The lower bound for any protocol.
-    #[serde(serialize_with = "plain_if_any")]
+    #[serde(serialize_with = "serialise_optional_number")]
     pub floor: Option<f64>,
     /// The value for a flood without loss.
-    #[serde(serialize_with = "plain_if_any")]
+    #[serde(serialize_with = "serialise_optional_number")]
     pub theory: Option<f64>,
     /// A rough estimate; the measured value may be higher or lower.
-    #[serde(serialize_with = "plain_if_any")]
+    #[serde(serialize_with = "serialise_optional_number")]
     pub estimate: Option<f64>,
     /// `value` divided by `floor`.
     pub to_floor: Option<f64>,
@@ -124,8 +124,8 @@ impl Figures {
         self.forget_theory();
         let times = &mut self.time_to_us;
         let times = [&mut times.p50, &mut times.p90, &mut times.p99, &mut times.p100];
-        for figure in times.into_iter().flatten().chain([&mut self.last_delivery_hop]) {
-            (figure.floor, figure.to_floor) = (None, None);
+        for metric in times.into_iter().flatten().chain([&mut self.last_delivery_hop]) {
+            (metric.floor, metric.to_floor) = (None, None);
         }
     }
 
@@ -134,8 +134,8 @@ impl Figures {
         let times = &mut self.time_to_us;
         let times = [&mut times.p50, &mut times.p90, &mut times.p99, &mut times.p100];
         let all = times.into_iter().flatten().chain([&mut self.copies]);
-        for figure in all {
-            (figure.theory, figure.to_theory, figure.estimate) = (None, None, None);
+        for metric in all {
+            (metric.theory, metric.to_theory, metric.estimate) = (None, None, None);
         }
     }
 }
@@ -194,9 +194,9 @@ pub(super) fn compute(
     let is_plain_flood =
         still_linked && all_told && repairs == 0 && !all().any(|receipt| receipt.repaired);
     let flood = |at| flood_copies(&overlay.adjacent, at, relays) as f64;
-    let is_whole = is_plain_flood && !leads_elsewhere(overlay, &receipts);
+    let is_whole = is_plain_flood && !has_wasted_link(overlay, &receipts);
     let expected = overlay.place(origin).filter(|_| is_whole).map(flood);
-    let least = all_told.then_some(delivered as f64);
+    let copies_min = all_told.then_some(delivered as f64);
     let distances = nodes.iter().filter(|node| node.receipt.is_some()).map(|node| node.distance);
     let mut distances: Vec<u32> = distances.collect::<Option<_>>().unwrap_or_default();
     distances.sort_unstable();
@@ -212,14 +212,15 @@ pub(super) fn compute(
         hop_latency_us: nearest_rank(&hops, 0.5).copied().map(Figure::of),
         last_delivery_hop: Figure::of(timed.last_delivery_hop().into()).floor(farthest),
         deepest_path: Figure::of(deepest.into()),
-        copies: Figure::of(copies as f64).floor(least).theory(expected),
+        copies: Figure::of(copies as f64).floor(copies_min).theory(expected),
         repairs,
         with_text,
         relative_message_redundancy: spread
             .relative_message_redundancy(with_text)
             .filter(|_| all_told)
             .map(|value| Figure::of(value).floor(Some(0.0))),
-        bytes: Figure::of(bytes as f64).floor(least.map(|least| least * copy_bytes_min as f64)),
+        bytes: Figure::of(bytes as f64)
+            .floor(copies_min.map(|copies_min| copies_min * copy_bytes_min as f64)),
         links: component_links(overlay, origin),
         coverage_over_time: curve(&spread),
     }
@@ -241,8 +242,8 @@ fn spreads(nodes: &[TraceNode], coverage: Coverage) -> (Spread, Spread) {
     let after = timed.iter().map(|delivery| delivery.after).max().unwrap_or_default();
     let last = untimed.into_iter().map(|hops| Delivery { after, hops });
     let all = timed.iter().copied().chain(last).collect();
-    let most = coverage.nodes + coverage.unknown;
-    (Spread::new(1, coverage.nodes, all), Spread::new(1, most, timed))
+    let nodes_max = coverage.nodes + coverage.unknown;
+    (Spread::new(1, coverage.nodes, all), Spread::new(1, nodes_max, timed))
 }
 
 /// Counts the nodes that received a message from `origin`.
@@ -253,8 +254,8 @@ fn coverage(nodes: &[TraceNode], origin: NodeId, overlay: &Overlay) -> Coverage 
     let is_known = |node| overlay.place(node).is_some();
     let all_known = overlay.links.iter().all(|link| is_known(link.u) && is_known(link.v));
     // The origin had the message even if it is not in the local record.
-    let elsewhere = nodes.iter().all(|node| node.node != origin);
-    let have = count(|node| node.has == Has::Yes) + u64::from(elsewhere);
+    let is_origin_remote = nodes.iter().all(|node| node.node != origin);
+    let have = count(|node| node.has == Has::Yes) + u64::from(is_origin_remote);
     let nodes = have + without;
     let value = (unknown == 0 && all_known).then(|| metrics::coverage(have, nodes));
     Coverage { have, nodes, unknown, all_known, value }
@@ -266,10 +267,10 @@ fn have_all_reported(
     receipts: &BTreeMap<NodeId, &Receipt>,
     paths: &[&Path],
 ) -> bool {
-    // These may have it, or may have had it, and may have passed it on.
-    let untold = |lacks| matches!(lacks, Lacks::Paused | Lacks::Silent | Lacks::Evicted);
+    // These nodes may have received and relayed the message, but cannot report it.
+    let unreported = |lacks| matches!(lacks, Lacks::Paused | Lacks::Silent | Lacks::Evicted);
     let may_have = nodes.iter().filter(|node| node.has != Has::No);
-    if may_have.filter_map(|node| node.lacks).any(untold) {
+    if may_have.filter_map(|node| node.lacks).any(unreported) {
         return false;
     }
     // A restarted node reports only what it sent since the restart.
@@ -280,13 +281,14 @@ fn have_all_reported(
     // An exited node matters only if it relayed the message. It is then on some receiver's path,
     // possibly in the truncated part.
     let ended = nodes.iter().any(|node| !node.state.lives());
-    let told = |node: &Option<NodeId>| node.map_or(!ended, |node| receipts.contains_key(&node));
-    paths.iter().flat_map(|path| path.iter()).all(told)
+    let has_reported =
+        |node: &Option<NodeId>| node.map_or(!ended, |node| receipts.contains_key(&node));
+    paths.iter().flat_map(|path| path.iter()).all(has_reported)
 }
 
 /// Whether a holder has a link that is cut or leads to a node without the message. Copies sent
 /// there before the failure was detected exceed the theoretical cost.
-fn leads_elsewhere(overlay: &Overlay, receipts: &BTreeMap<NodeId, &Receipt>) -> bool {
+fn has_wasted_link(overlay: &Overlay, receipts: &BTreeMap<NodeId, &Receipt>) -> bool {
     overlay.links.iter().any(|link| {
         let ends = [link.u, link.v].map(|end| receipts.contains_key(&end));
         ends.contains(&true) && (ends.contains(&false) || link.state == LinkState::Cut)
@@ -319,9 +321,9 @@ fn hop_latencies_us(receipts: &BTreeMap<NodeId, &Receipt>) -> Vec<f64> {
 /// `distances` are the sorted distances of the nodes reached, or empty if time does not depend on
 /// distance. `hops` are the sorted hop latencies.
 fn times(spread: &Spread, distances: &[u32], hops: &[f64]) -> Times {
-    let to = |share: f64| {
-        let value = micros(spread.time_to(share)?);
-        let index = (rank(spread.nodes, share) as usize).saturating_sub(1);
+    let to = |fraction: f64| {
+        let value = micros(spread.time_to(fraction)?);
+        let index = (rank(spread.nodes, fraction) as usize).saturating_sub(1);
         let distance = distances.get(index).copied().map(f64::from);
         let with = |hop: Option<f64>| distance.zip(hop).map(|(distance, hop)| distance * hop);
         // The minimum is only valid if every hop is known. `min` guards against rounding.
@@ -347,8 +349,8 @@ fn curve(spread: &Spread) -> Vec<Point> {
     spread.coverage_over_time(CURVE_POINTS_MAX).into_iter().map(point).collect()
 }
 
-/// Serializes whole numbers as integers.
-fn plain<S: Serializer>(value: &f64, to: S) -> Result<S::Ok, S::Error> {
+/// Serialises whole numbers as integers.
+fn serialise_number<S: Serializer>(value: &f64, to: S) -> Result<S::Ok, S::Error> {
     if value.fract() == 0.0 && value.abs() < 1e15 {
         to.serialize_i64(*value as i64)
     } else {
@@ -356,9 +358,9 @@ fn plain<S: Serializer>(value: &f64, to: S) -> Result<S::Ok, S::Error> {
     }
 }
 
-fn plain_if_any<S: Serializer>(value: &Option<f64>, to: S) -> Result<S::Ok, S::Error> {
+fn serialise_optional_number<S: Serializer>(value: &Option<f64>, to: S) -> Result<S::Ok, S::Error> {
     match value {
-        Some(value) => plain(value, to),
+        Some(value) => serialise_number(value, to),
         None => to.serialize_none(),
     }
 }
@@ -371,15 +373,15 @@ mod tests {
     use super::super::{Faults, Past, Period, Said, Trace};
     use super::*;
 
-    fn figures(said: Vec<Said>) -> Figures {
-        figures_with(said, &Faults::default())
+    fn metrics_of(said: Vec<Said>) -> Figures {
+        metrics_with(said, &Faults::default())
     }
 
-    fn figures_with(said: Vec<Said>, faults: &Faults) -> Figures {
+    fn metrics_with(said: Vec<Said>, faults: &Faults) -> Figures {
         Trace::of("default", "1.1".parse().unwrap(), said, faults).unwrap().figures
     }
 
-    /// A node was in this state from some microseconds after the sending on.
+    /// A history in which a node was in `state` for a period, given in microseconds after sending.
     fn away(node: u32, state: NodeState, from_us: i64, until_us: Option<i64>) -> Faults {
         let at = |us: i64| Wall(SENT.checked_add_signed(us * 1_000).unwrap());
         let period = Period { from: at(from_us), until: until_us.map(at) };
@@ -388,30 +390,31 @@ mod tests {
     }
 
     #[test]
-    fn copies_of_an_earlier_life_are_missed() {
-        let started_again = away(5, NodeState::Down, 3_000_000, Some(4_000_000));
+    fn restart_makes_counts_partial() {
+        let restarted = away(5, NodeState::Down, 3_000_000, Some(4_000_000));
         let mut nodes = ring(8, 1);
         nodes[4] = held(5, &[1, 2, 3, 4, 5], 0, &[4, 6]);
-        let figures = figures_with(nodes, &started_again);
-        assert_eq!((figures.all_told, figures.copies), (false, Figure::of(14.0)));
-        assert_eq!(figures.relative_message_redundancy, None);
-        // One that was gone before sent all that it ever sent in this life.
+        let metrics = metrics_with(nodes, &restarted);
+        assert_eq!((metrics.all_told, metrics.copies), (false, Figure::of(14.0)));
+        assert_eq!(metrics.relative_message_redundancy, None);
+        // A node that went down before the message was sent reports all its copies after
+        // restarting.
         let before = away(5, NodeState::Down, -3_000_000, Some(10));
-        assert!(figures_with(ring(8, 1), &before).all_told);
+        assert!(metrics_with(ring(8, 1), &before).all_told);
     }
 
     #[test]
-    fn a_node_that_never_got_it_has_nothing_to_tell() {
+    fn unreached_node_keeps_counts_complete() {
         let mut nodes = ring(8, 1);
         nodes[4] = state(said(5, None, &[]), NodeState::Paused);
-        let figures = figures_with(nodes, &away(5, NodeState::Paused, -9, None));
-        assert_eq!((figures.coverage.have, figures.coverage.nodes), (7, 8));
-        assert!(figures.all_told && figures.relative_message_redundancy.is_some());
+        let metrics = metrics_with(nodes, &away(5, NodeState::Paused, -9, None));
+        assert_eq!((metrics.coverage.have, metrics.coverage.nodes), (7, 8));
+        assert!(metrics.all_told && metrics.relative_message_redundancy.is_some());
     }
 
     #[test]
-    fn copies_that_went_into_a_cut_have_no_theory() {
-        // Two of them, before anybody knew.
+    fn no_theory_across_partition() {
+        // Two copies were sent into the partition before it was detected.
         let mut nodes = ring(8, 1);
         for node in &mut nodes[4..] {
             node.holding = Some(Holding::Unknown);
@@ -421,170 +424,178 @@ mod tests {
             info.copies_sent = copies;
         }
         let cut = vec![vec![vec![(1, 4)], vec![(5, 8)]]];
-        let figures = figures_with(nodes, &Faults { partitions: cut, ..Faults::default() });
-        assert!(figures.all_told);
-        assert_eq!((figures.copies.value, figures.copies.theory), (7.0, None));
+        let metrics = metrics_with(nodes, &Faults { partitions: cut, ..Faults::default() });
+        assert!(metrics.all_told);
+        assert_eq!((metrics.copies.value, metrics.copies.theory), (7.0, None));
     }
 
     #[test]
-    fn a_ring_of_32_has_known_answers() {
+    fn ring_matches_known_values() {
         for relays in [1u8, 2, 3] {
-            let figures = figures(ring(32, relays));
-            assert!(figures.all_told);
+            let metrics = metrics_of(ring(32, relays));
+            assert!(metrics.all_told);
             let expected = 64.0 * f64::from(relays);
-            let copies = figures.copies;
+            let copies = metrics.copies;
             assert_eq!((copies.value, copies.floor), (expected, Some(31.0)));
             assert_eq!((copies.theory, copies.to_theory), (Some(expected), Some(1.0)));
-            let rmr = figures.relative_message_redundancy.unwrap();
+            let rmr = metrics.relative_message_redundancy.unwrap();
             assert_eq!((rmr.value, rmr.floor), (expected / 31.0 - 1.0, Some(0.0)));
-            let last = figures.last_delivery_hop;
+            let last = metrics.last_delivery_hop;
             assert_eq!((last.value, last.floor, last.to_floor), (16.0, Some(16.0), Some(1.0)));
             assert_eq!(
-                (figures.bytes.value, figures.bytes.floor),
+                (metrics.bytes.value, metrics.bytes.floor),
                 (expected * 40.0, Some(31.0 * 25.0))
             );
-            assert_eq!(figures.links, 32);
-            assert_eq!(figures.hop_latency_us.unwrap().value, 100.0);
-            let times = figures.time_to_us;
+            assert_eq!(metrics.links, 32);
+            assert_eq!(metrics.hop_latency_us.unwrap().value, 100.0);
+            let times = metrics.time_to_us;
             // 16 of 32 nodes: the origin, seven on either side, and one more.
             let half = times.p50.unwrap();
             assert_eq!((half.value, half.floor, half.theory), (800.5, Some(800.0), None));
             assert_eq!(half.estimate, Some(800.0));
             assert_eq!(times.p100.unwrap().value, 1_600.5);
-            assert_eq!(figures.coverage.value, Some(1.0));
-            assert_eq!(figures.coverage_over_time.last().unwrap().coverage, 1.0);
+            assert_eq!(metrics.coverage.value, Some(1.0));
+            assert_eq!(metrics.coverage_over_time.last().unwrap().coverage, 1.0);
         }
     }
 
     #[test]
-    fn copies_that_cannot_be_counted_are_compared_with_nothing() {
+    fn partial_counts_have_no_bounds() {
         let mut nodes = ring(8, 1);
         nodes[1] = state(said(2, None, &[]), NodeState::Down);
-        let figures = figures(nodes);
-        assert!(!figures.all_told);
-        assert_eq!(figures.copies, Figure::of(14.0));
-        assert_eq!(figures.relative_message_redundancy, None);
-        assert_eq!((figures.coverage.have, figures.coverage.nodes), (8, 8), "node 3 got it there");
+        let metrics = metrics_of(nodes);
+        assert!(!metrics.all_told);
+        assert_eq!(metrics.copies, Figure::of(14.0));
+        assert_eq!(metrics.relative_message_redundancy, None);
+        assert_eq!(
+            (metrics.coverage.have, metrics.coverage.nodes),
+            (8, 8),
+            "node 2 is on node 3's path"
+        );
     }
 
     #[test]
-    fn an_origin_that_is_gone_still_counts_as_the_one_who_had_it() {
+    fn failed_origin_counts_once() {
         let mut nodes = ring(8, 1);
         nodes[0] = state(said(1, None, &[]), NodeState::Down);
-        let gone = figures(nodes);
+        let gone = metrics_of(nodes);
         assert_eq!((gone.coverage.have, gone.coverage.nodes), (8, 8));
         assert_eq!(gone.last_delivery_hop.floor, None);
 
-        // Started again, it got its own message back from a neighbour.
+        // The origin restarted and got its own message back from a neighbour.
         let mut nodes = ring(8, 1);
         nodes[0] = held(1, &[1, 2, 1], 0, &[2, 8]);
-        let again = figures(nodes);
-        assert_eq!((again.coverage.have, again.coverage.nodes), (8, 8), "it is one node");
-        assert!(!again.all_told);
+        let after_restart = metrics_of(nodes);
+        assert_eq!(
+            (after_restart.coverage.have, after_restart.coverage.nodes),
+            (8, 8),
+            "a restarted node counts once"
+        );
+        assert!(!after_restart.all_told);
     }
 
     #[test]
-    fn a_living_origin_that_does_not_tell_counts_once() {
-        let untold = [
+    fn unresponsive_origin_counts_once() {
+        let unreported = [
             state(said(1, None, &[]), NodeState::Paused),
             state(said(1, None, &[]), NodeState::Silent),
             said(1, Some(Holding::Gone), &[2, 8]),
         ];
-        for origin in untold {
+        for origin in unreported {
             let mut nodes = ring(8, 1);
             nodes[0] = origin;
-            let figures = figures(nodes);
-            assert_eq!((figures.coverage.have, figures.coverage.nodes), (8, 8));
-            assert!(!figures.all_told);
+            let metrics = metrics_of(nodes);
+            assert_eq!((metrics.coverage.have, metrics.coverage.nodes), (8, 8));
+            assert!(!metrics.all_told);
         }
-        // Started again, it has yet to get its own message back.
+        // The origin restarted and has not yet got its own message back.
         let mut nodes = ring(8, 1);
         nodes[0] = said(1, Some(Holding::Unknown), &[2, 8]);
-        let again = figures(nodes);
-        assert_eq!((again.coverage.have, again.coverage.nodes), (8, 8));
+        let after_restart = metrics_of(nodes);
+        assert_eq!((after_restart.coverage.have, after_restart.coverage.nodes), (8, 8));
     }
 
     #[test]
-    fn a_node_that_infected_no_other_may_have_sent_copies_all_the_same() {
+    fn unreported_leaf_may_have_sent_copies() {
         // Node 5 got the message from node 4 and sent it to node 6, which had it already.
-        let untold = [
+        let unreported = [
             state(said(5, None, &[]), NodeState::Paused),
             state(said(5, None, &[]), NodeState::Silent),
             said(5, Some(Holding::Gone), &[4, 6]),
         ];
-        for leaf in untold {
+        for leaf in unreported {
             let mut nodes = ring(8, 1);
             nodes[4] = leaf;
-            let figures = figures(nodes);
-            assert_eq!((figures.all_told, figures.copies), (false, Figure::of(14.0)));
+            let metrics = metrics_of(nodes);
+            assert_eq!((metrics.all_told, metrics.copies), (false, Figure::of(14.0)));
         }
         for ended in [NodeState::Down, NodeState::Removed] {
             let mut nodes = ring(8, 1);
             nodes[4] = state(said(5, None, &[]), ended);
-            assert!(figures(nodes.clone()).all_told, "nobody got a copy from it");
+            assert!(metrics_of(nodes.clone()).all_told, "node 5 is on no path");
             keep(&mut nodes[5], &[Some(1), Some(2), Some(3), Some(4), Some(5), Some(6)]);
-            assert_eq!(figures(nodes).copies, Figure::of(14.0));
+            assert_eq!(metrics_of(nodes).copies, Figure::of(14.0));
             let mut nodes = ring(8, 1);
             nodes[4] = state(said(5, None, &[]), ended);
             keep(&mut nodes[5], &[Some(1), None, None, None, None, Some(6)]);
-            assert!(!figures(nodes).all_told, "it may be one of those that were cut out");
+            assert!(!metrics_of(nodes).all_told, "node 5 may be in the truncated part");
         }
         let mut nodes = ring(8, 1);
         keep(&mut nodes[5], &[Some(1), None, None, None, None, Some(6)]);
-        assert!(figures(nodes).all_told, "the nodes cut out of the path are among those that tell");
+        assert!(metrics_of(nodes).all_told, "all nodes in the truncated part reported");
     }
 
     #[test]
-    fn nodes_that_were_not_asked_are_unknown() {
+    fn unqueried_nodes_are_unknown() {
         let mut nodes = ring(8, 1);
         nodes[4] = state(said(5, None, &[]), NodeState::Paused);
-        let Figures { coverage, time_to_us: times, .. } = figures(nodes);
+        let Figures { coverage, time_to_us: times, .. } = metrics_of(nodes);
         let Coverage { have, nodes, unknown, all_known, value } = coverage;
         assert_eq!((have, nodes, unknown, all_known, value), (7, 7, 1, true, None));
-        assert_eq!(times.p100, None, "as long as it may have got it later than all others");
+        assert_eq!(times.p100, None, "node 5 may have been the last to get it");
         assert_eq!(times.p50.unwrap().value, 200.5);
         // A neighbour of node 1 that runs on another machine.
         let mut nodes = ring(8, 1);
         nodes[0].peers.extend(said(1, None, &[99]).peers);
-        let figures = figures(nodes);
-        let Coverage { have, nodes, unknown, all_known, value } = figures.coverage;
+        let metrics = metrics_of(nodes);
+        let Coverage { have, nodes, unknown, all_known, value } = metrics.coverage;
         assert_eq!((have, nodes, unknown, all_known, value), (8, 8, 0, false, None));
-        assert_eq!((figures.all_told, figures.copies), (false, Figure::of(16.0)));
-        assert_eq!(figures.time_to_us.p50, None, "half of how many?");
+        assert_eq!((metrics.all_told, metrics.copies), (false, Figure::of(16.0)));
+        assert_eq!(metrics.time_to_us.p50, None, "the number of nodes is unknown");
     }
 
     #[test]
-    fn an_overlay_that_has_grown_since_gives_no_floor() {
+    fn no_lower_bound_after_overlay_change() {
         // The link that the message took from node 1 to node 5 is gone.
         let mut nodes = ring(8, 1);
         nodes[4] = held(5, &[1, 5], 2, &[4, 6]);
         nodes[3] = held(4, &[1, 5, 4], 2, &[3, 5]);
         nodes[5] = held(6, &[1, 5, 6], 2, &[5, 7]);
-        let last = figures(nodes).last_delivery_hop;
+        let last = metrics_of(nodes).last_delivery_hop;
         assert_eq!((last.value, last.floor, last.to_floor), (2.0, None, None));
     }
 
     #[test]
-    fn a_share_of_nodes_that_was_not_reached_yet_has_no_time() {
+    fn unreached_coverage_has_no_time() {
         let mut nodes = ring(4, 1);
         nodes[2] = said(3, Some(Holding::Unknown), &[2, 4]);
-        let figures = figures(nodes);
-        assert_eq!(figures.coverage.value, Some(0.75));
-        assert_eq!(figures.time_to_us.p50.unwrap().value, 100.5);
-        assert_eq!(figures.time_to_us.p90, None);
+        let metrics = metrics_of(nodes);
+        assert_eq!(metrics.coverage.value, Some(0.75));
+        assert_eq!(metrics.time_to_us.p50.unwrap().value, 100.5);
+        assert_eq!(metrics.time_to_us.p90, None);
     }
 
     #[test]
-    fn a_single_node_has_nothing_to_compare() {
-        let figures = figures(vec![held(1, &[1], 0, &[])]);
-        assert_eq!(figures.relative_message_redundancy, None);
-        assert_eq!(figures.hop_latency_us, None);
-        assert_eq!(figures.time_to_us.p100.unwrap().value, 0.0);
-        assert_eq!(figures.coverage.value, Some(1.0));
+    fn single_node_metrics() {
+        let metrics = metrics_of(vec![held(1, &[1], 0, &[])]);
+        assert_eq!(metrics.relative_message_redundancy, None);
+        assert_eq!(metrics.hop_latency_us, None);
+        assert_eq!(metrics.time_to_us.p100.unwrap().value, 0.0);
+        assert_eq!(metrics.coverage.value, Some(1.0));
     }
 
     #[test]
-    fn whole_numbers_are_written_without_a_fraction() {
+    fn serialises_whole_numbers_as_integers() {
         let json = serde_json::to_value(Figure::of(64.0).floor(Some(31.0))).unwrap();
         assert_eq!((json["value"].as_u64(), json["floor"].as_u64()), (Some(64), Some(31)));
         assert!(json["theory"].is_null());

@@ -143,7 +143,7 @@ impl Lacks {
 impl TraceNode {
     /// Determines `has` from other nodes' paths and from whether this node reports never having
     /// seen the message.
-    pub(super) fn settle(&mut self, passed_on: Option<PassedOn>, never_seen: bool) {
+    pub(super) fn infer_delivery(&mut self, passed_on: Option<PassedOn>, never_seen: bool) {
         self.has = match self.lacks {
             None => Has::Yes,
             Some(lacks) if passed_on.is_some() => {
@@ -165,8 +165,8 @@ impl TraceNode {
     /// The first arrival: its time in microseconds after sending, and its hop count. An inferred
     /// time is an upper bound, or `None`.
     pub fn arrival(&self) -> Option<(Option<f64>, u32)> {
-        let told = || self.receipt.as_ref().map(|told| (Some(told.after_us), told.hops));
-        self.passed_on.map(|passed| (passed.by_us, passed.hops)).or_else(told)
+        let reported = || self.receipt.as_ref().map(|it| (Some(it.after_us), it.hops));
+        self.passed_on.map(|passed| (passed.by_us, passed.hops)).or_else(reported)
     }
 
     /// The node that its first copy came from.

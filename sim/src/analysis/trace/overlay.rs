@@ -91,15 +91,15 @@ impl Overlay {
         let ordered = |a: NodeId, b: NodeId| (a.min(b), a.max(b));
         let planned = planned.iter().map(|(a, b)| ordered(NodeId(*a), NodeId(*b)));
         let planned: BTreeSet<(NodeId, NodeId)> = planned.collect();
-        let mut told: BTreeMap<(NodeId, NodeId), Vec<PeerState>> =
+        let mut reported: BTreeMap<(NodeId, NodeId), Vec<PeerState>> =
             planned.iter().map(|ends| (*ends, Vec::new())).collect();
         for one in said {
             for peer in &one.peers {
-                told.entry(ordered(one.node, peer.node)).or_default().push(peer.state);
+                reported.entry(ordered(one.node, peer.node)).or_default().push(peer.state);
             }
         }
         let mut overlay = Self { adjacent: vec![Vec::new(); nodes.len()], nodes, links: vec![] };
-        for (ends, states) in told {
+        for (ends, states) in reported {
             let planned = planned.contains(&ends);
             if planned || states.iter().any(|state| *state != PeerState::Removed) {
                 overlay.add(ends, &states, planned, faults);
@@ -108,13 +108,19 @@ impl Overlay {
         overlay
     }
 
-    fn add(&mut self, ends: (NodeId, NodeId), told: &[PeerState], planned: bool, faults: &Faults) {
+    fn add(
+        &mut self,
+        ends: (NodeId, NodeId),
+        reported: &[PeerState],
+        planned: bool,
+        faults: &Faults,
+    ) {
         use PeerState::{Alive, Cut, Dead, Joining, Suspected};
-        let any = |wanted: &[PeerState]| wanted.iter().any(|wanted| told.contains(wanted));
+        let any = |wanted: &[PeerState]| wanted.iter().any(|wanted| reported.contains(wanted));
         let (u, v) = ends;
-        let places = (self.place(u), self.place(v));
+        let indices = (self.place(u), self.place(v));
         let lives = |at: Option<usize>| at.is_none_or(|at| self.nodes[at].1.lives());
-        let both_live = lives(places.0) && lives(places.1);
+        let both_live = lives(indices.0) && lives(indices.1);
         let used = both_live && any(&[Joining, Alive, Suspected]);
         let state = match () {
             () if !both_live => LinkState::Lost,
@@ -129,7 +135,7 @@ impl Overlay {
         let suspected = used && any(&[Suspected, Dead, Cut]);
         let faulty = faults.affect(u.0, v.0);
         self.links.push(Link { u, v, state, planned, used, suspected, faulty });
-        if let (true, (Some(u), Some(v))) = (state.is_in_use(), places) {
+        if let (true, (Some(u), Some(v))) = (state.is_in_use(), indices) {
             self.adjacent[u].push(v);
             self.adjacent[v].push(u);
         }
@@ -168,12 +174,12 @@ impl Overlay {
     pub(super) fn is_last_step_in_use(&self, path: &Path) -> bool {
         let [.., Some(from), Some(to)] = path.as_slice() else { return true };
         let (Some(from), Some(to)) = (self.place(*from), self.place(*to)) else { return false };
-        // A hub may have thousands of links, and a leaf has one.
-        let (few, other) = match self.adjacent[from].len() < self.adjacent[to].len() {
+        // Search the shorter list: a hub may have thousands of links, and a leaf has one.
+        let (lower_degree, other) = match self.adjacent[from].len() < self.adjacent[to].len() {
             true => (from, to),
             false => (to, from),
         };
-        self.adjacent[few].contains(&other)
+        self.adjacent[lower_degree].contains(&other)
     }
 
     /// The number of connected components among responding nodes, over links in use.
@@ -199,7 +205,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_link_that_both_ends_tell_of_is_listed_once() {
+    fn lists_each_link_once() {
         let overlay =
             Overlay::of(&[said(1, None, &[2]), said(2, None, &[1])], &[], &Faults::default());
         let links: Vec<_> = overlay.links.iter().map(|link| (link.u.0, link.v.0)).collect();
@@ -208,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn links_to_dead_nodes_are_lost_and_links_across_a_partition_cut() {
+    fn classifies_lost_and_cut_links() {
         let mut nodes = ring(6, 1);
         nodes[2] = state(said(3, None, &[]), NodeState::Down);
         let cut: Vec<NodeRanges> = vec![vec![(1, 4)], vec![(5, 5)]];
@@ -232,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn rules_that_lose_everything_both_ways_cut_a_link() {
+    fn total_loss_both_ways_cuts_link() {
         let lose = |from: u32, loss| FaultRule {
             from: vec![(from, from)],
             to: Vec::new(),
@@ -244,12 +250,12 @@ mod tests {
             Overlay::of(&said, &[], &faults).links[0].state
         };
         assert_eq!(state(&[lose(1, 1.0), lose(2, 1.0)]), LinkState::Cut);
-        assert_eq!(state(&[lose(1, 1.0)]), LinkState::Alive, "the other way is open");
+        assert_eq!(state(&[lose(1, 1.0)]), LinkState::Alive, "the reverse direction works");
         assert_eq!(state(&[lose(1, 0.9), lose(2, 1.0)]), LinkState::Alive);
     }
 
     #[test]
-    fn a_link_that_carries_nothing_by_the_word_of_its_ends_is_cut() {
+    fn cut_if_both_ends_report_it() {
         let state = |states: [PeerState; 2]| {
             let mut nodes = [said(1, None, &[2]), said(2, None, &[1])];
             for (node, state) in nodes.iter_mut().zip(states) {
@@ -259,12 +265,12 @@ mod tests {
             (link.state, link.suspected)
         };
         assert_eq!(state([PeerState::Cut, PeerState::Cut]), (LinkState::Cut, false));
-        // One end gives it up before the other.
+        // One end detects the cut before the other.
         assert_eq!(state([PeerState::Cut, PeerState::Alive]), (LinkState::Alive, true));
     }
 
     #[test]
-    fn a_link_that_is_not_confirmed_yet_is_in_use() {
+    fn unconfirmed_link_is_in_use() {
         let mut nodes = [said(1, None, &[2]), said(2, None, &[1])];
         for node in &mut nodes {
             node.peers[0].state = PeerState::Joining;

@@ -13,7 +13,7 @@ pub const SENT: u64 = 1_785_499_402_000_000_000;
 /// The latency of one hop, in nanoseconds.
 const HOP: u64 = 100_000;
 
-/// A node that is up, with links to these.
+/// The reply of a running node with these `peers`.
 pub fn said(node: u32, holding: Option<Holding>, peers: &[u32]) -> Said {
     let peer = |peer: &u32| PeerInfo {
         node: NodeId(*peer),
@@ -34,7 +34,7 @@ pub fn state(said: Said, state: NodeState) -> Said {
     Said { state, ..said }
 }
 
-/// A node that has message 1.1 by this path, and sent so many copies of 40 bytes.
+/// The reply of a node that received message 1.1 over `path`, and sent `copies` of 40 bytes each.
 pub fn held(node: u32, path: &[u32], copies: u32, peers: &[u32]) -> Said {
     let hops = u32::try_from(path.len() - 1).unwrap();
     let after = if hops == 0 { 0 } else { u64::from(hops) * HOP + 500 };
@@ -57,7 +57,7 @@ pub fn held(node: u32, path: &[u32], copies: u32, peers: &[u32]) -> Said {
     said(node, Some(Holding::Held(Box::new(info), Sent::default())), peers)
 }
 
-/// Makes a node keep one more path; its middle may be cut out.
+/// Adds a stored path to a reply. `None` marks a node omitted by truncation.
 pub fn keep(said: &mut Said, path: &[Option<u32>]) {
     let Some(Holding::Held(info, _)) = &mut said.holding else { panic!("{said:?}") };
     let hops = u32::try_from(path.len() - 1).unwrap();
@@ -65,7 +65,8 @@ pub fn keep(said: &mut Said, path: &[Option<u32>]) {
     info.paths.push(PathInfo { hops, path });
 }
 
-/// A ring that message 1.1 went round both ways, the way up winning where they meet.
+/// The replies of a ring that message 1.1 travelled in both directions. If two copies arrive
+/// together, the one travelling in ascending order is first.
 pub fn ring(nodes: u32, relays: u8) -> Vec<Said> {
     let next = |node: u32| node % nodes + 1;
     let before = |node: u32| (node + nodes - 2) % nodes + 1;
@@ -87,7 +88,7 @@ pub fn ring(nodes: u32, relays: u8) -> Vec<Said> {
     (1..=nodes).map(one).collect()
 }
 
-/// What such answers say of message 1.1, with no faults in force.
+/// The trace of message 1.1 from these replies, without faults.
 pub fn trace(said: Vec<Said>) -> Trace {
     Trace::of("default", MessageId::new(1, 1, 1), said, &Faults::default()).unwrap()
 }

@@ -86,29 +86,29 @@ impl Tree {
 
 /// The intermediate nodes of all stored paths. Each had the message, even if it delivered no first
 /// copy. The shortest path to each is used.
-pub(super) fn on_the_way<'a>(
+pub(super) fn intermediate_nodes<'a>(
     paths: impl Iterator<Item = &'a PathInfo>,
 ) -> BTreeMap<NodeId, PassedOn> {
-    let mut on_the_way: BTreeMap<NodeId, PassedOn> = BTreeMap::new();
+    let mut nodes: BTreeMap<NodeId, PassedOn> = BTreeMap::new();
     for PathInfo { hops, path } in paths {
-        let whole = path.iter().take_while(|node| node.is_some()).count();
+        let prefix_len = path.iter().take_while(|node| node.is_some()).count();
         for (at, node) in path.iter().enumerate().take(path.len().saturating_sub(1)) {
             let Some(node) = node else { continue };
             // After the truncation, only the distance from the end is known.
             let to_end = u32::try_from(path.len() - 1 - at).unwrap_or(u32::MAX);
             let hops = match u32::try_from(at) {
-                Ok(at_hops) if at < whole => at_hops,
+                Ok(at_hops) if at < prefix_len => at_hops,
                 _ => hops.saturating_sub(to_end),
             };
             let from = at.checked_sub(1).and_then(|before| path[before]);
             let passed = PassedOn { by_us: None, from, hops };
-            let known = on_the_way.entry(*node).or_insert(passed);
+            let known = nodes.entry(*node).or_insert(passed);
             if hops < known.hops {
                 *known = passed;
             }
         }
     }
-    on_the_way
+    nodes
 }
 
 /// A tree under construction, indexed by node.
@@ -117,14 +117,14 @@ struct TreeBuilder {
     /// The nodes that report the message themselves.
     reported: BTreeMap<NodeId, usize>,
     /// Inferred nodes, also keyed by hop count because a node may be on several paths.
-    named: BTreeMap<(NodeId, u32), usize>,
+    inferred: BTreeMap<(NodeId, u32), usize>,
 }
 
 impl TreeBuilder {
     fn from(origin: NodeId) -> Self {
         let root = Branch::inferred(origin, 0);
-        let named = BTreeMap::from([((origin, 0), 0)]);
-        Self { branches: vec![root], reported: BTreeMap::new(), named }
+        let inferred = BTreeMap::from([((origin, 0), 0)]);
+        Self { branches: vec![root], reported: BTreeMap::new(), inferred }
     }
 
     /// Adds a child to `parent` and returns its index.
@@ -156,7 +156,7 @@ impl TreeBuilder {
         let Some((Some(node), rest)) = before.split_last() else { return 0 };
         let own_hops = hops.saturating_sub(1);
         let reported = self.reported.get(node).filter(|at| self.branches[**at].hops < hops);
-        if let Some(at) = reported.or_else(|| self.named.get(&(*node, own_hops))) {
+        if let Some(at) = reported.or_else(|| self.inferred.get(&(*node, own_hops))) {
             return *at;
         }
         if own_hops == 0 {
@@ -164,7 +164,7 @@ impl TreeBuilder {
         }
         let parent = self.parent(rest, own_hops);
         let at = self.attach(Branch::inferred(*node, own_hops), parent);
-        self.named.insert((*node, own_hops), at);
+        self.inferred.insert((*node, own_hops), at);
         at
     }
 }
@@ -179,11 +179,11 @@ mod tests {
         Trace::of("default", "1.1".parse().unwrap(), said, &Faults::default()).unwrap().tree()
     }
 
-    /// `1(2 3(4))`
-    fn shown(tree: &Tree, at: usize) -> String {
+    /// Renders a subtree as `1(2 3(4))`, with `?` after inferred nodes.
+    fn render(tree: &Tree, at: usize) -> String {
         let branch = &tree.branches[at];
         let mark = if branch.after_us.is_none() { "?" } else { "" };
-        let children: Vec<String> = branch.children.iter().map(|at| shown(tree, *at)).collect();
+        let children: Vec<String> = branch.children.iter().map(|at| render(tree, *at)).collect();
         match children.as_slice() {
             [] => format!("{}{mark}", branch.node),
             children => format!("{}{mark}({})", branch.node, children.join(" ")),
@@ -191,27 +191,27 @@ mod tests {
     }
 
     #[test]
-    fn a_ring_is_infected_both_ways_round() {
+    fn ring_gives_two_branches() {
         let tree = tree(ring(6, 1));
-        assert_eq!(shown(&tree, 0), "1(2(3(4)) 6(5))");
+        assert_eq!(render(&tree, 0), "1(2(3(4)) 6(5))");
         assert_eq!(tree.branches.len(), 6);
     }
 
     #[test]
-    fn a_node_that_is_gone_still_stands_between_others() {
+    fn failed_relay_is_inferred() {
         let mut nodes = ring(6, 1);
         nodes[1] = state(said(2, None, &[]), NodeState::Down);
-        assert_eq!(shown(&tree(nodes), 0), "1(6(5) 2?(3(4)))");
+        assert_eq!(render(&tree(nodes), 0), "1(6(5) 2?(3(4)))");
     }
 
     #[test]
-    fn a_node_started_again_hangs_where_it_got_the_message_back() {
-        // Node 2 passed it on to node 3, was started again, and got it back from there.
+    fn restarted_node_appears_twice() {
+        // Node 2 relayed the message to node 3, restarted, and got it back from node 3.
         let mut nodes = ring(6, 1);
         nodes[1] = held(2, &[1, 2, 3, 4, 3, 2], 0, &[1, 3]);
-        assert_eq!(shown(&tree(nodes), 0), "1(6(5) 2?(3(4 2)))");
+        assert_eq!(render(&tree(nodes), 0), "1(6(5) 2?(3(4 2)))");
         let mut nodes = ring(4, 1);
         nodes[0] = held(1, &[1, 2, 3, 2, 1], 0, &[2, 4]);
-        assert_eq!(shown(&tree(nodes), 0), "1?(2(3 1) 4)");
+        assert_eq!(render(&tree(nodes), 0), "1?(2(3 1) 4)");
     }
 }

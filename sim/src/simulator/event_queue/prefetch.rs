@@ -10,26 +10,28 @@ use gossip_protocol::inspect::memory_of;
 
 use crate::simulator::{Event, Simulation};
 
-/// The bytes that most processors fetch at a time.
+/// The cache line size of most processors.
 const CACHE_LINE_BYTES: usize = 64;
-/// The most that is fetched of one table: enough for a whole node. Of a hub's, an event needs little.
+/// The maximum number of bytes prefetched from one table, enough for a whole node. A hub's tables
+/// are larger, but an event touches little of them.
 const BYTES_MAX: usize = size_of::<Node>() + CACHE_LINE_BYTES;
 
 impl Simulation {
-    /// In stages, an event apart: each fetches the memory that says where that of the next lies.
+    /// Prefetches in three stages, one event apart: the member, its node, and the node's tables.
+    /// Each stage loads the pointers that the next one follows.
     pub(in crate::simulator) fn prefetch(&self) {
         // A packet only passes a queue, and does not reach the node.
         let ahead =
             |by| self.queue.ahead(by).filter(|(_, event)| !matches!(event, Event::Packet(_)));
-        if let Some((place, event)) = ahead(3) {
-            fetch(memory_of(&self.members[place as usize]));
+        if let Some((index, event)) = ahead(3) {
+            fetch(memory_of(&self.members[index as usize]));
             if let Event::Datagram { bytes, .. } = event {
                 fetch(memory_of(&**bytes));
             }
         }
         let node = |by| {
-            let (place, before) = (ahead(by)?.0, ahead(by - 1).map(|(place, _)| place));
-            self.members[place as usize].node.as_deref().filter(|_| Some(place) != before)
+            let (index, previous) = (ahead(by)?.0, ahead(by - 1).map(|(index, _)| index));
+            self.members[index as usize].node.as_deref().filter(|_| Some(index) != previous)
         };
         node(2).map(memory_of).into_iter().for_each(fetch);
         node(1).iter().flat_map(|node| node.tables()).for_each(fetch);

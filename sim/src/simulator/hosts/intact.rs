@@ -4,14 +4,14 @@ use std::num::NonZeroU32;
 
 use gossip_protocol::NodeId;
 
-/// Names one datagram. It matches no later one in the same slot.
+/// A handle to one datagram. It does not match a later datagram that reuses the slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Ticket {
     slot: u32,
     generation: NonZeroU32,
 }
 
-/// A slab: a large network has too many of them for a search tree to be fast.
+/// A generational slab of datagrams. A search tree would be too slow for a large network.
 #[derive(Debug, Default)]
 pub(super) struct Intact {
     slots: Vec<Slot>,

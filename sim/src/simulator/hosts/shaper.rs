@@ -14,7 +14,7 @@ const ACCESS_QUEUE_BYTES_MIN: u64 = 15_000;
 pub struct Shaper {
     /// The rate. At 0, every packet is dropped.
     pub bits_per_second: u64,
-    /// The most bytes that wait. A packet that does not fit is dropped.
+    /// The capacity of the queue in bytes. A packet that does not fit is dropped.
     pub queue_bytes: u64,
     /// The bytes that pass without delay after an idle period. At 0, every packet takes its
     /// serialisation time, as on a wire.
@@ -77,8 +77,9 @@ impl Queue {
             }
             self.traffic.queue_peak_bytes = self.traffic.queue_peak_bytes.max(queued);
             self.refilled_at = self.refilled_at.max(self.empty_at) + shaper.nanos_for(bytes);
-            let paid_at = self.refilled_at.saturating_sub(shaper.nanos_for(shaper.burst_bytes));
-            self.empty_at = self.empty_at.max(paid_at);
+            let tokens_ready_at =
+                self.refilled_at.saturating_sub(shaper.nanos_for(shaper.burst_bytes));
+            self.empty_at = self.empty_at.max(tokens_ready_at);
         }
         self.traffic.packets += 1;
         self.traffic.bytes += bytes;
@@ -101,19 +102,19 @@ mod tests {
     }
 
     #[test]
-    fn a_full_queue_drops_until_it_has_room() {
+    fn full_queue_drops_packets() {
         let left = departures(WIRE, &[0, 0, 0, 0, 1, 1, 10]);
         assert_eq!(left, [Some(1), Some(2), Some(3), None, Some(4), None, Some(11)]);
     }
 
     #[test]
-    fn a_burst_passes_at_once_and_refills_at_the_rate() {
+    fn burst_passes_immediately_and_refills() {
         let left = departures(WIRE.with_burst(2_000), &[0, 0, 0, 0, 3, 3, 20, 20, 20]);
         assert_eq!(left, [0, 0, 1, 2, 3, 4, 20, 20, 21].map(Some));
     }
 
     #[test]
-    fn a_rate_of_zero_drops_everything() {
+    fn zero_rate_drops_everything() {
         assert_eq!(departures(Shaper::new(0, 3_000), &[0]), [None]);
     }
 }

@@ -8,9 +8,9 @@ const NAME_BYTES_MAX: usize = 64;
 /// Parts of names that suggest a link property, in lower case and without punctuation.
 const RELATED: [&str; 8] =
     ["latency", "jitter", "packetloss", "bandwidth", "delay", "linkspeed", "throughput", "bitrate"];
-/// Words that do so at the start of a name.
+/// Words that suggest a link property at the start of a name.
 const RELATED_WORDS: [&str; 7] = ["rtt", "ping", "bw", "loss", "capacity", "speed", "datarate"];
-/// Units that do so at the end of a name.
+/// Units that suggest a link property at the end of a name.
 const RELATED_UNITS: [&str; 11] =
     ["ms", "msec", "millis", "milliseconds", "bps", "kbps", "mbps", "gbps", "kbit", "mbit", "gbit"];
 
@@ -142,7 +142,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_may_carry_a_unit() {
+    fn parses_unit_in_name() {
         for (name, property, unit) in [
             ("LATENCY", Property::Latency, ""),
             ("latency_ms", Property::Latency, "ms"),

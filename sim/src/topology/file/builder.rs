@@ -1,4 +1,4 @@
-//! Collects the nodes and links that a reader finds, and makes a network of them.
+//! Collects the nodes and links that a reader finds, and builds a network from them.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,7 +16,7 @@ use super::options::ImportOptions;
 use super::spelling;
 use crate::topology::{Graph, LINKS_MAX, Link, graph, ordered};
 
-/// The most names that a warning lists.
+/// The maximum number of names in a warning.
 const EXAMPLES_MAX: usize = 5;
 /// The value of [`Entry::properties`] for a link that has none.
 const NO_PROPERTIES: u32 = u32::MAX;

@@ -22,8 +22,8 @@ mod lexer;
 
 use lexer::{Lexer, Token};
 
-/// The most tokens before the opening brace. The grammar needs three, but names such as `my-net`
-/// are often left unquoted.
+/// The maximum number of tokens before the opening brace. The grammar needs three, but names such
+/// as `my-net` are often left unquoted.
 const HEADER_TOKENS_MAX: usize = 8;
 
 /// Whether `text` starts like a DOT graph.
@@ -74,7 +74,7 @@ fn skip_header(lexer: &mut Lexer<'_>) -> Result<(), ReadError> {
 struct Scope<'a> {
     /// The nodes of a subgraph. Shared with the edge statement that has it as an operand.
     members: Rc<IndexSet<u32>>,
-    /// What its own `edge [...]` statements have set.
+    /// The attributes set by this scope's own `edge [...]` statements.
     defaults: Style,
     subgraphs: BTreeMap<Cow<'a, str>, Box<Scope<'a>>>,
 }
@@ -94,7 +94,7 @@ impl Style {
     }
 }
 
-/// What stands at one end of an edge operator.
+/// One side of an edge operator.
 enum Operand {
     Node(u32),
     List(Vec<u32>),

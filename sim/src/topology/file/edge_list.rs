@@ -85,7 +85,7 @@ struct Reader<'r> {
     banner: Banner,
     /// The meaning of each named column.
     meanings: Vec<Meaning>,
-    /// The most cells that a row may have before it is suspect.
+    /// The maximum expected number of cells in a row.
     width: usize,
     /// Whether nodes are spelled both as `1` and as `1.0`.
     has_float_ids: bool,
@@ -129,7 +129,7 @@ impl<'r> Reader<'r> {
     fn on_row(&mut self, row: &Row<'_>) -> Result<(), ReadError> {
         let Layout { names, ends, arrow, .. } = self.layout;
         let [source, target] = ends.map(|column| row.cell(column));
-        // Files that were joined repeat their header.
+        // Concatenated files repeat their header.
         if !is_number_like(source)
             && ends.iter().all(|at| names.get(*at).is_some_and(|it| it == row.cell(*at)))
         {
@@ -211,7 +211,7 @@ impl<'r> Reader<'r> {
         }
     }
 
-    /// Checks what only the whole file can show. `sample` holds its first rows.
+    /// Runs the checks that need the whole file. `sample` holds its first rows.
     fn finish(&mut self, sample: &[Row<'_>]) -> Result<(), ReadError> {
         if self.has_comments && self.builder.ids().any(|id| id.starts_with(['#', '%'])) {
             self.builder.warn(Warning::CommentLikeNames);

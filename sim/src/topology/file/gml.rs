@@ -17,7 +17,7 @@ use super::label::without_entities;
 use super::limits::{DEPTH_MAX, Limit};
 use super::notice::Warning;
 
-/// The most keys, such as `Creator` and `Version`, that detection skips before `graph`.
+/// Detection skips at most this many keys, such as `Creator` and `Version`, before `graph`.
 const PREAMBLE_KEYS_MAX: usize = 64;
 
 /// Whether `text` has a `graph [` among its first keys.

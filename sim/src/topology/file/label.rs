@@ -1,4 +1,4 @@
-//! Node labels, and text from a file made fit for display.
+//! Node labels, and the sanitising of text from a file for display.
 
 use serde::{Deserialize, Serialize};
 

@@ -154,13 +154,13 @@ impl Properties {
 
     /// The valid properties, or `None` if they have no effect.
     pub(super) fn applied(&self) -> Option<LinkTraits> {
-        let traits = LinkTraits {
+        let properties = LinkTraits {
             latency: self.latency.get(),
             jitter: self.jitter.get().unwrap_or_default(),
             loss: self.loss.get().unwrap_or_default(),
             bandwidth: self.bandwidth.get(),
         };
-        (traits != LinkTraits::default()).then_some(traits)
+        (properties != LinkTraits::default()).then_some(properties)
     }
 
     fn is_invalid(&self, property: Property) -> bool {
@@ -276,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn invalid_properties_are_reported_and_the_others_applied() {
+    fn reports_and_skips_invalid_properties() {
         let mut link = Properties::default();
         assert_eq!(link.applied(), None);
         link.set(Property::Latency, "10", "");

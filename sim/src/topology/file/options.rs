@@ -114,14 +114,14 @@ impl FromStr for Separator {
 
     /// Accepts a name, or the character itself.
     fn from_str(text: &str) -> Result<Self, OptionError> {
-        let is_meant = |separator: &Self| {
+        let is_match = |separator: &Self| {
             text.eq_ignore_ascii_case(separator.name())
                 || separator.delimiter().is_some_and(|delimiter| text.chars().eq([delimiter]))
         };
         match text {
             " " => Ok(Self::Space),
             "\\t" => Ok(Self::Tab),
-            _ => Self::ALL.into_iter().find(is_meant).ok_or(OptionError::Separator),
+            _ => Self::ALL.into_iter().find(is_match).ok_or(OptionError::Separator),
         }
     }
 }
@@ -200,7 +200,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn separators_are_given_by_name_or_character() {
+    fn parses_separator_name_or_character() {
         for (text, separator) in [(";", Separator::Semicolon), ("Tab", Separator::Tab)] {
             assert_eq!(text.parse(), Ok(separator));
         }
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn columns_are_two_different_names_or_numbers() {
+    fn parses_two_distinct_columns() {
         let expected = Columns([Column::Name("from node".into()), Column::Number(3)]);
         assert_eq!("From Node, 3".parse(), Ok(expected));
         for text in ["", "a", "a,", "a,A", "0,1", "1,2,3"] {

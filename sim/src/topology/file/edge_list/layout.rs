@@ -11,7 +11,7 @@ use crate::topology::file::error::{Ambiguity, ImportError, ReadError};
 use crate::topology::file::label::excerpt;
 use crate::topology::file::options::{Column, ImportOptions, Separator};
 
-/// The most column names that an error lists.
+/// The maximum number of column names in an error.
 const LISTED_COLUMNS_MAX: usize = 8;
 
 pub(super) struct Layout {
@@ -140,7 +140,7 @@ fn is_named_header(
     let Some(ends) = names::ends(row.cells()) else { return false };
     let [source, target] = ends.map(|column| row.cell(column));
     let could_be_nodes = names::could_be_nodes(source);
-    // Files that were joined repeat their header.
+    // Concatenated files repeat their header.
     let links = || below.iter().filter(|other| !other.cells().eq(row.cells()));
     let mut nodes = links().flat_map(|link| ends.map(|column| link.cell(column)));
     let stem = source.trim_end_matches(|c: char| c.is_ascii_digit());

@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn attributes_are_found_at_the_top_level_only() {
+    fn finds_only_top_level_attributes() {
         let found = |cell| attributes(cell).collect::<Vec<_>>();
         assert_eq!(
             found("{'note': \"it's, 'a': 1\", 'pos': (1, 2), 'latency': '4 ms'}")[1..],

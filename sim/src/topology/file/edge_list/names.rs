@@ -61,7 +61,7 @@ const ATTRIBUTES: [&str; 16] = [
 
 /// No column with a longer name is recognised.
 const NAME_BYTES_MAX: usize = 64;
-/// The most columns that are searched for the source and the target.
+/// The maximum number of columns that are searched for the source and the target.
 const COLUMNS_MAX: usize = 1024;
 
 /// The columns that a header names as source and target.

@@ -132,7 +132,7 @@ impl<'a> Rows<'a> {
             .map(|end| &record[std::mem::replace(&mut start, *end)..*end]);
         let mut may_join = true;
         while let Some(cell) = cells.next() {
-            // CSV knows neither `a, "b, c"` nor the tuples in `(0, 0),(0, 1)`.
+            // The CSV parser handles neither `a, "b, c"` nor the tuples in `(0, 0),(0, 1)`.
             let closing = match cell.trim_start().as_bytes() {
                 [b'"', ..] if cell.starts_with(' ') && cell.matches('"').count() == 1 => '"',
                 [b'(', ..] if !cell.contains(')') && !head.contains('"') => ')',

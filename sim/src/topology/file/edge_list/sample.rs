@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 use super::rows::{Row, Rows};
 use crate::topology::file::error::ReadError;
 
-/// The most rows and bytes in a sample.
+/// The maximum number of rows and bytes in a sample.
 pub(super) const SAMPLE_ROWS: usize = 1000;
 pub(super) const SAMPLE_BYTES: usize = 256 << 10;
-/// The most rows above the first link: titles and the header.
+/// The maximum number of rows above the first link: titles and the header.
 pub(super) const PREAMBLE_ROWS_MAX: usize = 20;
-/// The most columns that are compared with each other.
+/// The maximum number of columns that are compared with each other.
 pub(super) const COMPARED_COLUMNS_MAX: usize = 32;
 
 pub(super) struct Sample<'a> {
