@@ -1,14 +1,13 @@
-//! A duplicate costs no allocation, a new message at most two. Nodes with many links miss the
-//! latter by a few per cent, as is said below.
+//! A duplicate needs no allocation, and a new message at most two. Nodes with many links exceed
+//! that by a few per cent, because the store also grows.
 //!
-//! A few nodes that are all linked pass messages round; one of them is watched. Memory that grows
-//! with the number of messages held is taken in larger and larger pieces, so its share is counted
-//! over many messages.
+//! Messages are flooded through a small complete graph, and one node is measured. The store grows
+//! in ever larger steps, so its allocations are averaged over many messages.
 
 #![expect(
     clippy::unwrap_used,
     clippy::print_stdout,
-    reason = "a test may panic, and says what it measured"
+    reason = "a test may panic, and prints its measurements"
 )]
 
 use std::collections::VecDeque;
@@ -19,25 +18,25 @@ use gossip_protocol::{
     Config, Encryption, Key, Monotonic, Node, NodeId, Now, Outputs, PeerAddr, Security, Wall,
 };
 
-/// The node that is watched.
-const WATCHED: u32 = 1;
-/// The node that messages start at.
+/// The node whose allocations are counted.
+const MEASURED: u32 = 1;
+/// The origin of all messages.
 const ORIGIN: u32 = 2;
 
 fn addr(node: u32) -> SocketAddr {
     ([127, 0, 0, 1], 7_000 + u16::try_from(node).unwrap()).into()
 }
 
-/// All nodes, and the datagrams under way between them.
-struct Table {
+/// All nodes, and the datagrams in flight between them.
+struct Network {
     nodes: Vec<Node>,
     outputs: Vec<Outputs>,
-    under_way: VecDeque<(u32, u32, Vec<u8>)>,
+    in_flight: VecDeque<(u32, u32, Vec<u8>)>,
     at: u64,
     relays: u8,
 }
 
-/// Allocations at the watched node while it dealt with messages that were new, or not.
+/// The measured node's allocations for first copies and for duplicates, and its copies received.
 #[derive(Debug, Default)]
 struct Allocations {
     new: u64,
@@ -45,7 +44,7 @@ struct Allocations {
     copies: u64,
 }
 
-impl Table {
+impl Network {
     fn new(nodes: u32, relays: u8, encryption: Encryption) -> Self {
         let node = |number| {
             let mut config = Config::new(
@@ -67,22 +66,22 @@ impl Table {
         Self {
             nodes: (1..=nodes).map(node).collect(),
             outputs: (1..=nodes).map(|_| Outputs::default()).collect(),
-            under_way: VecDeque::new(),
+            in_flight: VecDeque::new(),
             at: 1,
             relays,
         }
     }
 
-    /// Puts the datagrams that a node sends under way.
+    /// Moves a node's outgoing datagrams into the network.
     fn collect(&mut self, from: u32) {
         for (to, bytes) in self.outputs[from as usize - 1].datagrams() {
             let to = u32::from(to.port()) - 7_000;
-            self.under_way.push_back((from, to, bytes.to_vec()));
+            self.in_flight.push_back((from, to, bytes.to_vec()));
         }
         self.outputs[from as usize - 1].clear();
     }
 
-    /// Sends one message round, and counts.
+    /// Floods one message, and adds to `allocations`.
     fn flood(&mut self, allocations: &mut Allocations) {
         self.at += 10_000;
         let now = now(self.at);
@@ -91,7 +90,7 @@ impl Table {
         origin.flush(&mut self.outputs[ORIGIN as usize - 1]);
         self.collect(ORIGIN);
         let mut is_new = true;
-        while let Some((from, to, bytes)) = self.under_way.pop_front() {
+        while let Some((from, to, bytes)) = self.in_flight.pop_front() {
             let node = &mut self.nodes[to as usize - 1];
             let out = &mut self.outputs[to as usize - 1];
             let copies = node.rumors_received();
@@ -99,7 +98,7 @@ impl Table {
                 node.receive_alone(now, addr(from), &bytes, out, &mut |_| ());
                 node.flush(out);
             });
-            if to == WATCHED {
+            if to == MEASURED {
                 allocations.copies += node.rumors_received() - copies;
                 *if is_new { &mut allocations.new } else { &mut allocations.duplicates } +=
                     info.count_total;
@@ -109,7 +108,7 @@ impl Table {
         }
     }
 
-    fn floods(&mut self, messages: u64) -> Allocations {
+    fn flood_many(&mut self, messages: u64) -> Allocations {
         let mut allocations = Allocations::default();
         for _ in 0..messages {
             self.flood(&mut allocations);
@@ -122,16 +121,17 @@ fn now(nanos: u64) -> Now {
     Now { monotonic: Monotonic(nanos), wall: Wall(nanos) }
 }
 
-/// Once with few messages held, and once with many; `links` is how many neighbours each node has,
-/// `new_max` the most allocations for a thousand new messages. The first thousand messages set up
-/// congestion control, whose timestamps and echoes count as duplicates.
-fn watch(links: u32, relays: u8, held: [u64; 2], new_max: u64) {
-    let mut table = Table::new(links + 1, relays, Encryption::Off);
+/// Measures 1,000 messages at each of two store sizes, `held`. `links` is the degree of each node,
+/// and `new_max` the maximum number of allocations for their first copies. The first 1,000 messages
+/// are not measured: they set up congestion control, whose timestamps and echoes count as
+/// duplicates.
+fn assert_allocations(links: u32, relays: u8, held: [u64; 2], new_max: u64) {
+    let mut network = Network::new(links + 1, relays, Encryption::Off);
     for held in held {
-        let so_far = table.nodes[WATCHED as usize - 1].status().messages;
-        table.floods(held - so_far);
+        let stored = network.nodes[MEASURED as usize - 1].status().messages;
+        network.flood_many(held - stored);
         let messages = 1_000;
-        let allocations = table.floods(messages);
+        let allocations = network.flood_many(messages);
         let case = format!("{links} links, R = {relays}, {held} messages held: {allocations:?}");
         println!("{case}");
         let copies = u64::from(links) * u64::from(relays) * messages;
@@ -141,33 +141,32 @@ fn watch(links: u32, relays: u8, held: [u64; 2], new_max: u64) {
     }
 }
 
-/// The goal is two. A short message with few paths takes none of its own: the count is the growth
-/// of the store.
+/// A short message with few paths allocates nothing itself, so only the store's growth is counted.
 #[test]
-fn a_duplicate_allocates_nothing_and_a_new_message_hardly_ever() {
-    watch(3, 1, [1_000, 10_000], 100);
+fn few_links_rarely_allocate() {
+    assert_allocations(3, 1, [1_000, 10_000], 100);
 }
 
-/// Either the paths do not fit into the record, or the counts of the links do not.
+/// Either the paths or the per-link counts outgrow their inline storage.
 #[test]
-fn more_relays_or_a_few_more_neighbours_take_one_allocation() {
-    watch(3, 3, [1_000, 4_000], 1_100);
-    watch(5, 1, [1_000, 4_000], 1_100);
+fn more_relays_or_links_allocate_once() {
+    assert_allocations(3, 3, [1_000, 4_000], 1_100);
+    assert_allocations(5, 1, [1_000, 4_000], 1_100);
 }
 
-/// The goal is two here as well. Paths and counts make two, and the store's growth comes on top: 2.03
-/// to 2.10 were seen.
+/// Paths and per-link counts take one allocation each. With the store's growth, the observed mean
+/// is 2.03 to 2.10.
 #[test]
-fn with_many_neighbours_the_growth_of_the_store_comes_on_top_of_two() {
-    watch(12, 1, [1_000, 2_000], 2_100);
+fn many_links_allocate_about_twice() {
+    assert_allocations(12, 1, [1_000, 2_000], 2_100);
 }
 
 #[test]
-fn encryption_allocates_nothing_more() {
+fn encryption_adds_no_allocations() {
     let [clear, encrypted] = [Encryption::Off, Encryption::Required].map(|encryption| {
-        let mut table = Table::new(4, 1, encryption);
-        table.floods(1_000);
-        table.floods(1_000)
+        let mut network = Network::new(4, 1, encryption);
+        network.flood_many(1_000);
+        network.flood_many(1_000)
     });
     println!("clear: {clear:?}, encrypted: {encrypted:?}");
     assert_eq!((encrypted.copies, encrypted.duplicates), (clear.copies, 0));

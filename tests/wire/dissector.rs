@@ -1,4 +1,4 @@
-//! The Wireshark dissector and the script that captures: `scripts/gossip.lua`, `scripts/capture`.
+//! The Wireshark dissector and the capture script: `scripts/gossip.lua`, `scripts/capture`.
 //!
 //! The dissector's output is compared with the program itself: its source, its parser, and its
 //! nodes.

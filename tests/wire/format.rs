@@ -1,7 +1,7 @@
-//! The wire format from outside: bytes in, bytes out, against `docs/wire-format.md`.
+//! Black-box tests of the wire format against `docs/wire-format.md`.
 //!
-//! These datagrams are made by hand, from the document alone: no code of the crate encodes or
-//! decodes them. So a change of the format fails here even if encoder and decoder agree on it.
+//! The tests encode and decode datagrams from that document alone, without the crate's codec. A
+//! format change therefore fails here even if the encoder and decoder agree on it.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -26,23 +26,23 @@ fn addr(node: u32) -> SocketAddr {
     ([127, 0, 0, 1], u16::try_from(7000 + node).unwrap()).into()
 }
 
-/// The document's time at which everything begins.
+/// The wall-clock time at which the document's examples start.
 const SENT_AT: u64 = 1_700_000_000_123_456_789;
 
 fn at(ms: u64) -> Now {
     Now { monotonic: Monotonic(ms * 1_000_000), wall: Wall(SENT_AT + ms * 1_000_000) }
 }
 
-/// A datagram as it was sent: to whom, and its frames. One without frames is given as it is.
+/// The destination and the frames of a sent datagram. One outside a known session is kept whole.
 type Sent = (SocketAddr, Vec<u8>);
 
-/// Node 9 between its neighbours 8 and 10, which were launched with it, and the datagrams that it sends.
+/// The node under test: node 9, launched together with its neighbours 8 and 10.
 struct Bench {
     node: Node,
     number: u32,
     out: Outputs,
     now: u64,
-    /// The node's sessions, and how many datagrams the peer has sent in each, and the node.
+    /// For each peer: the session, the peer's datagram counter, and the node's.
     sessions: BTreeMap<u32, (Session, u64, u64)>,
 }
 
@@ -51,7 +51,7 @@ impl Bench {
         Self::with(|_| {})
     }
 
-    /// One frame in each datagram, so that frames can be compared one by one.
+    /// Sends one frame per datagram, so that frames can be compared individually.
     fn with(change: impl FnOnce(&mut Config)) -> Self {
         Self::of(change, |config| Node::new(config, at(0)))
     }
@@ -86,13 +86,13 @@ impl Bench {
         Self { node, number, out, now: 0, sessions: sessions.into() }
     }
 
-    /// The next datagram of these frames from a peer, which are given in hexadecimal digits.
+    /// Builds a peer's next datagram from frames in hexadecimal.
     fn datagram(&mut self, from: u32, frames: &[&str]) -> Vec<u8> {
         let (header, frames) = self.unsealed(from, frames);
         self.sessions[&from].0.sealed(&header, &frames)
     }
 
-    /// The header and the frames of that datagram.
+    /// Like [`Bench::datagram`], but returns the header and the frames without sealing them.
     fn unsealed(&mut self, from: u32, frames: &[&str]) -> (Vec<u8>, Vec<u8>) {
         let (session, sent, _) = self.sessions.get_mut(&from).unwrap();
         *sent += 1;
@@ -100,7 +100,7 @@ impl Bench {
         (session.header(from, *sent - 1), frames)
     }
 
-    /// Feeds frames from the address of their sender, and gives the frames sent in answer.
+    /// Delivers frames from a peer's address, and returns the frames sent in response.
     fn feed(&mut self, from: u32, frames: &str) -> Vec<Sent> {
         let bytes = self.datagram(from, &[frames]);
         self.feed_bytes(from, &bytes)
@@ -132,7 +132,7 @@ impl Bench {
         sent
     }
 
-    /// A session with a node that this one does not know, by a handshake of that.
+    /// Establishes a session with an unknown node, which initiates the handshake.
     fn meet(&mut self, node: u32) {
         assert_eq!(self.shake_hands(node), []);
     }
@@ -143,13 +143,13 @@ impl Bench {
         let sent = self.feed_bytes(node, &hand::hello((node, 1), (self.number, 0), nonce));
         let [(to, welcome)] = &sent[..] else { panic!("{sent:?}") };
         assert_eq!(*to, addr(node));
-        let session = hand::welcomed(welcome, (self.number, 1), (node, 1), nonce);
+        let session = hand::verify_welcome(welcome, (self.number, 1), (node, 1), nonce);
         let opening = session.opening((node, 1), 0, &hex(ANSWER));
         self.sessions.insert(node, (session, 1, 0));
         self.feed_bytes(node, &opening)
     }
 
-    /// Lets some milliseconds pass, and gives the frames sent meanwhile.
+    /// Advances time by `ms` milliseconds, and returns the frames sent meanwhile.
     fn pass(&mut self, ms: u64) -> Vec<Sent> {
         let mut sent = Vec::new();
         for _ in 0..ms {
@@ -162,7 +162,7 @@ impl Bench {
         sent
     }
 
-    /// A heartbeat from each neighbour, so that both count as joined.
+    /// Delivers a heartbeat from each neighbour, so that both count as joined.
     fn joined(mut self) -> Self {
         for node in [8, 10] {
             self.feed(node, BEAT);
@@ -176,7 +176,7 @@ impl Bench {
     }
 }
 
-// One example of each kind, as node 9 of the document's network sends or gets it.
+// Examples of each kind of frame, as node 9 of the document's network sends or receives them.
 const RUMOR: &str = "00 08 01 01 fd15cd853dfe9c9717 03 00 01 01 08 06 62616e616e61";
 const RELAYED: &str = "00 08 01 01 fd15cd853dfe9c9717 03 00 02 02 08 09 06 62616e616e61";
 const REPAIRED: &str = "00 08 01 01 fd15cd853dfe9c9717 03 01 02 02 08 09 06 62616e616e61";
@@ -288,21 +288,21 @@ const ALL: [&str; 52] = [
 
 pub(crate) mod examples_shown;
 
-/// Bytes in and bytes out, one kind of frame after the other.
+/// The exact response to each kind of frame.
 mod golden {
     use super::*;
 
     #[test]
-    fn a_rumor_is_passed_on_with_one_more_hop() {
+    fn relays_rumor_with_incremented_hops() {
         let mut bench = Bench::new();
         assert_eq!(bench.feed(8, RUMOR), [(addr(10), hex(RELAYED))]);
-        let told = std::mem::take(&mut bench.out.events);
+        let events = std::mem::take(&mut bench.out.events);
         let delivered = |event: &Event| matches!(event, Event::Delivered { payload, hops: 1, .. } if payload == b"banana");
-        assert!(told.iter().any(delivered), "{told:?}");
+        assert!(events.iter().any(delivered), "{events:?}");
     }
 
     #[test]
-    fn a_message_that_starts_here_goes_to_all_neighbours() {
+    fn own_message_goes_to_all_neighbours() {
         let mut bench = Bench::new();
         bench.node.send(at(0), b"banana", 3).unwrap();
         let rumor = hex("00 09 01 01 fd15cd853dfe9c9717 03 00 01 01 09 06 62616e616e61");
@@ -310,7 +310,7 @@ mod golden {
     }
 
     #[test]
-    fn a_payload_of_any_bytes_is_passed_on() {
+    fn relays_binary_payload() {
         let mut bench = Bench::new();
         let any = |text: &str| text.replace("62616e616e61", "00ff80c32861");
         assert_eq!(bench.feed(8, &any(RUMOR)), [(addr(10), hex(&any(RELAYED)))]);
@@ -328,16 +328,16 @@ mod golden {
     }
 
     #[test]
-    fn a_message_that_does_not_come_back_is_asked_about() {
+    fn probes_for_unacknowledged_message() {
         let mut bench = Bench::new().joined();
         bench.feed(8, RUMOR);
         let sent = bench.pass(250);
         assert!(sent.contains(&(addr(10), hex(HAVE))));
-        assert!(!sent.contains(&(addr(8), hex(HAVE))), "8 sent it itself");
+        assert!(!sent.contains(&(addr(8), hex(HAVE))), "node 8 sent the message");
     }
 
     #[test]
-    fn a_message_that_was_announced_and_does_not_come_is_asked_for() {
+    fn requests_announced_message_after_timeout() {
         let mut bench = Bench::with(|config| {
             Arc::make_mut(&mut config.spreading).strategy = "tree".parse().unwrap();
         });
@@ -347,7 +347,7 @@ mod golden {
     }
 
     #[test]
-    fn have_is_answered_by_got_and_want() {
+    fn have_gets_got_and_want() {
         let mut bench = Bench::new();
         bench.feed(8, RUMOR);
         assert_eq!(bench.feed(10, HAVE), [(addr(10), hex(GOT))]);
@@ -358,14 +358,14 @@ mod golden {
     }
 
     #[test]
-    fn want_is_answered_by_the_message() {
+    fn want_gets_the_message() {
         let mut bench = Bench::new();
         bench.feed(8, RUMOR);
         assert_eq!(bench.feed(10, "03 01 08 01 01 00"), [(addr(10), hex(REPAIRED))]);
     }
 
     #[test]
-    fn a_neighbour_that_is_heard_for_the_first_time_is_greeted() {
+    fn greets_new_neighbour() {
         let mut bench = Bench::new();
         let sent = bench.feed(8, ASKING);
         let greeting = ["07 00 01 00 01 00", NEIGHBOURS, "10 09 01 00 00", NOTHING_KNOWN];
@@ -373,7 +373,7 @@ mod golden {
     }
 
     #[test]
-    fn summaries_list_what_is_recent_and_count_the_rest() {
+    fn summary_lists_only_recent_messages() {
         let mut bench = Bench::new().joined();
         bench.feed(8, RUMOR);
         let soon = bench.pass(400);
@@ -382,9 +382,9 @@ mod golden {
         assert!(later.contains(&(addr(8), hex(ONE_ACCOUNT))));
     }
 
-    /// The fingerprint by the document's words.
+    /// Computes a fingerprint as the document describes it.
     #[test]
-    fn fingerprints_are_made_as_documented() {
+    fn fingerprint_matches_document() {
         fn mix(value: u64) -> u64 {
             let z = value.wrapping_add(0x9e37_79b9_7f4a_7c15);
             let z = (z ^ z >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -397,7 +397,7 @@ mod golden {
     }
 
     #[test]
-    fn a_summary_that_differs_is_answered_by_ranges() {
+    fn differing_summary_gets_ranges() {
         let mut bench = Bench::new().joined();
         bench.feed(8, RUMOR);
         let sent = bench.feed(10, "04 02 07 00");
@@ -405,7 +405,7 @@ mod golden {
     }
 
     #[test]
-    fn ranges_are_answered_by_an_offer() {
+    fn ranges_get_an_offer() {
         let mut bench = Bench::new().joined();
         bench.feed(8, RUMOR);
         let sent = bench.feed(10, "05 00 00 00 00 00 00 00 00 00");
@@ -413,7 +413,7 @@ mod golden {
     }
 
     #[test]
-    fn an_offer_is_taken_up() {
+    fn offer_gets_a_want() {
         let mut bench = Bench::new().joined();
         bench.feed(8, RUMOR);
         let sent = bench.feed(10, "06 00 00 00 00 00 00 00 00 01 08 01 02 03");
@@ -421,69 +421,69 @@ mod golden {
     }
 
     #[test]
-    fn heartbeats_go_to_all_neighbours_and_tell_new_links_once() {
+    fn sends_heartbeats_and_neighbour_lists() {
         let asking = Bench::new().pass(100);
         assert_eq!(asking, [8, 10].map(|node| (addr(node), hex(ASKING))));
         let sent = Bench::new().joined().pass(200);
         assert!(sent.contains(&(addr(8), hex(NEIGHBOURS))));
-        let mut told = Bench::new().joined();
+        let mut up_to_date = Bench::new().joined();
         for node in [8, 10] {
-            told.feed(node, "07 00 00 01 01 00");
+            up_to_date.feed(node, "07 00 00 01 01 00");
         }
-        let sent = told.pass(200);
+        let sent = up_to_date.pass(200);
         // The last byte: how many milliseconds ago node 8 was heard.
         let beat = |ms: u64| hex(&format!("07 00 01 00 01 {ms:02x}"));
         assert!((1..=200).any(|ms| sent.contains(&(addr(8), beat(ms)))));
     }
 
     #[test]
-    fn neighbours_agree_on_one_name_for_their_component() {
+    fn forwards_better_component_name() {
         let mut bench = Bench::new().joined();
         assert!(bench.pass(200).contains(&(addr(8), hex(COMPONENT))));
-        // A better name is passed on at once, but not back.
-        let passed_on = bench.feed(8, "10 08 01 05 00");
-        assert_eq!(passed_on, [(addr(10), hex("10 08 01 05 00"))]);
+        // A better component name is forwarded at once, except to its sender.
+        let forwarded = bench.feed(8, "10 08 01 05 00");
+        assert_eq!(forwarded, [(addr(10), hex("10 08 01 05 00"))]);
         assert_eq!(bench.feed(10, "10 0d 01 07 00"), []);
     }
 
     #[test]
-    fn back_pressure_is_passed_on_once() {
+    fn forwards_back_pressure_once() {
         let mut bench = Bench::new().joined();
         assert_eq!(bench.feed(8, BACK_PRESSURE), [(addr(10), hex(BACK_PRESSURE))]);
         assert_eq!(bench.feed(10, BACK_PRESSURE), []);
-        // A neighbour that has counted less is told the higher count, but not during the pause.
+        // A neighbour with a lower wave number is sent the current one, but not during the pause.
         assert_eq!(bench.feed(8, "11 04"), []);
         bench.pass(100);
         assert_eq!(bench.feed(8, "11 04"), [(addr(8), hex(BACK_PRESSURE))]);
     }
 
     #[test]
-    fn a_node_tells_its_neighbours_of_an_aggregation_and_answers_a_half_with_one_of_its_own() {
+    fn joins_and_forwards_aggregation() {
         let mut bench = Bench::new().joined();
         let answer = (addr(8), hex(ANSWERED));
         let starts = [8, 10].map(|node| (addr(node), hex(START)));
         assert_eq!(bench.feed(8, HALF), [starts[0].clone(), answer.clone(), starts[1].clone()]);
-        assert_eq!(bench.feed(8, HALF), [answer], "the same again");
+        assert_eq!(bench.feed(8, HALF), [answer], "a duplicate gets the same reply");
     }
 
     #[test]
-    fn a_neighbour_beyond_the_limit_is_unlinked() {
+    fn unlinks_neighbour_beyond_limit() {
         let mut bench = Bench::with(|config| config.limits_mut().neighbours_max = 2);
         bench.meet(11);
         assert_eq!(bench.feed(11, ASKING), [(addr(11), hex(UNLINK))]);
     }
 
     #[test]
-    fn a_node_that_leaves_says_so_and_names_its_neighbours() {
+    fn leave_includes_neighbour_list() {
         let mut bench = Bench::new().joined();
         bench.node.leave(at(0));
-        let goodbye = [(8, NEIGHBOURS), (8, LEAVE), (10, NEIGHBOURS), (10, LEAVE)];
-        let goodbye = goodbye.map(|(node, frame)| (addr(node), hex(frame)));
-        assert_eq!(bench.sent(), goodbye);
+        let expected = [(8, NEIGHBOURS), (8, LEAVE), (10, NEIGHBOURS), (10, LEAVE)];
+        let expected = expected.map(|(node, frame)| (addr(node), hex(frame)));
+        assert_eq!(bench.sent(), expected);
     }
 
     #[test]
-    fn a_silent_neighbour_is_probed_directly_and_through_another() {
+    fn probes_silent_neighbour_directly_and_indirectly() {
         let mut bench = Bench::new().joined();
         let mut sent = Vec::new();
         for _ in 0..3 {
@@ -496,25 +496,25 @@ mod golden {
     }
 
     #[test]
-    fn probes_are_answered_and_answers_passed_on() {
+    fn answers_probes_and_forwards_answers() {
         let mut bench = Bench::new().joined();
         assert_eq!(bench.feed(8, PROBE), [(addr(8), hex(ANSWER))]);
         let on_behalf = bench.feed(8, PROBE_FOR_10);
         assert_eq!(on_behalf, [(addr(8), hex(ANSWER_FOR_10))]);
         assert_eq!(bench.feed(8, ANSWER_FOR_10), [(addr(10), hex(VOUCH))]);
-        // Heard from just now, so there is no need to ask.
+        // Node 8 was just heard from, so no probe is needed.
         assert_eq!(bench.feed(10, PROBE_FOR), [(addr(10), hex(VOUCH))]);
     }
 
     #[test]
-    fn a_node_that_was_not_heard_is_probed_for_another() {
+    fn probes_on_behalf_of_peer() {
         let mut bench = Bench::new();
         let sent = bench.feed(10, PROBE_FOR);
         assert_eq!(sent, [(addr(8), hex(PROBE_FOR_10))]);
     }
 
     #[test]
-    fn a_shuffle_trades_known_nodes() {
+    fn shuffle_exchanges_known_nodes() {
         let sample = PeerAddr { node: NodeId(13), addr: addr(13) };
         let mut bench = Bench::with(|config| config.sample = vec![sample]);
         bench.meet(11);
@@ -524,7 +524,7 @@ mod golden {
     }
 
     #[test]
-    fn frames_for_one_receiver_share_a_datagram() {
+    fn packs_frames_per_receiver() {
         let mut bench = Bench::with(|config| config.limits_mut().packed_datagram_bytes_max = 8_192);
         let sent = bench.feed(8, &[RUMOR, PROBE, PROBE].join(" "));
         // Messages go out before answers.
@@ -533,7 +533,7 @@ mod golden {
     }
 
     #[test]
-    fn numbers_may_come_in_a_longer_form() {
+    fn accepts_non_minimal_varints() {
         let long = "00 fb0800 fc01000000 fd0100000000000000 fd15cd853dfe9c9717 03 00 fb0100 fb0100 08 \
                     fb0600 62616e616e61";
         let mut bench = Bench::new();
@@ -543,7 +543,7 @@ mod golden {
 
 mod annotations;
 
-mod asked_in_vain;
+mod missing_messages;
 
 mod custom_signals;
 mod discovery;

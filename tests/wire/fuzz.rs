@@ -1,7 +1,7 @@
 //! The fuzz targets on seeded bytes: the same functions that `fuzz/` hands to libFuzzer.
 //!
-//! `GOSSIP_FUZZ_INPUTS=10000000 cargo test --release --test wire fuzz::` takes longer and finds more;
-//! `GOSSIP_FUZZ_SEED` replays one input of a failure.
+//! For a longer run, use `GOSSIP_FUZZ_INPUTS=10000000 cargo test --release --test wire fuzz::`.
+//! `GOSSIP_FUZZ_SEED` replays a failing input.
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
@@ -10,58 +10,58 @@ use gossip_node::control::Request;
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{Rng, RngExt, SeedableRng};
 
-/// Runs a target on inputs made from seeds until it met `inputs` things; `run` makes the input of
-/// a seed, and says how many things the target met in it. `name` is the test's, for its replay.
+/// Calls `run` with successive seeds until the target has processed `inputs` inputs. `run` returns
+/// the number that it processed. `name` is the test's name, for the replay command.
 fn fuzz(name: &str, inputs: u64, run: impl Fn(&mut Xoshiro256PlusPlus) -> u64) {
     let number = |name| std::env::var(name).ok().map(|text| text.parse::<u64>().unwrap());
     let inputs = number("GOSSIP_FUZZ_INPUTS").unwrap_or(inputs);
-    let one = number("GOSSIP_FUZZ_SEED");
-    let mut met = 0;
-    for seed in one.unwrap_or(0).. {
-        let mut dice = Xoshiro256PlusPlus::seed_from_u64(seed);
-        let outcome = catch_unwind(AssertUnwindSafe(|| run(&mut dice)));
-        met += outcome.unwrap_or_else(|panic| {
-            eprintln!("again: GOSSIP_FUZZ_SEED={seed} cargo test --test wire fuzz::{name}");
+    let replay_seed = number("GOSSIP_FUZZ_SEED");
+    let mut processed = 0;
+    for seed in replay_seed.unwrap_or(0).. {
+        let mut rng = Xoshiro256PlusPlus::seed_from_u64(seed);
+        let outcome = catch_unwind(AssertUnwindSafe(|| run(&mut rng)));
+        processed += outcome.unwrap_or_else(|panic| {
+            eprintln!("replay: GOSSIP_FUZZ_SEED={seed} cargo test --test wire fuzz::{name}");
             resume_unwind(panic)
         });
-        if met >= inputs || one.is_some() {
+        if processed >= inputs || replay_seed.is_some() {
             break;
         }
     }
-    eprintln!("{name}: {met} inputs");
+    eprintln!("{name}: {processed} inputs");
 }
 
-/// Random bytes, small ones more often than not: those are kinds, counts and lengths.
-fn bytes(dice: &mut Xoshiro256PlusPlus, most: usize) -> Vec<u8> {
-    let mut bytes = vec![0; dice.random_range(0..=most)];
-    dice.fill_bytes(&mut bytes);
-    if dice.random_bool(0.5) {
+/// Up to `len_max` random bytes, biased towards the small values of kinds, counts and lengths.
+fn bytes(rng: &mut Xoshiro256PlusPlus, len_max: usize) -> Vec<u8> {
+    let mut bytes = vec![0; rng.random_range(0..=len_max)];
+    rng.fill_bytes(&mut bytes);
+    if rng.random_bool(0.5) {
         bytes.iter_mut().filter(|byte| **byte > 100).for_each(|byte| *byte %= 20);
     }
     bytes
 }
 
 #[test]
-fn any_bytes_are_survived_as_a_datagram() {
-    fuzz("any_bytes_are_survived_as_a_datagram", 200_000, |dice| {
-        protocol::fuzzing::datagram(&bytes(dice, 200));
+fn random_datagrams_never_panic() {
+    fuzz("random_datagrams_never_panic", 200_000, |rng| {
+        protocol::fuzzing::datagram(&bytes(rng, 200));
         1
     });
 }
 
 #[test]
-fn any_bytes_are_survived_as_a_control_frame() {
-    fuzz("any_bytes_are_survived_as_a_control_frame", 200_000, |dice| {
-        let mut data = bytes(dice, 200);
-        if dice.random_bool(0.3) {
+fn random_control_frames_never_panic() {
+    fuzz("random_control_frames_never_panic", 200_000, |rng| {
+        let mut data = bytes(rng, 200);
+        if rng.random_bool(0.3) {
             // A real request, with a byte changed.
             data = codec::encode(&Request::Send { texts: vec!["banana".into()], relays: 3 });
-            if dice.random() {
+            if rng.random() {
                 // The same request from a payload client, which wraps it in its first variant.
                 data.insert(0, 0);
             }
-            let at = dice.random_range(0..data.len());
-            data[at] = dice.random();
+            let at = rng.random_range(0..data.len());
+            data[at] = rng.random();
         }
         control::fuzzing_frames::control(&data);
         1
@@ -69,19 +69,19 @@ fn any_bytes_are_survived_as_a_control_frame() {
 }
 
 #[test]
-fn a_node_keeps_its_promises_under_any_input() {
-    fuzz("a_node_keeps_its_promises_under_any_input", 200_000, |dice| {
-        let mut data = vec![0; dice.random_range(0..20_000)];
-        dice.fill_bytes(&mut data);
+fn node_invariants_hold() {
+    fuzz("node_invariants_hold", 200_000, |rng| {
+        let mut data = vec![0; rng.random_range(0..20_000)];
+        rng.fill_bytes(&mut data);
         protocol::fuzzing::node(&data)
     });
 }
 
 #[test]
-fn a_key_exchange_keeps_its_promises_under_any_input() {
-    fuzz("a_key_exchange_keeps_its_promises_under_any_input", 50_000, |dice| {
-        let mut data = vec![0; dice.random_range(0..2_000)];
-        dice.fill_bytes(&mut data);
+fn key_exchange_invariants_hold() {
+    fuzz("key_exchange_invariants_hold", 50_000, |rng| {
+        let mut data = vec![0; rng.random_range(0..2_000)];
+        rng.fill_bytes(&mut data);
         protocol::fuzzing::key_exchange(&data)
     });
 }

@@ -18,7 +18,7 @@ fn copy(annotation: &str) -> String {
 }
 
 #[test]
-fn the_info_column_shows_the_topic_and_the_lead() {
+fn info_shows_topic_and_lead() {
     let lab = Lab::new();
     let shown = [
         (BOTH, ", topic “cache”, stamped 5 ns ahead"),
@@ -38,22 +38,22 @@ fn the_info_column_shows_the_topic_and_the_lead() {
         ("0a fd16cd853dfe9c9717 00", "a clock lead beyond the stamp"),
     ];
     let mut cases = Vec::new();
-    for (bytes, says) in shown {
+    for (bytes, text) in shown {
         let path = "hop 2 (8 ➜ 9)";
-        cases.push((annotated(bytes), format!("passes on 8.1 “a”, {path}{says}")));
-        cases.push((copy(bytes), format!("passes on 8.1 (2054 bytes in 3 chunks), {path}{says}")));
+        cases.push((annotated(bytes), format!("passes on 8.1 “a”, {path}{text}")));
+        cases.push((copy(bytes), format!("passes on 8.1 (2054 bytes in 3 chunks), {path}{text}")));
     }
     for (bytes, why) in skipped {
         cases.push((annotated(bytes), format!("sends extension 10, which is skipped: {why}")));
         cases.push((copy(bytes), format!("sends extension 3, which is skipped: {why}")));
     }
     let datagrams: Vec<_> = cases.iter().map(|(frame, _)| datagram(frame)).collect();
-    let expected: Vec<_> = cases.iter().map(|(_, says)| format!("node 9 {says}")).collect();
+    let expected: Vec<_> = cases.iter().map(|(_, text)| format!("node 9 {text}")).collect();
     assert_eq!(Pcap::of(&datagrams).into_tshark(lab.directory()).info(), expected);
 }
 
 #[test]
-fn the_fields_can_be_filtered_on_and_copies_of_all_forms_are_linked() {
+fn fields_are_filterable_and_copies_linked() {
     let lab = Lab::new();
     let frames = [format!("00 {RUMOR}"), annotated(BOTH), copy(BOTH), copy("")];
     let datagrams: Vec<_> = frames.iter().map(|frame| datagram(frame)).collect();

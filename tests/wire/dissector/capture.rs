@@ -1,4 +1,4 @@
-//! `scripts/capture` captures the ports that it names, and says what is missing if it cannot.
+//! Tests of `scripts/capture`: the ports that it captures, its choice of tool, and its errors.
 
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
@@ -9,27 +9,27 @@ use crate::harness::namespace;
 use crate::harness::{Lab, Run, finish, path_to_program};
 
 const SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/scripts");
-/// A tshark that lists its protocols.
-const KNOWS_GOSSIP: &str = r#"[ "$1" = -G ] && printf 'Gossip\tGOSSIP\tgossip\n' && exit"#;
+/// The body of a fake tshark that lists the dissector among its protocols.
+const LISTS_DISSECTOR: &str = r#"[ "$1" = -G ] && printf 'Gossip\tGOSSIP\tgossip\n' && exit"#;
 /// The programs that the script itself calls.
-const ITS_TOOLS: [&str; 8] = ["bash", "dirname", "grep", "head", "id", "realpath", "cat", "sed"];
+const SCRIPT_TOOLS: [&str; 8] = ["bash", "dirname", "grep", "head", "id", "realpath", "cat", "sed"];
 
-/// A directory for the `PATH`, with only those programs in it that a test puts there.
-struct Place {
+/// A directory to use as `PATH`. It has only the script's own tools and those that a test adds.
+struct BinDir {
     directory: PathBuf,
 }
 
-impl Place {
+impl BinDir {
     fn new(lab: &Lab) -> Self {
         let directory = lab.directory().join("bin");
         fs::create_dir(&directory).unwrap();
-        let place = Self { directory };
+        let bin = Self { directory };
         let path = std::env::var_os("PATH").unwrap();
-        for tool in ITS_TOOLS {
+        for tool in SCRIPT_TOOLS {
             let found = std::env::split_paths(&path).map(|path| path.join(tool));
-            place.link(&found.into_iter().find(|path| path.exists()).unwrap());
+            bin.link(&found.into_iter().find(|path| path.exists()).unwrap());
         }
-        place
+        bin
     }
 
     fn link(&self, program: &Path) {
@@ -41,10 +41,10 @@ impl Place {
         self
     }
 
-    /// Adds a tool that runs `ends`, and then prints its arguments.
-    fn with_tool(self, name: &str, ends: &str) -> Self {
+    /// Adds a fake tool that runs the shell code `prelude`, then prints its arguments.
+    fn with_tool(self, name: &str, prelude: &str) -> Self {
         let path = self.directory.join(name);
-        fs::write(&path, format!("#!/bin/sh\n{ends}\necho {name} \"$@\"\n")).unwrap();
+        fs::write(&path, format!("#!/bin/sh\n{prelude}\necho {name} \"$@\"\n")).unwrap();
         fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).unwrap();
         self
     }
@@ -61,7 +61,7 @@ impl Place {
 }
 
 #[test]
-fn a_network_is_captured_on_its_ports() {
+fn captures_network_ports() {
     namespace::inside(|| {
         let lab = Lab::new();
         lab.start("circular -n 3 --network other");
@@ -73,11 +73,11 @@ fn a_network_is_captured_on_its_ports() {
             finish(command.args(arguments.split(' ')).spawn().unwrap())
         };
         let run = script("-- -c 20");
-        let said = format!(
+        let expected = format!(
             "capturing UDP ports {first} to {} on lo into gossip-default.pcapng; Ctrl-C ends it\n",
             first + 2
         );
-        assert!(run.stderr.starts_with(&said), "{run:?}");
+        assert!(run.stderr.starts_with(&expected), "{run:?}");
         run.ok("scripts/capture");
         let file = lab.directory().join("gossip-default.pcapng");
         let tshark = Tshark::new(lab.directory(), &file);
@@ -100,104 +100,104 @@ fn a_network_is_captured_on_its_ports() {
 }
 
 #[test]
-fn simulated_datagrams_are_read_like_those_of_a_capture() {
+fn dissects_simulated_capture() {
     let lab = Lab::new();
     lab.ok("simulate circular -n 3 --seed 1 --loss 20% --capture all.pcapng");
     let tshark = Tshark::new(lab.directory(), &lab.directory().join("all.pcapng"));
     assert!(tshark.fields("gossip.malformed || !gossip", &["frame.number"]).is_empty());
-    let texts = tshark.fields("gossip.rumor", &["frame.time_epoch", "udp.srcport"]);
-    assert!(texts.len() >= 3, "{texts:?}");
+    let rumors = tshark.fields("gossip.rumor", &["frame.time_epoch", "udp.srcport"]);
+    assert!(rumors.len() >= 3, "{rumors:?}");
     let at_start =
         |row: &Vec<String>| row[0].starts_with("1767225600.") && row[1].starts_with("700");
-    assert!(texts.iter().all(at_start), "{texts:?}");
+    assert!(rumors.iter().all(at_start), "{rumors:?}");
     let lost = tshark.fields("frame.comment", &["frame.comment"]);
     assert!(!lost.is_empty() && lost.iter().all(|row| row[0] == "lost"), "{lost:?}");
 }
 
 #[test]
-fn a_network_that_does_not_run_has_no_ports() {
+fn fails_for_unknown_network() {
     let lab = Lab::new();
-    let place = Place::new(&lab).with_gossip().with_tool("dumpcap", "");
-    let said = place.capture(&lab, &["--network", "nope"]).fails("capture");
-    assert!(said.starts_with("error: no network nope is running\n"), "{said}");
+    let bin = BinDir::new(&lab).with_gossip().with_tool("dumpcap", "");
+    let stderr = bin.capture(&lab, &["--network", "nope"]).fails("capture");
+    assert!(stderr.starts_with("error: no network nope is running\n"), "{stderr}");
     lab.start("circular -n 3 --network nope2");
-    place.capture(&lab, &["--network", "nope"]).fails("capture");
+    bin.capture(&lab, &["--network", "nope"]).fails("capture");
 }
 
 #[test]
-fn the_first_tool_that_is_installed_is_used() {
+fn uses_first_installed_tool() {
     let lab = Lab::new();
-    let said = |place: &Place, arguments: &[&str]| {
+    let command_line = |bin: &BinDir, arguments: &[&str]| {
         let arguments = [&["--ports", "7001-7016"], arguments].concat();
-        place.capture(&lab, &arguments).ok("capture")
+        bin.capture(&lab, &arguments).ok("capture")
     };
-    let place = Place::new(&lab).with_tool("tcpdump", "");
-    let tcpdump = said(&place, &["f", "--", "-c", "1"]);
+    let bin = BinDir::new(&lab).with_tool("tcpdump", "");
+    let tcpdump = command_line(&bin, &["f", "--", "-c", "1"]);
     assert_eq!(tcpdump, "tcpdump -i lo -w f -U -c 1 udp portrange 7001-7016\n");
-    let place = place.with_tool("tshark", KNOWS_GOSSIP);
+    let bin = bin.with_tool("tshark", LISTS_DISSECTOR);
     let options = format!(
         "-i lo -w gossip-default.pcapng -f udp portrange 7001-7016 \
          -o udp.try_heuristic_first:TRUE -X lua_script:{SCRIPTS}/gossip.lua"
     );
-    assert_eq!(said(&place, &[]), format!("tshark {options} -q\n"));
-    let place = place.with_tool("dumpcap", "");
-    let dumpcap = said(&place, &["f"]);
+    assert_eq!(command_line(&bin, &[]), format!("tshark {options} -q\n"));
+    let bin = bin.with_tool("dumpcap", "");
+    let dumpcap = command_line(&bin, &["f"]);
     assert_eq!(dumpcap, "dumpcap -i lo -w f -q -f udp portrange 7001-7016\n");
-    assert_eq!(said(&place, &["--live"]), format!("tshark {options} -P -l\n"));
-    let dumpcap = said(&place, &["-"]);
+    assert_eq!(command_line(&bin, &["--live"]), format!("tshark {options} -P -l\n"));
+    let dumpcap = command_line(&bin, &["-"]);
     assert_eq!(dumpcap, "dumpcap -i lo -w - -q -f udp portrange 7001-7016\n");
-    let both = place.capture(&lab, &["--ports", "7001-7016", "--live", "-"]).fails("lines and -");
+    let both = bin.capture(&lab, &["--ports", "7001-7016", "--live", "-"]).fails("lines and -");
     assert!(both.starts_with("error: cannot capture into stdout\n"), "{both}");
 }
 
 #[test]
-fn a_missing_tool_right_or_program_is_named() {
+fn reports_missing_tool_or_permission() {
     let lab = Lab::new();
-    let place = Place::new(&lab);
+    let bin = BinDir::new(&lab);
     let ports = ["--ports", "7001-7016"];
-    let said = place.capture(&lab, &ports).fails("no tool");
+    let stderr = bin.capture(&lab, &ports).fails("no tool");
     assert_eq!(
-        said,
+        stderr,
         "error: cannot capture\n  \
          why:  of dumpcap tshark tcpdump none is installed\n  \
          next: apt-get install tshark, or whatever your system calls it\n"
     );
     let refuse = "echo 'dumpcap: no permission to capture on that device' >&2; exit 2";
-    let place = place.with_tool("dumpcap", refuse);
-    let said = place.capture(&lab, &ports).fails("no permission");
+    let bin = bin.with_tool("dumpcap", refuse);
+    let stderr = bin.capture(&lab, &ports).fails("no permission");
     assert!(
-        said.starts_with(
+        stderr.starts_with(
             "error: cannot capture on the interface lo\n  \
              why:  dumpcap says: dumpcap: no permission to capture on that device\n  \
              next: as root, sudo scripts/capture --ports 7001-7016; or for good, "
         ),
-        "{said}"
+        "{stderr}"
     );
-    let live = place.capture(&lab, &[ports.as_slice(), &["--live"]].concat()).fails("no tshark");
+    let live = bin.capture(&lab, &[ports.as_slice(), &["--live"]].concat()).fails("no tshark");
     assert!(live.contains("of tshark none is installed"), "{live}");
-    let place = place.with_tool("tshark", "");
-    let live = place.capture(&lab, &[ports.as_slice(), &["--live"]].concat()).fails("no scripts");
+    let bin = bin.with_tool("tshark", "");
+    let live = bin.capture(&lab, &[ports.as_slice(), &["--live"]].concat()).fails("no scripts");
     assert!(live.starts_with("error: cannot show datagrams while capturing them\n"), "{live}");
-    // A copy of the script elsewhere has no build in the directory above its own.
+    // The script looks for a build in its parent directory, and this copy has none there.
     let elsewhere = lab.directory().join("scripts/capture");
     fs::create_dir(elsewhere.parent().unwrap()).unwrap();
     fs::copy(format!("{SCRIPTS}/capture"), &elsewhere).unwrap();
-    let said = place.run(&lab, elsewhere.to_str().unwrap(), &[]).fails("no program");
-    assert!(said.contains("there is no program called gossip"), "{said}");
+    let stderr = bin.run(&lab, elsewhere.to_str().unwrap(), &[]).fails("no program");
+    assert!(stderr.contains("there is no program called gossip"), "{stderr}");
 }
 
 #[test]
-fn wrong_arguments_are_misuse() {
+fn invalid_arguments_print_usage() {
     let lab = Lab::new();
-    let place = Place::new(&lab);
+    let bin = BinDir::new(&lab);
     for arguments in
         [&["--network"][..], &["--ports", "7001"], &["--ports", "a-b"], &["--what"], &["f", "g"]]
     {
-        let run = place.capture(&lab, arguments);
+        let run = bin.capture(&lab, arguments);
         assert_eq!(run.code, Some(2), "{arguments:?}: {run:?}");
         assert!(run.stderr.starts_with("usage: scripts/capture "), "{run:?}");
     }
-    let help = place.capture(&lab, &["--help"]).ok("--help");
+    let help = bin.capture(&lab, &["--help"]).ok("--help");
     assert!(
         help.starts_with("Captures the datagrams ") && help.contains("  scripts/capture --live"),
         "{help}"

@@ -21,7 +21,7 @@ fn copy(rumor: &str) -> String {
 }
 
 #[test]
-fn the_info_column_describes_each_frame() {
+fn info_describes_each_frame() {
     let lab = Lab::new();
     let mut cases = vec![
         (extension(0, "03"), "supports queries and chunks"),
@@ -67,14 +67,14 @@ fn the_info_column_describes_each_frame() {
     .map(|(kind, body, why)| {
         (extension(kind, &body), format!("sends extension {kind}, which is skipped: {why}"))
     });
-    cases.extend(skipped.iter().map(|(frame, says)| (frame.clone(), says.as_str())));
+    cases.extend(skipped.iter().map(|(frame, text)| (frame.clone(), text.as_str())));
     let datagrams: Vec<_> = cases.iter().map(|(frame, _)| datagram(frame)).collect();
-    let expected: Vec<_> = cases.iter().map(|(_, says)| format!("node 9 {says}")).collect();
+    let expected: Vec<_> = cases.iter().map(|(_, text)| format!("node 9 {text}")).collect();
     assert_eq!(Pcap::of(&datagrams).into_tshark(lab.directory()).info(), expected);
 }
 
 #[test]
-fn every_field_can_be_filtered_on() {
+fn every_field_is_filterable() {
     let lab = Lab::new();
     let cases = [
         (

@@ -15,7 +15,7 @@ fn encrypted(length: usize) -> Vec<u8> {
 }
 
 #[test]
-fn headers_and_steps_are_shown_and_can_be_filtered_on() {
+fn fields_are_shown_and_filterable() {
     let lab = Lab::new();
     let message = format!("{} {}", "11".repeat(32), "22".repeat(16));
     let step = |kind, flags| datagram(&extension(kind, &format!("{message} {flags}")));
@@ -28,7 +28,7 @@ fn headers_and_steps_are_shown_and_can_be_filtered_on() {
         (step(11, ""), "sends extension 11, which is skipped: it breaks off at byte 63"),
     ];
     let tshark = Pcap::of(cases.iter().map(|(bytes, _)| bytes)).into_tshark(lab.directory());
-    assert_eq!(tshark.info(), cases.map(|(_, says)| format!("node 9 {says}")));
+    assert_eq!(tshark.info(), cases.map(|(_, text)| format!("node 9 {text}")));
     let matching = |filter: &str| tshark.fields(filter, &["frame.number"]).concat().join(" ");
     let header = "gossip.session == 01:02:03:04 && gossip.key_id == ab:cd && gossip.counter == 7";
     assert_eq!(matching(&format!("gossip.form == 6 && {header}")), "4 5");
@@ -38,7 +38,7 @@ fn headers_and_steps_are_shown_and_can_be_filtered_on() {
 }
 
 #[test]
-fn nothing_that_encrypting_nodes_send_is_malformed_or_skipped() {
+fn encrypted_traffic_dissects_cleanly() {
     let lab = Lab::new();
     let graph = topology::build(Kind::Circular, 4, 1).unwrap().0;
     let (mut simulation, mut security) =

@@ -1,4 +1,4 @@
-//! The dissector's words for the examples in `docs/wire-format.md`.
+//! The dissector's output for the examples in `docs/wire-format.md`.
 
 use super::tshark::{PORT, Pcap, ip, udp};
 use crate::format::examples_shown;
@@ -14,7 +14,7 @@ fn from(node: u8, frames: &str) -> Vec<u8> {
     bytes(&[&header, frames, TAG].join(" "))
 }
 
-/// Bytes from hexadecimal digits; blanks are for the reader.
+/// Decodes hexadecimal digits, ignoring spaces.
 pub(crate) fn bytes(digits: &str) -> Vec<u8> {
     let digits: Vec<u8> = digits.bytes().filter(|byte| *byte != b' ').collect();
     let byte = |pair: &[u8]| u8::from_str_radix(std::str::from_utf8(pair).unwrap(), 16).unwrap();
@@ -28,8 +28,8 @@ const BANANA: &str = "00 08 01 01 fd15cd853dfe9c9717 03 00 01 01 08 06 62616e616
 const RELAYED: &str = "00 08 01 01 fd15cd853dfe9c9717 03 00 02 02 08 09 06 62616e616e61";
 const HAVE: &str = "01 01 08 01 01 00";
 
-/// Frames of node 9, and the words of the Info column for them after "node 9".
-const SENTENCES: [(&str, &str); 47] = [
+/// Frames from node 9, each with the text that follows "node 9" in the Info column.
+const INFO_TEXTS: [(&str, &str); 47] = [
     (RELAYED, "passes on 8.1 “banana”, hop 2 (8 ➜ 9)"),
     (
         "00 08 02 01 fd15cd853dfe9c9717 03 01 fb2c01 03 08 00 09 06 62616e616e61",
@@ -104,19 +104,19 @@ const SENTENCES: [(&str, &str); 47] = [
 ];
 
 #[test]
-fn the_info_column_reads_like_a_sentence() {
+fn info_describes_each_frame() {
     let lab = Lab::new();
     let mut datagrams: Vec<Vec<u8>> =
-        SENTENCES.iter().map(|(frames, _)| datagram(frames)).collect();
+        INFO_TEXTS.iter().map(|(frames, _)| datagram(frames)).collect();
     let mut expected: Vec<String> =
-        SENTENCES.iter().map(|(_, says)| format!("node 9 {says}")).collect();
+        INFO_TEXTS.iter().map(|(_, text)| format!("node 9 {text}")).collect();
     datagrams.push(from(8, BANANA));
     expected.push("node 8 sends its 8.1 “banana”".into());
-    // Characters that could drive a terminal are escaped.
+    // Control characters are escaped.
     let text = "1b5b326a e280ae 61 c285";
     datagrams.push(datagram(&format!("00 09 01 01 00 01 00 01 01 09 0a {text}")));
     expected.push("node 9 sends its 9.1 “\\x1b[2j\\u202ea\\x85”".into());
-    // Long texts and long lists are cut.
+    // Long texts and long lists are truncated.
     datagrams
         .push(datagram(&format!("00 09 01 01 00 01 00 01 01 09 fb2c01 {}", "c3a4".repeat(150))));
     expected.push(format!("node 9 sends its 9.1 “{}…”", "ä".repeat(40)));
@@ -127,7 +127,7 @@ fn the_info_column_reads_like_a_sentence() {
     datagrams.extend([hello, welcome, opening].map(|digits| bytes(&digits)));
     expected.extend(
         ["says hello to node 8", "welcomes node 8", "drops the link"]
-            .map(|says| format!("node 9 {says}")),
+            .map(|text| format!("node 9 {text}")),
     );
     datagrams.push(datagram(&RELAYED.repeat(7)));
     let copy = "passes on 8.1 “banana”, hop 2 (8 ➜ 9)";
@@ -135,9 +135,9 @@ fn the_info_column_reads_like_a_sentence() {
     assert_eq!(Pcap::of(&datagrams).into_tshark(lab.directory()).info(), expected);
 }
 
-/// On port 7000, the default of a cluster, which Wireshark gives to RX.
+/// Uses port 7000, a cluster's default, which Wireshark assigns to the RX protocol.
 #[test]
-fn the_cluster_examples_of_the_document_are_dissected() {
+fn dissects_documented_cluster_examples() {
     let lab = Lab::new();
     let (header, response) =
         (bytes("67c5 02 03 09 01020304 00"), examples_shown::datagram("response"));
@@ -183,11 +183,11 @@ fn the_cluster_examples_of_the_document_are_dissected() {
 }
 
 #[test]
-fn a_malformed_datagram_is_flagged_with_the_reason() {
+fn flags_malformed_datagrams_with_reason() {
     let lab = Lab::new();
     let mut other = datagram("09");
     other[2] = 3;
-    let wrong = [
+    let malformed = [
         (datagram("18"), "a frame of unknown kind 24, at byte 10"),
         (datagram("17 00 02 01"), "a length of 2 at byte 12, and 1 bytes are left"),
         (bytes(&format!("67c5 02 04 09 01 {NONCE} {TAG}")), "a discover of only 38 bytes"),
@@ -223,15 +223,16 @@ fn a_malformed_datagram_is_flagged_with_the_reason() {
             "rounds of 9 ms",
         ),
     ];
-    let expected: Vec<String> = wrong.iter().map(|(_, why)| format!("malformed: {why}")).collect();
-    let tshark = Pcap::of(wrong.iter().map(|(bytes, _)| bytes)).into_tshark(lab.directory());
+    let expected: Vec<String> =
+        malformed.iter().map(|(_, why)| format!("malformed: {why}")).collect();
+    let tshark = Pcap::of(malformed.iter().map(|(bytes, _)| bytes)).into_tshark(lab.directory());
     assert_eq!(tshark.info(), expected);
-    assert_eq!(tshark.fields("gossip.malformed", &["frame.number"]).len(), wrong.len());
+    assert_eq!(tshark.fields("gossip.malformed", &["frame.number"]).len(), malformed.len());
 }
 
-/// A datagram that an ICMP error quotes is no copy, nor is one that nodes drop.
+/// Datagrams that an ICMP error quotes, or that nodes would drop, do not count as copies.
 #[test]
-fn copies_of_a_message_lead_to_the_first() {
+fn copies_link_to_the_first() {
     let lab = Lab::new();
     let mut pcap = Pcap::new();
     pcap.datagram(PORT, &from(8, BANANA));
@@ -262,7 +263,7 @@ fn copies_of_a_message_lead_to_the_first() {
             "6 3 1  5.000000000 5.876543211",
         ]
     );
-    // If the capture is read twice, each copy also leads to the next.
+    // If the capture is read twice, each copy also links to the next.
     assert_eq!(
         rows(&tshark.option(&["-2"])),
         [
@@ -275,7 +276,7 @@ fn copies_of_a_message_lead_to_the_first() {
 }
 
 #[test]
-fn a_datagram_that_the_capture_cut_short_is_not_malformed() {
+fn truncated_capture_is_not_malformed() {
     let lab = Lab::new();
     let mut pcap = Pcap::new();
     for captured in [51, 61, 67, 74] {
@@ -295,14 +296,15 @@ fn a_datagram_that_the_capture_cut_short_is_not_malformed() {
     assert!(tshark.fields("gossip.malformed", &["frame.number"]).is_empty());
 }
 
-/// Wireshark gives ports 7000 to 7009 to RX. The dissector is asked first there, and hands RX its own.
+/// Wireshark assigns ports 7000 to 7009 to RX. The dissector is tried first on those ports, and
+/// passes other traffic on to RX.
 #[test]
-fn ports_of_other_protocols_are_shared() {
+fn shares_ports_with_rx() {
     let lab = Lab::new();
     let mut pcap = Pcap::new();
     pcap.datagram(7009, &datagram(RELAYED));
     let mut rx = vec![0; 28];
-    rx[20] = 2; // an acknowledgement, of which the end is missing
+    rx[20] = 2; // a truncated acknowledgement
     pcap.datagram(7009, &rx);
     let tshark = pcap.into_tshark(lab.directory());
     assert_eq!(tshark.fields("gossip", &["frame.number"]), [["1"]]);

@@ -1,5 +1,5 @@
-//! Ten thousand datagrams, sound, altered and cut short: the dissector flags those that a node
-//! would drop and no others, and survives all of them.
+//! Runs the dissector on 10,000 valid, mutated and truncated datagrams. It must flag exactly those
+//! that a node would drop, and never fail.
 
 use gossip_protocol::{MAGIC, fuzzing};
 use rand::rngs::Xoshiro256PlusPlus;
@@ -10,23 +10,23 @@ use crate::harness::Lab;
 
 const DATAGRAMS: usize = 10_000;
 
-/// The bytes between the magic and the frames of node 9 in a session: version, form, sender, session, counter.
+/// The session header of node 9 after the magic: version, form, sender, session and counter.
 const HEADER: [u8; 8] = [2, 3, 9, 0, 0, 0, 0, 0];
 
-/// A datagram that nodes might send, as sound as most.
-fn some_datagram(dice: &mut Xoshiro256PlusPlus) -> Vec<u8> {
-    if dice.random_bool(0.05) {
+/// A random datagram of the kind that nodes send. Most are valid.
+fn random_datagram(rng: &mut Xoshiro256PlusPlus) -> Vec<u8> {
+    if rng.random_bool(0.05) {
         return over_ipv6();
     }
-    if dice.random_bool(0.02) {
-        return key_exchange(dice);
+    if rng.random_bool(0.02) {
+        return key_exchange(rng);
     }
-    let mut choices = vec![0; dice.random_range(8..200)];
-    dice.fill_bytes(&mut choices);
+    let mut choices = vec![0; rng.random_range(8..200)];
+    rng.fill_bytes(&mut choices);
     fuzzing::some_datagram(&choices)
 }
 
-/// A shuffle of node 9 with a node that listens on ::1.
+/// A shuffle from node 9 that lists a node at ::1.
 fn over_ipv6() -> Vec<u8> {
     let mut bytes = MAGIC.to_vec();
     bytes.extend(HEADER);
@@ -38,46 +38,46 @@ fn over_ipv6() -> Vec<u8> {
 }
 
 /// An initiation or a response, with a body that is just too short, complete, or longer.
-fn key_exchange(dice: &mut Xoshiro256PlusPlus) -> Vec<u8> {
-    let (kind, length) = (dice.random_range(11..=12), dice.random_range(47..=50));
-    [&MAGIC[..], &HEADER, &[0x17, kind, length], &vec![dice.random(); usize::from(length) + 16]]
+fn key_exchange(rng: &mut Xoshiro256PlusPlus) -> Vec<u8> {
+    let (kind, length) = (rng.random_range(11..=12), rng.random_range(47..=50));
+    [&MAGIC[..], &HEADER, &[0x17, kind, length], &vec![rng.random(); usize::from(length) + 16]]
         .concat()
 }
 
-/// Such a datagram after one or two accidents.
-fn altered(dice: &mut Xoshiro256PlusPlus) -> Vec<u8> {
-    let mut bytes = some_datagram(dice);
-    for _ in 0..dice.random_range(1..=2) {
-        // Mistakes between the magic and the tag are of more interest than mistakes in these two.
-        let all = dice.random_bool(0.1);
+/// A random datagram with one or two mutations.
+fn mutated(rng: &mut Xoshiro256PlusPlus) -> Vec<u8> {
+    let mut bytes = random_datagram(rng);
+    for _ in 0..rng.random_range(1..=2) {
+        // Mostly mutate the bytes between the magic and the tag, which are the interesting ones.
+        let all = rng.random_bool(0.1);
         let (first, last) =
             if all { (0, bytes.len()) } else { (2, bytes.len().saturating_sub(16)) };
         if first >= last {
             continue;
         }
-        let at = dice.random_range(first..last);
-        match dice.random_range(0..6) {
+        let at = rng.random_range(first..last);
+        match rng.random_range(0..6) {
             0 => bytes.truncate(at),
-            1 => bytes[at] ^= 1 << dice.random_range(0..8),
-            // The marks of longer numbers, and the bytes just below and above them.
-            2 => bytes[at] = dice.random_range(248..=255),
-            3 => bytes[at] = dice.random_range(0..20),
+            1 => bytes[at] ^= 1 << rng.random_range(0..8),
+            // The prefixes of multi-byte varints, and the values just below and above them.
+            2 => bytes[at] = rng.random_range(248..=255),
+            3 => bytes[at] = rng.random_range(0..20),
             4 => {
                 bytes.remove(at);
             }
-            _ => bytes.insert(at, dice.random_range(0..=255)),
+            _ => bytes.insert(at, rng.random_range(0..=255)),
         }
     }
     bytes
 }
 
-/// A message of node 8 that node 9 passes on, all right but for its text.
-fn odd_text(dice: &mut Xoshiro256PlusPlus) -> Vec<u8> {
-    let mut one_of = |bytes: &[u8]| bytes[dice.random_range(0..bytes.len())];
+/// A message from node 8, relayed by node 9, whose payload may be invalid UTF-8.
+fn with_random_text(rng: &mut Xoshiro256PlusPlus) -> Vec<u8> {
+    let mut one_of = |bytes: &[u8]| bytes[rng.random_range(0..bytes.len())];
     let mut bytes = MAGIC.to_vec();
     bytes.extend(HEADER);
     bytes.extend([0, 8, 1, 1, 0, 1, 0, 2, 2, 8, 9]);
-    // The first and the last byte that may begin a character, and that may continue it.
+    // Boundary values for the lead byte and the continuation bytes of UTF-8.
     let length = one_of(&[1, 2, 3, 3, 4, 4]);
     bytes.push(length);
     bytes.push(one_of(&[0x7f, 0x80, 0xc1, 0xc2, 0xdf, 0xe0, 0xed, 0xef, 0xf0, 0xf4, 0xf5]));
@@ -86,9 +86,9 @@ fn odd_text(dice: &mut Xoshiro256PlusPlus) -> Vec<u8> {
     bytes
 }
 
-/// A message that node 9 passes on, with an odd path, or numbers that may not fit to it.
-fn odd_path(dice: &mut Xoshiro256PlusPlus) -> Vec<u8> {
-    let mut one_of = |bytes: &[u8]| bytes[dice.random_range(0..bytes.len())];
+/// A message from node 9 whose path may be invalid, or inconsistent with its other fields.
+fn with_random_path(rng: &mut Xoshiro256PlusPlus) -> Vec<u8> {
+    let mut one_of = |bytes: &[u8]| bytes[rng.random_range(0..bytes.len())];
     let mut bytes = MAGIC.to_vec();
     let origin = one_of(&[8, 8, 8, 9, 0]);
     bytes.extend(HEADER);
@@ -106,27 +106,28 @@ fn odd_path(dice: &mut Xoshiro256PlusPlus) -> Vec<u8> {
     bytes
 }
 
-/// The largest number, in each place.
-fn huge(at: usize, length: u8) -> Vec<u8> {
+/// A frame with a huge varint after `at` one-byte fields. `high_byte` is its most significant byte.
+fn with_huge_varint(at: usize, high_byte: u8) -> Vec<u8> {
     let mut bytes = MAGIC.to_vec();
     bytes.extend(HEADER);
     bytes.push(1);
     bytes.extend(vec![1; at]);
-    bytes.extend([[0xfd].as_slice(), &[0xff; 7], &[length]].concat());
+    bytes.extend([[0xfd].as_slice(), &[0xff; 7], &[high_byte]].concat());
     bytes.extend([1; 40]);
     bytes
 }
 
 fn corpus() -> Vec<Vec<u8>> {
-    let mut dice = Xoshiro256PlusPlus::seed_from_u64(7);
-    let mut corpus: Vec<Vec<u8>> = (0..20).map(|at| huge(at, 0x0f * (at % 2) as u8)).collect();
-    corpus.extend((0..DATAGRAMS / 10).map(|_| odd_text(&mut dice)));
-    corpus.extend((0..DATAGRAMS / 10).map(|_| odd_path(&mut dice)));
+    let mut rng = Xoshiro256PlusPlus::seed_from_u64(7);
+    let mut corpus: Vec<Vec<u8>> =
+        (0..20).map(|at| with_huge_varint(at, 0x0f * (at % 2) as u8)).collect();
+    corpus.extend((0..DATAGRAMS / 10).map(|_| with_random_text(&mut rng)));
+    corpus.extend((0..DATAGRAMS / 10).map(|_| with_random_path(&mut rng)));
     while corpus.len() < DATAGRAMS {
         let datagram =
-            if dice.random_bool(0.3) { some_datagram(&mut dice) } else { altered(&mut dice) };
-        // Nodes wake themselves with an empty datagram.
-        // The dissector reads wire version 1, which nodes drop; `released.rs` covers it.
+            if rng.random_bool(0.3) { random_datagram(&mut rng) } else { mutated(&mut rng) };
+        // Skip empty datagrams, which nodes use to wake themselves. Also skip wire version 1, which
+        // nodes drop but the dissector reads; `released.rs` covers it.
         if !datagram.is_empty() && datagram.get(MAGIC.len()) != Some(&1) {
             corpus.push(datagram);
         }
@@ -138,40 +139,44 @@ fn corpus() -> Vec<Vec<u8>> {
 #[track_caller]
 fn assert_flags(flags: &[Vec<String>], corpus: &[Vec<u8>]) {
     assert_eq!(flags.len(), corpus.len());
-    let mut wrong = Vec::new();
+    let mut mismatches = Vec::new();
     for (flag, bytes) in flags.iter().zip(corpus) {
-        let sound = fuzzing::is_sound(bytes);
-        if (flag[0].is_empty()) != sound {
+        let valid = fuzzing::is_sound(bytes);
+        if (flag[0].is_empty()) != valid {
             let hex: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
-            wrong.push(format!("sound: {sound}, {hex}"));
+            mismatches.push(format!("valid: {valid}, {hex}"));
         }
     }
-    wrong.truncate(5);
-    assert!(wrong.is_empty(), "flagged if sound, or not if unsound:\n{}", wrong.join("\n"));
+    mismatches.truncate(5);
+    assert!(
+        mismatches.is_empty(),
+        "the dissector and the node disagree:\n{}",
+        mismatches.join("\n")
+    );
 }
 
 #[test]
-fn malformed_datagrams_are_flagged_and_no_others() {
+fn flags_exactly_the_malformed_datagrams() {
     let lab = Lab::new();
     let corpus = corpus();
-    let sound = corpus.iter().filter(|bytes| fuzzing::is_sound(bytes)).count();
-    assert!((DATAGRAMS / 5..DATAGRAMS / 2).contains(&sound), "{sound} sound ones");
+    let valid = corpus.iter().filter(|bytes| fuzzing::is_sound(bytes)).count();
+    assert!((DATAGRAMS / 5..DATAGRAMS / 2).contains(&valid), "{valid} valid datagrams");
     let tshark = Pcap::of(&corpus).into_tshark(lab.directory());
-    // The magic tells which are ours.
+    // The dissector recognises datagrams by their magic.
     let known: Vec<Vec<u8>> =
         corpus.iter().filter(|bytes| bytes.starts_with(&MAGIC)).cloned().collect();
     assert!(known.len() < DATAGRAMS);
     assert_flags(&tshark.fields("gossip", &["gossip.malformed"]), &known);
-    // If it is told that all of them are ours, it flags the others, too. Both passes build the whole
-    // tree of each.
-    let told = tshark.option(&["-d", &format!("udp.port=={PORT},gossip")]);
-    let tree = told.read(&["-2", "-V", "-O", "gossip"]);
+    // When forced to decode the whole port, it also flags datagrams without the magic. Both passes
+    // build the full tree of each datagram.
+    let forced = tshark.option(&["-d", &format!("udp.port=={PORT},gossip")]);
+    let tree = forced.read(&["-2", "-V", "-O", "gossip"]);
     let flagged = tree.matches("[Expert Info (Error/Malformed): Malformed: ").count();
-    assert_eq!(flagged, DATAGRAMS - sound);
+    assert_eq!(flagged, DATAGRAMS - valid);
 }
 
 #[test]
-fn extensions_are_marked_as_skipped_if_a_node_skips_them() {
+fn skips_same_extensions_as_node() {
     let lab = Lab::new();
     let has_extensions = |bytes: &Vec<u8>| !fuzzing::extensions_decoded(bytes).is_empty();
     let corpus: Vec<Vec<u8>> = corpus().into_iter().filter(has_extensions).collect();

@@ -39,7 +39,7 @@ fn matching(tshark: &Tshark, filter: &str) -> Vec<usize> {
 }
 
 #[test]
-fn every_released_field_compiles_in_a_filter() {
+fn released_fields_compile_in_filters() {
     let lab = Lab::new();
     let tshark = Pcap::of(&[wire1("09"), datagram("09")]).into_tshark(lab.directory());
     let filter = include_str!("released/fields.txt").trim().replace('\n', " || ");
@@ -47,7 +47,7 @@ fn every_released_field_compiles_in_a_filter() {
 }
 
 #[test]
-fn every_wire_1_frame_has_the_recorded_field_values() {
+fn wire_1_fields_match_recording() {
     let lab = Lab::new();
     let (datagrams, filters) = golden();
     // `next_seen_in` needs two passes.
@@ -65,7 +65,7 @@ fn every_wire_1_frame_has_the_recorded_field_values() {
 }
 
 #[test]
-fn a_capture_of_a_wire_1_network_dissects() {
+fn dissects_wire_1_capture() {
     let lab = Lab::new();
     let capture =
         Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/wire/dissector/released/wire1.pcap");
@@ -79,7 +79,7 @@ fn a_capture_of_a_wire_1_network_dissects() {
 }
 
 #[test]
-fn renamed_fields_match_under_both_names_in_both_versions() {
+fn renamed_fields_match_both_names() {
     let lab = Lab::new();
     let frames = ["10 08 02 05 01", "10 07 01 04 00", "11 05"];
     let datagrams = [frames.map(wire1), frames.map(datagram)].concat();
@@ -103,7 +103,7 @@ fn renamed_fields_match_under_both_names_in_both_versions() {
 }
 
 #[test]
-fn frames_that_only_wire_2_allows_are_malformed_in_wire_1() {
+fn wire_1_rejects_newer_frames() {
     let lab = Lab::new();
     let frames = [
         "12 01 08 01 02 03",                   // frame kind 18
@@ -118,7 +118,7 @@ fn frames_that_only_wire_2_allows_are_malformed_in_wire_1() {
 }
 
 #[test]
-fn a_mutated_wire_1_datagram_is_dissected_or_flagged() {
+fn handles_mutated_wire_1_datagrams() {
     let lab = Lab::new();
     let mut rng = Xoshiro256PlusPlus::seed_from_u64(1);
     let mut datagrams: Vec<Vec<u8>> = golden().0.into_iter().cycle().take(2000).collect();

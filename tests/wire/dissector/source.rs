@@ -1,4 +1,4 @@
-//! The table of frames in the dissector and the enum in `frame.rs` are the same list.
+//! Checks the dissector's frame table and constants against the Rust source.
 
 use std::fs;
 use std::path::Path;
@@ -7,7 +7,7 @@ fn read(path: &str) -> String {
     fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(path)).unwrap()
 }
 
-/// `ProbeFor` to `probe_for`.
+/// Converts a name to snake case: `ProbeFor` becomes `probe_for`.
 fn snake(name: &str) -> String {
     let mut snake = String::new();
     for letter in name.chars() {
@@ -19,8 +19,8 @@ fn snake(name: &str) -> String {
     snake
 }
 
-/// The frames of `frame.rs`: number, as its comments have it, and name.
-fn in_wire() -> Vec<(usize, String)> {
+/// The number and name of each frame in `frame.rs`. The number comes from its doc comment.
+fn rust_frames() -> Vec<(usize, String)> {
     let source = read("protocol/src/datagram/frame.rs");
     let (_, rest) = source.split_once("enum Frame<'a> {\n").unwrap();
     let (variants, _) = rest.split_once("\n}").unwrap();
@@ -39,7 +39,7 @@ fn in_wire() -> Vec<(usize, String)> {
 }
 
 /// The frames of the dissector.
-fn in_lua() -> Vec<(usize, String)> {
+fn lua_frames() -> Vec<(usize, String)> {
     let source = read("scripts/gossip.lua");
     let described = source.lines().filter_map(|line| {
         let (number, rest) = line.strip_prefix("  [")?.split_once("] = frame(\"")?;
@@ -49,14 +49,18 @@ fn in_lua() -> Vec<(usize, String)> {
 }
 
 #[test]
-fn every_frame_of_the_wire_format_is_in_the_dissector() {
-    let frames = in_wire();
+fn frames_match_rust_source() {
+    let frames = rust_frames();
     assert_eq!(frames.len(), 24);
     assert!(frames.iter().enumerate().all(|(at, (number, _))| at == *number), "{frames:?}");
-    assert_eq!(in_lua(), frames, "scripts/gossip.lua and protocol/src/datagram/frame.rs differ");
+    assert_eq!(
+        lua_frames(),
+        frames,
+        "scripts/gossip.lua and protocol/src/datagram/frame.rs differ"
+    );
 }
 
-/// The constants of the dissector: names in capitals, each with what stands behind the equals sign.
+/// The name and value of each upper-case constant in the dissector.
 fn constants() -> Vec<(String, String)> {
     let source = read("scripts/gossip.lua");
     let mut constants = Vec::new();
@@ -65,7 +69,7 @@ fn constants() -> Vec<(String, String)> {
         if !names.chars().all(|c| c.is_ascii_uppercase() || "_, ".contains(c)) {
             continue;
         }
-        // A comma within brackets ends no value.
+        // A comma inside brackets does not separate values.
         let (mut depth, mut all) = (0, vec![String::new()]);
         for c in values.chars() {
             depth += i32::from("({".contains(c)) - i32::from(")}".contains(c));
@@ -82,8 +86,8 @@ fn constants() -> Vec<(String, String)> {
     constants
 }
 
-/// The first byte of a number that takes this many bytes beside it, in hexadecimal digits.
-fn mark(number: u64, width: usize) -> String {
+/// The Lua table entry that maps the varint prefix of `number` to the `width` bytes that follow it.
+fn width_entry(number: u64, width: usize) -> String {
     let bytes = gossip_protocol::codec::encode(&number);
     assert_eq!(bytes.len(), 1 + width);
     format!("[0x{:02x}] = {width}", bytes[0])
@@ -97,13 +101,13 @@ fn private(file: &str, name: &'static str) -> (&'static str, String) {
 }
 
 #[test]
-fn its_constants_are_those_of_the_code() {
+fn constants_match_rust_source() {
     use gossip_protocol::{
         ABOUT_MAX, MAGIC, RELAYS_MAX, ROUND_MS_MAX, ROUND_MS_MIN, ROUNDS_MAX, TAG_BYTES, Timing,
         VERSION,
     };
     let [first, second] = MAGIC;
-    let widths = [mark(251, 2), mark(1 << 16, 4), mark(1 << 32, 8)].join(", ");
+    let widths = [width_entry(251, 2), width_entry(1 << 16, 4), width_entry(1 << 32, 8)].join(", ");
     let expected = [
         ("MAGIC", format!("string.char(0x{first:02x}, 0x{second:02x})")),
         ("VERSION", VERSION.to_string()),
@@ -128,9 +132,9 @@ fn its_constants_are_those_of_the_code() {
         ("TOPIC_BYTES_MAX", gossip_protocol::Topic::BYTES_MAX.to_string()),
         ("WIDTHS", format!("{{ {widths} }}")),
     ];
-    // How much is shown in one line, and in which order, is the dissector's own affair.
-    let of_its_own = ["SHOWN_CHARACTERS", "SHOWN_ELEMENTS", "INFO_BYTES", "SHOWN_IN_ORDER"];
-    let shared = constants().into_iter().filter(|(name, _)| !of_its_own.contains(&&**name));
+    // These constants only affect the display, and have no counterpart in Rust.
+    let display_only = ["SHOWN_CHARACTERS", "SHOWN_ELEMENTS", "INFO_BYTES", "SHOWN_IN_ORDER"];
+    let shared = constants().into_iter().filter(|(name, _)| !display_only.contains(&&**name));
     let expected: Vec<_> = expected.map(|(name, value)| (name.to_owned(), value)).into();
     assert_eq!(shared.collect::<Vec<_>>(), expected);
 }

@@ -1,5 +1,5 @@
-//! Real traffic: `scripts/capture` captures every kind of frame where no other program sends, and the
-//! dissector reads it. Its fields are compared with what the nodes report.
+//! Captures real traffic with every kind of frame, in a network namespace of its own. The dissected
+//! fields are compared with what the nodes report.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -21,16 +21,16 @@ const LINKS: u64 = NODES * 3 / 2;
 const KINDS: u32 = 17;
 
 #[test]
-fn fields_of_every_kind_of_frame_are_what_the_nodes_report() {
+fn captured_fields_match_node_reports() {
     namespace::inside(|| {
         let lab = Lab::new();
         let capture = Capture::start(&lab);
-        // Long timeouts: no node asks about a message because the machine is busy, so each copy is one of
-        // the flood.
-        let patient = "--timing ack-timeout-min=1500ms";
-        lab.start(&format!("random 3 --num-nodes {NODES} --seed 3 {patient}"));
-        capture.until_it_runs();
-        until_links_are_told(&lab);
+        // A long timeout prevents spurious probes on a busy machine, so every copy comes from the
+        // flood.
+        let long_timeout = "--timing ack-timeout-min=1500ms";
+        lab.start(&format!("random 3 --num-nodes {NODES} --seed 3 {long_timeout}"));
+        capture.wait_for_datagrams();
+        wait_for_neighbour_lists(&lab);
         let messages = send_messages(&lab);
         let quiet = Reports::of(&lab);
         provoke_every_kind(&lab, &capture);
@@ -45,12 +45,12 @@ fn fields_of_every_kind_of_frame_are_what_the_nodes_report() {
 }
 
 #[test]
-fn the_captured_chunks_of_a_large_message_add_up_to_its_manifest() {
+fn captured_chunks_match_manifest() {
     namespace::inside(|| {
         let lab = Lab::new();
         let capture = Capture::start(&lab);
         lab.start("line --num-nodes 3");
-        capture.until_it_runs();
+        capture.wait_for_datagrams();
         let text: String = (0..20_000).map(|number| format!("{number:05}")).collect();
         let id = lab.run_words(["send-message", "1", &text]).ok("a large message");
         lab.until_messages(3, 1);
@@ -88,7 +88,7 @@ fn the_captured_chunks_of_a_large_message_add_up_to_its_manifest() {
     });
 }
 
-/// `scripts/capture` at work.
+/// A running `scripts/capture`.
 struct Capture {
     script: Child,
     home: PathBuf,
@@ -96,7 +96,7 @@ struct Capture {
 }
 
 impl Capture {
-    /// Starts before there is a network to ask for its ports.
+    /// Starts the script with explicit ports, because the network does not exist yet.
     fn start(lab: &Lab) -> Self {
         let home = lab.directory().to_owned();
         let file = home.join("traffic.pcapng");
@@ -104,24 +104,24 @@ impl Capture {
         let mut script = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/capture"));
         script.args(["--ports", &format!("{first}-{}", first + 20)]).arg(&file);
         script.stdin(Stdio::null()).stdout(Stdio::piped());
-        script.stderr(File::create(home.join("said")).unwrap());
+        script.stderr(File::create(home.join("stderr")).unwrap());
         let script = script.spawn().unwrap();
         let capture = Self { script, home, file };
-        capture.until_it_runs_at_all();
+        capture.wait_until_started();
         capture
     }
 
-    fn said(&self) -> String {
-        fs::read_to_string(self.home.join("said")).unwrap()
+    fn stderr(&self) -> String {
+        fs::read_to_string(self.home.join("stderr")).unwrap()
     }
 
-    /// Waits until the tool names its file; it misses nothing from then on.
-    fn until_it_runs_at_all(&self) {
-        wait_for("the capture to begin", || self.said().contains("File: "));
+    /// Waits until the tool prints its file name. From then on, it captures every packet.
+    fn wait_until_started(&self) {
+        wait_for("the capture to begin", || self.stderr().contains("File: "));
     }
 
     /// Waits until the first datagrams are in the file.
-    fn until_it_runs(&self) {
+    fn wait_for_datagrams(&self) {
         let length = || fs::metadata(&self.file).map_or(0, |data| data.len());
         wait_for("datagrams to be captured", || length() > 2_000);
     }
@@ -137,11 +137,11 @@ impl Capture {
         rows.iter().flat_map(|row| numbers(&row[0])).collect()
     }
 
-    /// Waits until there is at least one frame of each of these kinds.
-    fn until(&self, kinds: &[u32], again: impl Fn()) {
+    /// Repeats `action` until a frame of each of these kinds has been captured.
+    fn wait_for_kinds(&self, kinds: &[u32], action: impl Fn()) {
         let deadline = clock::now().monotonic + PATIENCE;
         loop {
-            again();
+            action();
             let seen = self.kinds();
             if kinds.iter().all(|kind| seen.contains(kind)) {
                 return;
@@ -150,7 +150,7 @@ impl Capture {
         }
     }
 
-    /// Ends it as Ctrl-C would.
+    /// Stops the script with SIGINT, as Ctrl-C would.
     fn end(self) -> Tshark {
         let tshark = self.tshark();
         signal(i32::try_from(self.script.id()).unwrap(), Signal::INT);
@@ -159,7 +159,7 @@ impl Capture {
     }
 }
 
-/// The values of a field that stands several times in a packet.
+/// Parses the comma-separated values of a field that occurs several times in a packet.
 fn numbers(values: &str) -> Vec<u32> {
     values
         .split(',')
@@ -169,18 +169,18 @@ fn numbers(values: &str) -> Vec<u32> {
 }
 
 /// Waits until each node knows the neighbours of its neighbours.
-fn until_links_are_told(lab: &Lab) {
-    lab.until("show-network", |said| {
-        let nodes = said["nodes"].as_array().unwrap();
+fn wait_for_neighbour_lists(lab: &Lab) {
+    lab.until("show-network", |output| {
+        let nodes = output["nodes"].as_array().unwrap();
         let peers = |node: &Value, of: &str| -> BTreeSet<u64> {
             let peers = node[of].as_array().unwrap().iter();
             peers.map(|peer| peer["node"].as_u64().unwrap()).collect()
         };
         nodes.iter().all(|node| {
             let own = peers(&node["status"], "peers");
-            let mut told = node["status"]["peers"].as_array().unwrap().iter();
+            let mut entries = node["status"]["peers"].as_array().unwrap().iter();
             own.len() == 3
-                && told.all(|peer| {
+                && entries.all(|peer| {
                     let at = usize::try_from(peer["node"].as_u64().unwrap()).unwrap() - 1;
                     peers(peer, "neighbours") == peers(&nodes[at]["status"], "peers")
                 })
@@ -207,7 +207,7 @@ fn send_messages(lab: &Lab) -> BTreeMap<String, Sent> {
             .run_words(["send-message", &node.to_string(), text, "--relays", &relays.to_string()])
             .ok(text);
         copies += 2 * LINKS * relays;
-        lab.until("show-network", |said| total(said, "rumors_received") == copies);
+        lab.until("show-network", |output| total(output, "rumors_received") == copies);
         let all = lab.json(&format!("get-messages {node}"));
         let reported = all["messages"].as_array().unwrap().last().unwrap().clone();
         assert_eq!(reported["id"], id.trim());
@@ -225,7 +225,7 @@ struct Reports {
     /// In seconds since 1970.
     at: f64,
     shown: Value,
-    /// The paths over which a node has a message.
+    /// The paths by which a message arrived, keyed by node and message ID.
     paths: BTreeMap<(u64, String), Vec<Vec<u64>>>,
 }
 
@@ -253,10 +253,10 @@ impl Reports {
         format!("{filter} && frame.time_epoch < {:.6}", self.at)
     }
 
-    /// Each copy of a message in the capture agrees with what its origin and its receiver report, and
-    /// the number of copies is the greatest that the relays limit allows.
+    /// Checks that each captured copy agrees with the reports of its origin and its receiver, and
+    /// that the number of copies is the maximum that the relay limit allows.
     fn assert_copies(&self, tshark: &Tshark, messages: &BTreeMap<String, Sent>) {
-        let mut taken: BTreeMap<(u64, String), Vec<Vec<u64>>> = BTreeMap::new();
+        let mut captured_paths: BTreeMap<(u64, String), Vec<Vec<u64>>> = BTreeMap::new();
         let mut copies: BTreeMap<&str, u64> = BTreeMap::new();
         let mut carried: BTreeSet<(u64, u64, String)> = BTreeSet::new();
         let seen = Rumor::all(tshark, &self.before("gossip.rumor"));
@@ -274,14 +274,15 @@ impl Reports {
             assert_eq!(rumor.number("hops"), path.len() as u64);
             assert_eq!(path.last(), Some(&rumor.number_at("gossip.sender")));
             let receiver = rumor.number_at("gossip.receiver");
-            // Only a node that sent the message to this neighbour gets it without the text.
+            // The payload may be omitted only if the receiver already sent the message to the
+            // sender.
             let (sender, id) = (rumor.number_at("gossip.sender"), rumor.text("id").to_owned());
             let text = &rumor.0["gossip.rumor.text"];
             let is_back = carried.contains(&(receiver, sender, id.clone()));
             assert!(*text == reported["text"] || *text == "" && is_back, "{text}");
             carried.insert((sender, receiver, id));
             path.push(receiver);
-            taken.entry((receiver, rumor.text("id").into())).or_default().push(path);
+            captured_paths.entry((receiver, rumor.text("id").into())).or_default().push(path);
             let copy = copies.entry(rumor.text("id")).or_default();
             *copy += 1;
             assert_eq!(rumor.number("copy"), *copy);
@@ -293,14 +294,14 @@ impl Reports {
         assert_eq!(seen.len() as u64, total(&self.shown, "rumors_sent"));
         for (held, reported) in &self.paths {
             let mut reported = reported.clone();
-            let paths = taken.get_mut(held).unwrap();
+            let paths = captured_paths.get_mut(held).unwrap();
             paths.sort();
             reported.sort();
             assert_eq!(paths, &reported, "{held:?}");
         }
     }
 
-    /// The capture has as many frames as the nodes counted, of the kinds that a quiet network does not
+    /// Checks frame counts against the nodes' counters, for the kinds that an idle network does not
     /// send.
     fn assert_counted(&self, tshark: &Tshark) {
         let rumors = tshark.fields(&self.before("gossip.rumor"), &["frame.number"]);
@@ -320,18 +321,18 @@ impl Reports {
         }
     }
 
-    /// The links that each node told last are those that it reports.
+    /// Checks that the last neighbour list that each node sent matches its status.
     fn assert_neighbours(&self, lab: &Lab, tshark: &Tshark) {
         let fields = ["gossip.sender", "gossip.neighbours.peer", "gossip.neighbours.peer.port"];
-        let told: BTreeMap<u32, (Vec<u32>, Vec<u32>)> = tshark
+        let announced: BTreeMap<u32, (Vec<u32>, Vec<u32>)> = tshark
             .fields(&self.before("gossip.neighbours"), &fields)
             .iter()
             .map(|row| (row[0].parse().unwrap(), (numbers(&row[1]), numbers(&row[2]))))
             .collect();
-        assert_eq!(told.len() as u64, NODES);
+        assert_eq!(announced.len() as u64, NODES);
         for node in self.shown["nodes"].as_array().unwrap() {
             let number = u32::try_from(node["node"].as_u64().unwrap()).unwrap();
-            let (peers, ports) = told[&number].clone();
+            let (peers, ports) = announced[&number].clone();
             let listening: Vec<u32> =
                 peers.iter().map(|peer| u32::from(lab.ports_origin()) + peer).collect();
             assert_eq!(ports, listening);
@@ -339,8 +340,8 @@ impl Reports {
             let mut reported: Vec<u64> =
                 reported.iter().map(|peer| peer["node"].as_u64().unwrap()).collect();
             reported.sort_unstable();
-            // A datagram may hold the list twice, with a heartbeat and with an answer to one: each time
-            // it is whole.
+            // A datagram may hold the complete list twice: with a heartbeat, and with a reply to
+            // one.
             assert!(!peers.is_empty());
             for list in peers.chunks(reported.len()) {
                 let mut list: Vec<u64> = list.iter().map(|peer| u64::from(*peer)).collect();
@@ -351,14 +352,14 @@ impl Reports {
     }
 }
 
-/// One rumor frame, with its datagram's fields, as tshark's JSON has them.
+/// One rumor frame in tshark's JSON, with the sender and receiver of its datagram.
 struct Rumor(Value);
 
 impl Rumor {
     fn all(tshark: &Tshark, filter: &str) -> Vec<Self> {
-        let said =
+        let output =
             tshark.read(&["-Y", filter, "-T", "json", "--no-duplicate-keys", "-J", "gossip"]);
-        let packets: Vec<Value> = serde_json::from_str(&said).unwrap();
+        let packets: Vec<Value> = serde_json::from_str(&output).unwrap();
         let mut rumors = Vec::new();
         for packet in &packets {
             let datagram = &packet["_source"]["layers"]["gossip"];
@@ -393,11 +394,12 @@ impl Rumor {
         self.text("path").split(" ➜ ").map(|node| node.parse().unwrap()).collect()
     }
 
-    /// A time, written as the program writes it.
+    /// The send time, in the format of the program's JSON.
     fn sent_at(&self) -> String {
         let months = "JanFebMarAprMayJunJulAugSepOctNovDec";
         let shown = self.text("sent_at").strip_suffix(" UTC").unwrap().replace(',', "");
-        // `Nov 22, 2026 16:06:05.123456789 UTC`, a day of one digit with a space before it.
+        // tshark writes `Nov 22, 2026 16:06:05.123456789 UTC`, and pads a one-digit day with a
+        // space.
         let [month, day, year, time] = *shown.split_whitespace().collect::<Vec<_>>() else {
             panic!("{shown}")
         };
@@ -406,8 +408,7 @@ impl Rumor {
     }
 }
 
-/// A datagram's sender is the node that owns the port it comes from; its receiver, where that is
-/// known, the one that owns the other.
+/// Checks that each datagram's sender, and its receiver if known, match the UDP ports.
 fn assert_addresses(lab: &Lab, tshark: &Tshark) {
     let fields = ["gossip.sender", "udp.srcport", "gossip.receiver", "udp.dstport"];
     let mut known = 0;
@@ -422,11 +423,11 @@ fn assert_addresses(lab: &Lab, tshark: &Tshark) {
     assert!(known > 100, "{known} known");
 }
 
-/// Treats the network so that nodes send every kind of frame, until all kinds were captured.
+/// Injects faults and changes the network until every kind of frame has been captured.
 fn provoke_every_kind(lab: &Lab, capture: &Capture) {
     let peer = lab.json("list-peers 8")["peers"][0]["node"].to_string();
     let silent = format!("inject-faults --from 8 --to {peer} --loss 100%");
-    // The command to begin with, the one to repeat, and the frames that they lead to.
+    // Each stage has commands to run once, commands to repeat, and the frame kinds that they cause.
     let stages: [(&[&str], &[&str], &[u32]); 4] = [
         // A node that is silent for one neighbour only is probed directly and through others.
         (&[&silent], &[], &[11, 12, 13, 14]),
@@ -434,10 +435,10 @@ fn provoke_every_kind(lab: &Lab, capture: &Capture) {
         (&["heal-network", "remove-node 8", "start-node 8"], &[], &[5, 6, 10]),
         (&[], &["rewire-network --min-peers 2 --max-peers 4"], &[9]),
     ];
-    for (first, again, kinds) in stages {
+    for (first, repeated, kinds) in stages {
         first.iter().for_each(|line| drop(lab.ok(line)));
-        capture.until(kinds, || again.iter().for_each(|line| drop(lab.ok(line))));
+        capture.wait_for_kinds(kinds, || repeated.iter().for_each(|line| drop(lab.ok(line))));
     }
     let all: Vec<u32> = (0..KINDS).collect();
-    capture.until(&all, || ());
+    capture.wait_for_kinds(&all, || ());
 }

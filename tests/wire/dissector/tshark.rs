@@ -1,4 +1,4 @@
-//! Captures written by hand, and tshark to read captures with the dissector.
+//! Helpers that write capture files and read them with tshark and the dissector.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -9,14 +9,14 @@ use crate::harness::{Run, finish};
 /// A port that no other protocol claims.
 pub(crate) const PORT: u16 = 30_009;
 
-/// A file in the classic format: each packet an IPv4 packet, one second after the other.
+/// A file in the classic pcap format, with one IPv4 packet per second.
 pub(crate) struct Pcap {
     bytes: Vec<u8>,
     packets: u32,
 }
 
 /// When the first packet was captured, in seconds since 1970.
-const BEGINNING: u32 = 1_700_000_001;
+const START_TIME: u32 = 1_700_000_001;
 /// Packets begin with their IP header.
 const LINKTYPE_RAW: u32 = 101;
 
@@ -28,7 +28,7 @@ impl Pcap {
         Self { bytes, packets: 0 }
     }
 
-    /// A capture of such datagrams.
+    /// A capture of these datagrams, all sent to [`PORT`].
     pub(crate) fn of<'a>(datagrams: impl IntoIterator<Item = &'a Vec<u8>>) -> Self {
         let mut pcap = Self::new();
         for datagram in datagrams {
@@ -37,16 +37,16 @@ impl Pcap {
         pcap
     }
 
-    /// Adds a datagram from the port before this one to it.
+    /// Adds a datagram from `port - 1` to `port`.
     pub(crate) fn datagram(&mut self, port: u16, payload: &[u8]) {
         self.packet(&udp(port, payload), usize::MAX);
     }
 
-    /// Adds a packet, of which at most so many bytes were captured.
+    /// Adds a packet, truncated to at most `captured` bytes.
     pub(crate) fn packet(&mut self, packet: &[u8], captured: usize) {
         let captured = &packet[..captured.min(packet.len())];
         let lengths = [captured.len(), packet.len()].map(|length| u32::try_from(length).unwrap());
-        self.bytes.extend((BEGINNING + self.packets).to_le_bytes());
+        self.bytes.extend((START_TIME + self.packets).to_le_bytes());
         self.bytes.extend([0, lengths[0], lengths[1]].map(u32::to_le_bytes).concat());
         self.bytes.extend(captured);
         self.packets += 1;
@@ -77,8 +77,8 @@ pub(crate) fn udp(port: u16, payload: &[u8]) -> Vec<u8> {
     ip(17, &datagram)
 }
 
-/// Reads one capture. It has a home of its own, so that plugins which a user has installed, the
-/// dissector among them, do not matter.
+/// Runs tshark on one capture. It has its own home directory, so that it ignores the user's
+/// plugins, which may include another copy of the dissector.
 pub(crate) struct Tshark {
     home: PathBuf,
     capture: PathBuf,
@@ -95,27 +95,27 @@ impl Tshark {
         self
     }
 
-    /// Its output with these arguments, in which there is no Lua error.
+    /// Returns the output of tshark with these arguments. Panics on a Lua error.
     #[track_caller]
     pub(crate) fn read(&self, arguments: &[&str]) -> String {
         let run = self.run(arguments);
-        let said = run.stdout;
+        let stdout = run.stdout;
         // A capture that is still being written may end in the middle of a packet.
         let ended = run.code == Some(0) || run.stderr.contains("cut short");
         assert!(ended, "tshark {arguments:?}: {:?} {}", run.code, run.stderr);
         assert!(!run.stderr.contains(".lua"), "{}", run.stderr);
-        if let Some(at) = said.find("Lua Error") {
-            panic!("{}", said[at..].lines().next().unwrap_or_default());
+        if let Some(at) = stdout.find("Lua Error") {
+            panic!("{}", stdout[at..].lines().next().unwrap_or_default());
         }
-        said
+        stdout
     }
 
     #[track_caller]
     fn run(&self, arguments: &[&str]) -> Run {
         let dissector = concat!("lua_script:", env!("CARGO_MANIFEST_DIR"), "/scripts/gossip.lua");
         let mut tshark = Command::new("tshark");
-        // From Wireshark 4.4 on, root's scripts are not run. In a user namespace without a mapping of
-        // users, root is not root, and its files are still its own.
+        // Wireshark 4.4 and later run no scripts as root. In a user namespace without a UID
+        // mapping, the process is not root but can still access its files.
         if rustix::process::geteuid().is_root() {
             tshark = Command::new("unshare");
             tshark.args(["--user", "tshark"]);
@@ -134,7 +134,7 @@ impl Tshark {
     #[track_caller]
     pub(crate) fn fields(&self, filter: &str, fields: &[&str]) -> Vec<Vec<String>> {
         let mut arguments = vec!["-Y", filter, "-T", "fields"];
-        // A Lua error shows as the message of an expert.
+        // A Lua error appears as an expert info message.
         for field in fields.iter().chain(&["_ws.expert.message"]) {
             arguments.extend(["-e", field]);
         }

@@ -21,13 +21,13 @@ fn cache() -> Topic {
 }
 
 #[test]
-fn the_document_shows_the_examples() {
+fn document_shows_examples() {
     let all = [ON_TOPIC, ON_TOPIC_RELAYED, WITH_LEAD, WITHOUT_LEAD, LARGE_ON_TOPIC];
     assert!(all.into_iter().all(has));
 }
 
 #[test]
-fn an_annotation_is_relayed_unchanged_even_with_later_fields() {
+fn relays_annotation_with_unknown_fields() {
     assert_eq!(Bench::new().feed(8, ON_TOPIC), [(addr(10), hex(ON_TOPIC_RELAYED))]);
     let longer = |frame: &str| {
         let mut bytes = hex(&frame.replace(" 07 00 05 ", " 08 00 05 "));
@@ -40,7 +40,7 @@ fn an_annotation_is_relayed_unchanged_even_with_later_fields() {
 }
 
 #[test]
-fn the_stamp_goes_to_every_peer_and_the_lead_to_those_with_extensions() {
+fn lead_requires_extension_support() {
     for (reply, expected) in [(CAPABILITIES, WITH_LEAD), (OLD_ANSWER, WITHOUT_LEAD)] {
         let mut bench = Bench::unacquainted();
         bench.feed(8, RUMOR);
@@ -51,14 +51,14 @@ fn the_stamp_goes_to_every_peer_and_the_lead_to_those_with_extensions() {
 }
 
 #[test]
-fn the_annotation_of_a_large_message_follows_its_manifest() {
+fn annotation_follows_manifest() {
     let mut bench = Bench::new().joined();
     bench.node.send_on(at(0), &cache(), &payload(), 3).unwrap();
     assert_sent(&bench.sent(), 10, LARGE_ON_TOPIC);
 }
 
 #[test]
-fn an_old_peer_gets_nothing_of_a_message_with_a_topic() {
+fn old_peer_gets_no_topic_messages() {
     let mut bench = Bench::unacquainted();
     bench.node.send_on(at(0), &cache(), b"banana", 3).unwrap();
     let sent = [bench.sent(), bench.feed(10, OLD_ANSWER), bench.pass(1_000)].concat();

@@ -28,14 +28,14 @@ impl Strategy for Example {
 }
 
 fn with_example(mut bench: Bench) -> Bench {
-    // It fails if another test of this process has registered it.
+    // Registration fails if another test in this process has already done it.
     let _ = strategy::register(Factory::new("example", "a test", |_| Example));
     bench.node.set_strategy(at(0), "example".parse().unwrap());
     bench
 }
 
 #[test]
-fn a_signal_names_its_strategy_by_a_hash() {
+fn signal_carries_strategy_hash() {
     assert_eq!(hex(CUSTOM_SIGNAL)[3..7], blake3::hash(b"example").as_bytes()[..4]);
     let mut bench = with_example(Bench::new());
     assert_sent(&bench.feed(8, RUMOR), 10, CUSTOM_SIGNAL);
@@ -45,7 +45,7 @@ fn a_signal_names_its_strategy_by_a_hash() {
 }
 
 #[test]
-fn only_a_peer_with_the_feature_gets_a_signal() {
+fn signal_requires_peer_support() {
     for (reply, is_sent) in [(CAPABILITIES, true), ("17 00 01 03", false), (OLD_ANSWER, false)] {
         let mut bench = with_example(Bench::unacquainted());
         assert_sent(&bench.feed(8, RUMOR), 10, CAPABILITY_PROBE);

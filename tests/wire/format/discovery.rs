@@ -4,7 +4,7 @@ use super::examples_shown::datagram;
 use super::*;
 
 #[test]
-fn a_discover_is_answered_as_in_the_document() {
+fn discover_reply_matches_document() {
     let mut bench = Bench::new();
     bench.feed(8, BEAT);
     let before = bench.state();
@@ -18,7 +18,7 @@ fn a_discover_is_answered_as_in_the_document() {
 }
 
 #[test]
-fn a_node_polls_its_seed_and_greets_the_node_that_answers() {
+fn polls_seed_then_sends_hello() {
     let mut bench = Bench::with(|config| config.neighbours.clear());
     bench.node.set_seeds(at(0), &[addr(12)], false);
     let sent = bench.pass(100);
@@ -41,7 +41,7 @@ fn a_node_polls_its_seed_and_greets_the_node_that_answers() {
 }
 
 #[test]
-fn a_node_sends_its_advertised_address_to_new_neighbours_and_first_in_shuffles() {
+fn advertises_address_in_greetings_and_shuffles() {
     let mut bench = Bench::named();
     assert!(bench.feed(8, ASKING).contains(&(addr(8), hex(ADVERTISED))));
     bench.meet(11);
@@ -49,7 +49,7 @@ fn a_node_sends_its_advertised_address_to_new_neighbours_and_first_in_shuffles()
 }
 
 #[test]
-fn an_advertised_address_is_passed_on_but_not_used_for_the_link() {
+fn advertised_address_is_only_forwarded() {
     let mut bench = Bench::new();
     bench.feed(8, BEAT);
     bench.feed(8, "0f 01 08 00 cb007108 fb581b 01");

@@ -1,4 +1,4 @@
-//! The key exchange, encrypted datagrams and cluster labels, against plain snow.
+//! The key exchange, encrypted datagrams and cluster labels, against the `snow` Noise library.
 
 use gossip_protocol::Security;
 
@@ -51,7 +51,7 @@ impl Bench {
 }
 
 #[test]
-fn a_node_responds_to_snow_and_relays_with_the_keys_of_each_link() {
+fn responds_to_key_exchange_and_relays() {
     let mut bench = Bench::new().secured(Encryption::Required).joined();
     assert_eq!(bench.feed(8, RUMOR)[0], (addr(10), hex(RELAYED)));
     assert!(bench.forms_sent().iter().all(|form| *form == 6));
@@ -59,7 +59,7 @@ fn a_node_responds_to_snow_and_relays_with_the_keys_of_each_link() {
 }
 
 #[test]
-fn a_node_initiates_with_snow_and_confirms_the_keys() {
+fn initiates_and_confirms_key_exchange() {
     for (encryption, flags) in [(Encryption::Transitional, 0), (Encryption::Required, 1)] {
         let mut bench = Bench::new();
         bench.secure(encryption, None);
@@ -77,7 +77,7 @@ fn a_node_initiates_with_snow_and_confirms_the_keys() {
 }
 
 #[test]
-fn a_node_rekeys_after_two_minutes_and_the_old_keys_still_decrypt() {
+fn old_keys_decrypt_after_rekey() {
     let mut bench = Bench::new().secured(Encryption::Required).joined();
     bench.now = 120_000;
     let sent = bench.feed(8, PROBE);
@@ -93,7 +93,7 @@ fn a_node_rekeys_after_two_minutes_and_the_old_keys_still_decrypt() {
 }
 
 #[test]
-fn clear_frames_with_a_valid_tag_are_refused_only_if_encryption_is_required() {
+fn required_encryption_rejects_clear_frames() {
     for (encryption, answers) in [(Encryption::Transitional, 1), (Encryption::Required, 0)] {
         let mut bench = Bench::new().secured(encryption).joined();
         assert_eq!(bench.feed_clear(8, &hex(PROBE)).len(), answers);
@@ -103,7 +103,7 @@ fn clear_frames_with_a_valid_tag_are_refused_only_if_encryption_is_required() {
 
 /// The header is not part of the Noise message, so it must have only one encoding.
 #[test]
-fn an_encrypted_header_with_a_longer_number_is_refused() {
+fn rejects_non_minimal_encrypted_header() {
     let mut bench = Bench::new().secured(Encryption::Required).joined();
     let good = bench.datagram(8, &[PROBE]);
     for at in [4, 11] {
@@ -114,7 +114,7 @@ fn an_encrypted_header_with_a_longer_number_is_refused() {
 }
 
 #[test]
-fn a_label_replaces_the_network_key_with_a_derived_one() {
+fn label_derives_network_key() {
     let mut bench = Bench::new();
     bench.secure(Encryption::Off, Some("blue"));
     let unlabelled = hand::hello((11, 1), (9, 0), [0x77; 16]);
@@ -126,7 +126,7 @@ fn a_label_replaces_the_network_key_with_a_derived_one() {
 }
 
 #[test]
-fn a_fingerprint_is_derived_as_documented() {
+fn fingerprint_matches_document() {
     let hash = blake3::derive_key(documented("gossip-network 2026 key fingerprint v1"), &key().0);
     assert_eq!(hex(&key().fingerprint()), hash[..8]);
 }

@@ -1,28 +1,28 @@
-//! The bytes that the document shows are those that the tests check.
+//! Checks that the document shows the same bytes that the tests use.
 
 use super::*;
 
-/// Whether the document shows these bytes, blanks aside.
+/// Whether the document shows these bytes, ignoring spaces.
 pub(super) fn has(what: &str) -> bool {
     let digits = |text: &str| text.replace(' ', "");
     DOCUMENT.split('`').any(|part| digits(part) == digits(what))
 }
 
 #[test]
-fn every_example_stands_in_the_document() {
+fn document_shows_every_example() {
     for frame in ALL {
         assert!(has(frame), "docs/wire-format.md does not show {frame}");
     }
 }
 
-/// The lines of the block that is fenced as this.
+/// The lines of the code block whose info string is `fence`.
 fn block(fence: &str) -> Vec<&str> {
     let start = format!("```{fence}\n");
     let (_, rest) = DOCUMENT.split_once(&start).unwrap();
     rest.split_once("```").unwrap().0.lines().collect()
 }
 
-/// The bytes in the block that is fenced as this. `00 × 3` stands for three zeros.
+/// The bytes in the code block whose info string is `fence`. `00 × 3` stands for three zeros.
 pub(crate) fn datagram(fence: &str) -> Vec<u8> {
     let bytes = |line: &str| {
         let digits = line.split_once('|').unwrap().0;
@@ -33,7 +33,7 @@ pub(crate) fn datagram(fence: &str) -> Vec<u8> {
 }
 
 #[test]
-fn a_node_sends_the_datagram_of_the_document() {
+fn datagram_matches_document() {
     let mut bench = Bench::new();
     bench.feed(8, RUMOR);
     let sent: Vec<_> = bench.out.datagrams().collect();
@@ -41,7 +41,7 @@ fn a_node_sends_the_datagram_of_the_document() {
 }
 
 #[test]
-fn a_handshake_goes_as_in_the_document() {
+fn handshake_matches_document() {
     let mut bench = Bench::new();
     bench.now = 5_000;
     let sent = bench.feed_bytes(12, &datagram("hello"));
@@ -52,7 +52,7 @@ fn a_handshake_goes_as_in_the_document() {
 }
 
 #[test]
-fn the_document_gives_the_constants_of_the_code() {
+fn constants_match_document() {
     assert_eq!(hex("67c5"), MAGIC);
     assert_eq!((VERSION, TAG_BYTES), (2, 16));
     for secret in [&key().0[..], &LAUNCH] {

@@ -1,4 +1,4 @@
-//! Datagrams made and taken apart by hand, from the document alone.
+//! An independent encoder and decoder of datagrams, written from the document alone.
 
 use std::sync::Arc;
 
@@ -11,10 +11,10 @@ pub(crate) fn key() -> Key {
     Key(std::array::from_fn(|at| u8::try_from(at).unwrap()))
 }
 
-/// The document's launch.
+/// The document's launch value.
 pub(crate) const LAUNCH: [u8; 16] = *b"started together";
 
-/// Bytes from hexadecimal digits; blanks are for the reader.
+/// Decodes hexadecimal digits, ignoring whitespace.
 pub(crate) fn hex(text: &str) -> Vec<u8> {
     let digits: Vec<u8> = text.bytes().filter(|byte| !byte.is_ascii_whitespace()).collect();
     let byte = |pair: &[u8]| u8::from_str_radix(std::str::from_utf8(pair).unwrap(), 16).unwrap();
@@ -22,7 +22,7 @@ pub(crate) fn hex(text: &str) -> Vec<u8> {
     digits.chunks(2).map(byte).collect()
 }
 
-/// A number as the format writes it.
+/// Encodes a number as a varint.
 pub(crate) fn varint(number: u64) -> Vec<u8> {
     let bytes = number.to_le_bytes();
     match number {
@@ -33,7 +33,7 @@ pub(crate) fn varint(number: u64) -> Vec<u8> {
     }
 }
 
-/// Adds the tag.
+/// Appends the authentication tag.
 pub(crate) fn tagged(key: &[u8; 32], mut bytes: Vec<u8>) -> Vec<u8> {
     let hash = blake3::keyed_hash(key, &bytes);
     bytes.extend_from_slice(&hash.as_bytes()[..16]);
@@ -41,37 +41,51 @@ pub(crate) fn tagged(key: &[u8; 32], mut bytes: Vec<u8>) -> Vec<u8> {
 }
 
 /// A node and its incarnation.
-type Life = (u32, u64);
+type Instance = (u32, u64);
 
-/// Both as varints.
-fn life((node, incarnation): Life) -> Vec<u8> {
+/// Encodes a node and its incarnation as two varints.
+fn encode_instance((node, incarnation): Instance) -> Vec<u8> {
     [varint(node.into()), varint(incarnation)].concat()
 }
 
-/// A hello with any nonce: only the node that said it needs to know it again. The receiver's incarnation is 0
-/// where the sender knows none.
-pub(crate) fn hello(sender: Life, receiver: Life, nonce: [u8; 16]) -> Vec<u8> {
-    hello_of(sender, receiver, "00", nonce)
+/// Builds a hello. The nonce is arbitrary, since only its sender has to recognise it. The
+/// receiver's incarnation is 0 if the sender does not know it.
+pub(crate) fn hello(sender: Instance, receiver: Instance, nonce: [u8; 16]) -> Vec<u8> {
+    hello_with_address(sender, receiver, "00", nonce)
 }
 
-/// As that, from a node that hears the receiver's number elsewhere: an option of an address.
-pub(crate) fn hello_of(sender: Life, receiver: Life, elsewhere: &str, nonce: [u8; 16]) -> Vec<u8> {
-    let header = [hex("67c5 02 00"), life(sender), life(receiver), hex(elsewhere)].concat();
+/// Like [`hello`], with the optional address, in hexadecimal, at which the sender already knows a
+/// node with the receiver's number.
+pub(crate) fn hello_with_address(
+    sender: Instance,
+    receiver: Instance,
+    elsewhere: &str,
+    nonce: [u8; 16],
+) -> Vec<u8> {
+    let header =
+        [hex("67c5 02 00"), encode_instance(sender), encode_instance(receiver), hex(elsewhere)]
+            .concat();
     tagged(&key().0, [&header, &nonce[..]].concat())
 }
 
-/// The session that a welcome makes, which must be in order.
-pub(crate) fn welcomed(welcome: &[u8], sender: Life, receiver: Life, nonce: [u8; 16]) -> Session {
-    let before = [&hex("67c5 02 01")[..], &life(sender), &varint(receiver.0.into()), &nonce];
-    let before = before.concat();
+/// Verifies a welcome, and returns the session that it establishes.
+pub(crate) fn verify_welcome(
+    welcome: &[u8],
+    sender: Instance,
+    receiver: Instance,
+    nonce: [u8; 16],
+) -> Session {
+    let prefix =
+        [&hex("67c5 02 01")[..], &encode_instance(sender), &varint(receiver.0.into()), &nonce];
+    let prefix = prefix.concat();
     let (body, _) = welcome.split_at(welcome.len() - 16);
-    let responder = body.strip_prefix(&before[..]).unwrap();
-    let session = Session::agreed(receiver, sender, nonce, responder.try_into().unwrap());
+    let responder = body.strip_prefix(&prefix[..]).unwrap();
+    let session = Session::from_handshake(receiver, sender, nonce, responder.try_into().unwrap());
     assert_eq!(tagged(&session.key, body.to_vec()), welcome);
     session
 }
 
-/// A session, as both its ends have it.
+/// The state that both ends of a session share.
 #[derive(Clone, Debug)]
 pub(crate) struct Session {
     pub(crate) key: [u8; 32],
@@ -82,10 +96,10 @@ pub(crate) struct Session {
 }
 
 impl Session {
-    /// The case that follows from these bytes.
-    fn of(words: &[&[u8]]) -> Self {
+    /// Derives a session's key and ID from the network key and these byte strings.
+    fn of(inputs: &[&[u8]]) -> Self {
         let mut hasher = blake3::Hasher::new_keyed(&key().0);
-        hasher.update(&words.concat());
+        hasher.update(&inputs.concat());
         let mut bytes = [0; 36];
         hasher.finalize_xof().fill(&mut bytes);
         let (key, id) = bytes.split_at(32);
@@ -97,27 +111,27 @@ impl Session {
         }
     }
 
-    /// Of two nodes that were launched together, in their first incarnation.
+    /// The session of two nodes that were launched together, in their first incarnation.
     pub(crate) fn launched(a: u32, b: u32) -> Self {
         let (low, high) = (a.min(b).to_le_bytes(), a.max(b).to_le_bytes());
         let incarnation = 1u64.to_le_bytes();
         Self::of(&[b"gossip-network 2026 launch v2", &LAUNCH, &low, &high, &incarnation])
     }
 
-    /// Made by a handshake.
-    pub(crate) fn agreed(
-        initiator: Life,
-        responder: Life,
-        said: [u8; 16],
-        answered: [u8; 16],
+    /// The session that results from a handshake with these nonces.
+    pub(crate) fn from_handshake(
+        initiator: Instance,
+        responder: Instance,
+        hello_nonce: [u8; 16],
+        welcome_nonce: [u8; 16],
     ) -> Self {
-        let end = |(node, incarnation): Life| {
+        let end = |(node, incarnation): Instance| {
             [&node.to_le_bytes()[..], &incarnation.to_le_bytes()].concat()
         };
         let (first, second) = (end(initiator), end(responder));
-        let words: [&[u8]; 5] =
-            [b"gossip-network 2026 session v2", &first, &second, &said, &answered];
-        Self { nonces: [said, answered], ..Self::of(&words) }
+        let inputs: [&[u8]; 5] =
+            [b"gossip-network 2026 session v2", &first, &second, &hello_nonce, &welcome_nonce];
+        Self { nonces: [hello_nonce, welcome_nonce], ..Self::of(&inputs) }
     }
 
     /// The header once both ends have the session: form 6 after a key exchange, and form 3 before.
@@ -137,24 +151,25 @@ impl Session {
         [header, &transport.encrypt(counter.into(), frames)].concat()
     }
 
-    /// Frames, once both ends have the session.
+    /// Builds a datagram for a session that both ends have.
     pub(crate) fn datagram(&self, sender: u32, counter: u64, frames: &[u8]) -> Vec<u8> {
         self.sealed(&self.header(sender, counter), frames)
     }
 
-    /// The same in clear text, even after a key exchange.
+    /// Like [`Session::datagram`], but in clear text even after a key exchange.
     pub(crate) fn clear_datagram(&self, sender: u32, counter: u64, frames: &[u8]) -> Vec<u8> {
         Self { transport: None, ..self.clone() }.datagram(sender, counter, frames)
     }
 
-    /// Frames, while the other end may not have the session.
-    pub(crate) fn opening(&self, sender: Life, counter: u64, frames: &[u8]) -> Vec<u8> {
+    /// Builds an opening datagram, for a session that the other end may not have yet.
+    pub(crate) fn opening(&self, sender: Instance, counter: u64, frames: &[u8]) -> Vec<u8> {
         let nonces = self.nonces.concat();
-        let header = [&hex("67c5 02 02")[..], &life(sender), &nonces, &varint(counter)].concat();
+        let header =
+            [&hex("67c5 02 02")[..], &encode_instance(sender), &nonces, &varint(counter)].concat();
         tagged(&self.key, [&header, frames].concat())
     }
 
-    /// The frames of a datagram, which must be in order.
+    /// Verifies a datagram, and returns its frames.
     pub(crate) fn opened(&self, sender: u32, counter: u64, bytes: &[u8]) -> Vec<u8> {
         if let Some(transport) = self.transport.as_ref().filter(|_| bytes[3] == 6) {
             let message = bytes.strip_prefix(&self.header(sender, counter)[..]).unwrap();

@@ -50,19 +50,19 @@ pub(super) fn assert_sent(sent: &[Sent], to: u32, frame: &str) {
 }
 
 #[test]
-fn the_document_shows_the_manifests() {
+fn document_shows_manifests() {
     assert!([COPY, RELAYED_COPY, ANNOUNCE, &hashed("HASH")].into_iter().all(has));
 }
 
 #[test]
-fn a_copy_is_fetched_and_announced_at_once() {
+fn copy_triggers_fetch_and_announce() {
     let (_, sent) = fetching();
     assert_sent(&sent, 8, FETCH);
     assert_sent(&sent, 10, ANNOUNCE);
 }
 
 #[test]
-fn a_missing_packet_is_reported_and_the_message_is_relayed_when_whole() {
+fn reports_loss_and_relays_when_complete() {
     let (mut bench, _) = fetching();
     bench.feed(8, &[ACCEPTED, "17 08 01 00", &chunk(1, 0)].join(" "));
     assert_sent(&bench.feed(8, LAST_CHUNK), 8, ACK);
@@ -73,7 +73,7 @@ fn a_missing_packet_is_reported_and_the_message_is_relayed_when_whole() {
 }
 
 #[test]
-fn a_fetch_is_answered_with_the_chunks() {
+fn fetch_gets_chunks() {
     let mut bench = holding();
     let sent = bench.feed(10, "17 05 06 08 01 01 01 02 01");
     assert_sent(&sent, 10, ACCEPTED);
@@ -83,12 +83,12 @@ fn a_fetch_is_answered_with_the_chunks() {
 }
 
 #[test]
-fn a_fetch_of_an_unknown_message_is_refused() {
+fn refuses_fetch_of_unknown_message() {
     assert_sent(&Bench::new().joined().feed(10, FETCH), 10, REFUSED);
 }
 
 #[test]
-fn a_fetch_is_cancelled_when_the_message_arrives_whole() {
+fn whole_rumor_cancels_fetch() {
     let (mut bench, _) = fetching();
     let text: String = payload().iter().map(|byte| format!("{byte:02x}")).collect();
     let rumor = format!("00 08 01 01 fd15cd853dfe9c9717 03 00 02 02 08 0a fb0608 {text}");
@@ -98,7 +98,7 @@ fn a_fetch_is_cancelled_when_the_message_arrives_whole() {
 }
 
 #[test]
-fn a_peer_without_chunks_gets_a_whole_rumor() {
+fn peer_without_chunks_gets_whole_rumor() {
     for reply in [OLD_ANSWER, "17 00 01 01"] {
         let mut bench = Bench::unacquainted();
         bench.node.send(at(0), &payload(), 3).unwrap();

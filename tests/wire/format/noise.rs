@@ -1,4 +1,4 @@
-//! The other end of a key exchange: plain snow, set up from the document alone.
+//! The other end of a key exchange: the `snow` library, configured from the document alone.
 
 use gossip_protocol::testing::snow::params::{CipherChoice, DHChoice, HashChoice};
 use gossip_protocol::testing::snow::resolvers::{

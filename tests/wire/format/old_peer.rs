@@ -38,7 +38,7 @@ fn reported(bench: &mut Bench) -> Vec<SocketAddr> {
 }
 
 #[test]
-fn an_old_peer_is_probed_once_reported_once_and_sent_no_extension() {
+fn probes_and_reports_old_peer_once() {
     let mut bench = Bench::unacquainted();
     assert_eq!(run_between_old_peers(&mut bench, 5), 0, "nothing needs an extension yet");
     let mut probes = 0;
@@ -57,7 +57,7 @@ fn an_old_peer_is_probed_once_reported_once_and_sent_no_extension() {
 }
 
 #[test]
-fn a_request_is_not_forwarded_to_an_old_peer() {
+fn request_via_old_peer_is_unsupported() {
     let mut bench = Bench::unacquainted();
     assert_eq!(bench.feed(8, REQUEST_FOR_10), [(addr(10), hex(CAPABILITY_PROBE))]);
     assert!(bench.feed(10, OLD_ANSWER).iter().all(|(to, _)| *to != addr(10)));
@@ -68,7 +68,7 @@ fn a_request_is_not_forwarded_to_an_old_peer() {
 }
 
 #[test]
-fn a_peer_that_never_replies_is_probed_only_until_the_survey_ends() {
+fn probing_stops_when_survey_ends() {
     let mut bench = Bench::unacquainted();
     bench.node.survey(at(0), Query::Members, Duration::from_secs(1)).unwrap();
     let mut sent = bench.sent();

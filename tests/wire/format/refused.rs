@@ -2,7 +2,7 @@
 
 use super::*;
 
-/// Feeds bytes that must be refused, and gives the counter that went up.
+/// Delivers bytes that must be refused, and returns the name of the counter that increased.
 fn counter_for(bench: &mut Bench, bytes: &[u8]) -> &'static str {
     let (before, counters) = (bench.state(), bench.node.status().counters);
     let deadline = bench.node.deadline();
@@ -34,7 +34,7 @@ fn next(frames: &[&str]) -> Vec<u8> {
 }
 
 #[test]
-fn datagrams_of_other_protocols_and_versions_are_refused() {
+fn rejects_other_protocols_and_versions() {
     assert_refused(b"", "dropped_empty");
     assert_refused(b"\x67", "dropped_magic");
     assert_refused(b"GET / HTTP/1.1\r\n\r\n", "dropped_magic");
@@ -46,10 +46,10 @@ fn datagrams_of_other_protocols_and_versions_are_refused() {
 }
 
 #[test]
-fn datagrams_with_another_tag_are_refused() {
+fn rejects_invalid_tags() {
     let good = next(&[RUMOR]);
     assert_eq!(good[3..5], [3, 8]);
-    // From its counter on: other counters count changes of the bytes before.
+    // Starts at the datagram counter. Changes to earlier bytes are dropped for other reasons.
     for at in 9..good.len() {
         let mut flipped = good.clone();
         flipped[at] ^= 1;
@@ -68,13 +68,13 @@ fn datagrams_with_another_tag_are_refused() {
 }
 
 #[test]
-fn an_encrypted_datagram_with_any_bit_changed_is_refused() {
+fn rejects_bit_flips_when_encrypted() {
     let mut bench = Bench::new().secured(Encryption::Required).joined();
     let good = bench.datagram(8, &[RUMOR]);
     for (at, bit) in (0..good.len()).flat_map(|at| (0..8).map(move |bit| (at, bit))) {
         let mut flipped = good.clone();
         flipped[at] ^= 1 << bit;
-        // The header takes 12 bytes, and has counters of its own.
+        // Changes in the 12-byte header may be dropped for other reasons.
         assert!(counter_for(&mut bench, &flipped) == "dropped_tag" || at < 12);
     }
     let tagged = hand::tagged(&Session::launched(8, 9).key, good[..good.len() - 16].to_vec());
@@ -83,26 +83,26 @@ fn an_encrypted_datagram_with_any_bit_changed_is_refused() {
 }
 
 #[test]
-fn datagrams_of_other_sessions_are_refused() {
+fn rejects_unknown_sessions() {
     let good = next(&[RUMOR]);
     for at in 5..9 {
         let mut flipped = good.clone();
         flipped[at] ^= 1;
         assert_refused(&flipped, "dropped_session");
     }
-    // Of node 8 and node 10.
+    // Sessions that node 9 does not have: between nodes 8 and 10, and with node 11.
     assert_refused(&Session::launched(8, 10).datagram(8, 1, &hex(RUMOR)), "dropped_session");
     assert_refused(&Session::launched(9, 11).datagram(11, 0, &hex(PROBE)), "dropped_session");
 }
 
 #[test]
-fn datagrams_that_claim_to_come_from_the_node_itself_are_refused() {
+fn rejects_own_node_number() {
     assert_refused(&Session::launched(9, 8).datagram(9, 5, &hex(BEAT)), "dropped_own");
 }
 
-/// Nothing of this is looked into for long: a right tag cannot make it right.
+/// A malformed header is refused early, even with a valid tag.
 #[test]
-fn headers_that_break_the_format_are_refused() {
+fn rejects_malformed_headers() {
     let session = Session::launched(9, 8);
     let (nonce, padding) = ("77".repeat(16), "00".repeat(154));
     let identity = format!("67c5 02 05 08 01 {nonce} 0102030405060708 08 01 00 00 00");
@@ -111,26 +111,26 @@ fn headers_that_break_the_format_are_refused() {
         ("an encrypted datagram without a counter", "67c5 02 06 08 00000000 abcd"),
         ("a session of node 0", "67c5 02 03 00 00000000 01 09"),
         ("a session without frames", "67c5 02 03 08 00000000 01"),
-        ("a session that breaks off", "67c5 02 03 08 000000"),
-        ("a counter of no size", "67c5 02 03 08 00000000 fe 09"),
+        ("a truncated session", "67c5 02 03 08 000000"),
+        ("a counter with an invalid varint prefix", "67c5 02 03 08 00000000 fe 09"),
         ("a sender larger than its field", "67c5 02 03 fd0000000001000000 00000000 01 09"),
         ("a hello with frames", "67c5 02 00 08 01 09 00 00 77777777777777777777777777777777 09"),
         ("a hello to node 0", "67c5 02 00 08 01 00 00 00 77777777777777777777777777777777"),
         ("a hello of incarnation 0", "67c5 02 00 08 00 09 00 00 77777777777777777777777777777777"),
         (
-            "a hello with half an address",
+            "a hello with an invalid option tag",
             "67c5 02 00 08 01 09 00 02 77777777777777777777777777777777",
         ),
-        ("a hello that breaks off", "67c5 02 00 08 01 09 00 00 777777777777777777777777777777"),
-        ("a welcome that breaks off", "67c5 02 01 08 01 09 77777777777777777777777777777777 77"),
+        ("a truncated hello", "67c5 02 00 08 01 09 00 00 777777777777777777777777777777"),
+        ("a truncated welcome", "67c5 02 01 08 01 09 77777777777777777777777777777777 77"),
         ("a discover without padding", &format!("67c5 02 04 08 01 {nonce}")),
         ("a discover one byte short", &format!("67c5 02 04 08 01 {nonce} {}", &padding[2..])),
         ("a discover of node 0", &format!("67c5 02 04 00 01 {nonce} {padding}")),
         ("a discover of incarnation 0", &format!("67c5 02 04 08 00 {nonce} {padding}")),
-        ("an identity that breaks off", &identity),
+        ("a truncated identity", &identity),
         ("node 0 as a contact", &format!("{identity} 01 00 00 7f000001 fb601b")),
         ("four contacts", &format!("{identity} 04 {}", "0a 00 7f000001 fb621b".repeat(4))),
-        ("an opening that breaks off", "67c5 02 02 08 01 77777777777777777777777777777777 77"),
+        ("a truncated opening", "67c5 02 02 08 01 77777777777777777777777777777777 77"),
     ] {
         for key in [key().0, session.key] {
             let counter = counter_for(&mut Bench::new().joined(), &hand::tagged(&key, hex(header)));
@@ -140,7 +140,7 @@ fn headers_that_break_the_format_are_refused() {
 }
 
 #[test]
-fn discovery_needs_the_network_key_and_an_identity_needs_a_poll() {
+fn rejects_unauthenticated_or_unsolicited_discovery() {
     assert_refused(&examples_shown::datagram("identity"), "dropped_replayed");
     for fence in ["discover", "identity"] {
         let mut bytes = examples_shown::datagram(fence);
@@ -151,25 +151,25 @@ fn discovery_needs_the_network_key_and_an_identity_needs_a_poll() {
     }
 }
 
-/// Each datagram has a valid tag, and one mistake.
+/// Each datagram has a valid tag and exactly one error.
 #[test]
-fn frames_that_break_the_format_are_refused() {
+fn rejects_malformed_frames() {
     for (why, frames) in [
         ("a kind that does not exist", "18"),
         ("an extension without a body", "17 00"),
-        ("an extension that claims more than there is", "17 00 02 01"),
-        ("a byte too many", "09 ff"),
-        ("a frame that breaks off", "0d 08 00 7f0000"),
-        ("a flag that is neither", "07 02 00 00 00"),
-        ("an option that is neither", "0b 02"),
-        ("an address of no kind", "0d 08 02 7f000001 fb601b"),
-        ("a number of no size", "07 00 fe 00 00"),
+        ("an extension longer than the datagram", "17 00 02 01"),
+        ("a trailing byte", "09 ff"),
+        ("a truncated frame", "0d 08 00 7f0000"),
+        ("an invalid boolean", "07 02 00 00 00"),
+        ("an invalid option tag", "0b 02"),
+        ("an unknown address family", "0d 08 02 7f000001 fb601b"),
+        ("an invalid varint prefix", "07 00 fe 00 00"),
         ("a number larger than its field", "07 00 fd0000000001000000 00 00"),
-        ("a list that claims more than there is", "02 fdffffffffffffff7f 08 01 01 00"),
+        ("a list longer than the datagram", "02 fdffffffffffffff7f 08 01 01 00"),
         ("a list that claims 2³⁰ elements", "0f fc00000040"),
         ("a range from number 0", "01 01 08 01 00 00"),
         ("a range of node 0", "01 01 00 01 01 00"),
-        ("a range over the end of numbers", "01 01 08 01 02 fdffffffffffffffff"),
+        ("a range that overflows", "01 01 08 01 02 fdffffffffffffffff"),
         ("a bad range in a summary", "04 00 00 01 08 01 00 00"),
         ("a bad range in a listing", "05 00 00 00 00 00 00 00 00 01 08 01 00 00"),
         ("a bad range in an offer", "06 00 00 00 00 00 00 00 00 01 08 01 00 00"),
@@ -177,27 +177,27 @@ fn frames_that_break_the_format_are_refused() {
         ("node 0 as a target", "0d 00 00 7f000001 fb601b"),
         ("node 0 as an asker", "0b 01 00 00 7f000001 fb601b"),
         ("node 0 in a shuffle", "0f 01 00 00 7f000001 fb601b 00"),
-        ("word of node 0", "0e 00"),
+        ("a vouch for node 0", "0e 00"),
         ("a message number 0", "00 08 01 00 00 03 00 01 01 08 01 78"),
         ("no relays", "00 08 01 01 00 00 00 01 01 08 01 78"),
         ("too many relays", "00 08 01 01 00 11 00 01 01 08 01 78"),
         ("no path", "00 08 01 01 00 03 00 00 00 01 78"),
-        ("a path from elsewhere", "00 08 01 01 00 03 00 02 02 07 08 01 78"),
-        ("a path to elsewhere", "00 08 01 01 00 03 00 02 02 08 07 01 78"),
-        ("a path that breaks off", "00 08 01 01 00 03 00 01 02 08 fb 01 78"),
-        ("a path that is cut twice", "00 08 01 01 00 03 00 09 04 08 00 00 08 01 78"),
-        ("more hops than path", "00 08 01 01 00 03 00 02 01 08 01 78"),
-        ("a cut path with all its hops", "00 08 01 01 00 03 00 02 03 08 00 08 01 78"),
-        ("mass that is no number", &HALF.replace("e03f", "f87f")),
+        ("a path that does not start at the origin", "00 08 01 01 00 03 00 02 02 07 08 01 78"),
+        ("a path that does not end at the sender", "00 08 01 01 00 03 00 02 02 08 07 01 78"),
+        ("a path that ends within a number", "00 08 01 01 00 03 00 01 02 08 fb 01 78"),
+        ("a path with two gaps", "00 08 01 01 00 03 00 09 04 08 00 00 08 01 78"),
+        ("more hops than path entries", "00 08 01 01 00 03 00 02 01 08 01 78"),
+        ("a gap in a complete path", "00 08 01 01 00 03 00 02 03 08 00 08 01 78"),
+        ("a NaN value", &HALF.replace("e03f", "f87f")),
         ("an infinite weight", &HALF.replace("d03f", "f07f")),
-        ("rounds without length", &HALF.replace("64 1e", "00 1e")),
-        ("more rounds than there may be", &HALF.replace("64 1e", "64 fbe903")),
+        ("a round length of 0", &HALF.replace("64 1e", "00 1e")),
+        ("too many rounds", &HALF.replace("64 1e", "64 fbe903")),
         ("a round after the last", &HALF.replace("1e 03", "1e 1f")),
         ("an aggregation of node 0", &HALF.replace("14 08", "14 00")),
     ] {
         for mode in MODES {
             let mut bench = Bench::new().secured(mode).joined();
-            // One bad frame spoils the datagram: the good one before it is refused with it.
+            // One invalid frame invalidates the whole datagram, including a valid frame before it.
             for frames in [&[frames][..], &[RUMOR, frames]] {
                 let bytes = bench.datagram(8, frames);
                 assert_eq!(counter_for(&mut bench, &bytes), "dropped_malformed", "{why}, {mode:?}");

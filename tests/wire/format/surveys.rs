@@ -25,8 +25,8 @@ fn list(bytes: &[u8]) -> Vec<u8> {
 
 /// A response with a page of `answer`, in the first snapshot.
 fn page(envelope: &[u8], answer: &[u8], range: std::ops::Range<usize>) -> Vec<u8> {
-    let place = [1, answer.len() as u64, range.start as u64].map(varint).concat();
-    let body = [envelope, &[0], &varint(SENT_AT), &place, &list(&answer[range])].concat();
+    let position = [1, answer.len() as u64, range.start as u64].map(varint).concat();
+    let body = [envelope, &[0], &varint(SENT_AT), &position, &list(&answer[range])].concat();
     [hex("17 02"), list(&body)].concat()
 }
 
@@ -75,13 +75,13 @@ fn decoded(query: Query, encoded_query: &str, answer: &[u8]) -> Answer {
 }
 
 #[test]
-fn a_capability_probe_is_answered_with_capabilities() {
+fn capability_probe_gets_capabilities() {
     let sent = Bench::new().joined().feed(8, "0b 01 08 00 00000000 00");
     assert_eq!(sent, [(addr(8), hex(CAPABILITIES))]);
 }
 
 #[test]
-fn unknown_and_invalid_extensions_are_skipped() {
+fn skips_unknown_and_invalid_extensions() {
     for (why, frame) in [
         ("an unknown kind", UNKNOWN_EXTENSION),
         ("an empty body", "17 01 00"),
@@ -113,7 +113,7 @@ fn an_unknown_query_is_unsupported() {
 }
 
 #[test]
-fn a_node_gives_the_answer_of_the_document() {
+fn answer_matches_document() {
     let (envelope, response) = (hex("02 08 09 07 05"), datagram("response"));
     let shown = &response[ANSWER_FROM..];
     assert_eq!(page(&envelope, shown, 0..shown.len()), response);
@@ -125,7 +125,7 @@ fn a_node_gives_the_answer_of_the_document() {
 }
 
 #[test]
-fn the_answer_of_the_document_is_understood_even_with_later_additions() {
+fn decodes_answer_with_unknown_fields() {
     let answer = [member_info(), hex("00 abcd")].concat();
     let Answer { info, result, .. } = decoded(Query::Members, "00", &answer);
     assert_eq!((info.node, info.incarnation, info.ready), (NodeId(9), 1, true));
@@ -138,7 +138,7 @@ fn the_answer_of_the_document_is_understood_even_with_later_additions() {
 }
 
 #[test]
-fn results_about_messages_keep_their_encoding() {
+fn message_results_keep_their_encoding() {
     assert!(has(MESSAGE) && has(NUMBERED) && has(PAYLOAD_BYTES));
     for (query, result) in [
         (MESSAGE, HELD),
@@ -163,7 +163,7 @@ fn results_about_messages_keep_their_encoding() {
 
 /// Reordering the fields of a struct breaks no program, but it would swap values between releases.
 #[test]
-fn a_status_keeps_the_order_of_its_fields() {
+fn status_keeps_field_order() {
     let fields: Vec<&str> = STATUS_FIELDS.lines().collect();
     let start = hex("01 09 01 00 01 0c 00 7f000001 fb641b 02 000000000000e03f 03 04 05 06 07 01");
     let numbers = (1..=fields.len() as u64).flat_map(varint).collect();
@@ -181,7 +181,7 @@ fn a_status_keeps_the_order_of_its_fields() {
 }
 
 #[test]
-fn a_transport_status_keeps_the_order_of_its_fields() {
+fn transport_status_keeps_field_order() {
     let result =
         hex("04 01 01 0c 00 7f000001 fb641b 01 02 03 04  01 0a 01 05 06 07 08  0102030405060708");
     let result = decoded(Query::Transport, "04", &[member_info(), result].concat()).result;

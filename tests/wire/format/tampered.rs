@@ -1,12 +1,12 @@
-//! No datagram, however made, causes a panic or a flood of answers.
+//! No datagram, however malformed, causes a panic or an unbounded response.
 
 use super::*;
 
-/// The most bytes that a node may send at once because of one datagram: the answer to a request
-/// (64 KiB, and the message that exceeds them), and one listing.
+/// The maximum size of the immediate response to one datagram: the reply to a request (64 KiB, plus
+/// the message that crosses that limit), and one listing.
 const ANSWER_BYTES_MAX: usize = (64 << 10) + UDP_PAYLOAD_BYTES_MAX + 32_768;
 
-/// A node that has something to lose: joined, with messages of its own and of others.
+/// A joined node that holds its own messages and one from a peer.
 fn busy(mode: Encryption) -> Bench {
     let mut bench = Bench::with(|config| config.limits_mut().packed_datagram_bytes_max = 8_192)
         .secured(mode)
@@ -19,8 +19,8 @@ fn busy(mode: Encryption) -> Bench {
     bench
 }
 
-/// Feeds a datagram, has some time pass, and checks that the node keeps its bounds.
-fn survives(bench: &mut Bench, bytes: &[u8]) {
+/// Delivers a datagram, advances time, and checks that the node's output stays within bounds.
+fn assert_bounded(bench: &mut Bench, bytes: &[u8]) {
     let sent: usize = bench.feed_bytes(8, bytes).iter().map(|(_, bytes)| bytes.len()).sum();
     assert!(sent <= ANSWER_BYTES_MAX, "{sent} bytes sent");
     let sent: usize = bench.pass(7).iter().map(|(_, bytes)| bytes.len()).sum();
@@ -31,10 +31,10 @@ fn frames() -> impl Strategy<Value = Vec<&'static str>> {
     prop::collection::vec(prop::sample::select(&ALL[..]), 1..6)
 }
 
-/// A change at one place: a bit flipped, a byte set, bytes taken out or put in.
-fn changed(mut bytes: Vec<u8>, (place, how, value): (prop::sample::Index, u8, u8)) -> Vec<u8> {
-    let at = place.index(bytes.len());
-    match how % 5 {
+/// Applies one mutation: flips a bit, sets a byte, truncates, or inserts or removes bytes.
+fn mutate(mut bytes: Vec<u8>, (index, kind, value): (prop::sample::Index, u8, u8)) -> Vec<u8> {
+    let at = index.index(bytes.len());
+    match kind % 5 {
         0 => bytes[at] ^= 1 << (value % 8),
         1 => bytes[at] = value,
         2 => bytes.truncate(at),
@@ -44,7 +44,7 @@ fn changed(mut bytes: Vec<u8>, (place, how, value): (prop::sample::Index, u8, u8
     bytes
 }
 
-fn changes() -> impl Strategy<Value = Vec<(prop::sample::Index, u8, u8)>> {
+fn mutations() -> impl Strategy<Value = Vec<(prop::sample::Index, u8, u8)>> {
     prop::collection::vec((any::<prop::sample::Index>(), any::<u8>(), any::<u8>()), 1..4)
 }
 
@@ -53,7 +53,7 @@ fn session_key() -> [u8; 32] {
     Session::launched(8, 9).key
 }
 
-/// Seals changed bytes of node 8 as its session would, or tags them if their `header` has changed.
+/// Seals mutated bytes in the session of node 8. If the header was mutated too, only tags them.
 fn resealed(bench: &Bench, header: &[u8], bytes: Vec<u8>) -> Vec<u8> {
     match bytes.strip_prefix(header) {
         Some(frames) => bench.sessions[&8].0.sealed(header, frames),
@@ -63,13 +63,13 @@ fn resealed(bench: &Bench, header: &[u8], bytes: Vec<u8>) -> Vec<u8> {
 
 proptest! {
     #[test]
-    fn a_changed_datagram_without_a_new_tag_is_refused(
-        frames in frames(), changes in changes(), mode in prop::sample::select(&MODES),
+    fn rejects_mutation_without_new_tag(
+        frames in frames(), mutations in mutations(), mode in prop::sample::select(&MODES),
     ) {
         let mut bench = Bench::new().secured(mode).joined();
         let good = bench.datagram(8, &frames);
-        let bad = changes.into_iter().fold(good.clone(), |bytes, change| {
-            if bytes.is_empty() { bytes } else { changed(bytes, change) }
+        let bad = mutations.into_iter().fold(good.clone(), |bytes, mutation| {
+            if bytes.is_empty() { bytes } else { mutate(bytes, mutation) }
         });
         prop_assume!(bad != good);
         let before = (bench.state(), bench.node.deadline());
@@ -78,20 +78,20 @@ proptest! {
     }
 
     #[test]
-    fn changed_datagrams_with_valid_tags_keep_a_node_within_its_limits(
-        datagrams in prop::collection::vec((frames(), changes(), any::<bool>()), 1..12),
+    fn authenticated_mutations_respect_limits(
+        datagrams in prop::collection::vec((frames(), mutations(), any::<bool>()), 1..12),
         mode in prop::sample::select(&MODES),
     ) {
         let mut bench = busy(mode);
-        for (frames, changes, in_header) in datagrams {
+        for (frames, mutations, in_header) in datagrams {
             let (header, frames) = bench.unsealed(8, &frames);
             let good = [&header[..], &frames].concat();
             let (kept, body) = good.split_at(if in_header { 3 } else { header.len() });
-            let body = changes.into_iter().fold(body.to_vec(), |bytes, change| {
-                if bytes.is_empty() { bytes } else { changed(bytes, change) }
+            let body = mutations.into_iter().fold(body.to_vec(), |bytes, mutation| {
+                if bytes.is_empty() { bytes } else { mutate(bytes, mutation) }
             });
             let bad = resealed(&bench, &header, [kept, &body].concat());
-            survives(&mut bench, &bad);
+            assert_bounded(&mut bench, &bad);
         }
         bench.pass(3_000);
         let status = bench.node.status();
@@ -100,15 +100,15 @@ proptest! {
     }
 
     #[test]
-    fn rubbish_with_a_tag_does_no_harm(
+    fn authenticated_garbage_is_harmless(
         body in prop::collection::vec(any::<u8>(), 0..400), mode in prop::sample::select(&MODES),
     ) {
         let mut bench = busy(mode);
         let (header, _) = bench.unsealed(8, &[]);
         let bad = resealed(&bench, &header, [&header[..], &body].concat());
-        survives(&mut bench, &bad);
+        assert_bounded(&mut bench, &bad);
         for key in [session_key(), key().0] {
-            survives(&mut bench, &hand::tagged(&key, [&header[..3], &body].concat()));
+            assert_bounded(&mut bench, &hand::tagged(&key, [&header[..3], &body].concat()));
         }
     }
 }
@@ -130,7 +130,7 @@ fn every_truncation_is_refused_or_harmless() {
                     let (header, frames) = target.unsealed(8, &[frame]);
                     let cut = [&header[..], &frames, &[0; TAG_BYTES]].concat()[..end].to_vec();
                     let bad = resealed(&target, &header, cut);
-                    survives(&mut target, &bad);
+                    assert_bounded(&mut target, &bad);
                 }
             }
         }
@@ -138,14 +138,14 @@ fn every_truncation_is_refused_or_harmless() {
 }
 
 #[test]
-fn a_request_for_everything_is_answered_in_portions() {
+fn large_request_is_answered_in_batches() {
     let mut bench = busy(Encryption::Off);
     // Without chunks, node 10 gets the five messages of 30,000 bytes whole.
     bench.feed(10, "17 00 01 01");
-    let (mut frames, mut portions) = (String::from("03 01 09 01 01 fc00ffff00"), Vec::new());
+    let (mut frames, mut batches) = (String::from("03 01 09 01 01 fc00ffff00"), Vec::new());
     for _ in 0..10 {
         let sent = [bench.feed(10, &frames), bench.pass(5)].concat();
-        portions.push(sent.iter().filter(|(_, bytes)| bytes.len() > 30_000).count());
+        batches.push(sent.iter().filter(|(_, bytes)| bytes.len() > 30_000).count());
         // Echoes of its timestamps open the congestion window again.
         frames = BEAT.into();
         for (_, packed) in sent.iter().filter(|(to, _)| *to == addr(10)) {
@@ -160,6 +160,6 @@ fn a_request_for_everything_is_answered_in_portions() {
             }
         }
     }
-    assert!(portions.iter().all(|count| *count <= 3), "{portions:?}");
-    assert_eq!(portions.iter().sum::<usize>(), 5, "{portions:?}");
+    assert!(batches.iter().all(|count| *count <= 3), "{batches:?}");
+    assert_eq!(batches.iter().sum::<usize>(), 5, "{batches:?}");
 }

@@ -1,9 +1,9 @@
-//! A node is asked for messages that it does not hold.
+//! Requests for messages that a node does not hold.
 
 use super::*;
 
 #[test]
-fn what_is_wanted_and_not_held_is_lacked() {
+fn missing_messages_get_lacks() {
     let mut bench = Bench::new();
     bench.feed(8, RUMOR);
     // 8.1 to 8.5, of which only the first is here.
@@ -12,11 +12,11 @@ fn what_is_wanted_and_not_held_is_lacked() {
 }
 
 #[test]
-fn a_message_that_a_peer_lacks_is_asked_of_another() {
+fn lacks_redirects_request() {
     let mut bench = Bench::new().joined();
     let have = "01 01 08 01 02 03";
     assert_eq!(bench.feed(8, have), [(addr(8), hex(TIMESTAMP)), (addr(8), hex(WANT))]);
-    // It is asked for already, which an empty list of ids got says.
+    // The messages are already requested from node 8, so node 10 gets an empty `Got`.
     assert_eq!(bench.feed(10, have), [(addr(10), hex("02 00"))]);
     assert_eq!(bench.feed(8, LACKS), [(addr(10), hex(TIMESTAMP)), (addr(10), hex(WANT))]);
 }
