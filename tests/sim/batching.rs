@@ -15,7 +15,7 @@ fn run(experiment: &Experiment, workload: &Workload, degree: u32, nodes: u32) ->
 }
 
 #[test]
-fn batching_meets_the_bounds_of_gossip_glomers_and_a_plain_flood_does_not() {
+fn glomers_bounds_need_batching() {
     for (batch, seed) in [(145, 1), (145, 2), (0, 1)] {
         let experiment = Experiment {
             seeds: Seeds::drawn_from(seed),
@@ -38,7 +38,7 @@ fn batching_meets_the_bounds_of_gossip_glomers_and_a_plain_flood_does_not() {
 }
 
 #[test]
-fn idontwant_saves_some_duplicates_and_fetching_nearly_all() {
+fn idontwant_and_fetching_save_duplicates() {
     let payloads_per_delivery = ["push", "idontwant", "auto"].map(|large| {
         let strategy = format!("mesh:large={large}").parse().unwrap();
         let experiment = Experiment {

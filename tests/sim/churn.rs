@@ -13,18 +13,18 @@ use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
 
 use super::cluster::waiting;
-use super::drawn_encryption;
 use super::harness::{loss, millis, secs};
+use super::random_encryption;
 
 /// After a partition, a component notices within 10 s that its root is gone, and polls a seed
 /// within 5 s. It may take several polls to find one of the seeds that is in another component.
 const ONE_NETWORK_WITHIN: Duration = secs(30);
-/// Links to dead nodes that are still in samples are tried, and given up, for a while.
-const REST_WITHIN: Duration = secs(90);
+/// Nodes keep trying to link to the dead nodes in their peer samples for a while.
+const IDLE_WITHIN: Duration = secs(90);
 
-/// Seeds that found bugs: survivors that kept asking the dead for links (1113, 1119), and samples
-/// that named only each other (10797).
-const FOUND: [u64; 3] = [1113, 1119, 10_797];
+/// Seeds that exposed bugs: survivors that kept sending link requests to dead nodes (1113, 1119),
+/// and nodes whose peer samples listed only each other (10797).
+const REGRESSION_SEEDS: [u64; 3] = [1113, 1119, 10_797];
 
 /// Runs the scenario of a seed. The error ends with the command that replays it.
 pub(crate) fn run(seed: u64) -> Result<(), String> {
@@ -53,7 +53,7 @@ fn play(seed: u64) -> Result<(), Box<dyn Error>> {
     }
     for _ in 0..rng.random_range(5..60) {
         simulation.run_for(millis(rng.random_range(0..1_500)))?;
-        disturb(&mut simulation, &mut rng, &seeds)?;
+        apply_random_action(&mut simulation, &mut rng, &seeds)?;
         key_changes.by_ref().take(3).for_each(|(node, keys)| simulation.set_keys(node, &keys));
     }
     key_changes.for_each(|(node, keys)| simulation.set_keys(node, &keys));
@@ -65,20 +65,20 @@ fn play(seed: u64) -> Result<(), Box<dyn Error>> {
     check(&mut simulation, links)
 }
 
-/// Secures a third of the clusters, and returns the changes of a key rotation. A generator of its
-/// own leaves the rest of the scenario as it is.
+/// Gives a third of the clusters random security options, and returns the steps of a key rotation.
+/// It uses a separate RNG, so that the rest of the scenario is unchanged.
 fn draw_encryption(simulation: &mut Simulation, seed: u64) -> Vec<(u32, Keys)> {
     let (rng, nodes) = (&mut Xoshiro256PlusPlus::seed_from_u64(!seed), simulation.nodes());
-    if FOUND.contains(&seed) || rng.random_range(0..3) > 0 {
+    if REGRESSION_SEEDS.contains(&seed) || rng.random_range(0..3) > 0 {
         return Vec::new();
     }
-    for (node, security) in (1..).zip(drawn_encryption::security(rng, nodes)) {
+    for (node, security) in (1..).zip(random_encryption::security(rng, nodes)) {
         simulation.set_security(node, &security).unwrap();
     }
-    drawn_encryption::rotation(rng, nodes)
+    random_encryption::rotation(rng, nodes)
 }
 
-fn disturb(
+fn apply_random_action(
     simulation: &mut Simulation,
     rng: &mut Xoshiro256PlusPlus,
     seeds: &[u32],
@@ -118,9 +118,9 @@ fn check(simulation: &mut Simulation, links: usize) -> Result<(), Box<dyn Error>
         return Err(problem(simulation).unwrap_or_default().into());
     }
     let began = simulation.elapsed();
-    while let Err(error) = check_at_rest(simulation, links) {
+    while let Err(error) = check_idle(simulation, links) {
         if error.is::<gossip_sim::simulator::Violation>()
-            || simulation.elapsed() - began > REST_WITHIN
+            || simulation.elapsed() - began > IDLE_WITHIN
         {
             return Err(error);
         }
@@ -129,8 +129,8 @@ fn check(simulation: &mut Simulation, links: usize) -> Result<(), Box<dyn Error>
     Ok(simulation.check_paths()?)
 }
 
-/// Watches the cluster for ten seconds.
-fn check_at_rest(simulation: &mut Simulation, links: usize) -> Result<(), Box<dyn Error>> {
+/// Checks idle traffic over ten seconds, then node degrees and a survey.
+fn check_idle(simulation: &mut Simulation, links: usize) -> Result<(), Box<dyn Error>> {
     let before = simulation.traffic().datagrams;
     simulation.run_for(secs(10))?;
     let rate = (simulation.traffic().datagrams - before) as f64 / 10.0;
@@ -141,7 +141,7 @@ fn check_at_rest(simulation: &mut Simulation, links: usize) -> Result<(), Box<dy
     let bound: f64 = living.iter().map(|node| simulation.links(*node) as f64 + 1.5).sum();
     // A node without neighbours polls its seeds every second.
     if rate > bound && living.len() > 1 {
-        return Err(format!("{rate:.1} datagrams per second at rest, of at most {bound:.1}").into());
+        return Err(format!("{rate:.1} datagrams per second when idle, limit {bound:.1}").into());
     }
     for node in &living {
         let degree = simulation.neighbours(*node).len();
@@ -159,9 +159,9 @@ fn check_at_rest(simulation: &mut Simulation, links: usize) -> Result<(), Box<dy
 }
 
 #[test]
-fn one_network_results() {
-    let all = || super::SEEDS.chain(FOUND).collect();
-    let seeds: Vec<u64> = super::seed_asked_for().map_or_else(all, |seed| vec![seed]);
+fn cluster_converges_after_churn() {
+    let all = || super::SEEDS.chain(REGRESSION_SEEDS).collect();
+    let seeds: Vec<u64> = super::seed_from_env().map_or_else(all, |seed| vec![seed]);
     let failures: Vec<String> = seeds.into_iter().filter_map(|seed| run(seed).err()).collect();
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }

@@ -6,7 +6,7 @@ use gossip_protocol::{ClusterOptions, Notice, PeerState};
 use gossip_sim::simulator::{Action, Checks, Life, Options, Simulation};
 use gossip_sim::topology::Kind;
 
-use super::harness::{arrive, graph, links, loss, mean_degree, millis, secs};
+use super::harness::{await_delivery, graph, links, loss, mean_degree, millis, secs};
 
 /// `nodes` nodes without links, none of which has started.
 pub(crate) fn waiting(nodes: u32, seed: u64, change: impl FnOnce(&mut Options)) -> Simulation {
@@ -32,14 +32,14 @@ fn degrees(simulation: &Simulation) -> (usize, usize) {
     (degrees.clone().min().unwrap(), degrees.max().unwrap())
 }
 
-/// The exact diameter of a connected overlay. Searches from 64 nodes at a time, one bit each.
+/// The exact diameter of a connected overlay. Searches from 128 nodes at a time, one bit each.
 fn diameter(simulation: &Simulation) -> u32 {
     let living = simulation.living();
     let neighbours: Vec<Vec<u32>> = (0..=simulation.nodes())
         .map(|node| if node == 0 { Vec::new() } else { simulation.neighbours(node) })
         .collect();
     let eccentricity = |sources: &[u32]| {
-        let mut reached = vec![0_u64; neighbours.len()];
+        let mut reached = vec![0_u128; neighbours.len()];
         (0..).zip(sources).for_each(|(bit, node)| reached[*node as usize] = 1 << bit);
         for hops in 0.. {
             let mut next = reached.clone();
@@ -55,7 +55,7 @@ fn diameter(simulation: &Simulation) -> u32 {
         }
         unreachable!()
     };
-    living.chunks(64).map(eccentricity).max().unwrap()
+    living.chunks(128).map(eccentricity).max().unwrap()
 }
 
 #[track_caller]
@@ -63,7 +63,7 @@ fn assert_one_network(simulation: &mut Simulation, within: Duration, seed: u64) 
     let took = simulation.run_until(within, millis(100), |s| s.apart().is_none()).unwrap();
     assert!(took.is_some(), "seed {seed}: {:?} after {within:?}", simulation.apart());
     let id = simulation.send(simulation.living()[0], "to all", 1).unwrap();
-    arrive(simulation, &[id], secs(5));
+    await_delivery(simulation, &[id], secs(5));
 }
 
 #[track_caller]
@@ -81,7 +81,7 @@ fn stop_cleanly(simulation: &mut Simulation, nodes: impl IntoIterator<Item = u32
 }
 
 #[test]
-fn fifty_nodes_form_a_random_overlay_within_five_seconds() {
+fn fifty_nodes_join_within_five_seconds() {
     let all: Vec<u32> = (1..=50).collect();
     for (seed, seeds) in (0..12).zip([&all[..1], &all[..3], &all].into_iter().cycle()) {
         let mut simulation = waiting(50, seed, |_| ());
@@ -97,7 +97,7 @@ fn fifty_nodes_form_a_random_overlay_within_five_seconds() {
 }
 
 #[test]
-fn nodes_that_join_one_by_one_form_a_random_overlay_too() {
+fn sequential_joins_form_random_overlay() {
     let mut simulation = waiting(200, 1, |options| options.checks = Checks::Deliveries);
     simulation.set_seeds(&[1]);
     for node in 1..=200 {
@@ -109,7 +109,7 @@ fn nodes_that_join_one_by_one_form_a_random_overlay_too() {
 }
 
 #[test]
-fn ten_thousand_nodes_join_through_one_seed() {
+fn ten_thousand_nodes_share_one_seed() {
     let mut simulation = waiting(10_000, 1, |options| options.checks = Checks::Deliveries);
     simulation.set_seeds(&[1]);
     // 2,000 per second.
@@ -119,13 +119,12 @@ fn ten_thousand_nodes_join_through_one_seed() {
     simulation.run_for(secs(6)).unwrap();
     let is_formed = |s: &Simulation| degrees(s).0 >= 2 && s.apart().is_none();
     let took = simulation.run_until(secs(30), secs(1), is_formed).unwrap();
-    let (took, diameter) = (took.unwrap() + secs(6), diameter(&simulation));
-    println!("formed after {took:?}, with diameter {diameter}");
+    println!("formed after {:?}", took.unwrap() + secs(6));
     assert_well_shaped(&simulation, 12, 1);
 }
 
 #[test]
-fn the_overlay_does_not_depend_on_the_seed() {
+fn overlay_survives_seed_crash() {
     let mut simulation = formed(30, &[1], 1);
     simulation.crash(1);
     simulation.run_for(secs(10)).unwrap();
@@ -150,7 +149,7 @@ fn restarted_seeds_rejoin() {
 }
 
 #[test]
-fn a_cluster_moves_to_new_addresses() {
+fn cluster_moves_to_new_addresses() {
     let mut simulation = formed(10, &[1, 2], 1);
     for node in 1..=10 {
         simulation.crash(node);
@@ -162,7 +161,7 @@ fn a_cluster_moves_to_new_addresses() {
 }
 
 #[test]
-fn a_node_is_ready_with_a_neighbour_or_as_the_only_seed() {
+fn readiness_needs_neighbour_or_sole_seed() {
     let is_ready = |simulation: &Simulation, node| simulation.node(node).unwrap().is_ready();
     let mut simulation = waiting(3, 1, |_| ());
     simulation.set_seeds(&[]);
@@ -187,7 +186,7 @@ fn a_node_is_ready_with_a_neighbour_or_as_the_only_seed() {
 }
 
 #[test]
-fn nodes_that_were_launched_together_are_ready_once_they_reach_a_seed() {
+fn launched_nodes_need_a_seed() {
     let mut simulation = Simulation::waiting(Options::new(&graph(Kind::Line, 4, 1), 1));
     (1..=3).for_each(|node| simulation.start(node));
     simulation.set_seeds(&[4]);
@@ -201,7 +200,7 @@ fn nodes_that_were_launched_together_are_ready_once_they_reach_a_seed() {
 }
 
 #[test]
-fn islands_merge_after_their_nodes_have_forgotten_each_other() {
+fn islands_merge_after_long_partition() {
     for seed in 0..4 {
         let mut simulation = formed(20, &[1], seed);
         simulation.act(&Action::Partition(vec![(1, 10)]));
@@ -216,7 +215,7 @@ fn islands_merge_after_their_nodes_have_forgotten_each_other() {
 }
 
 #[test]
-fn nodes_join_despite_loss_and_long_round_trips() {
+fn joins_despite_loss_and_latency() {
     for (latency, lost) in [(millis(1), 0.3), (millis(150), 0.05)] {
         let mut simulation = waiting(20, 1, |options| options.latency = latency);
         simulation.set_faults(loss(lost));
@@ -227,7 +226,7 @@ fn nodes_join_despite_loss_and_long_round_trips() {
 }
 
 #[test]
-fn the_younger_of_two_nodes_with_one_number_is_told() {
+fn younger_duplicate_node_exits() {
     let mut simulation = waiting(2, 1, |_| ());
     simulation.set_seeds(&[1]);
     simulation.start(1);
@@ -238,7 +237,7 @@ fn the_younger_of_two_nodes_with_one_number_is_told() {
 }
 
 #[test]
-fn fixed_links_return_after_a_clean_restart() {
+fn fixed_links_return_after_restart() {
     for (nodes, hubs, down_for) in [(5, 1, 1), (5, 1, 600), (8, 3, 1), (8, 3, 60)] {
         let mut simulation = waiting(nodes, 1, |options| {
             options.neighbours[hubs as usize..].fill((1..=hubs).collect());
@@ -263,7 +262,7 @@ fn fixed_links_return_after_a_clean_restart() {
 }
 
 #[test]
-fn an_idle_cluster_is_quiet() {
+fn idle_cluster_is_quiet() {
     for nodes in [2, 3, 5, 50] {
         let mut simulation = formed(nodes, &Vec::from_iter(1..=nodes), 1);
         let before = simulation.traffic().datagrams;
@@ -271,7 +270,7 @@ fn an_idle_cluster_is_quiet() {
         let rate = (simulation.traffic().datagrams - before) as f64 / 60.0;
         // The bound of `Plan::check_quiet`.
         let bound = f64::from(nodes) * (mean_degree(&simulation) + 1.5);
-        println!("{nodes} nodes: {rate:.1} datagrams per second, of at most {bound:.1}");
+        println!("{nodes} nodes: {rate:.1} datagrams per second, limit {bound:.1}");
         assert!(rate <= bound);
         // In a tiny cluster, the shuffles of each node are spread over very few links.
         let per_link = rate / links(&simulation).len() as f64;

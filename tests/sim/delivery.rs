@@ -1,7 +1,7 @@
-//! What applications get: order, gaps, stamps, durability, replicas and hand-over.
+//! Delivery to applications: order, gaps, stamps, durability, replicas and hand-over.
 //!
 //! The simulator checks each subscriber's order and completeness after every step. These tests
-//! check what it cannot know: which gaps are right, and what a scenario must end with.
+//! check what it cannot know: which gaps are correct, and the final state of each scenario.
 
 use gossip_protocol::{Gap, Item, Message};
 use gossip_sim::simulator::{Application, Simulation};

@@ -1,10 +1,12 @@
-//! Encrypted clusters: what a capture shows, rekeying, idle traffic and labels.
+//! Encrypted clusters: confidentiality, rekeying, idle traffic and labels.
 
 use gossip_protocol::{ClusterOptions, Effect, Encryption, Query, Security};
 use gossip_sim::simulator::{Hosts, Options, Simulation};
 use gossip_sim::topology::Kind;
 
-use super::harness::{arrive, everywhere, graph, millis, secs, secure, security, send_paced};
+use super::harness::{
+    await_delivery, graph, millis, on_all_links, secs, secure, security, send_paced,
+};
 
 mod rollouts;
 
@@ -35,7 +37,7 @@ fn key_exchanges(simulation: &Simulation) -> u64 {
 }
 
 #[test]
-fn a_capture_contains_no_payload_topic_name_or_label() {
+fn capture_reveals_no_plaintext() {
     for (mode, is_readable) in [(Encryption::Off, true), (Encryption::Required, false)] {
         let (mut simulation, mut options) = (hosts(1, 0.05), ClusterOptions::default());
         options.name = Some("secret-name".into());
@@ -48,7 +50,7 @@ fn a_capture_contains_no_payload_topic_name_or_label() {
             let (topic, payload) = ("secret-topic".parse().unwrap(), "secret-text".repeat(times));
             simulation.send_on(8, &topic, payload.as_bytes(), 1).unwrap()
         });
-        arrive(&mut simulation, &ids, secs(10));
+        await_delivery(&mut simulation, &ids, secs(10));
         let survey = simulation.survey(1, Query::Members, secs(2)).unwrap().unwrap();
         assert!(survey.is_complete());
         let capture = simulation.take_captured();
@@ -59,16 +61,16 @@ fn a_capture_contains_no_payload_topic_name_or_label() {
 }
 
 #[test]
-fn rekeying_every_second_loses_nothing_under_loss_and_reordering() {
+fn frequent_rekeying_loses_nothing() {
     for seed in 1..=3 {
         let mut security = security(Encryption::Required);
         security.rekey_after = secs(1);
         let mut simulation = form(hosts(seed, 0.0), &security);
         let effect = Effect { loss: 0.1, duplicate: 0.05, jitter: millis(100), ..<_>::default() };
-        simulation.set_faults(everywhere(effect));
+        simulation.set_faults(on_all_links(effect));
         let before = key_exchanges(&simulation);
         let ids = send_paced(&mut simulation, 400, millis(50));
-        arrive(&mut simulation, &ids, secs(10));
+        await_delivery(&mut simulation, &ids, secs(10));
         let (exchanges, counters) = (key_exchanges(&simulation) - before, simulation.counters());
         let links: usize = (1..=NODES).map(|node| simulation.neighbours(node).len()).sum();
         println!("seed {seed}: {exchanges} exchanges at {links} ends of links in 20 s");
@@ -77,9 +79,9 @@ fn rekeying_every_second_loses_nothing_under_loss_and_reordering() {
     }
 }
 
-/// The bound is that of clear clusters, in every ten seconds, including those with rekeying.
+/// The bound for unencrypted clusters holds in every 10 s window, including those with a rekeying.
 #[test]
-fn an_idle_cluster_stays_quiet() {
+fn idle_cluster_stays_quiet() {
     for seed in 1..=3 {
         let mut simulation = form(hosts(seed, 0.0), &security(Encryption::Required));
         let bound: f64 = (1..=NODES).map(|node| simulation.links(node) as f64 + 1.5).sum();
@@ -89,7 +91,7 @@ fn an_idle_cluster_stays_quiet() {
             simulation.run_for(secs(10)).unwrap();
             highest = highest.max((simulation.traffic().datagrams - before) as f64 / 10.0);
         }
-        println!("seed {seed}: up to {highest} datagrams per second, of at most {bound}");
+        println!("seed {seed}: up to {highest} datagrams per second, limit {bound}");
         assert!(highest <= bound);
         assert_eq!((simulation.unrest(), simulation.counters().peers_suspected), (None, 0));
     }
@@ -97,7 +99,7 @@ fn an_idle_cluster_stays_quiet() {
 
 /// Node 4 of one cluster crashes, and another cluster starts a node with its address and number.
 #[test]
-fn labels_keep_apart_two_clusters_that_share_a_key() {
+fn labels_separate_clusters_sharing_a_key() {
     for mode in [Encryption::Off, Encryption::Required] {
         for (labels, merge) in [([None; 2], true), ([Some("blue"), Some("green")], false)] {
             let mut simulation = hosts(1, 0.0);
@@ -112,7 +114,7 @@ fn labels_keep_apart_two_clusters_that_share_a_key() {
             start(&mut simulation, &[1, 2, 3, 4], labels[0]);
             simulation.run_for(secs(10)).unwrap();
             simulation.crash(4);
-            // The seeds of the first cluster are left to it alone.
+            // Paused nodes miss the change, so only the second cluster uses the new seed.
             (1..=3).for_each(|node| simulation.pause(node));
             simulation.set_seeds(&[5]);
             (1..=3).for_each(|node| simulation.resume(node));

@@ -1,4 +1,4 @@
-//! The flood when all is well, and when datagrams are late.
+//! Flooding without loss, on fast and on slow links.
 
 use std::num::NonZeroU64;
 use std::sync::Arc;
@@ -8,11 +8,11 @@ use gossip_sim::simulator::experiment::{Experiment, Until};
 use gossip_sim::topology::Kind;
 
 use super::harness::{
-    RANDOM_3, RING, all_have, everywhere, graph, millis, secs, send_paced, started, started_with,
+    RANDOM_3, RING, all_have, graph, millis, on_all_links, secs, send_paced, started, started_with,
 };
 
 #[test]
-fn a_ring_of_32_takes_192_copies_for_three_relays() {
+fn ring_copies_match_theory() {
     let mut simulation = started(RING, 32, 1);
     let banana = simulation.send(8, "banana", 3).unwrap();
     simulation.run_for(secs(2)).unwrap();
@@ -27,7 +27,7 @@ fn a_ring_of_32_takes_192_copies_for_three_relays() {
 }
 
 #[test]
-fn every_link_carries_each_message_r_times_each_way() {
+fn links_carry_one_copy_per_relay() {
     for kind in [RING, RANDOM_3, Kind::POWERLAW, Kind::Random { degree: Some(5) }] {
         let mut simulation = started(kind, 32, 7);
         let links = graph(kind, 32, 7).edge_count() as u64;
@@ -44,7 +44,7 @@ fn every_link_carries_each_message_r_times_each_way() {
 }
 
 #[test]
-fn ten_thousand_nodes_get_a_message_in_as_many_hops_as_they_are_apart() {
+fn ten_thousand_nodes_need_few_hops() {
     let outcome = Experiment::default().run(&graph(RANDOM_3, 10_000, 1)).unwrap();
     let spread = outcome.spread;
     assert_eq!(spread.coverage(), 1.0);
@@ -53,26 +53,26 @@ fn ten_thousand_nodes_get_a_message_in_as_many_hops_as_they_are_apart() {
 }
 
 #[test]
-fn an_experiment_counts_all_copies_not_only_those_until_the_last_delivery() {
+fn experiment_counts_copies_after_last_delivery() {
     for kind in [RING, RANDOM_3, Kind::POWERLAW] {
         let graph = graph(kind, 32, 7);
         for relays in 1..=3 {
             let outcome = Experiment { relays, ..Experiment::default() }.run(&graph).unwrap();
             let all = 2 * graph.edge_count() as u64 * u64::from(relays);
             assert_eq!(outcome.counters.rumors_sent, all, "{kind}, {relays} relays");
-            assert_eq!(outcome.counters.rumors_received, all, "none is under way");
+            assert_eq!(outcome.counters.rumors_received, all, "no copy is in flight");
             assert!(outcome.is_quiet && outcome.everywhere_after.unwrap() < outcome.elapsed);
         }
     }
 }
 
 #[test]
-fn a_delay_does_not_turn_messages_into_repairs() {
+fn delay_causes_few_repairs() {
     let mut repairs = 0;
     for seed in 1..=5 {
         let mut simulation = started(RANDOM_3, 32, seed);
-        simulation.set_faults(everywhere(Effect { delay: millis(50), ..Effect::default() }));
-        // The first few find the links slower than they were, and measure that.
+        simulation.set_faults(on_all_links(Effect { delay: millis(50), ..Effect::default() }));
+        // The first messages let the RTT estimates adapt to the delay.
         send_paced(&mut simulation, 10, millis(300));
         simulation.run_for(secs(2)).unwrap();
         let before = simulation.counters();
@@ -81,16 +81,16 @@ fn a_delay_does_not_turn_messages_into_repairs() {
         assert!(all_have(&simulation, &ids));
         let after = simulation.counters();
         repairs += after.repairs_sent;
-        let asked = after.haves_sent - before.haves_sent;
+        let probes = after.haves_sent - before.haves_sent;
         // 100 messages on 96 directed links.
-        assert!(asked < 96 * 100 / 50, "{asked} questions about messages that were on their way");
+        assert!(probes < 96 * 100 / 50, "{probes} probes for messages that were still in flight");
     }
-    // A node may hear of a message from another that it happens to ask, before its copy is there.
+    // A node may learn of a message in an unrelated exchange before its copy arrives.
     assert!(repairs < 5 * 32 * 110 / 1_000, "{repairs} of 17,600 deliveries");
 }
 
 #[test]
-fn a_long_ring_does_not_turn_messages_into_repairs() {
+fn long_ring_causes_no_repairs() {
     let mut simulation = started(RING, 1_000, 3);
     let ids = send_paced(&mut simulation, 8, millis(500));
     simulation.run_for(secs(2)).unwrap();
@@ -102,16 +102,16 @@ fn a_long_ring_does_not_turn_messages_into_repairs() {
     assert!(counters.haves_sent < 8 * 2_000 / 20, "{}", counters.haves_sent);
 }
 
-/// The signal of the mesh went behind the text, where it saved nothing.
+/// Regression: the mesh sent its signal after the payload, too late to save a duplicate.
 #[test]
-fn on_narrow_links_a_signal_ahead_of_a_long_text_saves_texts() {
-    let texts_and_copies = |strategy: &str, short_text_bytes_max| {
+fn idontwant_saves_payloads_on_narrow_links() {
+    let payloads_and_copies = |strategy: &str, short_text_bytes_max| {
         let mut simulation = started_with(Kind::Random { degree: Some(4) }, 32, 1, |options| {
             options.spreading.strategy = strategy.parse().unwrap();
             Arc::make_mut(&mut options.limits).short_text_bytes_max = short_text_bytes_max;
         });
         let (bandwidth, jitter) = (NonZeroU64::new(20_000_000), millis(1));
-        simulation.set_faults(everywhere(Effect { bandwidth, jitter, ..Effect::default() }));
+        simulation.set_faults(on_all_links(Effect { bandwidth, jitter, ..Effect::default() }));
         let id = simulation.send(1, &"x".repeat(60_000), 1).unwrap();
         simulation.run_for(millis(23)).unwrap();
         assert_eq!(simulation.reached(id), 1, "a hop takes 24 ms");
@@ -121,7 +121,7 @@ fn on_narrow_links_a_signal_ahead_of_a_long_text_saves_texts() {
     };
     for strategy in ["flood", "mesh"] {
         let (with, without) =
-            (texts_and_copies(strategy, 59_999), texts_and_copies(strategy, 60_000));
+            (payloads_and_copies(strategy, 59_999), payloads_and_copies(strategy, 60_000));
         println!("{strategy}: {with:?} with the signal, {without:?} without");
         assert!(with.0 * 10 < without.0 * 9);
         assert!(strategy == "mesh" || with.1 == 2 * 64, "each link carries a copy each way");
@@ -129,7 +129,7 @@ fn on_narrow_links_a_signal_ahead_of_a_long_text_saves_texts() {
 }
 
 #[test]
-fn messages_spread_alike_without_the_greetings_of_the_start() {
+fn skipping_handshakes_keeps_the_spread() {
     let graph = graph(Kind::Random { degree: Some(4) }, 200, 1);
     for strategy in ["flood", "mongering", "push-pull", "mesh"] {
         let [whole, short] = [Until::Quiet, Until::Covered].map(|until| {
@@ -143,9 +143,9 @@ fn messages_spread_alike_without_the_greetings_of_the_start() {
     }
 }
 
-/// Strangers that met in shuffles brought it to the far side, by repair.
+/// Regression: non-neighbours that met in a shuffle carried the message across the ring by repair.
 #[test]
-fn on_a_fixed_ring_a_message_goes_all_the_way() {
+fn fixed_ring_has_no_shortcuts() {
     let mut experiment = Experiment { latency: millis(20), ..Experiment::default() };
     experiment.spreading.healing = false;
     let outcome = experiment.run(&graph(RING, 501, 1)).unwrap();

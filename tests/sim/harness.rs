@@ -1,4 +1,4 @@
-//! Simulated networks for the tests, and the questions that several tests ask of them.
+//! Simulated networks, faults and queries that several tests share.
 
 use std::time::Duration;
 
@@ -35,12 +35,12 @@ pub(crate) fn graph(kind: Kind, nodes: u32, seed: u64) -> Graph {
     topology::build(kind, nodes, seed).unwrap().0
 }
 
-/// A network that has run until all links are made and no timer is busy.
+/// A network that has run until all links are established and it is idle.
 pub(crate) fn started(kind: Kind, nodes: u32, seed: u64) -> Simulation {
     started_with(kind, nodes, seed, |_| ())
 }
 
-/// The same with other options.
+/// Like [`started`], with options that `change` adjusts.
 pub(crate) fn started_with(
     kind: Kind,
     nodes: u32,
@@ -51,61 +51,67 @@ pub(crate) fn started_with(
     change(&mut options);
     let mut simulation = Simulation::new(options);
     simulation.run_for(secs(3)).unwrap();
-    assert_eq!(simulation.unrest(), None, "a network is at rest 3 s after its start");
+    assert_eq!(simulation.unrest(), None, "the network must be idle 3 s after its start");
     simulation
 }
 
-/// Nothing gets from one of two groups of nodes to the other.
+/// Drops all datagrams between two groups of nodes, given as inclusive ranges.
 pub(crate) fn partition(a: &[(u32, u32)], b: &[(u32, u32)]) -> Vec<FaultRule> {
     vec![cut(a, b), cut(b, a)]
 }
 
-/// Nothing gets from some nodes to others; the way back stays open.
+/// Drops all datagrams in one direction only.
 pub(crate) fn cut(from: &[(u32, u32)], to: &[(u32, u32)]) -> FaultRule {
     let effect = Effect { loss: 1.0, ..Effect::default() };
     FaultRule { from: from.to_vec(), to: to.to_vec(), effect }
 }
 
-/// A fault that meets every datagram.
-pub(crate) fn everywhere(effect: Effect) -> Vec<FaultRule> {
+/// A fault that applies to every datagram.
+pub(crate) fn on_all_links(effect: Effect) -> Vec<FaultRule> {
     vec![FaultRule { from: vec![], to: vec![], effect }]
 }
 
-/// A fault that loses this share of all datagrams.
-pub(crate) fn loss(share: f64) -> Vec<FaultRule> {
-    everywhere(Effect { loss: share, ..Effect::default() })
+/// A fault that drops this fraction of all datagrams.
+pub(crate) fn loss(fraction: f64) -> Vec<FaultRule> {
+    on_all_links(Effect { loss: fraction, ..Effect::default() })
 }
 
-/// Sends `messages` from one node after the other, one each `pace`. Does not wait for the last.
+/// Sends `messages` from the nodes in turn, one per `interval`. Does not wait for delivery.
 pub(crate) fn send_paced(
     simulation: &mut Simulation,
     messages: u32,
-    pace: Duration,
+    interval: Duration,
 ) -> Vec<MessageId> {
     let nodes = simulation.nodes();
     (0..messages)
         .map(|number| {
             let id = simulation.send(number % nodes + 1, "a message", 1).unwrap();
-            simulation.run_for(pace).unwrap();
+            simulation.run_for(interval).unwrap();
             id
         })
         .collect()
 }
 
-/// Whether every living node got every one of these messages.
+/// Whether every live node has received all these messages.
 pub(crate) fn all_have(simulation: &Simulation, ids: &[MessageId]) -> bool {
     let living = simulation.living().len();
     ids.iter().all(|id| simulation.reached(*id) == living)
 }
 
-/// Runs until every node that is up has all these messages, and gives the time that this took;
-/// panics after `within`.
-pub(crate) fn arrive(simulation: &mut Simulation, ids: &[MessageId], within: Duration) -> Duration {
+/// Runs until every live node has all these messages, and returns the time taken. Panics after
+/// `within`.
+pub(crate) fn await_delivery(
+    simulation: &mut Simulation,
+    ids: &[MessageId],
+    within: Duration,
+) -> Duration {
     let took = simulation.run_until(within, millis(10), |s| all_have(s, ids)).unwrap();
-    took.unwrap_or_else(|| panic!("not all have all after {within:?}: {:?}", simulation.lacking()))
+    took.unwrap_or_else(|| {
+        panic!("delivery is incomplete after {within:?}: {:?}", simulation.lacking())
+    })
 }
 
-/// The links of the living nodes on which both ends agree, each once.
+/// The links between live nodes that both ends report, each listed once.
 pub(crate) fn links(simulation: &Simulation) -> Vec<(u32, u32)> {
     let mut links = Vec::new();
     for node in simulation.living() {
@@ -118,20 +124,20 @@ pub(crate) fn links(simulation: &Simulation) -> Vec<(u32, u32)> {
     links
 }
 
-/// The mean number of links of the living nodes.
+/// The mean number of links per live node.
 pub(crate) fn mean_degree(simulation: &Simulation) -> f64 {
     links(simulation).len() as f64 * 2.0 / simulation.living().len() as f64
 }
 
-/// Whether the living nodes form one ring.
+/// Whether the live nodes form one ring.
 pub(crate) fn is_a_ring(simulation: &Simulation) -> bool {
     let two = simulation.living().iter().all(|node| simulation.neighbours(*node).len() == 2);
     two && simulation.apart().is_none()
 }
 
-/// The trace of a message, from the answers of all nodes of a simulation.
+/// Builds the trace of a message from the state of every node.
 pub(crate) fn trace(simulation: &Simulation, id: MessageId) -> Trace {
-    let said = |node: u32| {
+    let answer = |node: u32| {
         let status = simulation.node(node).map(|node| node.status());
         let state = match simulation.life(node) {
             Life::Up => NodeState::Up,
@@ -149,6 +155,6 @@ pub(crate) fn trace(simulation: &Simulation, id: MessageId) -> Trace {
             peers: status.map(|status| status.peers).unwrap_or_default(),
         }
     };
-    let said = (1..=simulation.nodes()).map(said).collect();
-    Trace::of("simulated", id, said, &Faults::default()).unwrap()
+    let answers = (1..=simulation.nodes()).map(answer).collect();
+    Trace::of("simulated", id, answers, &Faults::default()).unwrap()
 }

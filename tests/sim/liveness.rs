@@ -1,4 +1,4 @@
-//! Dead nodes are noticed soon, and living ones are not declared dead.
+//! Failure detection: crashed nodes are detected quickly, and live ones are never declared dead.
 
 use std::sync::Arc;
 
@@ -6,30 +6,31 @@ use gossip_protocol::PeerState;
 use gossip_sim::simulator::{Action, Simulation};
 
 use super::harness::{
-    RANDOM_3, RING, arrive, cut, graph, is_a_ring, loss, millis, partition, secs, started,
+    RANDOM_3, RING, await_delivery, cut, graph, is_a_ring, loss, millis, partition, secs, started,
     started_with,
 };
 
 #[test]
-fn a_killed_node_is_dead_to_its_neighbours_within_five_seconds() {
+fn crash_is_detected_within_five_seconds() {
     for seed in 1..=5 {
         let mut simulation = started(RANDOM_3, 32, seed);
         let neighbours = simulation.neighbours(7);
         simulation.crash(7);
-        let noticed = |s: &Simulation| neighbours.iter().all(|n| sees(s, *n, 7) == PeerState::Dead);
+        let noticed =
+            |s: &Simulation| neighbours.iter().all(|n| peer_state(s, *n, 7) == PeerState::Dead);
         let took = simulation.run_until(secs(5), millis(50), noticed).unwrap();
         assert!(took.is_some(), "seed {seed}: not noticed within 5 s");
     }
 }
 
-/// How a node sees a neighbour.
-fn sees(simulation: &Simulation, node: u32, peer: u32) -> PeerState {
+/// The state that `node` reports for `peer`.
+fn peer_state(simulation: &Simulation, node: u32, peer: u32) -> PeerState {
     let peers = simulation.node(node).unwrap().status().peers;
     peers.iter().find(|info| info.node.0 == peer).map_or(PeerState::Removed, |info| info.state)
 }
 
 #[test]
-fn no_node_is_declared_dead_in_an_hour_that_loses_a_fifth_of_all_datagrams() {
+fn loss_causes_no_false_deaths() {
     let mut simulation = started(RANDOM_3, 32, 4);
     simulation.set_faults(loss(0.2));
     simulation.run_for(secs(3_600)).unwrap();
@@ -38,7 +39,7 @@ fn no_node_is_declared_dead_in_an_hour_that_loses_a_fifth_of_all_datagrams() {
 }
 
 #[test]
-fn no_node_is_declared_dead_while_many_nodes_start_one_by_one() {
+fn staggered_start_causes_no_false_deaths() {
     let options = gossip_sim::simulator::Options::new(&graph(RANDOM_3, 300, 1), 1);
     let mut simulation = Simulation::waiting(options);
     for node in 1..=300 {
@@ -51,7 +52,7 @@ fn no_node_is_declared_dead_while_many_nodes_start_one_by_one() {
 }
 
 #[test]
-fn a_node_that_was_stopped_comes_back_by_itself_and_catches_up() {
+fn paused_node_recovers_and_catches_up() {
     for (kind, seed) in [(RING, 1), (RANDOM_3, 1)] {
         let mut simulation = started(kind, 16, seed);
         simulation.pause(5);
@@ -60,18 +61,18 @@ fn a_node_that_was_stopped_comes_back_by_itself_and_catches_up() {
         simulation.run_for(secs(20)).unwrap();
         let dead_before = simulation.node(5).unwrap().status().counters.peers_dead;
         simulation.resume(5);
-        arrive(&mut simulation, &[missed], secs(5));
+        await_delivery(&mut simulation, &[missed], secs(5));
         simulation.run_for(secs(20)).unwrap();
         assert_eq!(simulation.unrest(), None);
         let dead = simulation.node(5).unwrap().status().counters.peers_dead;
-        assert_eq!(dead, dead_before, "it declared no node dead that only seemed silent");
+        assert_eq!(dead, dead_before, "its own pause must not make it declare peers dead");
         assert!(kind != RING || is_a_ring(&simulation));
     }
 }
 
-/// Has nodes send a text every ten milliseconds for ten seconds, where their windows are open; says how
-/// many each accepted.
-fn accept(simulation: &mut Simulation, nodes: &[u32]) -> Vec<usize> {
+/// For 10 s, sends a message every 10 ms from each of `nodes` whose send window is open. Returns
+/// how many each accepted.
+fn count_accepted(simulation: &mut Simulation, nodes: &[u32]) -> Vec<usize> {
     let mut accepted = vec![0; nodes.len()];
     for _ in 0..1_000 {
         for (node, accepted) in nodes.iter().zip(&mut accepted) {
@@ -86,7 +87,7 @@ fn accept(simulation: &mut Simulation, nodes: &[u32]) -> Vec<usize> {
 }
 
 #[test]
-fn a_link_that_is_broken_for_good_holds_nobody_up_and_comes_back() {
+fn senders_continue_past_broken_link() {
     for (seed, one_way) in [(1, false), (2, true)] {
         let mut simulation = started(RANDOM_3, 32, seed);
         let (end, other) = (1, simulation.neighbours(1)[0]);
@@ -94,13 +95,13 @@ fn a_link_that_is_broken_for_good_holds_nobody_up_and_comes_back() {
         let (from, to) = ([(end, end)], [(other, other)]);
         let faults = if one_way { vec![cut(&from, &to)] } else { partition(&from, &to) };
         simulation.set_faults(faults);
-        let accepted = accept(&mut simulation, &[end, other, elsewhere.unwrap()]);
+        let accepted = count_accepted(&mut simulation, &[end, other, elsewhere.unwrap()]);
         println!("seed {seed}, one way {one_way}: {accepted:?} accepted in ten seconds");
         assert!(accepted.iter().all(|accepted| *accepted > 650), "{accepted:?}");
         simulation.run_for(secs(20)).unwrap();
         assert_eq!(simulation.apart(), None);
         assert_eq!(
-            [(end, other), (other, end)].map(|(a, b)| sees(&simulation, a, b)),
+            [(end, other), (other, end)].map(|(a, b)| peer_state(&simulation, a, b)),
             [PeerState::Cut; 2]
         );
         assert_eq!(simulation.counters().peers_dead, 0);
@@ -112,7 +113,7 @@ fn a_link_that_is_broken_for_good_holds_nobody_up_and_comes_back() {
 }
 
 #[test]
-fn a_link_that_breaks_holds_a_fed_sender_up_only_near_retention() {
+fn broken_link_blocks_only_near_retention() {
     for (one_way, retained) in [(false, 100_000), (true, 100_000), (false, 400), (true, 400)] {
         let mut simulation = started_with(RANDOM_3, 8, 1, |options| {
             let limits = Arc::make_mut(&mut options.limits);
@@ -125,28 +126,31 @@ fn a_link_that_breaks_holds_a_fed_sender_up_only_near_retention() {
         }
         simulation.feed(1, 1_000);
         simulation.run_for(secs(10)).unwrap();
-        let (accepted, held_up) = (simulation.sent(), simulation.held_up());
-        println!("one way {one_way}, {retained} retained: {accepted} accepted, held {held_up:?}");
+        let (accepted, blocked) = (simulation.sent(), simulation.held_up());
+        println!(
+            "one way {one_way}, {retained} retained: {accepted} accepted, blocked for {blocked:?}"
+        );
         assert_eq!(accepted, 1_000);
         if retained > 1_000 {
-            assert!(held_up < millis(100), "{held_up:?}");
+            assert!(blocked < millis(100), "{blocked:?}");
         } else {
-            // Until the link is suspected and another node vouches for the neighbour.
-            assert!((millis(500)..secs(4)).contains(&held_up), "{held_up:?}");
+            // The sender waits until the link is suspected and an indirect probe finds the
+            // neighbour alive.
+            assert!((millis(500)..secs(4)).contains(&blocked), "{blocked:?}");
         }
     }
 }
 
 #[test]
-fn one_fault_holds_a_sender_up_for_the_time_of_suspicion_at_most() {
+fn fault_blocks_sender_only_until_suspicion() {
     for seed in 1..=20 {
         let (kind, latency) = ([RING, RANDOM_3][seed % 2], [1, 5, 20][seed % 3]);
-        for fault in ["crash", "pause", "there", "back", "both ways"] {
+        for fault in ["crash", "pause", "outbound", "inbound", "both ways"] {
             let mut simulation = started_with(kind, 8, seed as u64, |options| {
                 options.latency = millis(latency);
                 Arc::make_mut(&mut options.limits).in_flight_max = 16;
             });
-            // Half of the faults meet a network at rest.
+            // Half of the faults occur under load, the others in an idle network.
             if seed > 10 {
                 simulation.feed(1, 300);
                 simulation.run_for(millis(20 * latency)).unwrap();
@@ -156,14 +160,14 @@ fn one_fault_holds_a_sender_up_for_the_time_of_suspicion_at_most() {
             match fault {
                 "crash" => simulation.crash(other),
                 "pause" => simulation.pause(other),
-                "there" => simulation.set_faults(vec![cut(&sender, &neighbour)]),
-                "back" => simulation.set_faults(vec![cut(&neighbour, &sender)]),
+                "outbound" => simulation.set_faults(vec![cut(&sender, &neighbour)]),
+                "inbound" => simulation.set_faults(vec![cut(&neighbour, &sender)]),
                 _ => simulation.set_faults(partition(&sender, &neighbour)),
             }
             simulation.feed(1, 300);
             simulation.run_for(secs(6)).unwrap();
-            let held_up = simulation.held_up();
-            assert!(held_up <= secs(2), "seed {seed}, {fault}: {held_up:?}");
+            let blocked = simulation.held_up();
+            assert!(blocked <= secs(2), "seed {seed}, {fault}: {blocked:?}");
             assert!(simulation.sent() >= 100, "seed {seed}, {fault}: {}", simulation.sent());
         }
     }

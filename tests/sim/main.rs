@@ -1,10 +1,10 @@
-//! The promises of the protocol hold in the simulator, under faults of every kind drawn from seeds.
+//! Protocol invariants in the simulator, under faults of every kind generated from seeds.
 
-#![allow(missing_docs, reason = "the names of tests say what they prove")]
+#![allow(missing_docs, reason = "test names describe the tests")]
 #![expect(
     clippy::unwrap_used,
     clippy::print_stdout,
-    reason = "a test may panic, and says what it measured"
+    reason = "a test may panic, and prints its measurements"
 )]
 
 mod aggregates;
@@ -28,49 +28,50 @@ mod strategies;
 mod surveys;
 mod traced;
 #[path = "../../examples/hush.rs"]
-#[expect(dead_code, reason = "its main function is for the program")]
+#[expect(dead_code, reason = "only the example calls its `main`")]
 mod tutorial;
 mod workloads;
 
-use gossip_sim::hostile::plan::draw::hazards::encryption as drawn_encryption;
+use gossip_sim::hostile::plan::draw::hazards::encryption as random_encryption;
 use hazards::Hazard;
 
-/// The seeds that the suite runs; `scripts/soak` runs on from there.
+/// The seeds that the suite runs. `scripts/soak` covers later ones.
 const SEEDS: std::ops::Range<u64> = 0..40;
 
-/// Seeds that found bugs, all fixed since, in plans without further hazards: a leaving node that ticked without end (131),
-/// too much asked of one peer (44, 165), the dead asked round and round (2556), a question for
-/// each message (364), an overlay in two closed rings (1288, 1705, 1995), a node with an empty
-/// sample (4827), a copy too many over a link made anew (2007081).
-const FOUND: [u64; 10] = [44, 131, 165, 364, 1288, 1705, 1995, 2556, 4827, 2_007_081];
+/// Seeds that exposed bugs in scenarios without hazards: a leaving node whose timer fired for ever
+/// (131), too many requests to one peer (44, 165), dead nodes contacted in an endless cycle (2556),
+/// a probe for every message (364), an overlay split into two rings (1288, 1705, 1995), a node with
+/// an empty peer sample (4827), and an extra copy on a re-established link (2007081).
+const REGRESSION_SEEDS: [u64; 10] = [44, 131, 165, 364, 1288, 1705, 1995, 2556, 4827, 2_007_081];
 
-/// The same with all hazards but hosts, applications and encryption: a helper that failed five times in a row (1350), a small closed ring that met nobody (106340), a
-/// node that forgot who had left (108959), others asked about a peer at an old address only (202931), two
-/// survivors whose heartbeats came in a hurry whenever they asked the dead for a link (307094), questions of a
-/// neighbour that hears nothing taken for a sign that its link works (1100051), a neighbour
-/// that answered but never joined (11114).
-const FOUND_WITH_HAZARDS: [u64; 13] = [
+/// Seeds that exposed bugs with all hazards except hosts, applications, encryption and batching: an
+/// indirect probe that failed five times in a row (1350), a small ring that stayed isolated
+/// (106340), a node that forgot which peers had left (108959), indirect probes sent only to a
+/// peer's old address (202931), two survivors whose heartbeats sped up with every link request to a
+/// dead node (307094), probes from a neighbour that receives nothing taken as proof of a working
+/// link (1100051), and a neighbour that answered but never joined (11114).
+const REGRESSION_SEEDS_WITH_HAZARDS: [u64; 13] = [
     1_350, 11_114, 106_340, 108_959, 202_931, 209_981, 213_385, 214_951, 306_506, 307_094, 308_123,
     607_166, 1_100_051,
 ];
 
-/// The same with hosts: an old copy taken as proof of a link (84), requests for chunks repeated
-/// without backoff (263), link requests that timed out before one RTT (281), frames that
-/// expired before their handshake ended (720), outdated back-pressure answered without end (1147),
-/// sources changed during every slow start (2996), RTT and capability probes repeated with every
-/// heartbeat before a reply could arrive (22010), all nodes fetching from a slow origin (30774), a
-/// blocked sender's timer that the simulator did not arm (40218), a window kept small by its
-/// own bursts (51896).
-const FOUND_WITH_HOSTS: [u64; 10] =
+/// Seeds that exposed bugs with the hosts hazard: an old copy taken as proof of a link (84), chunk
+/// requests repeated without backoff (263), link requests that timed out before one RTT (281),
+/// frames that expired before their handshake ended (720), outdated back-pressure answered
+/// endlessly (1147), sources changed during every slow start (2996), RTT and capability probes
+/// repeated with every heartbeat before a reply could arrive (22010), all nodes fetching from a
+/// slow origin (30774), a blocked sender's timer that the simulator did not arm (40218), and a
+/// window kept small by its own bursts (51896).
+const REGRESSION_SEEDS_WITH_HOSTS: [u64; 10] =
     [84, 263, 281, 720, 1_147, 2_996, 22_010, 30_774, 40_218, 51_896];
 
-/// A seed from the environment, to replay a run.
-fn seed_asked_for() -> Option<u64> {
+/// The seed in `GOSSIP_SEED`, which selects one run to replay.
+fn seed_from_env() -> Option<u64> {
     let seed = std::env::var("GOSSIP_SEED").ok()?;
     Some(seed.parse().expect("GOSSIP_SEED is a number"))
 }
 
-/// Runs the plan of a seed; a failure ends the test with the line that replays it.
+/// Runs the scenario of a seed. On failure, panics with the command that replays it.
 fn run(seed: u64, hazards: &[Hazard]) {
     if let Err(failure) = plan::run(&plan::random(seed, hazards)) {
         panic!("{failure}");
@@ -79,16 +80,16 @@ fn run(seed: u64, hazards: &[Hazard]) {
 
 #[test]
 fn random_faults() {
-    let Some(seed) = seed_asked_for() else {
-        SEEDS.for_each(|seed| run(seed, &hazards::drawn()));
-        let hazards = hazards::drawn_except(&["applications", "encryption", "batching"]);
-        FOUND_WITH_HOSTS.into_iter().for_each(|seed| run(seed, &hazards));
-        let hazards = hazards::drawn_except(&["hosts", "applications", "encryption", "batching"]);
-        FOUND_WITH_HAZARDS.into_iter().for_each(|seed| run(seed, &hazards));
-        FOUND.into_iter().for_each(|seed| run(seed, &[]));
+    let Some(seed) = seed_from_env() else {
+        SEEDS.for_each(|seed| run(seed, &hazards::enabled()));
+        let hazards = hazards::enabled_except(&["applications", "encryption", "batching"]);
+        REGRESSION_SEEDS_WITH_HOSTS.into_iter().for_each(|seed| run(seed, &hazards));
+        let hazards = hazards::enabled_except(&["hosts", "applications", "encryption", "batching"]);
+        REGRESSION_SEEDS_WITH_HAZARDS.into_iter().for_each(|seed| run(seed, &hazards));
+        REGRESSION_SEEDS.into_iter().for_each(|seed| run(seed, &[]));
         return;
     };
-    let mut plan = plan::random(seed, &hazards::drawn());
+    let mut plan = plan::random(seed, &hazards::enabled());
     if let Ok(file) = std::env::var("GOSSIP_TRACE") {
         plan.options.traced = true;
         let (trace, result) = plan::run_traced(&plan);
@@ -105,15 +106,15 @@ fn random_faults() {
     }
 }
 
-/// The promises do not depend on how messages spread.
+/// The invariants hold for every broadcast strategy.
 #[test]
-fn random_faults_whatever_the_strategy() {
+fn random_faults_with_every_strategy() {
     for strategy in
         ["push:fanout=2", "mongering", "mongering:mode=pull", "push-pull", "tree", "mesh"]
     {
         let strategy = strategy.parse().unwrap();
         for seed in SEEDS.take(10) {
-            let mut plan = plan::random(seed, &hazards::drawn());
+            let mut plan = plan::random(seed, &hazards::enabled());
             plan.options.spreading.strategy = strategy;
             if let Err(failure) = plan::run(&plan) {
                 panic!("{failure}");
@@ -123,29 +124,31 @@ fn random_faults_whatever_the_strategy() {
 }
 
 #[test]
-fn random_faults_with_the_strategy_of_the_tutorial() {
+fn random_faults_with_tutorial_strategy() {
     gossip::hostile::check(plan::strategy_named("hush"), SEEDS.take(10)).unwrap();
 }
 
 #[test]
-fn a_strategy_that_never_rests_fails_the_hostile_scenarios() {
+fn never_idle_strategy_is_rejected() {
     let error = gossip::hostile::check("mongering:mode=pull,round=5ms".parse().unwrap(), 1..2);
-    assert!(error.unwrap_err().to_string().contains("seed 1: at rest with"));
+    let error = error.unwrap_err().to_string();
+    assert!(error.contains("seed 1") && error.contains("datagrams"), "{error}");
 }
 
 #[test]
-fn the_same_seed_gives_the_same_trace() {
-    // A line holds a hash of the bytes that it is about.
+fn same_seed_gives_same_trace() {
+    // Each line includes a hash of its datagram, so equal traces mean equal bytes.
     let trace = |seed| {
-        let mut plan = plan::random(seed, &hazards::drawn());
+        let mut plan = plan::random(seed, &hazards::enabled());
         plan.options.traced = true;
         let (trace, result) = plan::run_traced(&plan);
         result.expect("the plan runs");
         assert!(trace.len() > 1_000, "seed {seed}: {} lines", trace.len());
         trace
     };
-    for seed in 0..3 {
-        assert!(trace(seed) == trace(seed), "seed {seed}");
+    let traces = [0, 1, 2].map(trace);
+    for (seed, first) in (0..).zip(&traces) {
+        assert!(*first == trace(seed), "seed {seed}");
     }
-    assert!(trace(0) != trace(1));
+    assert!(traces[0] != traces[1]);
 }

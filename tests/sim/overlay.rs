@@ -1,14 +1,14 @@
-//! The overlay closes the gaps that nodes leave.
+//! The overlay reconnects when nodes crash or leave.
 
 use gossip_sim::simulator::{Checks, Options, Simulation};
 use gossip_sim::topology::Kind;
 
 use super::harness::{
-    RANDOM_3, RING, arrive, graph, is_a_ring, links, loss, mean_degree, millis, partition, secs,
-    send_paced, started, started_with,
+    RANDOM_3, RING, await_delivery, graph, is_a_ring, links, loss, mean_degree, millis, partition,
+    secs, send_paced, started, started_with,
 };
 
-/// Kills nodes at once; the survivors find one another, and messages sent then reach them all.
+/// Crashes nodes simultaneously, and asserts that the survivors reconnect and get new messages.
 fn kill(simulation: &mut Simulation, killed: impl IntoIterator<Item = u32>, what: &str) {
     for node in killed {
         simulation.crash(node);
@@ -19,41 +19,41 @@ fn kill(simulation: &mut Simulation, killed: impl IntoIterator<Item = u32>, what
     let living = simulation.living();
     let senders = [living[0], living[living.len() / 2]];
     let ids = senders.map(|node| simulation.send(node, "still here", 1).unwrap());
-    arrive(simulation, &ids, secs(5));
+    await_delivery(simulation, &ids, secs(5));
     println!("{what}: connected after {took:?}, mean degree {:.2}", mean_degree(simulation));
 }
 
 #[test]
-fn a_quarter_or_a_half_killed_at_once_leaves_the_others_connected() {
+fn mass_crash_leaves_survivors_connected() {
     for seed in 1..=10 {
         for (kind, nodes) in [(RANDOM_3, 32), (RING, 32)] {
-            let scattered = |share: u32| (1..=nodes).filter(move |node| node % share == 0);
+            let scattered = |step: u32| (1..=nodes).filter(move |node| node % step == 0);
             let what = |how: &str| format!("{kind} of {nodes}, seed {seed}, {how}");
             let fresh = || started(kind, nodes, seed);
             kill(&mut fresh(), scattered(4), &what("every fourth"));
             kill(&mut fresh(), scattered(2), &what("every second"));
-            kill(&mut fresh(), 3..3 + nodes / 4, &what("a quarter side by side"));
-            kill(&mut fresh(), 3..3 + nodes / 2, &what("half side by side"));
+            kill(&mut fresh(), 3..3 + nodes / 4, &what("an adjacent quarter"));
+            kill(&mut fresh(), 3..3 + nodes / 2, &what("an adjacent half"));
         }
     }
 }
 
 #[test]
-fn half_of_a_ring_of_a_thousand_killed_at_once_leaves_the_others_connected() {
+fn large_ring_survives_mass_crash() {
     let mut simulation = started(RING, 1_000, 1);
     // Every second pair: no survivor keeps both its neighbours.
     let killed = (1..=1_000).filter(|node| node % 4 < 2);
     kill(&mut simulation, killed, "ring of 1,000, every second pair");
 }
 
-/// Lets some nodes leave, one by one; gives the mean degree before and after a quarter and half.
+/// Stops `leavers` one by one. Returns the mean degree at the start, halfway and at the end.
 fn leave_one_by_one(simulation: &mut Simulation, leavers: &[u32]) -> [f64; 3] {
     let mut means = [mean_degree(simulation); 3];
-    for (place, node) in leavers.iter().enumerate() {
+    for (index, node) in leavers.iter().enumerate() {
         simulation.leave(*node);
         simulation.run_for(secs(2)).unwrap();
         assert_eq!(simulation.apart(), None, "after node {node} left");
-        if (place + 1) * 2 == leavers.len() {
+        if (index + 1) * 2 == leavers.len() {
             simulation.run_for(secs(10)).unwrap();
             means[1] = mean_degree(simulation);
         }
@@ -65,7 +65,7 @@ fn leave_one_by_one(simulation: &mut Simulation, leavers: &[u32]) -> [f64; 3] {
 }
 
 #[test]
-fn degrees_stay_near_what_they_were_when_half_leave_one_by_one() {
+fn degrees_stay_stable_as_nodes_leave() {
     for seed in 1..=5 {
         for kind in [RANDOM_3, Kind::Random { degree: Some(5) }] {
             let mut simulation = started(kind, 32, seed);
@@ -84,7 +84,7 @@ fn degrees_stay_near_what_they_were_when_half_leave_one_by_one() {
 }
 
 #[test]
-fn a_ring_stays_a_ring_when_half_leave_one_by_one() {
+fn ring_stays_ring_as_nodes_leave() {
     for seed in 1..=3 {
         let mut simulation = started(RING, 32, seed);
         let leavers: Vec<u32> = (5..=20).collect();
@@ -94,32 +94,32 @@ fn a_ring_stays_a_ring_when_half_leave_one_by_one() {
 }
 
 #[test]
-fn nobody_knows_more_than_a_small_part_of_a_large_network() {
+fn partial_views_stay_small() {
     let mut simulation = started(RANDOM_3, 1_000, 1);
     simulation.run_for(secs(60)).unwrap();
     let known =
         simulation.living().into_iter().map(|n| simulation.node(n).unwrap().status().known_nodes);
     let most = known.max().unwrap();
-    println!("the best informed of 1,000 nodes knows {most}");
+    println!("the largest partial view has {most} of 1,000 nodes");
     assert!(most < 100, "a node knows {most} of 1,000");
 }
 
 #[test]
-fn loss_alone_makes_no_links() {
-    for (seed, share) in [(1, 0.2), (2, 0.4)] {
+fn loss_creates_no_links() {
+    for (seed, loss_rate) in [(1, 0.2), (2, 0.4)] {
         let mut simulation = started(RING, 32, seed);
         let before = links(&simulation);
-        simulation.set_faults(loss(share));
+        simulation.set_faults(loss(loss_rate));
         send_paced(&mut simulation, 240, millis(500));
         simulation.set_faults(vec![]);
         simulation.run_for(secs(20)).unwrap();
-        assert_eq!(links(&simulation), before, "{share} lost");
+        assert_eq!(links(&simulation), before, "loss {loss_rate}");
         let counters = simulation.counters();
-        println!("{share} lost: {} made, {} dead", counters.links_made, counters.peers_dead);
+        println!("loss {loss_rate}: {} made, {} dead", counters.links_made, counters.peers_dead);
     }
 }
 
-/// SplitMix64's step: a component is named after the node whose number it makes smallest.
+/// The SplitMix64 step. A component's root is the node whose number has the smallest hash.
 fn mix(number: u64) -> u64 {
     let z = number.wrapping_add(0x9e37_79b9_7f4a_7c15);
     let z = (z ^ z >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -128,12 +128,12 @@ fn mix(number: u64) -> u64 {
 }
 
 #[test]
-fn a_large_ring_stays_a_ring_when_the_node_that_its_component_is_named_after_is_killed() {
-    // With seed 4 a node lost another root while the last beats of the first were still under way.
+fn ring_survives_crash_of_its_root() {
+    // With seed 4, a node lost a second root while the last beats of the first were in flight.
     for (nodes, seed) in [(200, 1), (200, 4), (1_000, 1)] {
         let mut simulation =
             started_with(RING, nodes, seed, |options| options.checks = Checks::Deliveries);
-        // Until all nodes use the name, and have done so for a while.
+        // Give all nodes time to settle on the same root.
         simulation.run_for(secs(60)).unwrap();
         simulation.crash((1..=nodes).min_by_key(|node| mix(u64::from(*node))).unwrap());
         simulation.run_for(secs(300)).unwrap();
@@ -143,9 +143,9 @@ fn a_large_ring_stays_a_ring_when_the_node_that_its_component_is_named_after_is_
     }
 }
 
-/// Cuts a ring in halves for twenty minutes, in which both ends of one half die: none of their neighbours
-/// is left to come back. Both halves are one network again soon after the cut.
-fn heals(nodes: u32, seed: u64) {
+/// Splits a ring in halves for 20 minutes and crashes both ends of one half, so that no original
+/// link can rejoin them. Asserts that the halves merge soon after the partition ends.
+fn assert_partition_heals(nodes: u32, seed: u64) {
     let mut simulation =
         started_with(RING, nodes, seed, |options| options.checks = Checks::Deliveries);
     simulation.set_faults(partition(&[(1, nodes / 2)], &[(nodes / 2 + 1, nodes)]));
@@ -155,32 +155,35 @@ fn heals(nodes: u32, seed: u64) {
     simulation.run_for(secs(1_190)).unwrap();
     assert!(simulation.apart().is_some());
     simulation.set_faults(vec![]);
-    let one = simulation.run_until(secs(120), millis(100), |s| s.apart().is_none()).unwrap();
-    println!("ring of {nodes}, seed {seed}: one after {one:?}, {} links", links(&simulation).len());
-    assert!(one.is_some(), "ring of {nodes}, seed {seed}: {:?}", simulation.apart());
+    let took = simulation.run_until(secs(120), millis(100), |s| s.apart().is_none()).unwrap();
+    println!(
+        "ring of {nodes}, seed {seed}: merged in {took:?}, {} links",
+        links(&simulation).len()
+    );
+    assert!(took.is_some(), "ring of {nodes}, seed {seed}: {:?}", simulation.apart());
 }
 
 #[test]
-fn halves_that_were_apart_for_twenty_minutes_become_one_though_both_ends_of_one_died() {
-    (1..=10).for_each(|seed| heals(8, seed));
-    heals(128, 1);
+fn halves_merge_after_long_partition() {
+    (1..=10).for_each(|seed| assert_partition_heals(8, seed));
+    assert_partition_heals(128, 1);
 }
 
 #[test]
-fn a_node_that_starts_among_dead_neighbours_asks_others_soon() {
+fn node_with_dead_neighbours_rejoins_quickly() {
     for seed in 1..=5 {
         let mut simulation = started(RING, 16, seed);
         (4..=6).for_each(|node| simulation.crash(node));
         simulation.run_for(secs(20)).unwrap();
         simulation.start(5);
-        let one = simulation.run_until(secs(5), millis(100), |s| s.apart().is_none()).unwrap();
-        println!("seed {seed}: {one:?}");
-        assert!(one.is_some(), "seed {seed}: {:?}", simulation.apart());
+        let took = simulation.run_until(secs(5), millis(100), |s| s.apart().is_none()).unwrap();
+        println!("seed {seed}: {took:?}");
+        assert!(took.is_some(), "seed {seed}: {:?}", simulation.apart());
     }
 }
 
 #[test]
-fn a_ring_whose_nodes_start_late_and_in_any_order_is_a_ring() {
+fn staggered_start_preserves_the_ring() {
     for seed in 1..=3 {
         let mut simulation = Simulation::waiting(Options::new(&graph(RING, 32, seed), seed));
         for turn in 0..32 {

@@ -1,6 +1,6 @@
 //! Delivery between hosts: over paths with an MTU, packet loss, long RTTs and narrow links.
 //!
-//! All times are virtual. Each test prints its figures before it checks them.
+//! All times are virtual. Each test prints its measurements before it checks them.
 
 use std::time::Duration;
 
@@ -119,5 +119,5 @@ fn transport(simulation: &Simulation, node: u32) -> TransportStatus {
 
 #[track_caller]
 fn assert_within(took: Option<Duration>, bound: Duration) {
-    assert!(took.is_some_and(|took| took <= bound), "took {took:?}, of at most {bound:?}");
+    assert!(took.is_some_and(|took| took <= bound), "took {took:?}, limit {bound:?}");
 }

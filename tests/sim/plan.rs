@@ -1,63 +1,66 @@
-//! Runs hostile scenarios with the strategy in `GOSSIP_STRATEGY`, and says how to replay a failure.
+//! Runs hostile scenarios with the strategy in `GOSSIP_STRATEGY`, and reports how to replay a
+//! failure.
 
 use gossip_protocol::StrategyChoice;
 pub(crate) use gossip_sim::hostile::plan::{Outcome, Plan};
 
 use super::hazards::{self, Hazard};
 
-/// A run that went wrong: what happened, and the line that replays it.
+/// A failed run. Its message includes the command that replays it.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error(
-    "seed {seed}: {wrong}\n\
+    "seed {seed}: {violation}\n\
      replay: GOSSIP_STRATEGY={strategy} GOSSIP_HAZARDS={hazards} GOSSIP_SEED={seed} cargo nextest run --test sim random_faults --no-capture"
 )]
 pub(crate) struct Failure {
-    /// The seed of its plan.
+    /// The seed of the scenario.
     pub(crate) seed: u64,
-    /// The names of the hazards that may be in it.
+    /// The names of the enabled hazards.
     pub(crate) hazards: String,
-    /// How messages spread in it.
+    /// The broadcast strategy.
     pub(crate) strategy: StrategyChoice,
-    /// The promise that was broken.
-    pub(crate) wrong: String,
+    /// The invariant that was violated.
+    pub(crate) violation: String,
 }
 
 impl Failure {
-    pub(crate) fn new(seed: u64, hazards: &[Hazard], wrong: &str) -> Self {
+    pub(crate) fn new(seed: u64, hazards: &[Hazard], violation: &str) -> Self {
         let hazards = hazards::names_of(hazards);
-        Self { seed, hazards, strategy: strategy_asked_for(), wrong: wrong.to_owned() }
+        Self { seed, hazards, strategy: strategy_from_env(), violation: violation.to_owned() }
     }
 }
 
 /// The strategy that `GOSSIP_STRATEGY` names, or the flood.
-pub(crate) fn strategy_asked_for() -> StrategyChoice {
+pub(crate) fn strategy_from_env() -> StrategyChoice {
     let text = std::env::var("GOSSIP_STRATEGY").unwrap_or_default();
     if text.is_empty() { StrategyChoice::default() } else { strategy_named(&text) }
 }
 
 /// A built-in strategy, or that of the tutorial.
 pub(crate) fn strategy_named(text: &str) -> StrategyChoice {
-    // It fails from the second time on.
+    // Registering fails if an earlier call has done it.
     let _ = gossip_protocol::strategy::register(super::tutorial::factory());
     text.parse().expect("a strategy")
 }
 
-/// The scenario of a seed, in which these hazards are drawn as well.
+/// Generates the scenario of a seed, with these hazards enabled.
 pub(crate) fn random(seed: u64, hazards: &[Hazard]) -> Plan {
     let mut plan = Plan::random(seed, hazards);
-    plan.options.spreading.strategy = strategy_asked_for();
+    plan.options.spreading.strategy = strategy_from_env();
     plan
 }
 
-/// Plays a plan, and checks all promises.
+/// Runs a scenario and checks all invariants.
 pub(crate) fn run(plan: &Plan) -> Result<Outcome, Failure> {
     run_traced(plan).1
 }
 
-/// The same, with a line for everything that happened, if the options say so.
+/// Like [`run`], and also returns one line per event if `options.traced` is set.
 pub(crate) fn run_traced(plan: &Plan) -> (Vec<String>, Result<Outcome, Failure>) {
     let ((trace, result), strategy) = (plan.run_traced(), plan.options.spreading.strategy);
-    let failure =
-        |wrong: String| Failure { strategy, ..Failure::new(plan.seed, &plan.hazards, &wrong) };
+    let failure = |violation: String| Failure {
+        strategy,
+        ..Failure::new(plan.seed, &plan.hazards, &violation)
+    };
     (trace, result.map_err(failure))
 }

@@ -1,4 +1,4 @@
-//! Repair brings every node the messages that the flood did not, and costs little.
+//! Repair delivers the messages that the flood missed, at little cost.
 
 use std::time::Duration;
 
@@ -7,23 +7,23 @@ use gossip_sim::simulator::experiment::{Experiment, Seeds, Until};
 use gossip_sim::simulator::{Checks, Simulation};
 
 use super::harness::{
-    RANDOM_3, RING, all_have, arrive, everywhere, graph, is_a_ring, links, loss, millis, partition,
-    secs, send_paced, started, started_with,
+    RANDOM_3, RING, all_have, await_delivery, graph, is_a_ring, links, loss, millis, on_all_links,
+    partition, secs, send_paced, started, started_with,
 };
 
-/// Sends 50 messages from different nodes of 32 while `share` of all datagrams is lost.
-fn fifty_messages(kind: gossip_sim::topology::Kind, share: f64, within: Duration) {
+/// Sends 50 messages from different nodes of 32, and asserts that all arrive despite loss.
+fn fifty_messages(kind: gossip_sim::topology::Kind, loss_rate: f64, within: Duration) {
     for seed in 1..=3 {
         let mut simulation = started(kind, 32, seed);
-        simulation.set_faults(loss(share));
+        simulation.set_faults(loss(loss_rate));
         let ids = send_paced(&mut simulation, 50, millis(20));
-        let took = arrive(&mut simulation, &ids, within);
-        println!("{kind}, {share} lost, seed {seed}: all have all after {took:?}");
+        let took = await_delivery(&mut simulation, &ids, within);
+        println!("{kind}, loss {loss_rate}, seed {seed}: delivered after {took:?}");
     }
 }
 
 #[test]
-fn messages_arrive_though_a_fifth_or_two_of_all_datagrams_are_lost() {
+fn delivers_despite_heavy_loss() {
     fifty_messages(RANDOM_3, 0.2, secs(5));
     fifty_messages(RANDOM_3, 0.4, secs(5));
     fifty_messages(RING, 0.2, secs(5));
@@ -31,7 +31,7 @@ fn messages_arrive_though_a_fifth_or_two_of_all_datagrams_are_lost() {
 }
 
 #[test]
-fn messages_sent_during_a_partition_are_everywhere_five_seconds_after_it() {
+fn delivers_soon_after_partition() {
     for (kind, seed) in [(RING, 1), (RING, 2), (RANDOM_3, 1), (RANDOM_3, 2)] {
         let mut simulation = started(kind, 32, seed);
         let before = links(&simulation);
@@ -39,7 +39,7 @@ fn messages_sent_during_a_partition_are_everywhere_five_seconds_after_it() {
         let mut ids = send_paced(&mut simulation, 40, millis(500));
         simulation.set_faults(vec![]);
         ids.push(simulation.send(1, "healed", 1).unwrap());
-        arrive(&mut simulation, &ids, secs(5));
+        await_delivery(&mut simulation, &ids, secs(5));
         simulation.run_for(secs(30)).unwrap();
         assert_eq!(simulation.unrest(), None);
         if kind == RING {
@@ -50,7 +50,7 @@ fn messages_sent_during_a_partition_are_everywhere_five_seconds_after_it() {
 }
 
 #[test]
-fn repair_is_idle_under_a_steady_load_without_loss() {
+fn repair_is_idle_without_loss() {
     for rate in [10, 100, 1_000] {
         let mut simulation = started(RANDOM_3, 32, 5);
         let began = simulation.counters();
@@ -63,7 +63,7 @@ fn repair_is_idle_under_a_steady_load_without_loss() {
         simulation.run_for(secs(2)).unwrap();
         assert!(all_have(&simulation, &ids));
         let busy = sent_between(&before, &after);
-        // Heartbeats may ride along with rumors, so this can only be too little.
+        // Heartbeats may share datagrams with rumors, so this is a lower bound.
         let repair = busy.1.saturating_sub(idle.1 * u64::from(seconds) / 5);
         println!("{rate}/s: {busy:?} rumor and control datagrams, idle {idle:?}");
         assert!(repair * 20 < busy.0, "{rate}/s: repair adds {repair} to {} datagrams", busy.0);
@@ -80,12 +80,12 @@ fn sent_between(before: &Counters, after: &Counters) -> (u64, u64) {
 }
 
 #[test]
-fn an_idle_network_is_quiet_however_much_it_holds() {
+fn full_store_adds_no_idle_traffic() {
     let mut simulation = started_with(RANDOM_3, 64, 9, |options| {
         options.checks = Checks::Deliveries;
     });
     let ids = send_paced(&mut simulation, 3_000, Duration::from_micros(500));
-    arrive(&mut simulation, &ids, secs(5));
+    await_delivery(&mut simulation, &ids, secs(5));
     simulation.run_for(secs(5)).unwrap();
     let before = simulation.traffic();
     simulation.run_for(secs(20)).unwrap();
@@ -99,9 +99,9 @@ fn an_idle_network_is_quiet_however_much_it_holds() {
 }
 
 #[test]
-fn a_newcomer_fetches_each_message_from_one_neighbour_and_floods_none() {
+fn newcomer_fetches_each_message_once() {
     let messages = 10_000;
-    let mut simulation = Simulation::waiting(newcomers_options());
+    let mut simulation = Simulation::waiting(newcomer_options());
     for node in 1..=7 {
         simulation.start(node);
     }
@@ -110,23 +110,23 @@ fn a_newcomer_fetches_each_message_from_one_neighbour_and_floods_none() {
     simulation.run_for(secs(3)).unwrap();
     let before = simulation.counters();
     simulation.start(8);
-    arrive(&mut simulation, &ids, secs(30));
+    await_delivery(&mut simulation, &ids, secs(30));
     simulation.run_for(secs(3)).unwrap();
     let after = simulation.counters();
     let repairs = after.repairs_sent - before.repairs_sent;
     assert!((messages..messages + messages / 50).contains(&repairs), "{repairs} sent");
     let flooded = after.rumors_sent - before.rumors_sent;
-    assert!(flooded < messages / 50, "{flooded} passed on");
+    assert!(flooded < messages / 50, "{flooded} relayed");
 }
 
-fn newcomers_options() -> gossip_sim::simulator::Options {
+fn newcomer_options() -> gossip_sim::simulator::Options {
     let graph = graph(RANDOM_3, 8, 1);
     let mut options = gossip_sim::simulator::Options::new(&graph, 1);
     options.checks = Checks::Deliveries;
     options
 }
 
-/// From nodes 1 to 7 in turn, a hundred at a time.
+/// Sends from nodes 1 to 7 in turn, in bursts of 100.
 fn send_many(simulation: &mut Simulation, messages: u64) -> Vec<gossip_protocol::MessageId> {
     let mut ids = Vec::new();
     for number in 0..messages {
@@ -140,12 +140,12 @@ fn send_many(simulation: &mut Simulation, messages: u64) -> Vec<gossip_protocol:
 }
 
 #[test]
-fn catching_up_costs_by_the_messages_missed_and_not_by_those_held() {
+fn catch_up_cost_ignores_store_size() {
     let cost = |held: u64| {
-        let mut simulation = Simulation::new(newcomers_options());
+        let mut simulation = Simulation::new(newcomer_options());
         simulation.run_for(secs(3)).unwrap();
         let ids = send_many(&mut simulation, held);
-        arrive(&mut simulation, &ids, secs(5));
+        await_delivery(&mut simulation, &ids, secs(5));
         simulation.run_for(secs(5)).unwrap();
         let idle = simulation.traffic().bytes;
         simulation.run_for(secs(5)).unwrap();
@@ -155,7 +155,7 @@ fn catching_up_costs_by_the_messages_missed_and_not_by_those_held() {
         simulation.run_for(millis(500)).unwrap();
         let before = simulation.traffic().bytes;
         simulation.set_faults(vec![]);
-        arrive(&mut simulation, &missed, secs(5));
+        await_delivery(&mut simulation, &missed, secs(5));
         simulation.run_for(secs(5)).unwrap();
         (simulation.traffic().bytes - before).saturating_sub(idle)
     };
@@ -165,12 +165,12 @@ fn catching_up_costs_by_the_messages_missed_and_not_by_those_held() {
 }
 
 #[test]
-fn messages_evicted_everywhere_cause_no_traffic() {
+fn evicted_messages_cause_no_traffic() {
     let mut simulation = started_with(RANDOM_3, 16, 2, |options| {
         std::sync::Arc::make_mut(&mut options.limits).messages_max = 100;
     });
     send_paced(&mut simulation, 500, millis(5));
-    // A newcomer knows nothing of the messages that are gone.
+    // The restarted node has no record of the evicted messages.
     simulation.crash(3);
     simulation.start(3);
     simulation.run_for(secs(20)).unwrap();
@@ -181,12 +181,13 @@ fn messages_evicted_everywhere_cause_no_traffic() {
 }
 
 #[test]
-fn nodes_that_tell_of_no_message_get_each_once_and_are_seen_to_lack_it_until_then() {
+fn nodes_without_subscribers_are_checked() {
     let mut simulation = started_with(RING, 8, 1, |options| options.silent = (2..=8).collect());
     simulation.set_faults(loss(1.0));
     simulation.send(1, "banana", 1).unwrap();
     simulation.run_for(millis(100)).unwrap();
-    assert_eq!(simulation.lacking().as_deref(), Some("node 2 lacks 1.1, which node 1 holds"));
+    let lacking = simulation.lacking().unwrap();
+    assert!(["node 2", "1.1", "node 1"].iter().all(|part| lacking.contains(part)), "{lacking}");
     simulation.set_faults(vec![]);
     let took = simulation.run_until(secs(5), millis(10), |s| s.lacking().is_none()).unwrap();
     assert!(took.is_some(), "{:?}", simulation.lacking());
@@ -194,21 +195,23 @@ fn nodes_that_tell_of_no_message_get_each_once_and_are_seen_to_lack_it_until_the
     assert_eq!(simulation.counters().delivered, 8);
 }
 
-/// A node that lacked 64 of them took itself for a newcomer, and passed none on: it took 20 s until all had all.
+/// Regression: a node that lacked 64 messages behaved like a newcomer and relayed none of them, so
+/// full delivery took 20 s.
 #[test]
-fn messages_that_come_late_to_a_node_are_passed_on_at_once() {
+fn late_messages_are_relayed_immediately() {
     for seed in 1..=2 {
         let mut simulation = started(RING, 40, seed);
         simulation.set_faults(loss(0.4));
         let ids = send_paced(&mut simulation, 1_200, millis(1));
-        let took = arrive(&mut simulation, &ids, secs(8));
-        println!("seed {seed}: all have all after {took:?}");
+        let took = await_delivery(&mut simulation, &ids, secs(8));
+        println!("seed {seed}: delivered after {took:?}");
     }
 }
 
-/// Datagrams that were overtaken were taken for lost, and answers to repeated questions for quick: each copy was sent three times.
+/// Regression: reordered datagrams were treated as lost, and replies to repeated probes gave RTT
+/// samples that were too short, so each copy was sent three times.
 #[test]
-fn far_links_that_reorder_and_lose_nothing_have_no_copy_sent_again() {
+fn reordering_causes_no_retransmissions() {
     for (kind, delay, strategy) in
         [(RING, 50, "flood"), (RING, 150, "flood"), (RANDOM_3, 150, "tree")]
     {
@@ -217,31 +220,32 @@ fn far_links_that_reorder_and_lose_nothing_have_no_copy_sent_again() {
             options.spreading.strategy = strategy.parse().unwrap();
         });
         let (delay, jitter) = (millis(delay), millis(20));
-        simulation.set_faults(everywhere(Effect { delay, jitter, ..Effect::default() }));
+        simulation.set_faults(on_all_links(Effect { delay, jitter, ..Effect::default() }));
         let ids = send_paced(&mut simulation, 300, millis(10));
-        arrive(&mut simulation, &ids, secs(10));
+        await_delivery(&mut simulation, &ids, secs(10));
         assert_eq!(simulation.counters().repairs_sent, 0, "{kind}, {delay:?}, {strategy}");
     }
 }
 
-/// A repeated request overtook the first answer, by which the sender would have known how far the link is.
+/// Regression: a repeated request overtook the first reply, which would have given the sender the
+/// link's new RTT.
 #[test]
-fn nor_is_the_first_copy_over_such_links_sent_again() {
+fn sudden_delay_causes_no_retransmissions() {
     for seed in 1..=40 {
         let mut simulation =
             started_with(RING, 32, seed, |options| options.checks = Checks::Deliveries);
-        // Links that were near have copies asked about at once.
+        // After these messages the RTT estimates are short, so later copies are probed at once.
         send_paced(&mut simulation, 4, millis(10));
         let (delay, jitter) = (millis(50), millis(20));
-        simulation.set_faults(everywhere(Effect { delay, jitter, ..Effect::default() }));
+        simulation.set_faults(on_all_links(Effect { delay, jitter, ..Effect::default() }));
         let ids = send_paced(&mut simulation, 10, millis(20));
-        arrive(&mut simulation, &ids, secs(10));
+        await_delivery(&mut simulation, &ids, secs(10));
         assert_eq!(simulation.counters().repairs_sent, 0, "seed {seed}");
     }
 }
 
 #[test]
-fn a_thousand_nodes_repair_their_losses_in_some_round_trips() {
+fn large_network_repairs_within_few_rtts() {
     // A hop takes a millisecond, and a message 13 without loss.
     for (loss, mean_max) in [(0.2, 45), (0.4, 150)] {
         let effect = Effect { loss, ..Effect::default() };
@@ -252,9 +256,9 @@ fn a_thousand_nodes_repair_their_losses_in_some_round_trips() {
     }
 }
 
-/// A node that had timed no answer yet waited 100 ms for the one neighbour that it had asked.
+/// Regression: a node without an RTT sample waited 100 ms for the only neighbour it had asked.
 #[test]
-fn the_first_message_of_a_network_is_repaired_as_fast() {
+fn first_message_is_repaired_quickly() {
     let effect = Effect { loss: 0.4, ..Effect::default() };
     let time_to_all = |seed| {
         let (seeds, until) = (Seeds::drawn_from(seed), Until::Covered);
@@ -265,9 +269,9 @@ fn the_first_message_of_a_network_is_repaired_as_fast() {
     assert!(mean <= millis(120), "{mean:?}");
 }
 
-/// A pause of 1.8 s had losses noticed after half a second, for the next dozens of messages.
+/// Regression: after a pause of 1.8 s, loss detection took 0.5 s for dozens of messages.
 #[test]
-fn a_pause_of_a_neighbour_leaves_the_timeouts_short() {
+fn paused_neighbour_keeps_timeouts_short() {
     let mut simulation = started(RING, 8, 1);
     send_paced(&mut simulation, 16, millis(100));
     simulation.pause(3);

@@ -1,4 +1,4 @@
-//! Recordings sent again: they change nothing.
+//! Recorded datagrams have no effect when they are replayed.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -20,8 +20,8 @@ fn started(mode: Encryption, seed: u64) -> Simulation {
     simulation
 }
 
-/// Ten messages in ten seconds, while an eavesdropper does its worst, or not. Says which messages each
-/// node has in the end.
+/// Sends ten messages in ten seconds while an eavesdropper replays `replays` datagrams. Returns the
+/// simulation and the messages that each node holds at the end.
 fn with_replays(mode: Encryption, replays: u32) -> (Simulation, Vec<BTreeSet<MessageId>>) {
     let mut network = started(mode, 1);
     network.listen();
@@ -45,7 +45,7 @@ fn with_replays(mode: Encryption, replays: u32) -> (Simulation, Vec<BTreeSet<Mes
 }
 
 #[test]
-fn a_network_does_the_same_with_replays_as_without() {
+fn replays_change_nothing() {
     for mode in MODES {
         let (plain, expected) = with_replays(mode, 0);
         let (network, held) = with_replays(mode, 2_000);
@@ -59,41 +59,41 @@ fn a_network_does_the_same_with_replays_as_without() {
     }
 }
 
-/// The same key, the same nodes, the same addresses: another launch.
+/// The later launch has the same key, node numbers and addresses.
 #[test]
-fn what_was_recorded_yesterday_means_nothing_today() {
+fn datagrams_of_earlier_launch_are_ignored() {
     for mode in MODES {
-        let (yesterday, _) = with_replays(mode, 0);
-        let recorded = yesterday.recorded();
-        assert!(recorded.len() > 256, "old ones as well");
+        let (earlier, _) = with_replays(mode, 0);
+        let recorded = earlier.recorded();
+        assert!(recorded.len() > 256, "the recording must include old datagrams");
         let run = |injected: Vec<_>| {
-            let mut today = started(mode, 2);
-            today.listen();
-            today.run_for(SECOND).unwrap();
-            injected.into_iter().for_each(|datagram| today.inject(datagram));
-            today.run_for(SECOND).unwrap();
-            today
+            let mut later = started(mode, 2);
+            later.listen();
+            later.run_for(SECOND).unwrap();
+            injected.into_iter().for_each(|datagram| later.inject(datagram));
+            later.run_for(SECOND).unwrap();
+            later
         };
-        let (today, alone) = (run(recorded), run(Vec::new()));
-        assert_eq!(today.counters().delivered, 0);
-        assert_eq!(today.counters().sessions_made, alone.counters().sessions_made);
-        assert_eq!(today.unrest(), None);
+        let (later, undisturbed) = (run(recorded), run(Vec::new()));
+        assert_eq!(later.counters().delivered, 0);
+        assert_eq!(later.counters().sessions_made, undisturbed.counters().sessions_made);
+        assert_eq!(later.unrest(), None);
     }
 }
 
-/// It stayed "alive" for as long as somebody repeated its last heartbeat.
+/// Regression: a crashed node stayed alive for as long as its last heartbeat was replayed.
 #[test]
-fn a_killed_node_is_found_dead_whatever_is_sent_again() {
+fn replays_cannot_hide_a_crash() {
     for mode in MODES {
         let mut network = started(mode, 3);
         network.listen();
         network.run_for(SECOND * 5).unwrap();
         network.crash(1);
-        let of_the_dead: Vec<_> =
+        let from_crashed: Vec<_> =
             network.recorded().into_iter().filter(|(from, ..)| *from == 0).collect();
-        assert!(of_the_dead.len() > 10);
+        assert!(from_crashed.len() > 10);
         for step in 0..200 {
-            let (from, to, bytes) = of_the_dead[step % of_the_dead.len()].clone();
+            let (from, to, bytes) = from_crashed[step % from_crashed.len()].clone();
             network.inject((if step % 2 == 0 { from } else { NODES }, to, bytes));
             network.run_for(SECOND / 20).unwrap();
         }

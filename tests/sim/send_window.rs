@@ -1,4 +1,4 @@
-//! All nodes send more than the network carries, as fast as their send windows allow.
+//! Flow control: nodes send as fast as their send windows allow, more than the network can carry.
 
 use std::sync::Arc;
 
@@ -6,14 +6,14 @@ use gossip_protocol::{ConfigError, Effect, FaultRule, Limits, MessageId, Partner
 use gossip_sim::simulator::{Action, Life, Simulation};
 use gossip_sim::topology::Kind;
 
-use super::harness::{RANDOM_3, RING, all_have, arrive, loss, millis, secs, started_with};
+use super::harness::{RANDOM_3, RING, all_have, await_delivery, loss, millis, secs, started_with};
 
-/// A network that retains `messages` at most and loses `share` of all datagrams.
-fn retaining(kind: Kind, nodes: u32, seed: u64, messages: usize, share: f64) -> Simulation {
+/// A lossy network whose nodes retain at most `messages`.
+fn retaining(kind: Kind, nodes: u32, seed: u64, messages: usize, loss_rate: f64) -> Simulation {
     let mut simulation = started_with(kind, nodes, seed, |options| {
         options.limits = Arc::new(Limits { messages_max: messages, ..Limits::default() });
     });
-    simulation.set_faults(loss(share));
+    simulation.set_faults(loss(loss_rate));
     simulation
 }
 
@@ -22,7 +22,7 @@ fn send_all_at_once(simulation: &mut Simulation, each: usize) -> Vec<MessageId> 
     send_all_with(simulation, each, |_| "one of very many".into())
 }
 
-/// The same with a text for each number that is still to be sent.
+/// Like [`send_all_at_once`]. `text` maps a node's number of unsent messages to the next text.
 fn send_all_with(
     simulation: &mut Simulation,
     each: usize,
@@ -48,47 +48,49 @@ fn send_all_with(
     panic!("the send windows did not admit {left:?} within 300 s");
 }
 
-/// Every node sends 100 messages as fast as it may, more together than a node retains. All arrive.
-fn accept_at_once(kind: Kind, nodes: u32, seed: u64, messages: usize, share: f64) {
-    let mut simulation = retaining(kind, nodes, seed, messages, share);
+/// Every node sends 100 messages as fast as it can, in total more than a node retains. Asserts that
+/// all arrive and none is evicted in flight.
+fn assert_burst_arrives(kind: Kind, nodes: u32, seed: u64, messages: usize, loss_rate: f64) {
+    let mut simulation = retaining(kind, nodes, seed, messages, loss_rate);
     let began = simulation.elapsed();
     let ids = send_all_at_once(&mut simulation, 100);
     let took = simulation.elapsed() - began;
     simulation.run_for(secs(10)).unwrap();
-    let early = simulation.counters().limit_in_flight_evicted;
+    let evicted = simulation.counters().limit_in_flight_evicted;
     let all = all_have(&simulation, &ids);
     println!(
-        "{kind}, {nodes} nodes, {share} lost, seed {seed}: all have all {}: {all}, in {took:?}, {early} too early",
+        "{kind}, {nodes} nodes, loss {loss_rate}, seed {seed}: {} accepted in {took:?}, \
+         all delivered: {all}, {evicted} evicted in flight",
         ids.len()
     );
     assert!(ids.len() > 2 * messages, "more messages than a node retains");
-    assert!(all && early == 0);
+    assert!(all && evicted == 0);
 }
 
 #[test]
-fn messages_that_16_nodes_accept_at_once_arrive() {
-    accept_at_once(RANDOM_3, 16, 1, 400, 0.2);
-    accept_at_once(RANDOM_3, 16, 2, 400, 0.3);
+fn burst_from_16_nodes_arrives() {
+    assert_burst_arrives(RANDOM_3, 16, 1, 400, 0.2);
+    assert_burst_arrives(RANDOM_3, 16, 2, 400, 0.3);
 }
 
 #[test]
-fn messages_that_32_nodes_accept_at_once_arrive() {
-    accept_at_once(RANDOM_3, 32, 3, 1_000, 0.0);
-    accept_at_once(RANDOM_3, 32, 4, 1_000, 0.2);
+fn burst_from_32_nodes_arrives() {
+    assert_burst_arrives(RANDOM_3, 32, 3, 1_000, 0.0);
+    assert_burst_arrives(RANDOM_3, 32, 4, 1_000, 0.2);
 }
 
 #[test]
-fn messages_that_64_nodes_accept_at_once_arrive() {
-    accept_at_once(RANDOM_3, 64, 5, 2_000, 0.1);
+fn burst_from_64_nodes_arrives() {
+    assert_burst_arrives(RANDOM_3, 64, 5, 2_000, 0.1);
 }
 
 #[test]
-fn messages_that_a_ring_accepts_at_once_arrive() {
-    accept_at_once(RING, 16, 6, 400, 0.2);
+fn burst_on_a_ring_arrives() {
+    assert_burst_arrives(RING, 16, 6, 400, 0.2);
 }
 
-/// The smallest limits of one kind that a network of this many nodes accepts.
-fn least(nodes: u32, limits: impl Fn(usize) -> Limits) -> Limits {
+/// Applies `limits` to the smallest value that is valid for this many nodes.
+fn smallest_valid(nodes: u32, limits: impl Fn(usize) -> Limits) -> Limits {
     match limits(1).validate_for(nodes) {
         Err(ConfigError::TooSmall { least, .. }) => limits(usize::try_from(least).unwrap()),
         other => panic!("a limit of 1 is too small: {other:?}"),
@@ -96,7 +98,7 @@ fn least(nodes: u32, limits: impl Fn(usize) -> Limits) -> Limits {
 }
 
 #[test]
-fn the_least_limits_that_are_allowed_lose_nothing() {
+fn smallest_valid_limits_lose_nothing() {
     let few_messages = |messages_max| Limits { messages_max, ..Limits::default() };
     let few_bytes = |retained_bytes_max| Limits {
         retained_bytes_max,
@@ -104,33 +106,35 @@ fn the_least_limits_that_are_allowed_lose_nothing() {
         ..Limits::default()
     };
     for (kind, nodes) in [(RANDOM_3, 8), (RING, 16), (RANDOM_3, 40)] {
-        for share in [0.2, 0.4] {
-            let cases =
-                [(least(nodes, few_messages), 30, 10), (least(nodes, few_bytes), 10, 10_000)];
+        for loss_rate in [0.2, 0.4] {
+            let cases = [
+                (smallest_valid(nodes, few_messages), 30, 10),
+                (smallest_valid(nodes, few_bytes), 10, 10_000),
+            ];
             for (limits, each, bytes) in cases {
                 let mut simulation = started_with(kind, nodes, 1, |options| {
                     options.limits = Arc::new(limits);
                 });
-                simulation.set_faults(loss(share));
-                // Long and short ones in turn.
+                simulation.set_faults(loss(loss_rate));
+                // Alternate long and short messages.
                 let text =
                     |left: usize| "x".repeat(if left.is_multiple_of(2) { bytes } else { 10 });
                 let ids = send_all_with(&mut simulation, each, text);
                 simulation.run_for(secs(10)).unwrap();
-                let case = format!("{kind}, {nodes} nodes, {share} lost, {bytes} bytes");
+                let case = format!("{kind}, {nodes} nodes, loss {loss_rate}, {bytes} bytes");
                 let lost = ids.iter().filter(|id| simulation.reached(**id) < nodes as usize);
-                let early = simulation.counters().limit_in_flight_evicted;
-                assert_eq!((lost.count(), early), (0, 0), "{case}");
+                let evicted = simulation.counters().limit_in_flight_evicted;
+                assert_eq!((lost.count(), evicted), (0, 0), "{case}");
             }
         }
     }
 }
 
 #[test]
-fn silent_nodes_hold_the_senders_up_only_until_they_are_suspected() {
+fn silent_nodes_block_only_until_suspected() {
     let mut simulation = retaining(RANDOM_3, 16, 7, 400, 0.1);
     let mut ids = send_all_at_once(&mut simulation, 50);
-    arrive(&mut simulation, &ids, secs(10));
+    await_delivery(&mut simulation, &ids, secs(10));
     simulation.crash(3);
     simulation.pause(9);
     let began = simulation.elapsed();
@@ -145,23 +149,23 @@ fn silent_nodes_hold_the_senders_up_only_until_they_are_suspected() {
 }
 
 #[test]
-fn the_window_grows_though_some_datagrams_get_lost() {
-    let took = |share| {
+fn window_grows_despite_loss() {
+    let took = |loss_rate| {
         let mut simulation = started_with(RANDOM_3, 4, 1, |options| options.latency = millis(10));
-        simulation.set_faults(loss(share));
+        simulation.set_faults(loss(loss_rate));
         let began = simulation.elapsed();
         send_all_at_once(&mut simulation, 500);
         simulation.elapsed() - began
     };
-    let (sound, lossy) = (took(0.0), took(0.02));
-    assert!(lossy < sound * 2, "{sound:?} without loss, {lossy:?} with");
+    let (lossless, lossy) = (took(0.0), took(0.02));
+    assert!(lossy < lossless * 2, "{lossless:?} without loss, {lossy:?} with");
 }
 
 #[test]
-fn far_neighbours_are_waited_for() {
+fn senders_wait_for_distant_neighbours() {
     for (kind, latency) in [(RING, 100), (RING, 400), (RANDOM_3, 400), (RANDOM_3, 600)] {
         let mut simulation = retaining(kind, 8, 1, 200, 0.0);
-        // By steps: a sudden delay of that length makes a neighbour suspected.
+        // Increase the delay gradually: a sudden one would make neighbours suspect each other.
         for delay in (100..=latency).step_by(100) {
             let effect = Effect { delay: millis(delay), ..Effect::default() };
             simulation.set_faults(vec![FaultRule { from: vec![], to: vec![], effect }]);
@@ -170,13 +174,13 @@ fn far_neighbours_are_waited_for() {
         let ids = send_all_at_once(&mut simulation, 60);
         simulation.run_for(secs(20)).unwrap();
         assert!(all_have(&simulation, &ids), "{kind}, {latency} ms");
-        // A window that is opened by mistake lets everything in at once.
+        // A window that opened too early would admit every message at once.
         assert_eq!(simulation.counters().limit_in_flight_evicted, 0, "{kind}, {latency} ms");
     }
 }
 
 #[test]
-fn whatever_the_strategy_more_than_is_retained_arrives() {
+fn every_strategy_delivers_beyond_retention() {
     for strategy in
         ["flood", "push:fanout=2", "mongering", "push-pull", "tree", "mesh:degree=2,low=2,high=2"]
     {
@@ -203,7 +207,7 @@ fn whatever_the_strategy_more_than_is_retained_arrives() {
 }
 
 #[test]
-fn what_a_slow_strategy_had_yet_to_spread_outlasts_a_flood_that_follows() {
+fn flood_spares_pending_slow_messages() {
     let mut simulation = retaining(RANDOM_3, 8, 1, 1_280, 0.0);
     simulation.act(&Action::SetStrategy("mongering".parse().unwrap()));
     simulation.feed(1, 8);

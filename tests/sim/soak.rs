@@ -1,4 +1,4 @@
-//! Seeds without end, for `scripts/soak`; in the suite, one seed for each core.
+//! The soak test that `scripts/soak` runs. In the ordinary suite it runs one seed per core.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -8,13 +8,13 @@ use super::hazards::{self, Hazard};
 use super::plan::{self, Failure, Outcome};
 use super::{SEEDS, churn};
 
-/// Runs seeds on all cores for as long as `GOSSIP_SOAK_SECONDS` says, from `GOSSIP_SOAK_FROM` on;
-/// stops at the first failure. Each core runs one seed at least.
+/// Runs seeds from `GOSSIP_SOAK_FROM` on all cores, for `GOSSIP_SOAK_SECONDS` or until the first
+/// failure. Each core runs at least one seed.
 #[test]
 fn new_seeds_pass() {
-    let number = |name: &str, otherwise: u64| {
+    let number = |name: &str, default: u64| {
         let text = std::env::var(name).ok();
-        text.map_or(otherwise, |text| text.parse().unwrap_or_else(|_| panic!("{name} is a number")))
+        text.map_or(default, |text| text.parse().unwrap_or_else(|_| panic!("{name} is a number")))
     };
     let time = Duration::from_secs(number("GOSSIP_SOAK_SECONDS", 0));
     let soak = Soak::new(number("GOSSIP_SOAK_FROM", SEEDS.end));
@@ -25,7 +25,7 @@ fn new_seeds_pass() {
             let worker = || {
                 soak.run_one();
                 while gossip_node::runtime::clock::now().monotonic.since(began) < time
-                    && soak.goes_on()
+                    && soak.should_continue()
                 {
                     soak.run_one();
                 }
@@ -42,10 +42,10 @@ struct Soak {
     from: u64,
     next: AtomicU64,
     hazards: Vec<Hazard>,
-    /// The seeds that passed, with what was seen.
+    /// The seeds that passed, with their measurements.
     passed: Mutex<Vec<(u64, Outcome)>>,
     failures: Mutex<Vec<String>>,
-    /// Whether it goes on after a failure, to see how many seeds fail.
+    /// Whether to continue after a failure, to count the seeds that fail.
     keeps_going: bool,
 }
 
@@ -54,24 +54,24 @@ impl Soak {
         Self {
             from,
             next: AtomicU64::new(from),
-            hazards: hazards::drawn(),
+            hazards: hazards::enabled(),
             passed: Mutex::default(),
             failures: Mutex::default(),
             keeps_going: std::env::var("GOSSIP_SOAK_KEEP_GOING").is_ok(),
         }
     }
 
-    fn goes_on(&self) -> bool {
+    fn should_continue(&self) -> bool {
         self.keeps_going || self.failures.lock().unwrap().is_empty()
     }
 
     fn run_one(&self) {
         let seed = self.next.fetch_add(1, Ordering::Relaxed);
-        // A panic inside the protocol is a failure of this seed as well.
+        // A panic in the protocol also counts as a failure of this seed.
         let outcome = std::panic::catch_unwind(|| plan::run(&plan::random(seed, &self.hazards)));
         let outcome =
             outcome.unwrap_or_else(|_| Err(Failure::new(seed, &self.hazards, "panicked")));
-        // Each seed also draws a cluster scenario.
+        // Each seed also generates a churn scenario.
         let churn = std::panic::catch_unwind(|| churn::run(seed));
         let churn = churn.unwrap_or_else(|_| Err(format!("seed {seed}: churn panicked")));
         let outcome = outcome.map_err(|failure| failure.to_string());
@@ -88,30 +88,30 @@ impl Soak {
         let passed = self.passed.into_inner().unwrap();
         let datagrams: u64 = passed.iter().map(|(_, outcome)| outcome.datagrams).sum();
         println!(
-            "{} seeds from {} on passed in {took:.0?}: {:.1} seeds and {:.0} datagrams a second",
+            "{} seeds starting at {} passed in {took:.0?}: {:.1} seeds and {:.0} datagrams a second",
             passed.len(),
             self.from,
             passed.len() as f64 / took.as_secs_f64(),
             datagrams as f64 / took.as_secs_f64(),
         );
-        print_spread("everything everywhere after the last fault", &passed, |o| o.everywhere_after);
-        print_spread("at rest after the last fault", &passed, |o| o.rest_after);
-        print_spread("a sender held up for", &passed, |o| o.held_up);
+        print_percentiles("last fault to full delivery", &passed, |o| o.everywhere_after);
+        print_percentiles("last fault to idle", &passed, |o| o.rest_after);
+        print_percentiles("longest block of a sender", &passed, |o| o.held_up);
         let failures = self.failures.into_inner().unwrap();
         assert!(failures.is_empty(), "{} seeds failed, the first: {}", failures.len(), failures[0]);
     }
 }
 
-/// Prints how long something took: in half of the runs, in 99 of 100, and in all.
-fn print_spread(what: &str, passed: &[(u64, Outcome)], time: impl Fn(&Outcome) -> Duration) {
+/// Prints the median, 99th percentile and maximum of a duration.
+fn print_percentiles(what: &str, passed: &[(u64, Outcome)], time: impl Fn(&Outcome) -> Duration) {
     let mut times: Vec<_> = passed.iter().map(|(seed, outcome)| (time(outcome), *seed)).collect();
     times.sort_unstable();
-    let within =
-        |share: usize| times.get(times.len() * share / 100).map_or(Duration::ZERO, |t| t.0);
+    let percentile =
+        |percent: usize| times.get(times.len() * percent / 100).map_or(Duration::ZERO, |t| t.0);
     let (slowest, seed) = times.last().copied().unwrap_or_default();
     println!(
-        "{what}: median {:.1?}, 99 of 100 {:.1?}, all {slowest:.1?} (seed {seed})",
-        within(50),
-        within(99)
+        "{what}: median {:.1?}, p99 {:.1?}, max {slowest:.1?} (seed {seed})",
+        percentile(50),
+        percentile(99)
     );
 }

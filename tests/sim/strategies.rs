@@ -1,12 +1,13 @@
-//! Strategies on whole nodes: with repair everything arrives, without it what the strategy says and no more.
+//! Strategies on complete nodes. With repair every message arrives; without it, nodes send only
+//! what the strategy asks for.
 
 use gossip_protocol::{Effect, PartnerChoice, RoundPhase, Spreading};
-use gossip_sim::simulator::experiment::{Experiment, Seeds};
+use gossip_sim::simulator::experiment::{Experiment, Outcome, Seeds, Until};
 use gossip_sim::simulator::{Checks, Simulation};
 use gossip_sim::topology::Kind;
 
 use super::harness::{
-    all_have, arrive, everywhere, graph, loss, millis, secs, send_paced, started_with,
+    all_have, await_delivery, graph, loss, millis, on_all_links, secs, send_paced, started_with,
 };
 
 const RANDOM_8: Kind = Kind::Random { degree: Some(8) };
@@ -19,16 +20,16 @@ fn network(strategy: &str, repair: bool, nodes: u32, seed: u64) -> Simulation {
 }
 
 #[test]
-fn with_repair_everything_arrives_whatever_the_strategy_passes_over() {
+fn repair_completes_every_strategy() {
     let strategies =
         ["push:fanout=1", "mongering", "mongering:mode=pull", "push-pull", "tree", "mesh"];
     for strategy in strategies {
-        for (share, seed) in [(0.0, 1), (0.2, 2), (0.4, 3)] {
+        for (loss_rate, seed) in [(0.0, 1), (0.2, 2), (0.4, 3)] {
             let mut simulation = network(strategy, true, 64, seed);
-            simulation.set_faults(loss(share));
+            simulation.set_faults(loss(loss_rate));
             let ids = send_paced(&mut simulation, 20, millis(20));
-            let took = arrive(&mut simulation, &ids, secs(30));
-            println!("{strategy}, {share} lost, seed {seed}: all have all after {took:?}");
+            let took = await_delivery(&mut simulation, &ids, secs(30));
+            println!("{strategy}, loss {loss_rate}, seed {seed}: delivered after {took:?}");
             simulation.set_faults(vec![]);
             simulation.run_for(secs(10)).unwrap();
             assert_eq!(simulation.unrest(), None);
@@ -37,12 +38,12 @@ fn with_repair_everything_arrives_whatever_the_strategy_passes_over() {
 }
 
 #[test]
-fn without_repair_a_node_sends_nothing_but_what_its_strategy_says() {
+fn disabled_repair_sends_nothing() {
     let mut simulation = network("push:fanout=2", false, 64, 1);
     let before = simulation.counters();
     let ids = send_paced(&mut simulation, 20, millis(20));
     simulation.run_for(secs(10)).unwrap();
-    assert!(!all_have(&simulation, &ids), "with fanout 2 a fifth is passed over");
+    assert!(!all_have(&simulation, &ids), "fanout 2 misses a fifth of the nodes");
     let after = simulation.counters();
     let reached: usize = ids.iter().map(|id| simulation.reached(*id)).sum();
     assert_eq!(after.rumors_sent - before.rumors_sent, 2 * reached as u64);
@@ -51,7 +52,7 @@ fn without_repair_a_node_sends_nothing_but_what_its_strategy_says() {
 }
 
 #[test]
-fn a_flood_without_repair_loses_what_the_network_loses() {
+fn flood_without_repair_loses_messages() {
     let mut simulation = network("flood", false, 64, 1);
     let ids = send_paced(&mut simulation, 5, millis(20));
     assert!(all_have(&simulation, &ids));
@@ -59,11 +60,11 @@ fn a_flood_without_repair_loses_what_the_network_loses() {
     let ids = send_paced(&mut simulation, 5, millis(20));
     simulation.set_faults(vec![]);
     simulation.run_for(secs(10)).unwrap();
-    assert!(!all_have(&simulation, &ids), "nobody sends again");
+    assert!(!all_have(&simulation, &ids), "nothing is retransmitted");
 }
 
 #[test]
-fn an_experiment_without_repair_ends_when_no_copy_is_under_way_and_not_before() {
+fn experiment_waits_for_copies_in_flight() {
     let strategy = "push:fanout=3".parse().unwrap();
     let spreading = Spreading { strategy, repair: false, ..Spreading::default() };
     let outcome = Experiment { spreading, ..Experiment::default() }.run(&graph(RANDOM_8, 500, 1));
@@ -73,82 +74,84 @@ fn an_experiment_without_repair_ends_when_no_copy_is_under_way_and_not_before() 
     assert_eq!(outcome.counters.rumors_sent, 3 * reached);
 }
 
-/// A network in which everybody may call everybody, round by round. Each node watches eight neighbours.
-fn among_all(strategy: &str, nodes: u32, seed: u64) -> gossip_sim::simulator::experiment::Outcome {
+/// Spreads a message among 1,000 nodes in aligned rounds, in which any node can call any other.
+/// Each node monitors eight neighbours.
+fn run_in_rounds(strategy: &str, until: Until, seed: u64) -> Outcome {
     let strategy = strategy.parse().unwrap();
     let (partners, rounds) = (PartnerChoice::Everybody, RoundPhase::Aligned);
     let spreading = Spreading { strategy, partners, rounds, repair: false, healing: true };
-    Experiment { seeds: Seeds::drawn_from(seed), spreading, ..Experiment::default() }
-        .run(&graph(RANDOM_8, nodes, seed))
+    Experiment { seeds: Seeds::drawn_from(seed), spreading, until, ..Experiment::default() }
+        .run(&graph(RANDOM_8, 1_000, seed))
         .unwrap()
 }
 
-/// `papers.md`, laws: pushing takes log₂ n + ln n rounds and some more, pushing and pulling log₃ n + log₂ ln n, and pulling
+/// Push takes about log₂ n + ln n rounds, and push-pull log₃ n + log₂ ln n. Pull with digests sends
 /// n − 1 copies.
 #[test]
-fn whole_nodes_keep_the_laws_of_rounds() {
+fn round_counts_match_theory() {
     let runs = 10;
-    // Everybody calls somebody also before there is a message: a first round begins as it is sent.
-    for (strategy, at_once, rounds, off) in [
+    // Push-pull nodes call even without a message, so its first round begins as it is sent.
+    for (strategy, initial_round, rounds, tolerance) in [
         ("mongering:k=20", 0.0, 1000f64.log2() + 1000f64.ln(), 1.5),
         ("push-pull", 1.0, 1000f64.log(3.0) + 1000f64.ln().log2(), 0.6),
     ] {
-        let outcomes: Vec<_> = (1..=runs).map(|seed| among_all(strategy, 1_000, seed)).collect();
+        let outcomes: Vec<_> =
+            (1..=runs).map(|seed| run_in_rounds(strategy, Until::Covered, seed)).collect();
         let last =
             outcomes.iter().map(|outcome| outcome.everywhere_after.unwrap().as_secs_f64() * 10.0);
-        let mean = last.sum::<f64>() / runs as f64 + at_once;
+        let mean = last.sum::<f64>() / runs as f64 + initial_round;
         println!("{strategy}: {mean} rounds, {rounds} expected");
-        assert!((mean - rounds).abs() < off, "{strategy}: {mean}, not {rounds}");
+        assert!((mean - rounds).abs() < tolerance, "{strategy}: {mean}, not {rounds}");
     }
-    let outcome = among_all("mongering:mode=pull,digest=yes,k=5", 1_000, 1);
+    let outcome = run_in_rounds("mongering:mode=pull,digest=yes,k=5", Until::Quiet, 1);
     assert_eq!((outcome.counters.rumors_sent, outcome.spread.coverage()), (999, 1.0));
 }
 
-/// A thousand nodes with six links each, whose first message came from node 500. Gives the copies and the last delivery
-/// hop of node 1's message of this number.
-fn later_message(strategy: &str, number: usize) -> (u64, u32) {
+/// On 1,000 nodes of degree 6, sends one message from node 500 and then `count` from node 1.
+/// Returns the copies and the last delivery hop of each of node 1's messages.
+fn second_sender(strategy: &str, count: usize) -> Vec<(u64, u32)> {
     let mut simulation = started_with(Kind::Random { degree: Some(6) }, 1_000, 1, |options| {
         (options.spreading.strategy, options.checks) =
             (strategy.parse().unwrap(), Checks::Deliveries);
     });
-    let mut measures = (0, 0);
-    for sender in std::iter::once(500).chain(vec![1; number]) {
+    let mut send = |sender| {
         let before = simulation.counters().rumors_sent;
         let id = simulation.send(sender, "banana", 1).unwrap();
         simulation.run_for(millis(10)).unwrap();
         let hops = (1..=1_000).map(|node| simulation.node(node).unwrap().message(id).unwrap().hops);
-        measures = (simulation.counters().rumors_sent - before, hops.max().unwrap());
-    }
-    measures
+        (simulation.counters().rumors_sent - before, hops.max().unwrap())
+    };
+    send(500);
+    (0..count).map(|_| send(1)).collect()
 }
 
-/// Leitão et al. 2007, on their optimisation.
+/// The tree optimisation of Leitão et al. 2007.
 #[test]
-fn optimisation_makes_the_tree_of_another_sender_shallow() {
-    // Where all links take the same time, the flood searches breadth first.
-    let most = later_message("flood", 1).1 * 3 / 2;
-    assert!(later_message("tree", 20).1 > most, "there is something to optimise");
+fn optimisation_makes_tree_shallow() {
+    // With equal link latencies, a flood is a breadth-first search.
+    let depth_max = second_sender("flood", 1)[0].1 * 3 / 2;
+    assert!(second_sender("tree", 20)[19].1 > depth_max, "the unoptimised tree must be deep");
     for strategy in ["tree:optimisation=1", "tree:optimisation=3,roots=per-source"] {
-        let (copies, depth) = later_message(strategy, 20);
-        assert!(copies == 999 && depth <= most, "{strategy}: {copies} copies, {depth} deep");
+        let (copies, depth) = second_sender(strategy, 20)[19];
+        assert!(copies == 999 && depth <= depth_max, "{strategy}: {copies} copies, {depth} deep");
     }
 }
 
 #[test]
-fn a_new_sender_floods_only_for_a_separate_tree() {
-    let copies = |strategy| [1, 2].map(|number| later_message(strategy, number).0);
+fn only_separate_trees_flood_new_senders() {
+    let copies = |strategy| second_sender(strategy, 2).iter().map(|it| it.0).collect::<Vec<_>>();
     assert_eq!(copies("tree:roots=per-source"), [999, 999]);
     assert_eq!(copies("tree:roots=separate"), [6_000 - 999, 999]);
 }
 
 #[test]
-fn senders_at_the_same_time_disturb_each_other_on_a_shared_tree_only() {
+fn concurrent_senders_disturb_only_shared_trees() {
     let copies_in_the_fifth_round = |strategy| {
         let (mut simulation, mut before) = (network(strategy, true, 64, 1), 0);
         for _ in 0..5 {
             before = simulation.counters().rumors_sent;
             let ids = send_paced(&mut simulation, 10, millis(0));
-            arrive(&mut simulation, &ids, secs(5));
+            await_delivery(&mut simulation, &ids, secs(5));
             simulation.run_for(millis(10)).unwrap();
         }
         simulation.counters().rumors_sent - before
@@ -159,7 +162,7 @@ fn senders_at_the_same_time_disturb_each_other_on_a_shared_tree_only() {
 
 /// The copies of 20 messages from changing senders at 100 ms per hop, once the tree has formed.
 fn copies_on_a_slow_tree(strategy: &str, repair: bool, is_slow_from_the_start: bool) -> u64 {
-    let delay = everywhere(Effect { delay: millis(100), ..Effect::default() });
+    let delay = on_all_links(Effect { delay: millis(100), ..Effect::default() });
     let mut simulation = network(strategy, repair, 100, 1);
     if !is_slow_from_the_start {
         send_paced(&mut simulation, 1, secs(1));
@@ -168,12 +171,12 @@ fn copies_on_a_slow_tree(strategy: &str, repair: bool, is_slow_from_the_start: b
     send_paced(&mut simulation, if is_slow_from_the_start { 1 } else { 60 }, secs(3));
     let before = simulation.counters().rumors_sent;
     let ids = send_paced(&mut simulation, 20, secs(1));
-    arrive(&mut simulation, &ids, secs(30));
+    await_delivery(&mut simulation, &ids, secs(30));
     simulation.counters().rumors_sent - before
 }
 
 #[test]
-fn a_tree_settles_on_slow_links_with_changing_senders() {
+fn tree_settles_on_slow_links() {
     for repair in [false, true] {
         assert_eq!(copies_on_a_slow_tree("tree", repair, true), 20 * 99, "repair {repair}");
     }
@@ -181,7 +184,7 @@ fn a_tree_settles_on_slow_links_with_changing_senders() {
 }
 
 #[test]
-fn a_tree_adapts_when_its_links_slow_down() {
+fn tree_adapts_to_slower_links() {
     // The estimates rise gradually, so some needless grafts remain. A fixed 100 ms gives over 1.
     let redundancy = copies_on_a_slow_tree("tree", false, false) as f64 / (20.0 * 99.0) - 1.0;
     assert!(redundancy < 0.25, "{redundancy}");

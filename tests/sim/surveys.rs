@@ -1,10 +1,10 @@
-//! A survey reaches every member, and says so if it did not.
+//! A survey reaches every member, or reports that it is incomplete.
 
 use gossip_protocol::{Holding, MemberState, NodeId, Query, QueryResult, Survey};
 use gossip_sim::simulator::{Action, Simulation};
 
 use super::cluster::formed;
-use super::harness::{RANDOM_3, RING, arrive, loss, millis, secs, started, started_with};
+use super::harness::{RANDOM_3, RING, await_delivery, loss, millis, secs, started, started_with};
 
 fn survey(simulation: &mut Simulation, node: u32, query: Query) -> Survey {
     simulation.survey(node, query, secs(2)).unwrap().unwrap()
@@ -16,7 +16,7 @@ fn in_state(survey: &Survey, state: MemberState) -> Vec<u32> {
 }
 
 #[test]
-fn all_members_answer_over_existing_links() {
+fn members_answer_over_existing_links() {
     let mut simulation = started(RANDOM_3, 500, 1);
     let began = simulation.elapsed();
     let survey = survey(&mut simulation, 7, Query::Status);
@@ -31,7 +31,7 @@ fn all_members_answer_over_existing_links() {
 }
 
 #[test]
-fn a_ring_longer_than_any_route_is_covered() {
+fn survey_covers_a_long_ring() {
     let mut simulation = started(RING, 150, 1);
     let survey = survey(&mut simulation, 1, Query::Members);
     assert!(survey.is_complete());
@@ -39,11 +39,11 @@ fn a_ring_longer_than_any_route_is_covered() {
 }
 
 #[test]
-fn a_long_answer_arrives_whole_despite_loss() {
+fn long_answer_survives_loss() {
     let mut simulation = formed(20, &[1], 1);
     let text = "0123456789".repeat(6_000);
     let id = simulation.send(9, &text, 1).unwrap();
-    arrive(&mut simulation, &[id], secs(1));
+    await_delivery(&mut simulation, &[id], secs(1));
     simulation.set_faults(loss(0.1));
     let survey = survey(&mut simulation, 2, Query::Message { id, payload_from: Some(NodeId(9)) });
     assert!(survey.is_complete(), "{:?}", in_state(&survey, MemberState::NoAnswer));
@@ -56,7 +56,7 @@ fn a_long_answer_arrives_whole_despite_loss() {
 }
 
 #[test]
-fn silent_and_dead_members_are_named_and_those_that_left_are_not() {
+fn lists_silent_and_dead_members() {
     let mut simulation = formed(12, &[1], 1);
     simulation.crash(3);
     simulation.leave(4);
@@ -70,7 +70,7 @@ fn silent_and_dead_members_are_named_and_those_that_left_are_not() {
 }
 
 #[test]
-fn an_earlier_clean_stop_does_not_hide_a_crash() {
+fn earlier_clean_stop_hides_no_crash() {
     for seed in 0..5 {
         let mut simulation = formed(20, &[1], seed);
         simulation.leave(8);
@@ -85,7 +85,7 @@ fn an_earlier_clean_stop_does_not_hide_a_crash() {
 }
 
 #[test]
-fn a_sole_seed_is_a_complete_cluster_only_once_others_could_have_found_it() {
+fn restarted_sole_seed_is_incomplete() {
     let mut simulation = formed(1, &[1], 1);
     assert!(survey(&mut simulation, 1, Query::Members).is_complete());
     simulation.crash(1);
@@ -95,7 +95,7 @@ fn a_sole_seed_is_a_complete_cluster_only_once_others_could_have_found_it() {
 }
 
 #[test]
-fn the_last_node_is_a_complete_cluster_if_its_peers_left() {
+fn last_node_is_complete() {
     let mut simulation = started(RING, 3, 1);
     (2..=3).for_each(|node| simulation.leave(node));
     simulation.run_for(secs(10)).unwrap();
@@ -103,7 +103,7 @@ fn the_last_node_is_a_complete_cluster_if_its_peers_left() {
 }
 
 #[test]
-fn the_view_of_a_node_that_is_cut_off_is_never_complete() {
+fn isolated_node_is_never_complete() {
     let mut simulation = formed(3, &[1], 1);
     simulation.act(&Action::Partition(vec![(3, 3)]));
     for wait in [0, 10, 1_000] {
@@ -113,7 +113,7 @@ fn the_view_of_a_node_that_is_cut_off_is_never_complete() {
 }
 
 #[test]
-fn clock_offsets_are_estimated_within_half_the_rtt() {
+fn clock_offsets_are_within_half_rtt() {
     let mut simulation = started_with(RING, 8, 1, |options| options.latency = millis(20));
     let steps_ms = [(3, 3_600_000), (5, -250)];
     for (node, by_ms) in steps_ms {

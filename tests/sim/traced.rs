@@ -1,16 +1,16 @@
-//! Traces of simulated messages: figures with known answers.
+//! Traces of simulated messages, checked against known values.
 
 use gossip_protocol::{Effect, NodeId, What};
 use gossip_sim::analysis::trace::{Figure, Figures, Has, Lacks, Trace};
 use gossip_sim::topology::{Kind, measure};
 
 use super::harness::{
-    RANDOM_3, RING, everywhere, graph, millis, partition, secs, send_paced, started, started_with,
-    trace,
+    RANDOM_3, RING, graph, millis, on_all_links, partition, secs, send_paced, started,
+    started_with, trace,
 };
 
 #[test]
-fn a_ring_of_32_with_equal_delays_is_as_theory_says() {
+fn ring_matches_theory() {
     let mut simulation = started(RING, 32, 1);
     for relays in [1, 2, 3] {
         let id = simulation.send(8, "banana", relays).unwrap();
@@ -24,9 +24,9 @@ fn a_ring_of_32_with_equal_delays_is_as_theory_says() {
         assert_eq!((last.value, last.floor), (16.0, Some(16.0)));
         let redundancy = figures.relative_message_redundancy.unwrap();
         assert_eq!(redundancy.value, figures.with_text as f64 / 31.0 - 1.0);
-        // A node sends the text to a neighbour that has not sent it: once, and twice where copies cross.
+        // The payload crosses each link once, or twice if both ends send it at the same time.
         assert!((31..=64).contains(&figures.with_text), "{}", figures.with_text);
-        // All hops take as long, so the time is exactly the distance.
+        // All hops have the same latency, so time is proportional to distance.
         let hop = figures.hop_latency_us.unwrap().value;
         assert_eq!(figures.time_to_us.p100.unwrap().value, 16.0 * hop);
         let half = figures.time_to_us.p50.unwrap();
@@ -39,7 +39,7 @@ fn a_ring_of_32_with_equal_delays_is_as_theory_says() {
 }
 
 #[test]
-fn copies_are_as_many_as_expected_on_any_topology() {
+fn copies_match_theory_on_any_topology() {
     for kind in [RANDOM_3, Kind::POWERLAW] {
         let mut simulation = started(kind, 64, 5);
         let graph = graph(kind, 64, 5);
@@ -61,14 +61,14 @@ fn copies_are_as_many_as_expected_on_any_topology() {
             assert_eq!(
                 (Some(last.value), last.floor),
                 (floor, floor),
-                "equal delays: the shortest"
+                "with equal delays, messages take shortest paths"
             );
         }
     }
 }
 
 #[test]
-fn a_trace_tells_dead_nodes_from_paused_ones_and_counts_repairs() {
+fn distinguishes_dead_and_paused_nodes() {
     let mut simulation = started(RING, 8, 3);
     simulation.crash(3);
     simulation.pause(5);
@@ -83,7 +83,7 @@ fn a_trace_tells_dead_nodes_from_paused_ones_and_counts_repairs() {
     simulation.run_for(secs(20)).unwrap();
     let after = trace(&simulation, id);
     assert!(after.lacking().is_empty());
-    // All deliveries form one tree, whichever node was asked for them.
+    // All deliveries form one tree, including those by repair.
     assert!(after.tree().branches.len() >= 8);
     let tree = after.tree();
     let children: usize = tree.branches.iter().map(|branch| branch.children.len()).sum();
@@ -92,9 +92,9 @@ fn a_trace_tells_dead_nodes_from_paused_ones_and_counts_repairs() {
     assert!(after.figures.repairs > 0);
 }
 
-/// Asserts that nothing called a floor or a theory is above what was measured.
+/// Asserts that no lower bound or theoretical value exceeds its measurement.
 #[track_caller]
-fn assert_unbeaten(figures: &Figures) {
+fn assert_bounds_hold(figures: &Figures) {
     let times = figures.time_to_us;
     let times = [times.p50, times.p90, times.p99, times.p100].into_iter().flatten();
     let others = [figures.last_delivery_hop, figures.copies, figures.bytes];
@@ -106,15 +106,15 @@ fn assert_unbeaten(figures: &Figures) {
 }
 
 #[test]
-fn what_no_longer_applies_is_no_theory() {
+fn inapplicable_theory_is_omitted() {
     let jitter = Effect { jitter: millis(2), ..Effect::default() };
     for kind in [RING, RANDOM_3, Kind::POWERLAW] {
         let mut simulation = started(kind, 32, 3);
-        simulation.set_faults(everywhere(jitter));
+        simulation.set_faults(on_all_links(jitter));
         let id = simulation.send(8, "banana", 2).unwrap();
         for _ in 0..40 {
             simulation.run_for(millis(1)).unwrap();
-            assert_unbeaten(&trace(&simulation, id).figures);
+            assert_bounds_hold(&trace(&simulation, id).figures);
         }
         simulation.run_for(secs(1)).unwrap();
         let figures = trace(&simulation, id).figures;
@@ -122,14 +122,14 @@ fn what_no_longer_applies_is_no_theory() {
         let last = figures.time_to_us.p100.unwrap();
         assert!(last.floor > Some(0.0) && last.estimate > last.floor && last.theory.is_none());
 
-        // A message that some nodes got by repair says nothing about the flood.
+        // The flood model does not apply to a message that some nodes got by repair.
         simulation.set_faults(partition(&[(1, 16)], &[(17, 32)]));
         let id = simulation.send(8, "banana", 1).unwrap();
         simulation.run_for(secs(1)).unwrap();
         simulation.set_faults(vec![]);
         simulation.run_for(secs(20)).unwrap();
         let figures = trace(&simulation, id).figures;
-        assert_unbeaten(&figures);
+        assert_bounds_hold(&figures);
         assert_eq!(figures.coverage.value, Some(1.0));
         let last = figures.time_to_us.p100.unwrap();
         assert_eq!((last.floor, last.estimate, figures.copies.theory), (None, None, None));
@@ -137,7 +137,7 @@ fn what_no_longer_applies_is_no_theory() {
 }
 
 #[test]
-fn the_floors_of_a_message_to_one_node_are_what_it_takes() {
+fn two_nodes_meet_the_lower_bounds() {
     let mut simulation = started(RING, 2, 1);
     let id = simulation.send(2, "banana", 3).unwrap();
     simulation.run_for(secs(1)).unwrap();
@@ -147,13 +147,13 @@ fn the_floors_of_a_message_to_one_node_are_what_it_takes() {
     }
 }
 
-/// All that was sent of a message, added up.
+/// The total number of transmissions of one kind in a trace.
 fn count(trace: &Trace, what: What) -> u32 {
     trace.sent.iter().filter(|sent| sent.what == what).map(|sent| sent.count).sum()
 }
 
 #[test]
-fn all_that_strategies_send_is_traced() {
+fn signals_of_every_strategy_are_traced() {
     let (nodes, links) = (64, 64 * 4 / 2);
     for strategy in ["flood", "push", "mongering", "push-pull", "tree", "mesh:degree=2,high=3"] {
         let mut simulation = started_with(Kind::Random { degree: Some(4) }, nodes, 1, |options| {
@@ -169,7 +169,7 @@ fn all_that_strategies_send_is_traced() {
         }
         let signals = [What::Announcement, What::Eager, What::Prune].map(|what| count(&last, what));
         match strategy {
-            // The tree has a link less than nodes. All others carry announcements, which cross.
+            // The tree has n − 1 links. Every other link carries an announcement in each direction.
             "tree" => {
                 let (tree, others) = (nodes - 1, links - (nodes - 1));
                 assert_eq!(count(&first, What::Prune), 2 * others);

@@ -26,7 +26,7 @@ fn churned(
 }
 
 #[test]
-fn churn_crashes_running_nodes_at_its_rate_and_restarts_each_after_the_downtime() {
+fn churn_follows_rate_and_downtime() {
     let churn = Churn::new(0.05, secs(5));
     let actions = churned(1_000, churn, |_| ());
     assert!(actions.is_sorted_by_key(|(at, _)| *at));
@@ -52,7 +52,7 @@ fn churn_crashes_running_nodes_at_its_rate_and_restarts_each_after_the_downtime(
 }
 
 #[test]
-fn churn_spares_a_fixed_origin_and_revives_no_node_that_was_killed_by_name() {
+fn churn_skips_origin_and_killed_nodes() {
     let actions = churned(10, Churn::new(1.0, secs(5)), |experiment| {
         experiment.from = Some(1);
         experiment.incidents = vec![(secs(50), Incident::Kill(Chosen::Nodes(vec![(2, 9)])))];
@@ -65,7 +65,7 @@ fn churn_spares_a_fixed_origin_and_revives_no_node_that_was_killed_by_name() {
 
 /// The checker also fails the run if node 2 sends any copy of node 1's messages.
 #[test]
-fn nothing_crosses_a_non_relaying_node_whatever_the_strategy_and_size() {
+fn non_relaying_node_forwards_nothing() {
     for strategy in ["flood", "push", "mongering", "push-pull", "tree", "mesh"] {
         let mut options = Options::new(&graph(Kind::Line, 3, 1), 1);
         (options.spreading.strategy, options.spreading.healing) =

@@ -28,7 +28,7 @@ fn ends(gaps: &[Gap]) -> Vec<(MessageId, MessageId)> {
 }
 
 #[test]
-fn a_node_that_was_away_reports_exactly_the_evicted_messages() {
+fn gaps_match_evicted_messages() {
     let partition = (Action::Partition(vec![(4, 4)]), Action::Heal);
     for (away, back) in [(Action::Crash(4), Action::Start(4)), partition] {
         let mut simulation = retaining_1000();
@@ -56,7 +56,7 @@ fn a_node_that_was_away_reports_exactly_the_evicted_messages() {
 }
 
 #[test]
-fn a_stalled_subscriber_gets_what_is_retained_and_a_gap_for_the_rest() {
+fn stalled_subscriber_gets_a_gap() {
     let mut simulation = retaining_1000();
     set_application(&mut simulation, 4, |application| application.stalled = secs(0)..secs(10));
     let ids = send_many(&mut simulation, 1, 1_200);
@@ -67,7 +67,7 @@ fn a_stalled_subscriber_gets_what_is_retained_and_a_gap_for_the_rest() {
 }
 
 #[test]
-fn a_burst_at_5_percent_loss_arrives_in_order_without_a_gap_under_every_strategy() {
+fn lossy_burst_arrives_in_order() {
     let strategies = ["flood", "push:fanout=2", "mongering", "push-pull", "tree", "mesh"];
     for strategy in strategies {
         let mut simulation = started_with(RANDOM_3, 8, 1, |options| {
@@ -89,7 +89,7 @@ fn a_burst_at_5_percent_loss_arrives_in_order_without_a_gap_under_every_strategy
 }
 
 #[test]
-fn a_lost_message_delays_later_ones_for_the_gap_timeout() {
+fn lost_message_blocks_until_gap_timeout() {
     let mut simulation = started_with(Kind::Full, 3, 1, |options| {
         Arc::make_mut(&mut options.limits).messages_max = 1;
     });
@@ -107,7 +107,7 @@ fn a_lost_message_delays_later_ones_for_the_gap_timeout() {
 }
 
 #[test]
-fn expired_messages_are_a_gap_for_a_newcomer_and_stay_known_on_disk() {
+fn expired_messages_become_gaps() {
     let mut simulation = started(Kind::Full, 3, 1);
     let mut options = DeliveryOptions::default();
     options.retention_age = Some(secs(20));

@@ -5,7 +5,7 @@ use gossip_sim::simulator::{Action, Life, Simulation};
 use gossip_sim::topology::Kind;
 
 use super::{set_application, take, texts};
-use crate::harness::{RANDOM_3, all_have, arrive, loss, millis, secs, started};
+use crate::harness::{RANDOM_3, all_have, await_delivery, loss, millis, secs, started};
 
 fn unshared(simulation: &Simulation) -> Vec<MessageId> {
     simulation.node_at_last(1).unwrap().unshared().collect()
@@ -23,7 +23,7 @@ fn stopped_in_an_outage(seed: u64) -> (Simulation, MessageId) {
 }
 
 #[test]
-fn a_message_accepted_in_an_outage_is_handed_over() {
+fn message_is_handed_over_after_outage() {
     for seed in 1..=5 {
         let (mut simulation, id) = stopped_in_an_outage(seed);
         simulation.act(&Action::Heal);
@@ -34,14 +34,14 @@ fn a_message_accepted_in_an_outage_is_handed_over() {
 }
 
 #[test]
-fn a_node_that_cannot_hand_over_names_the_message() {
+fn failed_hand_over_reports_the_message() {
     let (mut simulation, id) = stopped_in_an_outage(1);
     simulation.run_for(secs(15)).unwrap();
     assert_eq!((simulation.life(1), unshared(&simulation)), (Life::Left, vec![id]));
 }
 
 #[test]
-fn replicas_count_the_neighbours_as_they_get_the_message() {
+fn replica_count_follows_delivery() {
     let mut simulation = started(Kind::Full, 5, 1);
     simulation.act(&Action::Partition(vec![(1, 3)]));
     simulation.set_faults(loss(0.1));
@@ -59,7 +59,7 @@ fn replicas_count_the_neighbours_as_they_get_the_message() {
 }
 
 #[test]
-fn saved_messages_survive_a_crash_of_all_nodes() {
+fn saved_messages_survive_total_crash() {
     let mut simulation = started(RANDOM_3, 6, 1);
     for node in 1..=6 {
         set_application(&mut simulation, node, |it| it.save_interval = Some(secs(0)));
@@ -71,7 +71,7 @@ fn saved_messages_survive_a_crash_of_all_nodes() {
     (1..=6).for_each(|node| simulation.crash(node));
     simulation.set_faults(vec![]);
     (1..=6).for_each(|node| simulation.start(node));
-    arrive(&mut simulation, &[id], secs(5));
+    await_delivery(&mut simulation, &[id], secs(5));
     for node in 1..=6 {
         let (messages, gaps) = take(&mut simulation, node);
         assert_eq!((texts(&messages), gaps), (vec!["shared", "only on one disk"], vec![]));

@@ -11,7 +11,7 @@ use rand::{RngExt, SeedableRng};
 
 use super::{set_application, take, texts};
 use crate::cluster::formed;
-use crate::harness::{RANDOM_3, arrive, loss, millis, secs, started};
+use crate::harness::{RANDOM_3, await_delivery, loss, millis, secs, started};
 
 const HOUR_MS: i64 = 3_600_000;
 
@@ -27,7 +27,7 @@ fn replay(simulation: &mut Simulation, node: u32) -> Vec<Message> {
 }
 
 #[test]
-fn a_restarted_node_replays_in_stamp_order() {
+fn restarted_node_replays_in_stamp_order() {
     const VERSIONS: [&str; 6] = ["v1", "v2", "v3", "v4", "v5", "v6"];
     for (seed, lost) in (1..=10).zip([0.0, 0.2].into_iter().cycle()) {
         let mut simulation = started(Kind::Full, 4, seed);
@@ -48,13 +48,13 @@ fn a_restarted_node_replays_in_stamp_order() {
             assert!(messages.iter().all(|message| message.replayed), "seed {seed}");
         }
         let id = simulation.send(1, "v7", 1).unwrap();
-        arrive(&mut simulation, &[id], secs(10));
+        await_delivery(&mut simulation, &[id], secs(10));
         assert!(matches!(&take(&mut simulation, 4).0[..], [live] if !live.replayed));
     }
 }
 
 #[test]
-fn the_send_time_stays_separate_between_nodes_that_started_independently() {
+fn send_time_is_independent_of_stamp() {
     let mut simulation = formed(4, &[1], 1);
     set_application(&mut simulation, 3, |_| ());
     simulation.act(&Action::StepWall { node: 1, by_ms: HOUR_MS });
@@ -79,7 +79,7 @@ fn apply(map: &mut Map, messages: Vec<Message>) {
 }
 
 #[test]
-fn a_last_writer_wins_map_converges_under_faults_and_wrong_clocks() {
+fn last_writer_wins_map_converges() {
     for seed in 1..=8 {
         let mut rng = Xoshiro256PlusPlus::seed_from_u64(seed);
         let mut simulation = started(RANDOM_3, 10, seed);

@@ -6,8 +6,8 @@ use gossip_protocol::{Encryption, MessageId};
 use gossip_sim::simulator::{Life, Simulation};
 
 use super::{NODES, form, hosts};
-use crate::drawn_encryption::rotation_steps;
-use crate::harness::{MODES, arrive, millis, secs, security};
+use crate::harness::{MODES, await_delivery, millis, secs, security};
+use crate::random_encryption::rotation_steps;
 
 /// Sends 20 messages a second from the nodes in turn, except from one that is being restarted.
 fn stream(simulation: &mut Simulation, time: Duration, except: u32, ids: &mut Vec<MessageId>) {
@@ -20,7 +20,7 @@ fn stream(simulation: &mut Simulation, time: Duration, except: u32, ids: &mut Ve
 }
 
 #[test]
-fn a_rotation_loses_nothing_and_then_shuts_out_the_old_key() {
+fn lossless_rotation_excludes_old_key() {
     // Without a pause, all hosts take a step at the same moment.
     let cases = [(0.0, millis(500)), (0.05, millis(500)), (0.05, millis(0))];
     for (mode, (seed, (loss, pause))) in
@@ -36,7 +36,7 @@ fn a_rotation_loses_nothing_and_then_shuts_out_the_old_key() {
             stream(&mut simulation, secs(1), 0, &mut ids);
         }
         stream(&mut simulation, secs(5), 0, &mut ids);
-        arrive(&mut simulation, &ids, secs(5));
+        await_delivery(&mut simulation, &ids, secs(5));
         let counters = simulation.counters();
         println!(
             "{mode:?}, loss {loss}: {} messages, {} suspected",
@@ -56,7 +56,7 @@ fn a_rotation_loses_nothing_and_then_shuts_out_the_old_key() {
 }
 
 #[test]
-fn two_rolling_restarts_turn_encryption_on_and_lose_nothing() {
+fn rolling_restarts_enable_encryption() {
     for (seed, loss) in [(1, 0.0), (2, 0.05)] {
         let mut simulation = form(hosts(seed, loss), &security(Encryption::Off));
         simulation.listen();
@@ -72,7 +72,7 @@ fn two_rolling_restarts_turn_encryption_on_and_lose_nothing() {
                 simulation.start(node);
                 stream(&mut simulation, secs(1), 0, &mut ids);
             }
-            arrive(&mut simulation, &ids, secs(5));
+            await_delivery(&mut simulation, &ids, secs(5));
             for node in 1..=NODES {
                 let status = simulation.node(node).unwrap().security_status();
                 assert_eq!((status.encryption, status.clear_neighbours), (mode, 0), "seed {seed}");

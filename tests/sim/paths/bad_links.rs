@@ -9,7 +9,7 @@ use super::{LAN, Setup, assert_within, bytes_sent, delivered, send, time_to_all,
 use crate::harness::{millis, secs};
 
 #[test]
-fn fifty_messages_of_60_kb_cross_5_percent_packet_loss() {
+fn large_messages_survive_packet_loss() {
     for seed in 1..=3 {
         let mut simulation = Setup::seeded(Kind::Line, 2, LAN, seed).loss(0.05).start();
         let before = bytes_sent(&simulation);
@@ -23,7 +23,7 @@ fn fifty_messages_of_60_kb_cross_5_percent_packet_loss() {
 }
 
 #[test]
-fn a_message_longer_than_the_queue_crosses_a_token_bucket() {
+fn large_message_crosses_token_bucket() {
     let tbf = Shaper::new(1_000_000, 15_000).with_burst(3_000);
     let mut simulation = Setup::line(2, LAN).uplinks(tbf).start();
     let before = bytes_sent(&simulation);
@@ -34,7 +34,7 @@ fn a_message_longer_than_the_queue_crosses_a_token_bucket() {
 }
 
 #[test]
-fn nobody_is_declared_dead_behind_a_deep_queue_at_64_kbit() {
+fn deep_queue_causes_no_false_deaths() {
     let mut simulation = Setup::line(2, LAN).uplinks(Shaper::new(64_000, 1_000_000)).start();
     let id = send(&mut simulation, 1, 60_000);
     simulation.run_for(secs(60)).unwrap();
@@ -49,7 +49,7 @@ fn nobody_is_declared_dead_behind_a_deep_queue_at_64_kbit() {
 /// Simulated nodes cannot block. A socket does, or drops, once its packets in the interface's queue
 /// fill its send buffer.
 #[test]
-fn a_shaped_interface_never_fills_the_send_buffer() {
+fn shaped_interface_never_fills_send_buffer() {
     // Linux's default, of which the kernel's bookkeeping takes about half.
     const SEND_BUFFER_BYTES: u64 = 212_992 / 2;
     let mut simulation = Setup::line(2, LAN).uplinks(Shaper::new(256_000, 10_000_000)).start();
@@ -65,7 +65,7 @@ fn a_shaped_interface_never_fills_the_send_buffer() {
 }
 
 #[test]
-fn five_times_the_retention_crosses_an_rtt_of_2200_ms_with_loss() {
+fn long_lossy_path_evicts_nothing_early() {
     for (kind, nodes) in [(Kind::Line, 2), (Kind::Line, 3), (Kind::Circular, 4)] {
         let mut setup = Setup::new(kind, nodes, millis(2_200)).loss(0.05);
         Arc::make_mut(&mut setup.options.limits).messages_max = 1_000;
@@ -85,7 +85,7 @@ fn five_times_the_retention_crosses_an_rtt_of_2200_ms_with_loss() {
 }
 
 #[test]
-fn a_cluster_forms_at_an_rtt_of_2200_ms() {
+fn cluster_forms_at_long_rtt() {
     for seed in 1..=12 {
         let lost = [0.0, 0.05][seed as usize % 2];
         let Setup { mut options, hosts } =

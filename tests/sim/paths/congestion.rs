@@ -15,7 +15,7 @@ fn link(queue: Duration) -> Shaper {
 }
 
 #[test]
-fn a_transfer_fills_the_link() {
+fn transfer_fills_the_link() {
     // TCP carries 1,448 bytes in a packet of 1,500.
     const TCP_BITS_PER_SECOND: f64 = BITS_PER_SECOND as f64 * 1_448.0 / 1_500.0;
     let goodput = |(rtt, queue)| {
@@ -41,7 +41,7 @@ fn a_transfer_fills_the_link() {
 }
 
 #[test]
-fn the_window_grows_on_a_long_and_narrow_path() {
+fn window_grows_on_long_narrow_path() {
     for rtt in [600, 2_200].map(millis) {
         let narrow = Shaper::new(2_000_000, 62_500);
         let mut simulation = Setup::line(2, rtt).uplinks(narrow).start();
@@ -54,7 +54,7 @@ fn the_window_grows_on_a_long_and_narrow_path() {
 }
 
 #[test]
-fn a_line_of_eight_links_takes_little_longer_than_one() {
+fn transfer_is_pipelined_across_links() {
     let ratio = |rtt| {
         let [one, eight] = [2, 9].map(|nodes| {
             let mut simulation = Setup::line(nodes, millis(rtt)).uplinks(link(millis(50))).start();
@@ -69,7 +69,7 @@ fn a_line_of_eight_links_takes_little_longer_than_one() {
 }
 
 #[test]
-fn the_default_send_window_reopens_before_that_for_large_messages() {
+fn send_window_reopens_for_small_messages() {
     let mut simulation = Setup::line(2, millis(20)).uplinks(link(millis(50))).start();
     for _ in 0..5 {
         send(&mut simulation, 1, 4 * MIB);
@@ -95,7 +95,7 @@ fn short_messages_overtake_a_transfer() {
             .is_none()
         {
             assert!(short.len() < 200, "the transfer takes more than 10 s");
-            assert!(simulation.send_window_for(1, 100) > 0, "the transfer holds the sender up");
+            assert!(simulation.send_window_for(1, 100) > 0, "the transfer blocks the sender");
             short.push(send(&mut simulation, 1, 100));
         }
         simulation.run_for(secs(5)).unwrap();

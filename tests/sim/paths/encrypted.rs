@@ -7,8 +7,8 @@ use gossip_sim::simulator::{Shaper, Simulation};
 use gossip_sim::topology::Kind;
 
 use super::{LAN, SLOW, Setup, assert_within, delivered, send, time_to_all, time_until};
-use crate::drawn_encryption::rotation_steps;
 use crate::harness::{millis, secs, secure, security};
+use crate::random_encryption::rotation_steps;
 
 /// Starts nodes that join through node 1, and rekey often enough for every test to see it.
 fn joining(Setup { mut options, hosts }: Setup) -> Simulation {
@@ -27,7 +27,7 @@ fn time_to_form(simulation: &mut Simulation) -> Option<Duration> {
 }
 
 #[test]
-fn a_cluster_forms_rotates_and_heals_at_an_rtt_of_2200_ms() {
+fn cluster_works_at_long_rtt() {
     for seed in 1..=6 {
         let lost = [0.0, 0.05][seed as usize % 2];
         let mut simulation = joining(Setup::seeded(Kind::Line, 8, millis(2_200), seed).loss(lost));
@@ -59,7 +59,7 @@ fn a_cluster_forms_rotates_and_heals_at_an_rtt_of_2200_ms() {
 }
 
 #[test]
-fn large_messages_cross_lossy_and_narrow_links() {
+fn large_messages_cross_bad_links() {
     let pair = || Setup::line(2, LAN);
     for (setup, messages, bytes, bound) in [
         (pair().loss(0.05), 50, 60_000, secs(3)),

@@ -30,22 +30,22 @@ fn spread_4_mib(lost: f64, within_secs: u64) -> f64 {
 }
 
 #[test]
-fn each_of_16_hosts_receives_4_mib_about_once() {
+fn hosts_receive_payload_about_once() {
     assert!(spread_4_mib(0.0, 5) <= 1.3);
 }
 
 #[test]
-fn four_mib_reach_16_hosts_at_5_percent_loss() {
+fn transfer_survives_5_percent_loss() {
     spread_4_mib(0.05, 30);
 }
 
 #[test]
-fn four_mib_reach_16_hosts_at_20_percent_loss() {
+fn transfer_survives_20_percent_loss() {
     spread_4_mib(0.2, 120);
 }
 
 #[test]
-fn payloads_around_the_size_of_a_datagram_arrive() {
+fn payloads_near_datagram_size_arrive() {
     let mut setup = Setup::line(4, millis(2));
     (setup.hosts.mtu, setup.hosts.drop_fragments) = (1_280, true);
     let mut simulation = setup.start();
@@ -83,7 +83,7 @@ fn every_strategy_delivers_large_messages() {
 }
 
 #[test]
-fn a_transfer_continues_from_another_neighbour_when_its_source_crashes() {
+fn transfer_resumes_after_source_crash() {
     let narrow = Shaper::new(4_000_000, 25_000);
     let mut simulation = Setup::new(Kind::Full, 3, millis(10)).behind(3, narrow).start();
     let id = send(&mut simulation, 1, MIB);
@@ -105,7 +105,7 @@ fn a_transfer_continues_from_another_neighbour_when_its_source_crashes() {
 }
 
 #[test]
-fn a_message_that_nobody_can_complete_frees_its_memory() {
+fn abandoned_transfer_frees_its_memory() {
     let link = Shaper::new(4_000_000, 25_000);
     let mut simulation = Setup::new(Kind::Full, 4, millis(10)).uplinks(link).start();
     let id = send(&mut simulation, 1, MIB);
@@ -120,7 +120,7 @@ fn a_message_that_nobody_can_complete_frees_its_memory() {
 }
 
 #[test]
-fn a_healthy_host_does_not_keep_fetching_through_a_slow_one() {
+fn fetch_switches_away_from_slow_source() {
     // Node 4 hears of the message from the slow node 2 first, because node 3 is further away.
     let mut setup = Setup::new(Kind::Circular, 4, millis(2)).uplinks(FAST).behind(2, SLOW);
     setup.options.neighbours = vec![vec![2, 3], vec![1, 4], vec![1, 4], vec![2, 3]];
@@ -139,7 +139,7 @@ fn a_healthy_host_does_not_keep_fetching_through_a_slow_one() {
 }
 
 #[test]
-fn a_slow_origin_uploads_only_to_its_neighbours() {
+fn slow_origin_uploads_only_to_neighbours() {
     let (nodes, bytes) = (24, MIB / 2);
     let mut simulation = Setup::new(Kind::Circular, nodes, millis(2)).behind(1, SLOW).start();
     let id = send(&mut simulation, 1, bytes);
@@ -152,7 +152,7 @@ fn a_slow_origin_uploads_only_to_its_neighbours() {
 }
 
 #[test]
-fn senders_of_more_than_the_retention_wait_for_each_other() {
+fn concurrent_senders_respect_retention() {
     let (nodes, bytes) = (24, 128 << 10);
     let mut setup = Setup::line(nodes, millis(1)).uplinks(Shaper::new(20_000_000, 250_000));
     std::sync::Arc::make_mut(&mut setup.options.limits).retained_bytes_max = 16 * bytes;

@@ -1,4 +1,4 @@
-//! A slow host catches up from the store, and holds senders only near the end of retention.
+//! A slow host catches up from the store, and blocks senders only near the retention limit.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ fn healthy_have(simulation: &Simulation, messages: u64) -> bool {
     (1..=4).all(|node| delivered(simulation, node) == messages)
 }
 
-/// Whether a healthy host holds senders, or is held.
+/// Whether a healthy host blocks senders, or is itself blocked.
 fn is_held(simulation: &Simulation) -> bool {
     let mut all = (1..=4).map(|node| transport(simulation, node));
     all.any(|status| status.senders_held || !status.waiting_for.is_empty())
@@ -30,7 +30,7 @@ fn retaining_2000(slow_peers: SlowPeers) -> Simulation {
 }
 
 #[test]
-fn one_slow_host_does_not_delay_the_others() {
+fn slow_host_delays_no_others() {
     let healthy = Setup::new(Kind::Full, 5, LAN).uplinks(FAST);
     let [(usual, _), (took, mut simulation)] =
         [healthy.clone(), healthy.behind(5, SLOW)].map(|setup| {
@@ -51,7 +51,7 @@ fn one_slow_host_does_not_delay_the_others() {
 }
 
 #[test]
-fn wait_holds_senders_near_retention_and_names_the_peer() {
+fn wait_blocks_senders_near_retention() {
     let mut simulation = retaining_2000(SlowPeers::Wait);
     simulation.feed_bytes(1, 400, 200);
     let mut was_held = false;
@@ -59,7 +59,7 @@ fn wait_holds_senders_near_retention_and_names_the_peer() {
         was_held |= is_held(s);
         delivered(s, 5) == 400 && (1..=4).all(|node| s.node(node).unwrap().in_flight() == 0)
     });
-    assert!(caught_up.is_some() && !was_held, "a fifth of retention holds nobody");
+    assert!(caught_up.is_some() && !was_held, "a fifth of retention must not block senders");
 
     simulation.feed_bytes(1, 3_000, 200);
     let names_it = |s: &Simulation| {
@@ -79,7 +79,7 @@ fn wait_holds_senders_near_retention_and_names_the_peer() {
 }
 
 #[test]
-fn wait_ends_when_the_slow_peer_dies() {
+fn wait_ends_when_slow_peer_dies() {
     let mut simulation = retaining_2000(SlowPeers::Wait);
     simulation.feed_bytes(1, 3_000, 200);
     simulation.run_for(secs(2)).unwrap();
@@ -91,7 +91,7 @@ fn wait_ends_when_the_slow_peer_dies() {
 }
 
 #[test]
-fn skip_never_holds_senders() {
+fn skip_never_blocks_senders() {
     let mut simulation = retaining_2000(SlowPeers::Skip);
     simulation.feed_bytes(1, 5_000, 200);
     let took = time_until(&mut simulation, secs(200), |s| {

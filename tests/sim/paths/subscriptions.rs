@@ -19,7 +19,7 @@ fn in_gaps(simulation: &mut Simulation, messages: u64) -> u64 {
 }
 
 #[test]
-fn a_burst_has_no_gap_on_any_path() {
+fn bursts_cause_no_gaps() {
     let paths = [
         ("long", Setup::new(Kind::Circular, 4, millis(2_200)).loss(0.05)),
         ("narrow", Setup::line(3, LAN).uplinks(Shaper::new(64_000, 1_000_000))),
@@ -35,7 +35,7 @@ fn a_burst_has_no_gap_on_any_path() {
 }
 
 #[test]
-fn a_large_message_that_a_short_one_overtakes_is_no_gap() {
+fn overtaken_large_message_causes_no_gap() {
     let mut gaps = Vec::new();
     for strategy in STRATEGIES {
         for lost in [0.0, 0.05] {
@@ -52,7 +52,7 @@ fn a_large_message_that_a_short_one_overtakes_is_no_gap() {
 }
 
 #[test]
-fn a_message_is_unshared_until_its_transfer_is_complete() {
+fn message_is_unshared_during_transfer() {
     let mut simulation = Setup::line(2, LAN).behind(1, SLOW).start();
     let id = send(&mut simulation, 1, MIB);
     simulation.run_for(secs(20)).unwrap();
@@ -63,7 +63,7 @@ fn a_message_is_unshared_until_its_transfer_is_complete() {
 }
 
 #[test]
-fn the_longest_topic_accompanies_payloads_of_every_size() {
+fn longest_topic_fits_every_payload_size() {
     let topic: Topic = "t".repeat(Topic::BYTES_MAX).parse().unwrap();
     for strategy in STRATEGIES {
         let mut setup = Setup::line(4, millis(2)).loss(0.02);
