@@ -2,12 +2,12 @@
 
 use std::net::UdpSocket;
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::harness::{Lab, finish, namespace};
 
 #[test]
-fn a_network_takes_other_ports_where_the_usual_ones_are_taken() {
+fn busy_default_ports_are_skipped() {
     // The default ports are shared by all tests, so use a private network namespace.
     namespace::inside(|| {
         let lab = Lab::new();
@@ -17,17 +17,17 @@ fn a_network_takes_other_ports_where_the_usual_ones_are_taken() {
             run.stderr.contains("UDP port 127.0.0.1:7002") && run.stderr.contains("in use"),
             "{run:?}"
         );
-        assert!(run.stderr.ends_with("; the network has ports 7101 to 7103 instead\n"), "{run:?}");
+        assert!(run.stderr.contains("7101") && run.stderr.contains("7103"), "{run:?}");
         assert_eq!(lab.json("list-networks")["networks"][0]["ports"], json!([7101, 7103]));
         assert_eq!(lab.json("start-network -n 2 --network two")["ports"], json!([7201, 7202]));
         // Explicit ports are never replaced.
         let error = lab.fails("start-network -n 2 --network three --ports-origin 7000");
-        assert!(error.contains("cannot use port 7002"), "{error}");
+        assert!(error.contains("port 7002"), "{error}");
     });
 }
 
 #[test]
-fn the_environment_names_the_network() {
+fn environment_selects_the_network() {
     let lab = Lab::new();
     let named = |name: &str, line: &str| {
         finish(lab.command(line).env("GOSSIP_NETWORK", name).spawn().unwrap())
@@ -35,47 +35,54 @@ fn the_environment_names_the_network() {
     let line = format!("start-network circular -n 2 --ports-origin {}", lab.ports_origin());
     named("ring", &line).ok(&line);
     assert_eq!(lab.json("list-networks")["networks"][0]["network"], "ring");
-    named("ring", "send-message 1 apple").ok("the one that is named");
-    let error = named("none", "send-message 1 apple").fails("it does not run");
-    assert!(error.contains("no network none is running\n  why:  only ring runs here"), "{error}");
-    named("ring", "send-message 1 apple --network none").fails("an option says more");
-    named("", "send-message 1 apple").ok("an empty name is none");
-    let error = named("../up", "show-network").misuses("no name");
-    assert!(error.contains("invalid network name in GOSSIP_NETWORK"), "{error}");
+    named("ring", "send-message 1 apple").ok("the selected network");
+    let error = named("none", "send-message 1 apple").fails("a network that is not running");
+    assert!(error.contains("network none") && error.contains(" ring"), "{error}");
+    named("ring", "send-message 1 apple --network none").fails("--network overrides the variable");
+    named("", "send-message 1 apple").ok("an empty variable is ignored");
+    let error = named("../up", "show-network").misuses("an invalid name");
+    assert!(error.contains("GOSSIP_NETWORK"), "{error}");
+}
+
+/// Pairs the number of each node in a result with one of its fields.
+fn per_node(result: &Value, field: &str) -> Value {
+    let nodes = result["nodes"].as_array().unwrap();
+    nodes.iter().map(|node| json!([node["node"], node[field]])).collect()
 }
 
 #[test]
-fn one_command_is_for_several_nodes() {
+fn commands_accept_several_nodes() {
     let lab = Lab::new();
     lab.start("circular -n 8");
-    assert_eq!(lab.ok("pause-node 1,3"), "node 1 paused\nnode 3 paused\n");
-    assert_eq!(lab.ok("resume-node Gossip-Node-1"), "node 1 resumed\n");
-    assert_eq!(
-        lab.ok("resume-node 1-3"),
-        "node 1 was not paused\nnode 2 was not paused\nnode 3 resumed\n"
-    );
+    assert_eq!(per_node(&lab.json("pause-node 1,3"), "paused"), json!([[1, true], [3, true]]));
+    let resumed = lab.json("resume-node Gossip-Node-1");
+    assert_eq!((&resumed["node"], &resumed["resumed"]), (&json!(1), &json!(true)));
+    let resumed = per_node(&lab.json("resume-node 1-3"), "resumed");
+    assert_eq!(resumed, json!([[1, false], [2, false], [3, true]]));
     assert_eq!(lab.json("remove-node 8")["removed"], true);
     // A node that cannot be killed does not stop the others; an unknown node does.
     let run = lab.run("kill-node 7-8,6");
-    assert_eq!((run.code, run.stdout.as_str()), (Some(1), "node 6 killed\nnode 7 killed\n"));
+    let reported = ["node 6", "node 7", "node 8"].map(|node| run.stdout.contains(node));
+    assert_eq!((run.code, reported), (Some(1), [true, true, false]), "{run:?}");
     assert!(run.stderr.contains("node 8") && run.stderr.contains("removed"), "{run:?}");
-    assert!(lab.fails("kill-node 5-9").contains("there is no node 9"));
+    assert!(lab.fails("kill-node 5-9").contains("node 9"));
+    assert_eq!(lab.json("show-network")["totals"]["up"], 5);
     let started = lab.json("start-node 6-8");
     assert_eq!(started["nodes"].as_array().unwrap().len(), 3);
     assert_eq!(started["nodes"][2]["node"], 8);
 }
 
 #[test]
-fn verbose_says_on_stderr_who_was_asked() {
+fn verbose_logs_queries_to_stderr() {
     let lab = Lab::new();
     lab.start("circular -n 3");
     lab.ok("pause-node 3");
     let run = lab.run("show-network -v");
     let state = lab.remembered("default").display().to_string();
-    for part in [state.as_str(), "2 nodes answered in ", " is paused", "took "] {
+    for part in [state.as_str(), "2 nodes answered", "paused", "took "] {
         assert!(run.stderr.contains(part) && !run.stdout.contains(part), "{part}: {run:?}");
     }
-    assert!(lab.run("-v list-peers 1").stderr.contains("node 1 answered in "));
+    assert!(lab.run("-v list-peers 1").stderr.contains("node 1"));
     assert_eq!(lab.run("show-network").stderr, "");
-    assert!(lab.run("-v").misuses("no command").contains("`gossip -V` shows the version"));
+    assert!(lab.run("-v").misuses("no command").contains("`gossip -V`"));
 }

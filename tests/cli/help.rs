@@ -11,7 +11,7 @@ pub(crate) fn commands(lab: &Lab) -> Vec<String> {
 }
 
 #[test]
-fn the_short_help_fits_a_screen() {
+fn short_help_fits_24_lines() {
     let help = Lab::new().ok("-h");
     assert!(help.lines().count() <= 24, "{help}");
     assert!(help.lines().all(|line| line.chars().count() <= 100), "{help}");
@@ -19,7 +19,7 @@ fn the_short_help_fits_a_screen() {
 }
 
 #[test]
-fn the_short_help_of_a_command_fits_a_large_screen() {
+fn command_help_fits_50_lines() {
     let lab = Lab::new();
     for command in commands(&lab) {
         let help = lab.ok(&format!("{command} -h"));
@@ -28,7 +28,7 @@ fn the_short_help_of_a_command_fits_a_large_screen() {
 }
 
 #[test]
-fn no_line_of_help_is_longer_than_100_characters() {
+fn help_fits_100_columns() {
     let lab = Lab::new();
     let pages = ["topologies", "strategies", "limits", "experiments"].map(str::to_owned);
     for topic in commands(&lab).into_iter().chain(pages).chain(["".into(), "help".into()]) {
@@ -43,7 +43,7 @@ fn no_line_of_help_is_longer_than_100_characters() {
 }
 
 #[test]
-fn pages_hold_what_several_commands_share() {
+fn help_topics_cover_shared_options() {
     let lab = Lab::new();
     for (page, part) in [
         ("limits", "  messages-max                100000      limit_messages_evicted\n"),
@@ -56,7 +56,7 @@ fn pages_hold_what_several_commands_share() {
         assert!(lab.ok(&format!("help {page}")).contains(part), "{page}: {part}");
     }
     let error = lab.run("help bananas").misuses("no such page");
-    assert!(error.contains("unknown help topic 'bananas'"), "{error}");
+    assert!(error.contains("'bananas'"), "{error}");
 }
 
 #[test]

@@ -11,11 +11,12 @@ use crate::harness::{Lab, Lines, finish, signal};
 use crate::help::commands;
 
 /// The name of the definition that a `$ref` points to.
-fn referred(schema: &Value) -> Option<&str> {
+fn ref_name(schema: &Value) -> Option<&str> {
     schema["$ref"].as_str()?.rsplit('/').next()
 }
 
-/// A document, and a command line that prints it. Each is kept in a file of its name.
+/// One step per line: the expected document type, and a command that prints it. Each output is
+/// saved in a file named after its type, for later steps to use.
 const SESSION: &str = "\
     MessageSent send-message 1 apple
     MessageAwaited wait-message last
@@ -75,11 +76,11 @@ fn session(lab: &Lab) -> Vec<Printed> {
         vec![("NetworkStarted", "start-network", read(&lab.start("circular -n 5 --json")))];
     let mut watch = lab.command("watch-network --json").spawn().unwrap();
     let mut notes = Lines::of(watch.stderr.take().unwrap());
-    notes.next("the note that it watches");
+    notes.next("the note that watching has begun");
     for (name, line) in SESSION.lines().filter_map(|line| line.trim().split_once(' ')) {
-        let said = lab.json(line);
-        fs::write(lab.directory().join(name), said.to_string()).unwrap();
-        all.push((name, line.split(' ').next().unwrap(), said));
+        let json = lab.json(line);
+        fs::write(lab.directory().join(name), json.to_string()).unwrap();
+        all.push((name, line.split(' ').next().unwrap(), json));
     }
     all.extend(finish(watch).stdout.lines().map(|line| ("Event", "watch-network", read(line))));
     all.push(("Failure", "any", read(&lab.run("get-messages 1 --json").stderr)));
@@ -103,31 +104,31 @@ fn session(lab: &Lab) -> Vec<Printed> {
 }
 
 #[test]
-fn every_command_prints_what_its_schema_says() {
+fn every_command_matches_its_schema() {
     let (lab, schema) = (Lab::new(), json_schema());
     let (printed, documents) = (session(&lab), schema["anyOf"].as_array().unwrap());
     for command in commands(&lab).iter().filter(|command| *command != "completions") {
-        assert!(printed.iter().any(|one| one.1 == command), "{command} is not tried");
+        assert!(printed.iter().any(|one| one.1 == command), "{command} is not covered");
     }
     let seen: BTreeSet<&str> = printed.iter().map(|one| one.0).collect();
-    assert_eq!(seen, documents.iter().filter_map(referred).collect());
+    assert_eq!(seen, documents.iter().filter_map(ref_name).collect());
 
-    let schema_of = |(name, command, said): &Printed| {
-        let own = documents.iter().find(|one| referred(one) == Some(name)).unwrap();
+    let schema_of = |(name, command, json): &Printed| {
+        let own = documents.iter().find(|one| ref_name(one) == Some(name)).unwrap();
         assert!(own["title"].as_str().unwrap().contains(command), "{command}: {own}");
-        assert_eq!(said["format"], 1, "{command}");
+        assert_eq!(json["format"], 1, "{command}");
         own
     };
     let each: Vec<&Value> = printed.iter().map(schema_of).collect();
     let list =
         json!({ "$schema": schema["$schema"], "prefixItems": each, "$defs": schema["$defs"] });
     fs::write(lab.directory().join("schema"), list.to_string()).unwrap();
-    let validate = |said: &Value| {
-        fs::write(lab.directory().join("said"), said.to_string()).unwrap();
-        finish(lab.tool("jsonschema").args(["-i", "said", "schema"]).spawn().unwrap())
+    let validate = |json: &Value| {
+        fs::write(lab.directory().join("output"), json.to_string()).unwrap();
+        finish(lab.tool("jsonschema").args(["-i", "output", "schema"]).spawn().unwrap())
     };
-    let mut said: Value = printed.into_iter().map(|one| one.2).collect();
-    validate(&said).ok("jsonschema, which scripts/test installs");
-    said[0]["node_count"] = "five".into();
-    assert_eq!(validate(&said).code, Some(1), "the validator finds nothing at all");
+    let mut json: Value = printed.into_iter().map(|one| one.2).collect();
+    validate(&json).ok("jsonschema, which scripts/test installs");
+    json[0]["node_count"] = "five".into();
+    assert_eq!(validate(&json).code, Some(1), "the validator must reject a wrong type");
 }

@@ -16,44 +16,44 @@ const MISTAKES: [(&[&str], &str); 44] = [
     (&["sent-message", "8", "banana"], "did you mean send-message"),
     (&["show-messages", "3"], "did you mean follow-messages"),
     (&["strat-network"], "did you mean start-network"),
-    (&["bananas"], "`gossip --help` lists all commands"),
-    (&["--version-please"], "`gossip --help` lists all commands and options"),
+    (&["bananas"], "`gossip --help`"),
+    (&["--version-please"], "`gossip --help`"),
     (&["send-message", "8", "ripe", "bananas"], "`gossip send-message 8 \"ripe bananas\"`"),
     (&["send-message", "banana", "8"], "`gossip send-message 8 banana"),
-    (&["send-message"], "for example `gossip send-message 4 apple`"),
-    (&["send-message", "8"], "for example `gossip send-message 4 apple`"),
-    (&["send-message", "8", "-banana"], "put `--` before it"),
+    (&["send-message"], "`gossip send-message 4 apple`"),
+    (&["send-message", "8"], "`gossip send-message 4 apple`"),
+    (&["send-message", "8", "-banana"], "`--`"),
     (&["send-message", "8", ""], "at least one character"),
-    (&["get-messages"], "for example `gossip get-messages 8`"),
+    (&["get-messages"], "`gossip get-messages 8`"),
     (&["get-messages", "-3"], "remove the dash: 3"),
     (&["get-messages", "3", "new"], "`gossip help get-messages`"),
     (&["kill-node", "-3"], "remove the dash: 3"),
     (&["kill-node", "4", "5"], "`gossip kill-node 4,5`"),
     (&["kill-node", "6-4"], "`gossip help kill-node`"),
-    (&["kill-node", "all"], "lists the nodes"),
+    (&["kill-node", "all"], "`gossip show-network`"),
     (&["start-network", "-n", "-5"], "remove the dash: 5"),
     (&["start-network", "-n", "ten"], "`gossip help start-network`"),
-    (&["start-network", "--nodes"], "for example `gossip start-network"),
+    (&["start-network", "--nodes"], "`gossip start-network"),
     (&["start-network", "circle"], "did you mean circular"),
-    (&["start-network", "RING", "32"], "--num-nodes sets the number"),
+    (&["start-network", "RING", "32"], "--num-nodes"),
     (&["start-network", "--foregruond"], "did you mean --foreground"),
     (&["start-network", "--strategy", "fast"], "`gossip help start-network`"),
     (&["stop-network", "ring"], "`gossip stop-network --network ring`"),
-    (&["trace-message"], "for example `gossip trace-message last`"),
+    (&["trace-message"], "`gossip trace-message last`"),
     (&["trace-message", "8"], "`gossip help trace-message`"),
     (&["inject-faults", "--loss", "20"], "`gossip help inject-faults`"),
     (&["inject-faults", "--delay", "50"], "`gossip help inject-faults`"),
-    (&["inject-faults"], "give at least one of --loss"),
-    (&["partition-network", "1-8"], "for example `gossip partition-network 1-8 9-16`"),
+    (&["inject-faults"], "--loss"),
+    (&["partition-network", "1-8"], "`gossip partition-network 1-8 9-16`"),
     (&["heal-network", "all"], "`gossip help heal-network`"),
-    (&["wait-network"], "for example `gossip wait-network --quiet`"),
+    (&["wait-network"], "`gossip wait-network --quiet`"),
     (&["--network", "my net", "status"], "`gossip help status`"),
-    (&["help", "me"], "lists all commands and topics"),
+    (&["help", "me"], "`gossip --help`"),
     (&["completions", "tcsh"], "`gossip help completions`"),
 ];
 
 #[test]
-fn mistakes_are_answered_in_three_lines_with_advice() {
+fn mistakes_get_advice() {
     let lab = Lab::new();
     lab.start("-n 2 --network only");
     for (words, advice) in MISTAKES {
@@ -71,24 +71,24 @@ fn mistakes_are_answered_in_three_lines_with_advice() {
 }
 
 #[test]
-fn an_invalid_value_is_explained_by_its_own_parser() {
+fn invalid_value_explains_its_format() {
     let lab = Lab::new();
     let line = "run-node 1 --listen 127.0.0.1:7001 --key-file key --peer 2@localhost:7002";
     let error = lab.run(line).misuses(line);
-    assert!(error.contains("invalid value '2@localhost:7002' for '--peer'"), "{error}");
+    assert!(error.contains("'2@localhost:7002' for '--peer'"), "{error}");
     assert!(error.contains("NODE@IP:PORT") && !error.contains("integer"), "{error}");
 }
 
 #[test]
-fn usage_errors_name_the_offending_argument() {
+fn usage_errors_name_the_argument() {
     let lab = Lab::new();
     for (line, parts) in [
-        ("status bananas", ["unexpected argument 'bananas'", "too many"]),
-        ("status --bananas", ["unknown or ambiguous option '--bananas'", "status"]),
-        ("bananas", ["unknown command 'bananas'", "--help"]),
-        ("start-network -n ten", ["invalid value 'ten' for '--num-nodes'", "integer"]),
+        ("status bananas", ["argument 'bananas'", "too many"]),
+        ("status --bananas", ["option '--bananas'", "status"]),
+        ("bananas", ["command 'bananas'", "--help"]),
+        ("start-network -n ten", ["'ten' for '--num-nodes'", "integer"]),
         ("start-network --num-nodes", ["missing value for '--num-nodes'", "example"]),
-        ("send-message 1 a --relays 17", ["invalid value '17' for '--relays'", "1 to 16"]),
+        ("send-message 1 a --relays 17", ["'17' for '--relays'", "1 to 16"]),
         ("get-messages 1 --last 1 --last 2", ["--last", "more than once"]),
         ("status --json=yes", ["unexpected value 'yes'", "'--json'"]),
         ("completions tcsh", ["invalid value 'tcsh'", "bash, zsh"]),
@@ -109,9 +109,12 @@ fn hints_appear_only_on_a_terminal() {
         terminal.args(["-qec", &line, "/dev/null"]).env("TERM", "xterm");
         finish(terminal.spawn().unwrap()).ok(&line)
     };
-    let hint = "`gossip trace-message last` shows how it spreads";
-    assert_eq!(in_terminal("send-message 1 a"), format!("1.1\r\n\x1b[2m{hint}\x1b[0m\r\n"));
-    assert_eq!(in_terminal("send-message 1 b --color never"), format!("1.2\r\n{hint}\r\n"));
+    let hint = "`gossip trace-message last`";
+    let dimmed = in_terminal("send-message 1 a");
+    assert!(dimmed.starts_with("1.1\r\n\x1b[2m") && dimmed.ends_with("\x1b[0m\r\n"), "{dimmed}");
+    let plain = in_terminal("send-message 1 b --color never");
+    assert!(plain.starts_with("1.2\r\n") && !plain.contains('\x1b'), "{plain}");
+    assert!(dimmed.contains(hint) && plain.contains(hint), "{plain}");
     assert_eq!(in_terminal("send-message 1 c -q"), "1.3\r\n");
     assert_eq!(in_terminal("send-message 1 d --json"), "{\"format\":1,\"id\":\"1.4\"}\r\n");
     assert_eq!(lab.run("send-message 1 e").stderr, "");

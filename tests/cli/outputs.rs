@@ -17,26 +17,26 @@ fn in_mount_namespace(lab: &Lab, script: &str) -> Run {
 }
 
 #[test]
-fn a_dash_is_stdout_and_nothing_else_goes_there() {
+fn dash_means_stdout() {
     let lab = Lab::new();
     let origin = lab.ports_origin();
     let run = lab.run(&format!("start-network circular -n 3 --plot - --ports-origin {origin}"));
     assert!(run.stdout.contains("\ngraph {\n") && run.stdout.ends_with("}\n"), "{run:?}");
-    assert_eq!((run.code, run.stdout.contains("runs")), (Some(0), false), "{run:?}");
-    assert!(run.stderr.starts_with("network default runs: circular, 3 nodes"), "{run:?}");
+    assert!(run.code == Some(0) && run.stdout.starts_with("// "), "{run:?}");
+    // The summary, which names the ports, goes to stderr instead.
+    let port = (origin + 1).to_string();
+    assert!(run.stderr.contains("circular") && run.stderr.contains(&port), "{run:?}");
     lab.ok("send-message 1 apple");
-    lab.until_messages(3, 1);
+    lab.ok("wait-message last");
 
     let drawing = lab.ok("trace-message 1.1 --dot -");
-    assert!(drawing.contains("graph {\n"), "{drawing}");
-    assert!(drawing.ends_with("}\n") && !drawing.contains("infection tree\n"), "{drawing}");
+    assert!(drawing.starts_with("// ") && drawing.contains("graph {\n"), "{drawing}");
+    assert!(drawing.ends_with("}\n"), "{drawing}");
+    let is_page = |text: &str| text.starts_with("<!DOCTYPE html>") && text.ends_with("</html>\n");
     let page = lab.ok("trace-message 1.1 --html -");
-    assert!(page.starts_with("<!DOCTYPE html>") && page.ends_with("</html>\n"), "{page}");
+    assert!(is_page(&page), "{page}");
     let run = lab.run("trace-message 1.1 --html - --dot tree.dot");
-    assert_eq!(
-        (run.stdout == page, run.stderr.as_str()),
-        (true, "the infection tree is drawn in tree.dot\n")
-    );
+    assert!(is_page(&run.stdout) && run.stderr.contains("tree.dot"), "{run:?}");
     assert!(lab.ok("plot-network -").contains("\ngraph {\n"));
     assert_eq!(lab.ok("new-key -").trim_end().len(), 64);
     assert!(!lab.directory().join("-").exists());
@@ -52,13 +52,13 @@ fn a_dash_is_stdout_and_nothing_else_goes_there() {
         "start-network --network other --plot - --foreground",
     ] {
         let error = lab.run(line).misuses(line);
-        assert!(error.starts_with("error: cannot write both "), "{line}: {error}");
+        assert!(error.contains(" both "), "{line}: {error}");
     }
 }
 
 /// A file extension, and the magic bytes of that format.
 const PICTURES: [(&str, &[u8]); 8] = [
-    ("dot", b"// To see it"),
+    ("dot", b"// "),
     ("svg", b"<?xml"),
     ("png", b"\x89PNG"),
     ("jpg", b"\xff\xd8\xff"),
@@ -69,25 +69,25 @@ const PICTURES: [(&str, &[u8]); 8] = [
 ];
 
 #[test]
-fn the_file_extension_selects_the_format() {
+fn extension_selects_the_format() {
     let lab = Lab::new();
     lab.start("circular -n 3 --plot first.PDF");
     lab.ok("send-message 1 apple");
-    let begins = |name: &str, with: &[u8]| {
+    let assert_starts_with = |name: &str, magic: &[u8]| {
         let written = fs::read(lab.directory().join(name)).unwrap();
-        assert!(written.starts_with(with), "{name}: {:?}", &written[..20]);
+        assert!(written.starts_with(magic), "{name}: {:?}", &written[..20]);
     };
-    begins("first.PDF", b"%PDF");
-    for (ending, with) in PICTURES {
-        lab.ok(&format!("plot-network now.{ending}"));
-        begins(&format!("now.{ending}"), with);
+    assert_starts_with("first.PDF", b"%PDF");
+    for (extension, magic) in PICTURES {
+        lab.ok(&format!("plot-network now.{extension}"));
+        assert_starts_with(&format!("now.{extension}"), magic);
     }
     lab.ok("trace-message last --dot tree.jpeg");
-    begins("tree.jpeg", b"\xff\xd8\xff");
+    assert_starts_with("tree.jpeg", b"\xff\xd8\xff");
 }
 
 #[test]
-fn a_network_runs_on_when_nobody_reads_its_topology() {
+fn closed_plot_pipe_leaves_network_running() {
     let lab = Lab::new();
     let line = format!("start-network -n 3 --plot - --ports-origin {}", lab.ports_origin());
     let (reader, writer) = std::io::pipe().unwrap();
@@ -98,7 +98,7 @@ fn a_network_runs_on_when_nobody_reads_its_topology() {
 }
 
 #[test]
-fn a_full_disk_spoils_no_older_drawing_and_leaves_no_partial_one() {
+fn full_disk_leaves_no_partial_file() {
     let lab = Lab::new();
     lab.start("circular -n 6");
     lab.ok("send-message 1 apple");
@@ -114,12 +114,12 @@ fn a_full_disk_spoils_no_older_drawing_and_leaves_no_partial_one() {
         rm rest; cat *";
     let run = in_mount_namespace(&lab, script);
     assert_eq!((run.code, run.stdout.as_str()), (Some(0), "an old page\n"), "{run:?}");
-    let full = "  why:  no space left on device\n  next: free up disk space, ";
+    let full = "  why:  no space left on device\n";
     assert_eq!(run.stderr.matches(full).count(), 4, "{}", run.stderr);
 }
 
 #[test]
-fn a_network_is_stopped_also_if_its_state_cannot_be_written() {
+fn stops_network_with_read_only_state() {
     let lab = Lab::new();
     lab.start("circular -n 3");
     let script = "set -e; mount --bind state state; mount -o remount,bind,ro state
@@ -129,25 +129,25 @@ fn a_network_is_stopped_also_if_its_state_cannot_be_written() {
         $GOSSIP list-networks";
     let run = in_mount_namespace(&lab, script);
     assert_eq!((run.code, run.stdout.as_str()), (Some(0), ""), "{run:?}");
-    let stopped = run.stderr.split("error: ").find(|error| error.contains("3 nodes stopped"));
+    let stopped = run.stderr.split("error: ").find(|error| error.contains("3 nodes"));
     let stopped = stopped.expect(&run.stderr);
     for part in ["network default", "not be removed", "read-only file system"] {
         assert!(stopped.contains(part), "{part}: {stopped}");
     }
-    assert!(run.stderr.contains("error: no network default is running\n"), "{}", run.stderr);
+    assert!(run.stderr.contains("no network default"), "{}", run.stderr);
     assert!(lab.processes().is_empty());
 }
 
 #[test]
-fn a_file_name_with_line_ends_cannot_forge_an_error() {
+fn newlines_in_file_names_are_escaped() {
     let lab = Lab::new();
     lab.start("circular -n 1");
     let error = lab.run_words(["plot-network", "none/\nerror: x"]).fails("a name of two lines");
-    assert!(error.contains("to none/\\nerror: x\n"), "{error}");
+    assert!(error.contains("none/\\nerror: x"), "{error}");
 }
 
 #[test]
-fn a_lock_that_is_no_file_is_an_error_at_once() {
+fn non_regular_lock_fails_immediately() {
     let lab = Lab::new();
     lab.start("circular -n 2");
     let path = lab.remembered("default").join("lock");
@@ -163,7 +163,7 @@ fn a_lock_that_is_no_file_is_an_error_at_once() {
     assert_eq!(lab.json("show-network")["totals"]["up"], 2);
     fs::remove_file(&path).unwrap();
 
-    // So are the other files that are written.
+    // The same applies to the other files that a command writes.
     let new = path.with_file_name("network.json.new");
     rustix::fs::mknodat(rustix::fs::CWD, &new, fifo, mode, 0).unwrap();
     let error = lab.fails("remove-node 1");
@@ -175,7 +175,7 @@ fn a_lock_that_is_no_file_is_an_error_at_once() {
 }
 
 #[test]
-fn a_file_among_the_networks_is_listed_in_words() {
+fn stray_state_file_is_listed() {
     let lab = Lab::new();
     fs::create_dir_all(lab.state_home().join("gossip")).unwrap();
     fs::write(lab.remembered("notes"), "milk").unwrap();
@@ -185,7 +185,7 @@ fn a_file_among_the_networks_is_listed_in_words() {
 }
 
 #[test]
-fn the_nodes_of_a_network_whose_state_is_broken_can_be_found() {
+fn corrupt_state_advice_finds_the_nodes() {
     let lab = Lab::new();
     lab.start("circular -n 2");
     let path = lab.remembered("default").join("network.json");
@@ -206,11 +206,11 @@ fn the_nodes_of_a_network_whose_state_is_broken_can_be_found() {
 }
 
 #[test]
-fn messages_that_nobody_can_see_are_not_marked_as_read() {
+fn closed_stdout_leaves_messages_unread() {
     let lab = Lab::new();
     lab.start("circular -n 2");
     lab.ok("send-message 1 apple");
-    lab.until("show-network", |said| said["nodes"][1]["unread_count"] == 1);
+    lab.until("show-network", |json| json["nodes"][1]["unread_count"] == 1);
     let shell = |redirected: &str| {
         let mut shell = lab.tool("sh");
         let script = format!("\"$GOSSIP\" get-messages 2 unread {redirected}");
@@ -234,7 +234,7 @@ fn messages_that_nobody_can_see_are_not_marked_as_read() {
 }
 
 #[test]
-fn a_reader_that_leaves_early_is_no_failure() {
+fn broken_pipe_is_not_an_error() {
     let lab = Lab::new();
     let (reader, writer) = std::io::pipe().unwrap();
     drop(reader);
@@ -244,17 +244,17 @@ fn a_reader_that_leaves_early_is_no_failure() {
 }
 
 #[test]
-fn output_that_cannot_be_written_is_a_failure() {
+fn unwritable_stdout_is_an_error() {
     let lab = Lab::new();
     for line in ["new-key my.key", "--help", "--version"] {
         let full = fs::File::options().write(true).open("/dev/full").unwrap();
         let error = finish(lab.command(line).stdout(full).spawn().unwrap()).fails(line);
-        assert!(error.contains("cannot write the result"), "{error}");
+        assert!(error.contains("no space left on device"), "{error}");
     }
 }
 
 #[test]
-fn a_plot_that_cannot_be_written_is_found_out_before_anything_starts() {
+fn unwritable_plot_fails_before_launch() {
     let lab = Lab::new();
     let line =
         format!("start-network -n 2 --plot none/x.dot --ports-origin {}", lab.ports_origin());

@@ -21,20 +21,23 @@ fn assert_units_start(directory: &Path, program: &str) {
 }
 
 #[test]
-fn what_is_installed_works_and_can_be_removed() {
+fn packages_install_run_and_uninstall() {
     let lab = Lab::new();
     let run = |words: &str| {
         let (program, rest) = words.split_once(' ').unwrap();
-        let run = finish(lab.tool(program).args(rest.split(' ')).spawn().unwrap());
+        let mut command = lab.tool(program);
+        // At the default level, compressing the debug build takes most of this test's time.
+        command.args(rest.split(' ')).env("DPKG_DEB_COMPRESSOR_LEVEL", "0");
+        let run = finish(command.spawn().unwrap());
         assert_eq!(run.code, Some(0), "{words}: {run:?}");
         run.stdout
     };
     let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("scripts/package");
-    let made = lab.directory().join("made");
-    run(&format!("{} {} {}", scripts.display(), made.display(), env!("CARGO_BIN_EXE_gossip")));
-    let ending = |ending: &str| {
-        let is_it = |path: &PathBuf| path.to_string_lossy().ends_with(ending);
-        files(&made).into_iter().find(is_it).unwrap()
+    let packages = lab.directory().join("made");
+    run(&format!("{} {} {}", scripts.display(), packages.display(), env!("CARGO_BIN_EXE_gossip")));
+    let package = |suffix: &str| {
+        let has_suffix = |path: &PathBuf| path.to_string_lossy().ends_with(suffix);
+        files(&packages).into_iter().find(has_suffix).unwrap()
     };
 
     // An empty root. It has no C library either, so dependencies are not checked.
@@ -43,7 +46,7 @@ fn what_is_installed_works_and_can_be_removed() {
     fs::create_dir_all(root.join("var/lib/dpkg/updates")).unwrap();
     fs::write(root.join("var/lib/dpkg/status"), "").unwrap();
     let dpkg = format!("dpkg --root={} --force-not-root --force-depends", root.display());
-    run(&format!("{dpkg} --install {}", ending(".deb").display()));
+    run(&format!("{dpkg} --install {}", package(".deb").display()));
     let installed = files(&root.join("usr"));
     for file in [
         "bin/gossip",
@@ -64,11 +67,11 @@ fn what_is_installed_works_and_can_be_removed() {
 
     let unpacked = lab.directory().join("unpacked");
     fs::create_dir(&unpacked).unwrap();
-    run(&format!("tar -C {} -xzf {}", unpacked.display(), ending(".tar.gz").display()));
+    run(&format!("tar -C {} -xzf {}", unpacked.display(), package(".tar.gz").display()));
     assert_units_start(&unpacked, "/usr/local/bin/gossip");
     let program = unpacked.join("bin/gossip");
     assert!(run(&format!("{} simulate -n 100", program.display())).contains("coverage"));
-    for file in run(&format!("tar -tzf {}", ending(".tar.gz").display())).lines() {
+    for file in run(&format!("tar -tzf {}", package(".tar.gz").display())).lines() {
         fs::remove_file(unpacked.join(file)).unwrap();
     }
     assert_eq!(files(&unpacked), Vec::<PathBuf>::new());

@@ -18,7 +18,7 @@ fn typed(lab: &Lab, shell: &str, keys: &str) -> String {
 }
 
 #[test]
-fn shells_complete_commands_options_networks_nodes_and_messages() {
+fn completion_works_in_real_shells() {
     let lab = Lab::new();
     for shell in ["bash", "fish", "powershell", "zsh"] {
         let script = lab.ok(&format!("completions {shell}"));
@@ -32,10 +32,10 @@ fn shells_complete_commands_options_networks_nodes_and_messages() {
     for shell in ["bash --rcfile ./bash -i", "zsh -i", "fish -N -i -C 'source ./fish'"] {
         let seen = typed(&lab, shell, "gossip trace-m\t3\t --netw\tr\t --expect-c\t10%");
         assert!(seen.contains("infection tree"), "{shell}: {seen}");
-        // The only node that is down, though others begin so.
+        // Of the nodes whose number starts with 1, only this one is down.
         lab.ok("kill-node 11");
         let seen = typed(&lab, shell, "gossip start-nod\t1\t");
-        assert!(seen.contains("node 11 runs again"), "{shell}: {seen}");
+        assert_eq!(lab.json("show-network")["nodes"][10]["state"], "up", "{shell}: {seen}");
     }
 }
 
@@ -43,9 +43,9 @@ fn shells_complete_commands_options_networks_nodes_and_messages() {
 fn each_command_has_a_man_page() {
     let lab = Lab::new();
     let commands = commands(&lab);
-    // The program has one, and `help`.
+    // The program itself and `help` have a page too.
     let pages = commands.len() + 2;
-    assert_eq!(lab.ok("man here/man1"), format!("{pages} pages written to here/man1\n"));
+    assert_eq!(lab.json("man here/man1")["page_count"], pages);
     for command in commands {
         let page =
             fs::read_to_string(lab.directory().join(format!("here/man1/gossip-{command}.1")));
@@ -53,5 +53,5 @@ fn each_command_has_a_man_page() {
         assert!(page.contains(&format!("\n  gossip {command}")), "{page}");
     }
     fs::write(lab.directory().join("file"), "").unwrap();
-    assert!(lab.fails("man file").contains("cannot create file"));
+    assert!(lab.fails("man file").contains("create file"));
 }

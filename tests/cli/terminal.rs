@@ -3,7 +3,7 @@
 use crate::harness::{Lab, finish, path_to_program};
 use crate::help::commands;
 
-/// The lines that a script writes to a terminal of this width, and that do not fit it.
+/// Runs a script in a terminal of this width, and returns the output lines that are too long.
 fn too_long(lab: &Lab, width: usize, script: &str) -> Vec<String> {
     let mut terminal = lab.tool("script");
     terminal.args(["-qec", &format!("set -e; stty cols {width}; {script}"), "/dev/null"]);
@@ -13,7 +13,7 @@ fn too_long(lab: &Lab, width: usize, script: &str) -> Vec<String> {
 }
 
 #[test]
-fn all_help_fits_40_and_80_columns() {
+fn help_fits_40_and_80_columns() {
     let lab = Lab::new();
     let topics = commands(&lab).join(" ") + " topologies strategies limits experiments ''";
     for width in [40, 80] {
@@ -22,7 +22,7 @@ fn all_help_fits_40_and_80_columns() {
             width,
             &format!("gossip -h; for it in {topics}; do gossip help $it; done"),
         );
-        // Neither a single word nor clap's line of usage can be broken.
+        // A single word and clap's usage line cannot be wrapped.
         long.retain(|line| line.trim().contains(' ') && !line.starts_with("Usage: "));
         assert!(long.is_empty(), "{width}: {long:#?}");
     }
@@ -48,17 +48,17 @@ fn results_fit_40_columns() {
 }
 
 #[test]
-fn a_node_has_one_colour_in_terminal_picture_and_page() {
+fn node_colours_match_across_outputs() {
     let lab = Lab::new();
     lab.start("circular -n 3");
     for line in ["send-message 1 apple", "wait-message last", "kill-node 3"] {
         lab.ok(line);
     }
-    for line in ["show-network", "list-peers 1", "get-messages 2", "trace-message last"] {
+    for line in ["show-network", "list-peers 1", "get-messages 2", "trace-message last --full"] {
         assert!(lab.ok(&format!("{line} --color always")).contains("38;5;166m2\x1b[0m"), "{line}");
         assert!(!lab.ok(line).contains('\x1b'), "{line}");
     }
-    // Colour 166 of a terminal.
+    // #d75f00 is terminal colour 166.
     let picture = lab.ok("plot-network -");
     assert!(picture.lines().any(|line| line.starts_with("  2 [") && line.contains("#d75f00")));
     assert!(lab.ok("trace-message last --html -").contains("\"colour\":\"#d75f00\""));

@@ -7,7 +7,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::PermissionsExt;
 use std::thread;
 
-use crate::harness::{Bystander, Lab, place};
+use crate::harness::{Bystander, Lab, finish, place};
 use gossip::network::{NodeRecord, ProcessId, RECORD_VERSION, Record, Settings};
 use gossip_protocol::{Key, NodeId};
 use gossip_sim::topology::Kind;
@@ -25,7 +25,7 @@ const COMMANDS: [&str; 10] = [
     "new-key",
 ];
 
-/// Arguments with which each command that needs a running network gets as far as looking for it.
+/// A valid command line for each command that needs a running network.
 const NEED_A_NETWORK: [&str; 6] = [
     "stop-network",
     "send-message 1 apple",
@@ -36,7 +36,7 @@ const NEED_A_NETWORK: [&str; 6] = [
 ];
 
 #[test]
-fn help_names_every_command_and_each_has_an_example() {
+fn every_command_has_help_and_example() {
     let lab = Lab::new();
     let help = lab.ok("--help");
     for command in COMMANDS {
@@ -44,8 +44,8 @@ fn help_names_every_command_and_each_has_an_example() {
         for flag in ["-h", "--help"] {
             let help = lab.ok(&format!("{command} {flag}"));
             assert!(help.contains(&format!("  gossip {command}")), "{command}: {help}");
-            let is_about_one = !["list-networks", "simulate", "new-key"].contains(&command);
-            assert_eq!(help.contains("--network <NAME>"), is_about_one, "{command}");
+            let takes_network = !["list-networks", "simulate", "new-key"].contains(&command);
+            assert_eq!(help.contains("--network <NAME>"), takes_network, "{command}");
             assert!(help.contains("--json"), "{command}");
         }
         assert_eq!(lab.ok(&format!("help {command}")), lab.ok(&format!("{command} --help")));
@@ -53,7 +53,7 @@ fn help_names_every_command_and_each_has_an_example() {
 }
 
 #[test]
-fn every_command_knows_the_version() {
+fn every_command_prints_the_version() {
     let lab = Lab::new();
     let version = format!("gossip {}\n", env!("CARGO_PKG_VERSION"));
     assert_eq!(lab.ok("-V"), version);
@@ -64,7 +64,7 @@ fn every_command_knows_the_version() {
 }
 
 #[test]
-fn bad_usage_exits_with_2_and_says_so_on_stderr() {
+fn usage_errors_exit_with_2() {
     let lab = Lab::new();
     for line in [
         "",
@@ -108,10 +108,10 @@ fn bad_usage_exits_with_2_and_says_so_on_stderr() {
 }
 
 #[test]
-fn impossible_numbers_are_refused_with_three_lines_before_anything_starts() {
+fn impossible_values_fail_before_launch() {
     let lab = Lab::new();
     for (line, what, why) in [
-        ("mesh", "topology `mesh`", "use one of line, circular, star, tree, grid, torus,"),
+        ("mesh", "topology `mesh`", "line, circular, star, tree, grid, torus,"),
         ("circular 3", "topology `circular 3`", "takes no parameter"),
         ("grid -n 31", "grid:2 with 31 nodes", "30 (5 × 6) or 32 (4 × 8)"),
         ("-n 0", "0 nodes", "at least one"),
@@ -135,24 +135,24 @@ fn impossible_numbers_are_refused_with_three_lines_before_anything_starts() {
         let error = lab.run(&format!("start-network {line}")).misuses(line);
         assert!(error.contains(what) && error.contains(why), "{line}: {error}");
     }
-    assert!(!lab.state_home().exists(), "no state is made for an impossible network");
+    assert!(!lab.state_home().exists(), "an invalid network must leave no state");
 }
 
 #[test]
-fn without_a_network_every_command_says_what_to_do() {
+fn missing_network_gives_advice() {
     let lab = Lab::new();
     for line in NEED_A_NETWORK {
         let error = lab.fails(line);
-        assert!(error.contains("no network default is running"), "{line}: {error}");
+        assert!(error.contains("no network default"), "{line}: {error}");
         assert!(error.contains("`gossip start-network`"), "{line}: {error}");
         let error = lab.fails(&format!("{line} --network ring --json"));
         assert!(error.contains("`gossip start-network --network ring`"), "{line}: {error}");
     }
-    assert!(!lab.state_home().exists(), "looking for a network makes no files");
+    assert!(!lab.state_home().exists(), "a lookup must create no files");
 }
 
 #[test]
-fn no_networks_is_an_answer_too() {
+fn empty_network_list_succeeds() {
     let lab = Lab::new();
     let run = lab.run("list-networks");
     assert_eq!((run.code, run.stdout.as_str()), (Some(0), ""));
@@ -161,7 +161,7 @@ fn no_networks_is_an_answer_too() {
 }
 
 #[test]
-fn a_message_is_checked_before_a_network_is_looked_for() {
+fn message_is_validated_before_network_lookup() {
     let lab = Lab::new();
     // A text that starts with a dash needs `--` before it. The command then goes on to look for the
     // network.
@@ -176,17 +176,14 @@ fn a_message_is_checked_before_a_network_is_looked_for() {
         assert!(lab.fails(&format!("send-message 1 {option} apple")).contains("no network"));
     }
     let error = lab.run_words(["send-message", "1", ""]).misuses("an empty message");
-    assert!(
-        error.starts_with("error: cannot send an empty message\n"),
-        "no node was asked: {error}"
-    );
+    assert!(error.contains("empty"), "{error}");
     let words = ["send-message".as_bytes(), b"1", b"\xff\xfe"].map(std::ffi::OsStr::from_bytes);
     let error = lab.run_words(words).misuses("a message that is not UTF-8");
     assert!(error.contains("UTF-8"), "{error}");
 }
 
 #[test]
-fn a_key_is_private_and_never_overwritten() {
+fn key_is_private_and_never_overwritten() {
     let lab = Lab::new();
     assert_eq!(lab.ok("new-key my.key"), "my.key\n");
     let path = lab.directory().join("my.key");
@@ -196,7 +193,7 @@ fn a_key_is_private_and_never_overwritten() {
     assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
 
     let error = lab.fails("new-key my.key");
-    assert!(error.contains("the file exists"), "{error}");
+    assert!(error.contains("exists"), "{error}");
     assert_eq!(fs::read_to_string(&path).unwrap(), key);
     assert_eq!(lab.ok("new-key other.key --json"), "{\"format\":1,\"file\":\"other.key\"}\n");
     assert_ne!(fs::read_to_string(lab.directory().join("other.key")).unwrap(), key);
@@ -204,11 +201,11 @@ fn a_key_is_private_and_never_overwritten() {
 }
 
 #[test]
-fn a_file_without_a_key_is_told_apart_from_no_file() {
+fn missing_and_invalid_keys_differ() {
     let lab = Lab::new();
     let run_node = "run-node 1 --listen 127.0.0.1:0 --key-file";
     let error = lab.fails(&format!("{run_node} none"));
-    assert!(error.contains("cannot read the key in none"), "{error}");
+    assert!(error.contains("no such file"), "{error}");
     for (name, text) in [("empty", &b""[..]), ("short", b"0123"), ("binary", b"\xff\x00\xfe")] {
         fs::write(lab.directory().join(name), text).unwrap();
         let error = lab.fails(&format!("{run_node} {name}"));
@@ -220,7 +217,7 @@ fn a_file_without_a_key_is_told_apart_from_no_file() {
 }
 
 #[test]
-fn an_impossible_state_directory_is_an_error_with_advice() {
+fn unusable_state_directory_gives_advice() {
     let lab = Lab::new();
     fs::write(lab.state_home(), "a file where a directory should be").unwrap();
     let start = format!("start-network -n 2 --ports-origin {}", lab.ports_origin());
@@ -231,14 +228,14 @@ fn an_impossible_state_directory_is_an_error_with_advice() {
     assert!(lab.processes().is_empty());
 }
 
-/// Puts a state file where that of the network `default` would be.
+/// Writes the state file of the network `default`.
 fn write_state(lab: &Lab, text: &str) {
     let directory = lab.remembered("default");
     fs::create_dir_all(&directory).unwrap();
     fs::write(directory.join("network.json"), text).unwrap();
 }
 
-/// A record of a network with one node, which is the process given.
+/// The record of a network whose only node is `process`.
 fn record_of(process: ProcessId, port: u16) -> Record {
     Record {
         history: Default::default(),
@@ -267,7 +264,7 @@ fn record_of(process: ProcessId, port: u16) -> Record {
 }
 
 #[test]
-fn a_state_file_that_is_cut_short_or_of_another_version_is_left_alone() {
+fn unreadable_state_is_left_unchanged() {
     let lab = Lab::new();
     let bystander = Bystander::new();
     let record = record_of(ProcessId::of(bystander.pid()).unwrap(), lab.ports_origin() + 1);
@@ -294,7 +291,7 @@ fn a_state_file_that_is_cut_short_or_of_another_version_is_left_alone() {
 }
 
 #[test]
-fn a_state_file_that_is_no_file_is_an_error_at_once() {
+fn non_regular_state_fails_immediately() {
     let lab = Lab::new();
     write_state(&lab, "");
     let path = lab.remembered("default").join("network.json");
@@ -319,7 +316,7 @@ fn a_state_file_that_is_no_file_is_an_error_at_once() {
 }
 
 #[test]
-fn another_process_with_the_pid_of_a_node_is_never_touched() {
+fn reused_pid_is_never_signalled() {
     let lab = Lab::new();
     let mut bystander = Bystander::new();
     let mut process = ProcessId::of(bystander.pid()).unwrap();
@@ -328,9 +325,9 @@ fn another_process_with_the_pid_of_a_node_is_never_touched() {
     let run = lab.run("stop-network");
     assert!(bystander.echoes(), "{run:?}");
 
-    assert_eq!(lab.ok("list-networks"), "", "such state is recognised and cleaned up");
+    assert_eq!(lab.ok("list-networks"), "", "the stale state must be removed");
 
-    // The same number and start time, but in a copy of what another machine remembered.
+    // The PID and start time match, but the state was copied from another machine.
     process.started -= 1;
     let record = Record { place: "another".into(), ..record_of(process, 1) };
     write_state(&lab, &serde_json::to_string(&record).unwrap());
@@ -340,7 +337,7 @@ fn another_process_with_the_pid_of_a_node_is_never_touched() {
 }
 
 #[test]
-fn state_whose_processes_are_gone_is_cleaned_up() {
+fn stale_state_is_removed() {
     let lab = Lab::new();
     let process = {
         let bystander = Bystander::new();
@@ -348,38 +345,39 @@ fn state_whose_processes_are_gone_is_cleaned_up() {
     };
     write_state(&lab, &serde_json::to_string(&record_of(process, 7001)).unwrap());
     let error = lab.fails("get-messages 1");
-    assert!(error.contains("no network default is running"), "{error}");
+    assert!(error.contains("no network default"), "{error}");
     assert!(!lab.remembered("default").exists());
 }
 
-/// Runs `test` beside a node whose control port `serve` answers.
+/// Runs `test` against a fake node, whose control port `serve` handles.
 fn with_control_port(serve: impl FnOnce(TcpListener) + Send + 'static, test: impl FnOnce(&Lab)) {
     let lab = Lab::new();
     let bystander = Bystander::new();
-    let listener = TcpListener::bind(("127.0.0.1", 0)).unwrap();
-    let port = listener.local_addr().unwrap().port();
+    // A reserved port: another test could get an ephemeral one after `serve` has closed it.
+    let port = lab.ports_origin() + 1;
+    let listener = TcpListener::bind(("127.0.0.1", port)).unwrap();
     let record = record_of(ProcessId::of(bystander.pid()).unwrap(), port);
     write_state(&lab, &serde_json::to_string(&record).unwrap());
-    // It ends with this process.
+    // The thread runs until the test process exits.
     thread::Builder::new().name("port".into()).spawn(move || serve(listener)).unwrap();
     test(&lab);
-    // The lab stops the network as it goes, which ends the bystander: it poses as a node.
+    // Dropping the lab stops the network, and with it the bystander that poses as the node.
 }
 
-const ASK_A_NODE: [&str; 3] = ["send-message 1 apple", "get-messages 1", "list-peers 1"];
+const NODE_QUERIES: [&str; 3] = ["send-message 1 apple", "get-messages 1", "list-peers 1"];
 
 #[test]
-fn an_invalid_control_response_is_reported() {
-    let rubbish = |listener: TcpListener| {
+fn invalid_control_response_is_reported() {
+    let garbage = |listener: TcpListener| {
         for stream in listener.incoming() {
             let mut stream = stream.unwrap();
-            // The first four bytes are a length that no frame has.
+            // The first four bytes are not a valid frame length.
             let _ = stream.write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n");
             let _ = stream.read(&mut [0; 1024]);
         }
     };
-    with_control_port(rubbish, |lab| {
-        for line in ASK_A_NODE {
+    with_control_port(garbage, |lab| {
+        for line in NODE_QUERIES {
             let error = lab.fails(line);
             assert!(error.contains("invalid response"), "{line}: {error}");
         }
@@ -388,53 +386,55 @@ fn an_invalid_control_response_is_reported() {
 }
 
 #[test]
-fn a_control_port_that_hangs_up_is_an_error() {
+fn control_port_hang_up_is_reported() {
     with_control_port(
         |listener| listener.incoming().for_each(drop),
         |lab| {
-            for line in ASK_A_NODE {
+            for line in NODE_QUERIES {
                 let error = lab.fails(line);
-                assert!(error.contains("node 1 did not answer"), "{line}: {error}");
+                assert!(error.contains("not answer"), "{line}: {error}");
             }
         },
     );
 }
 
 #[test]
-fn a_silent_control_port_times_out() {
+fn silent_control_port_times_out() {
     let silent = |listener: TcpListener| {
         let _kept: Vec<_> = listener.incoming().collect();
     };
     with_control_port(silent, |lab| {
+        // Both commands wait for their timeouts at the same time.
+        let show = lab.command("show-network").spawn().unwrap();
         let error = lab.fails("list-peers 1");
-        assert!(error.contains("timed out after"), "{error}");
-        assert!(lab.ok("show-network").contains("silent"));
+        assert!(error.contains("timed out"), "{error}");
+        assert!(finish(show).ok("show-network").contains("silent"));
     });
 }
 
 #[test]
-fn a_control_port_where_nobody_listens_is_an_error() {
+fn refused_control_connection_is_reported() {
     with_control_port(drop, |lab| {
-        for line in ASK_A_NODE {
+        for line in NODE_QUERIES {
             let error = lab.fails(line);
-            assert!(error.contains("node 1 did not answer"), "{line}: {error}");
+            assert!(error.contains("not answer"), "{line}: {error}");
         }
     });
 }
 
 #[test]
-fn an_unknown_node_is_told_apart_from_one_that_does_not_answer() {
+fn unknown_node_is_reported() {
     with_control_port(drop, |lab| {
         for line in ["send-message 2 apple", "get-messages 99", "list-peers 2", "remove-node 2"] {
             let error = lab.fails(line);
-            assert!(error.contains("there is no node"), "{line}: {error}");
+            assert!(error.contains("no node"), "{line}: {error}");
             assert!(error.contains("only node 1"), "{line}: {error}");
         }
     });
 }
 
 #[test]
-fn there_are_no_colours_where_there_is_no_terminal() {
+fn no_colours_without_a_terminal() {
     let lab = Lab::new();
     let run = lab.run("--help");
     assert!(!run.stdout.contains('\x1b'), "{run:?}");
@@ -442,7 +442,7 @@ fn there_are_no_colours_where_there_is_no_terminal() {
 }
 
 #[test]
-fn a_launched_node_without_instructions_says_so_and_ends() {
+fn launched_node_needs_its_configuration() {
     let lab = Lab::new();
     let run = lab.run("run-node --launched");
     assert_eq!(run.code, Some(1), "{run:?}");

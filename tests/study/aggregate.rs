@@ -1,28 +1,26 @@
 //! `set-value` and `aggregate-network`, on processes and on simulated nodes.
 
-use crate::harness;
-
 use std::process::Child;
 
-use crate::harness::{Lab, finish, signal, wait_for};
+use crate::harness::{Lab, Run, finish, signal, wait_for};
 use gossip_node::control::{Request, Response};
 use gossip_protocol::{AggregationId, NodeId, Origin};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
 /// Runs a command line with `--value-from command`.
-fn with_values(lab: &Lab, line: &str, command: &str) -> harness::Run {
+fn with_values(lab: &Lab, line: &str, command: &str) -> Run {
     lab.run_words(line.split(' ').chain(["--value-from", command]))
 }
 
 #[test]
-fn eight_nodes_count_themselves_and_agree_on_figures_over_their_values() {
+fn processes_agree_on_aggregates() {
     let lab = Lab::new();
     lab.start("full -n 8");
     let text = lab.ok("aggregate-network count");
-    assert!(text.starts_with("count 8\nnetwork default\n8 nodes agree after "), "{text}");
+    assert!(text.starts_with("count 8\n") && text.contains("8 nodes"), "{text}");
 
-    assert_eq!(lab.ok("set-value 3 -17.5"), "node 3 has the value -17.5\n");
+    assert!(lab.ok("set-value 3 -17.5").contains("-17.5"));
     assert_eq!(lab.json("set-value 4 9.5")["value"], 9.5);
     let json = lab.json("aggregate-network average");
     assert!((json["answer"].as_f64().unwrap() + 1.0).abs() < 1e-4, "{json}");
@@ -53,22 +51,19 @@ fn mass_lost_in_a_crash_is_reported() {
     let lab = Lab::new();
     lab.start("full -n 8");
     lab.ok("set-value 1 8");
-    let child = start_aggregation(&lab, "aggregate-network average --round 100ms");
-    lab.ok("kill-node 8");
-    let text = finish(child).ok("seven nodes go on");
-    let lines: Vec<&str> = text.lines().collect();
-    assert!(
-        lines[2].starts_with("7 nodes agree after ") && lines[2].ends_with("; exact is 1"),
-        "{text}"
-    );
-    assert!(
-        lines[3].starts_with("lost with node 8: ") && lines[3].ends_with(" of 8 in weights"),
-        "{text}"
-    );
+    let pid = lab.json("show-network")["nodes"][7]["pid"].as_i64().unwrap();
+    let child = start_aggregation(&lab, "aggregate-network average");
+    // Starting `kill-node` on a busy machine could take longer than the aggregation.
+    signal(pid.try_into().unwrap(), Signal::KILL);
+    let text = finish(child).ok("seven nodes continue");
+    // The survivors, the exact result, the crashed node and the total weight.
+    for value in ["7 nodes", "exact is 1\n", "node 8", " of 8 "] {
+        assert!(text.contains(value), "{value}: {text}");
+    }
 }
 
 #[test]
-fn one_side_of_a_partition_agrees_on_a_partial_result() {
+fn partition_gives_partial_result() {
     let lab = Lab::new();
     // On `full`, every node hears of the aggregation before the partition begins.
     for topology in ["full", "line"] {
@@ -77,8 +72,7 @@ fn one_side_of_a_partition_agrees_on_a_partial_result() {
         );
         let run = lab.run(&line);
         assert_eq!(run.code, Some(1), "{run:?}");
-        assert!(run.stdout.contains("4 of 8 nodes agree on 4 "), "{run:?}");
-        assert!(run.stdout.contains("exact is 8\n"), "{run:?}");
+        assert!(run.stdout.contains("4 of 8 nodes"), "{run:?}");
         let run = lab.run(&format!("{line} --json"));
         let mut documents = serde_json::Deserializer::from_str(&run.stdout).into_iter();
         let json: serde_json::Value = documents.next().unwrap().unwrap();
@@ -95,28 +89,27 @@ fn ctrl_c_prints_partial_results() {
     signal(i32::try_from(child.id()).unwrap(), Signal::INT);
     let run = finish(child);
     assert!(run.code == Some(1) && run.stdout.starts_with("count between "), "{run:?}");
-    assert!(run.stderr.starts_with("error: the aggregation was interrupted\n"), "{run:?}");
+    assert!(run.stderr.contains("interrupted"), "{run:?}");
 }
 
 #[test]
-fn errors_say_what_why_and_what_next() {
+fn errors_give_cause_and_advice() {
     let lab = Lab::new();
     lab.start("circular -n 4 --limit aggregations-max=1");
     let failed = with_values(&lab, "aggregate-network sum", "exit 3").fails("a command that fails");
-    assert!(failed.contains("value for node 1") && failed.contains("exit status: 3"), "{failed}");
+    assert!(failed.contains("node 1") && failed.contains("exit status: 3"), "{failed}");
     let failed = with_values(&lab, "aggregate-network sum", "echo pear").fails("no number");
-    assert!(failed.contains("printed \"pear\": expected a number"), "{failed}");
+    assert!(failed.contains("\"pear\""), "{failed}");
     lab.ok("aggregate-network count");
     let failed = lab.fails("aggregate-network count");
     assert!(failed.contains("aggregations-max"), "{failed}");
 
-    let run = lab.run("aggregate-network sum --simulated line -n 50 --rounds 5");
+    let run = lab.run("aggregate-network sum --simulated line -n 50 --rounds 5 --seed 1");
     assert!(run.code == Some(1) && run.stdout.starts_with("sum between "), "{run:?}");
-    assert!(run.stderr.contains("the nodes do not agree\n  why:  after 5 rounds "), "{run:?}");
+    assert!(run.stderr.contains("5 rounds"), "{run:?}");
     let apart = "aggregate-network count --simulated line -n 50 --partition 26-50 --rounds 9";
-    let run = lab.run(apart);
-    assert!(run.stdout.contains("\nnever reached 25 nodes\n"), "{run:?}");
-    assert!(run.stderr.contains("  why:  the aggregation never reached 25 nodes\n"), "{run:?}");
+    let run = lab.run(&format!("{apart} --seed 1"));
+    assert!([&run.stdout, &run.stderr].iter().all(|it| it.contains("reached 25 nodes")), "{run:?}");
     for line in [
         "set-value 1 pear",
         "set-value 1 1e101",

@@ -1,5 +1,5 @@
-//! The bench's own parts: the yardstick forwards as it should, a comparison of two runs says what
-//! changed, and options that mean nothing are refused. Nothing is measured here.
+//! The benchmark's support code: the bare forwarder that serves as its baseline, the comparison of
+//! two reports, and option parsing. Nothing is measured here.
 
 use std::fs;
 use std::net::UdpSocket;
@@ -12,7 +12,7 @@ use gossip_node::runtime::clock;
 use serde_json::{Value, json};
 
 #[path = "../../benches/bare.rs"]
-#[allow(dead_code, reason = "its main function is for the program")]
+#[allow(dead_code, reason = "only the benchmark calls its `main`")]
 mod bare;
 #[path = "../../benches/compare.rs"]
 mod compare;
@@ -29,10 +29,10 @@ mod table;
 use options::Options;
 use report::{MEGABITS_PER_SECOND, MESSAGES_PER_SECOND, Report, Rounds};
 
-/// No answer takes this long.
-const PATIENCE: Duration = Duration::from_secs(20);
+/// The deadline for every wait.
+const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// The document of a run with these figures: name, unit, the rounds of ours, and those of bare.
+/// A report with these metrics: name, unit, and the rounds of `gossip` and of the bare forwarder.
 fn document(figures: &[(&str, &str, &[f64], &[f64])]) -> Value {
     let rounds = |values: &[f64]| -> Rounds { values.iter().map(|value| vec![*value]).collect() };
     let figures: Vec<Value> = figures
@@ -55,7 +55,7 @@ fn read(name: &str, document: &Value) -> Result<Report, String> {
 }
 
 #[test]
-fn a_comparison_tells_changes_from_noise() {
+fn comparison_separates_changes_from_noise() {
     let old = document(&[
         ("latency/ring/32", "ms", &[1.5, 1.5], &[1.0, 1.0]),
         ("latency/ring/64", "ms", &[1.4, 1.6], &[1.0, 1.0]),
@@ -73,7 +73,7 @@ fn a_comparison_tells_changes_from_noise() {
         ("simulate/16", "s", &[0.5, 0.5], &[]),
         ("paths/goodput/cubic", MEGABITS_PER_SECOND, &[18.0, 18.0], &[20.0, 20.0]),
     ]);
-    let told = compare::compare(&read("old", &old).unwrap(), &read("new", &new).unwrap());
+    let summary = compare::compare(&read("old", &old).unwrap(), &read("new", &new).unwrap());
     let expected = "\
 compared with commit cafe:
   latency/ring/32: better, 1.50 → 1.20 × bare (-20 %, noise ±6 %)
@@ -83,22 +83,22 @@ compared with commit cafe:
   paths/goodput/cubic: better, 0.50 → 0.90 × bare (+80 %, noise ±6 %)
   1 within the noise, 1 not measured this time
 ";
-    assert_eq!(told, expected);
+    assert_eq!(summary, expected);
 }
 
 #[test]
-fn a_document_of_another_kind_is_refused_in_three_lines() {
+fn incompatible_report_is_rejected() {
     let mut other = document(&[]);
     other["version"] = json!(7);
     for (document, why) in [(other, "its version is 7"), (json!([1]), "no run of this bench")] {
-        let said = read("other", &document).unwrap_err();
-        let lines: Vec<&str> = said.lines().collect();
-        assert!(lines[0].starts_with("cannot compare with "), "{said}");
-        assert!(lines[1].starts_with("  why:  ") && lines[1].contains(why), "{said}");
-        assert!(lines[2].starts_with("  next: ") && lines.len() == 3, "{said}");
+        let error = read("other", &document).unwrap_err();
+        let lines: Vec<&str> = error.lines().collect();
+        assert!(lines[0].starts_with("cannot compare with "), "{error}");
+        assert!(lines[1].starts_with("  why:  ") && lines[1].contains(why), "{error}");
+        assert!(lines[2].starts_with("  next: ") && lines.len() == 3, "{error}");
     }
-    let said = Report::read(Path::new("/nowhere/old.json")).unwrap_err().to_string();
-    assert!(said.starts_with("cannot compare with /nowhere/old.json\n  why:  "), "{said}");
+    let error = Report::read(Path::new("/nowhere/old.json")).unwrap_err().to_string();
+    assert!(error.starts_with("cannot compare with /nowhere/old.json\n  why:  "), "{error}");
 }
 
 #[test]
@@ -106,7 +106,7 @@ fn rounds_are_compared_in_pairs() {
     let rounds = |medians: &[f64]| -> Rounds {
         medians.iter().map(|median| vec![median - 1.0, *median, median + 1.0]).collect()
     };
-    // The machine slowed down half way: both did, and the ratio did not move.
+    // The machine slowed down halfway. That affects both, so the ratio is unchanged.
     let (ours, bare) = (rounds(&[4.0, 4.0, 8.0, 8.0]), rounds(&[2.0, 2.0, 4.0, 4.0]));
     let mut report = read("pairs", &document(&[])).unwrap();
     report.add("x".into(), "ms", ours.clone(), bare);
@@ -122,7 +122,7 @@ fn rounds_are_compared_in_pairs() {
 }
 
 #[test]
-fn rounds_that_measured_nothing_are_left_out() {
+fn empty_rounds_are_ignored() {
     let mut report = read("nothing", &document(&[])).unwrap();
     let unit = MESSAGES_PER_SECOND;
     let bare = || vec![vec![1000.0], vec![], vec![2000.0]];
@@ -134,11 +134,11 @@ fn rounds_that_measured_nothing_are_left_out() {
 
     let again = Report::read(&file("written")).unwrap();
     let [some, none] = &again.figures[..] else { panic!("two were written") };
-    assert_eq!(some.ratio(), Some(2.0), "of the one round that both measured");
+    assert_eq!(some.ratio(), Some(2.0), "from the only round that both measured");
     assert!(some.is_measured() && !none.is_measured());
     assert_eq!((none.ratio(), none.notes.len()), (None, 1));
-    let told = compare::compare(&report, &again);
-    assert!(told.ends_with("\n  1 within the noise, 0 not measured this time\n"), "{told}");
+    let summary = compare::compare(&report, &again);
+    assert!(summary.ends_with("\n  1 within the noise, 0 not measured this time\n"), "{summary}");
     let shown = table::text(&again);
     let row = shown.lines().find(|line| line.starts_with("throughput/all/32")).unwrap();
     let cells: Vec<&str> = row.split_whitespace().collect();
@@ -152,7 +152,7 @@ fn options(line: &str) -> Result<Options, String> {
 }
 
 #[test]
-fn options_that_mean_nothing_are_refused() {
+fn invalid_options_are_rejected() {
     for (line, why) in [
         ("--only growth", "the parts are latency, throughput, encryption, memory"),
         ("--only latency,latenzy/ring", "invalid value 'latenzy/ring'"),
@@ -161,13 +161,13 @@ fn options_that_mean_nothing_are_refused() {
         ("--compare", "a value is required"),
         ("--fast", "unexpected argument '--fast'"),
     ] {
-        let said = options(line).unwrap_err();
-        assert!(said.contains(why), "{line}: {said}");
+        let error = options(line).unwrap_err();
+        assert!(error.contains(why), "{line}: {error}");
     }
 }
 
 #[test]
-fn only_takes_parts_and_figures() {
+fn only_selects_groups_and_metrics() {
     let sizes = |line: &str, part: &str| -> Vec<u32> {
         options(line).unwrap().sizes(part, &[32, 64], &[32]).map(|(size, _)| size).collect()
     };
@@ -176,47 +176,50 @@ fn only_takes_parts_and_figures() {
     assert_eq!(sizes("--only loss,latency", "latency/ring"), [32, 64]);
     assert!(sizes("--only latency/random", "latency/ring").is_empty());
     assert_eq!(sizes("--only cluster", "cluster/join"), [32, 64]);
-    // A size that is not measured otherwise.
+    // `--only` can also name a size that is not among the defaults.
     assert_eq!(sizes("--only latency/ring/1000,latency/ring/64", "latency/ring"), [64, 1000]);
     let only = options("--only loss/ring").unwrap();
     assert!(only.wants("loss/ring/32/20") && !only.wants("loss/random/32/20"));
 }
 
 #[test]
-fn the_bare_forwarder_floods_a_ring() {
+fn bare_forwarder_floods_a_ring() {
     let sockets: Vec<UdpSocket> = (0..6).map(|_| UdpSocket::bind("127.0.0.1:0").unwrap()).collect();
     let ports: Vec<u16> = sockets.iter().map(|s| s.local_addr().unwrap().port()).collect();
     for (index, socket) in sockets.into_iter().enumerate() {
         let neighbours = [ports[(index + 5) % 6], ports[(index + 1) % 6]];
-        // They forward until the test's process ends.
+        // The threads run until the test process exits.
         let forward = move || bare::forward(&socket, &neighbours);
         thread::Builder::new().name("bare".into()).spawn(forward).unwrap();
     }
-    let asker = UdpSocket::bind("127.0.0.1:0").unwrap();
-    asker.set_read_timeout(Some(PATIENCE)).unwrap();
-    let ask = |port: u16| -> Vec<u64> {
-        asker.send_to(&1_u64.to_le_bytes(), ("127.0.0.1", port)).unwrap();
+    let client = UdpSocket::bind("127.0.0.1:0").unwrap();
+    client.set_read_timeout(Some(TIMEOUT)).unwrap();
+    let query = |port: u16| -> Vec<u64> {
+        client.send_to(&1_u64.to_le_bytes(), ("127.0.0.1", port)).unwrap();
         let mut answer = [0; 1 << 14];
-        let bytes = asker.recv(&mut answer).unwrap();
+        let bytes = client.recv(&mut answer).unwrap();
         answer[..bytes].as_chunks().0.iter().map(|n| u64::from_le_bytes(*n)).collect()
     };
-    assert!(ports.iter().all(|port| ask(*port)[..2] == [0, 0]), "nobody saw anything yet");
+    assert!(ports.iter().all(|port| query(*port)[..2] == [0, 0]), "no message was sent yet");
     let message = [&1_u64.to_le_bytes()[..], b"banana"].concat();
-    asker.send_to(&message, ("127.0.0.1", ports[2])).unwrap();
-    let deadline = clock::now().monotonic + PATIENCE;
+    client.send_to(&message, ("127.0.0.1", ports[2])).unwrap();
+    let deadline = clock::now().monotonic + TIMEOUT;
     for port in &ports {
-        while ask(*port)[0] == 0 {
-            assert!(clock::now().monotonic < deadline, "waited in vain for the flood");
+        while query(*port)[0] == 0 {
+            assert!(clock::now().monotonic < deadline, "timed out waiting for the flood");
         }
     }
-    let stamps: Vec<u64> = ports.iter().map(|port| ask(*port)[2]).collect();
-    assert!(stamps.iter().all(|stamp| *stamp >= stamps[2]), "the origin was first: {stamps:?}");
-    for (port, stamp) in ports.iter().zip(stamps) {
-        assert_eq!(ask(*port)[..3], [1, stamp, stamp], "each counts an id once");
+    let timestamps: Vec<u64> = ports.iter().map(|port| query(*port)[2]).collect();
+    assert!(
+        timestamps.iter().all(|timestamp| *timestamp >= timestamps[2]),
+        "the origin was first: {timestamps:?}"
+    );
+    for (port, timestamp) in ports.iter().zip(timestamps) {
+        assert_eq!(query(*port)[..3], [1, timestamp, timestamp], "each counts an id once");
     }
 }
 
 #[test]
-fn both_ask_for_the_same_receive_buffer() {
+fn receive_buffer_sizes_match() {
     assert_eq!(bare::RECEIVE_BUFFER_BYTES, gossip_node::runtime::RECEIVE_BUFFER_BYTES);
 }

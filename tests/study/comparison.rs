@@ -1,4 +1,4 @@
-//! The comparison table: costs per message, the part of repair, and confidence intervals.
+//! The comparison table: costs per message, the contribution of repair, and confidence intervals.
 
 use std::fs;
 
@@ -27,7 +27,7 @@ fn assert_close(found: f64, expected: f64, tolerance: f64, what: &str) {
 }
 
 #[test]
-fn prolonging_a_run_changes_no_cost() {
+fn run_length_changes_no_cost() {
     let lab = Lab::new();
     let pulls = "mongering:mode=pull,mongering:mode=push-pull,digest=yes";
     let line = format!(
@@ -48,13 +48,16 @@ fn prolonging_a_run_changes_no_cost() {
                 let what = format!("{name} of {} with '{conditions}'", short["values"]);
                 assert_close(mean(long, name), mean(short, name), 0.05, &what);
             }
-            assert!(mean(long, "control_bytes") > mean(short, "control_bytes"), "it was longer");
+            assert!(
+                mean(long, "control_bytes") > mean(short, "control_bytes"),
+                "the run must be longer"
+            );
         }
     }
 }
 
 #[test]
-fn costs_are_split_by_purpose_and_acknowledgements_are_no_payloads() {
+fn costs_are_split_by_purpose() {
     let json = Lab::new().json(SIX);
     // On 300 links, a flood sends 2·E − (n − 1) payloads and acknowledges 99 deliveries. A tree
     // announces the message in both directions on the 201 links that it does not use.
@@ -82,7 +85,7 @@ fn costs_are_split_by_purpose_and_acknowledgements_are_no_payloads() {
 }
 
 #[test]
-fn the_idle_rate_is_that_of_a_settled_network_and_can_be_expected() {
+fn idle_rate_excludes_failure_detection() {
     let lab = Lab::new();
     let text = "topology = \"random 6\"\nnum-nodes = 60\nseeds = 5\nkill = \"10%\"\n[[expect]]\n\
                 figure = \"idle_datagrams_per_node_second\"\nat-least = 4\nat-most = 8\n";
@@ -93,7 +96,7 @@ fn the_idle_rate_is_that_of_a_settled_network_and_can_be_expected() {
 }
 
 #[test]
-fn the_traffic_of_a_run_is_that_of_its_capture() {
+fn traffic_matches_the_capture() {
     let lab = Lab::new();
     for strategy in ["flood", "push", "mongering", "push-pull", "tree", "mesh"] {
         for conditions in ["", "--warm-up 1 -m 3 --loss 10% --kill 3 --at 5ms --start 3 --at 1s"] {
@@ -116,7 +119,7 @@ fn the_traffic_of_a_run_is_that_of_its_capture() {
 }
 
 #[test]
-fn the_cost_of_a_run_that_is_cut_short_is_unknown() {
+fn truncated_run_has_unknown_cost() {
     let json = Lab::new().json(&format!("{SIX} --strategies push-pull --until covered"));
     let figures = &cases(&json)[0]["figures"];
     assert_eq!(figures["coverage"]["mean"], 1.0);
@@ -126,7 +129,7 @@ fn the_cost_of_a_run_that_is_cut_short_is_unknown() {
 }
 
 #[test]
-fn repair_is_credited_with_what_the_strategy_does_not_reach() {
+fn repair_is_credited_with_missed_nodes() {
     let lab = Lab::new();
     let line = format!("{SIX} --strategies flood,push,mongering");
     let (repaired, alone) = (lab.json(&line), lab.json(&format!("{line} --repair off")));
@@ -145,7 +148,7 @@ fn repair_is_credited_with_what_the_strategy_does_not_reach() {
 }
 
 #[test]
-fn proportions_have_wilson_intervals_and_no_interval_leaves_its_range() {
+fn confidence_intervals_stay_in_range() {
     let lab = Lab::new();
     let line = format!("{SIX} --strategies flood,push:fanout=1,mongering --repair off");
     let json = lab.json(&line);
@@ -160,7 +163,7 @@ fn proportions_have_wilson_intervals_and_no_interval_leaves_its_range() {
     assert!(lab.ok(&line).contains("57–100 %"));
     // Two runs give wide intervals.
     let json = lab.json(&line.replace("--runs 5", "--runs 2"));
-    let mut cut = 0;
+    let mut clamped = 0;
     for (name, figure) in cases(&json).iter().flat_map(|it| it["figures"].as_object().unwrap()) {
         let numbers = ["low_95", "mean", "high_95", "margin_95"].map(|key| figure[key].as_f64());
         let [Some(low), Some(mean), Some(high), Some(margin)] = numbers else { continue };
@@ -170,14 +173,14 @@ fn proportions_have_wilson_intervals_and_no_interval_leaves_its_range() {
         if name != "atomic_share" {
             assert_close(low, (mean - margin).max(0.0), 1e-9, name);
             assert_close(high, (mean + margin).min(max), 1e-9, name);
-            cut += usize::from(margin > mean);
+            clamped += usize::from(margin > mean);
         }
     }
-    assert!(cut > 0, "no interval had to be cut");
+    assert!(clamped > 0, "no interval had to be clamped");
 }
 
 #[test]
-fn both_worlds_have_the_same_delay_and_accounting() {
+fn backends_share_delay_and_accounting() {
     let lab = Lab::new();
     let json = lab.json(&format!(
         "compare-strategies circular -n 12 --world both --strategies flood --repair off --runs 1 \
@@ -197,7 +200,7 @@ fn both_worlds_have_the_same_delay_and_accounting() {
 }
 
 #[test]
-fn processes_report_repairs_and_get_the_delay_in_an_experiment_file() {
+fn processes_report_repairs_and_apply_delay() {
     let lab = Lab::new();
     let text = "topology = \"star\"\nnum-nodes = 5\nfrom = 1\nstrategy = \"push:fanout=1\"\n\
                 seeds = 1\nworld = \"both\"\n";

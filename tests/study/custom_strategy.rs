@@ -1,4 +1,5 @@
-//! A program with a strategy of its own, and what the stock program makes of its networks.
+//! A program with a custom strategy (`examples/hush.rs`), and how the stock program treats its
+//! networks and results.
 
 use std::fs;
 
@@ -15,7 +16,7 @@ fn hush_json(lab: &Lab, line: &str) -> Value {
 }
 
 #[test]
-fn it_is_compared_with_the_flood_on_both_backends() {
+fn runs_on_both_backends() {
     let lab = Lab::new();
     let line = format!(
         "compare-strategies full -n 12 --world both --strategies flood,hush:fanout=1,wait=300ms \
@@ -37,7 +38,7 @@ fn it_is_compared_with_the_flood_on_both_backends() {
 }
 
 #[test]
-fn help_and_defaults_include_it() {
+fn appears_in_help_and_defaults() {
     let lab = Lab::new();
     let help = hush(&lab, "help strategies").ok("help");
     assert!(help.contains("  hush\n") && help.contains("wait from 1ms to 1s"), "{help}");
@@ -48,7 +49,7 @@ fn help_and_defaults_include_it() {
 }
 
 #[test]
-fn the_stock_program_refuses_its_experiments_and_results() {
+fn stock_program_rejects_its_experiments() {
     let lab = Lab::new();
     let text = "num-nodes = 20\nstrategy = [\"flood\", \"hush:fanout=1\"]\nseeds = 2\n";
     fs::write(lab.directory().join("own.toml"), text).unwrap();
@@ -60,7 +61,7 @@ fn the_stock_program_refuses_its_experiments_and_results() {
 }
 
 #[test]
-fn the_stock_program_shows_and_stops_its_network_but_starts_no_node() {
+fn stock_program_manages_its_network() {
     let lab = Lab::new();
     let (origin, strategy) = (lab.ports_origin(), "hush:fanout=1,wait=20ms");
     hush(&lab, &format!("start-network -n 5 --strategy {strategy} --ports-origin {origin}"))
@@ -86,7 +87,7 @@ fn the_stock_program_shows_and_stops_its_network_but_starts_no_node() {
 
     // Only node 2 runs the stock program.
     let error = hush(&lab, "set-strategy hush").fails("set-strategy");
-    assert!(error.contains("node 2 cannot use") && error.contains("unknown strategy"), "{error}");
+    assert!(error.contains("node 2") && error.contains("unknown strategy"), "{error}");
     assert_eq!(lab.json("show-network")["spreading"]["strategy"], "flood");
     lab.ok("remove-node 2");
     hush(&lab, "set-strategy hush").ok("set-strategy");

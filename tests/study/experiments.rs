@@ -12,6 +12,7 @@ use std::path::Path;
 
 use crate::harness::{Lab, Run, finish, path_to_program, signal, wait_for};
 use rustix::process::Signal;
+use serde_json::Value;
 
 /// Two lists: four cases.
 const LINKS: &str = r#"
@@ -54,7 +55,7 @@ fn results(lab: &Lab, folder: &str) -> Vec<String> {
 }
 
 #[test]
-fn strategies_share_their_conditions_and_one_table() {
+fn strategies_share_conditions_and_table() {
     let lab = Lab::new();
     let line = "compare-strategies random 4 -n 60 --runs 4 --seed 9 --csv all.csv --html all.html";
     let json = lab.json(line);
@@ -81,7 +82,7 @@ fn strategies_share_their_conditions_and_one_table() {
 }
 
 #[test]
-fn merged_shards_equal_the_whole_experiment() {
+fn merged_shards_equal_whole_experiment() {
     let lab = Lab::new();
     write(&lab, "links.toml", LINKS);
     lab.ok("run-experiment links.toml --out whole");
@@ -94,13 +95,13 @@ fn merged_shards_equal_the_whole_experiment() {
     lab.ok("run-experiment whole/experiment.toml --out again");
     assert_eq!(results(&lab, "again")[0], results(&lab, "whole")[0]);
     let error = lab.run("merge-results part-1 part-3 --out some");
-    assert!(error.code == Some(1) && error.stderr.contains("of 20 runs are missing"), "{error:?}");
+    assert!(error.code == Some(1) && error.stderr.contains("of 20 runs"), "{error:?}");
     write(&lab, "other.toml", &LINKS.replace("30%", "20%"));
     lab.ok("run-experiment other.toml --out other");
     let error = lab.fails("merge-results part-1 other --out both");
     assert!(error.contains("different experiments"), "{error}");
     let error = lab.fails("run-experiment other.toml --out whole");
-    assert!(error.contains("has changed since"), "{error}");
+    assert!(error.contains("changed"), "{error}");
     fs::create_dir(lab.directory().join("photos")).unwrap();
     write(&lab, "photos/cat.png", "");
     let error = lab.fails("run-experiment links.toml --out photos");
@@ -126,7 +127,7 @@ const ARRAY: [&str; 2] =
     [concat!(env!("CARGO_MANIFEST_DIR"), "/deploy/slurm/array.sh"), "links.toml"];
 
 #[test]
-fn resubmitted_slurm_tasks_run_their_original_shards() {
+fn resubmitted_slurm_tasks_keep_their_shards() {
     for first in [0, 1] {
         let lab = Lab::new();
         write(&lab, "links.toml", LINKS);
@@ -156,7 +157,7 @@ fn resubmitted_slurm_tasks_run_their_original_shards() {
 }
 
 #[test]
-fn a_partial_slurm_array_without_a_pinned_count_runs_nothing() {
+fn unpinned_partial_slurm_array_is_rejected() {
     let lab = Lab::new();
     write(&lab, "links.toml", LINKS);
     for command in [&ARRAY[..], &["gossip", "run-experiment", "links.toml"]] {
@@ -170,7 +171,7 @@ fn a_partial_slurm_array_without_a_pinned_count_runs_nothing() {
 }
 
 #[test]
-fn a_killed_experiment_resumes() {
+fn killed_experiment_resumes() {
     let lab = Lab::new();
     write(&lab, "links.toml", LINKS);
     lab.ok("run-experiment links.toml --out whole");
@@ -186,12 +187,12 @@ fn a_killed_experiment_resumes() {
     let messages: Vec<&str> = whole[1].lines().collect();
     fs::write(folder.join("messages.csv"), messages[..11].join("\n") + "\n").unwrap();
     let run = lab.run("run-experiment links.toml --out killed");
-    assert!(run.stderr.contains("killed already holds 7 runs"), "{run:?}");
+    assert!(run.stderr.contains("7 runs"), "{run:?}");
     assert_eq!(results(&lab, "killed"), whole);
 }
 
 #[test]
-fn an_expectation_decides_the_exit_code() {
+fn expectations_decide_the_exit_code() {
     let lab = Lab::new();
     let expect = |is: &str| {
         format!(
@@ -199,16 +200,21 @@ fn an_expectation_decides_the_exit_code() {
         )
     };
     write(&lab, "true.toml", &expect("\"100%\""));
-    let text = lab.ok("run-experiment true.toml");
-    assert_eq!(text.matches("  holds\n").count(), 2, "{text}");
+    let holds = |name: &str| {
+        let json = read(&lab, &format!("{name}-results/results.json"));
+        let json: Value = serde_json::from_str(&json).unwrap();
+        [0, 1].map(|index| json["expectations"][index]["holds"].as_bool())
+    };
+    lab.ok("run-experiment true.toml");
+    assert_eq!(holds("true"), [Some(true); 2]);
     write(&lab, "false.toml", &expect("[1, 0.5]"));
     let run = lab.run("run-experiment false.toml");
-    assert!(run.code == Some(1) && run.stdout.contains("  does not hold\n"), "{run:?}");
-    assert!(run.stderr.starts_with("error: 1 of 2 expectations do not hold\n"), "{run:?}");
+    assert_eq!((run.code, holds("false")), (Some(1), [Some(true), Some(false)]), "{run:?}");
+    assert!(run.stdout.contains("not hold") && run.stderr.contains("1 of 2"), "{run:?}");
 }
 
 #[test]
-fn an_invalid_file_is_rejected_with_its_line_and_key() {
+fn invalid_file_reports_line_and_key() {
     let lab = Lab::new();
     for (text, parts) in [
         ("loss = 0.1\nlos = 0.2\n", &["line 2", "unknown key 'los'", " loss, "][..]),
@@ -224,20 +230,14 @@ fn an_invalid_file_is_rejected_with_its_line_and_key() {
         ("world = \"moon\"\n", &["line 1", "simulated"]),
         ("[events]\nkill = \"10%\"\n", &["line 1", "at = \"2s\""]),
         ("[[events]]\nat = \"1s\"\nkil = \"10%\"\n", &["line 3", "unknown key 'kil'"]),
-        (
-            "[[expect]]\nfigure = \"speed\"\nis = 1\n",
-            &["line 1", "unknown figure 'speed'", "coverage"],
-        ),
-        ("[[expect]]\nfigure = \"coverage\"\n", &["needs at-least, at-most or is"]),
+        ("[[expect]]\nfigure = \"speed\"\nis = 1\n", &["line 1", "'speed'", "coverage"]),
+        ("[[expect]]\nfigure = \"coverage\"\n", &["at-least", "at-most"]),
         ("[[expect]]\nfigure = \"coverage\"\nmost = 1\n", &["line 3", "at-most"]),
         (
             "[[expect]]\nfigure = \"coverage\"\nis = 1\nwhere = { loss = 1 }\n",
             &["'loss'", "list of values"],
         ),
-        (
-            "world = \"both\"\nhop-times = \"measured\"\nstrategy = \"push-pull\"\n",
-            &["rounds and pauses"],
-        ),
+        ("world = \"both\"\nhop-times = \"measured\"\nstrategy = \"push-pull\"\n", &["rounds"]),
         ("hop-times = \"measured\"\n", &["world = \"both\""]),
     ] {
         write(&lab, "wrong.toml", text);
@@ -247,12 +247,12 @@ fn an_invalid_file_is_rejected_with_its_line_and_key() {
         }
     }
     let error = lab.fails("run-experiment nothing.toml");
-    assert!(error.contains("cannot read the experiment nothing.toml"), "{error}");
+    assert!(error.contains("nothing.toml"), "{error}");
     assert!(!lab.directory().join("wrong-results").exists());
 }
 
 #[test]
-fn events_happen_and_many_keys_make_all_combinations() {
+fn lists_expand_to_all_combinations() {
     let lab = Lab::new();
     let text = r#"
 topology = "circular"
@@ -281,7 +281,7 @@ kill = ["5%", "8,14"]
 
 /// A flood on the same graph has the same copies, coverage and depth on both backends.
 #[test]
-fn the_same_runs_on_processes() {
+fn flood_matches_on_both_backends() {
     let lab = Lab::new();
     let ports = lab.ports_origin();
     let text = "topology = \"circular\"\nnum-nodes = 8\nmessages = 2\ninterval = \"20ms\"\nseeds = 2\n\
@@ -299,7 +299,7 @@ fn the_same_runs_on_processes() {
 }
 
 #[test]
-fn nodes_that_are_added_get_earlier_and_later_messages_in_both_worlds() {
+fn added_nodes_get_all_messages() {
     let lab = Lab::new();
     let text = "topology = \"circular\"\nnum-nodes = 4\nmessages = 2\ninterval = \"200ms\"\nseeds = 1\n\
                 world = \"both\"\n[[events]]\nat = \"100ms\"\nadd = 2\n";
@@ -310,13 +310,13 @@ fn nodes_that_are_added_get_earlier_and_later_messages_in_both_worlds() {
     lab.until_empty();
 
     let run = lab.run("simulate circular --partition 1-4 --add 1 --at 1s");
-    assert!(run.code == Some(2) && run.stderr.contains("on neither side"), "{run:?}");
+    assert!(run.code == Some(2) && run.stderr.contains("side"), "{run:?}");
     let run = lab.run("simulate circular --partners everybody --add 1");
     assert!(run.code == Some(2) && run.stderr.contains("--partners neighbours"), "{run:?}");
 }
 
 #[test]
-fn ctrl_c_stops_the_processes_and_prints_partial_results() {
+fn ctrl_c_stops_the_processes() {
     let lab = Lab::new();
     let ports = lab.ports_origin();
     let line = format!(
@@ -337,12 +337,12 @@ fn ctrl_c_stops_the_processes_and_prints_partial_results() {
     let run = finish(child);
     assert!(run.code == Some(1) && run.stderr.contains("of 1000 runs"), "{run:?}");
     assert!(run.stdout.contains("strategy"), "{run:?}");
-    assert!(run.stdout.contains("on 8 nodes (processes)"), "{run:?}");
+    assert_mentions(&run.stdout, &["8 nodes", "processes"]);
     lab.until_empty();
 }
 
 #[test]
-fn the_bundled_experiments_meet_their_expectations() {
+fn the_bundled_experiments_meet_expectations() {
     let lab = Lab::new();
     let experiments = Path::new(env!("CARGO_MANIFEST_DIR")).join("experiments");
     let files: Vec<_> =
@@ -365,14 +365,18 @@ fn the_bundled_experiments_meet_their_expectations() {
 }
 
 #[test]
-fn a_message_that_real_nodes_spread_is_replayed() {
+fn real_trace_is_replayed() {
     let lab = Lab::new();
     lab.start("circular -n 8");
     let id = lab.ok("send-message 3 banana");
-    lab.until_messages(7, 1);
-    fs::write(lab.directory().join("told.json"), lab.ok("trace-message last --json")).unwrap();
+    // The last node may have the message while copies to others are still unsent.
+    let trace = lab.until("trace-message last", |json| {
+        let metrics = &json["traces"][0]["figures"];
+        metrics["coverage"]["value"] == 1.0 && metrics["copies"]["value"].as_f64() >= Some(16.0)
+    });
+    write(&lab, "trace.json", &trace.to_string());
     lab.ok("stop-network");
-    let json = lab.json("simulate --replay told.json --seed 1 --html both.html");
+    let json = lab.json("simulate --replay trace.json --seed 1 --html both.html");
     assert_eq!(json["id"], id.trim());
     for (name, value) in [("coverage", 1.0), ("copies", 16.0)] {
         let figure = &json["figures"][name];

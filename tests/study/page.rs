@@ -1,6 +1,6 @@
-//! The page that `trace-message --html` writes, in a real browser: it fetches nothing, shows the
-//! right nodes at any time, answers to mouse and keyboard, and causes no complaint. Pictures of it
-//! are left in `target/page-screenshots`.
+//! The page that `trace-message --html` writes, in a real browser. It must fetch nothing, show the
+//! right nodes at any time, respond to mouse and keyboard, and log no errors. Screenshots are saved
+//! in `target/page-screenshots`.
 
 mod browser;
 mod reports;
@@ -21,8 +21,9 @@ use serde_json::Value;
 const HOSTILE: &str =
     "</script><img src=x onerror=alert(1)> <!-- \u{2028}\"'\\ 👩‍👩‍👧‍👦 \u{202e}drawkcab";
 
-/// Two messages on a random network, one with a text that means harm and a node without it.
-fn made_up(nodes: u32) -> (Vec<Trace>, String) {
+/// The traces and page of two messages on a random network. The second has a hostile text and
+/// misses one node.
+fn synthetic_page(nodes: u32) -> (Vec<Trace>, String) {
     let kind = Kind::Random { degree: Some(3) };
     let (graph, _) = build(kind, nodes, 7).unwrap();
     let leaf = |trace: &Trace| {
@@ -39,7 +40,7 @@ fn made_up(nodes: u32) -> (Vec<Trace>, String) {
     (traces, page)
 }
 
-/// The nodes that have it at this time, in microseconds, by the trace.
+/// The nodes that have the message after `time` microseconds, according to the trace.
 fn reached(trace: &Trace, time: f64) -> BTreeSet<u64> {
     let in_time = trace
         .nodes
@@ -48,20 +49,20 @@ fn reached(trace: &Trace, time: f64) -> BTreeSet<u64> {
     in_time.map(|node| u64::from(node.node.0)).collect()
 }
 
-/// The nodes that have it by the page.
+/// The nodes that the page shows as having the message.
 fn shown(browser: &Browser) -> BTreeSet<u64> {
     let nodes = browser.eval("return [...document.querySelectorAll('#graph .node.has')].map((node) => Number(node.dataset.node))");
     nodes.as_array().unwrap().iter().map(|node| node.as_u64().unwrap()).collect()
 }
 
-/// Drags the time line to a time.
+/// Moves the timeline slider to `time`.
 fn scrub(browser: &Browser, time: f64) {
     browser.eval(&format!(
         "const seek = document.getElementById('seek'); seek.value = {time}; seek.dispatchEvent(new Event('input'))"
     ));
 }
 
-/// The nodes that a link or a first copy runs under without being for them.
+/// Lists the nodes that are crossed by a link or tree edge that does not end at them.
 const UNDER_NODES: &str = "
     const under = new Set();
     for (const line of document.querySelectorAll('#graph .link, #graph .tree')) {
@@ -77,7 +78,7 @@ const UNDER_NODES: &str = "
     return [...under];
 ";
 
-/// Plays from the beginning, fast, until every node that got it has it.
+/// Plays from the start at the highest speed, and checks the final state.
 fn play(browser: &Browser, trace: &Trace) {
     browser.eval("const speed = document.getElementById('speed'); speed.selectedIndex = speed.options.length - 1");
     browser.press(HOME);
@@ -87,22 +88,22 @@ fn play(browser: &Browser, trace: &Trace) {
     assert_eq!(shown(browser), reached(trace, f64::INFINITY));
 }
 
-/// Asserts that only the file itself was fetched, and that the browser complained of nothing.
+/// Asserts that the browser fetched only `file`, and logged nothing to the console.
 #[track_caller]
-fn assert_quiet(browser: &Browser, file: &Path) {
+fn assert_no_requests_or_errors(browser: &Browser, file: &Path) {
     let fetched: BTreeSet<String> = browser.fetched().into_iter().collect();
     let own = url_of(file);
     assert!(fetched.iter().all(|url| *url == own || url.starts_with("data:,")), "{fetched:?}");
-    assert!(fetched.contains(&own), "the browser tells what it fetches");
+    assert!(fetched.contains(&own), "the request log must include the page");
     let entries = browser.eval("return performance.getEntriesByType('resource').length");
     assert_eq!(entries, 0, "nothing else is loaded");
-    assert_eq!(browser.complaints(), [] as [String; 0]);
+    assert_eq!(browser.console_messages(), [] as [String; 0]);
 }
 
 #[test]
-fn the_page_shows_the_nodes_that_have_the_message_at_any_time() {
+fn shows_deliveries_at_any_time() {
     let directory = make_directory();
-    let (traces, page) = made_up(64);
+    let (traces, page) = synthetic_page(64);
     let file = directory.join("spread.html");
     fs::write(&file, page).unwrap();
     let browser = Browser::start(&directory);
@@ -113,7 +114,7 @@ fn the_page_shows_the_nodes_that_have_the_message_at_any_time() {
         ));
         assert_eq!(browser.text("text"), trace.text, "the text as it was sent");
         let times = trace.nodes.iter().filter_map(|node| Some(node.receipt.as_ref()?.after_us));
-        // Just when something arrives, a moment before, and back again.
+        // At the moment of a delivery, and just before it.
         for time in times.step_by(9).flat_map(|time| [time, (time - 0.01).max(0.0)]) {
             scrub(&browser, time);
             assert_eq!(shown(&browser), reached(trace, time), "{} at {time} µs", trace.id);
@@ -126,19 +127,27 @@ fn the_page_shows_the_nodes_that_have_the_message_at_any_time() {
     play(&browser, &traces[0]);
     assert_eq!(browser.text("coverage"), "100 %");
     assert_eq!(browser.text("have"), "64 of 64");
-    assert_quiet(&browser, &file);
+    assert_no_requests_or_errors(&browser, &file);
 }
 
-/// When the last node but one got a message, in microseconds.
+/// The cases share a browser, which takes seconds to start.
+#[test]
+fn shows_unusual_traces() {
+    let browser = Browser::start(&make_directory());
+    end_position_survives_rounding(&browser);
+    long_pauses_use_logarithmic_time(&browser);
+    shows_faults_at_any_time(&browser);
+    shows_node_with_unknown_delivery_time(&browser);
+}
+
+/// The second-last delivery time, in microseconds.
 const SECOND_LAST: f64 = 1_000.031;
 
-#[test]
-fn at_100_percent_the_last_node_has_the_message_whatever_the_times() {
-    let directory = make_directory();
-    let browser = Browser::start(&directory);
+fn end_position_survives_rounding(browser: &Browser) {
     let (graph, _) = build(Kind::Random { degree: Some(3) }, 4, 1).unwrap();
     let mut traces = vec![spread::trace(&graph, 1, 1, "banana", &[])];
-    // Rounded, a way of computing the last time that looks right ends just before it.
+    // With these times, the obvious formulas for the end of the timeline round to just before the
+    // last delivery.
     let (product, sum) = (1_310.742, 13_000.005);
     assert!(product * 100.0 / 100.0 < product && SECOND_LAST + (sum - SECOND_LAST) < sum);
     for (last, pace) in [(product, "time"), (sum, "even")] {
@@ -148,27 +157,26 @@ fn at_100_percent_the_last_node_has_the_message_whatever_the_times() {
         for (receipt, time) in receipts.iter_mut().zip([500.0, SECOND_LAST, last]) {
             receipt.after_us = time;
         }
-        let file = directory.join(format!("{pace}.html"));
+        let file = browser.directory().join(format!("{pace}.html"));
         fs::write(&file, page(&traces, &Scene::default()).unwrap()).unwrap();
         browser.open_at(&file, "#100");
         assert_eq!(browser.eval("return document.getElementById('pace').value"), pace);
-        assert_eq!(shown(&browser).len(), 4, "the last comes after {last} µs");
+        assert_eq!(shown(browser).len(), 4, "the last comes after {last} µs");
+        assert_no_requests_or_errors(browser, &file);
     }
 }
 
-/// How many labels of the curve cover another one.
+/// Counts the labels of the curve that overlap another.
 const COLLISIONS: &str = "
     const boxes = [...document.querySelectorAll('#curve text')].map((label) => label.getBBox());
     const meet = (a, b) => a.x < b.x + b.width && b.x < a.x + a.width && a.y < b.y + b.height && b.y < a.y + a.height;
     return boxes.filter((a, at) => boxes.slice(at + 1).some((b) => meet(a, b))).length;
 ";
 
-#[test]
-fn after_a_heal_every_quarter_of_the_replay_shows_something() {
-    let directory = make_directory();
-    let (mut traces, _) = made_up(16);
+fn long_pauses_use_logarithmic_time(browser: &Browser) {
+    let (mut traces, _) = synthetic_page(16);
     traces.truncate(1);
-    // Half of the nodes get it two seconds later, in two parts, from nodes that were asked for it.
+    // Half of the nodes get the message seconds later by repair, in two groups.
     let receipts = traces[0].nodes.iter_mut().filter_map(|node| node.receipt.as_mut());
     let mut receipts: Vec<_> = receipts.collect();
     receipts.sort_by(|a, b| a.after_us.total_cmp(&b.after_us));
@@ -176,30 +184,30 @@ fn after_a_heal_every_quarter_of_the_replay_shows_something() {
         receipt.after_us += if at < 12 { 1.9e6 } else { 3.7e6 };
         receipt.repaired = true;
     }
-    let file = directory.join("spread.html");
+    let file = browser.directory().join("long_pauses_use_logarithmic_time.html");
     fs::write(&file, page(&traces, &Scene::default()).unwrap()).unwrap();
-    let browser = Browser::start(&directory);
     browser.open(&file);
     let caption = browser.text("curve-caption");
     assert!(caption.contains("logarithmic"), "{caption}");
     assert_eq!(browser.eval(COLLISIONS), 0, "labels of the time axis");
     let counts = ["2", "5", "7", END].map(|key| {
         browser.press(key);
-        shown(&browser).len()
+        shown(browser).len()
     });
     assert!(counts.is_sorted_by(|a, b| a < b) && counts[3] == 16, "{counts:?}");
+    assert_no_requests_or_errors(browser, &file);
 }
 
-#[test]
-fn the_page_shows_the_network_as_it_was_at_any_time() {
+fn shows_faults_at_any_time(browser: &Browser) {
     let (graph, _) = build(Kind::Circular, 8, 1).unwrap();
     let id = MessageId::new(1, 1, 1);
-    let mut said = spread::answers(&graph, id, "banana", &[]);
-    // Node 2 passed it on, node 5 did not; neither can be asked.
+    let mut answers = spread::answers(&graph, id, "banana", &[]);
+    // Node 2 relayed the message and node 5 did not. Neither answers the query.
     for node in [2, 5] {
-        said[node - 1] = Said { state: NodeState::Silent, holding: None, ..said[node - 1].clone() };
+        answers[node - 1] =
+            Said { state: NodeState::Silent, holding: None, ..answers[node - 1].clone() };
     }
-    let Some(Holding::Held(info, _)) = &said[0].holding else { panic!("the origin has it") };
+    let Some(Holding::Held(info, _)) = &answers[0].holding else { panic!("the origin has it") };
     let period = |from: u64, until: u64| {
         let at = |us: u64| Wall(info.sent_at.0 + us * 1_000);
         Period { from: at(from), until: Some(at(until)) }
@@ -210,25 +218,23 @@ fn the_page_shows_the_network_as_it_was_at_any_time() {
         away: vec![(period(150, 280), NodeId(7), NodeState::Paused)],
         forgotten: Wall(0),
     };
-    let trace = Trace::of("ring", id, said, &Faults { past, ..Faults::default() }).unwrap();
-    let directory = make_directory();
-    let file = directory.join("spread.html");
+    let trace = Trace::of("ring", id, answers, &Faults { past, ..Faults::default() }).unwrap();
+    let file = browser.directory().join("shows_faults_at_any_time.html");
     fs::write(&file, page(&[trace], &Scene { ring: true, ..Scene::default() }).unwrap()).unwrap();
-    let browser = Browser::start(&directory);
     browser.open(&file);
-    let look = |selector: &str| {
+    let count_of = |selector: &str| {
         let count = format!("return document.querySelectorAll('#graph {selector}').length");
         browser.eval(&count).as_u64().unwrap()
     };
     for (time, cut, paused) in
         [(100.0, 1, 0), (200.0, 1, 1), (249.0, 1, 1), (250.0, 0, 1), (290.0, 0, 0)]
     {
-        scrub(&browser, time);
-        assert_eq!([look(".link.cut"), look(".node.off")], [cut, paused], "at {time} µs");
-        assert_eq!([look(".node.unknown"), look(".node.lacks")], [1, 0]);
+        scrub(browser, time);
+        assert_eq!([count_of(".link.cut"), count_of(".node.off")], [cut, paused], "at {time} µs");
+        assert_eq!([count_of(".node.unknown"), count_of(".node.lacks")], [1, 0]);
     }
     browser.press(END);
-    assert_eq!(shown(&browser).len(), 7, "node 2 had it, or node 3 would not");
+    assert_eq!(shown(browser).len(), 7, "node 2 had it, or node 3 would not");
     assert_eq!(browser.eval("return document.getElementById('untold').hidden"), false);
     assert_eq!(browser.text("have"), "7 of 7");
     let legend = browser.text("legend");
@@ -243,115 +249,119 @@ fn the_page_shows_the_network_as_it_was_at_any_time() {
     assert!(label(5).contains("Delivery unknown: did not answer"), "{}", label(5));
     assert!(label(2).contains("At the latest"), "{}", label(2));
     assert!(label(7).contains("paused from 150 µs after sending to 280 µs"), "{}", label(7));
-    assert_quiet(&browser, &file);
+    assert_no_requests_or_errors(browser, &file);
 }
 
-/// The whole page was blank.
-#[test]
-fn a_node_is_shown_though_nobody_knows_when_it_got_the_message() {
+/// Regression: an unknown delivery time left the whole page blank.
+fn shows_node_with_unknown_delivery_time(browser: &Browser) {
     let (graph, _) = build(Kind::Circular, 8, 1).unwrap();
     let mut trace = spread::trace(&graph, 1, 1, "banana", &[]);
     let (from, hops) = (Some(NodeId(2)), 2);
     let three = &mut trace.nodes[2];
     (three.state, three.lacks, three.receipt) = (NodeState::Down, Some(Lacks::Down), None);
     three.passed_on = Some(PassedOn { by_us: None, from, hops });
-    let directory = make_directory();
-    let file = directory.join("spread.html");
+    let file = browser.directory().join("shows_node_with_unknown_delivery_time.html");
     fs::write(&file, page(&[trace], &Scene { ring: true, ..Scene::default() }).unwrap()).unwrap();
-    let browser = Browser::start(&directory);
     browser.open(&file);
     browser.press(END);
-    assert_eq!(shown(&browser).len(), 8);
+    assert_eq!(shown(browser).len(), 8);
     let label = "return document.querySelector('[data-node=\"3\"]').ariaLabel";
     let label = browser.eval(label).as_str().unwrap().to_owned();
     assert!(label.contains("Time unknown, 2 hops from node 2"), "{label}");
-    assert_quiet(&browser, &file);
+    assert_no_requests_or_errors(browser, &file);
 }
 
+/// The cases share a browser, which takes seconds to start.
 #[test]
-fn the_page_works_by_keyboard() {
-    let directory = make_directory();
-    let (traces, page) = made_up(16);
-    let file = directory.join("spread.html");
+fn controls_respond() {
+    let browser = Browser::start(&make_directory());
+    works_by_keyboard(&browser);
+    legend_toggles_other_transmissions(&browser);
+    terminal_colours_are_opt_in(&browser);
+}
+
+fn works_by_keyboard(browser: &Browser) {
+    let (traces, page) = synthetic_page(16);
+    let file = browser.directory().join("works_by_keyboard.html");
     fs::write(&file, page).unwrap();
-    let browser = Browser::start(&directory);
     browser.open(&file);
     for count in 2..=4 {
         browser.press(ARROW_RIGHT);
-        assert_eq!(shown(&browser).len(), count, "one delivery further");
+        assert_eq!(shown(browser).len(), count, "one delivery further");
     }
     browser.press(ARROW_LEFT);
-    assert_eq!(shown(&browser).len(), 3, "one back");
+    assert_eq!(shown(browser).len(), 3, "one back");
     browser.press(END);
-    assert_eq!(shown(&browser).len(), 16);
+    assert_eq!(shown(browser).len(), 16);
     browser.press("5");
     let half =
         browser.eval("return Number(document.getElementById('seek').value)").as_f64().unwrap();
-    assert_eq!(shown(&browser), reached(&traces[0], half));
-    assert!((4..16).contains(&shown(&browser).len()), "half way");
+    assert_eq!(shown(browser), reached(&traces[0], half));
+    assert!((4..16).contains(&shown(browser).len()), "half way");
+    // The lowest speed, so that playback cannot end before it is paused.
+    browser.eval("document.getElementById('speed').selectedIndex = 0");
     browser.press(" ");
     browser.until("document.getElementById('play').getAttribute('aria-label') === 'Pause'");
     browser.press(" ");
     browser.until("document.getElementById('play').getAttribute('aria-label') === 'Play'");
     let theme = |browser: &Browser| browser.eval("return document.documentElement.dataset.theme");
-    let before = theme(&browser);
+    let before = theme(browser);
     browser.press("t");
-    assert_ne!(theme(&browser), before);
-    walk_through_nodes(&browser);
+    assert_ne!(theme(browser), before);
+    walk_through_nodes(browser);
     browser.press("m");
     assert_eq!(browser.text("text"), HOSTILE);
-    assert_quiet(&browser, &file);
+    assert_no_requests_or_errors(browser, &file);
 }
 
-#[test]
-fn the_legend_switches_on_and_off_what_else_was_sent() {
-    let directory = make_directory();
-    let (traces, page) = made_up(16);
-    let file = directory.join("spread.html");
+fn legend_toggles_other_transmissions(browser: &Browser) {
+    let (traces, page) = synthetic_page(16);
+    let file = browser.directory().join("legend_toggles_other_transmissions.html");
     fs::write(&file, page).unwrap();
-    let browser = Browser::start(&directory);
     browser.open_at(&file, "#100,bare");
     let visible = "return [...document.querySelectorAll('#graph .marks path')].filter((path) => path.getClientRects().length).length";
     // Every node but the origin sends one copy back without the text; all other copies have it.
-    assert_eq!(browser.eval(visible), 15, "only the kinds that the address names");
+    assert_eq!(browser.eval(visible), 15, "only the kinds in the URL fragment");
     let copies = traces[0].sent.iter().filter(|sent| sent.what == What::Text).count();
     let later = format!("later copy with payload: {}", copies - 15);
     let legend = browser.text("legend");
     assert!(legend.contains(&later) && legend.contains("copy without payload: 15"), "{legend}");
     assert!(!legend.contains("prune"), "{legend}");
     browser.press(HOME);
-    assert_eq!(browser.eval(visible), 0, "nobody but the origin has sent anything");
+    assert_eq!(browser.eval(visible), 0, "only the origin has sent anything");
     browser.press("m");
     browser.press(END);
-    assert_eq!(browser.eval(visible), 14, "of the next message, too, which a node lacks");
+    assert_eq!(
+        browser.eval(visible),
+        14,
+        "the setting applies to the next message, which misses a node"
+    );
     browser.eval("document.getElementById('show-bare').focus()");
     browser.press(" ");
     assert_eq!(browser.eval(visible), 0);
     browser.click("show-text");
     assert!(browser.eval(visible).as_u64().unwrap() > 0);
-    assert_quiet(&browser, &file);
+    assert_no_requests_or_errors(browser, &file);
 }
 
-/// The outline colours of the drawn nodes that no node in the legend has.
+/// Counts the outline colours in the graph that the legend does not explain.
 const UNEXPLAINED_OUTLINES: &str = "
     const outlines = (where) => new Set([...document.querySelectorAll(`${where} .disc`)].map((disc) => getComputedStyle(disc).stroke));
     const explained = outlines('#legend').add(getComputedStyle(document.querySelector('#legend .tree')).stroke);
     return [...outlines('#graph')].filter((colour) => !explained.has(colour)).length;
 ";
 
-#[test]
-fn nodes_have_their_terminal_colours_only_if_the_legend_switches_them_on() {
-    let directory = make_directory();
-    let file = directory.join("spread.html");
-    fs::write(&file, made_up(16).1).unwrap();
-    let browser = Browser::start(&directory);
+fn terminal_colours_are_opt_in(browser: &Browser) {
+    let file = browser.directory().join("terminal_colours_are_opt_in.html");
+    fs::write(&file, synthetic_page(16).1).unwrap();
     browser.open_at(&file, "#60");
     assert_eq!(browser.eval(UNEXPLAINED_OUTLINES), 0);
     browser.click("show-outlines");
     assert_eq!(browser.eval(UNEXPLAINED_OUTLINES), 16);
+    assert_no_requests_or_errors(browser, &file);
 }
 
-/// With the focus in the drawing, arrow keys go from node to node, and details follow.
+/// Checks that arrow keys move the focus between nodes, and that the details follow it.
 fn walk_through_nodes(browser: &Browser) {
     let tab = "\u{e004}";
     let focused = "document.activeElement.dataset.node";
@@ -365,17 +375,21 @@ fn walk_through_nodes(browser: &Browser) {
     assert!(browser.text("details").starts_with(&format!("Node {}", first.as_str().unwrap())));
     let outline = browser
         .eval("return getComputedStyle(document.activeElement.querySelector('.rim')).stroke");
-    assert_ne!(outline, "none", "one sees where the focus is");
+    assert_ne!(outline, "none", "the focus must be visible");
     let walked = [ARROW_LEFT, ARROW_RIGHT].iter().any(|key| {
         browser.press(key);
         browser.eval(&format!("return {focused}")) != first
     });
-    assert!(walked, "to another node");
+    assert!(walked, "an arrow key must move the focus");
     let unnamed = "[...document.querySelectorAll('button, select, input, #graph .node')].filter((one) => !one.getAttribute('aria-label') && !one.labels?.length).length";
-    assert_eq!(browser.eval(&format!("return {unnamed}")), 0, "everything has a name");
+    assert_eq!(
+        browser.eval(&format!("return {unnamed}")),
+        0,
+        "every control needs an accessible name"
+    );
 }
 
-/// How much wider the figures are than their place, with numbers as those of a large network.
+/// Fills the metrics table with the numbers of a large network, and returns its overflow in pixels.
 const LARGE_NUMBERS: &str = "
     const row = [...document.querySelectorAll('#figures tbody tr')].at(-1).children;
     ['26,554,512', '123,495', '64,000'].forEach((text, at) => { row[at + 1].textContent = text; });
@@ -384,13 +398,13 @@ const LARGE_NUMBERS: &str = "
 ";
 
 #[test]
-fn the_page_fits_wide_and_narrow_screens_in_light_and_dark() {
+fn fits_every_screen_and_theme() {
     let directory = make_directory();
     let pictures = Path::new(env!("CARGO_MANIFEST_DIR")).join("target/page-screenshots");
     fs::create_dir_all(&pictures).unwrap();
     let browser = Browser::start(&directory);
     for nodes in [64, 256] {
-        let (traces, page) = made_up(nodes);
+        let (traces, page) = synthetic_page(nodes);
         let file = directory.join(format!("spread-{nodes}.html"));
         fs::write(&file, page).unwrap();
         for (scheme, (name, size)) in ["light", "dark"].into_iter().flat_map(|scheme| {
@@ -401,42 +415,41 @@ fn the_page_fits_wide_and_narrow_screens_in_light_and_dark() {
             browser.open(&file);
             browser.press("5");
             let theme = browser.eval("return document.documentElement.dataset.theme");
-            assert_eq!(theme, scheme, "as the user prefers");
+            assert_eq!(theme, scheme, "the theme must follow the preference");
             let too_wide = browser.eval("return document.documentElement.scrollWidth - innerWidth");
-            assert!(too_wide.as_i64().unwrap() <= 0, "{name}: something sticks out by {too_wide}");
-            let too_wide = browser.eval(LARGE_NUMBERS);
-            assert!(too_wide.as_i64().unwrap() <= 0, "{name}: the table sticks out by {too_wide}");
-            browser.open(&file);
-            browser.press("5");
+            assert!(too_wide.as_i64().unwrap() <= 0, "{name}: the page overflows by {too_wide}");
+            // Before `LARGE_NUMBERS` changes the page.
             let png = browser.screenshot();
+            let too_wide = browser.eval(LARGE_NUMBERS);
+            assert!(too_wide.as_i64().unwrap() <= 0, "{name}: the table overflows by {too_wide}");
             let side = |at: usize| u32::from_be_bytes(png[at..at + 4].try_into().unwrap());
             assert_eq!((side(16), side(20)), size);
             let picture = pictures.join(format!("{nodes}-{scheme}-{name}.png"));
             fs::write(&picture, png).unwrap();
             println!("{}", picture.display());
         }
-        // A user who prefers no motion can still play.
+        // Playback still works with reduced motion.
         play(&browser, &traces[0]);
-        assert_quiet(&browser, &file);
+        assert_no_requests_or_errors(&browser, &file);
     }
 }
 
 #[test]
-fn a_message_of_a_real_network_is_replayed() {
+fn replays_a_real_message() {
     let lab = Lab::new();
     lab.start("circular -n 16");
     let id = lab.ok("send-message 8 banana").trim().to_owned();
     lab.run_words(["send-message", "3", HOSTILE]).ok("send-message");
     lab.until_messages(16, 2);
-    lab.until("show-network", |said| said["totals"]["counters"]["delivered"] == 32);
+    lab.until("show-network", |json| json["totals"]["counters"]["delivered"] == 32);
     let line = format!("trace-message {id} last --html spread.html");
-    let said = lab.json(&line);
+    let json = lab.json(&line);
     let file = lab.directory().join("spread.html");
     let directory = make_directory();
     let browser = Browser::start(&directory);
     browser.open(&file);
     assert_eq!(browser.text("text"), "banana");
-    let times: Vec<f64> = said["traces"][0]["nodes"]
+    let times: Vec<f64> = json["traces"][0]["nodes"]
         .as_array()
         .unwrap()
         .iter()
@@ -454,6 +467,6 @@ fn a_message_of_a_real_network_is_replayed() {
     assert_eq!(browser.text("text"), HOSTILE);
     browser.press(END);
     assert_eq!(browser.text("have"), "16 of 16");
-    assert_quiet(&browser, &file);
+    assert_no_requests_or_errors(&browser, &file);
     lab.ok("stop-network");
 }

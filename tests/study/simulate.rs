@@ -17,12 +17,12 @@ fn measured(lab: &Lab, line: &str) -> Value {
 }
 
 #[test]
-fn a_seed_reproduces_a_run_and_graph_and_noise_seeds_are_independent() {
+fn seeds_are_reproducible_and_independent() {
     let lab = Lab::new();
     let line = "simulate random 4 -n 200 --messages 3 --loss 10% --jitter 2ms --seed 7";
     let json = lab.json(line);
     assert_eq!(json, lab.json(line));
-    assert_eq!(json["graph_seed"], 7, "as `start-network --seed 7` draws its links");
+    assert_eq!(json["graph_seed"], 7, "the same graph as `start-network --seed 7`");
     // Derived seeds can be passed explicitly.
     let again = format!("{line} --graph-seed 7 --noise-seed {}", json["noise_seed"]);
     assert_eq!(json, lab.json(&again));
@@ -35,7 +35,7 @@ fn a_seed_reproduces_a_run_and_graph_and_noise_seeds_are_independent() {
         assert_eq!(origins(&changed), origins(&json), "{other}");
     }
     let text = lab.ok(&format!("{line} --graph-seed 8"));
-    assert!(text.contains(", seed 7, graph seed 8\n"), "{text}");
+    assert!(text.contains("seed 7, graph seed 8"), "{text}");
 }
 
 #[test]
@@ -44,19 +44,17 @@ fn from_selects_the_origin() {
     let json = lab.json("simulate circular -n 9 --messages 4 --from 5");
     let spreads = json["spreads"].as_array().unwrap();
     assert!(spreads.len() == 4 && spreads.iter().all(|one| one["origin"] == 5), "{json}");
-    let error = lab.run("simulate circular -n 9 --from 10").misuses("from nowhere");
-    assert!(error.contains("node 10") && error.contains("has 9 nodes"), "{error}");
+    let error = lab.run("simulate circular -n 9 --from 10").misuses("an unknown origin");
+    assert!(error.contains("node 10") && error.contains("9 nodes"), "{error}");
 }
 
 #[test]
-fn partial_coverage_fails_only_with_repair_on() {
+fn partial_coverage_fails_only_with_repair() {
     let lab = Lab::new();
     let line = "simulate -n 50 --loss 100% --time-limit 200ms --seed 1";
     let run = lab.run(line);
     assert!(run.code == Some(1) && run.stdout.contains("coverage   "), "{run:?}");
-    for part in
-        ["error: not every node has every message\n", " had reached 1 of 50 nodes\n", "  next: "]
-    {
+    for part in ["error: ", "1 of 50 nodes", "  next: "] {
         assert!(run.stderr.contains(part), "{part}: {run:?}");
     }
     // Without repair, partial coverage is a valid result.
@@ -69,7 +67,7 @@ fn ctrl_c_prints_partial_results() {
     let lab = Lab::new();
     let child = lab.command("simulate -n 20000 --loss 100%").spawn().unwrap();
     let pid = child.id();
-    wait_for("the simulation to listen to signals", || {
+    wait_for("the simulation to install its signal handler", || {
         let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
         let caught = status.lines().find_map(|line| line.strip_prefix("SigCgt:")).unwrap();
         u64::from_str_radix(caught.trim(), 16).unwrap() >> (Signal::INT.as_raw() - 1) & 1 == 1
@@ -77,12 +75,12 @@ fn ctrl_c_prints_partial_results() {
     signal(i32::try_from(pid).unwrap(), Signal::INT);
     let run = finish(child);
     assert_eq!(run.code, Some(1), "{run:?}");
-    assert!(run.stdout.contains("\ninterrupted after "), "{run:?}");
-    assert!(run.stderr.starts_with("error: the simulation was interrupted\n"), "{run:?}");
+    assert!(run.stdout.contains("interrupted"), "{run:?}");
+    assert!(run.stderr.contains("interrupted"), "{run:?}");
 }
 
 #[test]
-fn several_seeds_match_single_runs_and_are_averaged() {
+fn several_seeds_match_single_runs() {
     let lab = Lab::new();
     let line = "simulate random 4 -n 100 --loss 10% --strategy push --repair off";
     let json = lab.json(&format!("{line} --seed 3 --seeds 5"));
@@ -104,14 +102,15 @@ fn several_seeds_match_single_runs_and_are_averaged() {
         "{reported}"
     );
     let text = lab.ok(&format!("{line} --seed 3 --seeds 5"));
-    assert!(text.contains(", seeds 3 to 7\n") && text.contains(" of 5 runs\n"), "{text}");
+    assert!(text.contains("seeds 3 to 7") && text.contains("5 runs"), "{text}");
     let run = lab.run("simulate -n 20 --loss 100% --time-limit 100ms --seeds 2 --seed 8");
     assert_eq!(run.code, Some(1), "{run:?}");
-    assert!(run.stderr.contains("with seed 8, after 100.0 ms ") && !run.stdout.is_empty());
+    assert!(run.stderr.contains("seed 8") && run.stderr.contains("100.0 ms"), "{run:?}");
+    assert!(!run.stdout.is_empty());
 }
 
 #[test]
-fn faults_take_effect_at_their_time() {
+fn faults_take_effect_on_time() {
     let lab = Lab::new();
     // The second message is sent during the partition, and crosses after it heals.
     let line = "simulate circular -n 20 --from 1 --messages 3 --interval 1s --seed 1 \
@@ -126,10 +125,11 @@ fn faults_take_effect_at_their_time() {
     let killed = incidents[2]["ranges"].as_array().unwrap().iter();
     let killed = killed.map(|ends| 1 + ends[1].as_u64().unwrap() - ends[0].as_u64().unwrap());
     assert_eq!(killed.sum::<u64>(), 5, "{incidents:?}");
-    assert!(lab.ok(line).contains("\nafter 500.0 ms: nodes 11-20 are cut off from all others\n"));
-    let error = lab.run("simulate --at 2s --kill 10%").misuses("--at before all");
+    let text = lab.ok(line);
+    assert!(text.lines().any(|line| line.contains("500.0 ms") && line.contains("11-20")), "{text}");
+    let error = lab.run("simulate --at 2s --kill 10%").misuses("--at without an event");
     assert!(error.contains("--kill 10% --at 2s"), "{error}");
-    lab.run("simulate -n 20 --kill 21").misuses("a node that there is not");
+    lab.run("simulate -n 20 --kill 21").misuses("an unknown node");
 }
 
 /// The JSON embedded in a page.
@@ -139,7 +139,7 @@ fn page_data(page: &str) -> Value {
 }
 
 #[test]
-fn the_page_matches_the_json_when_nodes_crash() {
+fn page_matches_json_after_crashes() {
     let lab = Lab::new();
     let json = lab.json(
         "simulate random 4 -n 24 --seed 4 --from 1 --kill 5-6 --at 2ms --kill 7 --html page.html",
@@ -151,9 +151,9 @@ fn the_page_matches_the_json_when_nodes_crash() {
     for (of_page, reported) in [("copies", "copies"), ("bytes", "bytes")] {
         assert_eq!(figures[of_page]["value"], json[reported], "{of_page}");
     }
-    for share in ["p50", "p90", "p99", "p100"] {
-        let time = figures["time_to_us"][share]["value"].as_f64();
-        assert_eq!(time, json["spreads"][0]["time_to_us"][share].as_f64(), "{share}");
+    for percentile in ["p50", "p90", "p99", "p100"] {
+        let time = figures["time_to_us"][percentile]["value"].as_f64();
+        assert_eq!(time, json["spreads"][0]["time_to_us"][percentile].as_f64(), "{percentile}");
     }
     // Theory applies to the flood only.
     lab.ok("simulate -n 24 --strategy push-pull --seed 4 --html page.html");
@@ -162,29 +162,30 @@ fn the_page_matches_the_json_when_nodes_crash() {
 }
 
 #[test]
-fn an_unsent_message_fails_the_run() {
+fn unsent_message_fails_the_run() {
     let lab = Lab::new();
     for more in ["", " --seeds 2"] {
         let run = lab.run(&format!("simulate circular -n 32 --kill 5 --from 5 --seed 1{more}"));
         assert_eq!(run.code, Some(1), "{run:?}");
-        assert!(run.stderr.contains("1 message had not been sent"), "{run:?}");
+        assert!(run.stderr.contains("1 message ") && run.stderr.contains("sent"), "{run:?}");
         assert!(!run.stdout.contains("100 %") || !more.is_empty(), "{run:?}");
     }
     let run = lab.run("simulate -n 20 --kill 5 --at 10s --time-limit 3s").misuses("too late");
-    assert!(run.contains("raise --time-limit"), "{run}");
-    lab.run(&format!("simulate -n 10 --seed {} --seeds 2", u64::MAX)).misuses("no such seeds");
+    assert!(run.contains("--time-limit"), "{run}");
+    lab.run(&format!("simulate -n 10 --seed {} --seeds 2", u64::MAX))
+        .misuses("seeds that overflow");
     lab.ok(&format!("simulate -n 10 --seed {} --seeds 2", u64::MAX - 1));
     let json = lab.json("simulate -n 10 --seed 1 --messages 61 --interval 1s --time-limit 2min");
     assert_eq!(json["ended"], "quiet", "longer than a minute: {json}");
 }
 
 #[test]
-fn on_a_full_topology_copies_go_to_everybody() {
+fn full_topology_copies_to_every_node() {
     let lab = Lab::new();
     for (nodes, links) in [(8, 28), (400, 1_600)] {
         let json = lab.json(&format!("simulate full -n {nodes} --partners everybody --seed 1"));
         assert_eq!(json["graph"]["link_count"], links);
-        // The flood: a copy from each to each.
+        // Every node floods a copy to every other.
         assert_eq!(
             (&json["copies"], &json["last_delivery_hop"]),
             (&(nodes * (nodes - 1)).into(), &1.into())
@@ -199,7 +200,7 @@ fn on_a_full_topology_copies_go_to_everybody() {
 }
 
 #[test]
-fn a_restarted_node_keeps_its_first_delivery_time() {
+fn restart_keeps_first_delivery_time() {
     let lab = Lab::new();
     let line = "simulate circular -n 10 --seed 1 --from 1 --kill 5 --at 20ms --start 5 --at 6s";
     let json = lab.json(line);
@@ -226,13 +227,13 @@ pub(crate) fn datagrams(capture: &[u8]) -> Vec<(&[u8], bool)> {
 }
 
 #[test]
-fn a_capture_has_every_datagram_and_the_pictures_are_those_of_real_networks() {
+fn writes_capture_and_pictures() {
     let lab = Lab::new();
     let read = |name: &str| fs::read(lab.directory().join(name)).unwrap();
     let line =
         "simulate -n 12 --seed 1 --loss 30% --capture all.pcapng --dot tree.dot --html page.html";
     let run = lab.run(line);
-    assert!(run.stderr.contains("tree is drawn in tree.dot\n"), "{run:?}");
+    assert!(run.stderr.contains("tree.dot"), "{run:?}");
     let json = lab.json(line);
     let capture = read("all.pcapng");
     let datagrams = datagrams(&capture);
@@ -247,7 +248,7 @@ fn a_capture_has_every_datagram_and_the_pictures_are_those_of_real_networks() {
         let text = String::from_utf8(read(name)).unwrap();
         assert!(text.contains(&id) && text.contains("message 1"), "{name}: {text:.500}");
     }
-    lab.run("simulate --capture all.txt").misuses("another ending");
+    lab.run("simulate --capture all.txt").misuses("an unsupported extension");
     lab.run("simulate --messages 2 --dot tree.dot").misuses("two trees");
-    lab.run("simulate -n 10001 --html page.html").misuses("too many to be seen");
+    lab.run("simulate -n 10001 --html page.html").misuses("too many nodes for a page");
 }

@@ -18,7 +18,7 @@ fn lab_with_triangle() -> Lab {
 }
 
 #[test]
-fn results_of_different_topologies_are_never_combined() {
+fn different_topologies_are_never_combined() {
     let lab = lab_with_triangle();
     lab.ok("run-experiment net.toml --shard 1/2 --out one");
     let before = read(&lab, "one/runs.csv");
@@ -40,7 +40,7 @@ fn results_of_different_topologies_are_never_combined() {
 }
 
 #[test]
-fn a_results_folder_needs_no_other_file() {
+fn results_folder_is_self_contained() {
     let lab = lab_with_triangle();
     let bytes = b"# caf\xe9\r\n1 2\r\n2 3\r\n3 1";
     write(&lab, "net.txt", bytes);
@@ -57,7 +57,7 @@ fn a_results_folder_needs_no_other_file() {
 }
 
 #[test]
-fn edits_to_a_folders_copies_are_detected() {
+fn edited_input_copies_are_detected() {
     let lab = lab_with_triangle();
     lab.ok("run-experiment net.toml --out out");
     let resume = "run-experiment out/experiment.toml --out out";
@@ -77,7 +77,7 @@ fn edits_to_a_folders_copies_are_detected() {
 }
 
 #[test]
-fn paths_may_have_spaces_and_be_beside_the_experiment_file() {
+fn paths_resolve_beside_the_experiment_file() {
     let lab = Lab::new();
     let text = "topology = [\"file:my  data/a net.txt -m 2\", \"file:a net.txt\"]\nseeds = 1\n";
     write(&lab, "my study/a study.toml", text);
@@ -106,7 +106,7 @@ fn stdin_is_read_once_and_kept() {
 }
 
 #[test]
-fn an_experiment_file_saved_on_windows_is_the_same_experiment() {
+fn windows_encodings_are_accepted() {
     let lab = Lab::new();
     write(&lab, "links.toml", LINKS);
     let expected = lab.json("run-experiment links.toml --seeds 1");
@@ -129,7 +129,7 @@ fn lab_with_released_shards() -> Lab {
 }
 
 #[test]
-fn folders_of_release_577b404_merge_and_resume_with_every_value() {
+fn released_folders_merge_and_resume() {
     let lab = lab_with_released_shards();
     let rows = |file: &str| read(&lab, file).lines().map(String::from).collect::<Vec<_>>();
     let assert_kept = |old: &[String], file: &str| {
@@ -157,7 +157,7 @@ fn folders_of_release_577b404_merge_and_resume_with_every_value() {
 }
 
 #[test]
-fn runs_without_hashes_stay_unverified_after_a_resume_or_a_merge() {
+fn runs_without_hashes_stay_unverified() {
     let lab = lab_with_released_shards();
     lab.ok("run-experiment study.toml --out part-1");
     lab.ok("merge-results part-1 --out copy");
@@ -170,7 +170,7 @@ fn runs_without_hashes_stay_unverified_after_a_resume_or_a_merge() {
 }
 
 #[test]
-fn the_rows_of_incomplete_runs_are_kept_in_a_copy() {
+fn incomplete_runs_are_backed_up() {
     let lab = Lab::new();
     write(&lab, "study.toml", "topology = \"circular\"\nnum-nodes = 8\nseeds = 3\n");
     lab.ok("run-experiment study.toml --out out");
@@ -182,7 +182,7 @@ fn the_rows_of_incomplete_runs_are_kept_in_a_copy() {
 }
 
 #[test]
-fn a_swept_strategy_that_runs_with_other_values_is_reported() {
+fn adjusted_strategy_parameters_are_reported() {
     let lab = Lab::new();
     let text = "topology = \"circular\"\nnum-nodes = 8\nseeds = 1\n";
     write(&lab, "study.toml", &format!("{text}strategy = [\"mesh:low=10,high=3\", \"flood\"]\n"));
@@ -193,7 +193,7 @@ fn a_swept_strategy_that_runs_with_other_values_is_reported() {
 }
 
 #[test]
-fn a_folder_without_hashes_still_notices_another_number_of_nodes() {
+fn changed_node_count_needs_no_hash() {
     let lab = lab_with_released_shards();
     write(&lab, "ring.txt", TRIANGLE);
     for line in ["run-experiment study.toml --out part-1", "merge-results part-1 part-2 --out all"]

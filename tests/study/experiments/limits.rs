@@ -44,7 +44,7 @@ fn oversized_experiments_are_rejected() {
 }
 
 #[test]
-fn runs_and_results_that_exceed_the_memory_are_rejected() {
+fn experiments_exceeding_memory_are_rejected() {
     let lab = Lab::new();
     write(&lab, "runs.toml", &(list("noise-seed", 100) + "num-nodes = 4\nseeds = 100000"));
     write(&lab, "messages.toml", "num-nodes = 4\nmessages = 10000\nseeds = 10000");
@@ -65,7 +65,7 @@ fn runs_and_results_that_exceed_the_memory_are_rejected() {
 }
 
 #[test]
-fn oversized_and_endless_files_in_a_results_folder_are_rejected() {
+fn oversized_result_files_are_rejected() {
     let lab = Lab::new();
     write(&lab, "small.toml", "num-nodes = 4\nseeds = 1");
     lab.ok("run-experiment small.toml --out out");

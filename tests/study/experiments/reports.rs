@@ -4,7 +4,7 @@ use super::{assert_mentions, read, write};
 use crate::harness::Lab;
 
 #[test]
-fn the_users_text_cannot_add_markup_or_control_characters() {
+fn user_text_is_escaped() {
     let lab = Lab::new();
     // As TOML writes it.
     let hostile = r"<img src=x onerror=y> [a](b) *c* | \u001b[2J \u202e";
@@ -30,7 +30,7 @@ fn the_users_text_cannot_add_markup_or_control_characters() {
 }
 
 #[test]
-fn theory_that_includes_early_die_outs_says_so_in_every_report() {
+fn reports_mention_early_die_outs() {
     let lab = Lab::new();
     let text =
         "topology = \"random 3\"\nnum-nodes = 200\nloss = \"20%\"\nrepair = \"off\"\nseeds = 2\n";

@@ -40,7 +40,7 @@ fn delete(rows: &mut Rows, name: &str) {
 }
 
 #[test]
-fn a_spreadsheets_dialect_and_order_change_no_result() {
+fn dialect_and_order_change_no_result() {
     let lab = lab_with_results();
     let expected = results(&lab, "out");
     for delimiter in [b';', b',', b'\t'] {
@@ -60,7 +60,7 @@ fn a_spreadsheets_dialect_and_order_change_no_result() {
 }
 
 #[test]
-fn added_columns_are_ignored_but_not_lost() {
+fn added_columns_are_backed_up() {
     let lab = lab_with_results();
     let expected = results(&lab, "out");
     for copy in ["out/runs.edited-1.csv", "out/runs.edited-2.csv"] {
@@ -74,7 +74,7 @@ fn added_columns_are_ignored_but_not_lost() {
 }
 
 #[test]
-fn a_missing_column_is_unknown() {
+fn missing_column_is_unknown() {
     let lab = lab_with_results();
     let before = lab.json(RESUME);
     edit(&lab, TABLES[0], b',', |rows| {
@@ -95,7 +95,7 @@ fn a_missing_column_is_unknown() {
 }
 
 #[test]
-fn damaged_values_are_rejected_by_line_and_value() {
+fn damaged_values_report_their_line() {
     let lab = lab_with_results();
     for (table, name, value) in [
         (TABLES[0], "seed", "1.2E+18"),

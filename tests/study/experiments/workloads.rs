@@ -15,13 +15,13 @@ fn millis_to_all(lab: &Lab, line: &str) -> f64 {
     lab.json(line)["everywhere_after_us"].as_f64().unwrap() / 1e3
 }
 
-fn means(json: &Value, figure: &str) -> Vec<f64> {
+fn means(json: &Value, metric: &str) -> Vec<f64> {
     let cases = json["cases"].as_array().unwrap().iter();
-    cases.map(|case| case["figures"][figure]["mean"].as_f64().unwrap()).collect()
+    cases.map(|case| case["figures"][metric]["mean"].as_f64().unwrap()).collect()
 }
 
 #[test]
-fn a_message_has_its_size_and_takes_the_time_of_the_narrowest_link() {
+fn narrowest_link_sets_transfer_time() {
     let lab = Lab::new();
     let bytes =
         |size| lab.json(&format!("{PAIR} --size {size}"))["bytes_per_message"].as_f64().unwrap();
@@ -42,7 +42,7 @@ fn a_message_has_its_size_and_takes_the_time_of_the_narrowest_link() {
 }
 
 #[test]
-fn a_run_is_not_quiet_while_copies_wait_in_a_queue_or_a_batch() {
+fn run_waits_for_queued_copies() {
     let lab = Lab::new();
     let line = "simulate line -n 6 --from 1 --repair off --size 1kB --seed 1";
     for options in ["--uplink 100kbit", "--downlink 100kbit", "--batch 200ms"] {
@@ -52,7 +52,7 @@ fn a_run_is_not_quiet_while_copies_wait_in_a_queue_or_a_batch() {
 }
 
 #[test]
-fn host_bandwidths_come_from_gml_unless_an_option_replaces_them() {
+fn options_override_gml_host_bandwidths() {
     let lab = Lab::new();
     let gml = "graph [ node [ id 9 host_bandwidth_down \"10 Mbit\" host_bandwidth_up \"fast\" ]
                node [ id 4 host_bandwidth_up \"20 Mbit\" ] edge [ source 4 target 9 ] ]";
@@ -72,7 +72,7 @@ fn host_bandwidths_come_from_gml_unless_an_option_replaces_them() {
 }
 
 #[test]
-fn a_hop_takes_the_latency_from_the_senders_region_to_the_receivers() {
+fn regions_set_directional_latency() {
     let lab = Lab::new();
     write(&lab, "r.csv", REGIONS);
     let line = "simulate line -n 4 --regions r.csv --placement near:1-2,far --seed 1 --from";
@@ -86,7 +86,7 @@ fn a_hop_takes_the_latency_from_the_senders_region_to_the_receivers() {
 }
 
 #[test]
-fn limits_timings_and_the_batch_time_reach_the_nodes() {
+fn protocol_options_reach_the_nodes() {
     let lab = Lab::new();
     let datagrams = |options: &str| {
         let json = lab.json(&format!("{PAIR} --from 1 -m 50 --interval 2ms --size 100 {options}"));
@@ -102,7 +102,7 @@ fn limits_timings_and_the_batch_time_reach_the_nodes() {
 }
 
 #[test]
-fn nodes_recover_from_churn_and_stay_unreached_behind_non_relaying_ones() {
+fn churn_and_non_relaying_affect_coverage() {
     let lab = Lab::new();
     let json = lab.json("simulate random 4 -n 50 -m 10 --interval 200ms --churn 10%/s --seed 1");
     let events =
@@ -118,7 +118,7 @@ fn nodes_recover_from_churn_and_stay_unreached_behind_non_relaying_ones() {
 }
 
 #[test]
-fn the_headline_and_the_json_state_the_workload() {
+fn output_states_the_workload() {
     let lab = Lab::new();
     write(&lab, "r.csv", REGIONS);
     let line = "simulate -n 10 --size 2kB --uplink 1Mbit:20%,5Mbit:1-2,1Gbit --downlink 50Mbit \
@@ -146,7 +146,7 @@ fn the_headline_and_the_json_state_the_workload() {
 }
 
 #[test]
-fn contradictions_and_values_beyond_a_limit_are_refused() {
+fn invalid_workloads_are_rejected() {
     let lab = Lab::new();
     write(&lab, "r.csv", REGIONS);
     write(&lab, "bad.csv", &REGIONS.replace("50ms", "soon"));
@@ -223,7 +223,7 @@ fn every_key_can_be_swept() {
 }
 
 #[test]
-fn a_results_folder_keeps_and_checks_its_latency_matrix() {
+fn results_folder_keeps_latency_matrix() {
     let lab = Lab::new();
     write(&lab, "study/a.toml", "num-nodes = 10\nseeds = 2\nregions = \"r.csv\"\nsize = \"2kB\"\n");
     assert_mentions(&lab.fails("run-experiment study/a.toml"), &["regions", "study/r.csv"]);
@@ -252,7 +252,7 @@ fn on_both(lab: &Lab, options: &str) -> Value {
 }
 
 #[test]
-fn processes_apply_the_size_the_regions_and_non_relaying_nodes() {
+fn processes_apply_size_regions_and_relaying() {
     let lab = Lab::new();
     write(&lab, "r.csv", ",near,far\nnear,1ms,100ms\nfar,1ms,1ms\n");
     let json = on_both(
@@ -266,7 +266,7 @@ fn processes_apply_the_size_the_regions_and_non_relaying_nodes() {
 }
 
 #[test]
-fn processes_apply_the_batch_time_limits_and_timings() {
+fn processes_apply_protocol_options() {
     let lab = Lab::new();
     let line = "line -n 2 --from 1 -m 10 --interval 1ms --size 500 --batch 300ms";
     let batched = on_both(&lab, &format!("{line} --timing summary-interval-max=200ms"));
@@ -292,7 +292,7 @@ fn processes_apply_the_batch_time_limits_and_timings() {
 }
 
 #[test]
-fn processes_crash_and_restart_through_churn() {
+fn processes_apply_churn() {
     let lab = Lab::new();
     let json = on_both(
         &lab,
@@ -305,7 +305,7 @@ fn processes_crash_and_restart_through_churn() {
 }
 
 #[test]
-fn processes_refuse_by_name_what_they_cannot_apply() {
+fn processes_reject_unsupported_options() {
     let lab = Lab::new();
     write(&lab, "r.csv", REGIONS);
     let rows = (1..=8).map(|region| format!("r{region}{}\n", ",1ms".repeat(8)));

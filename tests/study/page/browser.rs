@@ -1,7 +1,7 @@
-//! Chromium without a window, driven over the WebDriver protocol (W3C) by chromedriver.
+//! Headless Chromium, driven by chromedriver over the W3C WebDriver protocol.
 //!
-//! A [`Browser`] has a profile of its own, writes down what it fetches and complains of, and
-//! ends with its driver, also when the test fails. It speaks English wherever the tests run.
+//! A [`Browser`] has its own profile, logs its requests and console messages, and is stopped with
+//! its driver even if the test fails. Its language is English on every machine.
 
 use std::fs;
 use std::os::unix::ffi::OsStrExt;
@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use crate::harness::{Lines, PATIENCE, wait_for};
 
-/// For root, in a container, without a graphics card, and without calls to other machines.
+/// Lets Chromium run as root in a container, without a GPU or background network requests.
 const FLAGS: [&str; 11] = [
     "--headless",
     "--no-sandbox",
@@ -27,7 +27,7 @@ const FLAGS: [&str; 11] = [
     "--hide-scrollbars",
 ];
 
-/// The names of keys in the protocol.
+/// WebDriver key codes.
 pub(crate) const ARROW_LEFT: &str = "\u{e012}";
 pub(crate) const ARROW_RIGHT: &str = "\u{e014}";
 pub(crate) const HOME: &str = "\u{e011}";
@@ -35,7 +35,7 @@ pub(crate) const END: &str = "\u{e010}";
 
 pub(crate) struct Browser {
     driver: Child,
-    /// Where the session is found.
+    /// The URL of the WebDriver session.
     session: Option<String>,
     directory: PathBuf,
 }
@@ -58,20 +58,20 @@ impl Browser {
         fs::create_dir_all(&profile).unwrap();
         let mut flags: Vec<String> = FLAGS.iter().map(ToString::to_string).collect();
         flags.push(format!("--user-data-dir={}", profile.display()));
-        let wanted = json!({ "capabilities": { "alwaysMatch": {
+        let capabilities = json!({ "capabilities": { "alwaysMatch": {
             "goog:chromeOptions": { "args": flags },
             "goog:loggingPrefs": { "browser": "ALL", "performance": "ALL" },
         } } });
-        let made = ask(minreq::post(format!("{address}/session")), Some(&wanted));
-        let id = made["sessionId"].as_str().unwrap_or_else(|| panic!("no session: {made}"));
+        let session = send_request(minreq::post(format!("{address}/session")), Some(&capabilities));
+        let id = session["sessionId"].as_str().unwrap_or_else(|| panic!("no session: {session}"));
         browser.session = Some(format!("{address}/session/{id}"));
-        // Leaves the browser's own first page, and forgets what that one fetched.
+        // Leave the start page, and discard the log of its requests.
         browser.post("url", &json!({ "url": "about:blank" }));
         browser.fetched();
         browser
     }
 
-    /// The port that the driver chose, which it says when it is ready.
+    /// Waits until the driver is ready, and returns the port that it prints.
     fn port(&mut self) -> u16 {
         let mut lines = Lines::of(self.driver.stdout.take().unwrap());
         let before = "started successfully on port ";
@@ -80,32 +80,37 @@ impl Browser {
         port.trim_end_matches('.').parse().unwrap()
     }
 
-    fn post(&self, what: &str, body: &Value) -> Value {
-        ask(minreq::post(format!("{}/{what}", self.session.as_ref().unwrap())), Some(body))
+    /// A directory for the test's files, which is removed with the browser.
+    pub(crate) fn directory(&self) -> &Path {
+        &self.directory
     }
 
-    /// Opens a file, and waits until it is there.
+    fn post(&self, what: &str, body: &Value) -> Value {
+        send_request(minreq::post(format!("{}/{what}", self.session.as_ref().unwrap())), Some(body))
+    }
+
+    /// Opens a file, and waits until it has loaded.
     pub(crate) fn open(&self, file: &Path) {
         self.open_at(file, "");
     }
 
-    /// The same at a place in it, such as `#60`.
-    pub(crate) fn open_at(&self, file: &Path, place: &str) {
-        self.post("url", &json!({ "url": url_of(file) + place }));
+    /// Like [`Self::open`], with a URL fragment such as `#60`.
+    pub(crate) fn open_at(&self, file: &Path, fragment: &str) {
+        self.post("url", &json!({ "url": url_of(file) + fragment }));
     }
 
-    /// What a function's body returns in the page.
+    /// Runs a JavaScript function body in the page, and returns its result.
     pub(crate) fn eval(&self, body: &str) -> Value {
         self.post("execute/sync", &json!({ "script": body, "args": [] }))
     }
 
-    /// The text that an element shows.
+    /// The text content of an element.
     pub(crate) fn text(&self, id: &str) -> String {
         let text = self.eval(&format!("return document.getElementById('{id}').textContent"));
         text.as_str().unwrap().to_owned()
     }
 
-    /// Presses a key and lets go of it.
+    /// Presses and releases a key.
     pub(crate) fn press(&self, key: &str) {
         let actions =
             [json!({ "type": "keyDown", "value": key }), json!({ "type": "keyUp", "value": key })];
@@ -115,7 +120,7 @@ impl Browser {
         );
     }
 
-    /// Clicks an element, as a finger would.
+    /// Clicks an element with a real pointer event.
     pub(crate) fn click(&self, id: &str) {
         let found =
             self.post("element", &json!({ "using": "css selector", "value": format!("#{id}") }));
@@ -124,36 +129,38 @@ impl Browser {
         self.post(&format!("element/{element}/click"), &json!({}));
     }
 
-    /// Looks again and again until an expression is true in the page.
+    /// Polls until a JavaScript expression is true in the page.
     #[track_caller]
     pub(crate) fn until(&self, expression: &str) {
         wait_for(expression, || self.eval(&format!("return Boolean({expression})")) == true);
     }
 
-    /// A screen of this size, and what its user prefers.
+    /// Emulates a screen size, a colour scheme and a reduced-motion preference.
     pub(crate) fn screen(&self, (width, height): (u32, u32), scheme: &str, motion: &str) {
         let metrics =
             json!({ "width": width, "height": height, "deviceScaleFactor": 1, "mobile": false });
-        self.developer("Emulation.setDeviceMetricsOverride", &metrics);
+        self.devtools("Emulation.setDeviceMetricsOverride", &metrics);
         let features = [
             json!({ "name": "prefers-color-scheme", "value": scheme }),
             json!({ "name": "prefers-reduced-motion", "value": motion }),
         ];
-        self.developer("Emulation.setEmulatedMedia", &json!({ "features": features }));
+        self.devtools("Emulation.setEmulatedMedia", &json!({ "features": features }));
     }
 
-    fn developer(&self, command: &str, parameters: &Value) {
+    fn devtools(&self, command: &str, parameters: &Value) {
         self.post("goog/cdp/execute", &json!({ "cmd": command, "params": parameters }));
     }
 
-    /// What is on the screen, as PNG.
+    /// A screenshot in PNG format.
     pub(crate) fn screenshot(&self) -> Vec<u8> {
-        let picture =
-            ask(minreq::get(format!("{}/screenshot", self.session.as_ref().unwrap())), None);
+        let picture = send_request(
+            minreq::get(format!("{}/screenshot", self.session.as_ref().unwrap())),
+            None,
+        );
         from_base64(picture.as_str().unwrap())
     }
 
-    /// Everything fetched since the last time.
+    /// The URLs requested since the last call.
     pub(crate) fn fetched(&self) -> Vec<String> {
         let entries = self.post("se/log", &json!({ "type": "performance" }));
         let mut fetched = Vec::new();
@@ -168,8 +175,8 @@ impl Browser {
         fetched
     }
 
-    /// Everything the page complained of since the last time.
-    pub(crate) fn complaints(&self) -> Vec<String> {
+    /// The console messages since the last call.
+    pub(crate) fn console_messages(&self) -> Vec<String> {
         let entries = self.post("se/log", &json!({ "type": "browser" }));
         entries.as_array().unwrap().iter().map(Value::to_string).collect()
     }
@@ -178,7 +185,7 @@ impl Browser {
 impl Drop for Browser {
     fn drop(&mut self) {
         if let Some(session) = &self.session {
-            // Ends the browser. Where that fails, it ends with its driver.
+            // Closes the browser. If that fails, it exits with its driver.
             let _ = minreq::delete(session).with_timeout(20).send();
         }
         let _ = self.driver.kill();
@@ -189,17 +196,17 @@ impl Drop for Browser {
 
 /// The URL of a file, whose name may have any characters.
 pub(crate) fn url_of(file: &Path) -> String {
-    let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"/-_.~".contains(&byte);
-    let encoded = file.as_os_str().as_bytes().iter().map(|byte| match plain(*byte) {
+    let is_unreserved = |byte: u8| byte.is_ascii_alphanumeric() || b"/-_.~".contains(&byte);
+    let encoded = file.as_os_str().as_bytes().iter().map(|byte| match is_unreserved(*byte) {
         true => char::from(*byte).to_string(),
         false => format!("%{byte:02X}"),
     });
     format!("file://{}", encoded.collect::<String>())
 }
 
-/// Asks the driver, and gives the value of its answer.
+/// Sends a request to the driver, and returns the `value` of its response.
 #[track_caller]
-fn ask(request: minreq::Request, body: Option<&Value>) -> Value {
+fn send_request(request: minreq::Request, body: Option<&Value>) -> Value {
     let request = request.with_timeout(PATIENCE.as_secs());
     let request = match body {
         Some(body) => {
@@ -209,24 +216,24 @@ fn ask(request: minreq::Request, body: Option<&Value>) -> Value {
     };
     let answer = request.send().unwrap();
     let mut value: Value = serde_json::from_str(answer.as_str().unwrap()).unwrap();
-    assert_eq!(answer.status_code, 200, "the driver says {value}");
+    assert_eq!(answer.status_code, 200, "WebDriver error: {value}");
     value["value"].take()
 }
 
-/// RFC 4648, without line ends.
+/// Decodes Base64 (RFC 4648) without line breaks.
 fn from_base64(text: &str) -> Vec<u8> {
-    let value = |letter: u8| match letter {
-        b'A'..=b'Z' => u32::from(letter - b'A'),
-        b'a'..=b'z' => u32::from(letter - b'a') + 26,
-        b'0'..=b'9' => u32::from(letter - b'0') + 52,
+    let value = |symbol: u8| match symbol {
+        b'A'..=b'Z' => u32::from(symbol - b'A'),
+        b'a'..=b'z' => u32::from(symbol - b'a') + 26,
+        b'0'..=b'9' => u32::from(symbol - b'0') + 52,
         b'+' => 62,
         _ => 63,
     };
     let mut bytes = Vec::new();
-    for four in text.trim_end_matches('=').as_bytes().chunks(4) {
-        let joined = four.iter().fold(0, |joined, letter| joined << 6 | value(*letter));
-        let joined = joined << (6 * (4 - four.len()));
-        bytes.extend(&joined.to_be_bytes()[1..four.len()]);
+    for group in text.trim_end_matches('=').as_bytes().chunks(4) {
+        let joined = group.iter().fold(0, |joined, symbol| joined << 6 | value(*symbol));
+        let joined = joined << (6 * (4 - group.len()));
+        bytes.extend(&joined.to_be_bytes()[1..group.len()]);
     }
     bytes
 }

@@ -1,12 +1,12 @@
-//! The reports of studies in a browser: what their charts draw, and that nothing is cut off.
+//! Experiment reports in a browser: the charts draw the right values, and nothing is clipped.
 
 use std::fs;
 
 use serde_json::{Value, json};
 
-use super::assert_quiet;
+use super::assert_no_requests_or_errors;
 use super::browser::Browser;
-use crate::harness::Lab;
+use crate::harness::{Lab, make_directory};
 
 /// The text of everything that is cut off: tables that scroll, and labels outside their chart.
 const CUT_OFF: &str = "
@@ -31,28 +31,35 @@ fn in_chart(browser: &Browser, title: &str, body: &str) -> Value {
     ))
 }
 
+/// The cases share a browser, which takes seconds to start.
 #[test]
-fn a_comparison_fits_explains_its_columns_and_plots_cost_against_latency() {
+fn reports_render_correctly() {
+    let browser = Browser::start(&make_directory());
+    comparison_fits_and_plots_cost(&browser);
+    curves_are_steps_with_bounded_bands(&browser);
+    long_names_and_many_axes_fit(&browser);
+}
+
+fn comparison_fits_and_plots_cost(browser: &Browser) {
     let lab = Lab::new();
     let json = lab.json("compare-strategies random 4 -n 40 --runs 3 --seed 1 --html report.html");
     let file = lab.directory().join("report.html");
-    let browser = Browser::start(lab.directory());
     let mut colours = Vec::new();
     for scheme in ["light", "dark"] {
         browser.screen((1280, 900), scheme, "no-preference");
         browser.open(&file);
-        colours.push(in_chart(&browser, "over time", "return getComputedStyle(curves[0]).stroke"));
+        colours.push(in_chart(browser, "over time", "return getComputedStyle(curves[0]).stroke"));
         assert_eq!(browser.eval(CUT_OFF), json!([]));
     }
     assert_ne!(colours[0], colours[1], "a dark page has colours of its own");
-    assert_eq!(in_chart(&browser, "over time", "return curves.length"), 6);
+    assert_eq!(in_chart(browser, "over time", "return curves.length"), 6);
     let unexplained = "const texts = (selector) => [...document.querySelectorAll(selector)].map((it) => it.textContent);
         const headings = texts('.wide:has(+ dl) thead th + th');
         return [headings.length > 10, headings.filter((it) => !texts('dt').includes(it))]";
     assert_eq!(browser.eval(unexplained), json!([true, []]));
     let points = "return all('circle').map((it) => [it.cx.baseVal.value, it.cy.baseVal.value])";
     let points: Vec<(f64, f64)> =
-        serde_json::from_value(in_chart(&browser, "latency: datagrams", points)).unwrap();
+        serde_json::from_value(in_chart(browser, "latency: datagrams", points)).unwrap();
     let mean = |case: usize, name: &str| json["cases"][case]["figures"][name]["mean"].as_f64();
     for (a, b) in (0..6).flat_map(|a| (0..6).map(move |b| (a, b))) {
         let is_less = |name| mean(a, name) < mean(b, name);
@@ -60,35 +67,33 @@ fn a_comparison_fits_explains_its_columns_and_plots_cost_against_latency() {
         assert!(points[a].1 <= points[b].1 || is_less("datagrams_per_message"), "{points:?}");
     }
     assert!(points.iter().any(|it| it.0 != points[0].0 && it.1 != points[0].1), "{points:?}");
-    assert_quiet(&browser, &file);
+    assert_no_requests_or_errors(browser, &file);
 }
 
-#[test]
-fn curves_are_steps_that_wait_for_the_first_hop_and_bands_stay_possible() {
+fn curves_are_steps_with_bounded_bands(browser: &Browser) {
     let lab = Lab::new();
     let text = "topology = \"random 3\"\nnum-nodes = 100\nloss = [\"0%\", \"20%\", \"40%\"]\n\
                 delay = \"5ms\"\nrepair = \"off\"\nseeds = 3\n";
     fs::write(lab.directory().join("a.toml"), text).unwrap();
     lab.ok("run-experiment a.toml");
-    let browser = Browser::start(lab.directory());
     browser.open(&lab.directory().join("a-results/report.html"));
     let slopes = "return curves.flatMap((line) => corners(line).filter(([x, y], at, all) =>
         at > 0 && x !== all[at - 1][0] && y !== all[at - 1][1]))";
-    assert_eq!(in_chart(&browser, "over time", slopes), json!([]));
+    assert_eq!(in_chart(browser, "over time", slopes), json!([]));
     let first_rises = "const start = corners(curves[0])[0];
         return curves.map((line) => corners(line).find(([, y]) => y !== start[1])[0])
             .map((x) => Math.round(20 * (x - start[0]) / (tick('20 ms', 'x') - start[0])))";
     let millis: Vec<u32> =
-        serde_json::from_value(in_chart(&browser, "over time", first_rises)).unwrap();
+        serde_json::from_value(in_chart(browser, "over time", first_rises)).unwrap();
     // After one hop, 4 % have it, and the first step is at 5 %.
     assert!(millis.len() == 3 && millis.iter().all(|it| [5, 10].contains(it)), "{millis:?}");
     let outside = "return all('polygon').flatMap(corners).filter(([, y]) => y < tick('100 %', 'y') || y > tick('0 %', 'y'))";
     for chart in ["over time", "Coverage by loss"] {
-        assert_eq!(in_chart(&browser, chart, outside), json!([]), "{chart}");
+        assert_eq!(in_chart(browser, chart, outside), json!([]), "{chart}");
         let theory =
             "return all('rect').map((it) => it.y.baseVal.value + it.height.baseVal.value / 2)
             .map((y) => 100 * (tick('0 %', 'y') - y) / (tick('0 %', 'y') - tick('100 %', 'y')))";
-        let drawn: Vec<f64> = serde_json::from_value(in_chart(&browser, chart, theory)).unwrap();
+        let drawn: Vec<f64> = serde_json::from_value(in_chart(browser, chart, theory)).unwrap();
         assert_eq!(drawn.len(), 3, "{chart}");
         for (drawn, predicted) in drawn.into_iter().zip([100.0, 96.9, 49.5]) {
             assert!((drawn - predicted).abs() < 0.5, "{chart}: {drawn}, not {predicted}");
@@ -96,15 +101,13 @@ fn curves_are_steps_that_wait_for_the_first_hop_and_bands_stay_possible() {
     }
 }
 
-#[test]
-fn a_report_with_long_names_and_many_axes_fits() {
+fn long_names_and_many_axes_fit(browser: &Browser) {
     let lab = Lab::new();
     let text = "num-nodes = 100\ntopology = \"full\"\npartners = \"everybody\"\nrepair = \"off\"\n\
                 strategy = [\"mongering:mode=push,stop=counter,feedback=yes,digest=no,round=10ms,k=2\", \"push:fanout=3\"]\n\
                 loss = [\"0%\", \"10%\"]\ndelay = [\"1ms\", \"200ms\"]\noverlay = [\"fixed\", \"healing\"]\nseeds = 2\n";
     fs::write(lab.directory().join("a.toml"), text).unwrap();
     lab.ok("run-experiment a.toml");
-    let browser = Browser::start(lab.directory());
     browser.screen((1280, 2000), "light", "no-preference");
     browser.open(&lab.directory().join("a-results/report.html"));
     assert_eq!(browser.eval(CUT_OFF), json!([]));

@@ -1,4 +1,4 @@
-//! Made-up messages: how they would spread if every hop took 100 µs.
+//! Synthetic traces of messages that spread at 100 µs per hop.
 
 use gossip_protocol::{
     Holding, MessageId, MessageInfo, NodeId, PathInfo, PeerInfo, PeerState, Sent, Wall, What,
@@ -8,8 +8,8 @@ use gossip_sim::topology::{Graph, measure, neighbours};
 
 const SENT: u64 = 1_785_499_402_000_000_000;
 
-/// Message `sequence` from `origin`: each node gets it from its first neighbour that has it. The
-/// nodes in `without` do not get it; they have to be leaves of the tree.
+/// The trace of message `sequence` from `origin`. Each node gets it from its first neighbour that
+/// is closer to the origin. The nodes in `without` miss it, and must be leaves of the tree.
 pub(crate) fn trace(
     graph: &Graph,
     origin: u32,
@@ -18,11 +18,11 @@ pub(crate) fn trace(
     without: &[u32],
 ) -> Trace {
     let id = MessageId::new(origin, 1, sequence);
-    let said = answers(graph, id, text, without);
-    Trace::of("made-up", id, said, &Faults::default()).unwrap()
+    let answers = answers(graph, id, text, without);
+    Trace::of("made-up", id, answers, &Faults::default()).unwrap()
 }
 
-/// What the nodes say of it.
+/// Each node's answer to a trace query for such a message.
 pub(crate) fn answers(graph: &Graph, id: MessageId, text: &str, without: &[u32]) -> Vec<Said> {
     let origin = id.origin.node.0;
     let distances = measure::distances(graph, origin);
@@ -37,7 +37,7 @@ pub(crate) fn answers(graph: &Graph, id: MessageId, text: &str, without: &[u32])
         path.reverse();
         path
     };
-    let said = graph.node_weights().map(|&node| Said {
+    let answers = graph.node_weights().map(|&node| Said {
         node: NodeId(node),
         state: NodeState::Up,
         holding: Some(match without.contains(&node) {
@@ -50,10 +50,10 @@ pub(crate) fn answers(graph: &Graph, id: MessageId, text: &str, without: &[u32])
         }),
         peers: neighbours(graph, node).into_iter().map(peer).collect(),
     });
-    said.collect()
+    answers.collect()
 }
 
-/// A copy to each neighbour, without the text to the one that the message came from.
+/// One copy to each neighbour. The copy back to the sender has no payload.
 fn sent(path: &[u32], neighbours: &[u32]) -> Sent {
     let from = path.iter().rev().nth(1);
     let what = |to| if from == Some(to) { What::Bare } else { What::Text };
@@ -62,7 +62,7 @@ fn sent(path: &[u32], neighbours: &[u32]) -> Sent {
 
 fn info(id: MessageId, text: &str, path: &[u32], links: usize) -> MessageInfo {
     let hops = u32::try_from(path.len() - 1).unwrap();
-    // So that no two nodes get it at the same time.
+    // Makes all delivery times distinct.
     let jitter = u64::from(path[path.len() - 1]) * 97;
     let after = if hops == 0 { 0 } else { u64::from(hops) * 100_000 + jitter };
     let copies = u32::try_from(links).unwrap();

@@ -17,7 +17,7 @@ fn assert_read(files: &[impl AsRef<[u8]>], expected: &str) {
 }
 
 #[test]
-fn the_separator_is_decided_once_per_file() {
+fn separator_is_detected_per_file() {
     assert_read(
         &[
             "5 6\n 6\t7 \n7   5\n7 9",
@@ -39,7 +39,7 @@ fn the_separator_is_decided_once_per_file() {
 }
 
 #[test]
-fn names_may_contain_other_separators_or_be_quoted() {
+fn names_may_contain_separators() {
     assert_read(
         &[
             "from,to\n\"Bern, BE\",\"Zug, ZG\"\n\"Zug, ZG\",Chur\n",
@@ -77,7 +77,7 @@ fn columns_are_found_by_name() {
 }
 
 #[test]
-fn titles_comments_and_empty_rows_are_skipped() {
+fn titles_and_comments_are_skipped() {
     assert_read(
         &[
             "Backbone, 2nd draft;;\n;;\nsource;target;\n5;6;\n6;7;\n;;\n7;5;\n7;9;\n",
@@ -92,7 +92,7 @@ fn titles_comments_and_empty_rows_are_skipped() {
 }
 
 #[test]
-fn nodes_may_be_named_like_keywords_and_headers() {
+fn names_may_resemble_keywords() {
     assert_read(&["comment reply\nreply paragraph\n"], "comment-reply reply-paragraph");
     assert_read(&["graph theory {}\ntheory proof {}\n"], "graph-theory theory-proof");
     assert_read(&["node1,node2\nnode2,node3\n"], "node1-node2 node2-node3");
@@ -109,7 +109,7 @@ fn weights_are_not_mistaken_for_nodes() {
 }
 
 #[test]
-fn line_ends_encodings_and_gzip_change_nothing() {
+fn encodings_and_gzip_change_nothing() {
     let text = "Genève\tZürich\nZürich\tБерн\n";
     let marked = format!("\u{feff}{}", text.replace('\n', "\r\n"));
     let (first, second) = text.as_bytes().split_at(9);
@@ -127,14 +127,14 @@ fn line_ends_encodings_and_gzip_change_nothing() {
 }
 
 #[test]
-fn western_names_survive_a_legacy_encoding_with_a_warning() {
+fn legacy_encoding_warns() {
     let imported = read(b"B\xe4r,B\xf6r\nB\xf6r,Zug\n");
     assert_eq!(links(&imported), "Bär-Bör Bör-Zug");
     assert_eq!(imported.warnings, [Warning::GuessedEncoding]);
 }
 
 #[test]
-fn properties_are_read_from_columns_and_attributes() {
+fn reads_properties_from_columns_and_attributes() {
     for file in [
         "source,target,latency\na,b,2.5 ms\nb,c,\n",
         "Latency (ms);From;To\n2,5;a;b\nNA;b;c\n",
@@ -154,7 +154,7 @@ fn properties_are_read_from_columns_and_attributes() {
 }
 
 #[test]
-fn properties_that_are_not_applied_cause_a_warning() {
+fn unapplied_properties_warn() {
     for file in [
         "source,target,delay\na,b,3\n",
         "a,b,3 ms\n",
@@ -170,7 +170,7 @@ fn properties_that_are_not_applied_cause_a_warning() {
 }
 
 #[test]
-fn likely_typing_mistakes_cause_a_warning() {
+fn likely_typos_warn() {
     for (file, warning) in [
         ("Bern,Zug\nZug,bern.\n", Warning::SimilarIds("bern.".into(), "Bern".into())),
         ("1 2\n2 １\n", Warning::SimilarIds("１".into(), "1".into())),
@@ -183,7 +183,7 @@ fn likely_typing_mistakes_cause_a_warning() {
 }
 
 #[test]
-fn a_direction_is_never_dropped_silently() {
+fn direction_is_never_dropped_silently() {
     for file in [
         "Source,Target,Type\n5,6,Directed\n6,7,Undirected\n7,9,Directed\n",
         "from,to,directed\n5,6,TRUE\n6,7,FALSE\n7,9,TRUE\n",
@@ -198,7 +198,7 @@ fn a_direction_is_never_dropped_silently() {
 }
 
 #[test]
-fn the_sides_of_a_bipartite_graph_are_numbered_separately() {
+fn bipartite_sides_are_numbered_separately() {
     assert_read(
         &[
             "% bip unweighted\n% 2 2 1\n1 1\n2 1\n",
@@ -209,7 +209,7 @@ fn the_sides_of_a_bipartite_graph_are_numbered_separately() {
 }
 
 #[test]
-fn rows_of_other_formats_are_refused_by_name() {
+fn lookalike_formats_are_rejected_by_name() {
     for (file, name) in [
         ("0 1 1 0\n1 0 1 0\n1 1 0 1\n0 0 1 0\n", "matrix"),
         ("0.0,2.5,4.0\n2.5,0.0,0.0\n4.0,0.0,0.0\n", "matrix"),
@@ -233,7 +233,7 @@ fn rows_of_other_formats_are_refused_by_name() {
 }
 
 #[test]
-fn names_with_an_unquoted_separator_are_refused() {
+fn unquoted_separators_are_rejected() {
     for file in [
         "San Jose Reno {}\nReno Elko {}\n",
         "Reno Elko\nSan Jose Reno\n",
@@ -248,7 +248,7 @@ fn names_with_an_unquoted_separator_are_refused() {
 }
 
 #[test]
-fn a_broken_row_is_refused_with_its_line() {
+fn broken_row_reports_its_line() {
     for file in [
         "5 6\n\n7\n7 9\n",
         "5,6\r6,7\r7,\r7,9\r",
@@ -263,14 +263,14 @@ fn a_broken_row_is_refused_with_its_line() {
 }
 
 #[test]
-fn leading_node_columns_win_over_a_later_from_and_to() {
+fn leading_node_columns_take_precedence() {
     let rows = "5,6,2019,2020\n6,7,2020,2021\n7,5,2019,2021\n7,9,2019,2020\n";
     let headers = ["node1,node2,from,to", "router_a,router_b,source,destination"];
     assert_read(&headers.map(|header| format!("{header}\n{rows}")), KITE);
 }
 
 #[test]
-fn an_index_before_children_and_parents_is_not_taken_for_a_path() {
+fn index_column_is_ambiguous() {
     let tree: String = (1..15).map(|it| format!("{},{it},{}\n", it - 1, (it - 1) / 2)).collect();
     let error = refused(tree);
     assert!(
@@ -282,7 +282,7 @@ fn an_index_before_children_and_parents_is_not_taken_for_a_path() {
 }
 
 #[test]
-fn column_numbers_above_named_nodes_could_be_a_header() {
+fn numeric_header_is_ambiguous() {
     let error = refused("0,1\nann,bob\nbob,cy\ncy,ann\n");
     assert!(matches!(error, ImportError::Ambiguous { cause: Ambiguity::Header(_), .. }), "{error}");
 }

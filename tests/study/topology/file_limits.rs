@@ -11,7 +11,7 @@ use super::imported::{gzip, read, refused, try_read};
 use crate::harness::{Lab, finish};
 
 #[test]
-fn a_product_of_subgraphs_is_refused_before_it_is_allocated() {
+fn subgraph_product_is_rejected_before_allocation() {
     let side = |name: char| (0..6_000).map(|node| format!("{name}{node} ")).collect::<String>();
     let file = format!("graph {{ {{{}}} -- {{{}}} }}", side('x'), side('y'));
     let allocated = allocation_counter::measure(|| {
@@ -21,7 +21,7 @@ fn a_product_of_subgraphs_is_refused_before_it_is_allocated() {
 }
 
 #[test]
-fn too_many_rows_or_edge_operators_are_refused_before_they_are_parsed() {
+fn excess_links_are_rejected_before_parsing() {
     let links = LINKS_MAX as usize + 100;
     for file in ["1 2\n".repeat(links), format!("graph {{ a{} }}", "--b".repeat(links))] {
         let allocated = allocation_counter::measure(|| {
@@ -42,13 +42,13 @@ fn nesting_is_limited_in_every_format() {
 }
 
 #[test]
-fn a_gzip_bomb_is_refused() {
+fn gzip_bomb_is_rejected() {
     let file = gzip(&[b' '; 1 << 20]).repeat(4 * (STREAM_BYTES_MAX >> 20));
     assert_eq!(try_read(file).unwrap_err(), Limit::StreamBytes.into());
 }
 
 #[test]
-fn a_row_is_limited_even_across_lines() {
+fn row_limit_spans_lines() {
     for file in ["x".repeat(2 << 20), format!("a,b\nb,c\nc,\"{}", "x\n".repeat(1 << 20))] {
         assert_eq!(try_read(file).unwrap_err(), Limit::RowBytes.into());
     }
@@ -56,7 +56,7 @@ fn a_row_is_limited_even_across_lines() {
 
 /// Each of these would take minutes if a search restarted at every repetition.
 #[test]
-fn repeated_special_characters_are_read_in_linear_time() {
+fn special_characters_parse_in_linear_time() {
     let ampersands = "&".repeat(2_000_000);
     for file in [
         format!("graph [ node [ id 1 label \"{ampersands}\" ] ]"),
@@ -71,7 +71,7 @@ fn repeated_special_characters_are_read_in_linear_time() {
 }
 
 #[test]
-fn a_large_file_and_an_endless_pipe_are_refused() {
+fn oversized_file_and_pipe_are_rejected() {
     let lab = Lab::new();
     let path = lab.directory().join("sparse");
     File::create(&path).unwrap().set_len(BYTES_MAX as u64 + 1).unwrap();

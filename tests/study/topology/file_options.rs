@@ -1,4 +1,4 @@
-//! What the program says about a topology file, and the options that settle an ambiguous one.
+//! What the program reports about a topology file, and the options that resolve an ambiguous one.
 
 use std::fs;
 
@@ -17,7 +17,7 @@ const AMBIGUOUS: [(&[u8], &str, &str, u64); 7] = [
 ];
 
 #[test]
-fn an_ambiguous_file_names_the_option_that_settles_it() {
+fn ambiguity_error_names_an_option() {
     let lab = Lab::new();
     for (index, (file, option, value, nodes)) in AMBIGUOUS.into_iter().enumerate() {
         fs::write(lab.directory().join("links"), file).unwrap();
@@ -44,7 +44,7 @@ fn experiments_have_the_same_options() {
 }
 
 #[test]
-fn the_format_and_columns_are_reported_and_properties_take_effect() {
+fn reports_format_and_applies_properties() {
     let lab = Lab::new();
     let table = "Survey;;;\nNo;Latency (ms);From;To\n1;12,5;Bern;Zug\n";
     fs::write(lab.directory().join("links.csv.gz"), gzip(table.as_bytes())).unwrap();
@@ -57,7 +57,7 @@ fn the_format_and_columns_are_reported_and_properties_take_effect() {
 }
 
 #[test]
-fn a_marked_direction_is_a_warning_until_it_is_confirmed() {
+fn direction_warns_until_confirmed() {
     let lab = Lab::new();
     fs::write(lab.directory().join("links"), "Source,Target,Type\nx,y,Directed\n").unwrap();
     for (option, warns) in [("", true), ("--undirected", false)] {

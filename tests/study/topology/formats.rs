@@ -9,7 +9,7 @@ fn graphml(keys: &str, graph: &str) -> String {
 }
 
 #[test]
-fn the_whole_dot_grammar_is_accepted() {
+fn full_dot_grammar_is_accepted() {
     for (file, expected) in [
         ("STRICT Graph \"x y\" {\r\n a -- b -- c [color=red][x=1; y=2,]\r\n}", "a-b b-c"),
         ("graph <n> { rankdir=LR; node [shape=box]; a:n:w -- \"b \\\"c\\\"\":s }", "a-b \"c\""),
@@ -30,7 +30,7 @@ fn the_whole_dot_grammar_is_accepted() {
 }
 
 #[test]
-fn dot_edge_defaults_last_until_the_end_of_their_subgraph() {
+fn dot_edge_defaults_are_scoped() {
     let file = "graph { 1 -- 2; edge [latency=\"1 ms\"]; 2 -- 3
         subgraph s { edge [latency=\"2 ms\"]; 3 -- 4 } 4 -- 5
         subgraph s { 5 -- 6; 6 -- 7 [latency=\"3 ms\"] } }";
@@ -38,7 +38,7 @@ fn dot_edge_defaults_last_until_the_end_of_their_subgraph() {
 }
 
 #[test]
-fn graphml_defaults_apply_to_the_edges_without_a_value() {
+fn graphml_defaults_fill_missing_values() {
     let keys = "<key id='k' attr.name='latency'><default>7 ms</default></key>
         <key id='n' for='node' attr.name='name'/>";
     let graph = "<edge source='b' target='a'/>
@@ -51,7 +51,7 @@ fn graphml_defaults_apply_to_the_edges_without_a_value() {
 }
 
 #[test]
-fn a_group_is_a_node_only_if_it_has_a_link() {
+fn unlinked_groups_are_not_nodes() {
     let group = "<node id='g'><graph><node id='x'/><node id='y'/></graph></node>
         <edge source='x' target='y'/>";
     let gml = "graph [ node [ id g isGroup 1 ] node [ id x gid g ] node [ id y gid g ]
@@ -64,7 +64,7 @@ fn a_group_is_a_node_only_if_it_has_a_link() {
 }
 
 #[test]
-fn a_doctype_is_skipped_and_its_entities_are_not_expanded() {
+fn doctype_entities_are_not_expanded() {
     let file = |doctype: &str, id: &str| {
         let graph = format!("<edge source='{id}' target='y'/>");
         format!("<?xml version='1.0'?>\n<!DOCTYPE graphml {doctype}>\n{}", graphml("", &graph))
@@ -85,7 +85,7 @@ fn xml_declares_its_encoding() {
 }
 
 #[test]
-fn gexf_xgmml_and_json_are_read_with_labels_and_properties() {
+fn reads_gexf_xgmml_and_json() {
     let gexf =
         "<gexf><graph><attributes class='edge'><attribute id='0' title='latency'/></attributes>
         <nodes><node id='1' label='x'/><node id='2' label='y'/></nodes><edges>
@@ -119,7 +119,7 @@ fn gexf_xgmml_and_json_are_read_with_labels_and_properties() {
 }
 
 #[test]
-fn a_direction_is_refused_or_reported() {
+fn direction_is_rejected_or_reported() {
     for file in [
         "digraph { x -> y }",
         "graph [ edge [ source 1 target 2 ] directed 1 ]",
@@ -144,7 +144,7 @@ fn a_direction_is_refused_or_reported() {
 }
 
 #[test]
-fn doubtful_declarations_cause_a_warning() {
+fn doubtful_declarations_warn() {
     let undeclared = Warning::Undeclared { ids: vec!["42".into()], count: 1 };
     for (file, warning) in [
         ("graph [ node [ id 4 ] edge [ source 4 target 42 ] ]", undeclared.clone()),
@@ -171,7 +171,7 @@ fn doubtful_declarations_cause_a_warning() {
 }
 
 #[test]
-fn a_syntax_error_has_its_format_and_line() {
+fn syntax_errors_report_format_and_line() {
     for (file, expected) in [
         ("graph {\n a -- }", FileFormat::Dot),
         ("graph {\n a -- b", FileFormat::Dot),
@@ -195,7 +195,7 @@ fn a_syntax_error_has_its_format_and_line() {
 }
 
 #[test]
-fn other_formats_are_refused_by_name() {
+fn other_formats_are_rejected_by_name() {
     let hyperedge = graphml("", "<node id='x'/><hyperedge><endpoint node='x'/></hyperedge>");
     for (file, name) in [
         (&b"% x\n*vertices 2\n1 \"a\"\n*arcs\n1 2\n"[..], "Pajek"),

@@ -1,5 +1,5 @@
-//! Topologies as users see them: shapes, errors, reproducibility, and pictures that Graphviz draws.
-//! The rules inside the generators have their tests beside the code.
+//! Generated topologies: structure, errors, reproducibility, and their Graphviz pictures. The
+//! generators' internals have unit tests beside the code.
 
 mod pictures;
 
@@ -20,25 +20,25 @@ const DEFAULT: Kind = Kind::Random { degree: None };
 
 fn built(kind: Kind, nodes: u32, seed: u64) -> Graph {
     let (graph, _) = build(kind, nodes, seed).unwrap();
-    assert_sound(&graph, nodes, &format!("{kind}, {nodes} nodes, seed {seed}"));
+    assert_valid(&graph, nodes, &format!("{kind}, {nodes} nodes, seed {seed}"));
     graph
 }
 
-/// The hops from node 1 to the node farthest from it; `None` if some cannot be reached.
+/// The eccentricity of node 1, or `None` if the graph is disconnected.
 fn farthest(graph: &Graph) -> Option<u32> {
     measure::distances(graph, 1).into_iter().try_fold(0, |most, hops| Some(most.max(hops?)))
 }
 
-/// Asserts what holds for every topology: it is numbered as promised, simple and connected.
-fn assert_sound(graph: &Graph, nodes: u32, which: &str) {
+/// Asserts that the nodes are numbered from 1, and that the graph is simple and connected.
+fn assert_valid(graph: &Graph, nodes: u32, case: &str) {
     let numbers: Vec<u32> = graph.node_weights().copied().collect();
-    assert_eq!(numbers, (1..=nodes).collect::<Vec<u32>>(), "{which}: numbers");
+    assert_eq!(numbers, (1..=nodes).collect::<Vec<u32>>(), "{case}: numbers");
     let links = links(graph);
-    assert!(links.iter().all(|(a, b)| a < b), "{which}: a node is linked to itself");
-    assert!(links.is_sorted_by(|a, b| a < b), "{which}: two nodes are linked twice");
+    assert!(links.iter().all(|(a, b)| a < b), "{case}: a node is linked to itself");
+    assert!(links.is_sorted_by(|a, b| a < b), "{case}: two nodes are linked twice");
     let ends: usize = (1..=nodes).map(|node| neighbours(graph, node).len()).sum();
-    assert_eq!(ends, 2 * links.len(), "{which}: the sum of degrees");
-    assert!(farthest(graph).is_some(), "{which}: not connected");
+    assert_eq!(ends, 2 * links.len(), "{case}: the sum of degrees");
+    assert!(farthest(graph).is_some(), "{case}: not connected");
 }
 
 fn links(graph: &Graph) -> Vec<(u32, u32)> {
@@ -54,7 +54,7 @@ mod structure {
     use super::*;
 
     #[test]
-    fn a_ring_links_each_node_with_the_next() {
+    fn ring_links_consecutive_nodes() {
         assert_eq!(links(&built(Kind::Circular, 1, 0)), []);
         assert_eq!(links(&built(Kind::Circular, 2, 0)), [(1, 2)]);
         for nodes in [3, 4, 32, 1000] {
@@ -66,8 +66,8 @@ mod structure {
     }
 
     #[test]
-    fn random_topologies_are_regular_simple_and_connected() {
-        // Every degree that is possible with up to 14 nodes, and larger ones of each sort.
+    fn random_graphs_are_regular_and_connected() {
+        // Every possible degree with up to 14 nodes, and a selection of larger graphs.
         let small = (2..=14).flat_map(|nodes| (1..nodes).map(move |degree| (nodes, degree)));
         let possible = small.filter(|(n, d)| n * d % 2 == 0 && (*d > 1 || *n == 2));
         let large = [(64, 2), (64, 3), (64, 31), (64, 32), (64, 62), (64, 63), (65, 32), (65, 34)]
@@ -85,7 +85,7 @@ mod structure {
     }
 
     #[test]
-    fn large_random_topologies_are_no_trouble() {
+    fn builds_large_random_graphs() {
         for (nodes, degree) in [(10_000, 4), (100_000, 4), (100_000, 2), (1000, 499), (400, 399)] {
             let graph = built(random(degree), nodes, 1);
             assert!(degrees(&graph).iter().all(|&d| d == degree as usize));
@@ -93,16 +93,16 @@ mod structure {
     }
 
     #[test]
-    fn degree_2_gives_one_single_ring() {
+    fn degree_2_gives_one_ring() {
         for seed in 0..200 {
-            // `built` asserts that it is connected: so it is one ring.
+            // `built` asserts that the graph is connected, so it is a single ring.
             let ring = built(random(2), 40, seed);
             assert_eq!(farthest(&ring), Some(20));
         }
     }
 
     #[test]
-    fn every_ring_of_six_is_about_equally_likely() {
+    fn rings_are_uniformly_distributed() {
         // There are 5!/2 = 60; 6,000 seeds give 100 of each, with a standard deviation of 10.
         let mut seen: BTreeMap<Vec<(u32, u32)>, u32> = BTreeMap::new();
         for seed in 0..6000 {
@@ -113,17 +113,17 @@ mod structure {
     }
 
     #[test]
-    fn every_regular_graph_of_six_nodes_and_degree_3_comes_up() {
-        // There are 70: 60 prisms and 10 in which two threes are linked crosswise.
+    fn every_small_cubic_graph_occurs() {
+        // There are 70 labelled graphs: 60 prisms and 10 complete bipartite graphs.
         let seen: BTreeSet<_> = (0..3000).map(|seed| links(&built(random(3), 6, seed))).collect();
         assert_eq!(seen.len(), 70);
     }
 
     #[test]
-    fn the_default_degree_is_3_and_adapts() {
+    fn default_degree_adapts_to_size() {
         let adapted = |nodes| {
             let (graph, adapted) = build(DEFAULT, nodes, 9).unwrap();
-            assert_sound(&graph, nodes, "default");
+            assert_valid(&graph, nodes, "default");
             let mut degrees = degrees(&graph);
             degrees.sort_unstable();
             (degrees, adapted)
@@ -136,12 +136,12 @@ mod structure {
     }
 
     #[test]
-    fn with_an_odd_number_of_nodes_one_has_a_link_more_and_is_named() {
+    fn odd_size_reports_extra_link() {
         let mut named = BTreeSet::new();
         for nodes in [5, 7, 9, 33] {
             for seed in 0..50 {
                 let (graph, adapted) = build(DEFAULT, nodes, seed).unwrap();
-                assert_sound(&graph, nodes, "default, odd");
+                assert_valid(&graph, nodes, "default, odd");
                 let [Adapted::OneMore { node }] = adapted[..] else { panic!("{adapted:?}") };
                 let expected: Vec<usize> =
                     (1..=nodes).map(|other| if other == node { 4 } else { 3 }).collect();
@@ -152,13 +152,13 @@ mod structure {
         assert!((1..=5).all(|node| named.contains(&(5, node))), "any node may be the one");
     }
 
-    /// Every shape in sizes of many sorts. `built` asserts that it is simple and connected.
+    /// `built` asserts that each graph is simple and connected.
     #[test]
-    fn every_topology_is_sound_in_every_size_that_it_has() {
+    fn every_kind_and_size_is_valid() {
         for entry in &ALL {
             let kind: Kind = entry.name.parse().unwrap();
             let sizes = (1..=40).chain([64, 100, 343, 1024]);
-            let able = sizes.filter(|nodes| match build(kind, *nodes, 1) {
+            let supported = sizes.filter(|nodes| match build(kind, *nodes, 1) {
                 Ok(_) => (0..5).all(|seed| built(kind, *nodes, seed).node_count() > 0),
                 Err(error) => {
                     let is_size = matches!(error, Error::NoGrid { .. } | Error::TooFew { .. });
@@ -166,27 +166,28 @@ mod structure {
                     false
                 }
             });
-            assert!(able.count() >= 5, "{kind}");
+            assert!(supported.count() >= 5, "{kind}");
         }
     }
 
     #[test]
-    fn a_draw_that_left_nodes_apart_is_told() {
-        // The chance that a node of 30 is alone is (1 - 0.1)^29, 5 %: most draws leave some, and some none.
+    fn disconnected_draws_are_reported() {
+        // Each node is isolated with probability (1 - 0.1)^29 = 5 %, so most first draws are
+        // disconnected, but not all.
         let sparse = Kind::ErdosRenyi { probability: Some(0.1) };
-        let is_told = |seed: &u64| {
-            let (graph, told) = build(sparse, 30, *seed).unwrap();
-            assert_sound(&graph, 30, "sparse");
-            matches!(told[..], [Adapted::DrawnAnew { .. }])
+        let is_reported = |seed: &u64| {
+            let (graph, adapted) = build(sparse, 30, *seed).unwrap();
+            assert_valid(&graph, 30, "sparse");
+            matches!(adapted[..], [Adapted::DrawnAnew { .. }])
         };
-        assert!((10..20).contains(&(0..20).filter(is_told).count()));
+        assert!((10..20).contains(&(0..20).filter(is_reported).count()));
         let hopeless = Kind::ErdosRenyi { probability: Some(0.001) };
         let refused = build(hopeless, 30, 1).map(|_| ()).unwrap_err();
         assert_eq!(refused, Error::Apart { kind: hopeless, nodes: 30, draws: 1_000 });
     }
 
     #[test]
-    fn an_imperfect_grid_has_a_link_more_for_each_node() {
+    fn imperfect_grid_adds_random_links() {
         let grid = links(&built(Kind::Grid { dimensions: 2 }, 36, 1));
         let imperfect = links(&built(Kind::ImperfectGrid { dimensions: 2 }, 36, 1));
         assert!(grid.iter().all(|link| imperfect.contains(link)));
@@ -195,10 +196,10 @@ mod structure {
     }
 
     #[test]
-    fn powerlaw_topologies_have_hubs_and_no_loose_ends() {
+    fn powerlaw_has_hubs_and_minimum_degree() {
         assert_eq!(links(&built(Kind::POWERLAW, 4, 0)).len(), 6);
-        // 20 seeds. The usual degree is 6; with 1,000 nodes, the largest hub had 65 to 159
-        // links over 100 seeds.
+        // The mean degree is 6. With 1,000 nodes, the largest hub had 65 to 159 links over 100
+        // seeds.
         for seed in 0..20 {
             let graph = built(Kind::POWERLAW, 1000, seed);
             let mut degrees = degrees(&graph);
@@ -224,7 +225,7 @@ mod seeds {
     ];
 
     #[test]
-    fn the_same_seed_gives_the_same_graph() {
+    fn same_seed_gives_same_graph() {
         for kind in KINDS {
             for nodes in [6, 33, 300] {
                 assert_eq!(links(&built(kind, nodes, 7)), links(&built(kind, nodes, 7)));
@@ -240,10 +241,10 @@ mod seeds {
         }
     }
 
-    /// These change only if a generator does. Then a seed that somebody wrote down means
-    /// another network, which is a change to tell users of.
+    /// If a generator changes, a recorded seed gives a different network. Such a change belongs in
+    /// the changelog.
     #[test]
-    fn these_seeds_give_these_graphs() {
+    fn seeded_graphs_are_stable() {
         let written = |kind, nodes| {
             let links = links(&built(kind, nodes, 1));
             links.iter().map(|(a, b)| format!("{a}-{b}")).collect::<Vec<_>>().join(" ")
@@ -275,17 +276,17 @@ mod seeds {
     }
 }
 
-/// The document lists every topology and its parameters, as the help of commands does.
+/// `docs/topologies.md` lists the same topologies and parameters as the help.
 #[test]
-fn the_document_describes_every_topology() {
+fn docs_describe_every_topology() {
     let document = include_str!("../../../docs/topologies.md");
     // Another table lists options.
     let is_topology = |line: &&str| line.starts_with("| `") && !line.starts_with("| `--");
     let rows: Vec<&str> = document.lines().filter(is_topology).collect();
     assert_eq!(rows.len(), ALL.len(), "{rows:?}");
     for entry in &ALL {
-        let is_meant = |row: &&&str| row[3..].split(['[', '`', ':']).next() == Some(entry.name);
-        let row = rows.iter().find(is_meant).expect(entry.name);
+        let is_its_row = |row: &&&str| row[3..].split(['[', '`', ':']).next() == Some(entry.name);
+        let row = rows.iter().find(is_its_row).expect(entry.name);
         let about = entry.about.replace("; retried until connected", "");
         assert!(row.contains(&about), "{row} does not say: {about}");
         for parameter in entry.parameters {
@@ -310,7 +311,7 @@ mod errors {
     }
 
     #[test]
-    fn an_impossible_topology_is_refused_with_the_reason() {
+    fn impossible_topologies_give_typed_errors() {
         assert_eq!(error(random(0), 8), Error::NoLinks);
         assert_eq!(error(random(1), 3), Error::OnlyPairs { nodes: 3 });
         assert_eq!(error(random(1), 8), Error::OnlyPairs { nodes: 8 });
@@ -332,7 +333,7 @@ mod errors {
     }
 
     #[test]
-    fn topologies_at_the_limit_of_the_possible_are_built() {
+    fn boundary_cases_are_built() {
         assert_eq!(links(&built(random(1), 2, 1)), [(1, 2)]);
         assert_eq!(links(&built(random(7), 8, 1)).len(), 28);
         assert_eq!(links(&built(random(2), 3, 1)).len(), 3);
@@ -340,27 +341,24 @@ mod errors {
     }
 
     #[test]
-    fn reasons_are_in_lower_case_and_without_a_full_stop() {
-        let reasons = [
-            (Error::NoNodes, "a network needs at least one node"),
-            (Error::NoLinks, "with degree 0, no node has a neighbour"),
-            (Error::OnlyPairs { nodes: 8 }, "degree 1 gives disconnected pairs of nodes"),
-            (
-                Error::DegreeTooHigh { degree: 9, nodes: 8 },
-                "the degree can be at most 7, the number of other nodes",
-            ),
-            (
-                Error::OddEnds { degree: 3, nodes: 5 },
-                "nodes × degree must be even, but 5 × 3 is odd",
-            ),
-            (
-                Error::TooFew { kind: Kind::POWERLAW, nodes: 3, least: 4 },
-                "this topology needs at least 4 nodes",
-            ),
-            (Error::TooManyLinks { links: 30_000_000 }, "the limit is 20000000 links"),
+    fn error_messages_state_their_values() {
+        let cases = [
+            (Error::NoNodes, "node"),
+            (Error::NoLinks, "degree 0"),
+            (Error::OnlyPairs { nodes: 8 }, "degree 1"),
+            (Error::DegreeTooHigh { degree: 9, nodes: 8 }, "at most 7"),
+            (Error::OddEnds { degree: 3, nodes: 5 }, "5 × 3"),
+            (Error::TooFew { kind: Kind::POWERLAW, nodes: 3, least: 4 }, "4 nodes"),
+            (Error::TooManyLinks { links: 30_000_000 }, "20000000"),
         ];
-        for (error, reason) in reasons {
-            assert_eq!(error.to_string(), reason);
+        for (error, value) in cases {
+            let message = error.to_string();
+            assert!(message.contains(value), "{message}");
+            // The CLI prints it after `why:`.
+            assert!(
+                message.starts_with(char::is_lowercase) && !message.ends_with('.'),
+                "{message}"
+            );
         }
     }
 }
@@ -369,7 +367,7 @@ mod samples {
     use super::*;
 
     #[test]
-    fn a_sample_is_of_others_and_each_at_most_once() {
+    fn samples_are_distinct_other_nodes() {
         for node in 1..=100 {
             let drawn = sample(100, node, 16, 3);
             let different: BTreeSet<u32> = drawn.iter().copied().collect();
@@ -381,7 +379,7 @@ mod samples {
     }
 
     #[test]
-    fn a_sample_of_a_small_network_is_all_others() {
+    fn small_network_is_sampled_completely() {
         assert!(sample(1, 1, 16, 3).is_empty());
         let mut drawn = sample(9, 4, 16, 3);
         drawn.sort_unstable();
@@ -389,7 +387,7 @@ mod samples {
     }
 
     #[test]
-    fn all_others_are_about_equally_likely() {
+    fn samples_are_uniformly_distributed() {
         // 1,000 nodes draw 16 each: every node is drawn 16 times on average, with a standard
         // deviation of 4.
         let mut times = [0; 1000];

@@ -1,4 +1,4 @@
-//! Pictures of topologies: what Graphviz makes of them.
+//! The Graphviz layout of topology pictures.
 
 use super::*;
 
@@ -8,7 +8,7 @@ struct Drawn {
     inches: f64,
 }
 
-/// Has Graphviz lay the DOT text out, as plain `dot -T… FILE` would.
+/// Lays out DOT text with `dot` and no further options. Returns the nodes and the links.
 fn laid_out(dot: &str) -> (Vec<Drawn>, Vec<(u32, u32)>) {
     let plain = graphviz("-Tplain", dot);
     let (mut nodes, mut links) = (Vec::new(), Vec::new());
@@ -47,8 +47,8 @@ fn graphviz(format: &str, dot: &str) -> String {
     child.stdin.take().unwrap().write_all(dot.as_bytes()).unwrap();
     let run = finish(child);
     assert_eq!(run.code, Some(0), "dot failed: {}", run.stderr);
-    let about_us = |line: &str| line.starts_with("Warning") || line.starts_with("Error");
-    assert!(!run.stderr.lines().any(about_us), "dot complained: {}", run.stderr);
+    let is_diagnostic = |line: &str| line.starts_with("Warning") || line.starts_with("Error");
+    assert!(!run.stderr.lines().any(is_diagnostic), "dot printed diagnostics: {}", run.stderr);
     run.stdout
 }
 
@@ -56,14 +56,14 @@ fn distance(a: (f64, f64), b: (f64, f64)) -> f64 {
     (a.0 - b.0).hypot(a.1 - b.1)
 }
 
-fn assert_drawn_whole(kind: Kind, nodes: u32) {
+fn assert_drawn_without_overlap(kind: Kind, nodes: u32) {
     let graph = built(kind, nodes, 7);
     let (drawn, drawn_links) = laid_out(&dot(&graph, kind, "default"));
     let numbers: Vec<u32> = drawn.iter().map(|node| node.number).collect();
     assert_eq!(numbers, (1..=nodes).collect::<Vec<u32>>(), "{kind}, {nodes} nodes");
     assert_eq!(drawn_links, links(&graph), "{kind}, {nodes} nodes");
-    for (place, a) in drawn.iter().enumerate() {
-        for b in &drawn[place + 1..] {
+    for (index, a) in drawn.iter().enumerate() {
+        for b in &drawn[index + 1..] {
             assert!(
                 distance(a.at, b.at) > (a.inches + b.inches) / 2.0,
                 "{kind}, {nodes} nodes: {} and {} overlap",
@@ -75,29 +75,29 @@ fn assert_drawn_whole(kind: Kind, nodes: u32) {
 }
 
 #[test]
-fn small_graphs_are_drawn_whole_and_no_node_hides_another() {
+fn small_graphs_have_no_overlap() {
     for (kind, nodes) in [(DEFAULT, 1), (DEFAULT, 2), (DEFAULT, 5), (Kind::POWERLAW, 4)] {
-        assert_drawn_whole(kind, nodes);
+        assert_drawn_without_overlap(kind, nodes);
     }
-    assert_drawn_whole(random(15), 16);
-    assert_drawn_whole(random(5), 32);
-    assert_drawn_whole(Kind::POWERLAW, 32);
+    assert_drawn_without_overlap(random(15), 16);
+    assert_drawn_without_overlap(random(5), 32);
+    assert_drawn_without_overlap(Kind::POWERLAW, 32);
 }
 
 #[test]
-fn graphs_of_64_nodes_are_drawn_whole_and_no_node_hides_another() {
-    assert_drawn_whole(random(3), 64);
+fn medium_graphs_have_no_overlap() {
+    assert_drawn_without_overlap(random(3), 64);
 }
 
 #[test]
-fn large_graphs_are_drawn_whole_and_no_node_hides_another() {
-    // Either side of where links are led round nodes.
-    assert_drawn_whole(Kind::POWERLAW, 256);
-    assert_drawn_whole(Kind::POWERLAW, 401);
+fn large_graphs_have_no_overlap() {
+    // One size on each side of the limit for routing links around nodes.
+    assert_drawn_without_overlap(Kind::POWERLAW, 256);
+    assert_drawn_without_overlap(Kind::POWERLAW, 401);
 }
 
 #[test]
-fn a_ring_is_drawn_as_a_ring() {
+fn ring_is_drawn_as_a_circle() {
     for nodes in [3u32, 8, 32, 64, 256, 1000] {
         let ring = built(Kind::Circular, nodes, 0);
         let (drawn, drawn_links) = laid_out(&dot(&ring, Kind::Circular, "default"));
@@ -107,19 +107,19 @@ fn a_ring_is_drawn_as_a_ring() {
         let centre = (sum.0 / count, sum.1 / count);
         let radius = distance(drawn[0].at, centre);
         let step = distance(drawn[0].at, drawn[1].at);
-        // Graphviz writes five digits, which is little for neighbours far from the origin.
+        // Graphviz prints five significant digits, so distances far from the origin are imprecise.
         for (node, next) in drawn.iter().zip(drawn.iter().cycle().skip(1)) {
             assert!((distance(node.at, centre) / radius - 1.0).abs() < 0.01, "{nodes} nodes");
             assert!((distance(node.at, next.at) / step - 1.0).abs() < 0.05, "{nodes} nodes");
         }
         assert!(step > drawn[0].inches, "{nodes} nodes: neighbours overlap");
         assert!(drawn[0].at.1 - centre.1 > 0.99 * radius, "node 1 is at the top");
-        assert!(drawn[1].at.0 > drawn[0].at.0, "and the numbers go clockwise");
+        assert!(drawn[1].at.0 > drawn[0].at.0, "the numbers go clockwise");
     }
 }
 
 #[test]
-fn rings_of_one_and_two_are_drawn_too() {
+fn tiny_rings_are_drawn() {
     for nodes in [1, 2] {
         let ring = built(Kind::Circular, nodes, 0);
         let (drawn, drawn_links) = laid_out(&dot(&ring, Kind::Circular, "default"));
@@ -128,7 +128,7 @@ fn rings_of_one_and_two_are_drawn_too() {
 }
 
 #[test]
-fn any_title_is_shown_as_it_is() {
+fn title_is_escaped() {
     let ring = built(Kind::Circular, 3, 0);
     let title = "a\"; \\N \\\" <b> &lt; 🍌\n}";
     let svg = graphviz("-Tsvg", &dot(&ring, Kind::Circular, title));
@@ -139,7 +139,7 @@ fn any_title_is_shown_as_it_is() {
 }
 
 #[test]
-fn the_same_graph_gives_the_same_text() {
+fn dot_output_is_deterministic() {
     let text = |seed| dot(&built(Kind::POWERLAW, 50, seed), Kind::POWERLAW, "default");
     assert_eq!(text(1), text(1));
     assert_ne!(text(1), text(2));
