@@ -130,7 +130,7 @@ impl Aggregation {
 
     /// Runs expired timers.
     pub(crate) fn tick(&mut self, fx: &mut Effects, others: &dyn Others) {
-        if !self.due.take_if_over(fx.now) {
+        if !self.due.take_if_due(fx.now) {
             return;
         }
         self.parts.retain(|_, part| !part.is_expired(fx.now));

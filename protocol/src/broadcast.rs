@@ -138,7 +138,7 @@ impl Broadcast {
         links.watched = links.watched.saturating_sub(membership_ticked.into());
         probes.discount_local_pause(fx, links);
         // These two timers fire together, and each component then sets its own again.
-        let is_due = repair.timer.take_if_over(fx.now) || flow.back_pressure.is_due(fx.now);
+        let is_due = repair.timer.take_if_due(fx.now) || flow.back_pressure.is_due(fx.now);
         if is_due {
             repair.timer = Default::default();
             flow.back_pressure.clear_timer();

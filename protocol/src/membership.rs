@@ -60,7 +60,7 @@ pub(crate) struct Membership {
     /// Link changes not yet passed to broadcast, in order.
     pub(crate) changes: Vec<LinkChange>,
     /// Peers that were sent a heartbeat or a shuffle, and still need a summary from broadcast.
-    pub(crate) greeted: Vec<NodeId>,
+    pub(crate) needs_summary: Vec<NodeId>,
 }
 
 impl Membership {
@@ -80,7 +80,7 @@ impl Membership {
             due: Due::default(),
             leaving: None,
             changes: Vec::new(),
-            greeted: Vec::new(),
+            needs_summary: Vec::new(),
         };
         let until = fx.now + timing.first_contact_timeout;
         for peer in &config.neighbours {
@@ -105,7 +105,7 @@ impl Membership {
 
     /// Runs expired timers. Returns false if the deadline has not been reached.
     pub(crate) fn tick(&mut self, fx: &mut Effects) -> bool {
-        if !self.due.take_if_over(fx.now) {
+        if !self.due.take_if_due(fx.now) {
             return false;
         }
         // Each step sets its own next deadline. Liveness comes first, because the other steps act
@@ -146,7 +146,7 @@ impl Membership {
 
     /// Resets the Trickle timer after a change or an inconsistency, so that heartbeats are more
     /// frequent for a while.
-    pub(crate) fn hurry(&mut self, fx: &mut Effects) {
+    pub(crate) fn reset_trickle(&mut self, fx: &mut Effects) {
         let min = fx.config.timing.summary_interval_min;
         self.trickle.reset(fx.now, min, &mut fx.rng);
         self.due.at(self.trickle.next());
@@ -163,15 +163,15 @@ impl Membership {
     }
 
     /// Continues under a new incarnation, and notifies the neighbours soon.
-    pub(crate) fn begin_anew(&mut self, fx: &mut Effects) {
+    pub(crate) fn on_new_incarnation(&mut self, fx: &mut Effects) {
         self.partition = PartitionDetection::new(fx.me(), fx.now);
-        self.hurry(fx);
+        self.reset_trickle(fx);
     }
 
     /// Frees the spare capacity of the queues for broadcast.
     pub(crate) fn release_buffers(&mut self) {
         self.changes.shrink_to_fit();
-        self.greeted.shrink_to_fit();
+        self.needs_summary.shrink_to_fit();
     }
 
     /// Reports the current state of a peer's link to broadcast. A link id is never reused after the

@@ -158,7 +158,7 @@ impl Node {
     ) {
         self.fx.set_time(now);
         // First, so that a node that was paused does not mistake its pause for silent peers.
-        self.membership.notice_own_absence(&self.fx);
+        self.membership.detect_own_pause(&self.fx);
         self.sync_layers();
         self.fx.counters.datagrams_received += 1;
         self.fx.counters.bytes_received += bytes.len() as u64;
@@ -229,8 +229,8 @@ impl Node {
         let Some(now) = later else { return };
         let before = std::mem::replace(&mut self.fx.config.start.incarnation, now);
         self.fx.events.push(Event::IncarnationRaised { before, known, now });
-        self.fx.sessions.begin_anew();
-        self.membership.begin_anew(&mut self.fx);
+        self.fx.sessions.on_new_incarnation();
+        self.membership.on_new_incarnation(&mut self.fx);
         self.broadcast.sequence = 0;
     }
 
@@ -310,7 +310,7 @@ impl Node {
             self.broadcast.on_link_change(self.fx.now, change);
         }
         if std::mem::take(&mut self.broadcast.anti_entropy.out_of_step) {
-            self.membership.hurry(&mut self.fx);
+            self.membership.reset_trickle(&mut self.fx);
         }
         if std::mem::take(&mut self.broadcast.recovery.repair.repaired_by_stranger) {
             self.membership.sample.shuffle_early();
@@ -320,16 +320,16 @@ impl Node {
     /// Sends a summary to each peer that membership just sent a heartbeat. Only periodic summaries
     /// are exempt from the limit on control bytes per flush.
     fn send_summaries(&mut self, is_periodic: bool) {
-        let greeted = std::mem::take(&mut self.membership.greeted);
-        if !greeted.is_empty() {
-            self.broadcast.send_summaries(&mut self.fx, &greeted, is_periodic);
+        let needs_summary = std::mem::take(&mut self.membership.needs_summary);
+        if !needs_summary.is_empty() {
+            self.broadcast.send_summaries(&mut self.fx, &needs_summary, is_periodic);
         }
     }
 
     /// Runs the timers that have expired. Calling it early is harmless.
     pub fn tick(&mut self, now: Now) {
         self.fx.set_time(now);
-        self.membership.notice_own_absence(&self.fx);
+        self.membership.detect_own_pause(&self.fx);
         let membership_ticked = self.membership.tick(&mut self.fx);
         if membership_ticked {
             self.fx.sessions.expire_keys(now.monotonic);

@@ -142,7 +142,7 @@ impl Broadcast {
         delivery.gaps.tick(fx.now, timeout, store, first_awaited);
         let shared_before = self.anti_entropy.shared_before;
         delivery.receipts.take_if(|receipts| !receipts.tick(fx, store, links, shared_before));
-        if delivery.expiry.take_if_over(fx.now)
+        if delivery.expiry.take_if_due(fx.now)
             && let Some(age) = delivery.options.retention_age
         {
             delivery.expiry.at(fx.now + EXPIRY_INTERVAL);

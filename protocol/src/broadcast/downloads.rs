@@ -378,7 +378,7 @@ impl Downloads {
 
     /// Repeats requests, replaces slow sources and abandons stalled downloads.
     pub(super) fn tick(&mut self, fx: &mut Effects, links: &Links) {
-        if !self.timer.take_if_over(fx.now) {
+        if !self.timer.take_if_due(fx.now) {
             return;
         }
         let active = self.all.iter().filter(|(_, download)| download.body.is_some());

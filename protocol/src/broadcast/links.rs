@@ -242,8 +242,8 @@ impl Links {
         let health = sent.health.get_or_insert_default();
         if sample <= RTT_SAMPLE_MAX {
             health.latest_rtt = Some(sample);
-            sent.rtt.probe.measure_afresh(sample);
-            self.rtt.probe.measure_afresh(sample);
+            sent.rtt.probe.measure_or_reset(sample);
+            self.rtt.probe.measure_or_reset(sample);
         }
         health.on_round_trip(now - sample.min(echo_age_max(timing)))
     }

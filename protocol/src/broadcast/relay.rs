@@ -358,7 +358,7 @@ mod tests {
 
     use super::*;
     use crate::datagram::frame::Frame;
-    use crate::ids::link::LOOKED_AT;
+    use crate::ids::link::COMPARISONS;
     use crate::inspect;
     use crate::testing::table::{Table, addr, number_of};
     use crate::time::Now;
@@ -372,7 +372,7 @@ mod tests {
         let neighbours = 2..degree + 2;
         let links: Vec<(u32, u32)> = neighbours.clone().map(|neighbour| (1, neighbour)).collect();
         let mut table = Table::with_links(1, &links);
-        LOOKED_AT.set(0);
+        COMPARISONS.set(0);
         for neighbour in neighbours {
             let mut path = vec![];
             for node in [9_999, neighbour] {
@@ -395,7 +395,7 @@ mod tests {
         let copies = u64::from(degree);
         assert_eq!((counters.rumors_received, counters.rumors_sent), (copies, copies));
         assert_eq!(table.node(1).in_flight(), 0, "each copy acknowledges the one sent");
-        LOOKED_AT.take() / (2 * copies)
+        COMPARISONS.take() / (2 * copies)
     }
 
     #[test]
@@ -412,7 +412,7 @@ mod tests {
         let id = table.send(alice, "banana");
         table.run(MOMENT);
         let delivered = |node| {
-            table.told(|at, event| {
+            table.count_events(|at, event| {
                 at == node && matches!(event, Event::Delivered { id: got, .. } if *got == id)
             })
         };
@@ -573,7 +573,7 @@ mod tests {
         }
         table.run(Duration::from_secs(5));
         assert_eq!((table.held(1), table.held(2)), (2, 2));
-        assert_eq!(table.told(|_, event| matches!(event, Event::Delivered { .. })), 3);
+        assert_eq!(table.count_events(|_, event| matches!(event, Event::Delivered { .. })), 3);
     }
 
     /// Takes the output of a flush: the frames by receiver, and the events.

@@ -219,7 +219,7 @@ impl Transport {
 
     /// Stops an expired timer. The flush that follows does the work and sets it again.
     pub(super) fn tick(&mut self, now: Monotonic) {
-        self.timer.take_if_over(now);
+        self.timer.take_if_due(now);
     }
 
     /// Sends acknowledgements, chunks and probes. Call it after short messages have had their turn.

@@ -526,7 +526,7 @@ impl Sessions {
 
     /// Discards all sessions because this node has a new incarnation. Waiting frames return to the
     /// outbox, which triggers a new hello to their receivers.
-    pub(crate) fn begin_anew(&mut self) {
+    pub(crate) fn on_new_incarnation(&mut self) {
         for entry in &mut self.peers {
             let waiting = std::mem::take(&mut entry.handshake_state().waiting);
             *entry = Entry::new(entry.node);

@@ -33,7 +33,7 @@ pub(crate) fn place<T>(
 ) -> Result<usize, usize> {
     list.binary_search_by(|entry| {
         #[cfg(test)]
-        LOOKED_AT.set(LOOKED_AT.get() + 1);
+        COMPARISONS.set(COMPARISONS.get() + 1);
         id_of(entry).cmp(&link)
     })
 }
@@ -80,12 +80,12 @@ pub(crate) struct Sender {
 }
 
 #[cfg(test)]
-pub(crate) use tests::LOOKED_AT;
+pub(crate) use tests::COMPARISONS;
 
 #[cfg(test)]
 mod tests {
     thread_local! {
         /// The number of entries compared in searches for a link.
-        pub(crate) static LOOKED_AT: std::cell::Cell<u64> = const { std::cell::Cell::new(0) };
+        pub(crate) static COMPARISONS: std::cell::Cell<u64> = const { std::cell::Cell::new(0) };
     }
 }

@@ -388,18 +388,18 @@ mod tests {
 
     #[test]
     fn between_skips_later_origins() {
-        thread_local!(static LOOKED_AT: std::cell::Cell<u32> = const { std::cell::Cell::new(0) });
+        thread_local!(static COMPARISONS: std::cell::Cell<u32> = const { std::cell::Cell::new(0) });
         let mut origins: ByOrigin<Numbers> = ByOrigin::new();
         for node in 1..=1_000 {
             origins.or_default(MessageId::new(node, 1, 1).origin);
         }
         origins.or_default(id(1).origin).insert_range(1, 9);
         let ids = Ids::new(&origins, 1, |numbers| {
-            LOOKED_AT.set(LOOKED_AT.get() + 1);
+            COMPARISONS.set(COMPARISONS.get() + 1);
             numbers
         });
         let page: Vec<IdRange> = ids.between(id(3), Some(MessageId::new(2, 1, 1))).collect();
-        assert_eq!((page, LOOKED_AT.get()), (vec![range(3, 9)], 2));
+        assert_eq!((page, COMPARISONS.get()), (vec![range(3, 9)], 2));
     }
 
     #[test]

@@ -303,7 +303,7 @@ impl Membership {
         peer.history = LinkHistory { is_random: true, ..LinkHistory::default() };
         peer.configured = false;
         self.join(fx, chosen.node, self.link_request_deadline(fx));
-        self.hurry(fx);
+        self.reset_trickle(fx);
         true
     }
 
@@ -348,7 +348,7 @@ impl Membership {
         // At random, or all neighbours of a node could shed their links to it at once.
         if let Some(node) = busiest.filter(|_| fx.rng.random_bool(0.5)) {
             self.unlink(fx, node);
-            self.hurry(fx);
+            self.reset_trickle(fx);
         }
     }
 
@@ -379,7 +379,7 @@ impl Membership {
         if let Some(peer) = self.peers.get_mut(node).filter(|it| it.status == PeerStatus::Contact) {
             (peer.configured, peer.history) = (true, LinkHistory::default());
             self.join(fx, node, fx.now + fx.config.timing.first_contact_timeout);
-            self.hurry(fx);
+            self.reset_trickle(fx);
         }
     }
 }

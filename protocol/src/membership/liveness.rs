@@ -93,7 +93,7 @@ impl Membership {
     pub(crate) fn on_session(&mut self, fx: &mut Effects, node: NodeId) {
         self.restore_fixed_link(fx, node);
         if self.peers.get(node).is_some_and(Peer::is_linked) {
-            self.hurry(fx);
+            self.reset_trickle(fx);
         }
     }
 
@@ -159,7 +159,7 @@ impl Membership {
 
     /// Restarts all peer timeouts if this node's tick is late. A node that was suspended or starved
     /// of CPU must not mistake its own pause for the silence of its peers.
-    pub(crate) fn notice_own_absence(&mut self, fx: &Effects) {
+    pub(crate) fn detect_own_pause(&mut self, fx: &Effects) {
         let late =
             self.due.earliest().is_some_and(|due| fx.now.since(due) > fx.config.timing.late_tick);
         if !late {
@@ -302,7 +302,7 @@ impl Membership {
         fx.events.push(Event::PeerDead { node });
         self.mark_lost(fx, node, true);
         self.heal_around(fx, node);
-        self.hurry(fx);
+        self.reset_trickle(fx);
     }
 
     /// Marks the link to a live neighbour as cut. The other end detects this by itself. No
@@ -311,7 +311,7 @@ impl Membership {
         fx.counters.links_broken += 1;
         fx.events.push(Event::LinkBroken { node });
         self.mark_lost(fx, node, false);
-        self.hurry(fx);
+        self.reset_trickle(fx);
     }
 
     fn mark_lost(&mut self, fx: &mut Effects, node: NodeId, dead: bool) {
@@ -442,7 +442,7 @@ mod tests {
     const SECOND: Duration = Duration::from_secs(1);
 
     fn dead(table: &Table) -> usize {
-        table.told(|_, event| matches!(event, Event::PeerDead { .. }))
+        table.count_events(|_, event| matches!(event, Event::PeerDead { .. }))
     }
 
     #[test]
@@ -452,7 +452,9 @@ mod tests {
         table.kill(3);
         table.run(SECOND * 5);
         let by = |node| {
-            table.told(|at, event| at == node && *event == Event::PeerDead { node: NodeId(3) })
+            table.count_events(|at, event| {
+                at == node && *event == Event::PeerDead { node: NodeId(3) }
+            })
         };
         assert_eq!((by(2), by(4), dead(&table)), (1, 1, 2));
     }
@@ -480,7 +482,7 @@ mod tests {
         table.run(SECOND * 10);
         assert_eq!(dead(&table), 0);
         let suspects = |at, event: &Event| at == 1 && matches!(event, Event::PeerSuspected { .. });
-        assert_eq!(table.told(suspects), 0, "node 1 was paused, not its peers");
+        assert_eq!(table.count_events(suspects), 0, "node 1 was paused, not its peers");
         assert_eq!(table.neighbours(1), vec![2, 4]);
         assert_eq!(table.neighbours(2), vec![1, 3], "the old link replaces the stand-in");
     }

@@ -50,7 +50,7 @@ impl Membership {
     pub(crate) fn on_unlink(&mut self, fx: &mut Effects, from: NodeId) {
         if self.peers.get(from).is_some_and(Peer::is_linked) {
             self.drop_link(fx, from);
-            self.hurry(fx);
+            self.reset_trickle(fx);
         }
     }
 
@@ -66,7 +66,7 @@ impl Membership {
             peer.configured = false;
         }
         self.heal_around(fx, from);
-        self.hurry(fx);
+        self.reset_trickle(fx);
     }
 
     /// Drops the link to a live neighbour, and notifies it.
@@ -140,7 +140,7 @@ impl Membership {
         // Heartbeats repeat the request. They are not sped up for a node that failed to answer
         // before: when few nodes survive, dead ones are asked repeatedly.
         if !was_silent {
-            self.hurry(fx);
+            self.reset_trickle(fx);
         }
     }
 
@@ -173,7 +173,7 @@ impl Membership {
         let dropped = self.peers.iter().filter(dropped).map(|peer| peer.addr.node);
         for node in dropped.collect::<Vec<NodeId>>() {
             self.join(fx, node, until);
-            self.hurry(fx);
+            self.reset_trickle(fx);
         }
     }
 
@@ -284,7 +284,7 @@ impl Membership {
                 self.join(fx, addr.node, until);
             }
         }
-        self.hurry(fx);
+        self.reset_trickle(fx);
     }
 
     /// Replaces the neighbours with these peers. The old links stay until the new ones are

@@ -178,7 +178,7 @@ impl Membership {
         fx.send(partner.node, &Frame::Component(self.component(fx.now)));
         // With healing off, messages travel only over the overlay's links, so no summary is sent.
         if fx.config.spreading.healing {
-            self.greeted.push(partner.node);
+            self.needs_summary.push(partner.node);
         }
     }
 

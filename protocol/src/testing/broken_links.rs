@@ -35,7 +35,7 @@ fn state(table: &mut Table, node: u32, of: u32) -> PeerState {
 }
 
 fn dead(table: &Table) -> usize {
-    table.told(|_, event| matches!(event, Event::PeerDead { .. }))
+    table.count_events(|_, event| matches!(event, Event::PeerDead { .. }))
 }
 
 /// Breaks the link from 1 to 2, in one or both directions, and checks that `sender` is blocked only
@@ -55,7 +55,7 @@ fn check_broken_link(mut table: Table, both_ways: bool, sender: u32) {
     table.passes = Box::new(|_, _, _| true);
     table.run(SECOND * 10);
     assert_eq!((table.neighbours(1), table.neighbours(2)), (vec![2, 3, 4], vec![1, 3, 4]));
-    assert_eq!(table.told(|_, event| matches!(event, Event::LinkBroken { .. })), 2);
+    assert_eq!(table.count_events(|_, event| matches!(event, Event::LinkBroken { .. })), 2);
 }
 
 #[test]

@@ -49,7 +49,7 @@ fn stream(table: &mut Table, time: Duration) -> u64 {
 }
 
 fn suspicions(table: &Table) -> usize {
-    table.told(|_, event| matches!(event, Event::PeerSuspected { .. }))
+    table.count_events(|_, event| matches!(event, Event::PeerSuspected { .. }))
 }
 
 #[test]
@@ -114,7 +114,10 @@ fn labels_must_match() {
         table.send(1, "banana");
         table.run(SECOND * 3);
         assert_eq!(table.held(2) == 1, link, "{labels:?}");
-        assert_eq!(table.told(|_, event| matches!(event, Event::OtherKey { .. })) == 0, link);
+        assert_eq!(
+            table.count_events(|_, event| matches!(event, Event::OtherKey { .. })) == 0,
+            link
+        );
     }
 }
 
@@ -137,6 +140,8 @@ fn rotation_is_lossless_and_revokes_key() {
         table.send(4, "stale");
         table.run(SECOND * 5);
         assert_eq!(table.held(3), sent);
-        assert!(table.told(|at, event| at == 3 && matches!(event, Event::OtherKey { .. })) > 0);
+        assert!(
+            table.count_events(|at, event| at == 3 && matches!(event, Event::OtherKey { .. })) > 0
+        );
     }
 }

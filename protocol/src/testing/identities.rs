@@ -24,7 +24,7 @@ fn after_fast_clock() -> Table {
 
 /// The number of times that a node delivered a message.
 fn deliveries(table: &Table, node: u32, id: MessageId) -> usize {
-    table.told(|at, event| {
+    table.count_events(|at, event| {
         at == node && matches!(event, Event::Delivered { id: it, .. } if *it == id)
     })
 }
@@ -98,7 +98,7 @@ fn duplicate_number_affects_only_newcomer() {
         let mut table = with_a_second_node_3(incarnation.max(1));
         table.run(MS * 5);
         let taken = Event::NumberTaken { addr: addr(3).addr };
-        let reports = table.told(|node, event| node == 4 && *event == taken);
+        let reports = table.count_events(|node, event| node == 4 && *event == taken);
         assert!(reports > 0, "{:?}", table.events);
         for _ in 0..100 {
             table.run(SECOND / 10);
@@ -137,7 +137,8 @@ fn later_duplicate_loses_even_if_linked() {
         table.node(3).link(now, &[addr(2)]);
         table.run(MS * 50);
         let ends = |node| {
-            table.told(|at, event| at == node && matches!(event, Event::NumberTaken { .. })) > 0
+            table.count_events(|at, event| at == node && matches!(event, Event::NumberTaken { .. }))
+                > 0
         };
         assert_eq!([3, 4].map(ends), [false, true]);
         table.kill(4);
@@ -209,7 +210,7 @@ fn reflected_number_check_is_ignored() {
         }
     }
     table.run(SECOND * 5);
-    assert_eq!(table.told(|_, event| matches!(event, Event::NumberTaken { .. })), 0);
+    assert_eq!(table.count_events(|_, event| matches!(event, Event::NumberTaken { .. })), 0);
     assert_eq!([1, 2].map(|node| table.neighbours(node)), [vec![2, 3], vec![1, 3]]);
 }
 
@@ -224,7 +225,7 @@ fn wrong_key_is_reported_once() {
     table.run(SECOND * 10);
     let reports = |node, other| {
         let event = Event::OtherKey { addr: addr(other).addr };
-        table.told(|at, it| at == node && *it == event)
+        table.count_events(|at, it| at == node && *it == event)
     };
     assert_eq!([reports(2, 3), reports(3, 2), reports(2, 1), reports(1, 2)], [1, 1, 0, 0]);
 }

@@ -316,7 +316,7 @@ fn immediate_leave_is_announced() {
         table.run(MS * 50);
         let now = table.now();
         assert!(table.node(3).has_left(now));
-        assert_eq!(table.told(|_, event| matches!(event, Event::PeerLeft { .. })), 2);
+        assert_eq!(table.count_events(|_, event| matches!(event, Event::PeerLeft { .. })), 2);
     }
 }
 

@@ -325,7 +325,7 @@ impl Table {
     }
 
     /// The number of recorded events that match.
-    pub(crate) fn told(&self, what: impl Fn(u32, &Event) -> bool) -> usize {
+    pub(crate) fn count_events(&self, what: impl Fn(u32, &Event) -> bool) -> usize {
         self.events.iter().filter(|(node, event)| what(*node, event)).count()
     }
 }

@@ -45,14 +45,14 @@ impl RoundTrip {
 
     /// Adds a sample to an estimate that is rarely updated. A sample below a sixteenth of the
     /// estimate replaces it: the earlier samples came from a paused node or another path.
-    pub(crate) fn measure_afresh(&mut self, sample: Duration) {
+    pub(crate) fn measure_or_reset(&mut self, sample: Duration) {
         self.is_provisional |= self.smoothed().is_some_and(|smoothed| sample < smoothed / 16);
         self.measure(sample);
     }
 
     /// Raises the estimate to at least `time` until the next sample. For a wait that ended without
     /// yielding a sample.
-    pub(crate) fn take_longer_than(&mut self, time: Duration) {
+    pub(crate) fn raise_to(&mut self, time: Duration) {
         let micros = u32::try_from(time.as_micros()).unwrap_or(u32::MAX);
         if micros > self.smoothed {
             *self = Self { smoothed: micros, variation: micros / 2, is_provisional: true };
@@ -102,9 +102,9 @@ mod tests {
     fn lower_bound_lasts_until_next_sample() {
         let mut rtt = RoundTrip::default();
         rtt.measure(MS * 2);
-        rtt.take_longer_than(MS);
+        rtt.raise_to(MS);
         assert_eq!(rtt.smoothed(), Some(MS * 2));
-        rtt.take_longer_than(MS * 50);
+        rtt.raise_to(MS * 50);
         assert_eq!(rtt.timeout(MS), Some(MS * 150));
         rtt.measure(MS * 2);
         assert_eq!(rtt.timeout(MS), Some(MS * 6));
@@ -124,10 +124,10 @@ mod tests {
     #[test]
     fn much_shorter_sample_resets_estimate() {
         let mut rtt = RoundTrip::default();
-        rtt.measure_afresh(MS * 800);
-        rtt.measure_afresh(MS * 400);
+        rtt.measure_or_reset(MS * 800);
+        rtt.measure_or_reset(MS * 400);
         assert_eq!(rtt.smoothed(), Some(MS * 750));
-        rtt.measure_afresh(MS * 2);
+        rtt.measure_or_reset(MS * 2);
         assert_eq!(rtt.timeout(MS), Some(MS * 6));
     }
 

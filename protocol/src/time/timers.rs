@@ -47,7 +47,7 @@ impl Due {
     }
 
     /// Clears the deadline if it has been reached, and returns whether it had.
-    pub(crate) fn take_if_over(&mut self, now: Monotonic) -> bool {
+    pub(crate) fn take_if_due(&mut self, now: Monotonic) -> bool {
         let over = self.0.is_some_and(|due| due <= now);
         if over {
             self.0 = None;
@@ -158,8 +158,8 @@ mod tests {
         due.at(Monotonic(7));
         due.at(Monotonic(9));
         assert_eq!(due.earliest(), Some(Monotonic(7)));
-        assert!(!due.take_if_over(Monotonic(6)));
-        assert!(due.take_if_over(Monotonic(7)));
+        assert!(!due.take_if_due(Monotonic(6)));
+        assert!(due.take_if_due(Monotonic(7)));
         assert_eq!(due.earliest(), None);
     }
 }

@@ -135,7 +135,7 @@ impl InFlight {
         let timed = self.timed.take_if(|timed| timed.slot == slot)?;
         let took = now.since(timed.since);
         if timed.was_probed {
-            self.rtt.ack.take_longer_than(took.min(GUESS_MAX));
+            self.rtt.ack.raise_to(took.min(GUESS_MAX));
             return None;
         }
         Some(took)

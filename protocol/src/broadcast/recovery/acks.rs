@@ -231,7 +231,7 @@ mod tests {
         table.run(SECOND);
         table.kill(3);
         let suspected = Event::PeerSuspected { node: NodeId(3) };
-        while table.told(|_, event| *event == suspected) == 0 {
+        while table.count_events(|_, event| *event == suspected) == 0 {
             table.run(MOMENT);
         }
         table.send(1, "banana");

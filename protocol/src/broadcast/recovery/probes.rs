@@ -108,7 +108,7 @@ impl Probes {
 
     /// Stops the timer if it has expired, and returns whether it had.
     pub(in crate::broadcast) fn take_timeout(&mut self, now: Monotonic) -> bool {
-        self.timer.take_if_over(now)
+        self.timer.take_if_due(now)
     }
 
     /// Restarts the silence timeouts after a late tick: a node that was suspended or starved of CPU

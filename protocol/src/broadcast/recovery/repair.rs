@@ -598,6 +598,6 @@ mod tests {
         }
         table.run(SECOND * 10);
         assert_eq!((1..=4).map(|node| table.held(node)).collect::<Vec<_>>(), vec![30; 4]);
-        assert_eq!(table.told(|_, event| matches!(event, Event::Delivered { .. })), 90);
+        assert_eq!(table.count_events(|_, event| matches!(event, Event::Delivered { .. })), 90);
     }
 }

@@ -229,7 +229,7 @@ impl Strategy for PlumTree {
     /// Grafts a link for each announced message that is overdue.
     fn on_timer(&mut self, cx: &mut Context<'_>) {
         let now = cx.now().monotonic;
-        if !self.due.take_if_over(now) {
+        if !self.due.take_if_due(now) {
             return;
         }
         let mut announced = std::mem::take(&mut self.announced);

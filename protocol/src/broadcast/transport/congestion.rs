@@ -121,7 +121,7 @@ impl Controller {
     /// Takes an RTT sample from a packet that was sent at `sent_at`.
     pub(super) fn on_rtt(&mut self, now: Monotonic, sent_at: Monotonic) {
         let sample = now.since(sent_at);
-        self.rtt.measure_afresh(sample);
+        self.rtt.measure_or_reset(sample);
         self.delay.on_sample(now, sample, sent_at >= self.reduced_at);
         self.has_queued |= self.floor < WINDOW_LOOPBACK && self.delay.load(sample) > 0.5;
         let Some(rtt) = self.delay.current().filter(|rtt| self.delay.load(*rtt) > 1.0) else {

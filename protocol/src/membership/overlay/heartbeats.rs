@@ -96,7 +96,7 @@ impl Membership {
             // A peer that has never been heard from may not exist, so it gets only the heartbeat.
             if peer.incarnation > 0 {
                 fx.outbox.put(node, component);
-                self.greeted.push(node);
+                self.needs_summary.push(node);
             }
         }
         self.send_lists(fx);
@@ -183,8 +183,8 @@ impl Membership {
         self.send_beat(fx, node);
         fx.send(node, &Frame::Component(self.component(fx.now)));
         // A datagram may hold thousands of heartbeats: one summary answers them all.
-        if self.greeted.last() != Some(&node) {
-            self.greeted.push(node);
+        if self.needs_summary.last() != Some(&node) {
+            self.needs_summary.push(node);
         }
         self.due.at(fx.now + fx.config.timing.suspect_after);
     }
@@ -329,10 +329,10 @@ mod tests {
         table.sent.clear();
         table.run(SECOND * 30);
         // The hub's suspicion of the dead node is the only one.
-        assert_eq!(table.told(|_, event| matches!(event, Event::PeerSuspected { .. })), 1);
+        assert_eq!(table.count_events(|_, event| matches!(event, Event::PeerSuspected { .. })), 1);
         let dead =
             |event: &Event| matches!(event, Event::PeerDead { node } if *node == NodeId(700));
-        assert_eq!(table.told(|node, event| node == 1 && dead(event)), 1);
+        assert_eq!(table.count_events(|node, event| node == 1 && dead(event)), 1);
         assert_eq!(table.count(|counters| counters.limit_control_dropped), 0);
         let links = table.sent.iter().filter(|(from, _, bytes)| *from == 1 && *bytes > 4_096);
         let bytes: usize = links.map(|(.., bytes)| bytes).sum();

@@ -52,7 +52,7 @@ fn dead_becomes_cut_when_vouched_for() {
     // The state is stable.
     table.events.clear();
     table.run(SECOND * 600);
-    assert_eq!(table.told(|_, event| !matches!(event, Event::LimitHit { .. })), 0);
+    assert_eq!(table.count_events(|_, event| !matches!(event, Event::LimitHit { .. })), 0);
 }
 
 #[test]
