@@ -312,7 +312,7 @@ impl Simulation {
                 (_, None) => {}
                 (Event::Datagram { from, bytes }, Some(to)) => {
                     self.arrive(from, to, &bytes);
-                    self.pool.give_back(bytes);
+                    self.pool.recycle(bytes);
                 }
                 (Event::Packet(packet), Some(to)) => self.on_packet(to, &packet),
                 (Event::Deadline, Some(member)) => self.on_deadline(member as usize),
@@ -354,7 +354,7 @@ impl Simulation {
             return;
         }
         member.armed = u64::MAX;
-        self.checker.ticked(self.at, member);
+        self.checker.on_tick(self.at, member);
         note(&mut self.trace, self.at, || format!("{} ticks", member.id));
         self.drive(at, |node, now, _| node.tick(now));
     }
@@ -526,7 +526,7 @@ impl Simulation {
     pub fn latency(&self, id: MessageId, node: u32) -> Option<Duration> {
         let sent = self.checker.sent.get(&id)?;
         let receipt = sent.receipts[node as usize - 1];
-        receipt.came().then(|| Duration::from_nanos(receipt.at - sent.at))
+        receipt.has_arrived().then(|| Duration::from_nanos(receipt.at - sent.at))
     }
 
     fn alive(&self) -> impl Iterator<Item = &Member> {

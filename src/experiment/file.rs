@@ -88,7 +88,11 @@ fn mistake<T>(place: &Spanned<T>, error: FileError) -> Mistake {
 }
 
 fn toml_mistake(error: &toml::de::Error) -> Mistake {
-    (error.span().map(|span| span.start), FileError::Toml(error.message().into()))
+    // Serde names Rust types, which mean nothing to the file's author.
+    let message = (error.message().replace("expected f64", "expected a number"))
+        .replace("expected u32", "expected an integer from 0 to 4294967295")
+        .replace("expected u64", "expected an integer, 0 or greater");
+    (error.span().map(|span| span.start), FileError::Toml(message))
 }
 
 impl ExperimentFile {

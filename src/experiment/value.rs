@@ -76,8 +76,8 @@ pub(crate) enum ValueError {
     #[error("expected a positive integer")]
     PositiveInteger,
     /// The value does not fit the field's type.
-    #[error(transparent)]
-    Field(serde_json::Error),
+    #[error("the number is too large")]
+    Field(#[source] serde_json::Error),
 }
 
 /// Parses an integer within `range`.

@@ -138,7 +138,7 @@ impl Simulation {
             Action::Leave(node) => self.leave(*node),
             Action::Faults(rules) => self.set_faults(rules.clone()),
             Action::NodeFaults(rules) => self.set_node_faults(rules),
-            Action::Partition(nodes) => self.network.part(nodes),
+            Action::Partition(nodes) => self.network.partition(nodes),
             Action::Heal => self.network.heal(),
             Action::Latency(latency) => self.network.latency = *latency,
             Action::Break { from, to } => {
@@ -276,7 +276,7 @@ impl Simulation {
         let at = node as usize - 1;
         if self.members[at].life == Life::Paused {
             self.members[at].life = Life::Up;
-            self.forgive(at);
+            self.on_resume(at);
             self.drain(at);
             self.reload_keys(node);
             self.arm(at);
@@ -417,7 +417,7 @@ impl Simulation {
     pub fn inject(&mut self, (from, to, bytes): Recorded) {
         let eavesdropper = self.eavesdropper.as_mut().expect("`listen` was called");
         if from >= self.members.len() as u32 {
-            eavesdropper.sends(from, bytes.len());
+            eavesdropper.on_send(from, bytes.len());
         }
         self.arrive(from, to, &bytes);
     }

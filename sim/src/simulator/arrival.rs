@@ -28,7 +28,7 @@ impl Simulation {
                     let mut receive =
                         |node: &mut Node| node.receive_alone(now, from, bytes, out, &mut |_| ());
                     if is_watched {
-                        counted = eavesdropper::counted(node, bytes, receive);
+                        counted = eavesdropper::receive_checked(node, bytes, receive);
                     } else {
                         receive(node);
                     }
@@ -37,7 +37,7 @@ impl Simulation {
                     }
                 });
                 refused.unwrap_or_else(|what| self.checker.violated(at, NodeId(to + 1), what));
-                self.checker.carried(at, sender, NodeId(to + 1), bytes);
+                self.checker.on_receive(at, sender, NodeId(to + 1), bytes);
                 if counted {
                     self.note_counted(to as usize, bytes);
                 }
@@ -69,7 +69,7 @@ impl Simulation {
                     let receive = |node: &mut Node| node.receive(now, from, bytes);
                     if !is_watched {
                         receive(node);
-                    } else if eavesdropper::counted(node, bytes, receive) {
+                    } else if eavesdropper::receive_checked(node, bytes, receive) {
                         counted.push(bytes);
                     }
                     if is_strict && refused.is_ok() {
@@ -79,7 +79,7 @@ impl Simulation {
             });
             refused.unwrap_or_else(|what| self.checker.violated(self.at, id, what));
             for (from, bytes) in &batch {
-                self.checker.carried(self.at, NodeId(from + 1), self.members[at].id, bytes);
+                self.checker.on_receive(self.at, NodeId(from + 1), self.members[at].id, bytes);
             }
             counted.into_iter().for_each(|bytes| self.note_counted(at, bytes));
         }
@@ -87,8 +87,8 @@ impl Simulation {
 
     /// Tells the eavesdropper that a node accepted a datagram.
     fn note_counted(&mut self, at: usize, bytes: &[u8]) {
-        if let Some(ears) = &mut self.eavesdropper {
-            ears.counts(self.at, self.members[at].id, bytes, &mut self.checker);
+        if let Some(eavesdropper) = &mut self.eavesdropper {
+            eavesdropper.on_accepted(self.at, self.members[at].id, bytes, &mut self.checker);
         }
     }
 }

@@ -23,7 +23,7 @@ impl Pool {
         copy
     }
 
-    pub(super) fn give_back(&mut self, bytes: Vec<u8>) {
+    pub(super) fn recycle(&mut self, bytes: Vec<u8>) {
         if bytes.len() <= POOLED_BYTES && self.0.len() < POOLED_MAX {
             self.0.push(bytes);
         }

@@ -59,7 +59,7 @@ impl Eavesdropper {
     }
 
     /// Records that the eavesdropper sent `bytes` from the address at index `from`.
-    pub(super) fn sends(&mut self, from: u32, bytes: usize) {
+    pub(super) fn on_send(&mut self, from: u32, bytes: usize) {
         self.balance.entry(from).or_default().0 += bytes;
     }
 
@@ -76,13 +76,13 @@ impl Eavesdropper {
         let (sent, got) = self.balance.entry(to).or_default();
         *got += bytes;
         if *got > AMPLIFICATION_MAX * *sent {
-            let what = format!("sent {got} bytes to an address from which {sent} came");
+            let what = format!("sent {got} bytes to an address that sent only {sent}");
             checker.violated(at, from, what);
         }
     }
 
     /// Records that a node accepted a datagram, and checks that it was not accepted before.
-    pub(super) fn counts(&mut self, at: u64, by: NodeId, bytes: &[u8], checker: &mut Checker) {
+    pub(super) fn on_accepted(&mut self, at: u64, by: NodeId, bytes: &[u8], checker: &mut Checker) {
         let is_first = self.accepted.insert(blake3::hash(bytes));
         if !is_first {
             let what = format!("accepted a replayed datagram: {}", inspect::describe(bytes));
@@ -105,7 +105,11 @@ impl Eavesdropper {
 }
 
 /// Calls `receive`, and returns whether the node accepted the datagram and it contained frames.
-pub(super) fn counted(node: &mut Node, bytes: &[u8], receive: impl FnOnce(&mut Node)) -> bool {
+pub(super) fn receive_checked(
+    node: &mut Node,
+    bytes: &[u8],
+    receive: impl FnOnce(&mut Node),
+) -> bool {
     let dropped = |node: &Node| {
         let counters = node.counters();
         let dropped = |(name, _): &(&str, u64)| name.starts_with("dropped_");

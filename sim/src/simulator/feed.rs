@@ -97,7 +97,7 @@ impl Simulation {
     }
 
     /// Excludes the time a node was paused from the time it was blocked.
-    pub(super) fn forgive(&mut self, at: usize) {
+    pub(super) fn on_resume(&mut self, at: usize) {
         self.checker.resumed.insert(self.members[at].id, self.at);
         if let Some(feed) = self.feeds.get_mut(&at) {
             feed.since = self.at;

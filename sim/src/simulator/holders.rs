@@ -63,7 +63,7 @@ impl Holders {
         self.unshared.insert(at, ids);
         // A node without peers is standalone, so it needs no handover.
         match omitted.filter(|_| !node.links().is_empty()) {
-            Some(id) => Err(format!("takes {id} for shared, but no other node got it")),
+            Some(id) => Err(format!("reports {id} as shared, but no other node received it")),
             None => Ok(()),
         }
     }

@@ -99,7 +99,7 @@ pub(super) struct Receipt {
 
 impl Receipt {
     /// Whether the member ever received the message.
-    pub(super) fn came(&self) -> bool {
+    pub(super) fn has_arrived(&self) -> bool {
         self.start > 0
     }
 }
@@ -247,10 +247,10 @@ impl Checker {
         }
         let Event::Delivered { id, payload, from, hops, .. } = event else { return };
         let Some(sent) = self.sent.get_mut(id) else {
-            return self.violated(at, member.id, format!("delivered {id}, which nobody sent"));
+            return self.violated(at, member.id, format!("delivered {id}, which was never sent"));
         };
         let (altered, is_duplicate) = (!sent.payload.matches(payload), sent.is_at(member));
-        if !sent.receipts[member.id.0 as usize - 1].came() {
+        if !sent.receipts[member.id.0 as usize - 1].has_arrived() {
             let node = member.node.as_ref();
             sent.repaired += u64::from(node.is_some_and(|node| node.was_repaired(*id)));
         }
@@ -274,7 +274,7 @@ impl Checker {
         // With very small limits, the message may already be evicted.
         let Some(info) = member.node.as_ref().and_then(|node| node.message(id)) else { return };
         let Some(first) = info.paths.first() else {
-            return self.violated(at, member.id, format!("{id} came without a path"));
+            return self.violated(at, member.id, format!("{id} has no path"));
         };
         let from = first.path.iter().rev().nth(1).copied().flatten();
         if from != Some(via.0) || first.hops != via.1 {
@@ -296,7 +296,7 @@ impl Checker {
             let whole = path.path.iter().all(Option::is_some);
             let fits = !whole || path.path.len() == path.hops as usize + 1;
             if ends != (Some(id.origin.node), Some(member.number)) || !fits {
-                self.violated(at, member.id, format!("{id} came along {path:?}"));
+                self.violated(at, member.id, format!("{id} has an invalid path: {path:?}"));
             }
         }
     }
@@ -370,7 +370,7 @@ impl Checker {
 
     /// Records that a member received a datagram. A reply counts for both directions, because the
     /// member cannot distinguish the last replies on a broken link from replies on a slow one.
-    pub(super) fn carried(&mut self, at: u64, from: NodeId, to: NodeId, bytes: &[u8]) {
+    pub(super) fn on_receive(&mut self, at: u64, from: NodeId, to: NodeId, bytes: &[u8]) {
         if self.checks == Checks::All {
             self.last_carried.insert((from, to), at);
             let encrypted = self.secrecy.as_ref().and_then(|secrecy| secrecy.contents(bytes));
@@ -441,7 +441,7 @@ impl Checker {
     }
 
     /// Records that a node's timer fired, and checks that it is not busy-looping.
-    pub(super) fn ticked(&mut self, at: u64, member: &mut Member) {
+    pub(super) fn on_tick(&mut self, at: u64, member: &mut Member) {
         let second = at / 1_000_000_000;
         if member.ticks.0 != second {
             member.ticks = (second, 0);

@@ -189,7 +189,7 @@ impl Subscriber {
 
 fn check_message(message: &Message, filter: Option<&Topic>, sent: &AllSent) -> Result<(), String> {
     let id = message.id;
-    let sent = sent.get(&id).ok_or_else(|| format!("read {id}, which nobody sent"))?;
+    let sent = sent.get(&id).ok_or_else(|| format!("read {id}, which was never sent"))?;
     let altered = match () {
         () if !sent.payload.matches(&message.payload) => "payload",
         () if message.topic != sent.topic || filter.is_some_and(|it| *it != sent.topic) => "topic",
@@ -203,7 +203,7 @@ fn check_message(message: &Message, filter: Option<&Topic>, sent: &AllSent) -> R
 fn check_gap(gap: &Gap, node: &Node, sent: &AllSent) -> Result<(), String> {
     if gap.first.origin != gap.last.origin || gap.first > gap.last || !sent.contains_key(&gap.last)
     {
-        return Err(format!("read a gap of {gap}, which nobody sent"));
+        return Err(format!("read a gap of {gap}, which was never sent"));
     }
     match sent.range(gap.first..=gap.last).find(|(id, _)| node.holds(**id)) {
         Some((id, _)) => Err(format!("read a gap of {gap}, but holds {id}")),

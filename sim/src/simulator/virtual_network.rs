@@ -131,7 +131,7 @@ impl Network {
     }
 
     /// Cuts these nodes off from all others. The ranges must be sorted.
-    pub(super) fn part(&mut self, nodes: &NodeRanges) {
+    pub(super) fn partition(&mut self, nodes: &NodeRanges) {
         self.partitions.push(nodes.clone());
     }
 
@@ -268,10 +268,10 @@ mod tests {
         let passes = |network: &mut Network, from, to| {
             network.carry(0, NodeId(from), NodeId(to), b"x").is_some()
         };
-        network.part(&vec![(2, 3), (7, 9)]);
+        network.partition(&vec![(2, 3), (7, 9)]);
         assert!(passes(&mut network, 3, 8) && passes(&mut network, 1, 5));
         assert!(!passes(&mut network, 3, 4) && !passes(&mut network, 10, 9));
-        network.part(&vec![(8, 9)]);
+        network.partition(&vec![(8, 9)]);
         assert!(!passes(&mut network, 3, 8) && passes(&mut network, 8, 9));
         network.heal();
         assert!(passes(&mut network, 3, 4));

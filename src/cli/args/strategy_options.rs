@@ -175,7 +175,7 @@ pub(crate) fn switches_text(spreading: &Spreading) -> String {
         text.push_str(", fixed overlay");
     }
     if spreading.partners == PartnerChoice::Everybody {
-        text.push_str(", to everybody");
+        text.push_str(", partners from all nodes");
     }
     if spreading.rounds == RoundPhase::Aligned {
         text.push_str(", aligned rounds");

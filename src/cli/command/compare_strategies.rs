@@ -33,7 +33,7 @@ In each run, all strategies get the same graph, origins and seed for losses and 
 that learn routes, such as tree, get one unmeasured message first; see --warm-up. With a --size
 above 1,200 bytes all do, because it opens their congestion windows.
 
-Each mean has its 95% confidence interval below it: Wilson's for 'all got it', which counts the
+Each mean has its 95% confidence interval below it: Wilson's for 'all reached', which counts the
 messages that reached every node, and otherwise Student's t.
 
 'by repair' is the fraction of deliveries that needed repair on their path; use --repair off to

@@ -255,7 +255,7 @@ fn started_text(
     plot: Option<&str>,
 ) -> String {
     let mut text = format!(
-        "network {} runs: {}, {}, {}, ports {}, seed {}\n{}\n",
+        "network {} started: {}, {}, {}, ports {}, seed {}\n{}\n",
         record.name,
         kind_text(record),
         count(record.nodes.len() as u64, "node"),
@@ -275,7 +275,7 @@ fn started_text(
         text.push_str(&format!("metrics are at {urls}\n"));
     }
     if let Some(plot) = plot {
-        text.push_str(&format!("its topology is drawn in {}\n", escape::lines(plot)));
+        text.push_str(&format!("topology written to {}\n", escape::lines(plot)));
     }
     text
 }
@@ -411,7 +411,7 @@ mod tests {
     fn a_start_says_what_the_graph_is_like() {
         assert_eq!(
             started_text(&record(), None, &pair(), None),
-            "network default runs: circular, 2 nodes, 1 link, ports 7001 to 7002, seed 42\n\
+            "network default started: circular, 2 nodes, 1 link, ports 7001 to 7002, seed 42\n\
              degree 1, diameter 1, mean path 1.00\n"
         );
     }

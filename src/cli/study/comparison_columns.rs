@@ -30,7 +30,7 @@ pub(crate) const SECTIONS: [Section; 3] = [
 
 const DELIVERY: &[Column] = &[
     column("coverage", "coverage", "The fraction of nodes that received a message."),
-    column("atomic_share", "all got it", "The fraction of messages that reached every node."),
+    column("atomic_share", "all reached", "The fraction of messages that reached every node."),
     column("repaired_share", "by repair", "The fraction of deliveries with a repair on the path."),
     column("time_to_50_us", "to 50 %", "The time from sending until half of the nodes have it."),
     column("time_to_95_us", "to 95 %", "The time until 95 % of the nodes have it."),

@@ -90,6 +90,9 @@ fn rate(bits_per_second: Option<NonZeroU64>) -> String {
 fn nodes(nodes: &Chosen) -> String {
     match nodes {
         Chosen::Share(share) => format!("{} of nodes", percent(*share)),
+        Chosen::Nodes(nodes) if nodes.len() == 1 && nodes[0].0 == nodes[0].1 => {
+            format!("node {}", nodes[0].0)
+        }
         Chosen::Nodes(nodes) if nodes.len() <= RANGES_MAX => format!("nodes {}", ranges(nodes)),
         Chosen::Nodes(nodes) => count(nodes.iter().map(|(a, b)| b - a + 1).sum::<u32>(), "node"),
     }

@@ -173,7 +173,7 @@ impl Simulation {
         let (mut origins, mut nodes, mut deliveries) = (0, 0, Vec::new());
         for sent in sent {
             for (member, receipt) in self.members.iter().zip(&sent.receipts) {
-                let has = receipt.came();
+                let has = receipt.has_arrived();
                 nodes += u64::from(has || member.is_alive());
                 origins += u64::from(has && receipt.hops == 0);
                 if has && receipt.hops > 0 {

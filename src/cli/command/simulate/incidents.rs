@@ -34,12 +34,12 @@ pub(crate) fn text_with_churn(
 
 fn describe(incident: &Incident) -> String {
     match incident {
-        Incident::Kill(nodes) => format!("{} crash", nodes_text(nodes)),
-        Incident::Start(nodes) => format!("{} restart", nodes_text(nodes)),
+        Incident::Kill(nodes) => sentence(nodes, "crashes", "crash"),
+        Incident::Start(nodes) => sentence(nodes, "restarts", "restart"),
         Incident::Add(added) => format!("the network grows by {}", count(*added, "node")),
-        Incident::Pause(nodes) => format!("{} pause", nodes_text(nodes)),
-        Incident::Resume(nodes) => format!("{} resume", nodes_text(nodes)),
-        Incident::Remove(nodes) => format!("{} leave", nodes_text(nodes)),
+        Incident::Pause(nodes) => sentence(nodes, "pauses", "pause"),
+        Incident::Resume(nodes) => sentence(nodes, "resumes", "resume"),
+        Incident::Remove(nodes) => sentence(nodes, "leaves", "leave"),
         Incident::Rewire(bounds) => {
             format!(
                 "the network is rewired to {} to {} neighbours per node",
@@ -47,13 +47,23 @@ fn describe(incident: &Incident) -> String {
             )
         }
         Incident::SetStrategy(strategy) => format!("the strategy changes to {strategy}"),
-        Incident::Partition(nodes) => format!("{} are cut off from all others", nodes_text(nodes)),
+        Incident::Partition(nodes) => sentence(nodes, "is", "are") + " cut off from all others",
         Incident::Heal => "all partitions and link faults end".into(),
         Incident::Links { latency, effect } => {
             let effect = effect_text(effect);
             let rest = if effect.is_empty() { effect } else { format!(", {effect}") };
             format!("{} per hop{rest}", time::span(*latency))
         }
+    }
+}
+
+/// `node 3 crashes` or `nodes 3-5 crash`.
+fn sentence(nodes: &Chosen, singular: &str, plural: &str) -> String {
+    match nodes {
+        Chosen::Nodes(ranges) if ranges.len() == 1 && ranges[0].0 == ranges[0].1 => {
+            format!("node {} {singular}", ranges[0].0)
+        }
+        _ => format!("{} {plural}", nodes_text(nodes)),
     }
 }
 
