@@ -20,7 +20,7 @@ fn embed(lab: &Lab, number: u32) -> Handle {
 }
 
 #[test]
-fn an_embedded_node_is_inspected_across_restarts_and_never_signalled_or_stopped() {
+fn inspects_embedded_node_across_restarts() {
     let lab = Lab::new();
     lab.ok("new-key my.key");
     lab.ok("new-key other.key");

@@ -11,7 +11,7 @@ fn datagrams(lab: &Lab, node: usize) -> u64 {
 }
 
 #[test]
-fn batched_messages_share_datagrams_and_a_leaving_node_sends_its_batch() {
+fn batches_share_datagrams_and_flush() {
     let lab = Lab::new();
     let line = format!("start-network line -n 3 --ports-origin {}", lab.ports_origin());
     finish(lab.command(&line).env("GOSSIP_BATCH", "1s").spawn().unwrap()).ok(&line);
@@ -42,7 +42,7 @@ fn batched_messages_share_datagrams_and_a_leaving_node_sends_its_batch() {
 }
 
 #[test]
-fn a_batch_time_above_the_limit_is_refused() {
+fn rejects_invalid_batch_time() {
     let lab = Lab::new();
     for value in ["1001ms", "100", "soon"] {
         let run = lab.run(&format!("start-network --batch {value}"));

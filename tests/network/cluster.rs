@@ -101,7 +101,7 @@ fn assert_exits_with_1_and_names(run: &Run, node: u32) {
 }
 
 #[test]
-fn status_and_trace_report_what_only_a_remote_member_knows() {
+fn reports_remote_only_facts() {
     let (near, far) = (Lab::new(), Lab::new());
     near.ok("new-key my.key");
     // The near node refuses the message, so only a survey can tell its length.
@@ -175,7 +175,7 @@ fn every_command_sees_all_five_members() {
 }
 
 #[test]
-fn a_cut_off_node_of_three_reports_no_success() {
+fn isolated_node_reports_failure() {
     let hosts = cluster(&NAMES[..3]);
     hosts[1..].iter().for_each(|host| host.signal(Signal::STOP));
     let (lab, id) = (&hosts[0].lab, send(&hosts[0], "apple"));
@@ -202,7 +202,7 @@ fn a_cut_off_node_of_three_reports_no_success() {
 }
 
 #[test]
-fn a_node_that_never_found_its_seed_has_a_partial_view() {
+fn unjoined_node_has_partial_view() {
     let (lab, absent) = (Lab::new(), Lab::new());
     absent.ok("new-key my.key");
     let host = Host::start(lab, Some(&absent), NUMBERS[1], "alpha");
@@ -215,7 +215,7 @@ fn a_node_that_never_found_its_seed_has_a_partial_view() {
 }
 
 #[test]
-fn paused_and_killed_members_are_named_and_one_that_left_is_not() {
+fn reports_paused_and_killed_members() {
     let hosts = cluster(&NAMES);
     let lab = &hosts[0].lab;
     let id = send(&hosts[2], "apple");
@@ -251,7 +251,7 @@ fn paused_and_killed_members_are_named_and_one_that_left_is_not() {
 }
 
 #[test]
-fn names_select_nodes_and_changes_stay_local() {
+fn names_select_local_nodes() {
     // The second node has a name that also spells the first one's number.
     let hosts = cluster(&["alpha", "gossip-node-7", "twin", "twin", "a\u{202e}b"]);
     let lab = &hosts[0].lab;
@@ -300,7 +300,7 @@ fn names_select_nodes_and_changes_stay_local() {
 }
 
 #[test]
-fn a_network_on_one_host_has_a_member_list_too() {
+fn lists_members_of_local_network() {
     let lab = Lab::new();
     lab.start("circular -n 4");
     lab.ok("remove-node 4");

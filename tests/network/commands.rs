@@ -68,7 +68,7 @@ fn refused(lab: &Lab, line: &str) -> String {
 }
 
 #[test]
-fn a_ring_stays_a_ring_when_nodes_come_and_go() {
+fn ring_survives_churn() {
     let lab = Lab::new();
     lab.start("circular -n 5");
     let ring = |nodes: &[u64]| lab.until("show-network", |shown| is_ring(shown, nodes));
@@ -110,7 +110,7 @@ fn the_smallest_rings_grow() {
 }
 
 #[test]
-fn a_node_that_is_added_or_comes_back_gets_each_message_once() {
+fn new_nodes_get_history_once() {
     let lab = Lab::new();
     lab.start("random 3 -n 8");
     lab.ok("send-message 2 before");
@@ -131,7 +131,7 @@ fn a_node_that_is_added_or_comes_back_gets_each_message_once() {
 }
 
 #[test]
-fn a_node_is_linked_to_the_peers_it_was_given() {
+fn added_node_uses_given_peers() {
     let lab = Lab::new();
     lab.start("circular -n 5");
     let added = lab.json("add-node --peers 4,2,4");
@@ -145,7 +145,7 @@ fn a_node_is_linked_to_the_peers_it_was_given() {
 }
 
 #[test]
-fn a_paused_node_goes_on_where_it_was() {
+fn paused_node_resumes() {
     let lab = Lab::new();
     lab.start("circular -n 4");
     lab.ok("send-message 1 before");
@@ -180,7 +180,7 @@ fn a_paused_node_goes_on_where_it_was() {
 }
 
 #[test]
-fn a_message_that_was_passed_on_is_shown_where_it_passed() {
+fn relay_stores_forwarded_message() {
     let lab = Lab::new();
     lab.start("circular -n 4 --timing ack-timeout-min=60min --timing ack-timeout-max=60min");
     // Node 3 has it through node 2, which nothing wakes but its copy from node 1.
@@ -249,7 +249,7 @@ fn rewiring_loses_no_message() {
 }
 
 #[test]
-fn a_network_that_runs_takes_another_strategy_and_loses_no_message() {
+fn strategy_change_loses_no_message() {
     let lab = Lab::new();
     lab.start("random 3 -n 8");
     for (number, strategy) in ["tree", "push:fanout=1", "mesh", "flood"].into_iter().enumerate() {
@@ -266,7 +266,7 @@ fn a_network_that_runs_takes_another_strategy_and_loses_no_message() {
 }
 
 #[test]
-fn a_node_that_starts_later_has_everybody_for_a_partner_as_well() {
+fn later_nodes_inherit_partners() {
     let lab = Lab::new();
     lab.start("circular -n 6 --partners everybody --repair off");
     lab.ok("kill-node 1");
@@ -309,7 +309,7 @@ fn impossible_links_are_refused() {
 }
 
 #[test]
-fn peers_behind_the_neighbours_are_found_hop_by_hop() {
+fn lists_peers_by_depth() {
     let lab = Lab::new();
     lab.start("circular -n 6");
     lab.until("show-network", |shown| is_ring(shown, &[1, 2, 3, 4, 5, 6]));
@@ -348,7 +348,7 @@ fn peers_behind_the_neighbours_are_found_hop_by_hop() {
 }
 
 #[test]
-fn a_partition_holds_until_it_is_healed() {
+fn partition_holds_until_healed() {
     let lab = Lab::new();
     lab.start("circular -n 6");
     assert_eq!(lab.ok("partition-network 1-3 4-6"), "partition: 1-3 | 4-6\n");
@@ -378,7 +378,7 @@ fn a_partition_holds_until_it_is_healed() {
 }
 
 #[test]
-fn faults_add_up_and_are_shown() {
+fn faults_accumulate() {
     let lab = Lab::new();
     lab.start("circular -n 4");
     let run = lab.run("list-faults");
@@ -414,7 +414,7 @@ fn faults_add_up_and_are_shown() {
 }
 
 #[test]
-fn a_message_gets_through_all_faults_at_once() {
+fn delivers_under_combined_faults() {
     let lab = Lab::new();
     lab.start("random 3 -n 8");
     let shares = "--loss 30% --duplicate 10% --reorder 10% --corrupt 5%";
@@ -429,7 +429,7 @@ fn a_message_gets_through_all_faults_at_once() {
 }
 
 #[test]
-fn faults_that_make_no_sense_are_refused() {
+fn rejects_invalid_faults() {
     let lab = Lab::new();
     lab.start("circular -n 4");
     for (line, why) in [
@@ -461,7 +461,7 @@ fn faults_that_make_no_sense_are_refused() {
 }
 
 #[test]
-fn commands_beyond_the_limit_of_a_node_are_refused_and_counted() {
+fn enforces_control_connection_limit() {
     let lab = Lab::new();
     lab.start("circular -n 1 --limit control-connections-max=1");
     let held = lab.record().connect(NodeId(1)).unwrap();

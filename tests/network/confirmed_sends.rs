@@ -8,7 +8,7 @@ use crate::follow::{Background, parse, send_numbers};
 use crate::harness::{Lab, finish};
 
 #[test]
-fn a_send_waits_for_replicas_also_beyond_the_neighbours() {
+fn waits_for_distant_replicas() {
     let lab = Lab::new();
     lab.start("circular -n 6");
     fs::write(lab.directory().join("binary"), vec![0xff; 100_000]).unwrap();
@@ -26,7 +26,7 @@ fn a_send_waits_for_replicas_also_beyond_the_neighbours() {
 }
 
 #[test]
-fn too_few_replicas_fail_with_the_id_and_the_count() {
+fn reports_too_few_replicas() {
     let lab = Lab::new();
     lab.start("circular -n 3");
     lab.ok("partition-network 1 2-3");
@@ -44,7 +44,7 @@ fn too_few_replicas_fail_with_the_id_and_the_count() {
 }
 
 #[test]
-fn remove_node_waits_for_the_whole_handover_and_names_what_is_lost() {
+fn remove_node_reports_lost_messages() {
     let lab = Lab::new();
     lab.start("circular -n 3");
     lab.ok("partition-network 1 2 3");
@@ -56,7 +56,7 @@ fn remove_node_waits_for_the_whole_handover_and_names_what_is_lost() {
 }
 
 #[test]
-fn stopping_a_manual_node_fails_if_it_loses_messages() {
+fn failed_handover_fails_stop() {
     let lab = Lab::new();
     lab.ok("new-key my.key");
     let line = format!("1 --peer 2@127.0.0.1:{} --handover-timeout 100ms", lab.ports_origin() + 2);

@@ -204,7 +204,7 @@ fn quantities(row: &str) -> Vec<(f64, f64)> {
 }
 
 #[test]
-fn a_healthy_network_is_told_alike() {
+fn healthy_network() {
     let lab = Lab::new();
     lab.start("random 3 -n 12");
     let id = lab.ok("send-message 8 banana --relays 2");
@@ -212,7 +212,7 @@ fn a_healthy_network_is_told_alike() {
 }
 
 #[test]
-fn a_network_with_a_dead_a_paused_and_a_late_node_is_told_alike() {
+fn failed_and_late_nodes() {
     let lab = Lab::new();
     lab.start("random 3 -n 12");
     lab.ok("kill-node 3");
@@ -227,7 +227,7 @@ fn a_network_with_a_dead_a_paused_and_a_late_node_is_told_alike() {
 }
 
 #[test]
-fn a_network_that_was_partitioned_and_healed_is_told_alike() {
+fn healed_partition() {
     let lab = Lab::new();
     lab.start("circular -n 12");
     lab.ok("partition-network 1-6 7-12");
@@ -238,7 +238,7 @@ fn a_network_that_was_partitioned_and_healed_is_told_alike() {
 }
 
 #[test]
-fn a_network_that_loses_datagrams_is_told_alike() {
+fn lossy_network() {
     let lab = Lab::new();
     lab.start("random 3 -n 12");
     lab.ok("inject-faults --loss 40%");

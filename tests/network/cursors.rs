@@ -8,7 +8,7 @@ use crate::follow::{Background, followed, parse, send_numbers, texts};
 use crate::harness::{Lab, wait_for};
 
 #[test]
-fn a_follower_that_is_killed_in_a_burst_resumes_without_skipping() {
+fn killed_follower_resumes() {
     let lab = Lab::new();
     lab.start("circular -n 2");
     let mut follower = Background::follow(&lab, "2 --from now --cursor cursor");
@@ -32,7 +32,7 @@ fn a_follower_that_is_killed_in_a_burst_resumes_without_skipping() {
 }
 
 #[test]
-fn evicted_messages_of_other_topics_are_no_gap_after_resuming() {
+fn other_topics_cause_no_gap() {
     let lab = Lab::new();
     lab.start("circular -n 1 --limit messages-max=1000");
     let arguments = "1 --topic a --cursor cursor";
@@ -48,7 +48,7 @@ fn evicted_messages_of_other_topics_are_no_gap_after_resuming() {
 }
 
 #[test]
-fn an_unusable_file_is_refused_by_name_and_left_untouched() {
+fn rejects_unusable_cursor_file() {
     let lab = Lab::new();
     lab.start("circular -n 1");
     let path = lab.directory().join("saved.json");

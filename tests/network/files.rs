@@ -31,7 +31,7 @@ fn read(lab: &Lab, name: &str) -> Vec<u8> {
 }
 
 #[test]
-fn the_largest_file_arrives_unchanged_and_every_command_copes_with_it() {
+fn largest_file_arrives_intact() {
     let lab = Lab::new();
     lab.start(&format!("circular -n 2 --limit text-bytes-max={MESSAGE_BYTES_MAX}"));
     let payload = binary_file(&lab, "sent", MESSAGE_BYTES_MAX);
@@ -73,7 +73,7 @@ fn stdin_and_stdout_carry_any_bytes() {
 }
 
 #[test]
-fn what_cannot_be_sent_is_refused_without_reading_it_all() {
+fn rejects_unsendable_files_early() {
     let lab = Lab::new();
     lab.start("circular -n 2");
     // Sparse, and far too large to read.
@@ -97,7 +97,7 @@ fn what_cannot_be_sent_is_refused_without_reading_it_all() {
 }
 
 #[test]
-fn output_takes_exactly_one_message_and_spares_files_and_terminals() {
+fn output_protects_files_and_terminals() {
     let lab = Lab::new();
     lab.start("circular -n 2");
     fs::write(lab.directory().join("kept"), "an older and longer file").unwrap();
@@ -132,7 +132,7 @@ fn output_takes_exactly_one_message_and_spares_files_and_terminals() {
 }
 
 #[test]
-fn watchers_and_older_clients_get_a_large_text_whole() {
+fn watchers_get_whole_large_text() {
     let lab = Lab::new();
     lab.start("circular -n 2");
     // Longer than a frame of the control port.
@@ -159,7 +159,7 @@ fn watchers_and_older_clients_get_a_large_text_whole() {
 }
 
 #[test]
-fn more_clients_than_the_node_serves_at_once_all_send_and_read() {
+fn serves_excess_clients_in_turn() {
     let lab = Lab::new();
     lab.start("circular -n 1");
     let record = lab.record();
@@ -196,7 +196,7 @@ impl Service for Older {
 }
 
 #[test]
-fn an_older_node_gets_texts_and_nothing_that_it_cannot_take() {
+fn older_node_accepts_only_text() {
     let listener = TcpListener::bind(SocketAddr::from(([127, 0, 0, 1], 0))).unwrap();
     let (addr, token) = (listener.local_addr().unwrap(), Token::of(&Key([1; 32])));
     let _server = server::spawn(listener, token, Arc::new(Older)).unwrap();
@@ -209,7 +209,7 @@ fn an_older_node_gets_texts_and_nothing_that_it_cannot_take() {
 }
 
 #[test]
-fn an_older_node_refuses_topics_replicas_and_followers() {
+fn older_node_refuses_new_features() {
     let listener = TcpListener::bind(SocketAddr::from(([127, 0, 0, 1], 0))).unwrap();
     let (addr, key, node) = (listener.local_addr().unwrap(), Key([1; 32]), NodeId(1));
     let _server = server::spawn(listener, Token::of(&key), Arc::new(Older)).unwrap();

@@ -78,7 +78,7 @@ fn expect_numbers(lines: &mut Lines, numbers: RangeInclusive<u32>) {
 }
 
 #[test]
-fn topics_filter_on_every_path_and_no_byte_is_lost() {
+fn filters_topics_and_preserves_bytes() {
     let lab = Lab::new();
     lab.start("circular -n 2");
     fs::write(lab.directory().join("binary"), b"\xff\0a").unwrap();
@@ -112,7 +112,7 @@ fn topics_filter_on_every_path_and_no_byte_is_lost() {
 }
 
 #[test]
-fn a_consumer_that_stalls_during_a_burst_gets_everything_in_order() {
+fn stalled_consumer_gets_whole_burst() {
     let lab = Lab::new();
     lab.start("circular -n 2");
     let mut follower = Background::follow(&lab, "2 --from now -n 50000");
@@ -122,7 +122,7 @@ fn a_consumer_that_stalls_during_a_burst_gets_everything_in_order() {
 }
 
 #[test]
-fn a_burst_under_loss_arrives_in_order() {
+fn burst_stays_ordered_under_loss() {
     let lab = Lab::new();
     lab.start("circular -n 4");
     lab.ok("inject-faults --loss 5%");
@@ -134,7 +134,7 @@ fn a_burst_under_loss_arrives_in_order() {
 }
 
 #[test]
-fn a_consumer_misses_nothing_when_its_node_returns_with_another_number_and_port() {
+fn follows_node_across_restart() {
     let lab = Lab::new();
     lab.ok("new-key my.key");
     let seed = Background::node(&lab, 1, "1 --name seed");
@@ -158,7 +158,7 @@ fn a_consumer_misses_nothing_when_its_node_returns_with_another_number_and_port(
 }
 
 #[test]
-fn versions_from_three_nodes_replay_in_order_on_a_restarted_fourth() {
+fn replays_in_causal_order() {
     let lab = Lab::new();
     lab.start("circular -n 4");
     for (version, node) in (1..=6).zip([1, 2, 3].into_iter().cycle()) {
@@ -173,7 +173,7 @@ fn versions_from_three_nodes_replay_in_order_on_a_restarted_fourth() {
 }
 
 #[test]
-fn a_node_that_was_away_reports_what_it_missed_everywhere() {
+fn reports_gap_after_partition() {
     let lab = Lab::new();
     lab.ok("new-key my.key");
     let [one, two, metrics] = [1, 2, 3].map(|offset| lab.ports_origin() + offset);
@@ -222,7 +222,7 @@ fn a_node_that_was_away_reports_what_it_missed_everywhere() {
 }
 
 #[test]
-fn status_reports_the_storage_of_a_remote_node() {
+fn status_reports_remote_storage() {
     let (near, far) = (Lab::new(), Lab::new());
     near.ok("new-key my.key");
     fs::copy(near.directory().join("my.key"), far.directory().join("my.key")).unwrap();

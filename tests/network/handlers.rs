@@ -15,7 +15,7 @@ fn exec(lab: &Lab, arguments: &str, script: &str) -> Command {
 }
 
 #[test]
-fn a_failing_handler_is_repeated_and_holds_back_later_messages_and_the_cursor() {
+fn retries_failing_handler() {
     let lab = Lab::new();
     lab.start("circular -n 1");
     for text in ["apple", "$(touch injected)", "plum"] {
@@ -34,7 +34,7 @@ fn a_failing_handler_is_repeated_and_holds_back_later_messages_and_the_cursor() 
 }
 
 #[test]
-fn a_handler_that_hangs_is_killed_with_its_children_and_need_not_read_stdin() {
+fn kills_hung_handler() {
     let lab = Lab::new();
     lab.start("circular -n 1");
     fs::write(lab.directory().join("large"), vec![0xff; 300_000]).unwrap();
@@ -50,7 +50,7 @@ fn a_handler_that_hangs_is_killed_with_its_children_and_need_not_read_stdin() {
 }
 
 #[test]
-fn a_handler_also_runs_for_a_gap() {
+fn runs_handler_for_gap() {
     let lab = Lab::new();
     lab.start("circular -n 1 --limit messages-max=1000");
     send_numbers(&lab, "1", 1..=1_005);

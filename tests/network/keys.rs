@@ -16,7 +16,7 @@ fn all(lab: &Lab, count: usize, holds: impl Fn(&Value) -> bool) {
 }
 
 #[test]
-fn nodes_that_are_added_or_restarted_keep_the_encryption_and_the_label() {
+fn later_nodes_inherit_encryption() {
     let lab = Lab::new();
     lab.start("circular -n 3 --encrypt --cluster blue");
     lab.ok("add-node");
@@ -28,7 +28,7 @@ fn nodes_that_are_added_or_restarted_keep_the_encryption_and_the_label() {
 }
 
 #[test]
-fn a_launched_network_follows_its_key_file_and_commands_keep_working() {
+fn reloads_key_file() {
     // Such nodes listen on all addresses.
     crate::harness::namespace::inside(|| {
         let lab = Lab::new();
@@ -48,7 +48,7 @@ fn a_launched_network_follows_its_key_file_and_commands_keep_working() {
 }
 
 #[test]
-fn invalid_options_and_key_files_are_refused_without_showing_a_key() {
+fn errors_never_show_keys() {
     let lab = Lab::new();
     lab.run("start-network --encrypt=perhaps").misuses("an unknown mode");
     lab.run_words(["start-network", "--cluster", "a\nb"]).misuses("a label with a line break");

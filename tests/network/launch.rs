@@ -17,7 +17,7 @@ fn signal_child(child: &Child, what: Signal) {
 }
 
 #[test]
-fn networks_live_side_by_side() {
+fn networks_are_independent() {
     let lab = Lab::new();
     let origin = lab.ports_origin();
     lab.ok(&format!("start-network circular -n 3 --ports-origin {origin}"));
@@ -38,7 +38,7 @@ fn networks_live_side_by_side() {
 }
 
 #[test]
-fn the_same_seed_draws_the_same_graph() {
+fn same_seed_gives_same_graph() {
     let lab = Lab::new();
     let drawn = |seed: u32, file: &str| {
         lab.start(&format!("-n 10 --seed {seed} --plot {file}"));
@@ -51,7 +51,7 @@ fn the_same_seed_draws_the_same_graph() {
 }
 
 #[test]
-fn a_start_says_its_seed_and_how_it_adapted_the_degree() {
+fn reports_seed_and_adjusted_degree() {
     let lab = Lab::new();
     let line = format!("start-network -n 5 --json --ports-origin {}", lab.ports_origin());
     let run = lab.run(&line);
@@ -69,7 +69,7 @@ fn a_start_says_its_seed_and_how_it_adapted_the_degree() {
 }
 
 #[test]
-fn a_port_that_is_taken_is_named_and_nothing_is_left_running() {
+fn busy_port_aborts_start() {
     let lab = Lab::new();
     let port = lab.ports_origin() + 3;
     let start = format!("start-network circular -n 4 --plot x.dot --ports-origin {}", port - 3);
@@ -94,7 +94,7 @@ fn a_port_that_is_taken_is_named_and_nothing_is_left_running() {
 }
 
 #[test]
-fn a_plot_that_fails_half_way_stops_the_network_again() {
+fn failed_plot_aborts_start() {
     let lab = Lab::new();
     let origin = lab.ports_origin();
     let line = format!("start-network -n 4 --plot /dev/full --ports-origin {origin}");
@@ -105,7 +105,7 @@ fn a_plot_that_fails_half_way_stops_the_network_again() {
 }
 
 #[test]
-fn an_interrupted_start_leaves_nothing_running() {
+fn interrupted_start_leaves_nothing() {
     let lab = Lab::new();
     let start = format!("start-network circular -n 60 --ports-origin {}", lab.ports_origin());
     for what in [Signal::INT, Signal::TERM] {
@@ -122,7 +122,7 @@ fn an_interrupted_start_leaves_nothing_running() {
 }
 
 #[test]
-fn nodes_outlive_the_terminal_they_were_started_in() {
+fn nodes_outlive_their_terminal() {
     let lab = Lab::new();
     let words = ["start-network", "circular", "-n", "3", "--ports-origin"];
     let start = lab.command_of(words.into_iter().chain([lab.ports_origin().to_string().as_str()]));
@@ -148,7 +148,7 @@ fn nodes_outlive_the_terminal_they_were_started_in() {
 }
 
 #[test]
-fn one_of_several_starts_at_once_wins_and_its_network_is_whole() {
+fn one_concurrent_start_wins() {
     let lab = Lab::new();
     let origin = lab.ports_origin();
     let start = |offset| {
@@ -173,7 +173,7 @@ fn one_of_several_starts_at_once_wins_and_its_network_is_whole() {
 }
 
 #[test]
-fn two_stops_at_once_leave_nothing() {
+fn concurrent_stops_leave_nothing() {
     let lab = Lab::new();
     lab.start("circular -n 8");
     let stops = [(); 2].map(|()| lab.command("stop-network").spawn().unwrap());
@@ -188,7 +188,7 @@ fn two_stops_at_once_leave_nothing() {
 }
 
 #[test]
-fn the_foreground_shows_what_happens_and_stops_on_a_signal() {
+fn foreground_stops_on_signal() {
     let lab = Lab::new();
     let line =
         format!("start-network circular -n 4 --foreground --ports-origin {}", lab.ports_origin());
@@ -215,7 +215,7 @@ fn the_foreground_shows_what_happens_and_stops_on_a_signal() {
 }
 
 #[test]
-fn the_foreground_ends_when_another_command_stops_the_network() {
+fn foreground_ends_with_network() {
     let lab = Lab::new();
     let line = format!(
         "start-network circular -n 3 --foreground --json --ports-origin {}",
@@ -245,7 +245,7 @@ fn run_by_hand(lab: &Lab, node: u16, peer: u16) -> Child {
 }
 
 #[test]
-fn nodes_run_by_hand_are_a_network_too() {
+fn manual_nodes_form_network() {
     let lab = Lab::new();
     lab.ok("new-key my.key");
     let origin = lab.ports_origin();
@@ -293,7 +293,7 @@ fn nodes_run_by_hand_are_a_network_too() {
 }
 
 #[test]
-fn nodes_learn_addresses_that_they_can_use_from_one_on_an_ipv6_socket() {
+fn dual_stack_hub_shares_usable_addresses() {
     let lab = Lab::new();
     lab.ok("new-key my.key");
     let port = |node: u16| lab.ports_origin() + node;
@@ -324,7 +324,7 @@ fn nodes_learn_addresses_that_they_can_use_from_one_on_an_ipv6_socket() {
 
 /// Two starts within the same second once shared an incarnation, and the ids of their messages.
 #[test]
-fn a_node_that_is_started_a_hundred_times_in_a_row_loses_no_message() {
+fn rapid_restarts_lose_no_message() {
     const STARTS: usize = 100;
     let lab = Lab::new();
     lab.ok("new-key my.key");
@@ -353,7 +353,7 @@ fn a_node_that_is_started_a_hundred_times_in_a_row_loses_no_message() {
 
 /// Its clock was ahead once. It was left out for as long as its neighbours lived.
 #[test]
-fn a_node_whose_clock_was_set_back_is_let_in_and_says_so() {
+fn rejoins_after_clock_rollback() {
     let lab = Lab::new();
     lab.ok("new-key my.key");
     let first = run_by_hand(&lab, 1, 2);
@@ -388,7 +388,7 @@ fn a_node_whose_clock_was_set_back_is_let_in_and_says_so() {
 }
 
 #[test]
-fn a_second_node_with_a_number_that_is_in_use_ends_and_the_first_notices_nothing() {
+fn duplicate_node_number_exits() {
     let lab = Lab::new();
     lab.ok("new-key my.key");
     let nodes = [run_by_hand(&lab, 1, 2), run_by_hand(&lab, 2, 1)];
@@ -415,7 +415,7 @@ fn a_second_node_with_a_number_that_is_in_use_ends_and_the_first_notices_nothing
 }
 
 #[test]
-fn a_node_with_another_key_is_named_where_it_is_ignored() {
+fn warns_of_different_key() {
     let lab = Lab::new();
     lab.ok("new-key my.key");
     lab.ok("new-key other.key");
@@ -444,7 +444,7 @@ fn a_node_with_another_key_is_named_where_it_is_ignored() {
 }
 
 #[test]
-fn a_key_that_others_can_read_is_warned_of() {
+fn warns_of_readable_key() {
     let lab = Lab::new();
     let key = "0123456789abcdef".repeat(4);
     fs::write(lab.directory().join("open.key"), &key).unwrap();
@@ -460,7 +460,7 @@ fn a_key_that_others_can_read_is_warned_of() {
 }
 
 #[test]
-fn a_network_in_the_foreground_stops_when_its_reader_leaves() {
+fn foreground_stops_on_closed_stdout() {
     let lab = Lab::new();
     let line =
         format!("start-network circular -n 3 --foreground --ports-origin {}", lab.ports_origin());

@@ -59,7 +59,7 @@ fn assert_named(members: &[MemberInfo], first: u32, ordinal: u32) {
 }
 
 #[test]
-fn two_hosts_with_the_same_command_line_form_one_cluster_and_keep_their_rings() {
+fn two_rings_form_one_cluster() {
     namespace::inside(|| {
         let (one, other) = (Lab::new(), Lab::new());
         let firsts = [join(&one, &one, ""), join(&other, &one, "")];
@@ -84,7 +84,7 @@ fn two_hosts_with_the_same_command_line_form_one_cluster_and_keep_their_rings() 
 }
 
 #[test]
-fn nodes_that_are_restarted_or_added_join_too() {
+fn later_nodes_join_too() {
     namespace::inside(|| {
         let (one, other) = (Lab::new(), Lab::new());
         let metrics = other.ports_origin() + 40;
@@ -108,7 +108,7 @@ fn nodes_that_are_restarted_or_added_join_too() {
 }
 
 #[test]
-fn no_node_is_started_without_the_join_settings_and_leftover_ones_are_ignored() {
+fn validates_stored_join_settings() {
     namespace::inside(|| {
         let lab = Lab::new();
         let first = join(&lab, &lab, "");
@@ -133,7 +133,7 @@ fn no_node_is_started_without_the_join_settings_and_leftover_ones_are_ignored() 
 }
 
 #[test]
-fn incomplete_or_contradictory_options_start_nothing() {
+fn rejects_contradictory_options() {
     let lab = Lab::new();
     lab.ok("new-key my.key");
     let seed = format!("--join 127.0.0.1:{}", lab.ports_origin() + 1);

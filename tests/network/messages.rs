@@ -26,7 +26,7 @@ fn hops_of(path: &Value) -> Vec<u64> {
 }
 
 #[test]
-fn the_quick_start_works_as_written() {
+fn quick_start_works() {
     let lab = Lab::new();
     let said = lab.start("--plot");
     assert!(said.contains("random 3, 16 nodes, 24 links"), "{said}");
@@ -58,7 +58,7 @@ fn the_quick_start_works_as_written() {
 }
 
 #[test]
-fn without_repair_a_push_costs_as_many_copies_as_its_fanout_says_for_each_node_reached() {
+fn push_cost_matches_fanout() {
     let lab = Lab::new();
     let options = "random 4 --strategy push:fanout=2 --repair off";
     let run = lab.run(&format!("start-network {options} --ports-origin {}", lab.ports_origin()));
@@ -83,7 +83,7 @@ fn without_repair_a_push_costs_as_many_copies_as_its_fanout_says_for_each_node_r
 }
 
 #[test]
-fn a_ring_of_32_carries_each_message_exactly_r_times_over_each_link_each_way() {
+fn ring_cost_matches_relay_limit() {
     let lab = Lab::new();
     lab.start("circular -n 32");
     assert_eq!(lab.json("send-message 8 banana --relays=3"), json!({ "format": 1, "id": "8.1" }));
@@ -109,7 +109,7 @@ fn a_ring_of_32_carries_each_message_exactly_r_times_over_each_link_each_way() {
 }
 
 #[test]
-fn every_node_gets_a_message_with_a_path_from_its_origin() {
+fn paths_start_at_origin() {
     for kind in ["circular", "powerlaw", "random 4"] {
         let lab = Lab::new();
         lab.start(&format!("{kind} -n 12"));
@@ -128,7 +128,7 @@ fn every_node_gets_a_message_with_a_path_from_its_origin() {
 }
 
 #[test]
-fn messages_are_unread_until_they_are_shown() {
+fn reading_marks_messages_read() {
     let lab = Lab::new();
     lab.start("circular -n 3");
     lab.ok("send-message 1 one");
@@ -154,7 +154,7 @@ fn messages_are_unread_until_they_are_shown() {
 }
 
 #[test]
-fn times_are_shown_as_often_as_t_is_given() {
+fn repeated_time_flag_adds_detail() {
     let lab = Lab::new();
     lab.start("circular -n 3");
     lab.ok("send-message 1 apple");
@@ -175,7 +175,7 @@ fn times_are_shown_as_often_as_t_is_given() {
 }
 
 #[test]
-fn any_text_arrives_as_it_was_sent_and_is_shown_without_harm() {
+fn preserves_and_escapes_text() {
     let lab = Lab::new();
     lab.start("circular -n 3");
     let texts = [
@@ -206,7 +206,7 @@ fn any_text_arrives_as_it_was_sent_and_is_shown_without_harm() {
 }
 
 #[test]
-fn a_message_too_long_is_refused_with_the_limit_and_the_longest_arrives() {
+fn enforces_text_limit() {
     let lab = Lab::new();
     lab.start("circular -n 3 --limit text-bytes-max=100000");
     let longest = "x".repeat(100_000);
@@ -232,7 +232,7 @@ fn limits_reach_the_nodes() {
 }
 
 #[test]
-fn more_messages_than_fit_one_answer_are_all_shown() {
+fn pages_through_many_messages() {
     let lab = Lab::new();
     lab.start("circular -n 2");
     let mut client = lab.record().connect(NodeId(1)).unwrap();
@@ -250,7 +250,7 @@ fn more_messages_than_fit_one_answer_are_all_shown() {
 }
 
 #[test]
-fn a_removed_node_is_gone_and_the_others_go_on() {
+fn network_survives_node_removal() {
     let lab = Lab::new();
     lab.start("random 3 -n 8");
     let pid = pid_of(&lab, 2);
@@ -271,7 +271,7 @@ fn a_removed_node_is_gone_and_the_others_go_on() {
 }
 
 #[test]
-fn a_node_that_was_killed_is_called_down() {
+fn killed_node_is_down() {
     let lab = Lab::new();
     lab.start("circular -n 4");
     let pid = pid_of(&lab, 3);
@@ -287,7 +287,7 @@ fn a_node_that_was_killed_is_called_down() {
 }
 
 #[test]
-fn a_stopped_node_is_called_paused_and_still_ends() {
+fn stopped_process_is_paused() {
     let lab = Lab::new();
     lab.start("circular -n 3");
     signal(pid_of(&lab, 2), Signal::STOP);
@@ -308,7 +308,7 @@ fn a_stopped_node_is_called_paused_and_still_ends() {
 }
 
 #[test]
-fn peers_are_those_of_the_topology() {
+fn peers_match_topology() {
     let lab = Lab::new();
     lab.start("circular -n 5");
     let linked = |said: &Value| {
@@ -331,7 +331,7 @@ fn peers_are_those_of_the_topology() {
 }
 
 #[test]
-fn a_message_arrives_among_garbage_at_every_port() {
+fn delivers_despite_garbage() {
     let lab = Lab::new();
     lab.start("circular -n 4");
     let udp = UdpSocket::bind(("127.0.0.1", 0)).unwrap();

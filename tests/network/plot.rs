@@ -15,7 +15,7 @@ fn links(said: &Value, property: &str) -> Vec<(u64, u64)> {
 }
 
 #[test]
-fn the_overlay_is_drawn_as_it_is_now() {
+fn draws_current_overlay() {
     let lab = Lab::new();
     lab.start("circular -n 8");
     let said = lab.ok("plot-network");
@@ -54,7 +54,7 @@ fn the_overlay_is_drawn_as_it_is_now() {
 }
 
 #[test]
-fn the_infection_tree_is_drawn() {
+fn draws_infection_tree() {
     let lab = Lab::new();
     lab.start("circular -n 8 --plot ring.svg");
     assert!(fs::read_to_string(lab.directory().join("ring.svg")).unwrap().contains("<svg"));
@@ -72,7 +72,7 @@ fn the_infection_tree_is_drawn() {
 }
 
 #[test]
-fn a_picture_that_cannot_be_drawn_is_an_error_in_words() {
+fn reports_drawing_errors() {
     let lab = Lab::new();
     let error = lab.fails("plot-network");
     assert!(error.contains("no network default is running"), "{error}");

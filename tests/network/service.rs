@@ -28,7 +28,7 @@ fn pids(lab: &Lab) -> Vec<i32> {
 }
 
 #[test]
-fn nodes_keep_no_file_and_no_directory_of_their_caller() {
+fn nodes_inherit_no_descriptors() {
     let lab = Lab::new();
     let before = "exec 9> lock; flock 9";
     finish(after(&lab, before, &start(&lab))).ok("a start with a lock taken");
@@ -40,7 +40,7 @@ fn nodes_keep_no_file_and_no_directory_of_their_caller() {
 }
 
 #[test]
-fn signals_that_were_ignored_at_the_start_stay_ignored() {
+fn ignored_signals_stay_ignored() {
     let lab = Lab::new();
     let ignoring = "trap '' HUP INT";
     finish(after(&lab, ignoring, &start(&lab))).ok("a start that ignores signals");
@@ -65,7 +65,7 @@ fn signals_that_were_ignored_at_the_start_stay_ignored() {
 }
 
 #[test]
-fn a_log_that_cannot_be_written_costs_lines_and_no_node() {
+fn survives_unwritable_log() {
     let lab = Lab::new();
     // No file may grow beyond 64 blocks: for the node it is as if the disk were full.
     finish(after(&lab, "ulimit -f 64", &start(&lab))).ok("a start with small files");
@@ -83,7 +83,7 @@ fn a_log_that_cannot_be_written_costs_lines_and_no_node() {
 }
 
 #[test]
-fn a_node_outlives_the_reader_of_its_events() {
+fn survives_unwritable_stdout() {
     let lab = Lab::new();
     let line = run_node(&lab);
     let full = File::options().write(true).open("/dev/full").unwrap();
@@ -106,7 +106,7 @@ fn a_node_outlives_the_reader_of_its_events() {
 }
 
 #[test]
-fn a_blocked_stderr_stops_neither_the_node_nor_its_shutdown() {
+fn survives_blocked_stderr() {
     let lab = Lab::new();
     lab.ok("new-key my.key");
     let (_unread, mut full) = std::io::pipe().unwrap();
@@ -131,7 +131,7 @@ fn a_blocked_stderr_stops_neither_the_node_nor_its_shutdown() {
 }
 
 #[test]
-fn a_bad_configuration_exits_with_2() {
+fn bad_configuration_exits_with_2() {
     let lab = Lab::new();
     lab.ok("new-key my.key");
     let origin = lab.ports_origin();
@@ -161,7 +161,7 @@ fn a_bad_configuration_exits_with_2() {
 }
 
 #[test]
-fn process_1_of_a_container_waits_for_the_nodes_that_end() {
+fn pid_1_reaps_nodes() {
     let lab = Lab::new();
     let mut unshare = lab.tool("unshare");
     if !geteuid().is_root() {

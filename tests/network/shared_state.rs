@@ -31,7 +31,7 @@ fn in_container(lab: &Lab, script: &str) -> Run {
 }
 
 #[test]
-fn a_container_leaves_the_networks_of_its_host_alone() {
+fn container_leaves_host_networks_alone() {
     let lab = Lab::new();
     lab.start("circular -n 3");
     let directory = lab.remembered("default");
@@ -53,7 +53,7 @@ fn a_container_leaves_the_networks_of_its_host_alone() {
 }
 
 #[test]
-fn no_file_is_written_through_a_symbolic_link() {
+fn refuses_symbolic_links() {
     let lab = Lab::new();
     let notes = lab.directory().join("notes");
     fs::create_dir(&notes).unwrap();
@@ -82,7 +82,7 @@ fn no_file_is_written_through_a_symbolic_link() {
 
 /// `scripts/test` skips tests with `needs_root` in their name for other users, and says so.
 #[test]
-fn needs_root_to_leave_the_state_of_a_user_to_that_user() {
+fn needs_root_preserves_file_ownership() {
     assert!(geteuid().is_root(), "this test needs root; pass `--skip needs_root` to leave it out");
     const USER: u32 = 12_345;
     let lab = Lab::new();

@@ -10,7 +10,7 @@ use crate::harness::{Lab, Lines, finish, signal};
 const TIGHT: &str = "circular -n 2 --limit retained-bytes-max=3000000 --timing suspect-after=10min";
 
 #[test]
-fn senders_wait_for_a_slow_peer_that_status_names_and_it_misses_nothing() {
+fn wait_holds_senders() {
     let lab = Lab::new();
     lab.start(TIGHT);
     binary_file(&lab, "sent", 180_000);
@@ -53,7 +53,7 @@ fn senders_wait_for_a_slow_peer_that_status_names_and_it_misses_nothing() {
 }
 
 #[test]
-fn skip_holds_nobody_and_applies_to_nodes_that_start_later() {
+fn skip_holds_no_sender() {
     let lab = Lab::new();
     let line = format!("start-network {TIGHT} --ports-origin {}", lab.ports_origin());
     finish(lab.command(&line).env("GOSSIP_SLOW_PEERS", "skip").spawn().unwrap()).ok(&line);

@@ -56,7 +56,7 @@ fn each_line_is_a_message() {
 }
 
 #[test]
-fn sending_ends_at_a_line_that_is_no_message_and_names_it() {
+fn stops_at_invalid_line() {
     let lab = Lab::new();
     lab.start("circular -n 3 --limit text-bytes-max=60000");
     let run = feed(&lab, "send-message 1 -", b"apple\n\n\xff\xfe\nplum\n");
@@ -80,7 +80,7 @@ fn sending_ends_at_a_line_that_is_no_message_and_names_it() {
 }
 
 #[test]
-fn large_and_short_lines_keep_their_order() {
+fn mixed_sizes_keep_order() {
     let lab = Lab::new();
     lab.start("circular -n 2");
     // The second exceeds a frame of the control port.
@@ -94,7 +94,7 @@ fn large_and_short_lines_keep_their_order() {
 }
 
 #[test]
-fn a_lone_line_goes_at_once_and_ctrl_c_tells_the_count() {
+fn sends_single_line_immediately() {
     let lab = Lab::new();
     lab.start("circular -n 3");
     let mut child = begin(&lab, "send-message 1 -");
@@ -113,7 +113,7 @@ fn a_lone_line_goes_at_once_and_ctrl_c_tells_the_count() {
 }
 
 #[test]
-fn sending_ends_without_an_error_when_nobody_reads_the_ids() {
+fn closed_stdout_ends_sending() {
     let lab = Lab::new();
     lab.start("circular -n 3");
     let mut child = begin(&lab, "send-message 1 -");
@@ -134,7 +134,7 @@ fn sending_ends_without_an_error_when_nobody_reads_the_ids() {
 
 /// A signal comes while the node is asked, as it is most of the time.
 #[test]
-fn ctrl_c_under_load_is_reported_as_an_interruption() {
+fn ctrl_c_interrupts_under_load() {
     let lab = Lab::new();
     lab.start("circular -n 3");
     let mut child = begin(&lab, "send-message 1 -");
@@ -153,7 +153,7 @@ fn ctrl_c_under_load_is_reported_as_an_interruption() {
 
 /// The ids fill the pipe, and nobody takes them.
 #[test]
-fn ctrl_c_ends_sending_also_while_nobody_reads_the_ids() {
+fn ctrl_c_interrupts_blocked_stdout() {
     let lab = Lab::new();
     lab.start("circular -n 3");
     let mut child = begin(&lab, "send-message 1 -");
@@ -174,7 +174,7 @@ fn ctrl_c_ends_sending_also_while_nobody_reads_the_ids() {
 }
 
 #[test]
-fn an_unreadable_stdin_and_a_paused_node_are_told_in_words() {
+fn reports_unreadable_stdin_and_paused_node() {
     let lab = Lab::new();
     lab.start("circular -n 3");
     let directory = std::fs::File::open(lab.directory()).unwrap();
@@ -196,7 +196,7 @@ fn an_unreadable_stdin_and_a_paused_node_are_told_in_words() {
 }
 
 #[test]
-fn a_sender_is_slowed_to_what_the_network_carries_and_all_messages_arrive() {
+fn backpressure_loses_no_message() {
     let lab = Lab::new();
     lab.start("random 3 -n 8 --limit in-flight-max=8");
     let lines: String = (1..=2_000).map(|number| format!("message {number}\n")).collect();
@@ -215,7 +215,7 @@ fn a_sender_is_slowed_to_what_the_network_carries_and_all_messages_arrive() {
 
 /// Neighbours that do not answer are suspected soon.
 #[test]
-fn silent_neighbours_do_not_hold_a_sender_up_for_good() {
+fn silent_neighbours_release_sender() {
     let lab = Lab::new();
     lab.start("circular -n 3 --limit in-flight-max=2");
     lab.ok("pause-node 2");

@@ -67,7 +67,7 @@ fn hops_kept(lab: &Lab, id: &str) -> Vec<u64> {
 }
 
 #[test]
-fn a_message_keeps_the_strategy_that_it_was_sent_with() {
+fn message_keeps_its_strategy() {
     let lab = Lab::new();
     lab.start("circular -n 6 --strategy push-pull");
     let earlier = send(&lab, "1 banana");
@@ -84,7 +84,7 @@ fn a_message_keeps_the_strategy_that_it_was_sent_with() {
 }
 
 #[test]
-fn a_message_costs_as_much_on_processes_as_in_the_simulator() {
+fn costs_match_simulator() {
     for kind in [Kind::Circular, Kind::Random { degree: Some(3) }, Kind::POWERLAW] {
         let mut simulation = simulated::started(kind, NODES as u32, 7);
         let lab = Lab::new();
@@ -125,7 +125,7 @@ fn a_message_costs_as_much_on_processes_as_in_the_simulator() {
 
 /// The laws of `sim/traced.rs`.
 #[test]
-fn what_a_strategy_sends_is_traced_on_processes_as_in_the_simulator() {
+fn strategy_frames_match_simulator() {
     let lab = Lab::new();
     // Nobody grafts on a machine that is slow.
     lab.start("random 4 -n 12 --strategy tree:graft-timeout=60s");
@@ -153,7 +153,7 @@ fn what_a_strategy_sends_is_traced_on_processes_as_in_the_simulator() {
 }
 
 #[test]
-fn a_trace_agrees_with_get_messages() {
+fn agrees_with_get_messages() {
     let lab = Lab::new();
     lab.start("random 3 -n 10");
     let id = send(&lab, "4 banana -r 2");
@@ -177,7 +177,7 @@ fn a_trace_agrees_with_get_messages() {
 }
 
 #[test]
-fn several_messages_come_in_the_order_asked_for_each_once() {
+fn lists_messages_in_requested_order() {
     let lab = Lab::new();
     lab.start("circular -n 4");
     let (first, second) = (send(&lab, "1 apple"), send(&lab, "2 banana"));
@@ -192,7 +192,7 @@ fn several_messages_come_in_the_order_asked_for_each_once() {
 }
 
 #[test]
-fn nodes_without_the_message_are_told_with_the_reason() {
+fn explains_missing_deliveries() {
     let lab = Lab::new();
     lab.start("circular -n 8 --limit messages-max=128");
     let kept = send(&lab, "1 kept");
@@ -226,7 +226,7 @@ fn nodes_without_the_message_are_told_with_the_reason() {
 }
 
 #[test]
-fn what_happens_later_is_not_drawn_over_a_message() {
+fn ignores_later_events() {
     let lab = Lab::new();
     lab.start("circular -n 8");
     let id = send(&lab, "1 early");
@@ -282,7 +282,7 @@ fn what_happens_later_is_not_drawn_over_a_message() {
 }
 
 #[test]
-fn a_message_that_cannot_be_traced_is_an_error_in_words() {
+fn reports_untraceable_messages() {
     let lab = Lab::new();
     assert!(lab.fails("trace-message last").contains("no network default is running"));
     lab.start("circular -n 2 --limit messages-max=32");
@@ -317,7 +317,7 @@ fn a_message_that_cannot_be_traced_is_an_error_in_words() {
 }
 
 #[test]
-fn a_short_id_is_enough_where_one_message_begins_so() {
+fn accepts_unambiguous_short_id() {
     let lab = Lab::new();
     lab.start("circular -n 3");
     for (at, id) in ["2.1@2", "2.1@3"].into_iter().enumerate() {
@@ -337,7 +337,7 @@ fn a_short_id_is_enough_where_one_message_begins_so() {
 }
 
 #[test]
-fn a_heading_names_a_long_text_by_its_beginning() {
+fn heading_truncates_long_text() {
     let lab = Lab::new();
     lab.start("circular -n 1");
     let id = send(&lab, &format!("1 {}", "x".repeat(50_000)));

@@ -3,7 +3,7 @@
 use crate::harness::Lab;
 
 #[test]
-fn a_script_waits_until_a_message_is_everywhere_and_is_told_who_lacks_it() {
+fn waits_for_message_coverage() {
     let lab = Lab::new();
     lab.start("circular -n 6");
     let id = lab.ok("send-message 1 apple");
@@ -31,7 +31,7 @@ fn a_script_waits_until_a_message_is_everywhere_and_is_told_who_lacks_it() {
 }
 
 #[test]
-fn a_script_waits_for_nodes_and_for_quiet() {
+fn waits_for_nodes_and_quiet() {
     let lab = Lab::new();
     lab.start("circular -n 4");
     lab.send_many(1, 500);
@@ -55,7 +55,7 @@ fn a_script_waits_for_nodes_and_for_quiet() {
 }
 
 #[test]
-fn status_shows_each_network_in_three_lines() {
+fn status_summarises_networks() {
     let lab = Lab::new();
     assert!(lab.run("status").stderr.contains("`gossip start-network`"));
     lab.start("circular -n 3");
@@ -98,7 +98,7 @@ fn links_are_shown_by_node() {
 }
 
 #[test]
-fn status_counts_the_pieces_of_a_network() {
+fn status_counts_components() {
     let lab = Lab::new();
     lab.start("circular -n 4");
     lab.until("status", |said| said["networks"][0]["components"] == 1);

@@ -69,7 +69,7 @@ impl Watcher {
 }
 
 #[test]
-fn events_of_every_node_are_told() {
+fn reports_events_of_all_nodes() {
     let lab = Lab::new();
     lab.start("circular -n 4");
     let mut watcher = Watcher::new(&lab, "");
@@ -110,7 +110,7 @@ fn events_of_every_node_are_told() {
 }
 
 #[test]
-fn watching_ends_after_count_events_and_when_no_node_is_left() {
+fn ends_at_count_or_network_stop() {
     let lab = Lab::new();
     lab.start("circular -n 3");
     let watcher = Watcher::new(&lab, "--count 2");
@@ -125,7 +125,7 @@ fn watching_ends_after_count_events_and_when_no_node_is_left() {
 }
 
 #[test]
-fn watching_ends_when_its_reader_leaves_though_nothing_happens() {
+fn ends_on_closed_stdout() {
     let lab = Lab::new();
     lab.start("circular -n 1");
     let mut child = lab.command("watch-network").spawn().unwrap();
@@ -138,7 +138,7 @@ fn watching_ends_when_its_reader_leaves_though_nothing_happens() {
 }
 
 #[test]
-fn people_see_one_line_for_each_event() {
+fn prints_one_line_per_event() {
     let lab = Lab::new();
     lab.start("circular -n 2");
     let mut child = lab.command("watch-network").spawn().unwrap();
@@ -158,7 +158,7 @@ fn people_see_one_line_for_each_event() {
 }
 
 #[test]
-fn what_commands_do_is_shown() {
+fn reports_command_events() {
     let lab = Lab::new();
     lab.start("circular -n 4");
     let mut watcher = Watcher::new(&lab, "--kind process,fault");
@@ -184,7 +184,7 @@ fn what_commands_do_is_shown() {
 }
 
 #[test]
-fn filters_choose_nodes_and_a_message() {
+fn filters_by_node_and_message() {
     let lab = Lab::new();
     lab.start("circular -n 4");
     let mut watcher = Watcher::new(&lab, "--node 2-3 --message 1.2 --count 2");
@@ -205,7 +205,7 @@ const MESSAGES: u64 = 600;
 const TEXT_BYTES: usize = 50_000;
 
 #[test]
-fn a_watcher_that_does_not_read_loses_events_and_is_told_so() {
+fn stalled_watcher_reports_lost_events() {
     let lab = Lab::new();
     lab.start("circular -n 2");
     let (mut idle, mut watcher) = (subscribe(&lab, 2), Watcher::new(&lab, ""));
@@ -245,7 +245,7 @@ fn a_watcher_that_does_not_read_loses_events_and_is_told_so() {
 }
 
 #[test]
-fn more_nodes_than_files_may_be_open_cannot_be_watched() {
+fn reports_descriptor_limit() {
     let lab = Lab::new();
     lab.start("circular -n 40");
     let gossip = env!("CARGO_BIN_EXE_gossip");
@@ -260,7 +260,7 @@ fn more_nodes_than_files_may_be_open_cannot_be_watched() {
 const EVENTS_LOST: u64 = 20_000;
 
 #[test]
-fn a_node_run_by_hand_shows_every_event_or_says_how_many_it_does_not() {
+fn run_node_counts_dropped_events() {
     let lab = Lab::new();
     lab.ok("new-key my.key");
     let addr = format!("127.0.0.1:{}", lab.ports_origin() + 1);

@@ -60,7 +60,7 @@ fn set_everywhere(members: &mut [Member], writer: usize, key: &str, value: &str)
 }
 
 #[test]
-fn ten_maps_converge_under_loss_partitions_restarts_and_wrong_clocks() {
+fn maps_converge_under_faults() {
     let mut members = vec![Member::start(builder(), 1)];
     let joining = builder().join([members[0].node.local_addr()]);
     let directory = TempDir::new();

@@ -8,7 +8,7 @@ use gossip_node::{Item, NodeId, SpawnError, StorageError, runtime};
 use crate::harness::*;
 
 #[test]
-fn invalid_options_are_refused_by_type() {
+fn invalid_options_have_typed_errors() {
     let error = |builder: gossip_node::Builder| builder.spawn().unwrap_err();
     let seed = error(builder().join(["127.0.0.1:port"]));
     assert!(matches!(seed, SpawnError::Seed(seed, _) if seed == "127.0.0.1:port"));
@@ -24,7 +24,7 @@ fn invalid_options_are_refused_by_type() {
 }
 
 #[test]
-fn a_port_or_directory_in_use_is_refused_and_nothing_stays_locked() {
+fn rejects_busy_port_or_directory() {
     let [used, free] = [TempDir::new(), TempDir::new()];
     let node = builder().data_dir(used.path()).spawn().unwrap();
     let error = builder().data_dir(used.path()).spawn().unwrap_err();
@@ -48,7 +48,7 @@ fn extreme_durations_are_accepted() {
 }
 
 #[test]
-fn members_are_listed_by_name_beyond_the_seed() {
+fn lists_members_beyond_seed() {
     let seed = builder().name("a").spawn().unwrap();
     let join = |name| builder().name(name).join([seed.local_addr()]).spawn().unwrap();
     let others = ["b", "c", "d"].map(join);
@@ -62,7 +62,7 @@ fn members_are_listed_by_name_beyond_the_seed() {
 }
 
 #[test]
-fn old_messages_are_evicted_and_stay_so_after_a_restart() {
+fn eviction_survives_restart() {
     let directory = TempDir::new();
     let durable = builder().data_dir(directory.path());
     let node = durable.clone().retention_age(BRIEF).spawn().unwrap();
@@ -76,7 +76,7 @@ fn old_messages_are_evicted_and_stay_so_after_a_restart() {
 }
 
 #[test]
-fn a_data_directory_keeps_the_number_the_messages_and_the_peers() {
+fn data_directory_restores_state() {
     let directory = TempDir::new();
     let peer = builder().spawn().unwrap();
     let durable = builder().data_dir(directory.path());
@@ -99,7 +99,7 @@ fn a_data_directory_keeps_the_number_the_messages_and_the_peers() {
 }
 
 #[test]
-fn a_restarted_node_without_seeds_becomes_ready_although_its_peers_are_gone() {
+fn becomes_ready_without_former_peers() {
     let directory = TempDir::new();
     let durable = builder().data_dir(directory.path());
     drop(pair(durable.clone()));

@@ -32,7 +32,7 @@ fn clones_send_from_many_threads() {
 }
 
 #[test]
-fn a_closed_window_refuses_times_out_or_blocks() {
+fn full_window_applies_backpressure() {
     // The peer must not be declared dead, which would open the window.
     let timing = Timing { suspect_after: TIMEOUT, ..Timing::default() };
     let patient = builder().timing(timing);
@@ -73,7 +73,7 @@ fn a_closed_window_refuses_times_out_or_blocks() {
 }
 
 #[test]
-fn a_burst_arrives_in_order_under_loss() {
+fn burst_stays_ordered_under_loss() {
     let directory = TempDir::new();
     for sender in [builder(), builder().data_dir(directory.path())] {
         let [node, peer] = pair(sender);
@@ -90,7 +90,7 @@ fn a_burst_arrives_in_order_under_loss() {
 }
 
 #[test]
-fn a_burst_stops_at_an_invalid_payload_and_returns_the_ids_before() {
+fn burst_stops_at_invalid_payload() {
     let directory = TempDir::new();
     for sender in [builder(), builder().data_dir(directory.path())] {
         let (node, mut ids) = (sender.spawn().unwrap(), Vec::new());
@@ -114,7 +114,7 @@ fn invalid_messages_are_refused() {
 }
 
 #[test]
-fn payloads_of_every_size_keep_their_topic() {
+fn all_payload_sizes_keep_topic() {
     let (nodes, topic) = (line(3), "t".repeat(255));
     let subscription = nodes[2].subscribe(&topic).unwrap();
     for bytes in [1, 1_200, 1_201, 60_000, 60_001, Limits::default().message_bytes_max()] {
@@ -127,7 +127,7 @@ fn payloads_of_every_size_keep_their_topic() {
 }
 
 #[test]
-fn a_confirmed_send_counts_nodes_beyond_the_neighbours() {
+fn confirmation_counts_distant_nodes() {
     let nodes = line(4);
     for (count, replicas) in (1..).zip([1, 3]) {
         nodes[0].send_confirmed("t", "x", replicas, TIMEOUT).unwrap();
@@ -138,7 +138,7 @@ fn a_confirmed_send_counts_nodes_beyond_the_neighbours() {
 }
 
 #[test]
-fn an_unconfirmed_message_is_named_and_keeps_spreading() {
+fn unconfirmed_message_keeps_spreading() {
     let [node, peer] = pair(builder());
     let error = node.send_confirmed("t", "x", 2, Duration::from_secs(2)).unwrap_err();
     assert!(matches!(error, Error::Unconfirmed { replicas: 1, wanted: 2, .. }), "{error}");

@@ -8,7 +8,7 @@ use gossip_node::{Error, Item, Refused, ShutdownError, StartAt};
 use crate::harness::*;
 
 #[test]
-fn subscriptions_end_after_what_was_stored() {
+fn subscriptions_drain_before_ending() {
     for is_dropped in [false, true] {
         let (node, mut ids) = (builder().spawn().unwrap(), Vec::new());
         let subscription = node.subscribe("t").unwrap();
@@ -31,7 +31,7 @@ fn subscriptions_end_after_what_was_stored() {
 }
 
 #[test]
-fn a_shutdown_stops_all_clones_and_wakes_those_that_wait() {
+fn stops_clones_and_wakes_waiters() {
     let node = builder().spawn().unwrap();
     drop(node.clone());
     let (clone, mut idle) = (node.clone(), node.subscribe("idle").unwrap());
@@ -52,7 +52,7 @@ fn a_shutdown_stops_all_clones_and_wakes_those_that_wait() {
 }
 
 #[test]
-fn a_message_from_an_outage_is_handed_over_when_it_ends() {
+fn hands_over_after_outage() {
     let [node, peer] = pair(builder().handover_timeout(TIMEOUT));
     mute(&node);
     mute(&peer);
@@ -72,7 +72,7 @@ fn a_message_from_an_outage_is_handed_over_when_it_ends() {
 }
 
 #[test]
-fn a_message_sent_before_the_node_has_joined_is_handed_over_on_drop() {
+fn drop_hands_over_before_joining() {
     let seed = builder().spawn().unwrap();
     let node = builder().handover_timeout(TIMEOUT).join([seed.local_addr()]).spawn().unwrap();
     let id = node.send("t", "x").unwrap();
@@ -81,7 +81,7 @@ fn a_message_sent_before_the_node_has_joined_is_handed_over_on_drop() {
 }
 
 #[test]
-fn messages_that_cannot_be_handed_over_are_named() {
+fn reports_undelivered_messages() {
     let [node, _peer] = pair(builder().handover_timeout(BRIEF));
     node.send_confirmed("t", "safe", 1, TIMEOUT).unwrap();
     mute(&node);
@@ -92,7 +92,7 @@ fn messages_that_cannot_be_handed_over_are_named() {
 }
 
 #[test]
-fn with_a_data_directory_they_are_delivered_after_the_next_start() {
+fn data_directory_defers_delivery() {
     let directory = TempDir::new();
     let durable = builder().data_dir(directory.path());
     let [node, peer] = pair(durable.clone().handover_timeout(BRIEF));
@@ -104,7 +104,7 @@ fn with_a_data_directory_they_are_delivered_after_the_next_start() {
 }
 
 #[test]
-fn debug_output_omits_the_stored_messages() {
+fn debug_output_omits_messages() {
     let node = builder().spawn().unwrap();
     node.send("t", [b'x'; 10_000]).unwrap();
     node.shutdown().unwrap();

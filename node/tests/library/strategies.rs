@@ -32,7 +32,7 @@ impl Strategy for Offering {
 }
 
 #[test]
-fn a_registered_strategy_delivers_through_its_own_signals() {
+fn registered_strategy_delivers() {
     let strategy = strategy::register(Factory::new("offering", "a test", |_| Offering)).unwrap();
     let spreading = Spreading { strategy, repair: false, ..Spreading::default() };
     let first = builder().spreading(spreading).spawn().unwrap();

@@ -6,7 +6,7 @@ use gossip_node::{Cursor, Handle, Item, MessageId, Reader, StartAt, Subscription
 use crate::harness::*;
 
 #[test]
-fn a_subscription_has_its_topic_with_own_messages_and_marks_history() {
+fn filters_topic_and_marks_history() {
     let [node, peer] = pair(builder());
     let old = node.send("a", "old").unwrap();
     let from_start = node.subscribe("a").unwrap();
@@ -28,7 +28,7 @@ fn a_subscription_has_its_topic_with_own_messages_and_marks_history() {
 }
 
 #[test]
-fn a_new_node_replays_history_in_causal_order_despite_wrong_clocks() {
+fn replays_causally_despite_clock_skew() {
     let ahead = builder().clock_skew_secs(3_600).spawn().unwrap();
     let joining = builder().join([ahead.local_addr()]);
     let behind = joining.clone().clock_skew_secs(-3_600).spawn().unwrap();
@@ -77,7 +77,7 @@ fn count_missed(subscription: &Subscription, mut ids: &[MessageId]) -> usize {
 }
 
 #[test]
-fn a_stalled_subscriber_gets_everything_that_is_retained() {
+fn stalled_subscriber_gets_retained_messages() {
     let [node, peer] = pair(builder());
     let (stalled, mut ids) = (peer.subscribe("t").unwrap(), Vec::new());
     node.send_all("t", &numbered(50_000), &mut ids).unwrap();
@@ -86,7 +86,7 @@ fn a_stalled_subscriber_gets_everything_that_is_retained() {
 }
 
 #[test]
-fn a_stalled_subscriber_gets_a_gap_for_what_was_evicted() {
+fn stalled_subscriber_gets_gap() {
     let node = builder().limits(retaining(1_000)).spawn().unwrap();
     let (stalled, mut ids) = (node.subscribe("t").unwrap(), Vec::new());
     node.send_all("t", &numbered(5_000), &mut ids).unwrap();
@@ -96,7 +96,7 @@ fn a_stalled_subscriber_gets_a_gap_for_what_was_evicted() {
 }
 
 #[test]
-fn a_stalled_subscriber_holds_few_large_messages() {
+fn stalled_subscriber_has_bounded_buffer() {
     let (node, mut ids) = (builder().spawn().unwrap(), Vec::new());
     let stalled = node.subscribe("t").unwrap();
     node.send_all("t", &[&vec![0; 1 << 20]; 20], &mut ids).unwrap();
@@ -108,7 +108,7 @@ fn a_stalled_subscriber_holds_few_large_messages() {
 }
 
 #[test]
-fn a_node_that_was_away_reports_what_is_no_longer_retained() {
+fn late_joiner_reports_gap() {
     let (node, mut ids) = (builder().limits(retaining(1_000)).spawn().unwrap(), Vec::new());
     node.send_all("t", &numbered(3_000), &mut ids).unwrap();
     let late = builder().gap_timeout(BRIEF).join([node.local_addr()]).spawn().unwrap();
@@ -133,7 +133,7 @@ fn read_to(reader: &mut Reader, cursor: &mut Cursor, last: MessageId) -> Vec<Mes
 }
 
 #[test]
-fn a_saved_cursor_resumes_after_a_restart_although_other_topics_were_evicted() {
+fn cursor_resumes_after_restart() {
     let directory = TempDir::new();
     let durable = builder().limits(retaining(100)).data_dir(directory.path());
     let node = durable.clone().spawn().unwrap();
@@ -156,7 +156,7 @@ fn a_saved_cursor_resumes_after_a_restart_although_other_topics_were_evicted() {
 }
 
 #[test]
-fn a_cursor_is_valid_at_another_node() {
+fn cursor_works_at_another_node() {
     let [node, peer] = pair(builder());
     let (first, mut cursor) = (node.send("t", "first").unwrap(), Cursor::default());
     read_to(&mut node.reader(None, StartAt::Beginning).unwrap(), &mut cursor, first);

@@ -80,7 +80,7 @@ impl Consumer {
 }
 
 #[test]
-fn kills_at_random_moments_lose_no_accepted_message_and_a_resumed_cursor_skips_none() {
+fn random_kills_lose_no_message() {
     let (lab, mut rng) = (lab(), Xoshiro256PlusPlus::seed_from_u64(1));
     let seeds: String = HOSTS.map(|host| format!(" --join {}", addr(&lab, host))).concat();
     // No node is down for this long, even on an overloaded machine.

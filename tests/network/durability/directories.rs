@@ -17,7 +17,7 @@ fn snapshot(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 }
 
 #[test]
-fn a_restarted_node_has_its_number_messages_and_read_marks_even_if_its_clock_went_back() {
+fn restart_restores_state() {
     let lab = lab();
     let node = start(&lab, 1, "--data-dir data --incarnation 9000000000000000");
     let number = lab.json("show-network")["nodes"][0]["node"].take();
@@ -34,7 +34,7 @@ fn a_restarted_node_has_its_number_messages_and_read_marks_even_if_its_clock_wen
 }
 
 #[test]
-fn a_restarted_node_rejoins_through_its_former_peers_if_the_seed_is_gone() {
+fn rejoins_through_former_peers() {
     let lab = lab();
     let join = format!("--join {}", addr(&lab, 1));
     let seed = start(&lab, 1, &format!("1 {join}"));
@@ -52,7 +52,7 @@ fn a_restarted_node_rejoins_through_its_former_peers_if_the_seed_is_gone() {
 }
 
 #[test]
-fn evicted_messages_leave_the_directory_and_stay_known() {
+fn eviction_survives_restart() {
     let lab = lab();
     let options = "1 --data-dir data --limit messages-max=100";
     let node = start(&lab, 1, options);
@@ -69,7 +69,7 @@ fn evicted_messages_leave_the_directory_and_stay_known() {
 }
 
 #[test]
-fn messages_that_expire_while_the_node_is_down_are_evicted_when_it_starts() {
+fn evicts_expired_messages_at_start() {
     let lab = lab();
     let node = start(&lab, 1, "1 --data-dir data --retention-age 30d");
     lab.ok("send-message 1 apple");
@@ -82,7 +82,7 @@ fn messages_that_expire_while_the_node_is_down_are_evicted_when_it_starts() {
 }
 
 #[test]
-fn a_full_disk_refuses_new_messages_while_relaying_goes_on() {
+fn full_disk_still_relays() {
     let lab = lab();
     let peer = format!("--peer 2@{}", addr(&lab, 2));
     let _ends = [1, 3].map(|host| start(&lab, host, &format!("{host} {peer}")));
@@ -110,7 +110,7 @@ fn a_full_disk_refuses_new_messages_while_relaying_goes_on() {
 }
 
 #[test]
-fn a_directory_that_cannot_be_used_is_refused_by_name_and_left_untouched() {
+fn rejects_unusable_directory() {
     let lab = lab();
     let directory = lab.directory().join("my-data");
     let refuses = |options: &str, code| {

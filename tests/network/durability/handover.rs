@@ -17,7 +17,7 @@ fn in_outage(lab: &Lab, options: &str) -> (Running, Running, String) {
 }
 
 #[test]
-fn a_message_accepted_during_an_outage_is_handed_over_before_the_node_exits() {
+fn hands_over_after_outage() {
     let lab = lab();
     let (mut first, _second, _) = in_outage(&lab, "--handover-timeout 1h");
     signal(first.pid(), Signal::TERM);
@@ -30,7 +30,7 @@ fn a_message_accepted_during_an_outage_is_handed_over_before_the_node_exits() {
 }
 
 #[test]
-fn a_node_that_cannot_hand_over_names_the_messages_and_exits_with_1() {
+fn failed_handover_exits_with_1() {
     let lab = lab();
     let (first, _second, id) = in_outage(&lab, "--handover-timeout 200ms");
     let (code, log) = first.stop();
@@ -39,7 +39,7 @@ fn a_node_that_cannot_hand_over_names_the_messages_and_exits_with_1() {
 }
 
 #[test]
-fn with_a_data_directory_the_message_is_delivered_after_the_next_start() {
+fn data_directory_defers_delivery() {
     let lab = lab();
     let options = "--handover-timeout 200ms --data-dir data";
     let (first, _second, _) = in_outage(&lab, options);

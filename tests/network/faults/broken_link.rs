@@ -19,14 +19,14 @@ const RESTED_FOR: Duration = Duration::from_secs(24);
 const TEXTS_MAX: u64 = 20_000;
 
 #[test]
-fn a_link_broken_both_ways_holds_up_neither_its_ends_nor_others() {
+fn two_way_break_blocks_no_sender() {
     inside(|| {
         break_a_link(true);
     });
 }
 
 #[test]
-fn a_link_broken_one_way_holds_up_neither_its_ends_nor_others() {
+fn one_way_break_blocks_no_sender() {
     inside(|| {
         break_a_link(false);
     });

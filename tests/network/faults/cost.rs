@@ -9,7 +9,7 @@ use super::lab::Lab;
 use crate::harness::{pause, pause_until, wait_until};
 
 #[test]
-fn an_idle_network_is_quiet() {
+fn idle_network_is_quiet() {
     const NODES: u16 = 64;
     const LINKS: f64 = NODES as f64 * 3.0 / 2.0;
     const WINDOW: Duration = Duration::from_secs(8);
@@ -55,17 +55,17 @@ fn an_idle_network_is_quiet() {
 }
 
 #[test]
-fn ten_messages_a_second_need_no_repair() {
+fn no_repair_at_10_per_second() {
     steady(10, 4);
 }
 
 #[test]
-fn a_hundred_messages_a_second_need_no_repair() {
+fn no_repair_at_100_per_second() {
     steady(100, 4);
 }
 
 #[test]
-fn a_thousand_messages_a_second_need_no_repair() {
+fn no_repair_at_1000_per_second() {
     steady(1_000, 4);
 }
 
@@ -118,7 +118,7 @@ fn control_traffic(lab: &mut Lab, seconds: u32) -> (Counters, u64) {
 }
 
 #[test]
-fn a_message_costs_as_many_copies_as_its_relays_limit_says() {
+fn copies_match_relay_limit() {
     let mut lab = Lab::start("random 3", 32);
     lab.until_linked();
     let mut expected = 0;

@@ -15,24 +15,24 @@ const RECOVERED_WITHIN: Duration = Duration::from_secs(10);
 const DEAD_WITHIN: Duration = Duration::from_secs(8);
 
 #[test]
-fn a_ring_survives_the_death_of_a_quarter() {
+fn ring_survives_losing_a_quarter() {
     // Two, three and four in a row among them.
     kill("circular", &[1, 2, 8, 9, 10, 20, 21, 22]);
 }
 
 #[test]
-fn a_ring_survives_the_death_of_half() {
+fn ring_survives_losing_half() {
     // Every other one here, runs of up to five there.
     kill("circular", &[1, 3, 5, 7, 9, 10, 11, 12, 13, 16, 17, 18, 22, 23, 24, 25]);
 }
 
 #[test]
-fn a_random_network_survives_the_death_of_a_quarter() {
+fn random_graph_survives_losing_a_quarter() {
     kill("random 3", &[4, 8, 12, 16, 20, 24, 28, 32]);
 }
 
 #[test]
-fn a_random_network_survives_the_death_of_half() {
+fn random_graph_survives_losing_half() {
     kill("random 3", &(17..=32).collect::<Vec<u32>>());
 }
 
@@ -103,7 +103,7 @@ fn mean_degree(lab: &mut Lab) -> f64 {
 }
 
 #[test]
-fn a_stopped_node_comes_back_and_catches_up() {
+fn paused_node_catches_up() {
     let mut lab = Lab::start_beside("circular", 32);
     lab.until_linked();
     lab.signal(5, Signal::STOP);
@@ -128,7 +128,7 @@ fn a_stopped_node_comes_back_and_catches_up() {
 }
 
 #[test]
-fn a_node_that_is_started_again_gets_everything_once() {
+fn restarted_node_gets_history_once() {
     let mut lab = Lab::start("random 3", 32);
     lab.until_linked();
     let mut ids: Vec<MessageId> =

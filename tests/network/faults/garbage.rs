@@ -19,7 +19,7 @@ const NODES: u16 = 16;
 const GROWTH_BYTES_MAX: u64 = 16 << 20;
 
 #[test]
-fn garbage_on_all_ports_stops_no_message_and_no_node() {
+fn delivers_during_garbage_flood() {
     let seconds = std::env::var("GOSSIP_TEST_GARBAGE_SECONDS");
     let seconds = seconds.map_or(10, |text| text.parse().unwrap());
     let mut lab = Lab::start("random 3", NODES);

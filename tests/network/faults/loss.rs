@@ -10,28 +10,28 @@ use crate::harness::namespace::with_loss;
 const MESSAGES: u32 = 50;
 
 #[test]
-fn a_ring_delivers_everything_at_20_percent_loss() {
+fn ring_at_20_percent() {
     with_loss(20, || {
         deliver("circular", Duration::from_secs(5));
     });
 }
 
 #[test]
-fn a_ring_delivers_everything_at_40_percent_loss() {
+fn ring_at_40_percent() {
     with_loss(40, || {
         deliver("circular", Duration::from_secs(10));
     });
 }
 
 #[test]
-fn a_random_network_delivers_everything_at_20_percent_loss() {
+fn random_graph_at_20_percent() {
     with_loss(20, || {
         deliver("random 3", Duration::from_secs(5));
     });
 }
 
 #[test]
-fn a_random_network_delivers_everything_at_40_percent_loss() {
+fn random_graph_at_40_percent() {
     with_loss(40, || {
         deliver("random 3", Duration::from_secs(5));
     });
@@ -39,7 +39,7 @@ fn a_random_network_delivers_everything_at_40_percent_loss() {
 
 /// What a strategy passes over comes by repair, which is patient where there are rounds.
 #[test]
-fn all_strategies_deliver_everything_at_20_percent_loss() {
+fn all_strategies_at_20_percent() {
     with_loss(20, || {
         for strategy in ["push", "mongering", "push-pull", "tree", "mesh"] {
             deliver(&format!("random 3 --strategy {strategy}"), Duration::from_secs(15));

@@ -8,12 +8,12 @@ use super::lab::Lab;
 use crate::harness::pause;
 
 #[test]
-fn a_ring_heals_after_a_partition() {
+fn ring_heals() {
     cut_and_heal("circular");
 }
 
 #[test]
-fn a_random_network_heals_after_a_partition() {
+fn random_graph_heals() {
     cut_and_heal("random 3");
 }
 

@@ -20,7 +20,7 @@ const EVE: &str = "127.0.0.66:0";
 const DEAD_WITHIN: Duration = Duration::from_secs(8);
 
 #[test]
-fn datagrams_that_are_captured_and_sent_again_change_nothing() {
+fn replayed_datagrams_have_no_effect() {
     namespace::inside(|| {
         let mut wire = Wire::listen();
         let mut lab = Lab::start("random 3", 8);

@@ -4,7 +4,7 @@ use crate::harness::hosts::{broadcast, with_hosts};
 use crate::harness::wait_for;
 
 #[test]
-fn a_host_replies_from_the_address_that_a_peer_names() {
+fn replies_from_contacted_address() {
     with_hosts(|net| {
         let hosts = net.add_many(2);
         // The system never picks these as sources by itself.
@@ -30,7 +30,7 @@ fn a_host_replies_from_the_address_that_a_peer_names() {
 }
 
 #[test]
-fn a_host_that_loses_the_named_address_continues_from_another() {
+fn survives_losing_an_address() {
     with_hosts(|net| {
         let hosts = net.add_many(2);
         hosts[0].shell("ip address add 192.0.2.101/24 dev eth0");
@@ -72,7 +72,7 @@ fn ipv4_alone_is_enough() {
 }
 
 #[test]
-fn others_reach_a_node_behind_a_port_mapping_at_its_advertised_address() {
+fn advertised_address_crosses_port_mapping() {
     with_hosts(|net| {
         let hosts = net.add_many(3);
         // Port 7100 is published. Host 2 can send first only to host 1, and from another port.

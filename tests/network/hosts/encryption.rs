@@ -81,7 +81,7 @@ fn start_with_secret<'a>(host: &'a Host<'_>) -> HostNode<'a> {
 }
 
 #[test]
-fn a_rotation_loses_nothing_and_then_the_old_key_is_refused() {
+fn key_rotation_loses_nothing() {
     with_hosts(|net| {
         let (hosts, directory) = (net.add_many(HOSTS + 1), net.lab().directory());
         net.resolve("seeds", hosts[..2].iter().map(Host::ipv4));
@@ -127,7 +127,7 @@ fn a_rotation_loses_nothing_and_then_the_old_key_is_refused() {
 }
 
 #[test]
-fn a_clear_cluster_turns_encryption_on_host_by_host_and_loses_nothing() {
+fn rolling_enablement_loses_nothing() {
     with_hosts(|net| {
         let hosts = net.add_many(HOSTS);
         net.resolve("seeds", hosts[..3].iter().map(Host::ipv4));
@@ -183,7 +183,7 @@ fn contains(bytes: &[u8], text: &str) -> bool {
 }
 
 #[test]
-fn a_capture_shows_payloads_topics_and_names_only_without_encryption() {
+fn capture_shows_no_plaintext() {
     with_hosts(|net| {
         let hosts = net.add_many(3);
         net.resolve("seeds", [hosts[0].ipv4()]);

@@ -8,7 +8,7 @@ use crate::harness::hosts::{HostNode, broadcast, with_hosts};
 use crate::harness::{PATIENCE, wait_until};
 
 #[test]
-fn the_same_command_line_on_every_host_makes_a_cluster() {
+fn identical_command_lines_form_cluster() {
     with_hosts(|net| {
         let hosts = net.add_many(4);
         net.resolve("seeds", hosts[..2].iter().flat_map(|host| [host.ipv4(), host.ipv6()]));
@@ -25,7 +25,7 @@ fn the_same_command_line_on_every_host_makes_a_cluster() {
 }
 
 #[test]
-fn a_name_that_resolves_late_is_found_and_only_a_lone_seed_is_ready_alone() {
+fn retries_unresolved_seed() {
     with_hosts(|net| {
         let hosts = net.add_many(2);
         let mut nodes: Vec<_> = hosts.iter().map(|host| host.start("--join seeds")).collect();
@@ -67,7 +67,7 @@ fn until_well_connected(nodes: &[HostNode<'_>]) {
 }
 
 #[test]
-fn thirty_nodes_with_one_seed_are_no_star_and_outlive_it() {
+fn overlay_outlives_single_seed() {
     with_hosts(|net| {
         let hosts = net.add_many(30);
         let mut nodes: Vec<_> = hosts.iter().map(|host| host.start("--join 192.0.2.1")).collect();
@@ -80,7 +80,7 @@ fn thirty_nodes_with_one_seed_are_no_star_and_outlive_it() {
 }
 
 #[test]
-fn a_drawn_number_that_is_taken_is_drawn_again_and_no_message_is_lost() {
+fn redraws_duplicate_node_number() {
     with_hosts(|net| {
         let hosts = net.add_many(2);
         // The same seed draws the same number.
@@ -104,7 +104,7 @@ fn a_drawn_number_that_is_taken_is_drawn_again_and_no_message_is_lost() {
 }
 
 #[test]
-fn crashed_nodes_with_drawn_numbers_leave_no_records() {
+fn crashed_nodes_leave_no_records() {
     with_hosts(|net| {
         let host = net.add(1);
         let first = host.start("--join 192.0.2.1");

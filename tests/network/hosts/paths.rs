@@ -44,7 +44,7 @@ fn shrink_send_buffer(pid: u32) {
 }
 
 #[test]
-fn a_lost_packet_costs_one_chunk_and_not_the_message() {
+fn retransmits_only_lost_chunks() {
     with_hosts(|net| {
         let hosts = net.add_routed(2, MTU);
         lose_packets(net, 5);
@@ -59,7 +59,7 @@ fn a_lost_packet_costs_one_chunk_and_not_the_message() {
 }
 
 #[test]
-fn a_message_larger_than_the_queue_of_a_narrow_link_arrives() {
+fn message_larger_than_queue_arrives() {
     with_hosts(|net| {
         let hosts = net.add_routed(2, MTU);
         shape_downlink(net, 2, "1mbit", 15_000);
@@ -74,7 +74,7 @@ fn a_message_larger_than_the_queue_of_a_narrow_link_arrives() {
 }
 
 #[test]
-fn a_deep_queue_gets_nobody_declared_dead() {
+fn deep_queue_causes_no_false_death() {
     with_hosts(|net| {
         let hosts = net.add_routed(2, MTU);
         for host in 1..=2 {
@@ -89,7 +89,7 @@ fn a_deep_queue_gets_nobody_declared_dead() {
 }
 
 #[test]
-fn a_narrow_interface_does_not_block_its_node() {
+fn narrow_interface_never_blocks_node() {
     with_hosts(|net| {
         let hosts = net.add_routed(2, MTU);
         hosts[0].shell("tc qdisc add dev eth0 root tbf rate 256kbit burst 3000 limit 1000000");
@@ -112,7 +112,7 @@ fn a_narrow_interface_does_not_block_its_node() {
 }
 
 #[test]
-fn a_long_lossy_path_loses_nothing_to_eviction() {
+fn long_lossy_path_loses_nothing() {
     with_hosts(|net| {
         let hosts = net.add_routed(2, MTU);
         lose_packets(net, 5);
@@ -129,7 +129,7 @@ fn a_long_lossy_path_loses_nothing_to_eviction() {
 }
 
 #[test]
-fn a_slow_host_does_not_hold_back_the_others_and_catches_up() {
+fn slow_host_delays_no_other() {
     with_hosts(|net| {
         let hosts = net.add_routed(5, MTU);
         shape_downlink(net, 5, "256kbit", 15_000);
@@ -149,7 +149,7 @@ fn a_slow_host_does_not_hold_back_the_others_and_catches_up() {
 }
 
 #[test]
-fn status_names_the_slow_peer_that_senders_wait_for() {
+fn status_names_slow_peer() {
     with_hosts(|net| {
         let hosts = net.add_routed(3, MTU);
         shape_downlink(net, 3, "64kbit", 1_000_000);
@@ -166,7 +166,7 @@ fn status_names_the_slow_peer_that_senders_wait_for() {
 }
 
 #[test]
-fn a_short_message_overtakes_a_large_one() {
+fn short_message_overtakes_large() {
     with_hosts(|net| {
         let hosts = net.add_routed(2, MTU);
         // The large one would take over two minutes.
@@ -182,7 +182,7 @@ fn a_short_message_overtakes_a_large_one() {
 }
 
 #[test]
-fn a_large_file_arrives_intact_where_fragments_and_packets_are_dropped() {
+fn large_file_survives_dropped_fragments() {
     with_hosts(|net| {
         let hosts = net.add_routed(4, 1280);
         net.drop_routed("ip frag-off & 0x3fff != 0");

@@ -39,27 +39,27 @@ fn restart_seeds(count: u8, seeds: usize, arguments: Arguments) {
 }
 
 #[test]
-fn the_only_seed_is_found_again() {
+fn rejoins_only_seed() {
     restart_seeds(5, 1, by_join);
 }
 
 #[test]
-fn the_only_fixed_peer_is_found_again() {
+fn rejoins_only_fixed_peer() {
     restart_seeds(5, 1, by_peer);
 }
 
 #[test]
-fn three_seeds_do_not_stay_among_themselves() {
+fn three_seeds_rejoin_cluster() {
     restart_seeds(8, 3, by_join);
 }
 
 #[test]
-fn three_fixed_peers_do_not_stay_among_themselves() {
+fn three_fixed_peers_rejoin_cluster() {
     restart_seeds(8, 3, by_peer);
 }
 
 #[test]
-fn all_nodes_restart_one_by_one_on_new_addresses() {
+fn rolling_restart_on_new_addresses() {
     with_hosts(|net| {
         let hosts = net.add_many(6);
         let start = |at: usize| hosts[at].start(&format!("{} --join seeds", at % 3 + 1));

@@ -4,7 +4,7 @@ use crate::harness::finish;
 use crate::harness::hosts::{broadcast, with_hosts};
 
 #[test]
-fn send_errors_are_logged_once_with_their_destination_and_cause() {
+fn logs_send_errors_once() {
     with_hosts(|net| {
         let hosts = net.add_many(6);
         let firewall = "nft 'table ip firewall {
@@ -34,7 +34,7 @@ fn send_errors_are_logged_once_with_their_destination_and_cause() {
 }
 
 #[test]
-fn variables_configure_a_node_that_has_no_usable_home() {
+fn runs_from_environment_without_home() {
     with_hosts(|net| {
         let hosts = net.add_many(2);
         net.shell("mkdir read-only; mount -t tmpfs -o ro tmpfs read-only");
