@@ -200,6 +200,11 @@ impl Lab {
         self.until(&line, |said| said["messages"].as_array().unwrap().len() >= count)
     }
 
+    /// The number of nodes that are up in the first network, or 0 if there is no network.
+    pub(crate) fn nodes_up(&self) -> u64 {
+        self.json("list-networks")["networks"][0]["up"].as_u64().unwrap_or(0)
+    }
+
     /// The processes that run in this lab, commands and nodes alike.
     pub(crate) fn processes(&self) -> Vec<i32> {
         let variable = format!("XDG_STATE_HOME={}\0", self.state_home().display());

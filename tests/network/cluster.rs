@@ -163,7 +163,8 @@ fn every_command_sees_all_five_members() {
     assert_eq!(trace["clocks"]["corrected"], true);
     assert!(trace["clocks"]["uncertainty_us"].is_u64(), "{trace}");
     let read = |file| fs::read_to_string(lab.directory().join(file)).unwrap();
-    let texts = [format!("trace-message last {SLOW}"), format!("list-members {SLOW}")];
+    // Without --full, the middle of a long chain is elided.
+    let texts = [format!("trace-message last --full {SLOW}"), format!("list-members {SLOW}")];
     let texts = texts.map(|line| lab.ok(&line));
     for text in ["overlay.dot", "tree.dot", "page.html"].map(read).iter().chain(&texts) {
         assert!(NAMES.iter().all(|name| text.contains(name)), "{text}");

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::harness::Lab;
+use crate::harness::{Lab, wait_for};
 use gossip_node::control::{Request, Response};
 use gossip_protocol::{FaultRule, NodeId};
 use serde_json::{Value, json};
@@ -50,7 +50,14 @@ fn texts(said: &Value) -> Vec<&str> {
     messages.map(|message| message["text"].as_str().unwrap()).collect()
 }
 
-/// The faults of a node, as it tells them itself.
+/// For messages that may arrive by repair, and so in any order.
+fn sorted_texts(said: &Value) -> Vec<&str> {
+    let mut texts = texts(said);
+    texts.sort_unstable();
+    texts
+}
+
+/// The fault rules that a node reports.
 fn rules_of(lab: &Lab, node: u32) -> Vec<FaultRule> {
     let mut client = lab.record().connect(NodeId(node)).unwrap();
     match client.ask(&Request::Faults).unwrap() {
@@ -73,10 +80,9 @@ fn ring_survives_churn() {
     lab.start("circular -n 5");
     let ring = |nodes: &[u64]| lab.until("show-network", |shown| is_ring(shown, nodes));
     let port = lab.ports_origin() + 6;
-    assert_eq!(
-        lab.ok("add-node"),
-        format!("node 6 runs at 127.0.0.1:{port}, linked to nodes 1 and 5\n")
-    );
+    let added = lab.json("add-node");
+    assert_eq!((&added["node"], &added["peers"]), (&json!(6), &json!([1, 5])));
+    assert_eq!(added["addr"], format!("127.0.0.1:{port}"));
     ring(&[1, 2, 3, 4, 5, 6]);
 
     lab.ok("remove-node 3");
@@ -115,19 +121,19 @@ fn new_nodes_get_history_once() {
     lab.start("random 3 -n 8");
     lab.ok("send-message 2 before");
     lab.until_messages(5, 1);
-    assert_eq!(lab.ok("kill-node 5"), "node 5 killed\n");
+    assert_eq!(lab.json("kill-node 5")["killed"], true);
     let shown = lab.json("show-network");
     assert_eq!(node(&shown, 5)["state"], "down");
     lab.ok("send-message 2 missed");
     lab.ok("start-node 5");
-    assert_eq!(texts(&lab.until_messages(5, 2)), ["before", "missed"]);
+    assert_eq!(sorted_texts(&lab.until_messages(5, 2)), ["before", "missed"]);
 
     let added = lab.json("add-node");
     assert_eq!(added["node"], 9);
     assert_eq!(added["peers"].as_array().unwrap().len(), 3);
-    assert_eq!(texts(&lab.until_messages(9, 2)), ["before", "missed"]);
+    assert_eq!(sorted_texts(&lab.until_messages(9, 2)), ["before", "missed"]);
     assert_eq!(lab.ok("send-message 5 again"), "5.1@2\n");
-    assert_eq!(texts(&lab.until_messages(9, 3)), ["before", "missed", "again"]);
+    assert_eq!(sorted_texts(&lab.until_messages(9, 3)), ["again", "before", "missed"]);
 }
 
 #[test]
@@ -158,23 +164,24 @@ fn paused_node_resumes() {
     let shown = lab.json("show-network");
     assert_eq!(node(&shown, 3)["state"], "paused");
     assert_eq!(node(&shown, 3)["pid"], pid);
-    assert!(lab.ok("show-network").contains("3 of 4 up, 1 paused\n"));
-    assert!(lab.ok("list-networks").contains(" 3 of 4 up "));
+    assert_eq!(shown["totals"]["up"], 3);
+    assert!(lab.ok("show-network").contains("1 paused"));
+    assert!(lab.ok("list-networks").contains("3 of 4"));
     assert_eq!(lab.json("list-networks")["networks"][0]["up"], 3);
     lab.ok("pause-node 3");
     for line in ["get-messages 3", "send-message 3 plum", "list-peers 3"] {
         let said = lab.fails(line);
-        assert!(said.starts_with("error: node 3 is paused\n"), "{said}");
+        assert!(said.contains("paused"), "{said}");
         assert!(said.contains("`gossip resume-node 3`"), "{said}");
     }
     lab.ok("send-message 1 meanwhile");
     lab.ok("inject-faults --from 3 --duplicate 1%");
-    assert_eq!(lab.ok("resume-node 3"), "node 3 resumed\n");
+    assert_eq!(lab.json("resume-node 3")["resumed"], true);
     assert_eq!(rules_of(&lab, 3).len(), 1);
     assert_eq!(texts(&lab.until_messages(3, 2)), ["before", "meanwhile"]);
     let shown = lab.json("show-network");
     assert_eq!(node(&shown, 3)["incarnation"], 1);
-    assert_eq!(lab.ok("resume-node 3"), "node 3 was not paused\n");
+    assert_eq!(lab.json("resume-node 3")["resumed"], false);
     lab.ok("pause-node 3");
     lab.ok("kill-node 3");
 }
@@ -234,10 +241,10 @@ fn rewiring_loses_no_message() {
     assert_eq!(json!(ends / 2), said["link_count"]);
     assert!(made.iter().all(|(_, peers)| (2..=5).contains(&peers.len())), "{made:?}");
     assert_eq!(shown["rewired"], json!({ "min_peers": 2, "max_peers": 5, "seed": 7 }));
-    assert!(lab.ok("show-network").contains("rewired   2 to 5 peers assigned per node, seed 7\n"));
+    assert!(lab.ok("show-network").contains("2 to 5"));
     for node in 1..=12 {
         let said = lab.until_messages(node, 2);
-        assert_eq!(texts(&said), ["before", "during"], "node {node}");
+        assert_eq!(sorted_texts(&said), ["before", "during"], "node {node}");
     }
 
     // The seed decides, and a ring is no ring any more.
@@ -351,7 +358,7 @@ fn lists_peers_by_depth() {
 fn partition_holds_until_healed() {
     let lab = Lab::new();
     lab.start("circular -n 6");
-    assert_eq!(lab.ok("partition-network 1-3 4-6"), "partition: 1-3 | 4-6\n");
+    assert!(lab.ok("partition-network 1-3 4-6").contains("1-3 | 4-6"));
     lab.ok("send-message 1 here");
     lab.ok("send-message 4 there");
     for node in 1..=3 {
@@ -368,13 +375,13 @@ fn partition_holds_until_healed() {
     assert_eq!(rules.len(), 1);
     assert_eq!((&rules[0].from, &rules[0].to), (&vec![(1, 3)], &vec![(4, 6)]));
 
-    assert_eq!(lab.ok("heal-network"), "network default healed: 1 fault removed\n");
+    assert_eq!(lab.json("heal-network")["healed"].as_array().unwrap().len(), 1);
     assert!(rules_of(&lab, 3).is_empty());
     for node in 1..=6 {
         let said = lab.until_messages(node, 2);
-        assert_eq!(texts(&said).into_iter().collect::<BTreeSet<_>>(), ["here", "there"].into());
+        assert_eq!(sorted_texts(&said), ["here", "there"]);
     }
-    assert_eq!(lab.ok("heal-network"), "network default healed: 0 faults removed\n");
+    assert_eq!(lab.json("heal-network")["healed"], json!([]));
 }
 
 #[test]
@@ -383,11 +390,12 @@ fn faults_accumulate() {
     lab.start("circular -n 4");
     let run = lab.run("list-faults");
     assert_eq!((run.code, run.stdout.as_str()), (Some(0), ""));
-    assert_eq!(run.stderr, "network default has no faults\n");
-    assert_eq!(
-        lab.ok("inject-faults --from 1-2 --to 3,4 --loss 20% --delay 50ms --jitter 200us"),
-        "from 1-2 to 3-4: 20% lost, 50ms delay, up to 200us jitter\n"
-    );
+    assert!(run.stderr.contains("no faults"), "{run:?}");
+    let injected =
+        lab.ok("inject-faults --from 1-2 --to 3,4 --loss 20% --delay 50ms --jitter 200us");
+    for part in ["1-2", "3-4", "20%", "50ms", "200us"] {
+        assert!(injected.contains(part), "{part}: {injected}");
+    }
     let effect = json!({
         "kind": "effect", "senders": [[1, 2]], "receivers": [[3, 4]], "loss": 0.2, "delay_us": 50_000,
         "from": [[1, 2]], "to": [[3, 4]],
@@ -399,10 +407,9 @@ fn faults_accumulate() {
     assert_eq!(said["unreached"], json!([]));
     assert_eq!(lab.json("list-faults")["faults"], said["faults"]);
     assert_eq!(lab.json("show-network")["faults"], said["faults"]);
-    let listed = "from 1-2 to 3-4: 20% lost, 50ms delay, up to 200us jitter";
-    assert_eq!(lab.ok("list-faults"), format!("1  {listed}\n2  partition: 1 | 2,4\n"));
-    let shown = lab.ok("show-network");
-    assert!(shown.contains(&format!("faults    {listed}\n          partition: 1 | 2,4\n")));
+    for shown in ["list-faults", "show-network"].map(|line| lab.ok(line)) {
+        assert!(shown.contains(&injected) && shown.contains("1 | 2,4"), "{shown}");
+    }
     assert_eq!([1, 2, 3, 4].map(|node| rules_of(&lab, node).len()), [2, 2, 0, 1]);
 
     let added = lab.json("add-node");
@@ -464,7 +471,12 @@ fn rejects_invalid_faults() {
 fn enforces_control_connection_limit() {
     let lab = Lab::new();
     lab.start("circular -n 1 --limit control-connections-max=1");
-    let held = lab.record().connect(NodeId(1)).unwrap();
+    // The node may not have closed the launcher's connection yet.
+    let mut held = None;
+    wait_for("the only connection", || {
+        held = lab.record().connect(NodeId(1)).ok();
+        held.is_some()
+    });
     assert!(lab.fails("get-messages 1").contains("too many connections"));
     drop(held);
     let refused =

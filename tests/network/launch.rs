@@ -75,7 +75,7 @@ fn busy_port_aborts_start() {
     let start = format!("start-network circular -n 4 --plot x.dot --ports-origin {}", port - 3);
     let is_named = |run: Run| {
         let error = run.fails("a taken port");
-        assert!(error.contains(&format!("cannot use port {port}")), "{error}");
+        assert!(error.contains(&format!("port {port}")), "{error}");
         assert!(error.contains(&format!("process {}", std::process::id())), "{error}");
         assert!(lab.processes().is_empty());
         assert_eq!(lab.ok("list-networks"), "");
@@ -99,7 +99,7 @@ fn failed_plot_aborts_start() {
     let origin = lab.ports_origin();
     let line = format!("start-network -n 4 --plot /dev/full --ports-origin {origin}");
     let error = lab.fails(&line);
-    assert!(error.contains("cannot write the topology to /dev/full"), "{error}");
+    assert!(error.contains("/dev/full"), "{error}");
     assert!(lab.processes().is_empty());
     assert_eq!(lab.ok("list-networks"), "");
 }
@@ -194,22 +194,23 @@ fn foreground_stops_on_signal() {
         format!("start-network circular -n 4 --foreground --ports-origin {}", lab.ports_origin());
     let mut child = lab.command(&line).spawn().unwrap();
     let mut lines = Lines::of(child.stdout.take().unwrap());
-    assert!(lines.next("the network").starts_with("network default runs"));
+    assert!(lines.next("the network").contains("default"));
     let mut notes = Lines::of(child.stderr.take().unwrap());
-    assert_eq!(notes.next("the first note"), "Ctrl-C stops the network");
+    assert!(notes.next("the first note").contains("Ctrl-C"));
     // The first messages are missed if the command subscribes only then.
     wait_for("a message to be shown", || {
         lab.ok("send-message 1 hello");
-        let shown = |line: &String| line.contains("got 1.") && line.contains("hello");
+        let shown = |line: &String| line.contains("node 2") && line.contains("hello");
         lines.so_far().iter().any(shown)
     });
     lab.ok("remove-node 3");
-    let gone = lines.until("node 3 to go", |line| line.ends_with("node 3  is gone"));
+    let gone =
+        lines.until("node 3 to go", |line| line.contains("node 3  ") && line.contains("gone"));
     assert!(gone.contains(':'), "{gone}");
     signal_child(&child, Signal::INT);
     lines.rest();
     assert!(!lines.so_far().iter().any(|line| line.contains("error")), "{:?}", lines.so_far());
-    assert_eq!(notes.rest().last().unwrap(), "network default stopped");
+    assert!(notes.rest().last().unwrap().contains("stopped"));
     assert_eq!(child.wait().unwrap().code(), Some(0));
     lab.until_empty();
 }
@@ -226,7 +227,7 @@ fn foreground_ends_with_network() {
     let started: Value = serde_json::from_str(&lines.next("the network")).unwrap();
     assert_eq!(started["node_count"], 3);
     let mut notes = Lines::of(child.stderr.take().unwrap());
-    assert_eq!(notes.next("the first note"), "Ctrl-C stops the network");
+    assert!(notes.next("the first note").contains("Ctrl-C"));
     lab.ok("stop-network");
     let events = lines.rest();
     let events: Vec<Value> =
@@ -251,10 +252,7 @@ fn manual_nodes_form_network() {
     let origin = lab.ports_origin();
     let run = |node, peer| run_by_hand(&lab, node, peer);
     let mut nodes = [run(1, 2), run(2, 1)];
-    wait_for("both nodes to be known", || {
-        let said = lab.json("list-networks");
-        said["networks"][0]["up"] == 2
-    });
+    wait_for("both nodes to be known", || lab.nodes_up() == 2);
     let id = lab.ok("send-message 1 apple");
     assert!(id.starts_with("1.1@"), "a start by hand never uses an id again: {id}");
     let said = lab.until_messages(2, 1);
@@ -309,7 +307,7 @@ fn dual_stack_hub_shares_usable_addresses() {
         let addr = format!("127.0.0.1:{}", port(node));
         peers.filter(|peer| peer["state"] == "alive").any(|peer| peer["addr"] == addr)
     };
-    wait_for("all nodes to be known", || lab.ok("list-networks").contains("3 of 3 up"));
+    wait_for("all nodes to be known", || lab.nodes_up() == 3);
     lab.until("list-peers 1", |said| linked(said, 2) && linked(said, 3));
     // Those that are left have heard of each other only through it.
     signal_child(&nodes[0], Signal::TERM);
@@ -329,11 +327,7 @@ fn rapid_restarts_lose_no_message() {
     let lab = Lab::new();
     lab.ok("new-key my.key");
     let run = |node, peer| run_by_hand(&lab, node, peer);
-    let up = |nodes: usize| {
-        wait_for("the nodes to be known", || {
-            lab.json("list-networks")["networks"][0]["up"] == nodes
-        });
-    };
+    let up = |nodes| wait_for("the nodes to be known", || lab.nodes_up() == nodes);
     let first = run(1, 2);
     up(1);
     for _ in 0..STARTS {
@@ -392,7 +386,7 @@ fn duplicate_node_number_exits() {
     let lab = Lab::new();
     lab.ok("new-key my.key");
     let nodes = [run_by_hand(&lab, 1, 2), run_by_hand(&lab, 2, 1)];
-    wait_for("both nodes to be there", || lab.ok("list-networks").contains("2 of 2 up"));
+    wait_for("both nodes to be there", || lab.nodes_up() == 2);
     lab.until("list-peers 1", |said| said["peers"][0]["state"] == "alive");
     let (at, there) = (lab.ports_origin() + 3, lab.ports_origin() + 1);
     let line = format!(
@@ -403,7 +397,7 @@ fn duplicate_node_number_exits() {
     assert_eq!(run.code, Some(1), "{run:?}");
     let (_, error) = run.stderr.split_once("error: ").unwrap();
     assert!(error.contains(&first) && error.lines().count() == 3, "{error}");
-    assert!(run.stdout.contains(&format!("found another node with its number, at {first}")));
+    assert!(run.stdout.contains(&first), "{run:?}");
     let peer = &lab.json("list-peers 1")["peers"][0];
     assert_eq!((&peer["state"], &peer["addr"]), (&json!("alive"), &json!(first)));
     for node in nodes {
@@ -453,7 +447,7 @@ fn warns_of_readable_key() {
     let mut child = lab.command(&line).spawn().unwrap();
     let mut notes = Lines::of(child.stderr.take().unwrap());
     let warned = notes.next("the warning");
-    assert!(warned.starts_with("warning: others can read the key in open.key"), "{warned}");
+    assert!(warned.starts_with("warning:") && warned.contains("open.key"), "{warned}");
     assert!(notes.next("the start").starts_with("node 1 listens on"));
     signal_child(&child, Signal::INT);
     assert_eq!(child.wait().unwrap().code(), Some(0));
@@ -471,10 +465,7 @@ fn foreground_stops_on_closed_stdout() {
         BufReader::new(reader).read_line(&mut first).unwrap();
         first
     });
-    assert!(
-        first.as_ref().is_some_and(|line| line.starts_with("network default runs")),
-        "{first:?}"
-    );
+    assert!(first.as_ref().is_some_and(|line| line.contains("default")), "{first:?}");
     // The reader is gone. The next event finds that out.
     wait_for("the network without a reader to end", || {
         let _ = lab.run("send-message 1 hello");

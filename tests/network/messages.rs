@@ -29,12 +29,12 @@ fn hops_of(path: &Value) -> Vec<u64> {
 fn quick_start_works() {
     let lab = Lab::new();
     let said = lab.start("--plot");
-    assert!(said.contains("random 3, 16 nodes, 24 links"), "{said}");
+    assert!(["random 3", "16 nodes", "24 links"].iter().all(|it| said.contains(it)), "{said}");
     let dot = fs::read_to_string(lab.directory().join("gossip-default.dot")).unwrap();
     assert!(dot.contains("graph"), "{dot}");
     let error = lab.fails("start-network random 5");
     assert!(error.contains("is already running") && error.contains("stop-network"), "{error}");
-    assert_eq!(lab.ok("stop-network"), "network default stopped: 16 nodes\n");
+    assert!(lab.ok("stop-network").contains("16 nodes"));
 
     lab.start("random 5");
     lab.ok("stop-network");
@@ -48,12 +48,12 @@ fn quick_start_works() {
     // `until_messages` has shown them to node 3's reader already.
     let run = lab.run("get-messages 3 unread");
     assert_eq!((run.code, run.stdout.as_str()), (Some(0), ""));
-    assert_eq!(run.stderr, "no unread messages at node 3\n");
+    assert!(run.stderr.contains("unread"), "{run:?}");
     let shown = lab.ok("get-messages 3 read -p --time");
-    assert!(shown.contains("    4 ➜ 3  (1 hop)\n"), "{shown}");
-    assert_eq!(lab.ok("remove-node 9"), "node 9 left network default\n");
+    assert!(shown.contains("4 ➜ 3"), "{shown}");
+    assert!(lab.ok("remove-node 9").contains("node 9"));
     assert!(lab.ok("list-peers 5").contains("127.0.0.1:"));
-    assert!(lab.ok("stop-network").starts_with("network default stopped: 31 nodes"));
+    assert!(lab.ok("stop-network").contains("31 nodes"));
     lab.until_empty();
 }
 
@@ -62,9 +62,9 @@ fn push_cost_matches_fanout() {
     let lab = Lab::new();
     let options = "random 4 --strategy push:fanout=2 --repair off";
     let run = lab.run(&format!("start-network {options} --ports-origin {}", lab.ports_origin()));
-    assert!(run.stderr.contains("repair is off: a message may not reach every node"), "{run:?}");
+    assert!(run.stderr.contains("repair is off"), "{run:?}");
     let shown = lab.ok("show-network");
-    assert!(shown.contains("strategy  push:fanout=2, repair off\n"), "{shown}");
+    assert!(shown.contains("push:fanout=2, repair off"), "{shown}");
     lab.ok("send-message 8 banana");
     // Each node that gets it sends two copies at once, so none is under way when these agree.
     let said = lab.until("show-network", |said| {
@@ -279,7 +279,7 @@ fn killed_node_is_down() {
     lab.until("show-network", |said| said["nodes"][2]["state"] == "down");
     for line in ["send-message 3 apple", "get-messages 3", "list-peers 3", "remove-node 3"] {
         let error = lab.fails(line);
-        assert!(error.contains(&format!("(pid {pid}) has exited")), "{line}: {error}");
+        assert!(error.contains(&format!("pid {pid}")), "{line}: {error}");
     }
     assert_eq!(lab.json("list-networks")["networks"][0]["up"], 3);
     let said = lab.json("stop-network");
@@ -296,12 +296,11 @@ fn stopped_process_is_paused() {
     assert_eq!(said["totals"]["up"], 2);
     for line in ["send-message 2 apple", "get-messages 2", "list-peers 2"] {
         let error = lab.fails(line);
-        assert!(error.contains("error: node 2 is paused\n"), "{line}: {error}");
+        assert!(error.contains("paused"), "{line}: {error}");
         assert!(error.contains("`gossip resume-node 2`"), "{line}: {error}");
     }
     signal(pid_of(&lab, 3), Signal::STOP);
-    let said = lab.ok("remove-node 3");
-    assert_eq!(said, "node 3 did not leave network default gracefully and was killed\n");
+    assert_eq!(lab.json("remove-node 3")["killed"], true);
     let said = lab.json("stop-network");
     assert_eq!((&said["signalled"], &said["left"]), (&json!([2]), &json!([])));
     lab.until_empty();

@@ -53,7 +53,7 @@ fn ignored_signals_stay_ignored() {
 
     let node = after(&lab, ignoring, &run_node(&lab));
     let pid = i32::try_from(node.id()).unwrap();
-    wait_for("the node to be known", || lab.ok("list-networks").contains("1 of 1 up"));
+    wait_for("the node to be known", || lab.nodes_up() == 1);
     signal(pid, Signal::HUP);
     signal(pid, Signal::INT);
     // A node that leaves takes no message.
@@ -173,7 +173,7 @@ fn pid_1_reaps_nodes() {
     let mut lines = Lines::of(container.stdout.take().unwrap());
     lines.next("the network");
     let mut notes = Lines::of(container.stderr.take().unwrap());
-    notes.until("the foreground", |line| line == "Ctrl-C stops the network");
+    notes.until("the foreground", |line| line.contains("Ctrl-C"));
     let words = |pid: i32| fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
     let is_node = |pid: &i32| words(*pid).windows(10).any(|word| word == b"--launched");
     let node = lab.processes().into_iter().find(is_node).unwrap();

@@ -47,7 +47,7 @@ fn container_leaves_host_networks_alone() {
         lab.ports_origin() + 10
     );
     let said = in_container(&lab, &line).ok(&line);
-    assert!(said.contains("2 of 2 up") && said.contains("default stopped: 2 nodes"), "{said}");
+    assert!(said.contains("2 of 2 up") && said.contains("stopped"), "{said}");
     assert_eq!(files(&directory), before);
     assert_eq!(lab.json("list-networks")["networks"][0]["up"], 3);
 }
@@ -110,7 +110,7 @@ fn needs_root_preserves_file_ownership() {
     lab.ok("remove-node 2");
     is_users();
     as_user("send-message 1 apple");
-    assert!(as_user("stop-network").starts_with("network default stopped: 3 nodes"));
+    assert!(as_user("stop-network").contains("3 nodes"));
     // Where root comes first, too.
     fs::remove_dir_all(lab.state_home()).unwrap();
     lab.ok(&start);

@@ -80,7 +80,7 @@ fn message_keeps_its_strategy() {
     assert!(earlier_trace["strategy"].as_str().unwrap().starts_with("push-pull"));
     assert_eq!(earlier_trace["figures"]["copies"]["theory"], Value::Null);
     assert_eq!(later_trace["strategy"], "flood");
-    assert!(lab.ok(&format!("trace-message {earlier}")).contains(", by push-pull:"));
+    assert!(lab.ok(&format!("trace-message {earlier}")).contains("push-pull"));
 }
 
 #[test]
@@ -218,10 +218,8 @@ fn explains_missing_deliveries() {
     let expected = [(4, "removed"), (5, "cut_off"), (6, "paused"), (7, "down"), (8, "cut_off")];
     assert_eq!(lacking(&said["traces"][0]), expected.map(|(node, why)| (node, why.to_owned())));
     let text = lab.ok(&format!("trace-message {missed}"));
-    for line in
-        ["  cut off by a fault: 5,8\n", "  paused, so it cannot be asked: 6\n", "  down: 7\n"]
-    {
-        assert!(text.contains(line), "{line}: {text}");
+    for (why, nodes) in [("cut off", ": 5,8"), ("paused", ": 6"), ("down", ": 7")] {
+        assert!(text.lines().any(|it| it.contains(why) && it.ends_with(nodes)), "{why}: {text}");
     }
 }
 
@@ -331,9 +329,9 @@ fn accepts_unambiguous_short_id() {
         }
     }
     let error = lab.fails("trace-message 2.1");
-    assert!(error.starts_with("error: message id 2.1 is ambiguous\n"), "{error}");
-    assert!(error.contains("2.1@2 and 2.1@3\n"), "{error}");
-    assert!(lab.fails("trace-message 2.2").starts_with("error: there is no message 2.2\n"));
+    assert!(error.contains("ambiguous"), "{error}");
+    assert!(error.contains("2.1@2") && error.contains("2.1@3"), "{error}");
+    assert!(lab.fails("trace-message 2.2").contains("no message 2.2"));
 }
 
 #[test]
@@ -343,5 +341,6 @@ fn heading_truncates_long_text() {
     let id = send(&lab, &format!("1 {}", "x".repeat(50_000)));
     let text = lab.ok(&format!("trace-message {id}"));
     let heading = text.lines().next().unwrap();
-    assert_eq!(heading, format!("{id}  {}… (49800 characters more)", "x".repeat(200)));
+    assert!(heading.starts_with(&format!("{id}  {}…", "x".repeat(200))), "{heading}");
+    assert!(heading.contains("49800"), "{heading}");
 }

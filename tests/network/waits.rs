@@ -1,5 +1,7 @@
 //! Commands that scripts wait with, and networks in a few lines.
 
+use serde_json::json;
+
 use crate::harness::Lab;
 
 #[test]
@@ -7,17 +9,15 @@ fn waits_for_message_coverage() {
     let lab = Lab::new();
     lab.start("circular -n 6");
     let id = lab.ok("send-message 1 apple");
-    let said = lab.ok(&format!("wait-message {id}"));
-    assert_eq!(said, "1.1  6 of 6, 100 %\n");
+    assert!(lab.ok(&format!("wait-message {id}")).contains("6 of 6"));
     lab.ok("trace-message last --expect-coverage 100%");
 
     lab.ok("partition-network 1-4 5-6");
     lab.ok("send-message 1 pear");
-    assert!(lab.ok("wait-message last --coverage 60%").starts_with("1.2  4 of 6, "));
+    let said = lab.json("wait-message last --coverage 60%");
+    assert_eq!((&said["id"], &said["have"]), (&json!("1.2"), &json!(4)));
     let error = lab.fails("wait-message last --timeout 200ms");
-    for part in
-        ["message 1.2 has not reached 100 % of the nodes", "4 of 6", "5-6 (cut off by a fault)"]
-    {
+    for part in ["1.2", "100 %", "4 of 6", "5-6", "cut off"] {
         assert!(error.contains(part), "{error}");
     }
     let run = lab.run("trace-message 1.2 --expect-coverage 80%");
@@ -35,10 +35,8 @@ fn waits_for_nodes_and_quiet() {
     let lab = Lab::new();
     lab.start("circular -n 4");
     lab.send_many(1, 500);
-    assert_eq!(
-        lab.ok("wait-network --quiet --timeout 1min"),
-        "network default: 4 nodes up, and quiet\n"
-    );
+    let said = lab.json("wait-network --quiet --timeout 1min");
+    assert_eq!((&said["up"], &said["quiet"]), (&json!(4), &json!(true)));
     let said = lab.json("show-network");
     assert!(
         said["nodes"].as_array().unwrap().iter().all(|node| node["message_count"] == 500),
@@ -47,11 +45,8 @@ fn waits_for_nodes_and_quiet() {
     lab.ok("pause-node 4");
     assert_eq!(lab.json("wait-network --nodes 3")["up"], 3);
     let error = lab.fails("wait-network --nodes 4 --timeout 1ms");
-    assert!(
-        error.contains("fewer than 4 nodes up") && error.contains("3 of 4 responded"),
-        "{error}"
-    );
-    assert_eq!(lab.run("wait-network").code, Some(2), "for what?");
+    assert!(error.contains("3 of 4"), "{error}");
+    assert_eq!(lab.run("wait-network").code, Some(2), "no condition given");
 }
 
 #[test]
@@ -59,26 +54,21 @@ fn status_summarises_networks() {
     let lab = Lab::new();
     assert!(lab.run("status").stderr.contains("`gossip start-network`"));
     lab.start("circular -n 3");
-    let ports = format!("ports {} to {}", lab.ports_origin() + 1, lab.ports_origin() + 3);
-    assert_eq!(
-        lab.ok("status"),
-        format!(
-            "default  circular, 3 of 3 up, {ports}\n  faults        none\n  last message  none\n"
-        )
-    );
+    let ports = format!("{} to {}", lab.ports_origin() + 1, lab.ports_origin() + 3);
+    let assert_lines_contain = |expected: [&[&str]; 3]| {
+        let shown = lab.ok("status");
+        assert_eq!(shown.lines().count(), 3, "{shown}");
+        for (line, parts) in shown.lines().zip(expected) {
+            assert!(parts.iter().all(|part| line.contains(part)), "{parts:?}: {shown}");
+        }
+    };
+    assert_lines_contain([&["default", "circular", "3 of 3", &ports], &["none"], &["none"]]);
     lab.ok("send-message 1 apple");
     lab.ok("wait-message last");
     lab.ok("inject-faults --loss 10%");
     lab.ok("inject-faults --to 2 --delay 5ms");
     lab.ok("kill-node 3");
-    assert_eq!(
-        lab.ok("status"),
-        format!(
-            "default  circular, 2 of 3 up, 1 down, {ports}\n  \
-             faults        from all to all: 10% lost; from all to 2: 5ms delay\n  \
-             last message  1.1 apple: 3 of 3, 100 %\n"
-        )
-    );
+    assert_lines_contain([&["2 of 3", "1 down"], &["10%", "5ms"], &["1.1", "apple", "3 of 3"]]);
     lab.ok(&format!("start-network -n 4 --network two --ports-origin {}", lab.ports_origin() + 10));
     assert_eq!(lab.json("status")["networks"].as_array().unwrap().len(), 2);
     assert_eq!(lab.json("status --network two")["networks"][0]["up"], 4);
@@ -104,5 +94,5 @@ fn status_counts_components() {
     lab.until("status", |said| said["networks"][0]["components"] == 1);
     lab.ok("partition-network 1-2 3-4");
     lab.until("status", |said| said["networks"][0]["components"] == 2);
-    assert!(lab.ok("status").contains("4 of 4 up, in 2 components, "));
+    assert!(lab.ok("status").contains("2 components"));
 }

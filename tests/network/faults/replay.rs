@@ -10,7 +10,7 @@ use rustix::net::{
 };
 
 use super::lab::Lab;
-use crate::harness::{namespace, pause};
+use crate::harness::{namespace, pause, wait_for};
 
 /// Sent to and from loopback, as all nodes do.
 const LOOPBACK: &str = "127.0.0.1";
@@ -39,8 +39,8 @@ fn replayed_datagrams_have_no_effect() {
         ids.push(lab.send(1, "apple"));
         lab.until_all_hold(9, Duration::from_secs(5));
         eve.assert_no_amplification();
-        let after = lab.counters();
-        assert!(dropped(&after) >= dropped(&before) + wire.captured.len() as u64);
+        let expected = dropped(&before) + wire.captured.len() as u64;
+        wait_for("the replays to be dropped", || dropped(&lab.counters()) >= expected);
         ids.extend(a_killed_node_is_found_dead(&mut lab, &mut wire, &mut eve));
         ids.sort_unstable();
         lab.assert_all_hold_once(&ids);
