@@ -20,7 +20,7 @@ use serde_json::Value;
 
 use super::{Lab, Lines, PATIENCE, Run, finish, namespace, signal, wait_until};
 
-/// Runs `body`, the body of the test that calls this, with a network of its own.
+/// Runs `body`, which must be the whole calling test, with a private network.
 #[track_caller]
 pub(crate) fn with_hosts(body: impl FnOnce(&Hosts)) {
     namespace::inside(|| body(&Hosts::new()));
@@ -118,7 +118,7 @@ impl Hosts {
         (1..=count).map(add).collect()
     }
 
-    /// Has the router drop the IP packets that match an nftables expression.
+    /// Makes the router drop the IP packets that match an nftables expression.
     pub(crate) fn drop_routed(&self, matches: &str) {
         self.shell(&format!(
             "nft 'add table ip path'
@@ -220,22 +220,22 @@ impl Host<'_> {
         finish(self.command(line).spawn().unwrap())
     }
 
-    /// Runs a command with `--json` that must succeed, and reads its answer.
+    /// Runs a command with `--json` that must succeed, and parses its output.
     #[track_caller]
     pub(crate) fn json(&self, line: &str) -> Value {
         serde_json::from_str(&self.run(&format!("{line} --json")).ok(line)).unwrap()
     }
 
-    /// Runs a command again and again until it succeeds and its answer is as it should be.
+    /// Polls a command until it succeeds and its JSON output satisfies `holds`.
     #[track_caller]
     pub(crate) fn until(&self, line: &str, holds: impl Fn(&Value) -> bool) -> Value {
-        let mut said = Value::Null;
+        let mut reply = Value::Null;
         wait_until(&format!("`{line}` on host {}", self.number), PATIENCE, || {
             let run = self.run(&format!("{line} --json"));
-            said = serde_json::from_str(&run.stdout).unwrap_or_default();
-            if run.code == Some(0) && holds(&said) { Ok(()) } else { Err(format!("{run:?}")) }
+            reply = serde_json::from_str(&run.stdout).unwrap_or_default();
+            if run.code == Some(0) && holds(&reply) { Ok(()) } else { Err(format!("{run:?}")) }
         });
-        said
+        reply
     }
 
     /// Starts `run-node` with these arguments and the key, and waits until it listens.
@@ -305,8 +305,8 @@ impl HostNode<'_> {
     /// The number and address of each neighbour that is alive.
     #[track_caller]
     pub(crate) fn neighbours(&self) -> Vec<(u32, String)> {
-        let said = self.host.json(&format!("list-peers {}", self.number));
-        let alive = said["peers"].as_array().unwrap().iter().filter(|it| it["state"] == "alive");
+        let reply = self.host.json(&format!("list-peers {}", self.number));
+        let alive = reply["peers"].as_array().unwrap().iter().filter(|it| it["state"] == "alive");
         let pair = |peer: &Value| {
             let number = peer["node"].as_u64().unwrap().try_into().unwrap();
             (number, peer["addr"].as_str().unwrap().to_owned())

@@ -1,9 +1,8 @@
-//! Real networks for tests: free ports, a state directory of their own, and nothing left behind.
+//! Runs the program in isolation, with private ports and a private state directory.
 //!
-//! A [`Lab`] runs the program under a state directory that no other test has. Every process
-//! below it inherits that directory's name in its environment: so when the lab is dropped, also
-//! by a failed test, whatever still runs is found, ended, and told of. Nothing else of the
-//! environment in which the tests run reaches the program, but the `PATH`.
+//! Every process of a [`Lab`] inherits the path of its state directory in the environment. Dropping
+//! the lab, even after a failure, uses that to find, kill and report leaked processes. The program
+//! inherits only `PATH` from the test's environment.
 
 #![allow(dead_code, unused_imports, reason = "each test file uses a part of it")]
 
@@ -28,12 +27,12 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 pub(crate) use wait::{Lines, PATIENCE, pause, pause_until, try_within, wait_for, wait_until};
 
-/// Ports are handed out in blocks, below those that systems give to clients.
+/// Ports are reserved in blocks, below the ephemeral range.
 const PORTS_FIRST: u16 = 10_000;
 const PORTS_PER_BLOCK: u16 = 80;
 const BLOCKS: u16 = 280;
 
-/// The `PATH` of the tests, in which `gossip` is the program that they test.
+/// A `PATH` in which `gossip` is the program under test.
 pub(crate) fn path_to_program() -> String {
     let program = Path::new(env!("CARGO_BIN_EXE_gossip")).parent().unwrap();
     format!("{}:{}", program.display(), std::env::var("PATH").unwrap())
@@ -60,15 +59,15 @@ pub(crate) fn example(name: &str) -> PathBuf {
     path
 }
 
-/// A place of its own to run the program in.
+/// A temporary directory and a block of ports in which to run the program.
 pub(crate) struct Lab {
     directory: PathBuf,
     ports_origin: u16,
-    /// Bound to the first port of the block, as long as the lab lives: no other test takes it.
+    /// Holds the first port of the block, so that no other test takes the block.
     _reserved: UdpSocket,
 }
 
-/// How a command ended.
+/// The exit code and output of a command.
 #[derive(Debug)]
 pub(crate) struct Run {
     pub(crate) code: Option<i32>,
@@ -82,12 +81,12 @@ impl Lab {
         Self { directory: make_directory(), ports_origin, _reserved: reserved }
     }
 
-    /// Where commands run, and write the files that they are told to write.
+    /// The working directory of commands.
     pub(crate) fn directory(&self) -> &Path {
         &self.directory
     }
 
-    /// Their `XDG_STATE_HOME`.
+    /// The `XDG_STATE_HOME` of commands.
     pub(crate) fn state_home(&self) -> PathBuf {
         self.directory.join("state")
     }
@@ -96,7 +95,7 @@ impl Lab {
         StateDir::at(&self.state_home().join("gossip"))
     }
 
-    /// Where a network of this name is remembered.
+    /// The state directory of the network with this name.
     pub(crate) fn remembered(&self, name: &str) -> PathBuf {
         self.state().directory(name).unwrap()
     }
@@ -105,12 +104,12 @@ impl Lab {
         self.state().load("default").unwrap()
     }
 
-    /// The 79 ports after this one are ours.
+    /// The 79 ports after this one are reserved for the lab.
     pub(crate) fn ports_origin(&self) -> u16 {
         self.ports_origin
     }
 
-    /// A command line to run, with words split at spaces.
+    /// Builds a `gossip` command from arguments separated by whitespace.
     pub(crate) fn command(&self, line: &str) -> Command {
         self.command_of(line.split_whitespace())
     }
@@ -124,8 +123,8 @@ impl Lab {
         command
     }
 
-    /// A command line of any program, with nothing of the environment in which the tests run: its
-    /// language, terminal and home do not matter, nor which signals it ignores.
+    /// Builds a command for any program. It inherits neither the test's locale, terminal and home
+    /// nor its ignored signals.
     pub(crate) fn tool(&self, program: impl AsRef<OsStr>) -> Command {
         let mut command = Command::new("/usr/bin/env");
         command.arg("--default-signal=HUP,INT").arg(program);
@@ -139,7 +138,7 @@ impl Lab {
         command
     }
 
-    /// Runs a command to its end.
+    /// Runs a command to completion.
     pub(crate) fn run(&self, line: &str) -> Run {
         finish(self.command(line).spawn().unwrap())
     }
@@ -148,56 +147,56 @@ impl Lab {
         finish(self.command_of(words).spawn().unwrap())
     }
 
-    /// Runs a command that must succeed, and gives its output.
+    /// Runs a command that must succeed, and returns its stdout.
     pub(crate) fn ok(&self, line: &str) -> String {
         self.run(line).ok(line)
     }
 
-    /// Runs a command with `--json` that must succeed, and reads its answer.
+    /// Runs a command with `--json` that must succeed, and parses its output.
     pub(crate) fn json(&self, line: &str) -> Value {
         let text = self.ok(&format!("{line} --json"));
         serde_json::from_str(&text).unwrap_or_else(|error| panic!("{line}: {error}: {text}"))
     }
 
-    /// Runs a command that must fail with an error of three lines, and gives it.
+    /// Runs a command that must fail with a three-line error, and returns the error.
     pub(crate) fn fails(&self, line: &str) -> String {
         self.run(line).fails(line)
     }
 
-    /// Starts a network on ports of our own.
+    /// Starts a network on the lab's ports.
     pub(crate) fn start(&self, arguments: &str) -> String {
         self.ok(&format!("start-network {arguments} --ports-origin {}", self.ports_origin()))
     }
 
-    /// Has a node accept this many messages.
+    /// Sends `count` messages from a node.
     pub(crate) fn send_many(&self, node: u32, count: usize) {
         let text = |number| format!("one of many: {number}");
         let mut texts: Vec<String> = (1..=count).map(text).collect();
         let mut client = self.record().connect(NodeId(node)).unwrap();
         while !texts.is_empty() {
             // As many as the send window admits.
-            let said = client.ask(&Request::Send { texts: texts.clone(), relays: 1 });
-            let Ok(Response::Sent { ids, refused: None }) = said else { panic!("{said:?}") };
+            let reply = client.ask(&Request::Send { texts: texts.clone(), relays: 1 });
+            let Ok(Response::Sent { ids, refused: None }) = reply else { panic!("{reply:?}") };
             texts.drain(..ids.len());
         }
     }
 
-    /// Runs a command again and again until its answer is as it should be; gives that answer.
+    /// Polls a command until its JSON output satisfies `holds`, and returns that output.
     #[track_caller]
     pub(crate) fn until(&self, line: &str, holds: impl Fn(&Value) -> bool) -> Value {
-        let mut said = Value::Null;
+        let mut reply = Value::Null;
         wait_until(&format!("`{line}`"), PATIENCE, || {
-            said = self.json(line);
-            if holds(&said) { Ok(()) } else { Err(said.to_string()) }
+            reply = self.json(line);
+            if holds(&reply) { Ok(()) } else { Err(reply.to_string()) }
         });
-        said
+        reply
     }
 
-    /// Waits until a node holds `count` messages at least.
+    /// Waits until a node holds at least `count` messages.
     #[track_caller]
     pub(crate) fn until_messages(&self, node: u32, count: usize) -> Value {
         let line = format!("get-messages {node}");
-        self.until(&line, |said| said["messages"].as_array().unwrap().len() >= count)
+        self.until(&line, |reply| reply["messages"].as_array().unwrap().len() >= count)
     }
 
     /// The number of nodes that are up in the first network, or 0 if there is no network.
@@ -217,7 +216,7 @@ impl Lab {
         numbers.filter(is_ours).collect()
     }
 
-    /// Waits until nothing runs here any more.
+    /// Waits until all of the lab's processes have exited.
     pub(crate) fn until_empty(&self) {
         wait_for("all processes to end", || self.processes().is_empty());
     }
@@ -240,20 +239,20 @@ impl Drop for Lab {
 }
 
 impl Run {
-    /// Asserts that it succeeded, and gives its output.
+    /// Asserts that the command succeeded, and returns its stdout.
     #[track_caller]
     pub(crate) fn ok(self, what: &str) -> String {
         assert_eq!(self.code, Some(0), "{what}: {self:?}");
         self.stdout
     }
 
-    /// Asserts that it failed with an error of three lines and no output; gives the error.
+    /// Asserts exit code 1, an empty stdout and a three-line error, and returns the error.
     #[track_caller]
     pub(crate) fn fails(self, what: &str) -> String {
         self.fails_with(1, what)
     }
 
-    /// The same for a command line that is wrong in itself.
+    /// Like [`Run::fails`], for a usage error (exit code 2).
     #[track_caller]
     pub(crate) fn misuses(self, what: &str) -> String {
         self.fails_with(2, what)
@@ -263,7 +262,7 @@ impl Run {
     fn fails_with(self, code: i32, what: &str) -> String {
         assert_eq!(self.code, Some(code), "{what}: {self:?}");
         assert_eq!(self.stdout, "", "{what}");
-        let stderr = in_lines(&self.stderr).unwrap_or(self.stderr.clone());
+        let stderr = json_error_as_text(&self.stderr).unwrap_or(self.stderr.clone());
         let at = stderr.find("error: ").unwrap_or_else(|| panic!("{what}: {self:?}"));
         let error = &stderr[at..];
         let lines: Vec<&str> = error.lines().collect();
@@ -274,8 +273,8 @@ impl Run {
     }
 }
 
-/// The three lines of an error that was written for a program, with `--json`.
-fn in_lines(stderr: &str) -> Option<String> {
+/// Converts an error printed with `--json` to its three-line text form.
+fn json_error_as_text(stderr: &str) -> Option<String> {
     let document: Value = serde_json::from_str(stderr.lines().last()?).ok()?;
     let part = |name| document[name].as_str();
     Some(format!(
@@ -286,18 +285,18 @@ fn in_lines(stderr: &str) -> Option<String> {
     ))
 }
 
-/// Where this test runs, as records and their directories name it.
+/// The identifier of this boot and container, as used in the names of state directories.
 pub(crate) fn place() -> String {
     let directory = StateDir::at(Path::new("/")).directory("default").unwrap();
     directory.to_str().unwrap().split_once('@').unwrap().1.to_owned()
 }
 
-/// Waits for a command to end, and ends it if it does not.
+/// Waits for a command to exit, and kills it on timeout.
 #[track_caller]
 pub(crate) fn finish(child: Child) -> Run {
     let pid = child.id();
     let Some(output) = try_within(PATIENCE, move || child.wait_with_output()) else {
-        // It was not waited for yet, so the number is still its own.
+        // The child has not been reaped, so its pid cannot have been reused.
         signal(i32::try_from(pid).unwrap(), Signal::KILL);
         panic!("a command did not end within {PATIENCE:?}");
     };
@@ -309,14 +308,13 @@ pub(crate) fn finish(child: Child) -> Run {
     }
 }
 
-/// Sends a signal to a process of ours.
+/// Sends a signal to a process that the test started.
 pub(crate) fn signal(pid: i32, signal: Signal) {
-    // It may have ended by itself.
+    // It may have exited already.
     let _ = kill_process(Pid::from_raw(pid).unwrap(), signal);
 }
 
-/// Makes a directory that no other test has. In a namespace of its own, another test may have the
-/// same process id.
+/// Creates a unique temporary directory. The pid alone is not unique across pid namespaces.
 pub(crate) fn make_directory() -> PathBuf {
     static NEXT: AtomicU32 = AtomicU32::new(0);
     loop {
@@ -330,8 +328,8 @@ pub(crate) fn make_directory() -> PathBuf {
     }
 }
 
-/// Takes a block of ports that no other test has, and no other program either. The first port stays
-/// bound: so tests of other users, or with files elsewhere, know of it as well.
+/// Reserves a block of free ports. The first stays bound as a lock, which also works across users
+/// and checkouts.
 fn reserve_ports() -> (u16, UdpSocket) {
     let first = u16::try_from(std::process::id() % u32::from(BLOCKS)).unwrap();
     let blocks = (0..BLOCKS).map(|offset| (first + offset) % BLOCKS);
@@ -347,11 +345,11 @@ fn reserve_ports() -> (u16, UdpSocket) {
     blocks.into_iter().find_map(reserve).expect("there are free ports")
 }
 
-fn contains(hay: &[u8], needle: &[u8]) -> bool {
-    hay.windows(needle.len()).any(|window| window == needle)
+fn contains(haystack: &[u8], needle: &[u8]) -> bool {
+    haystack.windows(needle.len()).any(|window| window == needle)
 }
 
-/// A program that has nothing to do with gossip, and ends with this value.
+/// An unrelated process, which is killed on drop.
 pub(crate) struct Bystander(Child);
 
 impl Bystander {
@@ -364,11 +362,11 @@ impl Bystander {
         self.0.id()
     }
 
-    /// Whether it is well: it sends back the bytes that it is sent.
+    /// Whether the process is alive and still echoes its input.
     pub(crate) fn echoes(&mut self) -> bool {
         let mut back = [0; 3];
-        let said = self.0.stdin.as_mut().unwrap().write_all(b"hi\n");
-        said.is_ok() && self.0.stdout.as_mut().unwrap().read_exact(&mut back).is_ok()
+        let written = self.0.stdin.as_mut().unwrap().write_all(b"hi\n");
+        written.is_ok() && self.0.stdout.as_mut().unwrap().read_exact(&mut back).is_ok()
     }
 }
 

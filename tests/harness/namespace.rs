@@ -1,19 +1,18 @@
-//! A network namespace of a test's own, in which the kernel may drop datagrams on input.
+//! Runs a test in a private network namespace, optionally with packet loss.
 //!
-//! The test runs itself once more, inside: with its own loopback interface, its own processes
-//! and its own `/proc`. The namespace has no name, so nothing is left to clean up, and when the
-//! inner test ends, however it does, the kernel ends every process it started.
+//! The test re-executes itself with its own loopback interface, pid namespace and `/proc`. The
+//! namespaces are anonymous and need no cleanup: when the inner test exits, the kernel kills every
+//! process that it started.
 
 use std::fs;
 use std::process::Command;
 
 use super::make_directory;
 
-/// Set for the inner run: the file in which it notes that it came to its end.
+/// Set for the inner run: the file that it writes on completion.
 const INSIDE: &str = "GOSSIP_TEST_INSIDE_NAMESPACE";
 
-/// Runs `body`, the body of the test that calls this, where the kernel drops this percentage of all
-/// UDP datagrams on input.
+/// Like [`inside`], but the kernel drops `percent` of all incoming UDP datagrams.
 #[track_caller]
 pub(crate) fn with_loss(percent: u8, body: impl FnOnce()) {
     inside(|| {
@@ -22,11 +21,10 @@ pub(crate) fn with_loss(percent: u8, body: impl FnOnce()) {
     });
 }
 
-/// Runs `body`, the body of the test that calls this, where it has a loopback interface to itself.
+/// Runs `body`, which must be the whole calling test, with a private loopback interface.
 #[track_caller]
 pub(crate) fn inside(body: impl FnOnce()) {
-    // The harness names each test's thread after it. A name that the test gave could be another test's, which
-    // would pass in its stead.
+    // libtest names the thread after the test. A name passed by hand could select the wrong test.
     let thread = std::thread::current();
     let name = thread.name().expect("a test has a thread with its name");
     if let Some(note) = std::env::var_os(INSIDE) {
@@ -55,18 +53,18 @@ pub(crate) fn inside(body: impl FnOnce()) {
 const HELP: &str = "This test needs root (or user namespaces), unshare, ip and nft: scripts/test \
                     installs what is missing";
 
-/// Has the kernel drop datagrams, in this namespace.
+/// Drops a percentage of the datagrams in this namespace.
 fn drop_datagrams(percent: u8) {
     drop_where(&format!("meta l4proto udp numgen random mod 100 < {percent}"));
 }
 
-/// Has the kernel drop all datagrams from one port to another, in this namespace.
+/// Drops all datagrams from one port to another in this namespace.
 pub(crate) fn drop_between(from: u16, to: u16) {
     drop_where(&format!("udp sport {from} udp dport {to}"));
 }
 
 fn drop_where(matches: &str) {
-    // Both are there already if this is not the first rule, which is no error.
+    // Adding an existing table or chain is not an error.
     run("nft add table inet faults");
     run("nft add chain inet faults input { type filter hook input priority 0 ; }");
     run(&format!("nft add rule inet faults input {matches} drop"));
@@ -76,7 +74,7 @@ fn drop_where(matches: &str) {
 fn run(line: &str) {
     let mut words = line.split(' ');
     let mut command = Command::new(words.next().unwrap_or_default());
-    // nft and ip live where the PATH of users seldom looks.
+    // nft and ip are in sbin, which is often not on a user's PATH.
     let path = std::env::var("PATH").unwrap_or_default();
     let output = command.args(words).env("PATH", format!("{path}:/usr/sbin:/sbin")).output();
     let output = output.unwrap_or_else(|error| panic!("cannot run `{line}`: {error}. {HELP}"));

@@ -1,7 +1,6 @@
-//! Waiting: until something is so, for what a thread or a program tells, or for time to pass.
+//! Waiting for a condition, a thread, a line of output, or a fixed time.
 //!
-//! A wait has a deadline, and a test that meets it fails with what it waited for and what it saw
-//! instead. Nothing else in the tests waits.
+//! Every wait has a deadline. A timeout fails the test with the expected and the last observed state.
 
 use std::io::{BufRead, BufReader, Read};
 use std::thread;
@@ -11,60 +10,61 @@ use crossbeam_channel::{Receiver, RecvTimeoutError, bounded, never, unbounded};
 use gossip_node::runtime::clock;
 use gossip_protocol::Monotonic;
 
-/// No answer takes this long on any machine that can run the tests at all.
+/// The default timeout, generous enough for a slow or busy machine.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
-/// How often a test looks whether it is so. Looking takes time from the nodes that are looked at.
-const LOOK_INTERVAL: Duration = Duration::from_millis(5);
+/// Polling more often would take CPU time from the nodes under test.
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// Looks again and again until `look` finds nothing amiss, and gives the time that this took. The
-/// error says what it saw instead.
+/// Polls `check` until it succeeds, and returns the elapsed time. Its error describes what it saw.
 #[track_caller]
 pub(crate) fn wait_until(
     what: &str,
     within: Duration,
-    mut look: impl FnMut() -> Result<(), String>,
+    mut check: impl FnMut() -> Result<(), String>,
 ) -> Duration {
     let start = clock::now().monotonic;
     loop {
-        let found = look();
+        let found = check();
         let waited = clock::now().monotonic.since(start);
         match found {
             Ok(()) => return waited,
-            Err(seen) => assert!(waited < within, "waited {within:?} in vain for {what}: {seen}"),
+            Err(seen) => {
+                assert!(waited < within, "timed out after {within:?} waiting for {what}: {seen}")
+            }
         }
-        pause(LOOK_INTERVAL);
+        pause(POLL_INTERVAL);
     }
 }
 
-/// Looks again and again until `holds`.
+/// Polls until `holds` returns true.
 #[track_caller]
 pub(crate) fn wait_for(what: &str, mut holds: impl FnMut() -> bool) {
     wait_until(what, PATIENCE, || if holds() { Ok(()) } else { Err("not yet".into()) });
 }
 
-/// Runs `act` in a thread, and gives its result; nothing if that takes too long.
+/// Runs `act` in a thread, and returns its result, or `None` on timeout.
 pub(crate) fn try_within<T: Send + 'static>(
     within: Duration,
     act: impl FnOnce() -> T + Send + 'static,
 ) -> Option<T> {
-    let (tell, told) = bounded(1);
+    let (sender, receiver) = bounded(1);
     // A result that comes too late is dropped.
-    let act = move || drop(tell.send(act()));
+    let act = move || drop(sender.send(act()));
     thread::Builder::new().name("act".into()).spawn(act).unwrap();
-    told.recv_timeout(within).ok()
+    receiver.recv_timeout(within).ok()
 }
 
-/// Lets time pass: where the passing of time is itself what is tested.
+/// Sleeps. Only for tests in which elapsed time is itself the subject.
 pub(crate) fn pause(duration: Duration) {
     let _ = never::<()>().recv_timeout(duration);
 }
 
-/// Lets time pass up to an instant.
+/// Sleeps until `instant`.
 pub(crate) fn pause_until(instant: Monotonic) {
     pause(instant.since(clock::now().monotonic));
 }
 
-/// The lines that a program prints, as they come.
+/// The lines that a program prints, as they arrive.
 pub(crate) struct Lines {
     channel: Receiver<String>,
     /// The lines read since the last [`Lines::forget`].
@@ -72,12 +72,12 @@ pub(crate) struct Lines {
 }
 
 impl Lines {
-    /// Reads on to the end, so that the program never blocks.
+    /// Reads to the end in a thread, so that the program never blocks.
     pub(crate) fn of(from: impl Read + Send + 'static) -> Self {
-        let (tell, channel) = unbounded();
+        let (sender, channel) = unbounded();
         let read = move || {
             for line in BufReader::new(from).lines().map_while(Result::ok) {
-                if tell.send(line).is_err() {
+                if sender.send(line).is_err() {
                     return;
                 }
             }
@@ -86,7 +86,7 @@ impl Lines {
         Self { channel, seen: Vec::new() }
     }
 
-    /// The next line; nothing after the last.
+    /// The next line, or `None` at the end of the output.
     #[track_caller]
     fn read(&mut self, what: &str) -> Option<String> {
         match self.channel.recv_timeout(PATIENCE) {
@@ -96,7 +96,7 @@ impl Lines {
             }
             Err(RecvTimeoutError::Disconnected) => None,
             Err(RecvTimeoutError::Timeout) => {
-                panic!("waited {PATIENCE:?} in vain for {what}: saw {:?}", self.seen)
+                panic!("timed out waiting for {what}: saw {:?}", self.seen)
             }
         }
     }
@@ -107,33 +107,33 @@ impl Lines {
         self.read(what).unwrap_or_else(|| panic!("ended before {what}: {:?}", self.seen))
     }
 
-    /// The first line that is meant, seen already or waited for.
+    /// Returns the first matching line, and waits for one if none has been seen.
     #[track_caller]
-    pub(crate) fn until(&mut self, what: &str, meant: impl Fn(&str) -> bool) -> String {
-        if let Some(line) = self.seen.iter().find(|line| meant(line)) {
+    pub(crate) fn until(&mut self, what: &str, matches: impl Fn(&str) -> bool) -> String {
+        if let Some(line) = self.seen.iter().find(|line| matches(line)) {
             return line.clone();
         }
         loop {
             let line = self.next(what);
-            if meant(&line) {
+            if matches(&line) {
                 return line;
             }
         }
     }
 
-    /// The lines that came so far.
+    /// The lines received so far.
     pub(crate) fn so_far(&mut self) -> &[String] {
         self.seen.extend(self.channel.try_iter());
         &self.seen
     }
 
-    /// From here on, only new lines count.
+    /// Discards the lines received so far.
     pub(crate) fn forget(&mut self) {
         self.so_far();
         self.seen.clear();
     }
 
-    /// The lines from here to the end.
+    /// Reads the remaining lines.
     #[track_caller]
     pub(crate) fn rest(&mut self) -> Vec<String> {
         std::iter::from_fn(|| self.read("the end of the output")).collect()

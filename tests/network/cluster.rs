@@ -114,9 +114,9 @@ fn reports_remote_only_facts() {
     // More than a survey's answer holds.
     binary_file(&far.lab, "sent", 1 << 20);
     let id = far.lab.ok("send-message local --file sent");
-    let said = near.lab.json(&format!("trace-message {id} {SLOW}"));
-    assert_eq!(said["cluster"]["complete"], true);
-    assert_eq!(said["traces"][0]["payload_bytes"], 1 << 20);
+    let reply = near.lab.json(&format!("trace-message {id} {SLOW}"));
+    assert_eq!(reply["cluster"]["complete"], true);
+    assert_eq!(reply["traces"][0]["payload_bytes"], 1 << 20);
     // The short form of the id.
     assert_eq!(far.lab.json("get-messages local --id 2.1")["messages"][0]["id"], id.trim());
 }

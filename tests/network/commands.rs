@@ -1,4 +1,4 @@
-//! The commands that break, mend and change a network of real processes.
+//! The commands that inject faults into a running network, heal it and change its topology.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,7 @@ use gossip_node::control::{Request, Response};
 use gossip_protocol::{FaultRule, NodeId};
 use serde_json::{Value, json};
 
-/// The numbers of the nodes that are up, each with those of the peers that it has links to.
+/// The live neighbours of each node that is up.
 fn links(shown: &Value) -> Vec<(u64, BTreeSet<u64>)> {
     let nodes = shown["nodes"].as_array().unwrap().iter();
     let up = nodes.filter(|node| node["state"] == "up");
@@ -30,13 +30,13 @@ fn is_ring(shown: &Value, nodes: &[u64]) -> bool {
         })
 }
 
-/// Whether each node that is up is linked to the peers that it was told to have, and no others.
-fn is_as_told(shown: &Value) -> bool {
+/// Whether each node that is up is linked to exactly its assigned peers.
+fn has_assigned_peers(shown: &Value) -> bool {
     let nodes = shown["nodes"].as_array().unwrap();
     links(shown).iter().all(|(number, peers)| {
         let node = nodes.iter().find(|node| node["node"] == *number).unwrap();
-        let told = node["started_with"].as_array().unwrap().iter();
-        *peers == told.map(|peer| peer.as_u64().unwrap()).collect()
+        let assigned = node["started_with"].as_array().unwrap().iter();
+        *peers == assigned.map(|peer| peer.as_u64().unwrap()).collect()
     })
 }
 
@@ -45,14 +45,14 @@ fn node(shown: &Value, number: u64) -> &Value {
     nodes.iter().find(|node| node["node"] == number).unwrap()
 }
 
-fn texts(said: &Value) -> Vec<&str> {
-    let messages = said["messages"].as_array().unwrap().iter();
+fn texts(reply: &Value) -> Vec<&str> {
+    let messages = reply["messages"].as_array().unwrap().iter();
     messages.map(|message| message["text"].as_str().unwrap()).collect()
 }
 
 /// For messages that may arrive by repair, and so in any order.
-fn sorted_texts(said: &Value) -> Vec<&str> {
-    let mut texts = texts(said);
+fn sorted_texts(reply: &Value) -> Vec<&str> {
+    let mut texts = texts(reply);
     texts.sort_unstable();
     texts
 }
@@ -93,11 +93,11 @@ fn ring_survives_churn() {
     assert_eq!((&back["incarnation"], &back["peers"]), (&json!(2), &json!([2, 4])));
     ring(&[1, 2, 3, 4, 5, 6]);
 
-    // Back before its neighbours noticed.
+    // Restarted before its neighbours notice.
     lab.ok("kill-node 5");
     lab.ok("start-node 5");
     ring(&[1, 2, 3, 4, 5, 6]);
-    // Back after the others closed the gap.
+    // Restarted after the others have closed the gap.
     lab.ok("kill-node 1");
     ring(&[2, 3, 4, 5, 6]);
     lab.ok("start-node 1");
@@ -170,9 +170,9 @@ fn paused_node_resumes() {
     assert_eq!(lab.json("list-networks")["networks"][0]["up"], 3);
     lab.ok("pause-node 3");
     for line in ["get-messages 3", "send-message 3 plum", "list-peers 3"] {
-        let said = lab.fails(line);
-        assert!(said.contains("paused"), "{said}");
-        assert!(said.contains("`gossip resume-node 3`"), "{said}");
+        let reply = lab.fails(line);
+        assert!(reply.contains("paused"), "{reply}");
+        assert!(reply.contains("`gossip resume-node 3`"), "{reply}");
     }
     lab.ok("send-message 1 meanwhile");
     lab.ok("inject-faults --from 3 --duplicate 1%");
@@ -190,12 +190,12 @@ fn paused_node_resumes() {
 fn relay_stores_forwarded_message() {
     let lab = Lab::new();
     lab.start("circular -n 4 --timing ack-timeout-min=60min --timing ack-timeout-max=60min");
-    // Node 3 has it through node 2, which nothing wakes but its copy from node 1.
+    // Node 3 can only get it through node 2, which only the copy from node 1 wakes.
     lab.ok("inject-faults --from 3 --to 2 --loss 100%");
     lab.ok("inject-faults --from 4 --to 3 --loss 100%");
     for text in ["pear", "plum", "banana"] {
         lab.ok(&format!("send-message 1 {text}"));
-        lab.until("get-messages 3", |said| texts(said).contains(&text));
+        lab.until("get-messages 3", |reply| texts(reply).contains(&text));
         assert!(texts(&lab.json("get-messages 2")).contains(&text), "{text}");
     }
 }
@@ -231,26 +231,26 @@ fn rewiring_loses_no_message() {
     lab.start("circular -n 12");
     lab.ok("send-message 1 before");
     let line = "rewire-network --min-peers 2 --max-peers 5 --seed 7";
-    let said = lab.json(line);
+    let reply = lab.json(line);
     lab.ok("send-message 2 during");
-    assert_eq!((&said["node_count"], &said["seed"]), (&json!(12), &json!(7)));
-    assert_eq!(said["unreached"], json!([]));
-    let shown = lab.until("show-network", is_as_told);
+    assert_eq!((&reply["node_count"], &reply["seed"]), (&json!(12), &json!(7)));
+    assert_eq!(reply["unreached"], json!([]));
+    let shown = lab.until("show-network", has_assigned_peers);
     let made = links(&shown);
     let ends: usize = made.iter().map(|(_, peers)| peers.len()).sum();
-    assert_eq!(json!(ends / 2), said["link_count"]);
+    assert_eq!(json!(ends / 2), reply["link_count"]);
     assert!(made.iter().all(|(_, peers)| (2..=5).contains(&peers.len())), "{made:?}");
     assert_eq!(shown["rewired"], json!({ "min_peers": 2, "max_peers": 5, "seed": 7 }));
     assert!(lab.ok("show-network").contains("2 to 5"));
     for node in 1..=12 {
-        let said = lab.until_messages(node, 2);
-        assert_eq!(sorted_texts(&said), ["before", "during"], "node {node}");
+        let reply = lab.until_messages(node, 2);
+        assert_eq!(sorted_texts(&reply), ["before", "during"], "node {node}");
     }
 
-    // The seed decides, and a ring is no ring any more.
+    // The seed determines the links. A node added afterwards no longer joins a ring.
     lab.ok("rewire-network");
     lab.ok(line);
-    assert_eq!(links(&lab.until("show-network", is_as_told)), made);
+    assert_eq!(links(&lab.until("show-network", has_assigned_peers)), made);
     let added = lab.json("add-node");
     assert!(added["peers"].as_array().unwrap().len() > 1, "{added}");
 }
@@ -261,11 +261,11 @@ fn strategy_change_loses_no_message() {
     lab.start("random 3 -n 8");
     for (number, strategy) in ["tree", "push:fanout=1", "mesh", "flood"].into_iter().enumerate() {
         lab.ok("send-message 1 banana");
-        let said = lab.json(&format!("set-strategy {strategy}"));
-        assert_eq!(said["unreached"], json!([]));
+        let reply = lab.json(&format!("set-strategy {strategy}"));
+        assert_eq!(reply["unreached"], json!([]));
         lab.ok("send-message 2 apple");
         let shown = lab.json("show-network")["spreading"]["strategy"].clone();
-        assert_eq!(shown, said["strategy"]);
+        assert_eq!(shown, reply["strategy"]);
         for node in 1..=8 {
             assert_eq!(texts(&lab.until_messages(node, 2 * (number + 1))).len(), 2 * (number + 1));
         }
@@ -282,8 +282,8 @@ fn later_nodes_inherit_partners() {
     for sender in [1, 7] {
         let id = lab.json(&format!("send-message {sender} banana"))["id"].clone();
         // Node 4 is no neighbour of either.
-        lab.until("get-messages 4", |said| {
-            let mut messages = said["messages"].as_array().unwrap().iter();
+        lab.until("get-messages 4", |reply| {
+            let mut messages = reply["messages"].as_array().unwrap().iter();
             let paths = messages.find(|it| it["id"] == id).and_then(|it| it["paths"].as_array());
             paths.is_some_and(|paths| paths.contains(&json!([sender, 4])))
         });
@@ -321,12 +321,12 @@ fn lists_peers_by_depth() {
     lab.start("circular -n 6");
     lab.until("show-network", |shown| is_ring(shown, &[1, 2, 3, 4, 5, 6]));
     let found = |line: &str| -> Vec<(u64, u64, u64)> {
-        let said = lab.json(line);
-        assert_eq!(said["node"], 1);
+        let reply = lab.json(line);
+        assert_eq!(reply["node"], 1);
         let number = |value: &Value| value.as_u64().unwrap();
         let one =
             |peer: &Value| (number(&peer["hops"]), number(&peer["node"]), number(&peer["via"]));
-        said["peers"].as_array().unwrap().iter().map(one).collect()
+        reply["peers"].as_array().unwrap().iter().map(one).collect()
     };
     let near = [(1, 2, 1), (1, 6, 1), (2, 3, 2), (2, 5, 6)];
     assert_eq!(found("list-peers 1 --depth 2"), near);
@@ -347,8 +347,8 @@ fn lists_peers_by_depth() {
         )
     );
     lab.ok("pause-node 2");
-    let said = lab.json("list-peers 1 --depth 2");
-    assert_eq!(said["unreached"], json!([2]));
+    let reply = lab.json("list-peers 1 --depth 2");
+    assert_eq!(reply["unreached"], json!([2]));
     let run = lab.run("list-peers 1 --depth 2");
     assert!(run.stderr.contains("did not answer"), "{run:?}");
     assert!(refused(&lab, "list-peers 1 --depth 0").contains("--depth"));
@@ -367,7 +367,7 @@ fn partition_holds_until_healed() {
     for node in 4..=6 {
         assert_eq!(texts(&lab.until_messages(node, 1)), ["there"]);
     }
-    // A node that is started now is on its side of the cut from its first datagram on.
+    // The partition applies to a restarted node from its first datagram.
     lab.ok("kill-node 3");
     lab.ok("start-node 3");
     assert_eq!(texts(&lab.until_messages(3, 1)), ["here"]);
@@ -378,8 +378,8 @@ fn partition_holds_until_healed() {
     assert_eq!(lab.json("heal-network")["healed"].as_array().unwrap().len(), 1);
     assert!(rules_of(&lab, 3).is_empty());
     for node in 1..=6 {
-        let said = lab.until_messages(node, 2);
-        assert_eq!(sorted_texts(&said), ["here", "there"]);
+        let reply = lab.until_messages(node, 2);
+        assert_eq!(sorted_texts(&reply), ["here", "there"]);
     }
     assert_eq!(lab.json("heal-network")["healed"], json!([]));
 }
@@ -402,11 +402,11 @@ fn faults_accumulate() {
         "jitter_us": 200, "duplicate": 0.0, "reorder": 0.0, "corrupt": 0.0
     });
     let cut = json!({ "kind": "partition", "groups": [[[1, 1]], [[2, 2], [4, 4]]] });
-    let said = lab.json("partition-network 1 2,4");
-    assert_eq!(said["faults"], json!([effect, cut]));
-    assert_eq!(said["unreached"], json!([]));
-    assert_eq!(lab.json("list-faults")["faults"], said["faults"]);
-    assert_eq!(lab.json("show-network")["faults"], said["faults"]);
+    let reply = lab.json("partition-network 1 2,4");
+    assert_eq!(reply["faults"], json!([effect, cut]));
+    assert_eq!(reply["unreached"], json!([]));
+    assert_eq!(lab.json("list-faults")["faults"], reply["faults"]);
+    assert_eq!(lab.json("show-network")["faults"], reply["faults"]);
     for shown in ["list-faults", "show-network"].map(|line| lab.ok(line)) {
         assert!(shown.contains(&injected) && shown.contains("1 | 2,4"), "{shown}");
     }
@@ -424,8 +424,8 @@ fn faults_accumulate() {
 fn delivers_under_combined_faults() {
     let lab = Lab::new();
     lab.start("random 3 -n 8");
-    let shares = "--loss 30% --duplicate 10% --reorder 10% --corrupt 5%";
-    lab.ok(&format!("inject-faults {shares} --delay 2ms --jitter 5ms"));
+    let fractions = "--loss 30% --duplicate 10% --reorder 10% --corrupt 5%";
+    lab.ok(&format!("inject-faults {fractions} --delay 2ms --jitter 5ms"));
     lab.ok("send-message 3 through");
     for node in 1..=8 {
         assert_eq!(texts(&lab.until_messages(node, 1)), ["through"]);
@@ -450,8 +450,8 @@ fn rejects_invalid_faults() {
         ("partition-network 1-2", "at least 2, got 1"),
         ("partition-network 1-2 x", "'x'"),
     ] {
-        let said = refused(&lab, line);
-        assert!(said.contains(why), "{line}: {said}");
+        let reply = refused(&lab, line);
+        assert!(reply.contains(why), "{line}: {reply}");
     }
     for (line, why) in [
         ("inject-faults", "no fraction or duration"),
@@ -480,6 +480,6 @@ fn enforces_control_connection_limit() {
     assert!(lab.fails("get-messages 1").contains("too many connections"));
     drop(held);
     let refused =
-        |said: &Value| said["totals"]["counters"]["limit_connections_refused"].as_u64() > Some(0);
+        |reply: &Value| reply["totals"]["counters"]["limit_connections_refused"].as_u64() > Some(0);
     lab.until("show-network", refused);
 }

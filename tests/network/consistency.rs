@@ -1,24 +1,24 @@
-//! One run, told four ways: `trace-message` as text and as JSON, the data inside its page, and what the
-//! nodes themselves say (`get-messages`, and their counters) agree in every figure.
+//! Four reports of one message must agree: `trace-message` as text, as JSON and as HTML, and the
+//! nodes' own messages and counters.
 
 use std::fs;
 
 use crate::harness::{Lab, PATIENCE, wait_until};
 use serde_json::{Value, json};
 
-/// Asserts that all accounts of the only message of a network agree, once its coverage is as given (the
-/// nodes that have it, all, and the unknown ones) and no copy of it is sent any more.
+/// Waits until the network's only message has stopped spreading with the given `coverage` (`have`,
+/// `node_count` and `unknown`), then asserts that all reports agree.
 #[track_caller]
-fn assert_told_alike(lab: &Lab, id: &str, coverage: [u64; 3]) {
-    let mut told = None;
-    wait_until("a message that is at rest", PATIENCE, || {
+fn assert_reports_agree(lab: &Lab, id: &str, coverage: [u64; 3]) {
+    let mut reports = None;
+    wait_until("the message to stop spreading", PATIENCE, || {
         let before = copies(&lab.json("show-network"));
         let line = format!("trace-message {id}");
         let trace = lab.json(&format!("{line} --html spread.html"))["traces"][0].clone();
         let text = lab.ok(&line);
         let messages: Vec<Value> = list(&trace["nodes"]).iter().map(|it| held(lab, it)).collect();
         let network = lab.json("show-network");
-        // Floors and theory are of the links in use, which may have changed between two commands.
+        // Lower bounds and models depend on the links in use, which may change between commands.
         if lab.json(&line)["traces"][0]["figures"] != trace["figures"] {
             return Err("the figures still change".into());
         }
@@ -27,10 +27,10 @@ fn assert_told_alike(lab: &Lab, id: &str, coverage: [u64; 3]) {
         if covered != coverage || copies(&network) != before {
             return Err(format!("{covered:?}: {network}"));
         }
-        told = Some((trace, text, messages, network));
+        reports = Some((trace, text, messages, network));
         Ok(())
     });
-    let (trace, text, messages, network) = told.unwrap();
+    let (trace, text, messages, network) = reports.unwrap();
     let nodes = list(&trace["nodes"]).iter().zip(list(&network["nodes"]));
     for ((traced, shown), held) in nodes.zip(&messages) {
         assert_node_agrees(traced, shown, held);
@@ -49,7 +49,7 @@ fn list(value: &Value) -> &[Value] {
     value.as_array().unwrap()
 }
 
-/// All that the nodes counted of copies.
+/// Each node's counters of copies.
 fn copies(network: &Value) -> Vec<Value> {
     let of_node = |node: &Value| {
         let counters = &node["status"]["counters"];
@@ -58,7 +58,7 @@ fn copies(network: &Value) -> Vec<Value> {
     list(&network["nodes"]).iter().map(of_node).collect()
 }
 
-/// What `get-messages` shows at a node of a trace; null where it cannot be asked.
+/// The messages of a traced node, or null if it is not up.
 fn held(lab: &Lab, node: &Value) -> Value {
     match node["state"] == "up" {
         true => lab.json(&format!("get-messages {}", node["node"]))["messages"].clone(),
@@ -66,7 +66,7 @@ fn held(lab: &Lab, node: &Value) -> Value {
     }
 }
 
-/// A node's part of a trace is what it shows, and what it counted.
+/// Checks a node's entry in the trace against its messages and counters.
 #[track_caller]
 fn assert_node_agrees(traced: &Value, shown: &Value, held: &Value) {
     assert_eq!((&traced["node"], &traced["state"]), (&shown["node"], &shown["state"]));
@@ -105,7 +105,7 @@ fn without_deprecated(document: &Value, current: &Value) -> Value {
     kept.map(|(name, field)| (name.clone(), without_deprecated(field, &current[name]))).collect()
 }
 
-/// The data inside the page are those of the trace.
+/// Checks the data embedded in the HTML page against the trace.
 #[track_caller]
 fn assert_page_agrees(trace: &Value, page: &str) {
     let (_, data) = page.split_once("<script id=\"data\" type=\"application/json\">").unwrap();
@@ -131,7 +131,7 @@ fn assert_page_agrees(trace: &Value, page: &str) {
     }
 }
 
-/// The text shows the figures of the JSON, each as far as it is written out.
+/// Checks the metrics in the text against the JSON, to the precision shown.
 #[track_caller]
 fn assert_text_agrees(trace: &Value, text: &str) {
     let figures = &trace["figures"];
@@ -151,12 +151,12 @@ fn assert_text_agrees(trace: &Value, text: &str) {
         ("copies", &figures["copies"]),
         ("bytes in copies", &figures["bytes"]),
     ] {
-        let told = ["value", "floor", "to_floor", "theory", "to_theory", "estimate"];
-        let told: Vec<f64> = told.iter().filter_map(|part| figure[part].as_f64()).collect();
+        let parts = ["value", "floor", "to_floor", "theory", "to_theory", "estimate"];
+        let exact: Vec<f64> = parts.iter().filter_map(|part| figure[part].as_f64()).collect();
         let shown = quantities(&row(name));
-        assert_eq!(shown.len(), told.len(), "{name}: {figure}\n{text}");
-        for ((shown, digit), told) in shown.iter().zip(told) {
-            assert!((shown - told).abs() <= *digit, "{name}: {told}\n{text}");
+        assert_eq!(shown.len(), exact.len(), "{name}: {figure}\n{text}");
+        for ((shown, digit), exact) in shown.iter().zip(exact) {
+            assert!((shown - exact).abs() <= *digit, "{name}: {exact}\n{text}");
         }
     }
     let coverage = &figures["coverage"];
@@ -164,7 +164,7 @@ fn assert_text_agrees(trace: &Value, text: &str) {
     let rest = match (&coverage["unknown"], coverage["value"].as_f64()) {
         (unknown, None) => format!(", {unknown} unknown"),
         (_, Some(1.0)) => ", 100 %".into(),
-        (_, Some(share)) => format!(", {:.1} %", ((share * 1e3).round() / 10.0).min(99.9)),
+        (_, Some(fraction)) => format!(", {:.1} %", ((fraction * 1e3).round() / 10.0).min(99.9)),
     };
     assert_eq!(row("coverage"), counted + &rest);
     for (has, is_gone, heading) in [
@@ -183,7 +183,7 @@ fn assert_text_agrees(trace: &Value, text: &str) {
     }
 }
 
-/// The numbers in a row, times in microseconds, each with the worth of its last digit.
+/// Parses the numbers in a row as (value, precision). Times are in microseconds.
 fn quantities(row: &str) -> Vec<(f64, f64)> {
     let mut quantities: Vec<(f64, f64)> = Vec::new();
     for word in row.split_whitespace().filter(|word| *word != "-") {
@@ -208,7 +208,7 @@ fn healthy_network() {
     let lab = Lab::new();
     lab.start("random 3 -n 12");
     let id = lab.ok("send-message 8 banana --relays 2");
-    assert_told_alike(&lab, id.trim(), [12, 12, 0]);
+    assert_reports_agree(&lab, id.trim(), [12, 12, 0]);
 }
 
 #[test]
@@ -219,11 +219,11 @@ fn failed_and_late_nodes() {
     lab.ok("pause-node 5");
     let id = lab.ok("send-message 8 banana");
     // The paused node is known to live without it. The dead one was gone before, and counts nowhere.
-    assert_told_alike(&lab, id.trim(), [10, 11, 0]);
+    assert_reports_agree(&lab, id.trim(), [10, 11, 0]);
     lab.ok("add-node");
-    assert_told_alike(&lab, id.trim(), [11, 12, 0]);
+    assert_reports_agree(&lab, id.trim(), [11, 12, 0]);
     lab.ok("resume-node 5");
-    assert_told_alike(&lab, id.trim(), [12, 12, 0]);
+    assert_reports_agree(&lab, id.trim(), [12, 12, 0]);
 }
 
 #[test]
@@ -232,9 +232,9 @@ fn healed_partition() {
     lab.start("circular -n 12");
     lab.ok("partition-network 1-6 7-12");
     let id = lab.ok("send-message 1 banana --relays 3");
-    assert_told_alike(&lab, id.trim(), [6, 12, 0]);
+    assert_reports_agree(&lab, id.trim(), [6, 12, 0]);
     lab.ok("heal-network");
-    assert_told_alike(&lab, id.trim(), [12, 12, 0]);
+    assert_reports_agree(&lab, id.trim(), [12, 12, 0]);
 }
 
 #[test]
@@ -243,5 +243,5 @@ fn lossy_network() {
     lab.start("random 3 -n 12");
     lab.ok("inject-faults --loss 40%");
     let id = lab.ok("send-message 8 banana --relays 3");
-    assert_told_alike(&lab, id.trim(), [12, 12, 0]);
+    assert_reports_agree(&lab, id.trim(), [12, 12, 0]);
 }

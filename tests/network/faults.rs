@@ -1,5 +1,5 @@
-//! Real nodes under real faults: lost datagrams, cuts, kills, pauses, restarts, garbage; and
-//! what a network costs when nothing is wrong.
+//! Node processes under packet loss, partitions, kills, pauses, restarts and garbage, and the cost
+//! of a network without faults.
 
 mod broken_link;
 mod cost;

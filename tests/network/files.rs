@@ -45,9 +45,9 @@ fn largest_file_arrives_intact() {
         assert!(shown.len() < 10_000 && shown.contains("16777216 bytes"), "{line}: {shown}");
     }
     let trace = &lab.json("trace-message 1.1")["traces"][0];
-    for said in [&lab.json("get-messages 2")["messages"][0], trace] {
-        assert_eq!(said["payload_bytes"], MESSAGE_BYTES_MAX);
-        assert_eq!(said["text_exact"], false);
+    for reply in [&lab.json("get-messages 2")["messages"][0], trace] {
+        assert_eq!(reply["payload_bytes"], MESSAGE_BYTES_MAX);
+        assert_eq!(reply["text_exact"], false);
     }
     let floor = trace["figures"]["bytes"]["floor"].as_f64().unwrap();
     assert!(floor > MESSAGE_BYTES_MAX as f64, "{}", trace["figures"]["bytes"]);

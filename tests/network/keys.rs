@@ -8,9 +8,9 @@ use crate::harness::{Lab, wait_for};
 
 fn all(lab: &Lab, count: usize, holds: impl Fn(&Value) -> bool) {
     wait_for("all members to agree", || {
-        let said: Value =
+        let reply: Value =
             serde_json::from_str(&lab.run("list-members --json").stdout).unwrap_or_default();
-        let members = said["members"].as_array();
+        let members = reply["members"].as_array();
         members.is_some_and(|all| all.len() == count && all.iter().all(|it| holds(&it["security"])))
     });
 }

@@ -1,4 +1,4 @@
-//! Networks of real processes begin and end, and leave nothing behind.
+//! Starting and stopping networks and single nodes, without leaking processes or state.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -25,11 +25,11 @@ fn networks_are_independent() {
     lab.ok("send-message 1 here --network default");
     lab.ok("send-message 1 there --network two");
     assert_eq!(lab.json("get-messages 1 --network two")["messages"][0]["text"], "there");
-    let said = lab.json("list-networks");
-    assert_eq!(said["networks"][0]["network"], "default");
-    assert_eq!(said["networks"][0]["ports"], json!([origin + 1, origin + 3]));
-    assert_eq!(said["networks"][1]["topology"], json!({ "kind": "random", "degree": 3 }));
-    assert_eq!(said["networks"][1]["up"], 5);
+    let reply = lab.json("list-networks");
+    assert_eq!(reply["networks"][0]["network"], "default");
+    assert_eq!(reply["networks"][0]["ports"], json!([origin + 1, origin + 3]));
+    assert_eq!(reply["networks"][1]["topology"], json!({ "kind": "random", "degree": 3 }));
+    assert_eq!(reply["networks"][1]["up"], 5);
     assert_eq!(lab.json("stop-network")["network"], "default");
     assert_eq!(lab.json("list-networks")["networks"].as_array().unwrap().len(), 1);
     // It is the only one now.
@@ -56,9 +56,9 @@ fn reports_seed_and_adjusted_degree() {
     let line = format!("start-network -n 5 --json --ports-origin {}", lab.ports_origin());
     let run = lab.run(&line);
     assert!(run.stderr.contains("one link more"), "{run:?}");
-    let said: Value = serde_json::from_str(&run.ok(&line)).unwrap();
-    assert_eq!((&said["node_count"], &said["link_count"]), (&json!(5), &json!(8)));
-    assert!(said["seed"].is_u64() && said["plot"].is_null(), "{said}");
+    let reply: Value = serde_json::from_str(&run.ok(&line)).unwrap();
+    assert_eq!((&reply["node_count"], &reply["link_count"]), (&json!(5), &json!(8)));
+    assert!(reply["seed"].is_u64() && reply["plot"].is_null(), "{reply}");
     lab.ok("stop-network");
     let run = lab.run(&line.replace("-n 5", "-n 2"));
     assert!(run.stderr.contains("using degree 1"), "{run:?}");
@@ -79,10 +79,7 @@ fn busy_port_aborts_start() {
         assert!(error.contains(&format!("process {}", std::process::id())), "{error}");
         assert!(lab.processes().is_empty());
         assert_eq!(lab.ok("list-networks"), "");
-        assert!(
-            !lab.directory().join("x.dot").exists(),
-            "no picture of a network that is not there"
-        );
+        assert!(!lab.directory().join("x.dot").exists(), "a failed start must not leave a plot");
     };
     let udp = UdpSocket::bind(("127.0.0.1", port)).unwrap();
     is_named(lab.run(&start));
@@ -110,7 +107,7 @@ fn interrupted_start_leaves_nothing() {
     let start = format!("start-network circular -n 60 --ports-origin {}", lab.ports_origin());
     for what in [Signal::INT, Signal::TERM] {
         let child = lab.command(&start).spawn().unwrap();
-        // The command and a few nodes are there, and more nodes are to come.
+        // Signal the command while it is still starting nodes.
         wait_for("the first nodes", || lab.processes().len() > 3);
         signal_child(&child, what);
         let error = finish(child).fails("an interrupted start");
@@ -140,7 +137,7 @@ fn nodes_outlive_their_terminal() {
     lab.ok("send-message 1 banana");
     lab.until_messages(3, 1);
     assert_eq!(lab.json("list-networks")["networks"][0]["up"], 3);
-    // Nor does Ctrl-C reach them, which is for the group in the foreground.
+    // Each has its own process group, so Ctrl-C does not reach it.
     for node in lab.record().nodes {
         let pid = Pid::from_raw(i32::try_from(node.process.pid).unwrap());
         assert_eq!(getpgid(pid).unwrap(), pid.unwrap());
@@ -236,8 +233,8 @@ fn foreground_ends_with_network() {
     assert_eq!(child.wait().unwrap().code(), Some(0));
 }
 
-/// Starts a node by hand with one peer, and the key in `my.key`.
-fn run_by_hand(lab: &Lab, node: u16, peer: u16) -> Child {
+/// Runs `run-node` with one peer, and the key in `my.key`.
+fn run_manually(lab: &Lab, node: u16, peer: u16) -> Child {
     let (at, there) = (lab.ports_origin() + node, lab.ports_origin() + peer);
     let line = format!(
         "run-node {node} --listen 127.0.0.1:{at} --peer {peer}@127.0.0.1:{there} --key-file my.key --json"
@@ -250,14 +247,14 @@ fn manual_nodes_form_network() {
     let lab = Lab::new();
     lab.ok("new-key my.key");
     let origin = lab.ports_origin();
-    let run = |node, peer| run_by_hand(&lab, node, peer);
+    let run = |node, peer| run_manually(&lab, node, peer);
     let mut nodes = [run(1, 2), run(2, 1)];
     wait_for("both nodes to be known", || lab.nodes_up() == 2);
     let id = lab.ok("send-message 1 apple");
-    assert!(id.starts_with("1.1@"), "a start by hand never uses an id again: {id}");
-    let said = lab.until_messages(2, 1);
-    assert_eq!(said["messages"][0]["id"], id.trim());
-    assert_eq!(said["messages"][0]["paths"][0], json!([1, 2]));
+    assert!(id.starts_with("1.1@"), "a manual start never reuses an id: {id}");
+    let reply = lab.until_messages(2, 1);
+    assert_eq!(reply["messages"][0]["id"], id.trim());
+    assert_eq!(reply["messages"][0]["paths"][0], json!([1, 2]));
     assert!(lab.ok("show-network").contains("started manually"));
 
     let error =
@@ -302,16 +299,16 @@ fn dual_stack_hub_shares_usable_addresses() {
     };
     let hub = format!("--peer 1@127.0.0.1:{}", port(1));
     let nodes = [run(1, "[::]", ""), run(2, "127.0.0.1", &hub), run(3, "127.0.0.1", &hub)];
-    let linked = |said: &Value, node: u16| {
-        let peers = said["peers"].as_array().unwrap().iter();
+    let linked = |reply: &Value, node: u16| {
+        let peers = reply["peers"].as_array().unwrap().iter();
         let addr = format!("127.0.0.1:{}", port(node));
         peers.filter(|peer| peer["state"] == "alive").any(|peer| peer["addr"] == addr)
     };
     wait_for("all nodes to be known", || lab.nodes_up() == 3);
-    lab.until("list-peers 1", |said| linked(said, 2) && linked(said, 3));
-    // Those that are left have heard of each other only through it.
+    lab.until("list-peers 1", |reply| linked(reply, 2) && linked(reply, 3));
+    // The other two know each other's address only through the hub.
     signal_child(&nodes[0], Signal::TERM);
-    lab.until("list-peers 2", |said| linked(said, 3));
+    lab.until("list-peers 2", |reply| linked(reply, 3));
     for node in &nodes[1..] {
         signal_child(node, Signal::TERM);
     }
@@ -320,13 +317,13 @@ fn dual_stack_hub_shares_usable_addresses() {
     }
 }
 
-/// Two starts within the same second once shared an incarnation, and the ids of their messages.
+/// Starts within the same second must not share an incarnation, or message ids would repeat.
 #[test]
 fn rapid_restarts_lose_no_message() {
     const STARTS: usize = 100;
     let lab = Lab::new();
     lab.ok("new-key my.key");
-    let run = |node, peer| run_by_hand(&lab, node, peer);
+    let run = |node, peer| run_manually(&lab, node, peer);
     let up = |nodes| wait_for("the nodes to be known", || lab.nodes_up() == nodes);
     let first = run(1, 2);
     up(1);
@@ -338,19 +335,19 @@ fn rapid_restarts_lose_no_message() {
         let run = finish(again);
         assert_eq!(run.code, Some(0), "{run:?}");
     }
-    let said = lab.until_messages(1, STARTS);
-    let ids = said["messages"].as_array().unwrap().iter().map(|message| message["id"].to_string());
+    let reply = lab.until_messages(1, STARTS);
+    let ids = reply["messages"].as_array().unwrap().iter().map(|message| message["id"].to_string());
     assert_eq!(ids.collect::<BTreeSet<_>>().len(), STARTS);
     signal_child(&first, Signal::INT);
     assert_eq!(finish(first).code, Some(0));
 }
 
-/// Its clock was ahead once. It was left out for as long as its neighbours lived.
+/// Its neighbours remember a higher incarnation, which must not exclude the node.
 #[test]
 fn rejoins_after_clock_rollback() {
     let lab = Lab::new();
     lab.ok("new-key my.key");
-    let first = run_by_hand(&lab, 1, 2);
+    let first = run_manually(&lab, 1, 2);
     let (at, there) = (lab.ports_origin() + 2, lab.ports_origin() + 1);
     let line =
         format!("run-node 2 --listen 127.0.0.1:{at} --peer 1@127.0.0.1:{there} --key-file my.key");
@@ -368,8 +365,8 @@ fn rejoins_after_clock_rollback() {
             );
             sent.push(lab.ok("send-message 2 apple").trim().to_owned());
         }
-        let said = lab.until_messages(1, sent.len());
-        let messages = said["messages"].as_array().unwrap().iter();
+        let reply = lab.until_messages(1, sent.len());
+        let messages = reply["messages"].as_array().unwrap().iter();
         assert_eq!(
             messages.map(|message| message["id"].as_str().unwrap()).collect::<Vec<_>>(),
             sent
@@ -385,9 +382,9 @@ fn rejoins_after_clock_rollback() {
 fn duplicate_node_number_exits() {
     let lab = Lab::new();
     lab.ok("new-key my.key");
-    let nodes = [run_by_hand(&lab, 1, 2), run_by_hand(&lab, 2, 1)];
+    let nodes = [run_manually(&lab, 1, 2), run_manually(&lab, 2, 1)];
     wait_for("both nodes to be there", || lab.nodes_up() == 2);
-    lab.until("list-peers 1", |said| said["peers"][0]["state"] == "alive");
+    lab.until("list-peers 1", |reply| reply["peers"][0]["state"] == "alive");
     let (at, there) = (lab.ports_origin() + 3, lab.ports_origin() + 1);
     let line = format!(
         "run-node 2 --network two --listen 127.0.0.1:{at} --peer 1@127.0.0.1:{there} --key-file my.key"
@@ -466,7 +463,7 @@ fn foreground_stops_on_closed_stdout() {
         first
     });
     assert!(first.as_ref().is_some_and(|line| line.contains("default")), "{first:?}");
-    // The reader is gone. The next event finds that out.
+    // The closed pipe is noticed at the next event.
     wait_for("the network without a reader to end", || {
         let _ = lab.run("send-message 1 hello");
         child.try_wait().unwrap().is_some()

@@ -17,8 +17,8 @@ fn pid_of(lab: &Lab, node: u32) -> i32 {
 }
 
 /// The total of a counter over all nodes.
-fn total(said: &Value, counter: &str) -> u64 {
-    said["totals"]["counters"][counter].as_u64().unwrap()
+fn total(reply: &Value, counter: &str) -> u64 {
+    reply["totals"]["counters"][counter].as_u64().unwrap()
 }
 
 fn hops_of(path: &Value) -> Vec<u64> {
@@ -28,8 +28,8 @@ fn hops_of(path: &Value) -> Vec<u64> {
 #[test]
 fn quick_start_works() {
     let lab = Lab::new();
-    let said = lab.start("--plot");
-    assert!(["random 3", "16 nodes", "24 links"].iter().all(|it| said.contains(it)), "{said}");
+    let reply = lab.start("--plot");
+    assert!(["random 3", "16 nodes", "24 links"].iter().all(|it| reply.contains(it)), "{reply}");
     let dot = fs::read_to_string(lab.directory().join("gossip-default.dot")).unwrap();
     assert!(dot.contains("graph"), "{dot}");
     let error = lab.fails("start-network random 5");
@@ -66,15 +66,15 @@ fn push_cost_matches_fanout() {
     let shown = lab.ok("show-network");
     assert!(shown.contains("push:fanout=2, repair off"), "{shown}");
     lab.ok("send-message 8 banana");
-    // Each node that gets it sends two copies at once, so none is under way when these agree.
-    let said = lab.until("show-network", |said| {
-        total(said, "rumors_received") == 2 * total(said, "delivered")
-            && total(said, "delivered") > 0
+    // Each node that gets it sends two copies at once, so none is in flight when these agree.
+    let reply = lab.until("show-network", |reply| {
+        total(reply, "rumors_received") == 2 * total(reply, "delivered")
+            && total(reply, "delivered") > 0
     });
-    assert_eq!(total(&said, "rumors_sent"), 2 * total(&said, "delivered"));
-    assert_eq!(total(&said, "haves_sent") + total(&said, "summaries_sent"), 0);
+    assert_eq!(total(&reply, "rumors_sent"), 2 * total(&reply, "delivered"));
+    assert_eq!(total(&reply, "haves_sent") + total(&reply, "summaries_sent"), 0);
     assert_eq!(
-        said["spreading"],
+        reply["spreading"],
         json!({
             "strategy": "push:fanout=2", "repair": false, "overlay": "healing",
             "partners": "neighbours", "round_phase": "random",
@@ -87,11 +87,11 @@ fn ring_cost_matches_relay_limit() {
     let lab = Lab::new();
     lab.start("circular -n 32");
     assert_eq!(lab.json("send-message 8 banana --relays=3"), json!({ "format": 1, "id": "8.1" }));
-    let said = lab.until("show-network", |said| total(said, "rumors_received") >= 192);
-    assert_eq!(total(&said, "rumors_sent"), 192);
-    assert_eq!(total(&said, "rumors_received"), 192);
-    assert_eq!(total(&said, "delivered"), 32);
-    assert_eq!(said["totals"]["message_count"], 32);
+    let reply = lab.until("show-network", |reply| total(reply, "rumors_received") >= 192);
+    assert_eq!(total(&reply, "rumors_sent"), 192);
+    assert_eq!(total(&reply, "rumors_received"), 192);
+    assert_eq!(total(&reply, "delivered"), 32);
+    assert_eq!(reply["totals"]["message_count"], 32);
 
     let shortest = lab.json("get-messages 24 -p");
     let paths: BTreeSet<Vec<u64>> =
@@ -115,8 +115,8 @@ fn paths_start_at_origin() {
         lab.start(&format!("{kind} -n 12"));
         lab.ok("send-message 5 apple");
         for node in 1..=12 {
-            let said = lab.until_messages(node, 1);
-            let message = &said["messages"][0];
+            let reply = lab.until_messages(node, 1);
+            let message = &reply["messages"][0];
             assert_eq!(message["text"], "apple");
             assert_eq!(message["origin"], 5);
             for path in message["paths"].as_array().unwrap() {
@@ -133,21 +133,21 @@ fn reading_marks_messages_read() {
     lab.start("circular -n 3");
     lab.ok("send-message 1 one");
     lab.ok("send-message 1 two");
-    lab.until("show-network", |said| said["nodes"][1]["unread_count"] == 2);
+    lab.until("show-network", |reply| reply["nodes"][1]["unread_count"] == 2);
 
     let texts = |line: &str| -> Vec<String> {
-        let said = lab.json(line);
-        let messages = said["messages"].as_array().unwrap().iter();
+        let reply = lab.json(line);
+        let messages = reply["messages"].as_array().unwrap().iter();
         messages.map(|message| message["text"].as_str().unwrap().into()).collect()
     };
-    assert_eq!(texts("get-messages 2 read"), [""; 0], "to ask for those read changes nothing");
+    assert_eq!(texts("get-messages 2 read"), [""; 0], "listing read messages marks none");
     for line in ["get-messages 2 unread --keep-unread", "get-messages 2 unread"] {
         assert_eq!(lab.json(line)["messages"][0]["unread"], true, "{line}");
     }
     assert_eq!(texts("get-messages 2 unread"), [""; 0]);
     assert_eq!(texts("get-messages 2 read"), ["one", "two"]);
     lab.ok("send-message 3 three");
-    lab.until("show-network", |said| said["nodes"][1]["unread_count"] == 1);
+    lab.until("show-network", |reply| reply["nodes"][1]["unread_count"] == 1);
     assert_eq!(texts("get-messages 2 all"), ["one", "two", "three"]);
     assert_eq!(texts("get-messages 2 unread"), [""; 0], "`all` marks as read, too");
     assert_eq!(texts("get-messages 2 --last 1"), ["three"]);
@@ -191,14 +191,14 @@ fn preserves_and_escapes_text() {
     for text in texts {
         lab.run_words(["send-message", "1", "--", text]).ok(text);
     }
-    let said = lab.until_messages(3, texts.len());
-    let there = said["messages"].as_array().unwrap().iter();
+    let reply = lab.until_messages(3, texts.len());
+    let there = reply["messages"].as_array().unwrap().iter();
     let there: Vec<&str> = there.map(|message| message["text"].as_str().unwrap()).collect();
     assert_eq!(there, texts);
     for line in ["get-messages 3", "get-messages 3 --json"] {
         let shown = lab.ok(line);
-        let acts = |c: char| c.is_control() && c != '\n';
-        assert!(!shown.chars().any(acts), "{shown:?}");
+        let is_control = |c: char| c.is_control() && c != '\n';
+        assert!(!shown.chars().any(is_control), "{shown:?}");
         assert!(!shown.contains(['\u{202e}', '\u{2066}', '\u{feff}']), "{shown:?}");
         assert!(shown.contains("🍌 👩"), "{shown}");
     }
@@ -213,9 +213,9 @@ fn enforces_text_limit() {
     let error = lab.run_words(["send-message", "1", &format!("{longest}x")]).fails("too long");
     assert!(error.contains("100001 bytes") && error.contains("100000"), "{error}");
     lab.run_words(["send-message", "1", &longest]).ok("the longest");
-    let said = lab.until_messages(3, 1);
-    assert_eq!(said["messages"][0]["text"], longest.as_str());
-    assert_eq!(said["messages"].as_array().unwrap().len(), 1);
+    let reply = lab.until_messages(3, 1);
+    assert_eq!(reply["messages"][0]["text"], longest.as_str());
+    assert_eq!(reply["messages"].as_array().unwrap().len(), 1);
 }
 
 #[test]
@@ -225,8 +225,8 @@ fn limits_reach_the_nodes() {
     let error = lab.fails(&format!("send-message 1 {}", "x".repeat(31)));
     assert!(error.contains("31 bytes") && error.contains("30"), "{error}");
     lab.send_many(1, 49);
-    let said = lab.json("get-messages 1");
-    assert_eq!(said["messages"].as_array().unwrap().len(), 48, "the oldest is evicted: {said}");
+    let reply = lab.json("get-messages 1");
+    assert_eq!(reply["messages"].as_array().unwrap().len(), 48, "the oldest is evicted: {reply}");
     let limits = &lab.json("show-network")["nodes"][0]["status"]["limits"];
     assert_eq!(limits["messages_max"], 48);
 }
@@ -240,8 +240,8 @@ fn pages_through_many_messages() {
         let request = Request::Send { texts: vec![format!("message {number}")], relays: 1 };
         assert!(matches!(client.ask(&request), Ok(Response::Sent { refused: None, .. })));
     }
-    let said = lab.json("get-messages 1");
-    let messages = said["messages"].as_array().unwrap();
+    let reply = lab.json("get-messages 1");
+    let messages = reply["messages"].as_array().unwrap();
     assert_eq!(messages.len(), 2_500);
     let ids: Vec<&str> = messages.iter().map(|message| message["id"].as_str().unwrap()).collect();
     assert_eq!((ids[0], ids[2_499]), ("1.1", "1.2500"));
@@ -276,14 +276,14 @@ fn killed_node_is_down() {
     lab.start("circular -n 4");
     let pid = pid_of(&lab, 3);
     signal(pid, Signal::KILL);
-    lab.until("show-network", |said| said["nodes"][2]["state"] == "down");
+    lab.until("show-network", |reply| reply["nodes"][2]["state"] == "down");
     for line in ["send-message 3 apple", "get-messages 3", "list-peers 3", "remove-node 3"] {
         let error = lab.fails(line);
         assert!(error.contains(&format!("pid {pid}")), "{line}: {error}");
     }
     assert_eq!(lab.json("list-networks")["networks"][0]["up"], 3);
-    let said = lab.json("stop-network");
-    assert_eq!((&said["gone"], &said["left"]), (&json!([3]), &json!([])));
+    let reply = lab.json("stop-network");
+    assert_eq!((&reply["gone"], &reply["left"]), (&json!([3]), &json!([])));
 }
 
 #[test]
@@ -291,9 +291,9 @@ fn stopped_process_is_paused() {
     let lab = Lab::new();
     lab.start("circular -n 3");
     signal(pid_of(&lab, 2), Signal::STOP);
-    let said = lab.json("show-network");
-    assert_eq!(said["nodes"][1]["state"], "paused");
-    assert_eq!(said["totals"]["up"], 2);
+    let reply = lab.json("show-network");
+    assert_eq!(reply["nodes"][1]["state"], "paused");
+    assert_eq!(reply["totals"]["up"], 2);
     for line in ["send-message 2 apple", "get-messages 2", "list-peers 2"] {
         let error = lab.fails(line);
         assert!(error.contains("paused"), "{line}: {error}");
@@ -301,8 +301,8 @@ fn stopped_process_is_paused() {
     }
     signal(pid_of(&lab, 3), Signal::STOP);
     assert_eq!(lab.json("remove-node 3")["killed"], true);
-    let said = lab.json("stop-network");
-    assert_eq!((&said["signalled"], &said["left"]), (&json!([2]), &json!([])));
+    let reply = lab.json("stop-network");
+    assert_eq!((&reply["signalled"], &reply["left"]), (&json!([2]), &json!([])));
     lab.until_empty();
 }
 
@@ -310,22 +310,22 @@ fn stopped_process_is_paused() {
 fn peers_match_topology() {
     let lab = Lab::new();
     lab.start("circular -n 5");
-    let linked = |said: &Value| {
-        said["peers"].as_array().unwrap().iter().all(|peer| peer["state"] == "alive")
+    let linked = |reply: &Value| {
+        reply["peers"].as_array().unwrap().iter().all(|peer| peer["state"] == "alive")
     };
-    let said = lab.until("list-peers 1", linked);
+    let reply = lab.until("list-peers 1", linked);
     let origin = lab.ports_origin();
     let peer = |node: u16| {
         json!({ "node": node, "addr": format!("127.0.0.1:{}", origin + node),
         "state": "alive" })
     };
-    for (said, peer) in said["peers"].as_array().unwrap().iter().zip([peer(2), peer(5)]) {
-        let told = ["node", "addr", "state"].map(|field| (&said[field], &peer[field]));
-        assert!(told.iter().all(|(said, peer)| said == peer), "{said}");
+    for (reply, peer) in reply["peers"].as_array().unwrap().iter().zip([peer(2), peer(5)]) {
+        let fields = ["node", "addr", "state"].map(|field| (&reply[field], &peer[field]));
+        assert!(fields.iter().all(|(reply, peer)| reply == peer), "{reply}");
         // Nothing was sent yet.
-        assert_eq!((&said["ack_time_us"], &said["asked_in_vain"]), (&json!(null), &json!(0)));
+        assert_eq!((&reply["ack_time_us"], &reply["asked_in_vain"]), (&json!(null), &json!(0)));
     }
-    assert_eq!(said["peers"].as_array().unwrap().len(), 2);
+    assert_eq!(reply["peers"].as_array().unwrap().len(), 2);
     assert!(lab.ok("list-peers 1").starts_with("node  address "));
 }
 
@@ -351,6 +351,6 @@ fn delivers_despite_garbage() {
     for node in 1..=4 {
         lab.until_messages(node, 1);
     }
-    let said = lab.until("show-network", |said| total(said, "dropped_magic") >= 4);
-    assert_eq!(said["totals"]["up"], 4);
+    let reply = lab.until("show-network", |reply| total(reply, "dropped_magic") >= 4);
+    assert_eq!(reply["totals"]["up"], 4);
 }

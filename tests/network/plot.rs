@@ -7,8 +7,8 @@ use std::fs;
 use crate::harness::Lab;
 use serde_json::Value;
 
-fn links(said: &Value, property: &str) -> Vec<(u64, u64)> {
-    let all = said["links"].as_array().unwrap();
+fn links(reply: &Value, property: &str) -> Vec<(u64, u64)> {
+    let all = reply["links"].as_array().unwrap();
     let with = all.iter().filter(|link| link[property] == true);
     with.map(|link| (link["nodes"][0].as_u64().unwrap(), link["nodes"][1].as_u64().unwrap()))
         .collect()
@@ -18,23 +18,23 @@ fn links(said: &Value, property: &str) -> Vec<(u64, u64)> {
 fn draws_current_overlay() {
     let lab = Lab::new();
     lab.start("circular -n 8");
-    lab.until("plot-network", |said| links(said, "in_use").len() == 8);
-    let said = lab.ok("plot-network");
+    lab.until("plot-network", |reply| links(reply, "in_use").len() == 8);
+    let reply = lab.ok("plot-network");
     assert!(
-        ["gossip-default.dot", "8 of 8", "8 links"].iter().all(|it| said.contains(it)),
-        "{said}"
+        ["gossip-default.dot", "8 of 8", "8 links"].iter().all(|it| reply.contains(it)),
+        "{reply}"
     );
     let whole = fs::read_to_string(lab.directory().join("gossip-default.dot")).unwrap();
     assert!(whole.contains("default: circular, 8 nodes, 8 links"), "{whole}");
 
     lab.ok("kill-node 3");
     lab.ok("pause-node 7");
-    let said =
-        lab.until("plot-network now.svg", |said| links(said, "made_by_nodes") == [(2, 4), (6, 8)]);
-    assert_eq!((&said["file_format"], &said["components"]), (&"svg".into(), &1.into()));
-    assert_eq!(said["nodes"][2]["state"], "down");
-    assert_eq!(said["nodes"][6]["state"], "paused");
-    assert!(!links(&said, "in_use").contains(&(2, 3)));
+    let reply = lab
+        .until("plot-network now.svg", |reply| links(reply, "made_by_nodes") == [(2, 4), (6, 8)]);
+    assert_eq!((&reply["file_format"], &reply["components"]), (&"svg".into(), &1.into()));
+    assert_eq!(reply["nodes"][2]["state"], "down");
+    assert_eq!(reply["nodes"][6]["state"], "paused");
+    assert!(!links(&reply, "in_use").contains(&(2, 3)));
     let svg = fs::read_to_string(lab.directory().join("now.svg")).unwrap();
     for words in ["<svg", "created by the nodes", "paused", "down"] {
         assert!(svg.contains(words), "{words}: {svg}");
@@ -42,9 +42,9 @@ fn draws_current_overlay() {
 
     lab.ok("partition-network 1-4 5-8");
     lab.ok("inject-faults --from 1 --to 2 --loss 20%");
-    let said = lab.json("plot-network now.png");
-    assert_eq!(said["components"], 2, "1, 2, 4 and 5, 6, 8");
-    assert!(links(&said, "cut").contains(&(1, 8)) && links(&said, "faulty").contains(&(1, 2)));
+    let reply = lab.json("plot-network now.png");
+    assert_eq!(reply["components"], 2, "1, 2, 4 and 5, 6, 8");
+    assert!(links(&reply, "cut").contains(&(1, 8)) && links(&reply, "faulty").contains(&(1, 2)));
     assert_eq!(fs::read(lab.directory().join("now.png")).unwrap()[..4], *b"\x89PNG");
 
     let dot = lab.ok("plot-network -");
@@ -60,7 +60,7 @@ fn draws_infection_tree() {
     lab.start("circular -n 8 --plot ring.svg");
     assert!(fs::read_to_string(lab.directory().join("ring.svg")).unwrap().contains("<svg"));
     let id = lab.ok("send-message 1 <banana&\"quotes\">").trim().to_owned();
-    lab.until("show-network", |said| said["totals"]["counters"]["delivered"] == 8);
+    lab.until("show-network", |reply| reply["totals"]["counters"]["delivered"] == 8);
     lab.ok(&format!("trace-message {id} --dot tree.dot --json"));
     let dot = fs::read_to_string(lab.directory().join("tree.dot")).unwrap();
     assert_eq!(dot.matches("dir=forward").count(), 7, "{dot}");

@@ -1,4 +1,4 @@
-//! Nodes outlive the command that started them, and what was around it: they take nothing over that would harm them or others.
+//! Nodes as daemons: inherited descriptors and signals, unwritable output, and running as pid 1.
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -8,7 +8,7 @@ use crate::harness::{Lab, Lines, finish, signal, wait_for};
 use rustix::fs::{OFlags, fcntl_setfl};
 use rustix::process::{Signal, geteuid};
 
-/// Runs the program from a shell that does something before.
+/// Runs the program from a shell, after the shell command `before`.
 fn after(lab: &Lab, before: &str, line: &str) -> Child {
     let script = format!("{before}; exec \"$0\" {line}");
     lab.tool("sh").args(["-c", &script, env!("CARGO_BIN_EXE_gossip")]).spawn().unwrap()
@@ -56,7 +56,7 @@ fn ignored_signals_stay_ignored() {
     wait_for("the node to be known", || lab.nodes_up() == 1);
     signal(pid, Signal::HUP);
     signal(pid, Signal::INT);
-    // A node that leaves takes no message.
+    // A node that was shutting down would refuse these.
     for _ in 0..5 {
         lab.ok("send-message 1 apple");
     }
@@ -67,13 +67,13 @@ fn ignored_signals_stay_ignored() {
 #[test]
 fn survives_unwritable_log() {
     let lab = Lab::new();
-    // No file may grow beyond 64 blocks: for the node it is as if the disk were full.
+    // A file size limit of 64 blocks simulates a full disk.
     finish(after(&lab, "ulimit -f 64", &start(&lab))).ok("a start with small files");
     let path = lab.remembered("default").join("logs/node-1.log");
     let mut log = File::options().append(true).open(&path).unwrap();
     log.write_all(&[b'x'; 1 << 17]).unwrap();
     lab.ok("kill-node 2");
-    lab.until("list-peers 1", |said| said["peers"].to_string().contains("dead"));
+    lab.until("list-peers 1", |reply| reply["peers"].to_string().contains("dead"));
     log.set_len(0).unwrap();
     lab.ok("start-node 2");
     wait_for("the log to say that lines are missing", || {
@@ -99,8 +99,8 @@ fn survives_unwritable_stdout() {
         }
         notes.until("the reason", |line| line.contains(why) && line.contains("dropping lines"));
         signal(i32::try_from(node.id()).unwrap(), Signal::TERM);
-        let said = notes.rest();
-        assert!(said.iter().any(|line| line.ends_with(" lines lost")), "{said:?}");
+        let reply = notes.rest();
+        assert!(reply.iter().any(|line| line.ends_with(" lines lost")), "{reply:?}");
         assert_eq!(node.wait().unwrap().code(), Some(0));
     }
 }
@@ -178,7 +178,7 @@ fn pid_1_reaps_nodes() {
     let is_node = |pid: &i32| words(*pid).windows(10).any(|word| word == b"--launched");
     let node = lab.processes().into_iter().find(is_node).unwrap();
     signal(node, Signal::KILL);
-    wait_for("the system to forget the node", || !fs::exists(format!("/proc/{node}")).unwrap());
+    wait_for("the node to be reaped", || !fs::exists(format!("/proc/{node}")).unwrap());
     let is_first =
         |pid: &i32| words(*pid).ends_with(b"--foreground\0") && words(*pid).starts_with(b"/");
     let first = lab.processes().into_iter().find(is_first).unwrap();

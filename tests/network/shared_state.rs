@@ -1,4 +1,4 @@
-//! A state directory that others use, too: other machines, containers and users.
+//! A state directory shared with other machines, containers and users.
 
 use std::fs;
 use std::os::unix::fs::{MetadataExt, chown, symlink};
@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use crate::harness::{Lab, Run, finish};
 use rustix::process::geteuid;
 
-/// Each file below a directory, but for logs, which nodes write to, and the lock: with its inode and its text.
+/// The path, inode and contents of each file in a directory, except logs and the lock.
 fn files(directory: &Path) -> Vec<(PathBuf, u64, Vec<u8>)> {
     let entries = fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
     let mut files: Vec<_> = entries
@@ -19,7 +19,7 @@ fn files(directory: &Path) -> Vec<(PathBuf, u64, Vec<u8>)> {
     files
 }
 
-/// Runs a shell script in a pid namespace of its own, as in a container that has the state directory mounted.
+/// Runs a shell script in a new pid namespace, like a container that mounts the state directory.
 fn in_container(lab: &Lab, script: &str) -> Run {
     let mut unshare = lab.tool("unshare");
     if !geteuid().is_root() {
@@ -41,13 +41,13 @@ fn container_leaves_host_networks_alone() {
     let whose = format!("was started on host {},", host.trim());
     assert_eq!(run.stderr.matches(&whose).count(), 2, "{run:?}");
     assert!(run.stderr.contains(directory.to_str().unwrap()), "{run:?}");
-    // A network of the same name is another one there.
+    // In the container, the same name refers to a different network.
     let line = format!(
         "\"$0\" start-network circular -n 2 --ports-origin {} && \"$0\" list-networks && \"$0\" stop-network",
         lab.ports_origin() + 10
     );
-    let said = in_container(&lab, &line).ok(&line);
-    assert!(said.contains("2 of 2 up") && said.contains("stopped"), "{said}");
+    let reply = in_container(&lab, &line).ok(&line);
+    assert!(reply.contains("2 of 2 up") && reply.contains("stopped"), "{reply}");
     assert_eq!(files(&directory), before);
     assert_eq!(lab.json("list-networks")["networks"][0]["up"], 3);
 }
@@ -87,7 +87,7 @@ fn needs_root_preserves_file_ownership() {
     const USER: u32 = 12_345;
     let lab = Lab::new();
     chown(lab.directory(), Some(USER), Some(USER)).unwrap();
-    // Others may not be allowed to run what lies where the tests were built.
+    // Other users may have no access to the build directory.
     let program = lab.directory().join("gossip");
     fs::copy(env!("CARGO_BIN_EXE_gossip"), &program).unwrap();
     let as_user = |line: &str| {
@@ -111,7 +111,7 @@ fn needs_root_preserves_file_ownership() {
     is_users();
     as_user("send-message 1 apple");
     assert!(as_user("stop-network").contains("3 nodes"));
-    // Where root comes first, too.
+    // The same holds if root creates the state.
     fs::remove_dir_all(lab.state_home()).unwrap();
     lab.ok(&start);
     is_users();

@@ -49,7 +49,7 @@ fn wait_holds_senders() {
         finish(sender).ok("a sender that was held");
     }
     lab.until_messages(2, sent + 2);
-    lab.until("status", |said| said["networks"][0]["slow_peers"]["waiting_for"] == json!([]));
+    lab.until("status", |reply| reply["networks"][0]["slow_peers"]["waiting_for"] == json!([]));
 }
 
 #[test]

@@ -8,12 +8,12 @@ use crate::harness::{Lab, Lines, PATIENCE, Run, finish, signal, try_within};
 use rustix::process::Signal;
 use serde_json::json;
 
-/// The command, with its stdin open.
+/// Starts a command with a piped stdin.
 fn begin(lab: &Lab, line: &str) -> Child {
     lab.command(line).stdin(Stdio::piped()).spawn().unwrap()
 }
 
-/// The command with this for stdin.
+/// Runs a command with `input` on stdin.
 fn feed(lab: &Lab, line: &str, input: &[u8]) -> Run {
     let mut child = begin(lab, line);
     // It may end before it has read all of it.
@@ -22,7 +22,7 @@ fn feed(lab: &Lab, line: &str, input: &[u8]) -> Run {
 }
 
 /// Writes lines until the reader is gone.
-fn feed_for_good(mut stdin: ChildStdin) -> JoinHandle<()> {
+fn feed_forever(mut stdin: ChildStdin) -> JoinHandle<()> {
     let feed = move || while stdin.write_all(&b"apple\n".repeat(100)).is_ok() {};
     thread::Builder::new().name("feed".into()).spawn(feed).unwrap()
 }
@@ -40,16 +40,16 @@ fn each_line_is_a_message() {
     assert_eq!((run.code, run.stdout.as_str()), (Some(0), "1.1\n1.2\n1.3\n"));
     assert!(run.stderr.starts_with("3 messages accepted in "), "{}", run.stderr);
     assert!(run.stderr.ends_with(" per second\n"), "{}", run.stderr);
-    let said = lab.until_messages(2, 3);
+    let reply = lab.until_messages(2, 3);
     let texts: Vec<&str> =
-        said["messages"].as_array().unwrap().iter().map(|m| m["text"].as_str().unwrap()).collect();
+        reply["messages"].as_array().unwrap().iter().map(|m| m["text"].as_str().unwrap()).collect();
     assert_eq!(texts, ["apple", "ripe bananas", "äpfel"]);
 
     let run = feed(&lab, "send-message 3 - --json", b"plum\nfig\n");
-    let said: serde_json::Value = serde_json::from_str(&run.stdout).unwrap();
-    assert_eq!((&said["node"], &said["count"]), (&json!(3), &json!(2)));
-    assert_eq!((&said["first"], &said["last"]), (&json!("3.1"), &json!("3.2")));
-    assert!(said["elapsed_us"].as_f64().unwrap() > 0.0 && said["rate"].as_f64().unwrap() > 0.0);
+    let reply: serde_json::Value = serde_json::from_str(&run.stdout).unwrap();
+    assert_eq!((&reply["node"], &reply["count"]), (&json!(3), &json!(2)));
+    assert_eq!((&reply["first"], &reply["last"]), (&json!("3.1"), &json!("3.2")));
+    assert!(reply["elapsed_us"].as_f64().unwrap() > 0.0 && reply["rate"].as_f64().unwrap() > 0.0);
     let run = feed(&lab, "send-message 3 -", b"\n\n");
     assert_eq!((run.code, run.stdout.as_str()), (Some(0), ""));
     assert!(run.stderr.starts_with("0 messages accepted"), "{}", run.stderr);
@@ -86,8 +86,8 @@ fn mixed_sizes_keep_order() {
     let run = feed(&lab, "send-message 1 -", lines.join("\n").as_bytes());
     assert_eq!(run.ok("large lines"), "1.1\n1.2\n1.3\n1.4\n");
     lab.ok("wait-network --quiet --timeout 60s");
-    let said = lab.until_messages(2, 4);
-    let texts = said["messages"].as_array().unwrap().iter().map(|message| &message["text"]);
+    let reply = lab.until_messages(2, 4);
+    let texts = reply["messages"].as_array().unwrap().iter().map(|message| &message["text"]);
     assert!(texts.eq(&lines));
 }
 
@@ -130,14 +130,14 @@ fn closed_stdout_ends_sending() {
     lab.until_messages(2, 2);
 }
 
-/// A signal comes while the node is asked, as it is most of the time.
+/// The signal most likely arrives during a request to the node.
 #[test]
 fn ctrl_c_interrupts_under_load() {
     let lab = Lab::new();
     lab.start("circular -n 3");
     let mut child = begin(&lab, "send-message 1 -");
     let (stdin, stdout) = (child.stdin.take().unwrap(), child.stdout.take().unwrap());
-    let feed = feed_for_good(stdin);
+    let feed = feed_forever(stdin);
     let mut ids = Lines::of(stdout);
     (0..1_000).for_each(|_| drop(ids.next("an id")));
     signal(i32::try_from(child.id()).unwrap(), Signal::INT);
@@ -149,14 +149,14 @@ fn ctrl_c_interrupts_under_load() {
     assert!(run.stderr.contains("end of stdin"), "{}", run.stderr);
 }
 
-/// The ids fill the pipe, and nobody takes them.
+/// The command blocks on a full stdout pipe.
 #[test]
 fn ctrl_c_interrupts_blocked_stdout() {
     let lab = Lab::new();
     lab.start("circular -n 3");
     let mut child = begin(&lab, "send-message 1 -");
     let (stdin, stdout) = (child.stdin.take().unwrap(), child.stdout.take().unwrap());
-    let feed = feed_for_good(stdin);
+    let feed = feed_forever(stdin);
     // It sends more only when it has written the ids of the messages before.
     let accepted = || lab.json("show-network")["totals"]["counters"]["accepted"].as_u64();
     lab.until("show-network", |_| {
@@ -201,17 +201,17 @@ fn backpressure_loses_no_message() {
     let run = feed(&lab, "send-message 1 -", lines.as_bytes());
     assert_eq!(run.code, Some(0), "{}", run.stderr);
     assert_eq!(run.stdout.lines().count(), 2_000);
-    let said = lab.until("show-network", |said| {
-        let nodes = said["nodes"].as_array().unwrap();
+    let reply = lab.until("show-network", |reply| {
+        let nodes = reply["nodes"].as_array().unwrap();
         nodes.iter().all(|node| node["message_count"].as_u64() == Some(2_000))
     });
-    let counter = |name: &str| said["totals"]["counters"][name].as_u64().unwrap();
+    let counter = |name: &str| reply["totals"]["counters"][name].as_u64().unwrap();
     assert!(counter("limit_in_flight_held_up") > 0);
     assert_eq!(counter("delivered"), 8 * 2_000);
     assert_eq!(counter("send_errors"), 0);
 }
 
-/// Neighbours that do not answer are suspected soon.
+/// Suspected neighbours no longer count against the send window.
 #[test]
 fn silent_neighbours_release_sender() {
     let lab = Lab::new();

@@ -13,9 +13,9 @@ use serde_json::{Value, json};
 /// The size of networks that run both as processes and in the simulator.
 const NODES: u64 = 16;
 
-/// Waits until each node that can be asked has a message, and gives its trace.
-fn whole(lab: &Lab, id: &str) -> Value {
-    let covered = |said: &Value| said["traces"][0]["figures"]["coverage"]["value"] == 1.0;
+/// Waits until all reachable nodes have a message, and returns its trace.
+fn complete_trace(lab: &Lab, id: &str) -> Value {
+    let covered = |reply: &Value| reply["traces"][0]["figures"]["coverage"]["value"] == 1.0;
     lab.until(&format!("trace-message {id}"), covered)["traces"][0].clone()
 }
 
@@ -37,10 +37,11 @@ fn receipts(trace: &Value) -> Vec<(u64, &Value)> {
     nodes.map(|node| (receipt(node), &node["receipt"])).filter(|(_, r)| !r.is_null()).collect()
 }
 
-/// What a message costs whatever the order in which copies arrive: the copies, the paths kept, and the
-/// links to the farthest node; on a ring also the bytes that the copies would have with their texts. `hops` are those
-/// of all paths kept; as each copy leaves one, they account for every byte on any topology, but for the texts that were
-/// left out: how many depends on which copies cross.
+/// Returns the costs that do not depend on arrival order: copies, stored paths, the distance to the
+/// farthest node and, on a ring, the bytes if every copy carried its payload.
+///
+/// `hops` has the length of every stored path. Each copy stores one, so they account for all bytes
+/// except omitted payloads, whose number depends on which copies cross.
 fn costs(kind: Kind, figures: &Value, hops: &[u64]) -> [u64; 4] {
     let number = |name: &str, of: &str| figures[name][of].as_u64().unwrap();
     let (bytes, shortest) = (number("bytes", "value"), number("bytes", "floor") / (NODES - 1));
@@ -58,8 +59,8 @@ fn costs(kind: Kind, figures: &Value, hops: &[u64]) -> [u64; 4] {
 /// The hops of all paths that the nodes of a network kept of a message.
 fn hops_kept(lab: &Lab, id: &str) -> Vec<u64> {
     let of_node = |node| {
-        let said = lab.json(&format!("get-messages {node}"));
-        let message = said["messages"].as_array().unwrap().iter().find(|said| said["id"] == id);
+        let reply = lab.json(&format!("get-messages {node}"));
+        let message = reply["messages"].as_array().unwrap().iter().find(|reply| reply["id"] == id);
         let paths = message.unwrap()["paths"].as_array().unwrap().clone();
         paths.into_iter().map(|path| path.as_array().unwrap().len() as u64 - 1)
     };
@@ -105,15 +106,15 @@ fn costs_match_simulator() {
 
             let id = send(&lab, &format!("8 banana --relays {relays}"));
             let all_sent =
-                |said: &Value| said["traces"][0]["figures"]["copies"]["value"] == expected[0];
-            let said = lab.until(&format!("trace-message {id}"), all_sent);
+                |reply: &Value| reply["traces"][0]["figures"]["copies"]["value"] == expected[0];
+            let reply = lab.until(&format!("trace-message {id}"), all_sent);
             // The last copies may be on their way still.
-            let counted = |said: &Value| {
-                let counters = &said["totals"]["counters"];
+            let counted = |reply: &Value| {
+                let counters = &reply["totals"]["counters"];
                 counters["rumors_received"] == counters["rumors_sent"]
             };
             let counters = lab.until("show-network", counted)["totals"]["counters"].clone();
-            let figures = &said["traces"][0]["figures"];
+            let figures = &reply["traces"][0]["figures"];
             assert_eq!(costs(kind, figures, &hops_kept(&lab, &id)), expected, "{kind}, {relays}");
             for (sum, figure) in sent.iter_mut().zip(["copies", "bytes"]) {
                 *sum += figures[figure]["value"].as_u64().unwrap();
@@ -123,11 +124,11 @@ fn costs_match_simulator() {
     }
 }
 
-/// The laws of `sim/traced.rs`.
+/// Checks the same models as `tests/sim/traced.rs`.
 #[test]
 fn strategy_frames_match_simulator() {
     let lab = Lab::new();
-    // Nobody grafts on a machine that is slow.
+    // The long timeout prevents grafts on a slow machine.
     lab.start("random 4 -n 12 --strategy tree:graft-timeout=60s");
     let links = 12 * 4 / 2;
     let prunes = 2 * (links - 11);
@@ -136,16 +137,16 @@ fn strategy_frames_match_simulator() {
         ("banana", json!({ "text": 11, "announcement": prunes, "eager": 22 })),
     ] {
         let id = send(&lab, &format!("3 {text}"));
-        let all_sent = |said: &Value| {
+        let all_sent = |reply: &Value| {
             let mut sums = json!({});
-            for sent in said["traces"][0]["sent"].as_array().unwrap() {
+            for sent in reply["traces"][0]["sent"].as_array().unwrap() {
                 let sum = &mut sums[sent["what"].as_str().unwrap()];
                 *sum = json!(sum.as_u64().unwrap_or(0) + sent["count"].as_u64().unwrap());
             }
             sums == expected
         };
-        let said = lab.until(&format!("trace-message {id}"), all_sent);
-        assert_eq!(said["traces"][0]["sent_known"], true);
+        let reply = lab.until(&format!("trace-message {id}"), all_sent);
+        assert_eq!(reply["traces"][0]["sent_known"], true);
     }
     let row = ["announcements".to_owned(), prunes.to_string()];
     let text = lab.ok("trace-message last");
@@ -157,11 +158,11 @@ fn agrees_with_get_messages() {
     let lab = Lab::new();
     lab.start("random 3 -n 10");
     let id = send(&lab, "4 banana -r 2");
-    let trace = whole(&lab, &id);
+    let trace = complete_trace(&lab, &id);
     assert_eq!(lab.json("trace-message last")["traces"][0]["id"], trace["id"]);
     for (node, receipt) in receipts(&trace) {
-        let said = lab.json(&format!("get-messages {node}"));
-        let message = &said["messages"][0];
+        let reply = lab.json(&format!("get-messages {node}"));
+        let message = &reply["messages"][0];
         assert_eq!((&message["id"], &message["text"]), (&trace["id"], &trace["text"]));
         assert_eq!(message["sent_at"], trace["sent_at"]);
         assert_eq!((&message["hops"], &message["paths"][0]), (&receipt["hops"], &receipt["path"]));
@@ -181,10 +182,10 @@ fn lists_messages_in_requested_order() {
     let lab = Lab::new();
     lab.start("circular -n 4");
     let (first, second) = (send(&lab, "1 apple"), send(&lab, "2 banana"));
-    whole(&lab, &first);
-    whole(&lab, &second);
-    let said = lab.json(&format!("trace-message {second} {first} last {second}"));
-    let ids: Vec<&Value> = said["traces"].as_array().unwrap().iter().map(|t| &t["id"]).collect();
+    complete_trace(&lab, &first);
+    complete_trace(&lab, &second);
+    let reply = lab.json(&format!("trace-message {second} {first} last {second}"));
+    let ids: Vec<&Value> = reply["traces"].as_array().unwrap().iter().map(|t| &t["id"]).collect();
     assert_eq!(ids, [&second, &first]);
     let text = lab.ok(&format!("trace-message {first} {second} --full"));
     assert!(text.starts_with(&format!("{first}  apple\n")), "{text}");
@@ -196,14 +197,14 @@ fn explains_missing_deliveries() {
     let lab = Lab::new();
     lab.start("circular -n 8 --limit messages-max=128");
     let kept = send(&lab, "1 kept");
-    whole(&lab, &kept);
+    complete_trace(&lab, &kept);
     lab.ok("partition-network 1-4 5-8");
     let missed = send(&lab, "1 missed");
-    // These push the first out.
+    // These evict the first.
     lab.send_many(2, 127);
     let is_lacked_by = |why: &'static str, nodes: &'static [u64]| {
-        move |said: &Value| {
-            let lacking = lacking(&said["traces"][0]);
+        move |reply: &Value| {
+            let lacking = lacking(&reply["traces"][0]);
             let named = lacking.iter().filter(|(_, lacks)| lacks == why).map(|(node, _)| *node);
             named.collect::<Vec<_>>() == nodes
         }
@@ -214,9 +215,9 @@ fn explains_missing_deliveries() {
     lab.ok("pause-node 6");
     lab.ok("kill-node 7");
     lab.ok("remove-node 4");
-    let said = lab.json(&format!("trace-message {missed}"));
+    let reply = lab.json(&format!("trace-message {missed}"));
     let expected = [(4, "removed"), (5, "cut_off"), (6, "paused"), (7, "down"), (8, "cut_off")];
-    assert_eq!(lacking(&said["traces"][0]), expected.map(|(node, why)| (node, why.to_owned())));
+    assert_eq!(lacking(&reply["traces"][0]), expected.map(|(node, why)| (node, why.to_owned())));
     let text = lab.ok(&format!("trace-message {missed}"));
     for (why, nodes) in [("cut off", ": 5,8"), ("paused", ": 6"), ("down", ": 7")] {
         assert!(text.lines().any(|it| it.contains(why) && it.ends_with(nodes)), "{why}: {text}");
@@ -228,8 +229,8 @@ fn ignores_later_events() {
     let lab = Lab::new();
     lab.start("circular -n 8");
     let id = send(&lab, "1 early");
-    let trace = whole(&lab, &id);
-    // Others got it from these two. Who they are is a matter of microseconds.
+    let trace = complete_trace(&lab, &id);
+    // Choose two nodes that relayed it. Which ones did depends on scheduling.
     let from = receipts(&trace).into_iter().filter_map(|(_, receipt)| receipt["from"].as_u64());
     let relays: Vec<u64> = from.filter(|node| ![1, 4, 5].contains(node)).collect();
     let [dead, paused] = [relays[0], relays[relays.len() - 1]];
@@ -241,38 +242,38 @@ fn ignores_later_events() {
     lab.ok("partition-network 1-4 5-8");
 
     let trace = |id: &str| lab.json(&format!("trace-message {id}"))["traces"][0].clone();
-    let node = |said: &Value, node: u64| said["nodes"][node as usize - 1].clone();
-    let cut_from = |said: &Value| {
-        let mut links = said["links"].as_array().unwrap().iter();
+    let node = |reply: &Value, node: u64| reply["nodes"][node as usize - 1].clone();
+    let cut_from = |reply: &Value| {
+        let mut links = reply["links"].as_array().unwrap().iter();
         let link = links.find(|link| link["nodes"] == json!([4, 5])).unwrap();
         link["cuts"][0]["from_us"].as_f64().unwrap()
     };
-    let said = trace(&id);
-    assert_eq!(said["figures"]["coverage"]["have"], 8, "{said}");
-    let last = said["figures"]["time_to_us"]["p100"]["value"].as_f64().unwrap();
-    assert!(cut_from(&said) > last, "{said}");
+    let reply = trace(&id);
+    assert_eq!(reply["figures"]["coverage"]["have"], 8, "{reply}");
+    let last = reply["figures"]["time_to_us"]["p100"]["value"].as_f64().unwrap();
+    assert!(cut_from(&reply) > last, "{reply}");
     for (gone, state) in [(dead, "down"), (paused, "paused")] {
-        let gone = node(&said, gone);
+        let gone = node(&reply, gone);
         assert_eq!((&gone["has"], &gone["why"]), (&json!("yes"), &json!(state)));
         assert_eq!(gone["away"][0]["state"], state);
         assert!(gone["away"][0]["from_us"].as_f64().unwrap() > last, "{gone}");
     }
-    for (drawing, some_do_not_tell) in [(before, false), (drawn(&id), true)] {
+    for (drawing, has_silent_relays) in [(before, false), (drawn(&id), true)] {
         assert!(!drawing.contains("cut by a fault") && !drawing.contains("paused"), "{drawing}");
-        assert_eq!(drawing.contains("relayed, no report"), some_do_not_tell);
+        assert_eq!(drawing.contains("relayed, no report"), has_silent_relays);
         assert_eq!(drawing.matches("dir=forward").count(), 7, "{drawing}");
         assert!(drawing.contains("at 8 of 8 nodes after"), "{drawing}");
     }
 
-    // The same is drawn of a message that comes after all this.
+    // The faults do appear for a message that is sent after them.
     let id = send(&lab, "1 late");
-    let said = trace(&id);
-    assert!(cut_from(&said) < 0.0, "{said}");
-    assert_eq!([&node(&said, dead)["has"], &node(&said, 5)["has"]], ["no", "no"]);
+    let reply = trace(&id);
+    assert!(cut_from(&reply) < 0.0, "{reply}");
+    assert_eq!([&node(&reply, dead)["has"], &node(&reply, 5)["has"]], ["no", "no"]);
     let drawing = drawn(&id);
     assert!(drawing.contains("cut by a fault") && drawing.contains("paused"), "{drawing}");
 
-    // A node that was added later was not there before.
+    // A node that was added later counts as down until then.
     lab.ok("add-node");
     let added = node(&trace(&id), 9)["away"][0].clone();
     assert!(added["state"] == "down" && added["from_us"].as_f64().unwrap() < 0.0, "{added}");
@@ -294,10 +295,10 @@ fn reports_untraceable_messages() {
     assert!(nobody.contains("next: `gossip show-network`"), "{nobody}");
 
     let gone = send(&lab, "1 gone");
-    whole(&lab, &gone);
+    complete_trace(&lab, &gone);
     lab.send_many(2, 31);
     let last = send(&lab, "2 last");
-    whole(&lab, &last);
+    complete_trace(&lab, &last);
     let error = lab.fails(&format!("trace-message {gone}"));
     assert!(error.contains("is no longer stored on any node"), "{error}");
     assert!(error.contains("2 nodes evicted it"), "{error}");

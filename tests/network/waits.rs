@@ -1,4 +1,4 @@
-//! Commands that scripts wait with, and networks in a few lines.
+//! `wait-message`, `wait-network` and the summaries of `status`.
 
 use serde_json::json;
 
@@ -14,8 +14,8 @@ fn waits_for_message_coverage() {
 
     lab.ok("partition-network 1-4 5-6");
     lab.ok("send-message 1 pear");
-    let said = lab.json("wait-message last --coverage 60%");
-    assert_eq!((&said["id"], &said["have"]), (&json!("1.2"), &json!(4)));
+    let reply = lab.json("wait-message last --coverage 60%");
+    assert_eq!((&reply["id"], &reply["have"]), (&json!("1.2"), &json!(4)));
     let error = lab.fails("wait-message last --timeout 200ms");
     for part in ["1.2", "100 %", "4 of 6", "5-6", "cut off"] {
         assert!(error.contains(part), "{error}");
@@ -25,8 +25,8 @@ fn waits_for_message_coverage() {
     assert!(run.stdout.contains("infection tree") && run.stderr.contains("5-6"), "{run:?}");
 
     lab.ok("heal-network");
-    let said = lab.json("wait-message 1.2 --timeout 1min");
-    assert_eq!(said["have"], 6);
+    let reply = lab.json("wait-message 1.2 --timeout 1min");
+    assert_eq!(reply["have"], 6);
     assert!(lab.fails("wait-message 2.1 --timeout 1ms").contains("there is no message 2.1"));
 }
 
@@ -35,12 +35,12 @@ fn waits_for_nodes_and_quiet() {
     let lab = Lab::new();
     lab.start("circular -n 4");
     lab.send_many(1, 500);
-    let said = lab.json("wait-network --quiet --timeout 1min");
-    assert_eq!((&said["up"], &said["quiet"]), (&json!(4), &json!(true)));
-    let said = lab.json("show-network");
+    let reply = lab.json("wait-network --quiet --timeout 1min");
+    assert_eq!((&reply["up"], &reply["quiet"]), (&json!(4), &json!(true)));
+    let reply = lab.json("show-network");
     assert!(
-        said["nodes"].as_array().unwrap().iter().all(|node| node["message_count"] == 500),
-        "{said}"
+        reply["nodes"].as_array().unwrap().iter().all(|node| node["message_count"] == 500),
+        "{reply}"
     );
     lab.ok("pause-node 4");
     assert_eq!(lab.json("wait-network --nodes 3")["up"], 3);
@@ -79,7 +79,7 @@ fn status_summarises_networks() {
 fn links_are_shown_by_node() {
     let lab = Lab::new();
     lab.start("star -n 5");
-    lab.until("show-network", |said| said["nodes"][0]["peer_count"] == 4);
+    lab.until("show-network", |reply| reply["nodes"][0]["peer_count"] == 4);
     let shown = lab.ok("show-network --links");
     assert!(
         shown.contains("node  state  linked to\n   1  up     2-5\n   2  up     1\n"),
@@ -91,8 +91,8 @@ fn links_are_shown_by_node() {
 fn status_counts_components() {
     let lab = Lab::new();
     lab.start("circular -n 4");
-    lab.until("status", |said| said["networks"][0]["components"] == 1);
+    lab.until("status", |reply| reply["networks"][0]["components"] == 1);
     lab.ok("partition-network 1-2 3-4");
-    lab.until("status", |said| said["networks"][0]["components"] == 2);
+    lab.until("status", |reply| reply["networks"][0]["components"] == 2);
     assert!(lab.ok("status").contains("2 components"));
 }

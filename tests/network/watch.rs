@@ -1,4 +1,4 @@
-//! `watch-network`: a watcher is told of every event, and no node waits for a watcher.
+//! `watch-network`: every event is reported, and a slow watcher blocks no node.
 
 use crate::harness;
 
@@ -19,36 +19,36 @@ struct Watcher {
 }
 
 impl Watcher {
-    /// From when this returns, nothing is missed.
+    /// Returns once the watcher has subscribed.
     fn new(lab: &Lab, arguments: &str) -> Self {
         let mut child = lab.command(&format!("watch-network --json {arguments}")).spawn().unwrap();
         let lines = Lines::of(child.stdout.take().unwrap());
         let mut notes = Lines::of(child.stderr.take().unwrap());
-        let note = notes.next("the note that it watches");
+        let note = notes.next("the startup note");
         assert!(note.starts_with("watching "), "{note}");
         Self { child, lines, notes }
     }
 
-    /// An event that is meant, seen already or waited for: the order of the nodes is not certain.
+    /// Returns the first matching event, past or future, because nodes report in any order.
     #[track_caller]
-    fn until(&mut self, what: &str, meant: impl Fn(&Value) -> bool) -> Value {
+    fn until(&mut self, what: &str, matches: impl Fn(&Value) -> bool) -> Value {
         let parse = |line: &str| -> Value { serde_json::from_str(line).unwrap() };
-        parse(&self.lines.until(what, |line| meant(&parse(line))))
+        parse(&self.lines.until(what, |line| matches(&parse(line))))
     }
 
-    /// From here on, only new events count.
+    /// Discards the events received so far.
     fn forget(&mut self) {
         self.lines.forget();
     }
 
-    /// Waits for an event of this kind, told by this node.
+    /// Waits for an event of this kind, from this node.
     #[track_caller]
     fn event(&mut self, node: u64, name: &str) -> Value {
         let what = format!("`{name}` of node {node}");
         self.until(&what, |event| event["event"] == name && event["node"] == node)
     }
 
-    /// Waits for an event of this kind that some node tells of this peer.
+    /// Waits for an event of this kind about this peer, from any node.
     #[track_caller]
     fn event_of_peer(&mut self, peer: u64, name: &str) -> Value {
         let what = format!("`{name}` of peer {peer}");
@@ -59,7 +59,7 @@ impl Watcher {
         harness::signal(i32::try_from(self.child.id()).unwrap(), signal);
     }
 
-    /// Asserts that it ends, and well; gives the lines not read yet.
+    /// Asserts that it exits successfully, and returns the unread lines.
     fn ends(mut self) -> Vec<String> {
         let rest = self.lines.rest();
         let run = finish(self.child);
@@ -90,7 +90,7 @@ fn reports_events_of_all_nodes() {
     watcher.event(5, "joined");
     lab.ok("send-message 5 late");
     assert_eq!(watcher.event(5, "accepted")["text"], "late");
-    // So is one that comes back, in its new life.
+    // So is one that is restarted.
     lab.ok("kill-node 3");
     watcher.event(3, "gone");
     watcher.forget();
@@ -130,7 +130,7 @@ fn ends_on_closed_stdout() {
     lab.start("circular -n 1");
     let mut child = lab.command("watch-network").spawn().unwrap();
     let mut notes = Lines::of(child.stderr.take().unwrap());
-    assert!(notes.next("the note that it watches").starts_with("watching 1 node "));
+    assert!(notes.next("the startup note").starts_with("watching 1 node "));
     drop(child.stdout.take());
     let run = finish(child);
     assert_eq!(run.code, Some(0), "{run:?}");
@@ -143,10 +143,10 @@ fn prints_one_line_per_event() {
     lab.start("circular -n 2");
     let mut child = lab.command("watch-network").spawn().unwrap();
     let mut shown = Lines::of(child.stdout.take().unwrap());
-    let note = Lines::of(child.stderr.take().unwrap()).next("the note that it watches");
+    let note = Lines::of(child.stderr.take().unwrap()).next("the startup note");
     assert!(note.contains("2 nodes") && note.contains("Ctrl-C"), "{note}");
     lab.run_words(["send-message", "1", "two\nlines\x1b[2J"]).ok("send");
-    // Either node may tell first, and other events may come between.
+    // Either node may report first, and other events may come between.
     shown.until("node 1 to send it", |line| {
         line.contains("  node 1  ") && line.ends_with("two\\nlines\\u{1b}[2J")
     });
@@ -218,15 +218,15 @@ fn stalled_watcher_reports_lost_events() {
         assert!(matches!(client.ask(&request).unwrap(), Response::Sent { refused: None, .. }));
     }
     // Meanwhile neither watcher reads.
-    lab.until("show-network", |said| {
-        let delivered = &said["nodes"][1]["status"]["counters"]["delivered"];
+    lab.until("show-network", |reply| {
+        let delivered = &reply["nodes"][1]["status"]["counters"]["delivered"];
         delivered.as_u64() >= Some(MESSAGES)
     });
     let (mut seen, mut missed) = (0, 0);
     while seen + missed < MESSAGES {
-        // A node hangs up on a watcher that takes nothing for long. It may be that long.
-        let Ok(told) = idle.wait() else { break };
-        match told {
+        // On a slow machine, the node may have disconnected the stalled watcher by now.
+        let Ok(response) = idle.wait() else { break };
+        match response {
             Response::Event { event, lost, .. } => {
                 seen += u64::from(matches!(event, Event::Delivered { .. }));
                 missed += lost;
@@ -237,7 +237,7 @@ fn stalled_watcher_reports_lost_events() {
         }
     }
     assert!(seen > 0 && seen < MESSAGES, "{seen} seen, {missed} lost");
-    // The program that was stopped is told, too.
+    // The stopped command reports the loss too.
     watcher.signal(Signal::CONT);
     let lost = watcher.until("`lost`", |event| event["event"] == "lost");
     assert!(lost["count"].as_u64() > Some(0) || lost["count"].is_null(), "{lost}");
@@ -258,7 +258,7 @@ fn reports_descriptor_limit() {
     assert!(error.contains("limit is 40"), "{error}");
 }
 
-/// More than wait for a slow reader.
+/// More events than are queued for a slow reader.
 const EVENTS_LOST: u64 = 20_000;
 
 #[test]
@@ -267,7 +267,7 @@ fn run_node_counts_dropped_events() {
     lab.ok("new-key my.key");
     let addr = format!("127.0.0.1:{}", lab.ports_origin() + 1);
     let line = format!("run-node 1 --listen {addr} --key-file my.key --json");
-    // Each burst comes while nobody reads; the smaller one fits what may wait.
+    // Nothing reads during a burst. Only the smaller one fits in the queue.
     for (burst, fits) in [(3_000, true), (EVENTS_LOST, false)] {
         let mut child = lab.command(&line).spawn().unwrap();
         let mut notes = Lines::of(child.stderr.take().unwrap());

@@ -1,4 +1,4 @@
-//! Nodes that die, stop, or come back.
+//! Nodes that are killed, paused or restarted.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -9,20 +9,20 @@ use rustix::process::Signal;
 use super::lab::Lab;
 use crate::harness::{pause, wait_until};
 
-/// Within this time survivors have found one another, and their messages get everywhere.
+/// Deadline for the survivors to reconnect and deliver their messages.
 const RECOVERED_WITHIN: Duration = Duration::from_secs(10);
-/// Within this time the dead are known to be dead: five seconds, and some for the machine.
+/// Deadline for failure detection: five seconds, plus a margin for scheduling.
 const DEAD_WITHIN: Duration = Duration::from_secs(8);
 
 #[test]
 fn ring_survives_losing_a_quarter() {
-    // Two, three and four in a row among them.
+    // Includes runs of adjacent nodes.
     kill("circular", &[1, 2, 8, 9, 10, 20, 21, 22]);
 }
 
 #[test]
 fn ring_survives_losing_half() {
-    // Every other one here, runs of up to five there.
+    // Includes alternating nodes and runs of up to five.
     kill("circular", &[1, 3, 5, 7, 9, 10, 11, 12, 13, 16, 17, 18, 22, 23, 24, 25]);
 }
 
@@ -36,8 +36,8 @@ fn random_graph_survives_losing_half() {
     kill("random 3", &(17..=32).collect::<Vec<u32>>());
 }
 
-/// Kills nodes all at once. Each survivor sends a message right then, and again when the dead are
-/// known to be dead. All of these get to every survivor, and the survivors link up again.
+/// Kills `victims` at once. Each survivor sends a message immediately, and another after the
+/// failures are detected. All messages must reach all survivors, which must then reconnect.
 fn kill(topology: &str, victims: &[u32]) {
     let mut lab = Lab::start(topology, 32);
     lab.until_linked();
@@ -48,21 +48,24 @@ fn kill(topology: &str, victims: &[u32]) {
     let took = lab.until_all_hold(ids.len() as u64, RECOVERED_WITHIN);
     let within = DEAD_WITHIN.saturating_sub(took);
     let declared = wait_until("the dead to be declared dead", within, || {
-        let wrong = survivors.iter().copied().filter(|node| hopes(&mut lab, *node, victims));
+        let wrong = survivors
+            .iter()
+            .copied()
+            .filter(|node| has_undetected_failure(&mut lab, *node, victims));
         let wrong: Vec<u32> = wrong.collect();
-        if wrong.is_empty() { Ok(()) } else { Err(format!("{wrong:?} hold them for alive")) }
+        if wrong.is_empty() { Ok(()) } else { Err(format!("{wrong:?} have not detected it")) }
     });
     ids.extend(survivors.iter().map(|node| lab.send(*node, "later")));
     ids.sort_unstable();
     let later = lab.until_all_hold(ids.len() as u64, Duration::from_secs(5));
     lab.assert_all_hold_once(&ids);
     let closed = wait_until("the survivors to link up again", RECOVERED_WITHIN, || {
-        let parts = parts(&mut lab);
+        let components = components(&mut lab);
         let degree = mean_degree(&mut lab);
-        if parts.len() == 1 && (degree - first).abs() <= 1.0 {
+        if components.len() == 1 && (degree - first).abs() <= 1.0 {
             return Ok(());
         }
-        Err(format!("mean degree {degree}, first {first}; parts {parts:?}"))
+        Err(format!("mean degree {degree}, first {first}; components {components:?}"))
     });
     eprintln!(
         "{topology}, {} killed: messages sent at once took {took:?}, the dead were declared dead \
@@ -73,23 +76,24 @@ fn kill(topology: &str, victims: &[u32]) {
     );
 }
 
-/// The survivors by groups that are linked.
-fn parts(lab: &mut Lab) -> Vec<BTreeSet<u32>> {
-    let mut parts: Vec<BTreeSet<u32>> = Vec::new();
+/// The connected components of the survivors.
+fn components(lab: &mut Lab) -> Vec<BTreeSet<u32>> {
+    let mut components: Vec<BTreeSet<u32>> = Vec::new();
     for node in lab.nodes() {
-        let mut part = BTreeSet::from([node]);
-        part.extend(lab.neighbours(node));
-        let (joined, apart) = parts.into_iter().partition(|other| !other.is_disjoint(&part));
-        parts = apart;
+        let mut component = BTreeSet::from([node]);
+        component.extend(lab.neighbours(node));
+        let (joined, apart) =
+            components.into_iter().partition(|other| !other.is_disjoint(&component));
+        components = apart;
         let joined: Vec<BTreeSet<u32>> = joined;
-        part.extend(joined.into_iter().flatten());
-        parts.push(part);
+        component.extend(joined.into_iter().flatten());
+        components.push(component);
     }
-    parts
+    components
 }
 
-/// Whether a node regards one of these as alive.
-fn hopes(lab: &mut Lab, node: u32, victims: &[u32]) -> bool {
+/// Whether `node` still considers one of the `victims` alive or only suspects it.
+fn has_undetected_failure(lab: &mut Lab, node: u32, victims: &[u32]) -> bool {
     lab.status(node).peers.iter().any(|peer| {
         victims.contains(&peer.node.0)
             && matches!(peer.state, PeerState::Alive | PeerState::Suspected)
@@ -120,7 +124,7 @@ fn paused_node_catches_up() {
     ids.sort_unstable();
     lab.until_all_hold(ids.len() as u64, Duration::from_secs(5));
     lab.assert_all_hold_once(&ids);
-    // It noticed that it had slept, and declared no other node dead.
+    // The node detected its own pause, so it declared no neighbour dead.
     let status = lab.status(5);
     assert_eq!(status.counters.peers_dead, 0, "{:?}", status.counters);
     let whole = lab.until_linked();

@@ -45,8 +45,7 @@ fn delivers_during_garbage_flood() {
     let (datagrams, connections) = garbage.stop();
     let took = lab.until_all_hold(ids.len() as u64, Duration::from_secs(10));
     ids.sort_unstable();
-    // Altered and truncated datagrams went nowhere: every node holds the messages sent, and no
-    // others.
+    // No altered or truncated datagram was accepted: nodes hold only the messages sent.
     let slowest = lab.assert_all_hold_once(&ids);
     let counters = lab.counters();
     eprintln!(
@@ -62,12 +61,11 @@ fn delivers_during_garbage_flood() {
     }
 }
 
-/// A datagram of this network, as a node of its sends it: with a message in it, and sealed with
-/// the network's key.
+/// A well-formed datagram with a message, sealed with the network's key.
 fn captured(lab: &Lab) -> Vec<u8> {
     let now = clock::now();
     let mut config = Config::new(NodeId(3), gossip_protocol::testing::start(1), lab.key(), 1);
-    // Of another launch.
+    // The launch id differs, so that nodes reject it.
     config.launch = Some([1; 16]);
     config.neighbours = vec![PeerAddr { node: NodeId(4), addr: lab.addr(4) }];
     let mut node = Node::new(&config, now);
@@ -93,21 +91,21 @@ impl Garbage {
         let udp = || {
             let (addrs, stopped, count) = (addrs.to_vec(), stopped.clone(), datagrams.clone());
             let captured = captured.clone();
-            move || shower(&addrs, &captured, &stopped, &count)
+            move || flood_udp(&addrs, &captured, &stopped, &count)
         };
         let tcp = {
             let (addrs, stopped, count) = (addrs.to_vec(), stopped.clone(), connections.clone());
-            move || babble(&addrs, &stopped, &count)
+            move || flood_tcp(&addrs, &stopped, &count)
         };
         let threads = vec![
-            thread::Builder::new().name("shower".into()).spawn(udp()).unwrap(),
-            thread::Builder::new().name("shower".into()).spawn(udp()).unwrap(),
-            thread::Builder::new().name("babble".into()).spawn(tcp).unwrap(),
+            thread::Builder::new().name("flood_udp".into()).spawn(udp()).unwrap(),
+            thread::Builder::new().name("flood_udp".into()).spawn(udp()).unwrap(),
+            thread::Builder::new().name("flood_tcp".into()).spawn(tcp).unwrap(),
         ];
         Self { stopped, datagrams, connections, threads }
     }
 
-    /// Ends it, and says how many datagrams and connections there were.
+    /// Stops the threads, and returns the number of datagrams and connections.
     fn stop(self) -> (u64, u64) {
         self.stopped.store(true, Ordering::Relaxed);
         for thread in self.threads {
@@ -119,56 +117,56 @@ impl Garbage {
 }
 
 /// Sends datagrams as fast as the system takes them: empty, random, truncated and altered real
-/// ones, and the largest there are.
-fn shower(addrs: &[SocketAddr], real: &[u8], stopped: &AtomicBool, count: &AtomicU64) {
+/// ones, and ones of the maximum size.
+fn flood_udp(addrs: &[SocketAddr], real: &[u8], stopped: &AtomicBool, count: &AtomicU64) {
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
-    let mut dice = Xoshiro256PlusPlus::seed_from_u64(1);
+    let mut rng = Xoshiro256PlusPlus::seed_from_u64(1);
     let mut altered = real.to_vec();
     let mut largest = vec![0; UDP_PAYLOAD_BYTES_MAX];
-    dice.fill_bytes(&mut largest);
+    rng.fill_bytes(&mut largest);
     largest[..real.len()].copy_from_slice(real);
     while !stopped.load(Ordering::Relaxed) {
         for addr in addrs {
-            let start = dice.random_range(0..32_768);
-            let random = &largest[start..start + dice.random_range(1..1_500)];
-            let datagram = match dice.random_range(0..100) {
+            let start = rng.random_range(0..32_768);
+            let random = &largest[start..start + rng.random_range(1..1_500)];
+            let datagram = match rng.random_range(0..100) {
                 0 => &largest[..],
                 1..20 => &[],
-                20..40 => &real[..dice.random_range(0..real.len())],
+                20..40 => &real[..rng.random_range(0..real.len())],
                 40..50 => {
-                    let at = dice.random_range(0..altered.len());
+                    let at = rng.random_range(0..altered.len());
                     altered.copy_from_slice(real);
-                    altered[at] ^= 1 << dice.random_range(0..8);
+                    altered[at] ^= 1 << rng.random_range(0..8);
                     &altered
                 }
                 _ => random,
             };
-            // A datagram that the system refuses was not sent; the shower goes on.
+            // A datagram that the system refuses was not sent; the flood goes on.
             let _ = socket.send_to(datagram, addr);
             count.fetch_add(1, Ordering::Relaxed);
         }
     }
 }
 
-/// Opens connections one after the other, and writes rubbish to them.
-fn babble(addrs: &[SocketAddr], stopped: &AtomicBool, count: &AtomicU64) {
-    let mut dice = Xoshiro256PlusPlus::seed_from_u64(2);
-    let mut rubbish = vec![0; 4_096];
+/// Opens connections one after the other, and writes garbage to them.
+fn flood_tcp(addrs: &[SocketAddr], stopped: &AtomicBool, count: &AtomicU64) {
+    let mut rng = Xoshiro256PlusPlus::seed_from_u64(2);
+    let mut garbage = vec![0; 4_096];
     let mut open = Vec::new();
     while !stopped.load(Ordering::Relaxed) {
         for addr in addrs {
-            dice.fill_bytes(&mut rubbish);
-            if dice.random_bool(0.5) {
-                // A length that a frame may have, and no frame after it.
-                rubbish[..4].copy_from_slice(&1_000u32.to_le_bytes());
+            rng.fill_bytes(&mut garbage);
+            if rng.random_bool(0.5) {
+                // A valid length prefix without a valid frame.
+                garbage[..4].copy_from_slice(&1_000u32.to_le_bytes());
             }
             let Ok(mut stream) = TcpStream::connect_timeout(addr, Duration::from_secs(1)) else {
                 continue;
             };
-            let _ = stream.write_all(&rubbish[..dice.random_range(0..rubbish.len())]);
+            let _ = stream.write_all(&garbage[..rng.random_range(0..garbage.len())]);
             count.fetch_add(1, Ordering::Relaxed);
-            // Some stay open for a while, silent.
-            if dice.random_bool(0.1) {
+            // Some stay open and idle for a while.
+            if rng.random_bool(0.1) {
                 open.push(stream);
             }
             if open.len() > 200 {

@@ -37,7 +37,7 @@ fn random_graph_at_40_percent() {
     });
 }
 
-/// What a strategy passes over comes by repair, which is patient where there are rounds.
+/// Repair delivers what a strategy misses, and waits longer for round-based strategies.
 #[test]
 fn all_strategies_at_20_percent() {
     with_loss(20, || {
@@ -47,8 +47,7 @@ fn all_strategies_at_20_percent() {
     });
 }
 
-/// Each message, handed to one node after the other, arrives at every node exactly once, and in
-/// time.
+/// Sends from each node in turn, and checks that every node delivers each message once, in time.
 fn deliver(topology: &str, within: Duration) {
     let mut lab = Lab::start(topology, 32);
     let nodes = lab.nodes();
@@ -56,7 +55,7 @@ fn deliver(topology: &str, within: Duration) {
     for (node, n) in nodes.iter().cycle().zip(0..MESSAGES) {
         let asked = clock::now().monotonic;
         ids.push(lab.send(*node, &format!("message {n}")));
-        // The wake-up call of a command is a datagram that may be lost as well.
+        // A command wakes the node with a datagram, which may be lost too.
         let took = clock::now().monotonic.since(asked);
         assert!(took < Duration::from_secs(1), "node {node} took {took:?} to accept a message");
     }

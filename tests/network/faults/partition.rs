@@ -37,14 +37,14 @@ fn cut_and_heal(topology: &str) {
     let took = lab.until_all_hold(ids.len() as u64, Duration::from_secs(5));
     ids.sort_unstable();
     lab.assert_all_hold_once(&ids);
-    eprintln!("{topology}: everything everywhere {took:?} after the heal");
+    eprintln!("{topology}: converged {took:?} after the heal");
     if topology == "circular" {
         let whole = lab.until_linked();
         eprintln!("the same ring after {whole:?}");
     }
 }
 
-/// Nothing gets from the nodes `from` to the nodes `to`.
+/// A rule that drops all datagrams from one range of nodes to another.
 fn cut(from: (u32, u32), to: (u32, u32)) -> FaultRule {
     let effect = Effect { loss: 1.0, ..Effect::default() };
     FaultRule { from: vec![from], to: vec![to], effect }

@@ -1,4 +1,4 @@
-//! Somebody without the key captures all that is sent, and sends it again.
+//! An attacker without the key captures all datagrams and replays them.
 
 use std::net::{SocketAddr, UdpSocket};
 use std::os::fd::OwnedFd;
@@ -12,11 +12,11 @@ use rustix::net::{
 use super::lab::Lab;
 use crate::harness::{namespace, pause, wait_for};
 
-/// Sent to and from loopback, as all nodes do.
+/// The address of all nodes.
 const LOOPBACK: &str = "127.0.0.1";
 /// Where the eavesdropper sends from.
 const EVE: &str = "127.0.0.66:0";
-/// Within this time a dead node is known to be dead: five seconds, and some for the machine.
+/// Deadline for failure detection: five seconds, plus a margin for scheduling.
 const DEAD_WITHIN: Duration = Duration::from_secs(8);
 
 #[test]
@@ -30,7 +30,7 @@ fn replayed_datagrams_have_no_effect() {
         wire.take();
         let before = lab.counters();
         let mut eve = Eve::new();
-        // All of it, to where it went and to another node, from an address that is not its sender's.
+        // Replay each datagram from a foreign address, to its destination and to another node.
         for at in 0..wire.captured.len() {
             let (bytes, to) = (&wire.captured[at].bytes, wire.captured[at].to);
             eve.sends(bytes, to);
@@ -41,26 +41,26 @@ fn replayed_datagrams_have_no_effect() {
         eve.assert_no_amplification();
         let expected = dropped(&before) + wire.captured.len() as u64;
         wait_for("the replays to be dropped", || dropped(&lab.counters()) >= expected);
-        ids.extend(a_killed_node_is_found_dead(&mut lab, &mut wire, &mut eve));
+        ids.extend(replay_killed_node(&mut lab, &mut wire, &mut eve));
         ids.sort_unstable();
         lab.assert_all_hold_once(&ids);
         eve.assert_no_amplification();
     });
 }
 
-/// All that node 1 sent is sent again, from its own address and another, while others send messages.
-fn a_killed_node_is_found_dead(lab: &mut Lab, wire: &mut Wire, eve: &mut Eve) -> Vec<MessageId> {
+/// Kills node 1 and replays its datagrams, from its address and another. It must be declared dead.
+fn replay_killed_node(lab: &mut Lab, wire: &mut Wire, eve: &mut Eve) -> Vec<MessageId> {
     let (addr, neighbours) = (lab.addr(1), lab.neighbours(1));
     wire.take();
     lab.kill(&[1]);
     wire.take();
     let forger = UdpSocket::bind(addr).unwrap();
-    let of_the_dead: Vec<&Captured> =
+    let replayed: Vec<&Captured> =
         wire.captured.iter().filter(|captured| captured.from == addr).collect();
-    assert!(of_the_dead.len() > 20, "{} captured", of_the_dead.len());
+    assert!(replayed.len() > 20, "{} captured", replayed.len());
     let mut ids = Vec::new();
     for turn in 0..DEAD_WITHIN.as_millis() as usize / 20 {
-        for captured in of_the_dead.iter().skip(turn % 7).step_by(7) {
+        for captured in replayed.iter().skip(turn % 7).step_by(7) {
             forger.send_to(&captured.bytes, captured.to).unwrap();
             eve.sends(&captured.bytes, captured.to);
         }
@@ -78,7 +78,7 @@ fn a_killed_node_is_found_dead(lab: &mut Lab, wire: &mut Wire, eve: &mut Eve) ->
     ids
 }
 
-/// The datagrams dropped for want of a session, or for a counter or an address that was not right.
+/// The datagrams dropped for an unknown session, a repeated counter or a wrong source address.
 fn dropped(counters: &Counters) -> u64 {
     counters.dropped_session + counters.dropped_replayed + counters.dropped_elsewhere
 }
@@ -104,7 +104,7 @@ impl Wire {
         Self { socket, captured: Vec::new() }
     }
 
-    /// Takes what was sent until now. Loopback shows each packet twice.
+    /// Reads the packets sent so far. Loopback shows each packet twice.
     fn take(&mut self) {
         let mut packet = vec![0; 1 << 16];
         while let Ok((length, _)) = recv(&self.socket, &mut packet[..], RecvFlags::DONTWAIT) {
@@ -145,12 +145,12 @@ impl Eve {
 
     fn sends(&mut self, bytes: &[u8], to: SocketAddr) {
         self.sent += bytes.len();
-        // A frame that does not go out costs no node anything.
+        // A failed send is harmless.
         let _ = self.socket.send_to(bytes, to);
-        self.hear();
+        self.receive();
     }
 
-    fn hear(&mut self) {
+    fn receive(&mut self) {
         let mut bytes = [0; 1 << 16];
         while let Ok(length) = self.socket.recv(&mut bytes) {
             self.got += length;
@@ -159,7 +159,7 @@ impl Eve {
 
     #[track_caller]
     fn assert_no_amplification(&mut self) {
-        self.hear();
+        self.receive();
         assert!(self.got <= 3 * self.sent, "got {} bytes for {}", self.got, self.sent);
     }
 }

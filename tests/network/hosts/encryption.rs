@@ -43,20 +43,20 @@ fn stream(host: &Host<'_>, during: impl FnOnce()) -> usize {
 /// Waits until the list is complete and `holds` for every member's security.
 #[track_caller]
 fn until_all(host: &Host<'_>, holds: impl Fn(&Value) -> bool) -> Value {
-    let mut said = host.until("list-members", |said| {
-        let members = said["members"].as_array().unwrap();
+    let mut reply = host.until("list-members", |reply| {
+        let members = reply["members"].as_array().unwrap();
         members.len() == usize::from(HOSTS) && members.iter().all(|it| holds(&it["security"]))
     });
-    said["members"][0]["security"].take()
+    reply["members"][0]["security"].take()
 }
 
 #[track_caller]
 fn assert_nothing_lost(nodes: &mut [HostNode<'_>], count: usize) {
     for node in nodes {
-        let said = node
+        let reply = node
             .host
             .until("show-network", |it| it["nodes"][0]["status"]["message_count"] == count);
-        assert_eq!(said["nodes"][0]["status"]["counters"]["peers_dead"], 0, "{said}");
+        assert_eq!(reply["nodes"][0]["status"]["counters"]["peers_dead"], 0, "{reply}");
     }
 }
 

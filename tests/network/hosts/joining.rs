@@ -41,7 +41,7 @@ fn retries_unresolved_seed() {
 
         drop(nodes.remove(0));
         nodes[0].until_logged(&["WARN", "addr=192.0.2.1:7000"]);
-        hosts[1].until("check-node --live", |said| said["ready"] == false);
+        hosts[1].until("check-node --live", |reply| reply["ready"] == false);
         net.resolve("seeds", [hosts[1].ipv4()]);
         assert_eq!(hosts[1].until("check-node", |_| true)["alive_neighbours"], 0);
     });
@@ -93,7 +93,7 @@ fn redraws_duplicate_node_number() {
 
         let delivered = older.until_message("early");
         let number =
-            hosts[1].until("check-node", |said| said["node"] != older.number)["node"].clone();
+            hosts[1].until("check-node", |reply| reply["node"] != older.number)["node"].clone();
         assert_eq!(delivered["from"], number);
         assert_eq!(hosts[0].json("check-node")["node"], older.number);
         older.send("late");

@@ -155,8 +155,8 @@ fn status_names_slow_peer() {
         shape_downlink(net, 3, "64kbit", 1_000_000);
         let mut mesh = Mesh::start(net, &hosts, "--limit messages-max=200 --slow-peers wait");
         mesh.send_texts(600, 1_000);
-        hosts[0].until("status", |said| {
-            said["networks"][0]["slow_peers"]["waiting_for"][0]["node"] == 3
+        hosts[0].until("status", |reply| {
+            reply["networks"][0]["slow_peers"]["waiting_for"][0]["node"] == 3
         });
 
         net.shell("tc qdisc change dev port3 root tbf rate 100mbit burst 30000 limit 1000000");

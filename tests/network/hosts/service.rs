@@ -24,8 +24,8 @@ fn logs_send_errors_once() {
         for (mut node, cause) in cases.enumerate().map(start).collect::<Vec<_>>() {
             node.until_logged(&["WARN", "to=192.0.2.9:7000", "error=", cause]);
             node.host.run("check-node").fails("a node that cannot send");
-            node.host.until("show-network", |said| {
-                said["nodes"][0]["status"]["counters"]["send_errors"].as_u64() >= Some(3)
+            node.host.until("show-network", |reply| {
+                reply["nodes"][0]["status"]["counters"]["send_errors"].as_u64() >= Some(3)
             });
             let lines = node.log.so_far().iter().filter(|line| line.contains("to=192.0.2.9"));
             assert_eq!(lines.count(), 1);
