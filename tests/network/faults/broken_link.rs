@@ -7,16 +7,16 @@ use gossip_protocol::PeerState;
 
 use super::lab::Lab;
 use crate::harness::namespace::{drop_between, inside};
-use crate::harness::{pause, wait_until};
+use crate::harness::{pause, pause_until, wait_until};
 
 const NODES: u16 = 8;
 /// The links of a random network of that many nodes and of degree 3.
 const LINKS: u64 = NODES as u64 * 3 / 2;
 const MEASURED_FOR: Duration = Duration::from_secs(5);
-/// Nodes exchange addresses every 12 s: a short look would see few of these exchanges, or many.
-const RESTED_FOR: Duration = Duration::from_secs(24);
-/// No node is given more texts: all of them fit what a node retains.
-const TEXTS_MAX: u64 = 20_000;
+/// Two shuffle intervals. In a shorter window, the number of shuffles would vary too much.
+const IDLE_SECONDS: usize = 24;
+/// The messages offered to a node during `MEASURED_FOR`: several times its send window.
+const OFFERED: u32 = 2_000;
 
 #[test]
 fn two_way_break_blocks_no_sender() {
@@ -60,24 +60,36 @@ fn break_a_link(both_ways: bool) {
         let states = [(end, other), (other, end)].map(|(a, b)| state(&mut lab, a, b));
         if states == [Some(PeerState::Cut); 2] { Ok(()) } else { Err(format!("{states:?}")) }
     });
-    // Trickle's timers take a while to slow down, and so do the probes of the lost link.
-    pause(MEASURED_FOR * 4);
-    let before = lab.counters().datagrams_sent;
-    pause(RESTED_FOR);
-    let sent = lab.counters().datagrams_sent - before;
-    let most = 2 * LINKS * RESTED_FOR.as_secs();
-    eprintln!("both ways {both_ways}: {sent} datagrams at rest, and {most} are the most");
-    assert!(sent <= most, "{sent} datagrams at rest, and {most} are the most");
+    until_idle(&mut lab);
     assert_eq!(lab.counters().peers_dead, 0);
 }
 
-/// How many texts a node accepts in five seconds, one after the other, up to a number.
+/// Waits for a window of `IDLE_SECONDS` with at most two datagrams per link and second. Trickle's
+/// timers and the probes of the broken link have 20 s to back off.
+fn until_idle(lab: &mut Lab) {
+    let mut samples = Vec::new();
+    wait_until("the idle rate", Duration::from_secs(IDLE_SECONDS as u64 + 20), || {
+        let (now, sent) = (clock::now().monotonic, lab.counters().datagrams_sent);
+        samples.push((now, sent));
+        let rate = samples.iter().rev().nth(IDLE_SECONDS).map(|&(then, before)| {
+            (sent - before) as f64 / LINKS as f64 / now.since(then).as_secs_f64()
+        });
+        if rate.is_some_and(|rate| rate <= 2.0) {
+            return Ok(());
+        }
+        pause(Duration::from_secs(1));
+        Err(format!("{rate:?} datagrams per link and second"))
+    });
+}
+
+/// Offers a node messages at a steady rate, and returns how many it accepts in `MEASURED_FOR`.
 fn accepts(lab: &mut Lab, node: u32) -> u64 {
     let began = clock::now().monotonic;
     let mut accepted = 0;
-    while accepted < TEXTS_MAX && clock::now().monotonic.since(began) < MEASURED_FOR {
+    while accepted < OFFERED && clock::now().monotonic.since(began) < MEASURED_FOR {
+        pause_until(began + MEASURED_FOR * accepted / OFFERED);
         lab.send(node, "banana");
         accepted += 1;
     }
-    accepted
+    accepted.into()
 }

@@ -108,7 +108,7 @@ fn mean_degree(lab: &mut Lab) -> f64 {
 
 #[test]
 fn paused_node_catches_up() {
-    let mut lab = Lab::start_beside("circular", 32);
+    let mut lab = Lab::start("circular", 32);
     lab.until_linked();
     lab.signal(5, Signal::STOP);
     pause(Duration::from_secs(2));
@@ -140,7 +140,7 @@ fn restarted_node_gets_history_once() {
     lab.until_all_hold(ids.len() as u64, Duration::from_secs(10));
     lab.kill(&[7]);
     ids.push(lab.send(8, "without it"));
-    lab.start_again(7);
+    lab.restart(7);
     let caught_up = lab.until_all_hold(ids.len() as u64, Duration::from_secs(10));
     ids.push(lab.send(7, "again"));
     lab.until_all_hold(ids.len() as u64, Duration::from_secs(5));

@@ -22,7 +22,7 @@ const GROWTH_BYTES_MAX: u64 = 16 << 20;
 fn delivers_during_garbage_flood() {
     let seconds = std::env::var("GOSSIP_TEST_GARBAGE_SECONDS");
     let seconds = seconds.map_or(10, |text| text.parse().unwrap());
-    let mut lab = Lab::start("random 3", NODES);
+    let mut lab = Lab::start_alone("random 3", NODES);
     lab.until_linked();
     let mut ids: Vec<MessageId> =
         lab.nodes().iter().map(|node| lab.send(*node, "before")).collect();

@@ -1,7 +1,7 @@
-//! Networks of real processes to break: each in a lab of its own, asked over connections that stay
-//! open, and gone when its test is, also if that fails.
+//! A network of node processes, queried over persistent control connections and killed on drop.
 
 use std::fs::{self, File};
+use std::io;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
@@ -18,61 +18,54 @@ use rustix::process::Signal;
 
 use crate::harness::{self, signal, wait_until};
 
-/// No answer takes this long from a node that is there.
+/// Timeout for a request to a running node.
 const ANSWER_WITHIN: Duration = Duration::from_secs(20);
-
-/// Whether a network may run beside those of other tests.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Turn {
-    /// Its test measures: others would be measured as well.
-    Alone,
-    /// Its test waits most of the time.
-    Shared,
-}
 
 /// A running network.
 pub(crate) struct Lab {
     lab: harness::Lab,
     record: Record,
-    /// By number, from 1, and when they were last used; `None` for nodes that were killed.
+    /// Each node's connection and the time of its last use, or `None` if the node was killed.
     clients: Vec<Option<(Client, Monotonic)>>,
-    _turn: File,
+    _lock: File,
 }
 
 impl Lab {
-    /// Starts a network, when no other test of this file has one: its topology in the words of
-    /// `start-network`, and how many nodes.
+    /// Starts a network. `topology` holds arguments of `start-network`.
     pub(crate) fn start(topology: &str, nodes: u16) -> Self {
-        Self::start_in(Turn::Alone, topology, nodes)
+        Self::start_locked(File::lock_shared, topology, nodes)
     }
 
-    /// As [`Lab::start`], for a test that others may run beside.
-    pub(crate) fn start_beside(topology: &str, nodes: u16) -> Self {
-        Self::start_in(Turn::Shared, topology, nodes)
+    /// Like [`Lab::start`], but no other fault test runs meanwhile. For tests that measure.
+    pub(crate) fn start_alone(topology: &str, nodes: u16) -> Self {
+        Self::start_locked(File::lock, topology, nodes)
     }
 
-    fn start_in(turn: Turn, topology: &str, nodes: u16) -> Self {
-        let turn = wait_for_turn(turn);
+    /// The lock is for `cargo test`. With nextest, `.config/nextest.toml` schedules the tests.
+    fn start_locked(acquire: fn(&File) -> io::Result<()>, topology: &str, nodes: u16) -> Self {
+        let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join("faults.lock");
+        let lock = File::options().create(true).append(true).open(path).unwrap();
+        acquire(&lock).unwrap();
         let lab = harness::Lab::new();
         lab.start(&format!("{topology} --num-nodes {nodes} --seed 1"));
         let record = lab.record();
         let clients = (0..nodes).map(|_| None).collect();
-        let mut lab = Self { lab, record, clients, _turn: turn };
+        let mut lab = Self { lab, record, clients, _lock: lock };
         for node in 1..=u32::from(nodes) {
             lab.connect(node);
         }
         lab
     }
 
-    /// Connects to a node, which was started just now.
+    /// Opens a new connection to a node.
     pub(crate) fn connect(&mut self, node: u32) {
         let token = Token::of(&self.record.key);
         let client = Client::connect(self.addr(node), &token, ANSWER_WITHIN).unwrap();
         self.clients[node as usize - 1] = Some((client, clock::now().monotonic));
     }
 
-    /// Starts a node again that was killed.
-    pub(crate) fn start_again(&mut self, node: u32) {
+    /// Restarts a killed node.
+    pub(crate) fn restart(&mut self, node: u32) {
         self.lab.ok(&format!("start-node {node}"));
         self.record = self.lab.record();
         self.connect(node);
@@ -101,8 +94,7 @@ impl Lab {
         numbers.filter(|node| self.clients[*node as usize - 1].is_some()).collect()
     }
 
-    /// Asks a node, over the connection that is there if it was used lately: nodes end those
-    /// that were not.
+    /// Sends a request to a node. Reconnects first if the node may have closed the idle connection.
     #[track_caller]
     pub(crate) fn ask(&mut self, node: u32, request: &Request) -> Response {
         let now = clock::now().monotonic;
@@ -110,18 +102,22 @@ impl Lab {
         if now.since(*used) > IDLE_TIMEOUT / 2 {
             self.connect(node);
         }
-        let (client, used) = self.clients[node as usize - 1].as_mut().expect("it is there");
+        let (client, used) = self.clients[node as usize - 1].as_mut().expect("it is connected");
         *used = now;
         client.ask(request).unwrap_or_else(|error| panic!("node {node}: {error}"))
     }
 
-    /// Hands a message to a node.
+    /// Sends a message from a node.
     #[track_caller]
     pub(crate) fn send(&mut self, node: u32, text: &str) -> MessageId {
         self.send_with(node, text, 1)
     }
 
-    /// Hands a message to a node, with a relays limit.
+    pub(crate) fn send_many(&self, node: u32, count: usize) {
+        self.lab.send_many(node, count);
+    }
+
+    /// Sends a message from a node, with a relays limit.
     #[track_caller]
     pub(crate) fn send_with(&mut self, node: u32, text: &str, relays: u8) -> MessageId {
         let request = Request::Send { texts: vec![text.to_owned()], relays };
@@ -139,7 +135,7 @@ impl Lab {
         }
     }
 
-    /// The counts of all nodes together.
+    /// The sum of all nodes' counters.
     pub(crate) fn counters(&mut self) -> Counters {
         let mut sum = Counters::default();
         for node in self.nodes() {
@@ -148,7 +144,7 @@ impl Lab {
         sum
     }
 
-    /// All that a node holds, in the order of arrival.
+    /// A node's messages, in order of arrival.
     #[track_caller]
     pub(crate) fn messages(&mut self, node: u32) -> Vec<MessageInfo> {
         let (mut after, mut messages) = (None, Vec::new());
@@ -196,7 +192,7 @@ impl Lab {
         alive.map(|peer| peer.node.0).collect()
     }
 
-    /// Waits until every node that was not killed holds `count` messages; gives the time that took.
+    /// Waits until every node that was not killed holds `count` messages, and returns the time taken.
     #[track_caller]
     pub(crate) fn until_all_hold(&mut self, count: u64, within: Duration) -> Duration {
         let nodes = self.nodes();
@@ -211,7 +207,7 @@ impl Lab {
     }
 
     /// Asserts that every node that was not killed holds exactly these, and delivered each once.
-    /// Gives the longest time that one of them took.
+    /// Returns the highest latency.
     #[track_caller]
     pub(crate) fn assert_all_hold_once(&mut self, ids: &[MessageId]) -> Duration {
         let mut slowest = Duration::ZERO;
@@ -243,12 +239,12 @@ impl Lab {
         });
     }
 
-    /// Whether a node's process is there.
+    /// Whether a node's process is alive.
     pub(crate) fn runs(&self, node: u32) -> bool {
         self.record.nodes[node as usize - 1].process.is_alive()
     }
 
-    /// The memory that a node has in use, in bytes.
+    /// A node's resident memory, in bytes.
     pub(crate) fn memory(&self, node: u32) -> u64 {
         let status = fs::read_to_string(format!("/proc/{}/status", self.pid(node))).unwrap();
         let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).unwrap();
@@ -256,10 +252,10 @@ impl Lab {
         kilobytes * 1024
     }
 
-    /// The processor time that a node has used.
-    pub(crate) fn processor_time(&self, node: u32) -> Duration {
+    /// The CPU time that a node has used.
+    pub(crate) fn cpu_time(&self, node: u32) -> Duration {
         let tasks = fs::read_dir(format!("/proc/{}/task", self.pid(node))).unwrap();
-        let of = |task: std::io::Result<fs::DirEntry>| -> Option<u64> {
+        let of = |task: io::Result<fs::DirEntry>| -> Option<u64> {
             let text = fs::read_to_string(task.ok()?.path().join("schedstat")).ok()?;
             text.split(' ').next()?.parse().ok()
         };
@@ -269,21 +265,9 @@ impl Lab {
 
 impl Drop for Lab {
     fn drop(&mut self) {
-        // Stopped processes do not hear that they are to end.
+        // A paused process would not handle a request to stop.
         for node in self.nodes().into_iter().filter(|node| self.runs(*node)) {
             signal(self.pid(node), Signal::KILL);
         }
     }
-}
-
-/// Waits until this test may run. The lock is one of files, because tests of this file may be
-/// threads of one process, or processes of their own; it is given up when the file is closed.
-fn wait_for_turn(turn: Turn) -> File {
-    let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join("faults-turn");
-    let file = File::options().create(true).append(true).open(path).unwrap();
-    match turn {
-        Turn::Alone => file.lock().unwrap(),
-        Turn::Shared => file.lock_shared().unwrap(),
-    }
-    file
 }

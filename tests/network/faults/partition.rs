@@ -20,7 +20,7 @@ fn random_graph_heals() {
 /// Cuts a network in halves for 20 seconds. Messages sent on both sides meanwhile are everywhere
 /// within 5 seconds of the heal.
 fn cut_and_heal(topology: &str) {
-    let mut lab = Lab::start_beside(topology, 32);
+    let mut lab = Lab::start(topology, 32);
     lab.until_linked();
     lab.set_faults(&[cut((1, 16), (17, 32)), cut((17, 32), (1, 16))]);
     pause(Duration::from_secs(2));
