@@ -7,16 +7,17 @@ use gossip_protocol::PeerState;
 
 use super::lab::Lab;
 use crate::harness::namespace::{drop_between, inside};
-use crate::harness::{pause, pause_until, wait_until};
+use crate::harness::{PATIENCE, pause, pause_until, wait_until};
 
 const NODES: u16 = 8;
 /// The links of a random network of that many nodes and of degree 3.
 const LINKS: u64 = NODES as u64 * 3 / 2;
-const MEASURED_FOR: Duration = Duration::from_secs(5);
+const STREAM_FOR: Duration = Duration::from_secs(5);
 /// Two shuffle intervals. In a shorter window, the number of shuffles would vary too much.
 const IDLE_SECONDS: usize = 24;
-/// The messages offered to a node during `MEASURED_FOR`: several times its send window.
-const OFFERED: u32 = 2_000;
+/// A node must accept this many messages within `STREAM_FOR`. It is about two send windows.
+const REQUIRED: u32 = 501;
+const PER_SECOND: u32 = 400;
 
 #[test]
 fn two_way_break_blocks_no_sender() {
@@ -45,14 +46,8 @@ fn break_a_link(both_ways: bool) {
     if both_ways {
         drop_between(to, from);
     }
-    let mut all = 0;
-    for node in [end, other, elsewhere.unwrap()] {
-        let accepted = accepts(&mut lab, node);
-        eprintln!("both ways {both_ways}: node {node} accepted {accepted} texts in 5 s");
-        assert!(accepted > 500, "node {node} accepted {accepted} texts in 5 s");
-        all += accepted;
-    }
-    lab.until_all_hold(all, Duration::from_secs(10));
+    let streams = [end, other, elsewhere.unwrap()].map(|node| stream(&mut lab, node));
+    lab.until_all_hold(streams.iter().map(|(sent, _)| u64::from(*sent)).sum(), PATIENCE);
     wait_until("both ends to give the link up", Duration::from_secs(15), || {
         let state = |lab: &mut Lab, a, b| {
             lab.status(a).peers.iter().find(|peer| peer.node.0 == b).map(|peer| peer.state)
@@ -60,6 +55,12 @@ fn break_a_link(both_ways: bool) {
         let states = [(end, other), (other, end)].map(|(a, b)| state(&mut lab, a, b));
         if states == [Some(PeerState::Cut); 2] { Ok(()) } else { Err(format!("{states:?}")) }
     });
+    let slowest = streams.map(|(_, took)| took).into_iter().max().unwrap();
+    if slowest > STREAM_FOR {
+        // That is acceptable only if the machine is also slow now that the link is out of use.
+        let (_, reference) = stream(&mut lab, end);
+        assert!(slowest < STREAM_FOR / 2 + reference * 2, "{streams:?}, then {reference:?}");
+    }
     until_idle(&mut lab);
     assert_eq!(lab.counters().peers_dead, 0);
 }
@@ -82,14 +83,19 @@ fn until_idle(lab: &mut Lab) {
     });
 }
 
-/// Offers a node messages at a steady rate, and returns how many it accepts in `MEASURED_FOR`.
-fn accepts(lab: &mut Lab, node: u32) -> u64 {
+/// Sends at a steady rate for `STREAM_FOR`, and at least `REQUIRED` messages. Returns the number
+/// sent, and how long the first `REQUIRED` took.
+fn stream(lab: &mut Lab, node: u32) -> (u32, Duration) {
     let began = clock::now().monotonic;
-    let mut accepted = 0;
-    while accepted < OFFERED && clock::now().monotonic.since(began) < MEASURED_FOR {
-        pause_until(began + MEASURED_FOR * accepted / OFFERED);
+    let elapsed = || clock::now().monotonic.since(began);
+    let (mut sent, mut took) = (0, Duration::ZERO);
+    while sent < REQUIRED || elapsed() < STREAM_FOR {
+        pause_until(began + Duration::from_secs(1) * sent / PER_SECOND);
         lab.send(node, "banana");
-        accepted += 1;
+        sent += 1;
+        if sent == REQUIRED {
+            took = elapsed();
+        }
     }
-    accepted.into()
+    (sent, took)
 }

@@ -24,38 +24,38 @@ fn idle_network_is_quiet() {
         }
     }
     // Trickle's timers take a while to slow down, and longer on a busy machine.
-    let rate = |lab: &mut Lab, window: Duration| {
-        let before = lab.counters().datagrams_sent;
-        pause(window);
-        (lab.counters().datagrams_sent - before) as f64 / LINKS / window.as_secs_f64()
-    };
     wait_until("the network to slow down", Duration::from_secs(30), || {
-        let rate = rate(&mut lab, Duration::from_secs(2));
+        let (rate, _) = measure_traffic(&mut lab, |_| pause(Duration::from_secs(2)));
+        let rate = rate / LINKS;
         if rate <= 2.0 { Ok(()) } else { Err(format!("{rate} datagrams per link and second")) }
     });
-    let before = lab.counters();
-    let times: Vec<Duration> = lab.nodes().iter().map(|node| lab.cpu_time(*node)).collect();
-    pause(WINDOW);
-    let used: Vec<f64> = lab
-        .nodes()
-        .iter()
-        .zip(&times)
-        .map(|(node, before)| (lab.cpu_time(*node) - *before).as_secs_f64())
-        .collect();
-    let after = lab.counters();
+    let cpu_time = |lab: &Lab| lab.nodes().iter().map(|node| lab.cpu_time(*node)).sum::<Duration>();
+    let mut cores = 0.0;
+    let (rate, bytes) = measure_traffic(&mut lab, |lab| {
+        let before = cpu_time(lab);
+        pause(WINDOW);
+        cores = (cpu_time(lab) - before).div_duration_f64(WINDOW);
+    });
+    let (per_link, percent) = (rate / LINKS, cores / f64::from(NODES) * 100.0);
+    eprintln!("{per_link:.2} datagrams per link and second, {bytes:.1} bytes, {percent:.3} % CPU");
+    assert!(per_link <= 2.0, "{per_link} datagrams per link and second");
+    assert!(bytes < 100.0, "{bytes} bytes per datagram");
+    assert!(percent < 0.5, "{percent} % of a core per node");
+}
+
+/// Returns the datagrams per second during `wait`, and their mean size. Reading all counters is
+/// slow on a busy machine, so the interval runs between the midpoints of the two readings.
+fn measure_traffic(lab: &mut Lab, wait: impl FnOnce(&Lab)) -> (f64, f64) {
+    let read = |lab: &mut Lab| {
+        let (began, counters) = (clock::now().monotonic, lab.counters());
+        (began + clock::now().monotonic.since(began) / 2, counters)
+    };
+    let (start, before) = read(lab);
+    wait(lab);
+    let (end, after) = read(lab);
     let datagrams = (after.datagrams_sent - before.datagrams_sent) as f64;
     let bytes = (after.bytes_sent - before.bytes_sent) as f64;
-    let per_link = datagrams / LINKS / WINDOW.as_secs_f64();
-    let mean = used.iter().sum::<f64>() / f64::from(NODES) / WINDOW.as_secs_f64() * 100.0;
-    let most = used.iter().copied().fold(0.0, f64::max) / WINDOW.as_secs_f64() * 100.0;
-    eprintln!(
-        "idle: {per_link:.2} datagrams per link and second of {:.1} bytes; {mean:.3} % of a core \
-         per node, {most:.3} % at most",
-        bytes / datagrams
-    );
-    assert!(per_link <= 2.0, "{per_link} datagrams per link and second");
-    assert!(bytes / datagrams < 100.0, "{} bytes per datagram", bytes / datagrams);
-    assert!(mean < 0.5, "{mean} % of a core per node");
+    (datagrams / end.since(start).as_secs_f64(), bytes / datagrams)
 }
 
 /// Under a steady stream from all nodes in turn, each message crosses each link once each way, and
