@@ -12,8 +12,9 @@ use gossip_protocol::Monotonic;
 
 /// The default timeout, generous enough for a slow or busy machine.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
-/// Polling more often would take CPU time from the nodes under test.
-const POLL_INTERVAL: Duration = Duration::from_millis(5);
+/// Most checks start a process, so a long wait polls less often than a short one.
+const POLL_INTERVAL_MIN: Duration = Duration::from_millis(5);
+const POLL_INTERVAL_MAX: Duration = Duration::from_millis(150);
 
 /// Polls `check` until it succeeds, and returns the elapsed time. Its error describes what it saw.
 #[track_caller]
@@ -32,7 +33,7 @@ pub(crate) fn wait_until(
                 assert!(waited < within, "timed out after {within:?} waiting for {what}: {seen}")
             }
         }
-        pause(POLL_INTERVAL);
+        pause((waited / 4).clamp(POLL_INTERVAL_MIN, POLL_INTERVAL_MAX));
     }
 }
 

@@ -9,10 +9,8 @@ use gossip_protocol::{PeerState, Status};
 use serde_json::Value;
 
 use crate::harness::hosts::{Host, HostNode, Hosts};
-use crate::harness::{PATIENCE, finish, pause, wait_until};
+use crate::harness::{PATIENCE, finish, wait_until};
 
-/// These tests wait for many seconds, and polling a debug build more often would take a core.
-const POLL_INTERVAL: Duration = Duration::from_millis(40);
 /// Several times what the slowest path needs.
 const DEADLINE: Duration = PATIENCE.saturating_mul(3);
 
@@ -74,11 +72,7 @@ impl<'a> Mesh<'a> {
     pub(super) fn until(&self, node: usize, what: &str, holds: impl Fn(&Status) -> bool) {
         wait_until(&format!("{what} at node {node}"), DEADLINE, || {
             let status = self.status(node);
-            if holds(&status) {
-                return Ok(());
-            }
-            pause(POLL_INTERVAL);
-            Err(format!("{status:?}"))
+            if holds(&status) { Ok(()) } else { Err(format!("{status:?}")) }
         });
     }
 
