@@ -9,8 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use gossip_node::control::Token;
-use gossip_node::control::client::Client;
+use gossip_node::control::{self, Token};
 use gossip_node::runtime::clock;
 use gossip_protocol::{Incarnation, Key, Limits, NodeId, PeerAddr, Spreading, Timing};
 use gossip_sim::topology::file::Particulars;
@@ -21,6 +20,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 mod changes;
+mod client;
 pub(crate) mod cluster;
 pub(crate) mod delivery;
 mod error;
@@ -36,12 +36,14 @@ pub(crate) mod query;
 mod reconfigure;
 pub(crate) mod slow_peers;
 mod state;
+pub(crate) mod statistics;
 mod stop;
 #[cfg(test)]
 mod test_support;
 pub(crate) mod trace;
 
 pub use changes::Changes;
+pub(crate) use client::Client;
 pub use error::{Error, ProcessLimit, TooFewFiles, Transport};
 pub use faults::{FAULTS_MAX, Fault, History, Matter, TROUBLES_MAX, Trouble};
 pub use host::limits::allow_files;
@@ -416,29 +418,31 @@ impl Record {
         }
     }
 
-    /// Connects to a node's control port.
+    /// Connects to a node's control port, with protocol 11.
     ///
     /// # Errors
     ///
     /// Fails like [`Record::find_up`], and if the node is paused or the handshake fails.
-    pub fn connect(&self, node: NodeId) -> Result<Client, Error> {
-        self.connect_with(node, Client::connect)
+    pub fn connect(&self, node: NodeId) -> Result<control::client::Client, Error> {
+        let (addr, token) = (self.control_addr(node)?, Token::of(&self.key));
+        control::client::Client::connect(addr, &token, CONTROL_TIMEOUT)
+            .map_err(|source| Error::Control(node, source))
     }
 
-    /// Like [`Record::connect`], with any kind of client.
-    pub(crate) fn connect_with<C>(
-        &self,
-        node: NodeId,
-        connect: fan_out::Connect<C>,
-    ) -> Result<C, Error> {
+    /// Like [`Record::connect`], for any request.
+    pub(crate) fn client(&self, node: NodeId) -> Result<Client, Error> {
+        Client::connect(self.control_addr(node)?, &Token::of(&self.key), CONTROL_TIMEOUT)
+            .map_err(|source| Error::Control(node, source))
+    }
+
+    /// The control address of a running node.
+    fn control_addr(&self, node: NodeId) -> Result<SocketAddr, Error> {
         let found = self.find_up(node)?;
         // The kernel would accept the connection, but nothing would respond.
         if found.process.is_stopped() {
             return Err(Error::NodePaused(node));
         }
-        let addr = ports::control_addr(found.addr);
-        connect(addr, &Token::of(&self.key), CONTROL_TIMEOUT)
-            .map_err(|source| Error::Control(node, source))
+        Ok(ports::control_addr(found.addr))
     }
 
     /// Whether the node's process exists.

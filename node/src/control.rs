@@ -8,9 +8,16 @@
 //! Requests and responses then alternate. After [`Request::Subscribe`], the node streams events
 //! until either side disconnects.
 //!
-//! Use [`client::Client`] to connect, [`payloads::PayloadClient`] for binary or large messages, and
-//! [`cluster::ClusterClient`] for queries about the whole cluster. The node's side is in
-//! [`server`]. All four need the `control` feature.
+//! Use [`payloads::PayloadClient`], which makes every request and works with nodes of all releases
+//! since 577b404. It selects the protocol by the version in its `Hello`:
+//!
+//! | Version | Requests | Client for this version only |
+//! |---|---|---|
+//! | 11 | [`Request`] | [`client::Client`] |
+//! | 12 | Queries about the whole cluster | [`cluster::ClusterClient`] |
+//! | 13 | Those of 11, large payloads, subscriptions and all later additions | |
+//!
+//! The node's side is in [`server`]. All of these need the `control` feature.
 
 use std::fmt;
 
@@ -24,6 +31,8 @@ use serde::{Deserialize, Serialize};
 pub mod client;
 #[cfg(feature = "control")]
 pub mod cluster;
+#[cfg(feature = "control")]
+pub(crate) mod fields;
 #[cfg(feature = "control")]
 pub mod frame;
 #[cfg(feature = "control")]

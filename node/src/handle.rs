@@ -9,11 +9,11 @@ use std::time::Duration;
 use crossbeam_channel::{Receiver, bounded};
 use gossip_protocol::{
     DeliveryStatus, FaultRule, Keys, MemberInfo, MessageId, ParseTopicError, Query, Refused,
-    SecurityStatus, StartAt, Status, Survey,
+    SecurityStatus, StartAt, Statistics, Status, Survey,
 };
 
 use crate::control::{SURVEY_TIMEOUTS, StorageFailure, Unanswered};
-use crate::runtime::admission::{ADMISSION_TIMEOUT, Patience, Texts};
+use crate::runtime::admission::{ADMISSION_TIMEOUT, Texts, WaitPolicy};
 use crate::runtime::command_queue::{ANSWER_TIMEOUT, CommandQueue};
 use crate::runtime::readers::Reader;
 use crate::runtime::shutdown::ShutdownError;
@@ -137,7 +137,7 @@ impl Handle {
     /// Fails if the topic or the payload is invalid, the disk is full, or the node is stopping.
     pub fn send(&self, topic: &str, payload: impl AsRef<[u8]>) -> Result<MessageId, Error> {
         loop {
-            match self.send_one(topic, payload.as_ref(), Patience::Holdable) {
+            match self.send_one(topic, payload.as_ref(), WaitPolicy::RefuseIfHeld) {
                 Err(Error::Refused(Refused::Full)) => {}
                 result => return result,
             }
@@ -161,7 +161,7 @@ impl Handle {
             match self.send_one(
                 topic,
                 payload.as_ref(),
-                Patience::Timeout(left.min(ADMISSION_TIMEOUT)),
+                WaitPolicy::Timeout(left.min(ADMISSION_TIMEOUT)),
             ) {
                 Err(Error::Refused(Refused::Full)) if left > ADMISSION_TIMEOUT => {}
                 result => return result,
@@ -221,9 +221,9 @@ impl Handle {
                 bytes += payload.len();
                 before < BATCH_BYTES
             });
-            let texts = Texts::new(batch, topic.parse()?, RELAYS, Patience::Holdable);
+            let texts = Texts::new(batch, topic.parse()?, RELAYS, WaitPolicy::RefuseIfHeld);
             let (accepted, refused) = self.0.queue.admit(texts)??;
-            // Offer twice what the node took, so that little is copied in vain.
+            // Offer twice what the node took, so that few payloads are copied twice.
             count = (2 * accepted.len()).clamp(BATCH_MESSAGES / 16, BATCH_MESSAGES);
             payloads = &payloads[accepted.len()..];
             ids.extend(accepted);
@@ -238,10 +238,10 @@ impl Handle {
         &self,
         topic: &str,
         payload: &[u8],
-        patience: Patience,
+        policy: WaitPolicy,
     ) -> Result<MessageId, Error> {
         let (ids, refused) =
-            self.0.queue.admit(Texts::new([payload], topic.parse()?, RELAYS, patience))??;
+            self.0.queue.admit(Texts::new([payload], topic.parse()?, RELAYS, policy))??;
         ids.first().copied().ok_or(refused.unwrap_or(Refused::Full).into())
     }
 
@@ -305,6 +305,15 @@ impl Handle {
     /// Fails if the node has stopped.
     pub fn status(&self) -> Result<Status, Error> {
         Ok(self.0.queue.call(|runtime| runtime.node.status())?)
+    }
+
+    /// Returns all of the node's counters and gauges, by name.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the node has stopped.
+    pub fn statistics(&self) -> Result<Statistics, Error> {
+        Ok(self.0.queue.call(|runtime| runtime.node.statistics())?)
     }
 
     /// Returns the counts of gaps and the state of the data directory.
@@ -396,7 +405,7 @@ impl Shared {
 
 impl Drop for Shared {
     fn drop(&mut self) {
-        // Unless somebody has waited for the result.
+        // The channel is empty if a caller of `wait` has already got the result.
         if !self.thread.is_empty() {
             self.stopper.stop();
             if let Err(error) = self.join() {

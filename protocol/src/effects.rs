@@ -20,8 +20,9 @@ use crate::datagram::sessions::packing::{self, Packing};
 use crate::datagram::transfer::{Manifest, TransferFrame};
 use crate::ids::set::{self, IdRange};
 use crate::ids::{MessageId, NodeId, Origin, PeerAddr};
+use crate::report::Event;
+use crate::report::statistics::Recorded;
 use crate::report::transport::TransportCounters;
-use crate::report::{Counters, Event};
 use crate::time::{Monotonic, Now, Wall, round_trip};
 
 pub(crate) mod payload_pool;
@@ -51,12 +52,12 @@ pub(crate) struct Effects {
     /// Present while a driver of many nodes has lent it.
     pub(crate) payloads: Option<Box<PayloadPool>>,
     pub(crate) sessions: Sessions,
-    pub(crate) counters: Counters,
+    pub(crate) counters: Recorded,
     pub(crate) traffic: MessageTraffic,
     /// Allocated on first use, to keep simulated nodes small.
     pub(crate) transport_counters: Option<Box<TransportCounters>>,
     pub(crate) events: Vec<Event>,
-    /// Reused: the frames of an encrypted datagram.
+    /// A scratch buffer for the decrypted frames of a datagram.
     pub(crate) plain: Vec<u8>,
 }
 
@@ -91,7 +92,7 @@ impl Effects {
             pushes_payloads: false,
             payloads: None,
             sessions: Sessions::new(config, now.monotonic),
-            counters: Counters::default(),
+            counters: Recorded::default(),
             traffic: MessageTraffic::default(),
             transport_counters: None,
             events: Vec::new(),
@@ -227,7 +228,7 @@ impl Effects {
 
     /// Takes the scratch buffers.
     pub(crate) fn take_buffers(&mut self) -> Buffers {
-        debug_assert!(self.outbox.is_empty(), "what waits is packed first");
+        debug_assert!(self.outbox.is_empty(), "flush before taking the buffers");
         Buffers {
             outbox: std::mem::take(&mut self.outbox).emptied(),
             events: std::mem::take(&mut self.events),

@@ -71,7 +71,7 @@
 //!
 //! # Guarantees
 //!
-//! - **No input blocks or panics.** Memory is bounded by [`Limits`], and [`Counters`] records what
+//! - **No input blocks or panics.** Memory is bounded by [`Limits`], and [`Statistics`] counts what
 //!   a limit refuses or drops.
 //! - **The deadline may be early, but never late.** An early tick has no effect.
 //! - **Time may jump forward.** [`Monotonic`] must never decrease. After a pause, pass the true
@@ -114,7 +114,7 @@
 //! [`Outputs::events`] reports deliveries, link changes, neighbour failures and recoveries, and
 //! limits that were reached. [`Event::Delivered`] occurs once per message. Stop the node on
 //! [`Event::NumberTaken`], which means that another node has its number. You can query
-//! [`Node::messages`] and [`Node::status`] at any time.
+//! [`Node::messages`], [`Node::status`] and [`Node::statistics`] at any time.
 //!
 //! # Subscriptions
 //!
@@ -188,8 +188,12 @@ pub use config::{
 pub use ids::topic::{ParseTopicError, Topic};
 pub use report::delivery::{DeliveryStatus, Gap, Item, Message, Stamp};
 pub use report::security::SecurityStatus;
+// For reading the statistics of nodes that predate them. Not a stable API.
+#[doc(hidden)]
+pub use report::statistics::Reports;
+pub use report::statistics::Statistics;
 pub use subscription::{Batch, Cursor, Position, StartAt, Subscription};
-// One encoding for datagrams and for what programs keep beside them.
+// The node crate uses the encoding of datagrams for its control port and its storage.
 #[doc(hidden)]
 pub use datagram::codec;
 pub use datagram::faults::{
@@ -211,7 +215,7 @@ pub use report::transport::{LinkStatus, TransportCounters, TransportStatus};
 pub use report::{
     Aggregate, AggregationId, AggregationInfo, AggregationTask, Counters, Event, Holding, Mass,
     MessageInfo, MessagePage, MessageQuery, Mixing, Notice, PathInfo, PeerInfo, PeerState,
-    ROUND_MS_MAX, ROUND_MS_MIN, ROUNDS_MAX, Refused, Sent, Status, What, Which,
+    ROUND_MS_MAX, ROUND_MS_MIN, ROUNDS_MAX, Refused, Sent, Statistic, Status, What, Which,
 };
 #[cfg(any(test, feature = "testing"))]
 #[doc(hidden)]

@@ -38,6 +38,7 @@ mod options;
 mod persistence;
 mod report_once;
 mod security;
+mod statistics;
 mod transport;
 
 /// One node of a gossip network, as a state machine that performs no I/O.

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
+use statistic::with_statistics;
 
 use crate::config::{Limits, RELAYS_MAX};
 use crate::ids::{Incarnation, MessageId, NodeId, Path, PeerAddr};
@@ -14,6 +15,8 @@ pub(crate) mod delivery;
 mod notice;
 pub(crate) mod security;
 mod sent;
+mod statistic;
+pub(crate) mod statistics;
 pub(crate) mod survey;
 pub(crate) mod traffic;
 pub(crate) mod transport;
@@ -24,6 +27,7 @@ pub use aggregate::{
 };
 pub use notice::Notice;
 pub use sent::{Sent, What};
+pub use statistic::Statistic;
 
 /// Why a node rejected a message. A rejected message is neither stored nor sent.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
@@ -225,14 +229,16 @@ pub struct Status {
     pub counters: Counters,
 }
 
-/// Declares [`Counters`]. The doc comments are also the metrics' HELP texts.
+/// Declares [`Counters`]. It cannot grow: new counters go into [`statistics::Recorded`].
 macro_rules! counters {
     ($($(#[doc = $doc:literal])* $name:ident,)*) => {
-        /// Cumulative counters since a node started.
-        #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-        #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-        pub struct Counters {
-            $($(#[doc = $doc])* pub $name: u64,)*
+        with_statistics! {
+            /// Cumulative counters since a node started.
+            #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+            #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+            pub struct Counters {
+                $($(#[doc = $doc])* pub $name: u64 as Counter,)*
+            }
         }
 
         impl Counters {

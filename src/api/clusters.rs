@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use gossip_protocol::{NodeId, SecurityStatus, Status};
+use gossip_protocol::{NodeId, SecurityStatus, Statistics, Status};
 use gossip_sim::analysis::trace::NodeState;
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -91,6 +91,9 @@ pub(crate) struct RemoteNode {
     pub(crate) peer_count: Option<u64>,
     /// The node's own report; null if it does not respond.
     pub(crate) status: Option<Status>,
+    /// All of the node's counters and gauges; absent if it does not respond.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) statistics: Option<Statistics>,
 }
 
 /// How the times of a trace were taken from the clocks of several hosts.

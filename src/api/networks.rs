@@ -1,12 +1,16 @@
 //! JSON documents about networks and injected faults.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-use gossip_protocol::{Counters, NodeId, NodeRanges, PartnerChoice, RoundPhase, Status};
+use gossip_protocol::{
+    Counters, NodeId, NodeRanges, PartnerChoice, RoundPhase, Statistics, Status,
+};
 use gossip_sim::analysis::trace::NodeState;
 use gossip_sim::topology::Kind;
 use schemars::JsonSchema;
 use serde::Serialize;
+use serde_json::Value;
 
 use super::clusters::{ClusterView, RemoteNode};
 use super::messages::Reach;
@@ -107,6 +111,10 @@ pub(crate) struct NetworkShown {
     pub(crate) topology: Option<Topology>,
     /// The broadcast settings; null if the nodes were started individually.
     pub(crate) spreading: Option<Spreading>,
+    /// The node options that differ from their defaults, with durations in microseconds; absent if
+    /// the nodes were started individually.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) node_options: Option<BTreeMap<String, Value>>,
     /// The network's random seed; null if the nodes were started individually.
     pub(crate) seed: Option<u64>,
     /// The settings of the last `rewire-network`; null if there was none.
@@ -142,6 +150,9 @@ pub(crate) struct Totals {
     pub(crate) unread_count: u64,
     /// The sum of each counter.
     pub(crate) counters: Counters,
+    /// The sum of each counter that all of these nodes report, including those in `counters`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) statistics: Option<Statistics>,
 }
 
 /// One node of a network.
@@ -169,8 +180,14 @@ pub(crate) struct NodeShown {
     pub(crate) message_count: Option<u64>,
     /// The number of unread messages; null if the node does not respond.
     pub(crate) unread_count: Option<u64>,
+    /// The node's options that differ from their defaults; absent if it does not report them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) node_options: Option<BTreeMap<String, Value>>,
     /// The node's own report; null if it does not respond.
     pub(crate) status: Option<Status>,
+    /// All of the node's counters and gauges; absent if it does not respond.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) statistics: Option<Statistics>,
 }
 
 /// The current user's networks on this machine.
@@ -321,7 +338,7 @@ pub(crate) struct NetworkRewired {
     pub(crate) link_count: u64,
     #[serde(flatten)]
     pub(crate) rewiring: Rewiring,
-    /// The nodes that could not be told about the change.
+    /// The nodes that did not acknowledge the change.
     pub(crate) unreached: Vec<NodeId>,
 }
 
@@ -332,7 +349,7 @@ pub(crate) struct StrategySet {
     pub(crate) network: String,
     /// The strategy and its parameters, in the syntax of `--strategy`.
     pub(crate) strategy: String,
-    /// The nodes that could not be told about the change.
+    /// The nodes that did not acknowledge the change.
     pub(crate) unreached: Vec<NodeId>,
 }
 
@@ -424,7 +441,7 @@ pub(crate) struct FaultList {
     pub(crate) network: String,
     /// The active faults.
     pub(crate) faults: Vec<Fault>,
-    /// The nodes that could not be told about the new fault.
+    /// The nodes that did not acknowledge the new fault.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) unreached: Option<Vec<NodeId>>,
 }
@@ -436,6 +453,6 @@ pub(crate) struct NetworkHealed {
     pub(crate) network: String,
     /// The faults that were removed.
     pub(crate) healed: Vec<Fault>,
-    /// The nodes that could not be told about the change.
+    /// The nodes that did not acknowledge the change.
     pub(crate) unreached: Vec<NodeId>,
 }

@@ -86,8 +86,8 @@ impl Filter {
             | Happened::MessageStuck { id, .. } => id,
             _ => "",
         };
-        // `8.1` stands for `8.1@2`, too: nobody knows the incarnation of a node that is run by
-        // hand.
+        // `8.1` stands for `8.1@2`, too, because the incarnation of a manually started node is
+        // unknown.
         let is_meant = |wanted: String| id == wanted || id.starts_with(&(wanted + "@"));
         is_there && is_kind && self.message.is_none_or(|wanted| is_meant(wanted.to_string()))
     }
@@ -278,14 +278,14 @@ impl Watch<'_> {
             Update::Followed(at) => Line::new(*at, node, Happened::Joined, "joined"),
             Update::Gone(process, at) => {
                 self.expected = self.expected.saturating_sub(1);
-                // It may have been started again, and be followed anew.
+                // The node may have restarted, in which case it is followed again.
                 self.followed.retain(|other, life| *other != node || life != process);
                 Line::new(*at, node, Happened::Gone, "is gone")
             }
             Update::Gap(at, gap) => Line::gap(*at, node, gap),
             Update::Lost(lost) => Line::lost(clock::now().wall, node, *lost),
             Update::Event { at, event, payload_bytes } => {
-                // A node that was paused as we began, for instance.
+                // For example, a node that was paused when the command started.
                 if let Event::PeerAlive { node } | Event::LinkMade { node } = event {
                     self.stranger |= !self.followed.contains_key(node);
                 }

@@ -212,7 +212,7 @@ pub(crate) fn span(text: &str) -> Option<Duration> {
 
 #[cfg(test)]
 mod tests {
-    use gossip_protocol::Counters;
+    use gossip_protocol::Statistics;
     use serde_json::json;
 
     use super::*;
@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn limits_that_contradict_each_other_are_refused_with_what_must_hold() {
+    fn rejects_conflicting_limits() {
         let error = limits(&["id-ranges-max=3"]).unwrap_err().to_string();
         assert!(error.contains("id-ranges-max is 3 and there are 4 nodes"), "{error}");
         assert!(limits(&["id-ranges-max=4"]).is_ok());
@@ -317,7 +317,6 @@ mod tests {
 
     #[test]
     fn each_counter_of_a_limit_is_listed_with_it() {
-        let counters = fields(&Counters::default());
         let mut limits: Vec<String> =
             fields(&Limits::default()).into_iter().map(|(n, _)| n).collect();
         let word = |line: &&'static str, at| line.split(' ').nth(at).unwrap();
@@ -332,8 +331,10 @@ mod tests {
         of_limits.extend(["limit_in_flight_evicted", "limit_control_dropped"]);
         of_limits.extend(["limit_sessions_refused", "limit_waiting_dropped"]);
         of_limits.sort_unstable();
-        let mut there: Vec<&str> =
-            counters.keys().map(String::as_str).filter(|name| name.starts_with("limit_")).collect();
+        let mut there: Vec<&str> = Statistics::declared()
+            .map(|it| it.name())
+            .filter(|name| name.starts_with("limit_"))
+            .collect();
         there.sort_unstable();
         assert_eq!(of_limits, there);
     }

@@ -9,8 +9,7 @@ use std::env;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use gossip_node::control::payloads::{PayloadClient, SendError};
-use gossip_node::control::{Request, Response};
+use gossip_node::control::payloads::SendError;
 use gossip_node::runtime::clock;
 use gossip_protocol::{Effect, FaultRule, MessageId, Monotonic, NodeId};
 use gossip_sim::analysis::accounting::{Accounting, IdleRate};
@@ -271,25 +270,12 @@ impl<'a> Network<'a> {
         let after = clock::now().monotonic.since(self.began);
         let ids = match self.workload.payload_bytes {
             Some(_) => self.send_payload(NodeId(node), &self.workload.payload(text), relays),
-            None => self.send_text(NodeId(node), text, relays),
+            None => self.send_payload(NodeId(node), text.as_bytes(), relays),
         };
         let ids = ids.map_err(Error::Query)?;
         self.all_sent += ids.len() as u64;
         self.sent.extend(ids.into_iter().map(|id| (after, id)));
         Ok(())
-    }
-
-    fn send_text(
-        &self,
-        node: NodeId,
-        text: &str,
-        relays: u8,
-    ) -> Result<Vec<MessageId>, QueryError> {
-        let request = Request::Send { texts: vec![text.into()], relays };
-        query::one(&self.record, node, |client| match client.ask(&request)? {
-            Response::Sent { ids, .. } => Ok(Some(ids)),
-            _ => Ok(None),
-        })
     }
 
     /// Waits for the send window, up to the time limit. Returns no id if the node refuses.
@@ -303,7 +289,7 @@ impl<'a> Network<'a> {
             !self.observer.is_cancelled()
                 && clock::now().monotonic.since(self.began) < self.time_limit
         };
-        query::one_with(&self.record, node, PayloadClient::connect, |client| {
+        query::one(&self.record, node, |client| {
             match client.send(payload, relays, &mut keep_waiting) {
                 Ok(id) => Ok(Some(vec![id])),
                 Err(SendError::Refused(_)) => Ok(Some(Vec::new())),

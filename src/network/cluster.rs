@@ -90,7 +90,10 @@ impl Cluster {
     /// Returns the keys and the encryption of the members in a [`Cluster::list`] that report them.
     pub(crate) fn security(&self, record: &Record) -> BTreeMap<NodeId, SecurityStatus> {
         let answering = self.members().filter(|member| member.is_local && member.info.is_some());
-        let local = control::security_of(record, answering.map(|member| member.node));
+        let local = record
+            .query_each(answering.filter_map(|member| record.find(member.node).ok()), |client| {
+                client.security_status()
+            });
         let remote = self.remote().filter_map(|member| match member.result()? {
             QueryResult::Security(status) => Some((member.node, status.clone())),
             _ => None,

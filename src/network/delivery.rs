@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use gossip_node::control::payloads::PayloadClient;
 use gossip_protocol::{DeliveryStatus, Query, QueryResult};
 
 use super::cluster::{Cluster, Member, Observed};
@@ -17,9 +16,7 @@ pub(crate) fn survey(
 ) -> Vec<Observed<DeliveryStatus>> {
     let is_needed = cluster.remote().any(|member| member.remote.is_some());
     let asked = is_needed.then(|| Cluster::query(record, Query::Delivery, timeout));
-    let local = query::all_with(record, PayloadClient::connect, |client| {
-        client.delivery_status().map(Some)
-    });
+    let local = query::all(record, |client| client.delivery_status().map(Some));
     let remote = |member: &Member| match asked.as_ref()?.get(member.node)?.result()? {
         QueryResult::Delivery(status) => Some(Some(status.clone())),
         _ => None,

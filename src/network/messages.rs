@@ -1,9 +1,10 @@
 //! Reads retained messages from one node, without transferring large payloads.
 
-use gossip_node::control::payloads::{Excerpt, PayloadClient};
+use gossip_node::control::payloads::Excerpt;
 use gossip_node::control::{Request, Response};
 use gossip_protocol::{Holding, MessageId, MessageInfo, MessageQuery};
 
+use super::Client;
 use super::query::Reply;
 
 /// A retained message. `info` may hold only the start of its payload.
@@ -25,10 +26,10 @@ pub(crate) struct Lookup {
 }
 
 /// Fetches all pages of a query, in order of arrival.
-pub(crate) fn list(client: &mut PayloadClient, mut query: MessageQuery) -> Reply<Vec<Retained>> {
+pub(crate) fn list(client: &mut Client, mut query: MessageQuery) -> Reply<Vec<Retained>> {
     let mut messages = Vec::new();
     loop {
-        let Excerpt { response, payload_bytes, .. } = client.ask(Request::Messages(query))?;
+        let Excerpt { response, payload_bytes, .. } = client.excerpt(Request::Messages(query))?;
         let Response::Messages(page) = response else { return Ok(None) };
         let pairs = page.messages.into_iter().zip(payload_bytes);
         messages.extend(pairs.map(|(info, payload_bytes)| Retained { info, payload_bytes }));
@@ -42,13 +43,13 @@ pub(crate) fn list(client: &mut PayloadClient, mut query: MessageQuery) -> Reply
 }
 
 /// Looks up one message.
-pub(crate) fn look_up(client: &mut PayloadClient, id: MessageId) -> Reply<Lookup> {
-    let Excerpt { response, payload_bytes, .. } = client.ask(Request::Message(id))?;
+pub(crate) fn look_up(client: &mut Client, id: MessageId) -> Reply<Lookup> {
+    let Excerpt { response, payload_bytes, .. } = client.excerpt(Request::Message(id))?;
     let Response::Message(holding) = response else { return Ok(None) };
     let mut candidates = Vec::new();
     if holding == Holding::Unknown && id.origin.incarnation == 1 {
         let request = Request::Numbered { node: id.origin.node, sequence: id.sequence };
-        let Response::Ids(ids) = client.ask(request)?.response else { return Ok(None) };
+        let Response::Ids(ids) = client.ask(&request)? else { return Ok(None) };
         candidates = ids;
     }
     Ok(Some(Lookup { holding, payload_bytes: payload_bytes.first().copied(), candidates }))

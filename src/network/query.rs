@@ -3,14 +3,13 @@
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use gossip_node::control::client::{self, Client};
+use gossip_node::control::client;
 use gossip_node::control::{Request, Response};
 use gossip_node::runtime::clock;
 use gossip_protocol::{NodeId, PeerInfo, Status};
 use gossip_sim::analysis::trace::NodeState;
 
-use super::fan_out::Connect;
-use super::{NodeRecord, Record};
+use super::{Client, NodeRecord, Record};
 
 /// The result of an exchange with a node; `Ok(None)` if the response did not match the request.
 pub(crate) type Reply<T> = Result<Option<T>, client::Error>;
@@ -80,18 +79,8 @@ pub(crate) fn one<T>(
     node: NodeId,
     exchange: impl FnOnce(&mut Client) -> Reply<T>,
 ) -> Result<T, QueryError> {
-    one_with(record, node, Client::connect, exchange)
-}
-
-/// Like [`one`], with any kind of client.
-pub(crate) fn one_with<C, T>(
-    record: &Record,
-    node: NodeId,
-    connect: Connect<C>,
-    exchange: impl FnOnce(&mut C) -> Reply<T>,
-) -> Result<T, QueryError> {
     let began = clock::monotonic();
-    let reply = exchange(&mut record.connect_with(node, connect)?);
+    let reply = exchange(&mut record.client(node)?);
     let reply = reply.map_err(|error| super::Error::Control(node, error))?;
     log(Diagnostic::NodeResponded(node, clock::monotonic().since(began)));
     reply.ok_or(QueryError::UnexpectedResponse(node))
@@ -104,18 +93,9 @@ pub(crate) fn all<T: Send + 'static>(
     record: &Record,
     exchange: impl Fn(&mut Client) -> Reply<T> + Clone + Send + 'static,
 ) -> Vec<NodeAnswer<'_, T>> {
-    all_with(record, Client::connect, exchange)
-}
-
-/// Like [`all`], with any kind of client.
-pub(crate) fn all_with<C: 'static, T: Send + 'static>(
-    record: &Record,
-    connect: Connect<C>,
-    exchange: impl Fn(&mut C) -> Reply<T> + Clone + Send + 'static,
-) -> Vec<NodeAnswer<'_, T>> {
     let running = record.nodes.iter().filter(|node| record.is_running(node));
     let began = clock::monotonic();
-    let mut answers = record.ask_each_with(running, connect, exchange);
+    let mut answers = record.query_each(running, exchange);
     log(Diagnostic::NodesResponded(answers.len(), clock::monotonic().since(began)));
     let nodes = record.nodes.iter().map(|node| {
         let answer = answers.remove(&node.node);

@@ -5,7 +5,6 @@
 
 use std::collections::BTreeMap;
 
-use gossip_node::control::cluster::ClusterClient;
 use gossip_node::control::{Request, Response};
 use gossip_node::runtime::clock;
 use gossip_protocol::{NodeId, PeerAddr, PeerState, Spreading, StrategyChoice, Wall};
@@ -81,10 +80,7 @@ impl StateDir {
         }
         let record = self.load(name)?;
         let running = record.nodes.iter().filter(|node| record.is_running(node));
-        Ok(record.ask_each_with(running, ClusterClient::connect, move |client| match client {
-            Some(client) => client.strategy_refusal(strategy),
-            None => Ok(Some("its release has no custom strategies".into())),
-        }))
+        Ok(record.query_each(running, move |client| client.strategy_refusal(strategy)))
     }
 
     /// Sets the broadcast strategy of all nodes, including those started later. Returns the nodes

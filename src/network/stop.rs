@@ -84,7 +84,7 @@ impl StateDir {
         // If this fails, manually started nodes wait for the lock and get signalled instead.
         let _ = dir.mark_removed(&record, |_| true);
 
-        // Members on other hosts live on, and would take a silent exit for a crash.
+        // Members on other hosts keep running, and would mistake a silent exit for a crash.
         let has_remote_peers = Cluster::local(&record, ASK_TIMEOUT).extends_beyond(&record);
         let request = if has_remote_peers { Request::Leave } else { Request::Stop };
         let outcome = dir.stop_by(&request, &record, &lock, progress)?;
@@ -280,8 +280,8 @@ fn end(
     let (mut up, gone): (Vec<_>, Vec<_>) = nodes.into_iter().partition(|node| record.is_up(node));
     let mut done = gone.len();
     progress(Progress::new(done, total));
-    // Waits for some of the nodes, one after the other: they all end at the same time. Takes out
-    // all that are gone.
+    // Waits for some of the nodes in turn, which is fast because they exit concurrently. Removes
+    // all nodes that have exited.
     let mut wait = |up: &mut Vec<NodeRecord>, within, waited_for: &BTreeSet<NodeId>| {
         let now = clock::now().monotonic;
         let is_gone = |node: &mut NodeRecord| {
@@ -340,7 +340,7 @@ fn heard(nodes: &[NodeRecord], record: &Record, request: &Request) -> BTreeSet<N
         fan_out::each(nodes, &record.key, ASK_TIMEOUT, |client, order| client.ask(&order));
     let mut patience = clock::now().monotonic + QUIET_MAX;
     while let Ok((node, answer)) = answers.recv_timeout(patience.since(clock::now().monotonic)) {
-        // A node that ends at once may hang up before its answer is through.
+        // A node that exits at once may close the connection before it has replied.
         if matches!(answer, Ok(_) | Err(client::Error::Closed(_) | client::Error::Io(..))) {
             heard.insert(node);
             patience = clock::now().monotonic + QUIET_MAX;
@@ -362,7 +362,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_that_cannot_be_asked_are_signalled_and_bystanders_are_not() {
+    fn signals_unreachable_nodes_but_no_bystander() {
         let temp = TempDir::new();
         let (polite, stubborn, paused) = (Helper::cat(), Helper::stubborn(), Helper::cat());
         let bystander = Helper::cat();
@@ -387,7 +387,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_that_was_copied_from_another_place_gets_nobody_killed() {
+    fn foreign_record_kills_nothing() {
         let temp = TempDir::new();
         let bystander = Helper::cat();
         let mut copied = record("default", &[bystander.process()]);
@@ -399,7 +399,7 @@ mod tests {
     }
 
     #[test]
-    fn a_state_file_that_was_cut_short_gets_nobody_killed() {
+    fn truncated_record_kills_nothing() {
         let temp = TempDir::new();
         let helper = Helper::cat();
         let dir = remember(&temp.state(), &record("default", &[helper.process()]));
@@ -454,7 +454,7 @@ mod tests {
         assert_eq!((paused().matter, paused().until), (Matter::Paused(NodeId(1)), None));
         assert!(state.resume_node("default", NodeId(1)).unwrap());
         assert!(paused().until >= Some(paused().from));
-        // Only a process that runs notices that its input ended.
+        // Only a running process notices that its stdin was closed.
         let process = helper.process();
         helper.close_input();
         assert!(process.wait_gone(super::super::test_support::soon()));

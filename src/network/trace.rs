@@ -3,8 +3,6 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use gossip_node::control::payloads::PayloadClient;
-use gossip_node::control::{Request, Response};
 use gossip_protocol::{
     Holding, MessageId, MessageQuery, NodeId, PeerInfo, Query, QueryResult, Wall, Which,
 };
@@ -13,7 +11,7 @@ use gossip_sim::analysis::trace::{Faults, Figure, NodeState, Overlay, Period, Sa
 use super::cluster::{Cluster, Member, Observed, SURVEY_TIMEOUT};
 use super::messages::{self, Lookup, Retained};
 use super::query::{self, NodeAnswer, QueryError, Reply};
-use super::{CONTROL_TIMEOUT, Fault, Matter, Record, Trouble};
+use super::{CONTROL_TIMEOUT, Client, Fault, Matter, Record, Trouble};
 
 mod clocks;
 
@@ -116,9 +114,7 @@ impl Tracer<'_> {
         let mut seen = BTreeSet::new();
         let ids: Vec<MessageId> = ids.iter().copied().filter(|id| seen.insert(*id)).collect();
         let requested = ids.clone();
-        let nodes = query::all_with(self.record, PayloadClient::connect, move |client| {
-            report(client, &requested)
-        });
+        let nodes = query::all(self.record, move |client| report(client, &requested));
         let reports: Vec<&Report> = nodes.iter().filter_map(|node| node.answer.as_ref()).collect();
         if reports.is_empty() {
             return Err(QueryError::no_response(self.record).into());
@@ -279,9 +275,7 @@ fn observations(local: &[NodeAnswer<'_, Report>], index: usize, cluster: &Cluste
 /// The most recent few messages of every node.
 pub(crate) fn recent_messages(record: &Record) -> Result<Vec<Retained>, QueryError> {
     let recent = MessageQuery { which: Which::All, last: Some(RECENT_MESSAGES), after: None };
-    let nodes = query::all_with(record, PayloadClient::connect, move |client| {
-        messages::list(client, recent)
-    });
+    let nodes = query::all(record, move |client| messages::list(client, recent));
     let pages: Vec<_> = nodes.into_iter().filter_map(|node| node.answer).collect();
     if pages.is_empty() {
         return Err(QueryError::no_response(record));
@@ -294,9 +288,8 @@ fn newest(record: &Record) -> Result<Option<MessageId>, QueryError> {
     Ok(recent.max().map(|(_, id)| id))
 }
 
-fn report(client: &mut PayloadClient, ids: &[MessageId]) -> Reply<Report> {
-    let Response::Peers(mut peers) = client.ask(Request::Peers)?.response else { return Ok(None) };
-    peers.sort_by_key(|peer| peer.node);
+fn report(client: &mut Client, ids: &[MessageId]) -> Reply<Report> {
+    let Some(peers) = query::peers(client)? else { return Ok(None) };
     let lookups = ids.iter().map(|id| messages::look_up(client, *id));
     let lookups: Option<Vec<Lookup>> = lookups.collect::<Result<_, _>>()?;
     Ok(lookups.map(|lookups| Report { peers, lookups }))

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use gossip_protocol::{ConfigError, Counters, Limits, Timing};
+use gossip_protocol::{ConfigError, Limits, Statistics, Timing};
 use schemars::{JsonSchema, schema_for};
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -41,7 +41,6 @@ fn format_value(value: &Value) -> String {
 /// optionally, an existing counter.
 fn settings<T: Default + JsonSchema + Serialize>() -> Vec<Setting> {
     let (schema, defaults) = (schema_for!(T).to_value(), json!(T::default()));
-    let counters = Counters::default().list();
     let setting = |(field, default): (&String, &Value)| {
         let docs = schema["properties"][field]["description"].as_str().unwrap();
         let docs = docs.split_whitespace().collect::<Vec<_>>().join(" ");
@@ -51,7 +50,7 @@ fn settings<T: Default + JsonSchema + Serialize>() -> Vec<Setting> {
         };
         let counter = rest.strip_prefix(" Counter: `").and_then(|rest| rest.strip_suffix("`."));
         assert!(
-            rest.is_empty() || counters.iter().any(|(name, _)| Some(*name) == counter),
+            rest.is_empty() || Statistics::declared().any(|it| Some(it.name()) == counter),
             "the docs of {field} name no existing counter:{rest}"
         );
         let (counter, description) = (counter.map(str::to_owned), description.to_owned());

@@ -4,6 +4,7 @@ use std::fs::{self, File};
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 
+use gossip_protocol::Statistics;
 use rustix::process::Signal;
 
 use crate::generated;
@@ -20,13 +21,13 @@ fn get(port: u16, path: &str) -> (u16, String) {
 /// Starts a network, and returns node 1's metrics port.
 fn start(lab: &Lab, nodes: u32) -> u16 {
     let origin = lab.ports_origin() + 40;
-    let said = lab.start(&format!("circular -n {nodes} --metrics {origin}"));
-    assert!(said.contains(&format!("http://127.0.0.1:{}/metrics", origin + 1)), "{said}");
+    let output = lab.start(&format!("circular -n {nodes} --metrics {origin}"));
+    assert!(output.contains(&format!("http://127.0.0.1:{}/metrics", origin + 1)), "{output}");
     origin + 1
 }
 
 #[test]
-fn each_node_serves_its_counters_and_promtool_finds_nothing() {
+fn serves_metrics_that_pass_promtool() {
     let lab = Lab::new();
     let port = start(&lab, 3);
     for line in ["send-message 1 apple", "add-node", "wait-message last --timeout 60s"] {
@@ -49,6 +50,24 @@ fn each_node_serves_its_counters_and_promtool_finds_nothing() {
 }
 
 #[test]
+fn every_statistic_is_in_json_and_prometheus() {
+    let lab = Lab::new();
+    let port = start(&lab, 3);
+    lab.ok("send-message 1 apple");
+    lab.ok("wait-message last --timeout 60s");
+    let (shown, text) = (lab.json("show-network"), get(port, "/metrics").1);
+    let (node, totals) = (&shown["nodes"][0]["statistics"], &shown["totals"]["statistics"]);
+    for statistic in Statistics::declared() {
+        let (name, help) = (statistic.name(), statistic.help());
+        assert!(node[name].is_u64(), "{name}");
+        assert_eq!(totals[name].is_u64(), statistic.is_counter(), "{name}");
+        let is_its_help = |line: &str| line.starts_with("# HELP") && line.ends_with(&help);
+        assert!(text.lines().any(is_its_help), "{name}");
+    }
+    assert_eq!([&node["accepted"], &totals["delivered"]], [1, 3]);
+}
+
+#[test]
 fn the_list_of_series_is_up_to_date() {
     let lab = Lab::new();
     let (_, text) = get(start(&lab, 1), "/metrics");
@@ -58,7 +77,7 @@ fn the_list_of_series_is_up_to_date() {
 }
 
 #[test]
-fn a_node_by_hand_is_healthy_at_once_and_ready_with_a_neighbour() {
+fn manual_node_is_ready_with_a_neighbour() {
     let lab = Lab::new();
     lab.ok("new-key my.key");
     let [one, two, port] = [1, 2, 3].map(|offset| lab.ports_origin() + offset);
@@ -99,7 +118,7 @@ fn a_node_with_seeds_is_ready_alone_only_if_it_is_the_only_seed() {
 }
 
 #[test]
-fn odd_and_idle_clients_harm_nobody() {
+fn survives_invalid_and_idle_clients() {
     let lab = Lab::new();
     let port = start(&lab, 1);
     let connect = || TcpStream::connect(("127.0.0.1", port)).unwrap();
@@ -119,11 +138,11 @@ fn odd_and_idle_clients_harm_nobody() {
     lab.ok("send-message 1 apple");
     let threads = fs::read_dir(format!("/proc/{}/task", lab.record().nodes[0].process.pid));
     assert!(threads.unwrap().count() < 32);
-    wait_for("idle clients to be sent away", || get(port, "/health").0 == 200);
+    wait_for("idle clients to be disconnected", || get(port, "/health").0 == 200);
 }
 
 #[test]
-fn an_address_that_cannot_be_had_starts_nothing() {
+fn unusable_address_starts_no_node() {
     let lab = Lab::new();
     let origin = lab.ports_origin();
     let run = |addr: &str| {

@@ -84,12 +84,7 @@ impl ClusterClient {
     ///
     /// The same as [`Client::ask`].
     pub fn member(&mut self) -> Result<MemberInfo, Error> {
-        self.0.write(&ClusterRequest::Member)?;
-        match self.0.read_frame()? {
-            ClusterResponse::Info(info) => Ok(*info),
-            ClusterResponse::Busy => Err(Error::Busy(self.0.addr)),
-            _ => Err(Error::Rubbish(self.0.addr)),
-        }
+        self.0.member()
     }
 
     /// Returns why the node cannot run a strategy, or `None` if it can. Ask before sending a custom
@@ -99,15 +94,7 @@ impl ClusterClient {
     ///
     /// The same as [`Client::ask`].
     pub fn strategy_refusal(&mut self, strategy: StrategyChoice) -> Result<Option<String>, Error> {
-        self.0.write(&ClusterRequest::CheckStrategy(strategy.to_string()))?;
-        match self.0.read_frame() {
-            Ok(ClusterResponse::StrategyRefusal(reason)) => Ok(reason),
-            Ok(_) => Err(Error::Rubbish(self.0.addr)),
-            // Earlier releases close the connection on an unknown request.
-            Err(Error::Closed(_)) => Ok((!strategy.is_built_in())
-                .then(|| "its release has no custom strategies, or it is stopping".into())),
-            Err(error) => Err(error),
-        }
+        self.0.strategy_refusal(strategy)
     }
 
     /// Has the node ask every member of its cluster; see [`gossip_protocol::Node::survey`].
@@ -120,13 +107,44 @@ impl ClusterClient {
     ///
     /// The same as [`Client::ask`]. Members that do not answer are part of the result.
     pub fn survey(&mut self, query: Query, timeout: Duration) -> Result<Survey, Error> {
+        self.0.survey(query, timeout)
+    }
+}
+
+/// The requests of a connection with this module's [`VERSION`].
+impl Client {
+    pub(super) fn member(&mut self) -> Result<MemberInfo, Error> {
+        self.write(&ClusterRequest::Member)?;
+        match self.read_frame()? {
+            ClusterResponse::Info(info) => Ok(*info),
+            ClusterResponse::Busy => Err(Error::Busy(self.addr)),
+            _ => Err(Error::Rubbish(self.addr)),
+        }
+    }
+
+    pub(super) fn strategy_refusal(
+        &mut self,
+        strategy: StrategyChoice,
+    ) -> Result<Option<String>, Error> {
+        self.write(&ClusterRequest::CheckStrategy(strategy.to_string()))?;
+        match self.read_frame() {
+            Ok(ClusterResponse::StrategyRefusal(reason)) => Ok(reason),
+            Ok(_) => Err(Error::Rubbish(self.addr)),
+            // Earlier releases close the connection on an unknown request.
+            Err(Error::Closed(_)) => Ok((!strategy.is_built_in())
+                .then(|| "its release has no custom strategies, or it is stopping".into())),
+            Err(error) => Err(error),
+        }
+    }
+
+    pub(super) fn survey(&mut self, query: Query, timeout: Duration) -> Result<Survey, Error> {
         let timeout = timeout.min(SURVEY_TIMEOUT_MAX);
         // The keep-alives must arrive in time.
-        self.0.raise_timeout(2 * PENDING_INTERVAL)?;
-        let over = after(timeout.saturating_add(self.0.timeout));
+        self.raise_timeout(2 * PENDING_INTERVAL)?;
+        let over = after(timeout.saturating_add(self.timeout));
         loop {
-            self.0.write(&ClusterRequest::Survey { query, timeout })?;
-            match self.read_survey((timeout * SURVEY_TIMEOUTS).saturating_add(self.0.timeout)) {
+            self.write(&ClusterRequest::Survey { query, timeout })?;
+            match self.read_survey((timeout * SURVEY_TIMEOUTS).saturating_add(self.timeout)) {
                 Err(Error::Busy(_)) if over.try_recv().is_err() => {
                     thread::park_timeout(TRY_AGAIN_AFTER);
                 }
@@ -136,9 +154,9 @@ impl ClusterClient {
     }
 
     fn read_survey(&mut self, within: Duration) -> Result<Survey, Error> {
-        let (mut survey, over, addr) = (Survey::default(), after(within), self.0.addr);
+        let (mut survey, over, addr) = (Survey::default(), after(within), self.addr);
         loop {
-            match self.0.read_frame()? {
+            match self.read_frame()? {
                 ClusterResponse::Pending if over.try_recv().is_ok() => {
                     return Err(Error::TimedOut(addr, within));
                 }

@@ -94,26 +94,26 @@ pub fn timed(stream: &mut TcpStream, time: Duration) -> impl Read {
 mod tests {
     use super::*;
 
-    fn refusal(from: &mut impl Read) -> ErrorKind {
+    fn error_kind(from: &mut impl Read) -> ErrorKind {
         read::<String>(from).unwrap_err().kind()
     }
 
     #[test]
-    fn a_frame_reads_back_and_the_end_is_told_from_a_break() {
+    fn distinguishes_end_of_stream_from_truncation() {
         let mut bytes = Vec::new();
         write(&mut bytes, &"banana".to_string()).unwrap();
         let mut stream = &bytes[..];
         assert_eq!(read::<String>(&mut stream).unwrap(), "banana");
-        assert_eq!(refusal(&mut stream), ErrorKind::UnexpectedEof);
+        assert_eq!(error_kind(&mut stream), ErrorKind::UnexpectedEof);
         for end in 1..bytes.len() {
-            assert_eq!(refusal(&mut &bytes[..end]), ErrorKind::InvalidData, "{end}");
+            assert_eq!(error_kind(&mut &bytes[..end]), ErrorKind::InvalidData, "{end}");
         }
     }
 
-    /// A stream that a signal comes upon at every other read.
-    struct Signalled<'a>(&'a [u8], bool);
+    /// A stream in which every other read is interrupted.
+    struct Interrupted<'a>(&'a [u8], bool);
 
-    impl Read for Signalled<'_> {
+    impl Read for Interrupted<'_> {
         fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
             self.1 = !self.1;
             if self.1 { Err(ErrorKind::Interrupted.into()) } else { self.0.read(buffer) }
@@ -121,16 +121,16 @@ mod tests {
     }
 
     #[test]
-    fn a_signal_breaks_no_frame() {
+    fn retries_interrupted_reads() {
         let mut bytes = Vec::new();
         write(&mut bytes, &"banana".to_string()).unwrap();
-        assert_eq!(read::<String>(&mut Signalled(&bytes, false)).unwrap(), "banana");
+        assert_eq!(read::<String>(&mut Interrupted(&bytes, false)).unwrap(), "banana");
     }
 
     #[test]
-    fn a_claim_beyond_the_limit_is_refused_at_once() {
+    fn rejects_oversized_frames() {
         let claim = (FRAME_BYTES_MAX + 1).to_le_bytes();
-        assert_eq!(refusal(&mut &claim[..]), ErrorKind::InvalidData);
+        assert_eq!(error_kind(&mut &claim[..]), ErrorKind::InvalidData);
         let long = "x".repeat(FRAME_BYTES_MAX as usize + 1);
         assert!(write(&mut Vec::new(), &long).is_err());
     }

@@ -15,6 +15,7 @@ use gossip_protocol::{
 };
 use serde::{Deserialize, Serialize};
 
+use super::fields::Fields;
 use super::{Request, Response, SHORT_BYTES_MAX, StorageFailure};
 
 mod client;
@@ -81,7 +82,7 @@ fn payloads_mut(response: &mut Response) -> Vec<&mut Vec<u8>> {
     }
 }
 
-// These travel between releases: append variants, and change none.
+// These travel between releases: change no variant, and make new requests with `Named`.
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) enum PayloadRequest {
@@ -112,10 +113,15 @@ pub(super) enum PayloadRequest {
     Read,
     /// Answered with `Security`.
     Security,
+    /// Answered with `Named`. A node of release 0.1.1 closes the connection instead.
+    ///
+    /// To add a request, handle its name in `Runtime::answer_named` and give [`PayloadClient`] a
+    /// method that calls `ask_named`.
+    Named { name: String, fields: Fields },
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(super) enum PayloadResponse {
+pub(crate) enum PayloadResponse {
     Excerpt(Excerpt),
     Transport(Box<TransportStatus>),
     Proceed,
@@ -142,4 +148,6 @@ pub(super) enum PayloadResponse {
     Replicas(u64),
     Batch(Batch),
     Security(SecurityStatus),
+    /// `None` if the node does not know the request.
+    Named(Option<Fields>),
 }

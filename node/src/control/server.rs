@@ -168,7 +168,7 @@ fn serve_member(
     if version != VERSION && cluster.is_none() && payloads.is_none() {
         return frame::write(stream, &Response::OtherVersion(VERSION));
     }
-    // Counted for as long as it is served; the accepting thread has one copy more.
+    // Count this connection while it is served. The accepting thread holds one more reference.
     let _member = members.upgrade();
     if members.strong_count() > services.node.connections_max() + 1 {
         services.node.refused();
@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn questions_are_answered_over_one_connection() {
+    fn serves_several_requests_per_connection() {
         let (_guard, addr, token) = start();
         let mut client = Client::connect(addr, &token, TIMEOUT).unwrap();
         for _ in 0..3 {
@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn rubbish_ends_its_connection_and_no_other() {
+    fn invalid_input_closes_only_its_connection() {
         let (_guard, addr, token) = start();
         let mut stream = TcpStream::connect(addr).unwrap();
         stream.set_read_timeout(Some(TIMEOUT)).unwrap();
@@ -300,13 +300,13 @@ mod tests {
     }
 
     #[test]
-    fn a_stranger_that_drips_bytes_is_cut_off() {
+    fn slow_hello_times_out() {
         let (_guard, addr, _) = start();
         let mut stream = TcpStream::connect(addr).unwrap();
         stream.set_nodelay(true).unwrap();
         stream.write_all(&100u32.to_le_bytes()).unwrap();
         stream.set_read_timeout(Some(Duration::from_millis(50))).unwrap();
-        // Each byte alone; the other end gives up before the hundredth.
+        // Send one byte at a time. The server must disconnect before the last.
         let cut_off = (0..100).any(|_| {
             let sent = stream.write_all(b"x");
             let answered = stream.read(&mut [0; 1]);
@@ -316,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn one_connection_too_many_tries_again_until_there_is_a_place() {
+    fn retries_at_the_connection_limit() {
         let (_guard, addr, token) = start();
         let mut clients: Vec<Client> = (0..CONNECTIONS_MAX)
             .map(|_| {
@@ -339,10 +339,10 @@ mod tests {
     }
 
     #[test]
-    fn strangers_that_connect_again_and_again_keep_nobody_out() {
+    fn connection_flood_locks_no_client_out() {
         let (_guard, addr, token) = start();
         let is_over = AtomicBool::new(false);
-        let connect_again_and_again = || {
+        let flood = || {
             let mut open = VecDeque::new();
             while !is_over.load(Ordering::Relaxed) {
                 open.extend(TcpStream::connect(addr));
@@ -352,12 +352,12 @@ mod tests {
             }
         };
         thread::scope(|scope| {
-            scope.spawn(connect_again_and_again);
-            scope.spawn(connect_again_and_again);
+            scope.spawn(flood);
+            scope.spawn(flood);
             for _ in 0..20 {
                 let asked = Client::connect(addr, &token, TIMEOUT)
                     .and_then(|mut client| client.ask(&Request::Peers));
-                // Before anything that can fail, or the others would go on for ever.
+                // Stop the flood before a panic, or the scope would never end.
                 is_over.fetch_or(asked.is_err(), Ordering::Relaxed);
                 assert_eq!(asked.unwrap(), Response::Done);
             }
@@ -366,7 +366,7 @@ mod tests {
     }
 
     #[test]
-    fn subscribers_hear_until_they_hang_up() {
+    fn streams_events_to_subscribers() {
         let (_guard, addr, token) = start();
         let client = Client::connect(addr, &token, TIMEOUT).unwrap();
         let mut events = client.subscribe().unwrap();

@@ -16,7 +16,7 @@ use crate::control::SHORT_BYTES_MAX;
 use crate::control::StorageFailure;
 
 /// After this wait, one message is accepted even if the window is closed, so that a nearly stalled
-/// network is slow rather than failing. See [`Patience`] for the exceptions.
+/// network is slow rather than failing. See [`WaitPolicy`] for the exceptions.
 pub(crate) const ADMISSION_TIMEOUT: Duration = Duration::from_secs(2);
 /// The most messages taken from one request; the client resends the rest. This bounds the queue and
 /// keeps the reply within one frame.
@@ -31,14 +31,14 @@ pub(crate) type Admitted = Result<(Vec<MessageId>, Option<Refused>), StorageFail
 
 /// What happens to a request while the window stays closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Patience {
+pub(crate) enum WaitPolicy {
     /// One message is accepted after [`ADMISSION_TIMEOUT`]. While senders are held for a slow peer,
     /// that applies only to a short one: clients of release 577b404 fail otherwise, but a few large
     /// messages would evict what the peer needs.
     #[cfg(any(test, feature = "control"))]
     OldClient,
     /// The same, but it is refused with [`Refused::Full`] while senders are held. The client retries.
-    Holdable,
+    RefuseIfHeld,
     /// It is refused with [`Refused::Full`] after this time.
     Timeout(Duration),
 }
@@ -50,7 +50,7 @@ pub(crate) struct Texts {
     pub(crate) shared: Option<Arc<dyn AsRef<[u8]> + Send + Sync>>,
     pub(crate) topic: Topic,
     pub(crate) relays: u8,
-    pub(crate) patience: Patience,
+    pub(crate) policy: WaitPolicy,
 }
 
 impl Texts {
@@ -58,10 +58,10 @@ impl Texts {
         payloads: impl IntoIterator<Item = impl Into<Vec<u8>>>,
         topic: Topic,
         relays: u8,
-        patience: Patience,
+        policy: WaitPolicy,
     ) -> Self {
         let payloads = payloads.into_iter().take(TEXTS_MAX).map(Into::into).collect();
-        Self { payloads, shared: None, topic, relays, patience }
+        Self { payloads, shared: None, topic, relays, policy }
     }
 
     fn first(&self) -> Option<&[u8]> {
@@ -97,13 +97,13 @@ impl Waiting {
 
     /// Handles the timeout while the window is closed. Returns the refusal.
     fn expire(&mut self, now: Now, node: &mut Node) -> Option<Refused> {
-        match self.texts.patience {
+        match self.texts.policy {
             _ if !self.ids.is_empty() => None,
-            Patience::Timeout(_) => Some(Refused::Full),
+            WaitPolicy::Timeout(_) => Some(Refused::Full),
             _ if !node.transport_status().senders_held => self.accept(now, node),
-            Patience::Holdable => Some(Refused::Full),
+            WaitPolicy::RefuseIfHeld => Some(Refused::Full),
             #[cfg(any(test, feature = "control"))]
-            Patience::OldClient => {
+            WaitPolicy::OldClient => {
                 let is_large = self.texts.first().is_some_and(|it| it.len() > SHORT_BYTES_MAX);
                 if is_large { None } else { self.accept(now, node) }
             }
@@ -130,7 +130,7 @@ impl std::fmt::Debug for Admission {
 }
 
 impl Admission {
-    /// Enqueues a request, truncated to what it can have accepted.
+    /// Enqueues a request, truncated to the most messages that can be accepted.
     pub(super) fn put(
         &mut self,
         now: Monotonic,
@@ -142,8 +142,8 @@ impl Admission {
             texts.payloads.truncate(node.send_window_max().clamp(1, WINDOW_TEXTS_MAX));
             texts.payloads.shrink_to_fit();
         }
-        let until = match texts.patience {
-            Patience::Timeout(timeout) => now + timeout,
+        let until = match texts.policy {
+            WaitPolicy::Timeout(timeout) => now + timeout,
             _ => now + ADMISSION_TIMEOUT,
         };
         self.waiting.push_back(Waiting { texts, reply, ids: Vec::new(), until, held_up: false });
@@ -217,28 +217,28 @@ mod tests {
         Now { monotonic: Monotonic(millis * 1_000_000), wall: Wall(millis * 1_000_000) }
     }
 
-    /// A node with a neighbour that takes four messages at a time, and never answers.
+    /// A node with a send window of four messages, whose neighbour never acknowledges.
     fn node() -> Node {
         node_with(|_| {})
     }
 
-    /// As that one, with other limits changed.
+    /// Like `node`, with further limits changed.
     fn node_with(change: impl FnOnce(&mut Limits)) -> Node {
         let mut config =
             Config::new(NodeId(1), gossip_protocol::testing::start(1), Key([1; 32]), 1);
         config.limits_mut().in_flight_max = 4;
-        // A link that counts as slow takes a sixteenth of this.
+        // A slow link gets a sixteenth of this window.
         config.limits_mut().messages_max = 64;
         change(config.limits_mut());
         let addr = ([127, 0, 0, 1], 7002).into();
         config.neighbours = vec![PeerAddr { node: NodeId(2), addr }];
         let mut node = Node::new(&config, at(0));
-        hear_from_neighbour(&mut node);
+        establish_link(&mut node);
         node
     }
 
-    /// The two exchange datagrams until the link is alive.
-    fn hear_from_neighbour(node: &mut Node) {
+    /// Exchanges datagrams with the neighbour until the link is alive.
+    fn establish_link(node: &mut Node) {
         let mut config =
             Config::new(NodeId(2), gossip_protocol::testing::start(1), Key([1; 32]), 2);
         let addr = ([127, 0, 0, 1], 7001).into();
@@ -264,11 +264,11 @@ mod tests {
         admission: &mut Admission,
         node: &Node,
         texts: &[&str],
-        patience: Patience,
+        policy: WaitPolicy,
         now: Now,
     ) -> Receiver<Admitted> {
         let (reply, answer) = bounded(1);
-        let texts = Texts::new(texts.iter().copied(), Topic::default(), 1, patience);
+        let texts = Texts::new(texts.iter().copied(), Topic::default(), 1, policy);
         admission.put(now.monotonic, texts, reply, node);
         answer
     }
@@ -279,7 +279,7 @@ mod tests {
         texts: usize,
         now: Now,
     ) -> Receiver<Admitted> {
-        put(admission, node, &vec!["banana"; texts], Patience::OldClient, now)
+        put(admission, node, &vec!["banana"; texts], WaitPolicy::OldClient, now)
     }
 
     fn open(admission: &mut Admission, node: &mut Node, now: Now) {
@@ -299,13 +299,13 @@ mod tests {
     }
 
     #[test]
-    fn a_timed_request_is_refused_at_its_timeout_whatever_waits_before_it() {
+    fn timeout_applies_behind_other_requests() {
         let (mut node, mut admission) = (node(), Admission::default());
         drop(submit(&mut admission, &node, 4, at(1)));
         let patient = submit(&mut admission, &node, 1, at(1));
         let [at_once, timed] = [0, 50].map(|millis| {
-            let patience = Patience::Timeout(Duration::from_millis(millis));
-            put(&mut admission, &node, &["pear"], patience, at(1))
+            let policy = WaitPolicy::Timeout(Duration::from_millis(millis));
+            put(&mut admission, &node, &["pear"], policy, at(1))
         });
         let full = Ok(Ok((Vec::new(), Some(Refused::Full))));
         open(&mut admission, &mut node, at(1));
@@ -317,7 +317,7 @@ mod tests {
     }
 
     #[test]
-    fn with_storage_a_request_waits_briefly_for_another_window_and_then_gets_what_was_accepted() {
+    fn durable_request_waits_for_more_windows() {
         let (mut node, mut admission) = (node(), Admission { is_durable: true, ..<_>::default() });
         let answer = submit(&mut admission, &node, 10, at(1));
         open(&mut admission, &mut node, at(1));
@@ -350,7 +350,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_that_waits_for_long_is_answered_all_the_same() {
+    fn accepts_one_message_after_the_timeout() {
         let (mut node, mut admission) = (node(), Admission::default());
         let first = submit(&mut admission, &node, 4, at(1));
         let second = submit(&mut admission, &node, 3, at(1));
@@ -362,14 +362,14 @@ mod tests {
     }
 
     #[test]
-    fn while_senders_are_held_only_a_short_text_of_an_older_client_gets_in() {
+    fn held_node_accepts_only_short_legacy_texts() {
         let (mut node, mut admission) = (node(), Admission::default());
         for _ in 0..20 {
             node.send_anyway(at(1), b"apple", 1).unwrap();
         }
-        let holdable = put(&mut admission, &node, &["banana"], Patience::Holdable, at(1));
+        let holdable = put(&mut admission, &node, &["banana"], WaitPolicy::RefuseIfHeld, at(1));
         let text = "x".repeat(SHORT_BYTES_MAX + 1);
-        let large = put(&mut admission, &node, &[&text], Patience::OldClient, at(1));
+        let large = put(&mut admission, &node, &[&text], WaitPolicy::OldClient, at(1));
         let short = submit(&mut admission, &node, 2, at(1));
         open(&mut admission, &mut node, at(2_001));
         let full = Ok((Vec::new(), Some(Refused::Full)));
@@ -378,10 +378,10 @@ mod tests {
     }
 
     #[test]
-    fn a_bad_text_ends_its_request_and_those_before_it_are_accepted() {
+    fn invalid_text_ends_its_request() {
         let (mut node, mut admission) = (node(), Admission::default());
         let answer = submit(&mut admission, &node, 1, at(1));
-        let row = put(&mut admission, &node, &["pear", "", "plum"], Patience::OldClient, at(1));
+        let row = put(&mut admission, &node, &["pear", "", "plum"], WaitPolicy::OldClient, at(1));
         open(&mut admission, &mut node, at(1));
         assert_eq!(accepted(&answer), Some(1));
         let row = row.try_recv().unwrap();
@@ -389,7 +389,7 @@ mod tests {
     }
 
     #[test]
-    fn no_more_texts_wait_than_the_send_window_is_ever_wide() {
+    fn truncates_long_requests() {
         let (mut node, mut admission) = (node(), Admission::default());
         drop(submit(&mut admission, &node, 1_000_000, at(1)));
         let payloads = &admission.waiting[0].texts.payloads;
@@ -405,7 +405,7 @@ mod tests {
     }
 
     #[test]
-    fn few_bytes_in_flight_let_in_few_texts() {
+    fn byte_limit_narrows_the_window() {
         let (mut node, mut admission) =
             (node_with(|limits| limits.retained_bytes_max = 1), Admission::default());
         let first = submit(&mut admission, &node, 4, at(1));
@@ -414,7 +414,7 @@ mod tests {
     }
 
     #[test]
-    fn several_clients_are_served_in_turn_and_one_that_hung_up_holds_up_nobody() {
+    fn serves_clients_in_order_despite_a_disconnect() {
         let (mut node, mut admission) = (node(), Admission::default());
         let first = submit(&mut admission, &node, 4, at(1));
         drop(submit(&mut admission, &node, 1, at(2)));
@@ -428,10 +428,10 @@ mod tests {
     }
 
     #[test]
-    fn a_bad_text_behind_a_closed_send_window_is_refused_in_its_turn() {
+    fn queued_invalid_text_is_refused_in_order() {
         let (mut node, mut admission) = (node(), Admission::default());
         drop(submit(&mut admission, &node, 4, at(1)));
-        let bad = put(&mut admission, &node, &[""], Patience::OldClient, at(1));
+        let bad = put(&mut admission, &node, &[""], WaitPolicy::OldClient, at(1));
         let last = submit(&mut admission, &node, 1, at(1_000));
         open(&mut admission, &mut node, at(1));
         assert!(bad.try_recv().is_err());
@@ -442,7 +442,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_leaves_refuses_at_once_what_waits() {
+    fn leaving_refuses_queued_requests() {
         let (mut node, mut admission) = (node(), Admission::default());
         drop(submit(&mut admission, &node, 4, at(1)));
         open(&mut admission, &mut node, at(1));

@@ -22,7 +22,7 @@ use crate::discovery::{SEEDS_MAX, Seed};
 /// The numbers that [`draw_number`] returns. Smaller ones are left for people to assign.
 pub const DRAWN_NUMBERS: Range<u32> = 1_000_000..1 << 31;
 
-/// How often a node draws another number. So many collisions are no coincidence.
+/// The most times that a node draws another number. More collisions cannot be chance.
 const REDRAWS_MAX: usize = 8;
 
 /// What [`Runtime::bind_in_cluster`] adds to [`Options`].
@@ -302,12 +302,13 @@ mod tests {
     use std::thread;
 
     use gossip_protocol::testing::start;
-    use gossip_protocol::{Key, MemberState, PeerAddr, SlowPeers};
+    use gossip_protocol::{Key, MemberState, PeerAddr, QueryResult, SlowPeers, Statistics};
 
     use super::*;
     use crate::control::Token;
     use crate::control::client::Client;
     use crate::control::cluster::ClusterClient;
+    use crate::control::payloads::PayloadClient;
     use crate::control::{Request, Response};
     use crate::runtime::Stopper;
 
@@ -368,6 +369,29 @@ mod tests {
         }
         let mut older = Client::connect(seed.0, &Token::of(&KEY), PATIENCE).unwrap();
         assert!(matches!(older.ask(&Request::Peers), Ok(Response::Peers(_))));
+    }
+
+    #[test]
+    fn one_client_makes_requests_of_every_protocol() {
+        let seed = run(&config(1), None);
+        let joiner = run(&config(2), Some(seed.0));
+        let mut client = PayloadClient::connect(joiner.0, &Token::of(&KEY), PATIENCE).unwrap();
+        let over = crossbeam_channel::after(PATIENCE);
+        let remote = loop {
+            let survey = client.survey(Query::Statistics, Duration::from_secs(5)).unwrap().unwrap();
+            let seed = survey.members.into_iter().find(|member| member.node == NodeId(1));
+            if let Some(answer) = seed.and_then(|member| member.answer) {
+                break answer.result;
+            }
+            assert!(over.try_recv().is_err(), "the seed does not answer");
+        };
+        let QueryResult::Statistics(remote) = remote else { panic!("{remote:?}") };
+        for statistics in [remote, client.statistics().unwrap()] {
+            assert!(statistics.iter().map(|(statistic, _)| statistic).eq(Statistics::declared()));
+        }
+        assert_eq!(client.options().unwrap(), Some(gossip_protocol::NodeOptions::default()));
+        assert_eq!(client.member().unwrap().unwrap().node, NodeId(2));
+        assert!(matches!(client.ask(Request::Peers).unwrap().response, Response::Peers(_)));
     }
 
     #[test]

@@ -8,17 +8,18 @@ use std::time::Duration;
 
 use crossbeam_channel::{RecvTimeoutError, Sender, after, unbounded};
 use gossip_protocol::{
-    Config, DeliveryStatus, Event, Holding, Keys, MemberInfo, MessageId, Query, Refused,
-    SecurityStatus, StartAt, Survey, Topic, TrafficCounters, TransportStatus,
+    Config, Event, Holding, Keys, MemberInfo, MessageId, Node, Query, Refused, StartAt, Survey,
+    Topic,
 };
 
-use super::admission::{Patience, Texts};
+use super::admission::{Texts, WaitPolicy};
 use super::command_queue::{ANSWER_TIMEOUT, CommandQueue};
 use super::readers::Reader;
 use super::subscribers::{Queued, Subscriber, Told};
 use super::{Error, Runtime, State, bind_error, replicas};
 use crate::control::cluster::{ClusterService, PENDING_INTERVAL};
-use crate::control::payloads::{Excerpt, Permit, Permits, READ_WAIT};
+use crate::control::fields::Fields;
+use crate::control::payloads::{Excerpt, PayloadResponse, Permit, Permits, READ_WAIT};
 use crate::control::server::{self, PayloadService, ReadBatch, Sent, Service, Upload};
 use crate::control::{Request, Response, SURVEY_TIMEOUTS, Token, Unanswered};
 
@@ -91,6 +92,15 @@ impl Runtime {
         Ok(())
     }
 
+    /// Handles a named request, whose arguments are in `_fields`. Returns `None` if it is unknown.
+    fn answer_named(&mut self, name: &str, _fields: &Fields) -> Option<Fields> {
+        Some(match name {
+            "statistics" => Fields::of(&self.node.statistics()),
+            "options" => Fields::of(self.node.options()),
+            _ => return None,
+        })
+    }
+
     /// Handles one control request.
     fn answer(&mut self, request: Request) -> Response {
         let now = self.clock.now();
@@ -159,19 +169,19 @@ impl ControlPort {
         self.queue.wait(&answer, ANSWER_TIMEOUT)
     }
 
-    /// Like [`ControlPort::ask`], with this patience for a send.
+    /// Like [`ControlPort::ask`], with this policy for a send.
     fn ask_or_send<T: Send + 'static>(
         &self,
         request: Request,
-        patience: Patience,
+        policy: WaitPolicy,
         convert: fn(Response) -> T,
     ) -> Result<T, Unanswered> {
         let Request::Send { mut texts, relays } = request else {
             return self.ask(request, convert);
         };
         texts.truncate(RELEASED_TEXTS_MAX);
-        // This response cannot name a failure of the disk.
-        let admitted = self.queue.admit(Texts::new(texts, Topic::default(), relays, patience))?;
+        // `Response` has no variant for a storage failure.
+        let admitted = self.queue.admit(Texts::new(texts, Topic::default(), relays, policy))?;
         let (ids, refused) = admitted.map_err(|_| Unanswered::Busy)?;
         Ok(convert(Response::Sent { ids, refused }))
     }
@@ -202,7 +212,7 @@ impl Service for ControlPort {
     }
 
     fn answer(&self, request: Request) -> Option<Response> {
-        match self.ask_or_send(request, Patience::OldClient, |response| response) {
+        match self.ask_or_send(request, WaitPolicy::OldClient, |response| response) {
             Ok(response) => Some(response),
             Err(Unanswered::Busy) => Some(Response::Busy),
             Err(Unanswered::Closed) => None,
@@ -248,12 +258,13 @@ impl PayloadService for ControlPort {
     }
 
     fn send(&self, upload: Arc<Upload>, topic: &Topic, relays: u8) -> Result<Sent, Unanswered> {
-        let none = Texts::new(Vec::<Vec<u8>>::new(), topic.clone(), relays, Patience::Holdable);
+        let none =
+            Texts::new(Vec::<Vec<u8>>::new(), topic.clone(), relays, WaitPolicy::RefuseIfHeld);
         self.queue.admit(Texts { shared: Some(upload), ..none })
     }
 
     fn send_texts(&self, texts: Vec<String>, topic: Topic, relays: u8) -> Result<Sent, Unanswered> {
-        self.queue.admit(Texts::new(texts, topic, relays, Patience::Holdable))
+        self.queue.admit(Texts::new(texts, topic, relays, WaitPolicy::RefuseIfHeld))
     }
 
     fn replicas(&self, id: MessageId, wanted: u64, timeout: Duration) -> Result<u64, Unanswered> {
@@ -270,16 +281,20 @@ impl PayloadService for ControlPort {
         Ok(Box::new(read))
     }
 
-    fn security(&self) -> Result<SecurityStatus, Unanswered> {
-        self.queue.call(|runtime| runtime.node.security_status())
+    fn inspect(&self, read: fn(&Node) -> PayloadResponse) -> Result<PayloadResponse, Unanswered> {
+        self.queue.call(move |runtime| read(&runtime.node))
     }
 
-    fn delivery(&self) -> Result<DeliveryStatus, Unanswered> {
-        self.queue.call(|runtime| runtime.node.delivery_status())
+    fn named(&self, name: String, fields: Fields) -> Result<Option<Fields>, Unanswered> {
+        let refused = self.refused.swap(0, Ordering::Relaxed);
+        self.queue.call(move |runtime| {
+            runtime.node.count_refused_connections(refused);
+            runtime.answer_named(&name, &fields)
+        })
     }
 
     fn excerpt(&self, request: Request) -> Result<Excerpt, Unanswered> {
-        self.ask_or_send(request, Patience::Holdable, Excerpt::of)
+        self.ask_or_send(request, WaitPolicy::RefuseIfHeld, Excerpt::of)
     }
 
     fn subscribe_to_excerpts(&self, send: &mut dyn FnMut(Vec<Excerpt>) -> io::Result<()>) {
@@ -311,14 +326,6 @@ impl PayloadService for ControlPort {
                 events.pause(PAUSE);
             }
         }
-    }
-
-    fn traffic(&self) -> Result<TrafficCounters, Unanswered> {
-        self.queue.call(|runtime| runtime.node.traffic())
-    }
-
-    fn transport(&self) -> Result<TransportStatus, Unanswered> {
-        self.queue.call(|runtime| runtime.node.transport_status())
     }
 }
 
@@ -360,7 +367,7 @@ fn to_excerpt(Queued { told: Told { at, event, lost }, whole_bytes, gap }: Queue
 /// Lowers this thread's priority, so that a busy machine drops events rather than slowing the
 /// network.
 fn lower_priority() {
-    // On Linux a priority is a thread's own; elsewhere this would be about the whole process.
+    // Linux sets the priority per thread. Elsewhere this would affect the whole process.
     #[cfg(target_os = "linux")]
     let _ = rustix::process::setpriority_process(None, LOWEST_PRIORITY);
 }

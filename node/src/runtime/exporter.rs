@@ -1,6 +1,6 @@
 //! A read-only HTTP server for `/metrics`, `/health` and `/ready`, with one request per connection.
 //!
-//! Each request fetches the node's status from the socket loop. All other work happens on the
+//! Each request fetches the node's statistics from the socket loop. All other work happens on the
 //! connection's own thread, so the datagram path is unaffected.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
@@ -59,13 +59,13 @@ impl Runtime {
             if Arc::strong_count(&exporter) <= CONNECTIONS_MAX {
                 let exporter = Arc::clone(&exporter);
                 let scrape = thread::Builder::new().name("scrape".into()).stack_size(STACK_BYTES);
-                // Whatever fails, the connection closes, and the client says so.
+                // On any error the connection closes, which the client reports.
                 let _ = scrape.spawn(move || drop(exporter.serve(stream)));
             }
         };
         let listening = listen("metrics", listener, on_connection)?;
         self.exporters.first_addr.get_or_init(|| listening.addr());
-        // The receiver is right beside it.
+        // This cannot fail, because `self` holds the receiver.
         let _ = self.exporters.listening.0.send(listening);
         Ok(())
     }
@@ -98,17 +98,8 @@ impl Exporter {
     fn answer(&self, path: &str) -> (&'static str, String) {
         let answer = match path {
             "/metrics" => {
-                let read = self.queue.call(|Runtime { node, .. }| {
-                    (
-                        node.status(),
-                        node.transport_status(),
-                        node.delivery_status(),
-                        node.security_status(),
-                    )
-                });
-                read.map(|(status, transport, delivery, security)| {
-                    (OK, metrics::text(&status, &transport, &delivery, &security))
-                })
+                let read = self.queue.call(|runtime| (runtime.number, runtime.node.statistics()));
+                read.map(|(node, statistics)| (OK, metrics::text(node, &statistics)))
             }
             _ => self.queue.call(|runtime| runtime.node.is_ready()).map(|is_ready| match path {
                 "/ready" if !is_ready => (UNAVAILABLE, "no neighbour is alive\n".into()),
@@ -119,8 +110,8 @@ impl Exporter {
     }
 }
 
-/// The first line of a request. The headers are read, too: to close with unread bytes would reset
-/// the connection.
+/// Returns the first line of a request. It also reads the headers, because closing a connection
+/// with unread bytes resets it.
 fn request_line(stream: &mut TcpStream) -> io::Result<String> {
     let mut lines = BufReader::new(timed(stream, TIMEOUT).take(REQUEST_BYTES_MAX)).lines();
     let mut next = || lines.next().unwrap_or(Err(io::ErrorKind::UnexpectedEof.into()));

@@ -95,6 +95,7 @@ impl Node {
             Query::Transport => QueryResult::Transport(Box::new(self.transport_status())),
             Query::Delivery => QueryResult::Delivery(self.delivery_status()),
             Query::Security => QueryResult::Security(self.security_status()),
+            Query::Statistics => QueryResult::Statistics(self.statistics()),
             Query::Numbered { node, sequence } => {
                 QueryResult::Numbered(self.numbered(node, sequence))
             }

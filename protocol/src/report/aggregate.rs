@@ -83,12 +83,13 @@ impl AggregationTask {
     /// Returns how long a node waits for a partner's reply before reclaiming the mass it sent.
     #[must_use]
     pub fn answered_within(&self) -> Duration {
-        self.round() * ANSWERED_WITHIN
+        self.round() * REPLY_TIMEOUT_ROUNDS
     }
 }
 
-/// In rounds. A partner that lives answers in the first, but for very many losses in a row.
-const ANSWERED_WITHIN: u32 = 8;
+/// How many rounds a node waits for a reply. A live partner replies within one, unless many
+/// consecutive datagrams are lost.
+const REPLY_TIMEOUT_ROUNDS: u32 = 8;
 /// The minimum round length of an aggregation, in milliseconds.
 pub const ROUND_MS_MIN: u32 = 10;
 /// The maximum round length of an aggregation, in milliseconds.
@@ -123,7 +124,7 @@ impl Mass {
         (self.weight != 0.0).then(|| self.value / self.weight)
     }
 
-    /// Whether it is made of numbers that can be added up.
+    /// Returns whether the value and the weight are finite.
     pub(crate) fn is_sound(self) -> bool {
         self.value.is_finite() && self.weight.is_finite()
     }

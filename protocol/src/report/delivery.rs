@@ -4,6 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use super::statistic::with_statistics;
 use crate::ids::topic::Topic;
 use crate::ids::{MessageId, Origin};
 use crate::time::Wall;
@@ -99,19 +100,21 @@ pub enum Item {
     Gap(Gap),
 }
 
-/// Gaps and storage at one node; see [`Node::delivery_status`](crate::Node::delivery_status).
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[non_exhaustive]
-pub struct DeliveryStatus {
-    /// Gaps reported since the node started.
-    pub gaps: u64,
-    /// The messages in those gaps.
-    pub gap_messages: u64,
-    /// Those of them that arrived after all.
-    pub late_messages: u64,
-    /// Whether the node keeps its messages on disk.
-    pub durable: bool,
-    /// Why it cannot write to disk at present. It then refuses new messages.
-    pub storage_error: Option<String>,
+with_statistics! {
+    /// Gaps and storage at one node; see [`Node::delivery_status`](crate::Node::delivery_status).
+    #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+    #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+    #[non_exhaustive]
+    pub struct DeliveryStatus {
+        /// Runs of one sender's messages that this node gave up waiting for.
+        pub gaps: u64 as Counter,
+        /// Messages in those gaps.
+        pub gap_messages: u64 as Counter,
+        /// Messages that arrived after they were reported in a gap.
+        pub late_messages: u64 as Counter,
+        /// Whether the node keeps its messages on disk.
+        pub durable: bool,
+        /// Why it cannot write to disk at present. It then refuses new messages.
+        pub storage_error: Option<String>,
+    }
 }

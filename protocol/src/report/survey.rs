@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::delivery::DeliveryStatus;
 use super::security::SecurityStatus;
+use super::statistics::Statistics;
 use super::transport::TransportStatus;
 use super::{Holding, PeerInfo, Status};
 use crate::ids::{Incarnation, MessageId, NodeId};
@@ -45,6 +46,9 @@ pub enum Query {
     Delivery,
     /// [`Node::security_status`](crate::Node::security_status).
     Security,
+    /// [`Node::statistics`](crate::Node::statistics). A member of release 0.1.1 is
+    /// [unsupported](MemberState::Unsupported).
+    Statistics,
 }
 
 impl Query {
@@ -73,6 +77,8 @@ pub enum QueryResult {
     Delivery(DeliveryStatus),
     /// For [`Query::Security`].
     Security(SecurityStatus),
+    /// For [`Query::Statistics`].
+    Statistics(Statistics),
 }
 
 /// A node's description of itself.

@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_new_node_that_may_join_the_sides_of_a_partition_is_told_of() {
+    fn warns_if_a_new_node_may_bridge_a_partition() {
         let loss = FaultRule { from: vec![], to: vec![], effect: Effect::default() };
         let partition = Fault::Partition(vec![vec![(1, 4)], vec![(5, 8)]]);
         let notes = open_partitions(&[Fault::Effect(loss), partition], NodeId(9));

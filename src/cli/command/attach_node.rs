@@ -7,7 +7,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use gossip_node::control::client::{self, Client};
+use gossip_node::control::client;
 use gossip_node::control::{Request, Response, Token};
 use gossip_node::read_keys;
 use gossip_protocol::{Keys, NodeId};
@@ -15,7 +15,7 @@ use gossip_protocol::{Keys, NodeId};
 use crate::api;
 use crate::cli::interrupt::{self, Interrupt};
 use crate::cli::{Error, Global, args, key_file, output};
-use crate::network::{CONTROL_TIMEOUT, NodeRecord, ProcessId, StateDir};
+use crate::network::{CONTROL_TIMEOUT, Client, NodeRecord, ProcessId, StateDir};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:

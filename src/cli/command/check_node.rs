@@ -1,15 +1,11 @@
 //! `gossip check-node`: the readiness and liveness probe of a node on this host.
 
-use std::net::{Ipv4Addr, SocketAddr};
-
-use gossip_node::control::Token;
-use gossip_node::control::cluster::ClusterClient;
 use gossip_protocol::{NodeId, PeerState};
 
 use crate::api;
 use crate::cli::render::{count, nodes_text};
 use crate::cli::{Error, Global, args, output};
-use crate::network::{self, CONTROL_TIMEOUT, NodeRecord, Record, StateDir, query};
+use crate::network::{NodeRecord, Record, StateDir, query};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -80,13 +76,7 @@ fn select(record: &Record, text: &str) -> Result<api::NodeChecked, Error> {
 
 fn check(record: &Record, found: &NodeRecord) -> Result<api::NodeChecked, Error> {
     let node = found.node;
-    if record.is_paused(found) {
-        return Err(network::Error::NodePaused(node).into());
-    }
-    let addr = SocketAddr::from((Ipv4Addr::LOCALHOST, found.addr.port()));
-    let info = ClusterClient::connect(addr, &Token::of(&record.key), CONTROL_TIMEOUT)
-        .and_then(|client| client.map(|mut client| client.member()).transpose())
-        .map_err(|error| Error::no_answer(node, &error))?;
+    let info = record.client(node)?.member().map_err(|error| Error::no_answer(node, &error))?;
     let (name, ready, peers) = match info {
         Some(info) => (info.name, Some(info.ready), info.peers),
         None => (None, None, query::one(record, node, query::peers)?),

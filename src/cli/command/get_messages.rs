@@ -4,7 +4,6 @@ use std::path::{Path, PathBuf};
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use gossip_node::control::Request;
-use gossip_node::control::payloads::PayloadClient;
 use gossip_protocol::{Holding, MessageId, MessageInfo, MessageQuery, NodeId, PathInfo, Which};
 
 use crate::api;
@@ -16,7 +15,7 @@ use crate::cli::render::{Style, count, escape};
 use crate::cli::{Error, Global, args, output};
 use crate::network::messages::{self, Retained};
 use crate::network::trace::{self, Selector};
-use crate::network::{Record, StateDir, query};
+use crate::network::{Client, Record, StateDir, query};
 
 mod payload_file;
 
@@ -256,7 +255,7 @@ fn select(record: &Record, node: NodeId, args: &Args) -> Result<Vec<Retained>, E
     };
     let query = MessageQuery { which: args.which, last, after: None };
     let list = |client: &mut _| messages::list(client, query);
-    let mut messages = query::one_with(record, node, PayloadClient::connect, list)?;
+    let mut messages = query::one(record, node, list)?;
     messages.sort_by_key(|message| (message.info.sent_at, message.info.id));
     Ok(messages)
 }
@@ -264,7 +263,7 @@ fn select(record: &Record, node: NodeId, args: &Args) -> Result<Vec<Retained>, E
 /// Looks up a message by its id, which may omit the incarnation.
 fn find(record: &Record, node: NodeId, id: MessageId) -> Result<Retained, Error> {
     let look_up = |client: &mut _| messages::look_up(client, id);
-    let found = query::one_with(record, node, PayloadClient::connect, look_up)?;
+    let found = query::one(record, node, look_up)?;
     match (found.holding, found.payload_bytes) {
         (Holding::Held(info, _), Some(payload_bytes)) => {
             Ok(Retained { info: *info, payload_bytes })
@@ -307,16 +306,16 @@ fn write_payload(
         return Err(Error::failed("cannot write a message", why, next));
     };
     let id = message.info.id;
-    let fetch = |client: &mut PayloadClient| client.payload(id).map(Some);
-    let payload = query::one_with(record, node, PayloadClient::connect, fetch)?;
+    let fetch = |client: &mut Client| client.payload(id).map(Some);
+    let payload = query::one(record, node, fetch)?;
     payload_file::write(path, &payload.ok_or_else(|| evicted(node, id))?)
 }
 
 /// Fetches the rest of each large text. One that was evicted meanwhile stays cut.
 fn complete_texts(record: &Record, node: NodeId, messages: &mut [Retained]) -> Result<(), Error> {
     for message in messages.iter_mut().filter(|it| Payload::of_message(it).is_cut_text()) {
-        let fetch = |client: &mut PayloadClient| client.payload(message.info.id).map(Some);
-        if let Some(payload) = query::one_with(record, node, PayloadClient::connect, fetch)? {
+        let fetch = |client: &mut Client| client.payload(message.info.id).map(Some);
+        if let Some(payload) = query::one(record, node, fetch)? {
             message.info.payload = payload;
         }
     }

@@ -162,7 +162,7 @@ impl Search {
     ) -> Vec<(NodeId, Vec<PeerInfo>)> {
         let running =
             |node: &NodeId| record.find(*node).ok().filter(|node| record.is_running(node));
-        let mut reported = record.ask_each(nodes.iter().filter_map(running), query::peers);
+        let mut reported = record.query_each(nodes.iter().filter_map(running), query::peers);
         reported.extend(nodes.iter().filter_map(|&it| Some((it, remote_peers(cluster, it)?))));
         self.unreached.extend(nodes.iter().filter(|node| !reported.contains_key(node)));
         nodes.iter().filter_map(|node| reported.remove_entry(node)).collect()
@@ -244,19 +244,19 @@ mod tests {
     }
 
     #[test]
-    fn each_node_is_followed_once_and_over_links_in_use() {
+    fn visits_each_node_once_over_live_links() {
         let mut search = Search::new(NodeId(1));
         assert!(reported(&mut search, 1, 1, 2, PeerState::Alive));
         assert!(reported(&mut search, 1, 1, 3, PeerState::Suspected));
         assert!(!reported(&mut search, 1, 1, 4, PeerState::Dead));
         assert!(!reported(&mut search, 2, 2, 1, PeerState::Alive), "back to the start");
         assert!(!reported(&mut search, 2, 2, 3, PeerState::Alive), "found before");
-        // Dead to one and alive to another: it can be followed.
+        // A node is visited if any reporter sees it alive.
         assert!(reported(&mut search, 3, 2, 4, PeerState::Alive));
     }
 
     #[test]
-    fn a_tree_shows_each_node_under_the_one_that_told_of_it() {
+    fn tree_lists_nodes_under_their_reporter() {
         let reached = |node, hops, via, state| Reached { peer: peer(node, state), hops, via };
         let reached = [
             reached(2, 1, NodeId(1), PeerState::Alive),

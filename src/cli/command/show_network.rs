@@ -1,27 +1,32 @@
 //! `gossip show-network`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
-use gossip_protocol::{Counters, NodeId, PeerInfo, PeerState, Query, Status, Wall};
+use gossip_protocol::{
+    Counters, NodeId, NodeOptions, PeerInfo, PeerState, Query, Statistics, Status, Wall,
+};
 use gossip_sim::analysis::trace::NodeState;
 
 use crate::api;
-use crate::cli::args::{self, strategy_options};
+use crate::cli::args::{self, node_options, strategy_options};
 use crate::cli::cluster_view::SurveyOptions;
 use crate::cli::network_text::{metrics_addr, metrics_text, rewiring_text, states_text};
 use crate::cli::render::columns::table;
 use crate::cli::render::time::{self, Detail, TimeZone};
-use crate::cli::render::{Style, cluster, count, escape, faults, kind_json, kind_text, word};
+use crate::cli::render::{
+    Style, cluster, count, escape, faults, kind_json, kind_text, nodes_text, word,
+};
 use crate::cli::{Error, Global, output};
 use crate::network::cluster::{Cluster, Member, Observed};
 use crate::network::query::{self, NodeAnswer};
-use crate::network::{NodeRecord, Record, StateDir};
+use crate::network::{NodeRecord, Record, StateDir, statistics};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
   gossip show-network
   gossip show-network --links
-  gossip show-network --json | jq .totals.counters
+  gossip show-network --json | jq .totals.statistics
 
 In a cluster, the table and the totals cover the nodes on all hosts. With --json, those on other
 hosts are in `remote_nodes`.";
@@ -37,9 +42,15 @@ pub(crate) struct Args {
 
 /// Queries every running node and prints the network's state.
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
-    let record = StateDir::from_env()?.load(&global.network)?;
+    let state = StateDir::from_env()?;
+    let record = state.load(&global.network)?;
     let cluster = Cluster::query(&record, Query::Status, args.survey.timeout);
-    let shown = Shown::new(&record, cluster, query::all(&record, query::status));
+    let mut shown = Shown::new(&record, cluster, query::all(&record, query::status));
+    shown.launch_options = record.kind.map(|_| state.node_options(&record)).transpose()?;
+    shown.options = record.query_each(shown.responsive(), |client| client.options());
+    if global.json {
+        shown.fetch_statistics(args.survey.timeout);
+    }
     let style = output::style();
     let table = if args.links { shown.links_table(style) } else { shown.nodes_table(style) };
     output::answer(global, &shown.json(), &(shown.facts(&TimeZone::system()) + &table))
@@ -95,12 +106,29 @@ struct Shown<'a> {
     record: &'a Record,
     cluster: Cluster,
     nodes: Vec<Observed<Status>>,
+    /// The options given to `start-network`; `None` if the nodes were started individually.
+    launch_options: Option<NodeOptions>,
+    /// The options of the local nodes that report them.
+    options: BTreeMap<NodeId, NodeOptions>,
+    statistics: BTreeMap<NodeId, Statistics>,
 }
 
 impl<'a> Shown<'a> {
     fn new(record: &'a Record, cluster: Cluster, local: Vec<NodeAnswer<Status>>) -> Self {
         let nodes = cluster.merge(local, |member| member.status().cloned());
-        Self { record, cluster, nodes }
+        let (options, statistics) = Default::default();
+        Self { record, cluster, nodes, launch_options: None, options, statistics }
+    }
+
+    /// The local nodes that responded. Asking any other again would only wait for the timeout.
+    fn responsive(&self) -> impl Iterator<Item = &NodeRecord> {
+        self.nodes.iter().filter(|node| node.answer.is_some()).filter_map(|it| self.local(it.node))
+    }
+
+    fn fetch_statistics(&mut self, timeout: Duration) {
+        self.statistics =
+            self.record.query_each(self.responsive(), |client| client.statistics().map(Some));
+        self.statistics.extend(statistics::of_remote(self.record, &self.cluster, timeout));
     }
 
     /// The record of a local node.
@@ -133,13 +161,33 @@ impl<'a> Shown<'a> {
         };
         let gaps = cluster::gaps_text(&self.cluster).map(|gaps| format!("partial   {gaps}\n"));
         format!(
-            "network   {}\ntopology  {}{seed}\nstarted   {started}\nnodes     {}{remote}\n{}{}\n",
+            "network   {}\ntopology  {}{seed}\nstarted   {started}\nnodes     {}{remote}\n{}{}{}\n",
             record.name,
             kind_text(record),
             states_text(self.nodes.iter().map(|node| node.state)),
             gaps.unwrap_or_default(),
             remarks(record),
+            self.options_text(),
         )
+    }
+
+    /// The options that differ from their defaults: one line for the network, and one for each
+    /// group of nodes that have others.
+    fn options_text(&self) -> String {
+        let text = |options| node_options::text(options).join(", ");
+        let common = self.launch_options.as_ref().map(text).unwrap_or_default();
+        let mut groups: BTreeMap<String, Vec<NodeId>> = BTreeMap::new();
+        for (node, options) in &self.options {
+            groups.entry(text(options)).or_default().push(*node);
+        }
+        groups.remove(&common);
+        let exceptions = groups.iter().map(|(text, nodes)| {
+            format!("{}: {}", nodes_text(nodes), if text.is_empty() { "defaults" } else { text })
+        });
+        let lines = (!common.is_empty()).then_some(common).into_iter().chain(exceptions);
+        let line =
+            |(index, line)| format!("{:<10}{line}\n", if index == 0 { "options" } else { "" });
+        lines.enumerate().map(line).collect()
     }
 
     /// A table of each node's neighbours.
@@ -204,13 +252,17 @@ impl<'a> Shown<'a> {
 
     /// The JSON document, including all counters.
     fn json(&self) -> api::NetworkShown {
-        let Self { record, cluster, nodes } = self;
+        let Self { record, cluster, nodes, .. } = self;
         let mut counters = Counters::default();
         nodes.iter().flat_map(|node| &node.answer).for_each(|it| counters.add(&it.counters));
+        let responding = nodes.iter().filter(|node| node.answer.is_some());
+        let reported: Option<Vec<_>> = responding.map(|it| self.statistics.get(&it.node)).collect();
+        let remote = cluster.remote().map(|member| self.remote_json(member));
         api::NetworkShown {
             network: record.name.clone(),
             topology: kind_json(record),
             spreading: strategy_options::of_record(record),
+            node_options: self.launch_options.as_ref().map(node_options::json),
             seed: seed(record),
             rewired: record.rewired,
             faults: faults::json(&record.faults),
@@ -222,9 +274,10 @@ impl<'a> Shown<'a> {
                 message_count: self.sum(|status| status.messages),
                 unread_count: self.sum(|status| status.unread),
                 counters,
+                statistics: reported.map(|nodes| statistics::sum(&nodes)),
             },
             nodes: nodes.iter().filter_map(|node| self.local_json(node)).collect(),
-            remote_nodes: cluster.is_cluster().then(|| cluster.remote().map(remote_json).collect()),
+            remote_nodes: cluster.is_cluster().then(|| remote.collect()),
             cluster: cluster::json(cluster),
         }
     }
@@ -243,19 +296,22 @@ impl<'a> Shown<'a> {
             peer_count: status.map(links),
             message_count: status.map(|status| status.messages),
             unread_count: status.map(|status| status.unread),
+            node_options: self.options.get(&node.node).map(node_options::json),
             status: status.cloned(),
+            statistics: self.statistics.get(&node.node).cloned(),
         })
     }
-}
 
-fn remote_json(member: &Member) -> api::RemoteNode {
-    api::RemoteNode {
-        node: member.node,
-        name: member.name().map(Into::into),
-        addr: member.addr,
-        state: member.node_state(),
-        peer_count: member.status().map(links),
-        status: member.status().cloned(),
+    fn remote_json(&self, member: &Member) -> api::RemoteNode {
+        api::RemoteNode {
+            node: member.node,
+            name: member.name().map(Into::into),
+            addr: member.addr,
+            state: member.node_state(),
+            peer_count: member.status().map(links),
+            status: member.status().cloned(),
+            statistics: self.statistics.get(&member.node).cloned(),
+        }
     }
 }
 
@@ -327,6 +383,19 @@ mod tests {
         let document = json!(show_json(&record, &[]));
         assert_eq!(document["faults"][1]["groups"], json!([[[1, 1]], [[2, 2]]]));
         assert_eq!(document["rewired"]["max_peers"], 4);
+    }
+
+    #[test]
+    fn shows_options_that_differ_from_their_defaults() {
+        let record = record();
+        let mut shown = Shown::new(&record, Cluster::default(), Vec::new());
+        assert_eq!(shown.options_text(), "");
+        let mut options = NodeOptions::default();
+        options.batch = Duration::from_millis(5);
+        shown.launch_options = Some(options.clone());
+        shown.options = [(NodeId(1), options), (NodeId(2), NodeOptions::default())].into();
+        assert_eq!(shown.options_text(), "options   batch 5ms\n          node 2: defaults\n");
+        assert_eq!(json!(shown.json())["node_options"], json!({ "batch_us": 5_000 }));
     }
 
     #[test]

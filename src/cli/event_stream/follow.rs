@@ -8,7 +8,7 @@ use std::thread;
 
 use crossbeam_channel::Sender;
 use gossip_node::control::Response;
-use gossip_node::control::payloads::{Excerpt, PayloadClient};
+use gossip_node::control::payloads::Excerpt;
 use gossip_node::runtime::clock;
 use gossip_protocol::{Event, Gap, NodeId, Wall};
 
@@ -62,7 +62,7 @@ pub(crate) fn start(
 /// Forwards a node's events until it exits.
 fn follow(record: &Record, node: NodeId, sender: &Sender<(NodeId, Update)>) -> Option<()> {
     let mut forwarder = Forwarder { node, sender, lost: 0 };
-    let subscribe = || record.connect_with(node, PayloadClient::connect).ok()?.subscribe().ok();
+    let subscribe = || record.client(node).ok()?.subscribe().ok();
     let mut events = subscribe()?;
     sender.send((node, Update::Followed(clock::now().wall))).ok()?;
     yield_to_nodes();

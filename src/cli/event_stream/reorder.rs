@@ -23,7 +23,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_led_to_an_event_is_shown_before_it_though_it_is_told_later() {
+    fn orders_late_events_by_time() {
         let ms = |ms: u64| Wall(ms * 1_000_000);
         let line = |at| Line::lost(ms(at), NodeId(1), None);
         let mut waiting = vec![line(20)];

@@ -5,7 +5,6 @@
 
 use std::sync::Arc;
 
-use gossip_node::control::payloads::PayloadClient;
 use gossip_protocol::MessageId;
 
 use crate::api::{self, Happened};
@@ -25,8 +24,7 @@ impl WholeTexts {
     pub(super) fn complete(&mut self, line: &mut Line) -> Option<()> {
         let (id, node) = line.cut.zip(line.node)?;
         if self.last.as_ref().is_none_or(|(last, _)| *last != id) {
-            let mut client =
-                self.record.as_ref()?.connect_with(node, PayloadClient::connect).ok()?;
+            let mut client = self.record.as_ref()?.client(node).ok()?;
             self.last = Some((id, Payload::whole(&client.payload(id).ok()??).json()));
         }
         if let Happened::Accepted { text, .. } | Happened::Delivered { text, .. } = &mut line.what {

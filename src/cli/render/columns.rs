@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wide_table_goes_on_below_and_colours_take_no_room() {
+    fn wraps_wide_tables_and_ignores_colours() {
         let rows = [["\x1b[1m1\x1b[0m", "up", "one two three"], ["2", "down", ""]];
         let rows = rows.map(|row| row.map(String::from).to_vec()).to_vec();
         let text = within(10, &[">n", "state", "words"], rows).replace("\x1b[1m1\x1b[0m", "1");

@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn joiners_and_selectors_pass_only_where_they_join() {
+    fn keeps_joiners_only_between_characters() {
         assert_eq!(text("a\u{200d}b"), "a\\u{200d}b");
         assert_eq!(text("👩\u{200d}"), "👩\\u{200d}");
         assert_eq!(text("👩\u{200d}\u{200d}👩"), "👩\\u{200d}\\u{200d}👩");
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn the_backslash_is_escaped_so_that_nothing_can_pose_as_an_escape() {
+    fn escapes_backslashes() {
         assert_eq!(text("\\n"), "\\\\n");
         assert_ne!(text("\\n"), text("\n"));
     }
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_that_readers_would_round_stand_in_quotes() {
+    fn quotes_large_integers() {
         let document = json_line(&json!({ "seeds": [7, 1u64 << 53, u64::MAX], "share": 0.5 }));
         let expected = r#"{"seeds":[7,9007199254740992,"18446744073709551615"],"share":0.5}"#;
         assert_eq!(document.trim_end(), expected);

@@ -81,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_character_that_the_cut_divides_does_not_make_a_text_binary() {
+    fn truncated_utf8_is_still_text() {
         let start = &"aä".as_bytes()[..2];
         let cut = Payload { start, bytes: Some(70_000) };
         assert!(cut.is_cut_text());
@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_text_is_whole_in_json_and_no_label_is_long() {
+    fn json_has_whole_texts_and_labels_are_short() {
         for (byte, is_text) in [(b'x', true), (0xff, false)] {
             let bytes = vec![byte; EXCERPT_BYTES_MAX + 1];
             let (json, label) = (Payload::whole(&bytes).json(), Payload::whole(&bytes).label());

@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn a_small_tree_is_whole_and_leaves_share_a_line() {
+    fn small_tree_is_complete() {
         let shown = text(&trace(binary(7)), &view(80));
         assert_eq!(
             shown,

@@ -2,13 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use gossip_node::control::payloads::PayloadClient;
-use gossip_node::control::{Request, Response};
 use gossip_protocol::{Counters, Incarnation, NodeId, PeerInfo, PeerState, TrafficCounters};
 use gossip_sim::analysis::trace::NodeState;
 
-use crate::network::Record;
 use crate::network::query::{self, Reply};
+use crate::network::{Client, Record};
 
 /// What one incarnation of a node reported.
 #[derive(Clone, Debug)]
@@ -32,7 +30,7 @@ pub(super) struct Snapshot {
 impl Snapshot {
     /// Queries all running nodes.
     pub(super) fn of(record: &Record) -> Self {
-        let answers = query::all_with(record, PayloadClient::connect, ask);
+        let answers = query::all(record, ask);
         Self {
             is_complete: answers.iter().all(|node| node.state != NodeState::Silent),
             nodes: answers.into_iter().filter_map(|node| node.answer).collect(),
@@ -67,8 +65,8 @@ impl Snapshot {
     }
 }
 
-fn ask(client: &mut PayloadClient) -> Reply<((NodeId, Incarnation), NodeSnapshot)> {
-    let Response::Status(status) = client.ask(Request::Status)?.response else { return Ok(None) };
+fn ask(client: &mut Client) -> Reply<((NodeId, Incarnation), NodeSnapshot)> {
+    let Some(status) = query::status(client)? else { return Ok(None) };
     let Some(traffic) = client.traffic()? else { return Ok(None) };
     let is_awaited = |peer: &PeerInfo| peer.state == PeerState::Alive && peer.in_flight > 0;
     let is_busy = status.owes_copies || status.peers.iter().any(is_awaited);

@@ -5,14 +5,11 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use gossip_node::control::Token;
-use gossip_node::control::client::Client;
-use gossip_node::control::cluster::ClusterClient;
-use gossip_node::control::payloads::PayloadClient;
 use gossip_node::runtime::clock;
-use gossip_protocol::{MemberInfo, NodeId, PeerInfo, Query, SecurityStatus, Survey};
+use gossip_protocol::{MemberInfo, NodeId, PeerInfo, Query, Survey};
 
 use crate::network::query::{self, Diagnostic, Reply};
-use crate::network::{CONTROL_TIMEOUT, Record, fan_out, ports};
+use crate::network::{CONTROL_TIMEOUT, Client, Record, ports};
 
 /// How many nodes [`has_names`] tries before it gives up.
 const PROBES_MAX: usize = 2;
@@ -28,47 +25,23 @@ pub(super) enum Description {
 pub(super) fn has_names(record: &Record, timeout: Duration) -> bool {
     let token = Token::of(&record.key);
     let running = record.nodes.iter().filter(|node| record.is_running(node));
-    let first = running.take(PROBES_MAX).find_map(|node| describe(node.addr, &token, timeout).ok());
+    let first = running
+        .take(PROBES_MAX)
+        .find_map(|node| describe(ports::control_addr(node.addr), &token, timeout).ok());
     matches!(first, Some(Some(Description::Member(info))) if info.name.is_some())
 }
 
 /// Describes the running nodes that respond within `timeout`.
 pub(super) fn describe_all(record: &Record, timeout: Duration) -> BTreeMap<NodeId, Description> {
-    let token = Token::of(&record.key);
     let running = record.nodes.iter().filter(|node| record.is_running(node));
-    let nodes = running.map(|node| (node.node, node.addr));
-    let answers = fan_out::map(nodes, move |(node, addr)| (node, describe(addr, &token, timeout)));
-    answers.iter().filter_map(|(node, answer)| Some((node, answer.ok()??))).collect()
-}
-
-/// Asks these local nodes for their keys and encryption.
-pub(super) fn security_of(
-    record: &Record,
-    nodes: impl Iterator<Item = NodeId>,
-) -> Vec<(NodeId, SecurityStatus)> {
-    let token = Token::of(&record.key);
-    let nodes =
-        nodes.filter_map(|node| Some((node, ports::control_addr(record.find(node).ok()?.addr))));
-    let ask = move |(node, addr)| {
-        Some((
-            node,
-            PayloadClient::connect(addr, &token, CONTROL_TIMEOUT)
-                .ok()?
-                .security_status()
-                .ok()??,
-        ))
-    };
-    fan_out::map(nodes, ask).iter().flatten().collect()
+    record.map_nodes(running, move |addr, token| describe(addr, token, timeout))
 }
 
 fn describe(addr: SocketAddr, token: &Token, timeout: Duration) -> Reply<Description> {
-    let addr = ports::control_addr(addr);
-    match ClusterClient::connect(addr, token, timeout)? {
-        Some(mut client) => Ok(Some(Description::Member(client.member()?))),
-        None => {
-            let peers = query::peers(&mut Client::connect(addr, token, timeout)?)?;
-            Ok(peers.map(Description::Peers))
-        }
+    let mut client = Client::connect(addr, token, timeout)?;
+    match client.member()? {
+        Some(info) => Ok(Some(Description::Member(info))),
+        None => Ok(query::peers(&mut client)?.map(Description::Peers)),
     }
 }
 
@@ -81,8 +54,8 @@ pub(super) fn survey(
 ) -> Option<Survey> {
     let addr = ports::control_addr(record.find(node).ok()?.addr);
     let began = clock::monotonic();
-    let survey = ClusterClient::connect(addr, &Token::of(&record.key), CONTROL_TIMEOUT)
-        .and_then(|client| client.map(|mut client| client.survey(query, timeout)).transpose());
+    let survey = Client::connect(addr, &Token::of(&record.key), CONTROL_TIMEOUT)
+        .and_then(|mut client| client.survey(query, timeout));
     query::log(match &survey {
         Ok(_) => Diagnostic::Surveyed(node, clock::monotonic().since(began)),
         Err(error) => Diagnostic::SurveyFailed(node, error),

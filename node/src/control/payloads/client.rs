@@ -1,21 +1,25 @@
-//! A blocking client for binary and large messages.
+//! The blocking client that makes every control request.
 
 use std::io::{Read, Write};
-use std::net::SocketAddr;
+use std::net::{Shutdown, SocketAddr};
 use std::time::Duration;
 
 use crossbeam_channel::after;
 use gossip_protocol::{
-    DeliveryStatus, Holding, MESSAGE_BYTES_MAX, MessageId, Position, Refused, SecurityStatus,
-    StartAt, Topic, TrafficCounters, TransportStatus,
+    DeliveryStatus, Holding, MESSAGE_BYTES_MAX, MemberInfo, MessageId, NodeOptions, Position,
+    Query, Refused, Reports, SecurityStatus, StartAt, Statistics, StrategyChoice, Survey, Topic,
+    TrafficCounters, TransportStatus,
 };
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
 use super::{
     EXCERPT_BYTES_MAX, Excerpt, Follower, PayloadRequest, PayloadResponse, REPLICAS_WAIT_MAX,
     VERSION,
 };
 use crate::control::client::{Client, Error, Subscription, failed};
-use crate::control::{self, Request, Response, StorageFailure, Token, frame};
+use crate::control::fields::Fields;
+use crate::control::{self, Request, Response, StorageFailure, Token, cluster, frame};
 use crate::runtime::clock;
 
 /// The shortest timeout for a step of a transfer. The node responds at least every two seconds.
@@ -25,13 +29,17 @@ const DOWNLOAD_WAIT_MAX: Duration = Duration::from_secs(30);
 /// The most positions of a cursor in one request.
 const POSITIONS_MAX: usize = 16_384;
 
-/// A connection to one node, for sending and reading any payload. Every step has a timeout.
+/// A connection to one node, for any request and any payload. Every step has a timeout.
 ///
-/// It also works with a node of release 577b404, within that release's limits. The node closes a
+/// It also works with nodes of earlier releases, within their limits. The node closes a
 /// connection that is idle for [`IDLE_TIMEOUT`](crate::control::server::IDLE_TIMEOUT).
 #[derive(Debug)]
 pub struct PayloadClient {
     client: Client,
+    /// The protocol version of `client`; `None` if it is closed and the next request reconnects.
+    version: Option<u32>,
+    token: Token,
+    /// Whether the node runs release 577b404, which has only protocol 11.
     is_old: bool,
     topic: Topic,
 }
@@ -64,14 +72,14 @@ impl PayloadClient {
     ///
     /// The same as [`Client::connect`].
     pub fn connect(addr: SocketAddr, token: &Token, timeout: Duration) -> Result<Self, Error> {
-        match Client::connect_as(VERSION, addr, token, timeout) {
-            Err(Error::OtherVersion(_, control::VERSION)) => Ok(Self {
-                client: Client::connect(addr, token, timeout)?,
-                is_old: true,
-                topic: Topic::default(),
-            }),
-            client => Ok(Self { client: client?, is_old: false, topic: Topic::default() }),
-        }
+        let (client, version) = match Client::connect_as(VERSION, addr, token, timeout) {
+            Err(Error::OtherVersion(_, control::VERSION)) => {
+                (Client::connect(addr, token, timeout)?, control::VERSION)
+            }
+            client => (client?, VERSION),
+        };
+        let (is_old, topic) = (version != VERSION, Topic::default());
+        Ok(Self { client, version: Some(version), token: *token, is_old, topic })
     }
 
     /// Whether the node accepts payloads that are binary or large.
@@ -358,6 +366,76 @@ impl PayloadClient {
         }
     }
 
+    /// Returns the node's counters and gauges. Those that its release lacks are absent.
+    ///
+    /// # Errors
+    ///
+    /// The same as [`Client::ask`].
+    pub fn statistics(&mut self) -> Result<Statistics, Error> {
+        if let Some(statistics) = self.ask_named("statistics", &())? {
+            return Ok(statistics);
+        }
+        let Response::Status(status) = self.ask(Request::Status)?.response else {
+            return Err(self.rubbish());
+        };
+        Ok(Reports {
+            status: Some(&status),
+            transport: self.transport_status()?.as_ref(),
+            traffic: self.traffic()?.as_ref(),
+            delivery: self.delivery_status()?.as_ref(),
+            security: self.security_status()?.as_ref(),
+            recorded: None,
+        }
+        .statistics())
+    }
+
+    /// Returns the node's options, or `None` if its release does not report them.
+    ///
+    /// # Errors
+    ///
+    /// The same as [`Client::ask`].
+    pub fn options(&mut self) -> Result<Option<NodeOptions>, Error> {
+        self.ask_named("options", &())
+    }
+
+    /// Returns the node's description of itself, or `None` if it runs release 577b404.
+    ///
+    /// # Errors
+    ///
+    /// The same as [`Client::ask`].
+    pub fn member(&mut self) -> Result<Option<MemberInfo>, Error> {
+        if self.is_old {
+            return Ok(None);
+        }
+        self.connection(cluster::VERSION)?.member().map(Some)
+    }
+
+    /// Like [`ClusterClient::survey`](cluster::ClusterClient::survey). Returns `None` if the node
+    /// runs release 577b404.
+    ///
+    /// # Errors
+    ///
+    /// The same as [`Client::ask`]. A node closes the connection if its release lacks the query.
+    pub fn survey(&mut self, query: Query, timeout: Duration) -> Result<Option<Survey>, Error> {
+        if self.is_old {
+            return Ok(None);
+        }
+        self.connection(cluster::VERSION)?.survey(query, timeout).map(Some)
+    }
+
+    /// Returns why the node cannot run a strategy, or `None` if it can.
+    ///
+    /// # Errors
+    ///
+    /// The same as [`Client::ask`].
+    pub fn strategy_refusal(&mut self, strategy: StrategyChoice) -> Result<Option<String>, Error> {
+        if self.is_old {
+            let reason = "its release has no custom strategies";
+            return Ok((!strategy.is_built_in()).then(|| reason.into()));
+        }
+        self.connection(cluster::VERSION)?.strategy_refusal(strategy)
+    }
+
     /// Like [`Client::subscribe`], with large payloads cut.
     ///
     /// # Errors
@@ -371,9 +449,48 @@ impl PayloadClient {
         Ok(ExcerptSubscription { events: self.client.into_subscription()?, addr, is_old })
     }
 
-    fn exchange(&mut self, request: &impl serde::Serialize) -> Result<PayloadResponse, Error> {
-        self.client.write(request)?;
+    fn exchange(&mut self, request: &impl Serialize) -> Result<PayloadResponse, Error> {
+        self.connection(VERSION)?.write(request)?;
         self.read()
+    }
+
+    /// Returns a connection with this protocol version. It replaces the previous one, so that a
+    /// client never takes more than one of the node's connections.
+    fn connection(&mut self, version: u32) -> Result<&mut Client, Error> {
+        if self.version != Some(version) {
+            let Client { stream, addr, timeout } = &self.client;
+            // The node may have closed it already.
+            let _ = stream.shutdown(Shutdown::Both);
+            self.version = None;
+            self.client = Client::connect_as(version, *addr, &self.token, *timeout)?;
+            self.version = Some(version);
+        }
+        Ok(&mut self.client)
+    }
+
+    /// Makes a named request. Returns `None` if the node's release lacks it.
+    fn ask_named<T: Default + Serialize + DeserializeOwned>(
+        &mut self,
+        name: &str,
+        arguments: &impl Serialize,
+    ) -> Result<Option<T>, Error> {
+        if self.is_old {
+            return Ok(None);
+        }
+        let request = PayloadRequest::Named { name: name.into(), fields: Fields::of(arguments) };
+        match self.exchange(&request) {
+            Ok(PayloadResponse::Named(None)) => Ok(None),
+            Ok(PayloadResponse::Named(Some(fields))) => {
+                fields.decode().map(Some).ok_or_else(|| self.rubbish())
+            }
+            Ok(_) => Err(self.rubbish()),
+            // Release 0.1.1 closes the connection. If the node has stopped, reconnecting fails.
+            Err(Error::Closed(_)) => {
+                self.version = None;
+                self.connection(VERSION).map(|_| None)
+            }
+            Err(error) => Err(error),
+        }
     }
 
     fn read(&mut self) -> Result<PayloadResponse, Error> {
@@ -410,5 +527,105 @@ impl ExcerptSubscription {
             PayloadResponse::Excerpt(excerpt) => Ok(excerpt),
             _ => Err(Error::Rubbish(self.addr)),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::{TcpListener, TcpStream};
+    use std::{io, thread};
+
+    use gossip_protocol::testing::start;
+    use gossip_protocol::{Config, Key, Node, NodeId};
+
+    use super::*;
+    use crate::control::Hello;
+
+    const KEY: Key = Key([1; 32]);
+
+    /// How the control port of another release treats a named request.
+    #[derive(Clone, Copy, PartialEq)]
+    enum Release {
+        /// It has only protocol 11.
+        Of577b404,
+        /// It closes the connection.
+        OfDc9e2ea,
+        /// It replies that it does not know the name.
+        Later,
+    }
+
+    fn node() -> Node {
+        let now = clock::now();
+        let mut node = Node::new(&Config::new(NodeId(1), start(1), KEY, 1), now);
+        node.send(now, b"pear", 1).unwrap();
+        node
+    }
+
+    fn serve(release: Release, node: &Node, mut stream: TcpStream) -> io::Result<()> {
+        let hello: Hello = frame::read(&mut stream)?;
+        if release == Release::Of577b404 && hello.version != control::VERSION {
+            return frame::write(&mut stream, &Response::OtherVersion(control::VERSION));
+        }
+        frame::write(&mut stream, &Response::Done)?;
+        let status = || Response::Status(Box::new(node.status()));
+        if release == Release::Of577b404 {
+            assert_eq!(frame::read::<Request>(&mut stream)?, Request::Status);
+            return frame::write(&mut stream, &status());
+        }
+        loop {
+            let response = match frame::read(&mut stream)? {
+                PayloadRequest::Ask(Request::Status) => {
+                    PayloadResponse::Excerpt(Excerpt::of(status()))
+                }
+                PayloadRequest::Transport => {
+                    PayloadResponse::Transport(Box::new(node.transport_status()))
+                }
+                PayloadRequest::Traffic => PayloadResponse::Traffic(node.traffic()),
+                PayloadRequest::Delivery => PayloadResponse::Delivery(node.delivery_status()),
+                PayloadRequest::Security => PayloadResponse::Security(node.security_status()),
+                PayloadRequest::Named { .. } if release == Release::Later => {
+                    PayloadResponse::Named(None)
+                }
+                _ => return Ok(()),
+            };
+            frame::write(&mut stream, &response)?;
+        }
+    }
+
+    /// Fetches the statistics from a mock node that exits after this many connections.
+    fn statistics_of(release: Release, connections: usize) -> Result<Statistics, Error> {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let addr = listener.local_addr().unwrap();
+        let run = move || {
+            for stream in listener.incoming().take(connections) {
+                // The client ends the exchange by disconnecting.
+                let _ = serve(release, &node(), stream.unwrap());
+            }
+        };
+        thread::Builder::new().spawn(run).unwrap();
+        PayloadClient::connect(addr, &Token::of(&KEY), Duration::from_secs(60))?.statistics()
+    }
+
+    #[test]
+    fn falls_back_to_the_released_requests() {
+        for (release, connections) in [(Release::OfDc9e2ea, 2), (Release::Later, 1)] {
+            let statistics = statistics_of(release, connections).unwrap();
+            assert_eq!(statistics.get("accepted"), Some(1));
+            for name in ["chunk_bytes_sent", "traffic_idle_bytes", "gaps", "key_exchanges"] {
+                assert_eq!(statistics.get(name), Some(0), "{name}");
+            }
+        }
+    }
+
+    #[test]
+    fn what_577b404_lacks_is_unknown() {
+        let statistics = statistics_of(Release::Of577b404, 2).unwrap();
+        let values = ["accepted", "retained_messages", "gaps"].map(|name| statistics.get(name));
+        assert_eq!(values, [Some(1), Some(1), None]);
+    }
+
+    #[test]
+    fn a_node_that_stops_is_an_error() {
+        assert!(statistics_of(Release::OfDc9e2ea, 1).is_err());
     }
 }

@@ -5,12 +5,10 @@ use std::net::TcpStream;
 use std::sync::Arc;
 use std::time::Duration;
 
-use gossip_protocol::{
-    Batch, Cursor, DeliveryStatus, Holding, MessageId, Refused, SecurityStatus, StartAt, Topic,
-    TrafficCounters, TransportStatus,
-};
+use gossip_protocol::{Batch, Cursor, Holding, MessageId, Node, Refused, StartAt, Topic};
 
 use super::{IDLE_TIMEOUT, SUBSCRIBER_TIMEOUT, Service};
+use crate::control::fields::Fields;
 use crate::control::payloads::{
     CURSOR_SENDERS_MAX, EXCERPT_BYTES_MAX, Excerpt, PayloadRequest, PayloadResponse, Permit,
     Permits, REPLICAS_WAIT_MAX,
@@ -62,9 +60,11 @@ pub(crate) trait PayloadService: Service {
 
     fn follow(&self, topic: Option<Topic>, start: StartAt) -> Result<ReadBatch<'_>, Unanswered>;
 
-    fn delivery(&self) -> Result<DeliveryStatus, Unanswered>;
+    /// Builds a response from the node's state.
+    fn inspect(&self, read: fn(&Node) -> PayloadResponse) -> Result<PayloadResponse, Unanswered>;
 
-    fn security(&self) -> Result<SecurityStatus, Unanswered>;
+    /// Handles a named request. Returns `None` if it is unknown.
+    fn named(&self, name: String, fields: Fields) -> Result<Option<Fields>, Unanswered>;
 
     /// Like [`Service::answer`], without ever holding a large payload. [`Request::Send`] may be
     /// refused as in [`PayloadService::send`].
@@ -72,10 +72,6 @@ pub(crate) trait PayloadService: Service {
 
     /// Like [`Service::subscribe`], without ever holding a large payload.
     fn subscribe_to_excerpts(&self, send: &mut dyn FnMut(Vec<Excerpt>) -> io::Result<()>);
-
-    fn transport(&self) -> Result<TransportStatus, Unanswered>;
-
-    fn traffic(&self) -> Result<TrafficCounters, Unanswered>;
 }
 
 /// Serves requests until the connection closes or sends an invalid frame.
@@ -104,17 +100,25 @@ pub(super) fn serve(stream: &mut TcpStream, service: &dyn PayloadService) -> io:
                     Err(failure) => PayloadResponse::StorageFailed(failure),
                 })
             }
-            PayloadRequest::Security => service.security().map(PayloadResponse::Security),
-            PayloadRequest::Delivery => service.delivery().map(PayloadResponse::Delivery),
+            PayloadRequest::Security => {
+                service.inspect(|node| PayloadResponse::Security(node.security_status()))
+            }
+            PayloadRequest::Delivery => {
+                service.inspect(|node| PayloadResponse::Delivery(node.delivery_status()))
+            }
+            PayloadRequest::Named { name, fields } => {
+                service.named(name, fields).map(PayloadResponse::Named)
+            }
             PayloadRequest::Replicas { id, wanted, timeout } => service
                 .replicas(id, wanted, timeout.min(REPLICAS_WAIT_MAX))
                 .map(PayloadResponse::Replicas),
             PayloadRequest::Ask(Request::Subscribe) => return subscribe(stream, service),
             PayloadRequest::Ask(request) => service.excerpt(request).map(PayloadResponse::Excerpt),
-            PayloadRequest::Transport => {
-                service.transport().map(|status| PayloadResponse::Transport(Box::new(status)))
+            PayloadRequest::Transport => service
+                .inspect(|node| PayloadResponse::Transport(Box::new(node.transport_status()))),
+            PayloadRequest::Traffic => {
+                service.inspect(|node| PayloadResponse::Traffic(node.traffic()))
             }
-            PayloadRequest::Traffic => service.traffic().map(PayloadResponse::Traffic),
             PayloadRequest::Check { bytes } => Ok(service
                 .check(bytes)
                 .map_or_else(PayloadResponse::Refused, |()| PayloadResponse::Proceed)),

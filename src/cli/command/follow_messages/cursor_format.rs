@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cursor_reads_back_and_no_damage_panics_or_passes_as_a_shorter_one() {
+    fn round_trips_and_detects_corruption() {
         for seed in 0..2_000 {
             let mut rng = Xoshiro256PlusPlus::seed_from_u64(seed);
             let (topic, cursor) = draw(&mut rng);

@@ -161,7 +161,7 @@ mod tests {
     use crate::cli::Cli;
 
     #[test]
-    fn no_variable_of_a_handler_sets_an_option_of_a_command_that_it_runs() {
+    fn handler_variables_set_no_option() {
         let all = Cli::command();
         let options = all.get_subcommands().flat_map(clap::Command::get_arguments);
         let read: Vec<_> = options.filter_map(|option| option.get_env()?.to_str()).collect();

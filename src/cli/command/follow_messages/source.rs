@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crossbeam_channel::{Receiver, bounded};
 use gossip_node::control::client;
-use gossip_node::control::payloads::{Follower, PayloadClient};
+use gossip_node::control::payloads::Follower;
 use gossip_protocol::{Batch, NodeId, StartAt};
 
 use super::Args;
@@ -102,7 +102,7 @@ fn subscribe(
     args: &Args,
     start: &StartAt,
 ) -> Result<Option<Follower>, Error> {
-    let client = record.connect_with(node, PayloadClient::connect)?;
+    let client = record.client(node)?;
     client.follow(args.topic.clone(), start).map_err(|error| Error::no_answer(node, &error))
 }
 

@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn offers_grow_to_the_limits_of_a_request_only_if_the_node_takes_them() {
+    fn batches_grow_only_if_accepted() {
         assert_eq!(offers(60_000, 10, usize::MAX).into_iter().max(), Some(LINES_MAX));
         assert_eq!(offers(100, EXCERPT_BYTES_MAX, usize::MAX).into_iter().max(), Some(15));
         assert_eq!(offers(5_000, 10, 100).into_iter().max(), Some(LINES_MIN));

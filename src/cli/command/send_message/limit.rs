@@ -1,10 +1,10 @@
 //! A node's limit on messages, and the advice for exceeding it.
 
-use gossip_node::control::payloads::PayloadClient;
 use gossip_node::control::{Request, Response};
 use gossip_protocol::{Limits, MESSAGE_BYTES_MAX, NodeId};
 
 use crate::cli::Error;
+use crate::network::Client;
 
 /// A large message must fit this many times into `retained_bytes_max`.
 const RETAINED_PER_BYTE: u64 = 16;
@@ -19,9 +19,10 @@ pub(super) struct Limit {
 }
 
 impl Limit {
-    pub(super) fn of(client: &mut PayloadClient, node: NodeId) -> Result<Self, Error> {
-        let answer = client.ask(Request::Status).map_err(|error| Error::no_answer(node, &error))?;
-        let Response::Status(status) = answer.response else {
+    pub(super) fn of(client: &mut Client, node: NodeId) -> Result<Self, Error> {
+        let answer =
+            client.ask(&Request::Status).map_err(|error| Error::no_answer(node, &error))?;
+        let Response::Status(status) = answer else {
             return Err(Error::unexpected_response(node));
         };
         Ok(Self { node, limits: status.limits, is_old: !client.supports_any_payload() })

@@ -2,13 +2,12 @@
 
 use std::time::Duration;
 
-use gossip_node::control::payloads::PayloadClient;
 use gossip_node::runtime::clock;
 use gossip_protocol::{Monotonic, NodeId, Topic};
 
 use crate::cli::Error;
 use crate::cli::args::{self, timeout};
-use crate::network::Record;
+use crate::network::{Client, Record};
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Options {
@@ -28,8 +27,8 @@ pub(super) struct Options {
 
 impl Options {
     /// Connects to a node, and fails if its release lacks one of the options.
-    pub(super) fn connect(&self, record: &Record, node: NodeId) -> Result<PayloadClient, Error> {
-        let mut client = record.connect_with(node, PayloadClient::connect)?;
+    pub(super) fn connect(&self, record: &Record, node: NodeId) -> Result<Client, Error> {
+        let mut client = record.client(node)?;
         let topic = self.topic.clone().unwrap_or_default();
         let used = [("--topic", !topic.is_empty()), ("--replicas", self.replicas.is_some())];
         let used: Vec<&str> = used.iter().filter(|it| it.1).map(|it| it.0).collect();

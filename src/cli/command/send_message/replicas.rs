@@ -3,8 +3,6 @@
 use std::time::Duration;
 
 use gossip_node::control::client;
-use gossip_node::control::cluster::ClusterClient;
-use gossip_node::control::payloads::PayloadClient;
 use gossip_node::control::{Request, Response};
 use gossip_node::runtime::clock;
 use gossip_protocol::{MessageId, Monotonic, NodeId, PeerState, Query, QueryResult};
@@ -13,7 +11,7 @@ use super::Options;
 use crate::cli::Error;
 use crate::cli::interrupt::Interrupt;
 use crate::cli::render::{count, time};
-use crate::network::Record;
+use crate::network::{Client, Record};
 
 /// The time for the confirmation without `--timeout`.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -44,7 +42,7 @@ impl Wait<'_> {
     /// without `--replicas`.
     pub(super) fn confirm(
         &self,
-        client: &mut PayloadClient,
+        client: &mut Client,
         ids: &[MessageId],
         began: Monotonic,
     ) -> Option<Confirmation> {
@@ -76,17 +74,16 @@ impl Wait<'_> {
 
     /// A connection for surveys, if the neighbours are too few. The node would survey by itself,
     /// but only after waiting for them, which adds up over many lines.
-    fn surveyor(&self, client: &mut PayloadClient, wanted: u64) -> Option<ClusterClient> {
-        let Response::Peers(peers) = client.ask(Request::Peers).ok()?.response else { return None };
+    fn surveyor(&self, client: &mut Client, wanted: u64) -> Option<Client> {
+        let Response::Peers(peers) = client.ask(&Request::Peers).ok()? else { return None };
         let alive = peers.iter().filter(|peer| peer.state == PeerState::Alive).count() as u64;
-        (alive < wanted)
-            .then(|| self.record.connect_with(self.node, ClusterClient::connect).ok())??
+        (alive < wanted).then(|| self.record.client(self.node).ok())?
     }
 
     /// Raises `replicas` until it reaches `wanted`. Asks at least once, even after the deadline.
     fn wait(
         &self,
-        client: &mut PayloadClient,
+        client: &mut Client,
         id: MessageId,
         wanted: u64,
         deadline: Monotonic,
@@ -129,8 +126,10 @@ impl Wait<'_> {
 }
 
 /// The other nodes that report holding a message; 0 if the survey fails.
-fn holders(surveyor: &mut ClusterClient, id: MessageId) -> u64 {
-    let Ok(survey) = surveyor.survey(Query::PayloadBytes(id), SURVEY_TIMEOUT) else { return 0 };
+fn holders(surveyor: &mut Client, id: MessageId) -> u64 {
+    let Ok(Some(survey)) = surveyor.survey(Query::PayloadBytes(id), SURVEY_TIMEOUT) else {
+        return 0;
+    };
     let others = survey.members.iter().filter(|member| member.node != id.origin.node);
     let results = others.filter_map(|member| Some(&member.answer.as_ref()?.result));
     results.filter(|result| matches!(result, QueryResult::PayloadBytes(Some(_)))).count() as u64

@@ -8,7 +8,7 @@ use std::thread;
 use std::time::Duration;
 
 use crossbeam_channel::{self as channel, Receiver};
-use gossip_node::control::payloads::{EXCERPT_BYTES_MAX, PayloadClient, SendError};
+use gossip_node::control::payloads::{EXCERPT_BYTES_MAX, SendError};
 use gossip_node::control::{Request, client};
 use gossip_node::runtime::clock;
 use gossip_protocol::{MessageId, Monotonic, NodeId, Refused};
@@ -23,7 +23,7 @@ use crate::cli::interrupt::{self, Interrupt};
 use crate::cli::progress::Progress;
 use crate::cli::render::{self, time};
 use crate::cli::{Error, Global, output};
-use crate::network::{self, Record, StateDir};
+use crate::network::{self, Client, Record, StateDir};
 
 /// The maximum number of messages, and the approximate maximum size, of a batch.
 const TEXTS_MAX: usize = 256;
@@ -122,11 +122,7 @@ pub(super) fn run(global: &Global, node: NodeId, options: &Options) -> Result<()
 
 impl Sending<'_> {
     /// Sends batches until stdin ends or a signal arrives.
-    fn send_all(
-        &mut self,
-        client: &mut PayloadClient,
-        batches: &Receiver<Batch>,
-    ) -> Result<(), Error> {
+    fn send_all(&mut self, client: &mut Client, batches: &Receiver<Batch>) -> Result<(), Error> {
         loop {
             channel::select! {
                 recv(batches) -> batch => match batch {
@@ -135,7 +131,7 @@ impl Sending<'_> {
                 },
                 recv(self.interrupt.signals) -> _ => {}
                 default(KEEP_ALIVE) => {
-                    client.ask(Request::Confirm).map_err(|error| self.unanswered(&error))?;
+                    client.ask(&Request::Confirm).map_err(|error| self.unanswered(&error))?;
                 }
             }
             if self.interrupt.seen() {
@@ -152,7 +148,7 @@ impl Sending<'_> {
     /// Sends `batch` and those that are available after it.
     fn send(
         &mut self,
-        client: &mut PayloadClient,
+        client: &mut Client,
         Batch { lines, mut bad }: Batch,
         batches: &Receiver<Batch>,
     ) -> Result<(), Error> {
@@ -198,7 +194,7 @@ impl Sending<'_> {
     /// Offers the leading short lines together, or one large line. Returns `None` if there is none.
     fn send_some(
         &mut self,
-        client: &mut PayloadClient,
+        client: &mut Client,
         backlog: &mut Backlog,
         began: Monotonic,
     ) -> Result<Option<Accepted>, Error> {
@@ -236,7 +232,7 @@ impl Sending<'_> {
     /// Waits for any replicas, and prints the ids whether or not there are enough.
     fn on_accepted(
         &mut self,
-        client: &mut PayloadClient,
+        client: &mut Client,
         ids: &[MessageId],
         began: Monotonic,
     ) -> Result<(), Error> {
@@ -421,7 +417,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_that_are_there_go_together_and_a_lone_one_at_once() {
+    fn batches_available_lines_without_waiting() {
         let pieces = Pieces(vec![b"apple\npear\nplu", b"m\r\n", b"\n\nfig"]);
         let expected = [
             batch(&["apple", "pear"], &[1, 2], None),
@@ -450,7 +446,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_that_is_no_message_ends_the_reading_and_is_named() {
+    fn stops_at_an_invalid_line() {
         let bad = batch(&["apple"], &[1], Some((3, LineError::NotUtf8)));
         assert_eq!(batches(&b"apple\n\n\xff\nplum\n"[..]), [bad]);
         let long = format!("{}\n", "x".repeat(LINE_BYTES_MAX + 1));

@@ -1,6 +1,5 @@
 //! Tells the user why a node keeps a message waiting.
 
-use gossip_node::control::payloads::PayloadClient;
 use gossip_protocol::NodeId;
 
 use crate::cli::error::advice_on;
@@ -16,7 +15,7 @@ pub(super) struct WaitNote {
 impl WaitNote {
     pub(super) fn show(&mut self, record: &Record, node: NodeId) {
         // The sending connection is in the middle of a request.
-        let client = record.connect_with(node, PayloadClient::connect).ok();
+        let client = record.client(node).ok();
         let Some(status) = client.and_then(|mut client| client.transport_status().ok()?) else {
             return;
         };

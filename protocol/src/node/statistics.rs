@@ -1,0 +1,20 @@
+//! Collects a node's counters and gauges.
+
+use super::Node;
+use crate::report::statistics::{Reports, Statistics};
+
+impl Node {
+    /// Returns all of the node's counters and gauges.
+    #[must_use]
+    pub fn statistics(&self) -> Statistics {
+        Reports {
+            status: Some(&self.status()),
+            transport: Some(&self.transport_status()),
+            traffic: Some(&self.traffic()),
+            delivery: Some(&self.delivery_status()),
+            security: Some(&self.security_status()),
+            recorded: Some(&self.fx.counters),
+        }
+        .statistics()
+    }
+}

@@ -1,0 +1,285 @@
+//! [`Statistics`]: all counters and gauges of a node, by name.
+//!
+//! To add one, declare it in [`Recorded`] and update `fx.counters.<name>` where it happens; a
+//! driver uses `Node::recorded`. It then appears in JSON, Prometheus and surveys. The other
+//! statistics are fields of released reports, which cannot grow, or are computed from those.
+
+use std::collections::BTreeMap;
+use std::ops::{Deref, DerefMut};
+
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use super::delivery::DeliveryStatus;
+use super::security::SecurityStatus;
+use super::statistic::{Kind, Reading, Statistic, derived_statistics, with_statistics};
+use super::traffic::TrafficCounters;
+use super::transport::{TransportCounters, TransportStatus};
+use super::{Counters, PeerState, Status};
+
+/// The counters and gauges of one node, by name.
+///
+/// It is serialised as a map from names to values, so it can travel between releases. Unknown names
+/// are skipped, and a statistic that the other release lacks has no value here.
+///
+/// ```
+/// # fn print(node: &gossip_protocol::Node) {
+/// for (statistic, value) in node.statistics().iter() {
+///     println!("{} = {value}: {}", statistic.name(), statistic.help());
+/// }
+/// # }
+/// ```
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Statistics(Vec<(Statistic, u64)>);
+
+with_statistics! {
+    /// The statistics that a node updates as it runs. It dereferences to the released [`Counters`].
+    ///
+    /// Declare a new one as `pub name: u64 as Counter,` or `as Gauge`, with its help as the doc
+    /// comment. End the name of a time in `_us`, which Prometheus gets as seconds.
+    #[doc(hidden)]
+    #[derive(Debug, Default)]
+    pub struct Recorded {
+        released: Counters,
+    }
+}
+
+derived_statistics! {
+    OF_STATUS(status: Status) {
+        /// Neighbours heard from recently.
+        alive_neighbours as Gauge = count_peers(status, PeerState::Alive),
+        /// Neighbours suspected of having failed.
+        suspected_neighbours as Gauge = count_peers(status, PeerState::Suspected),
+        /// Other nodes known to this node.
+        known_nodes as Gauge = status.known_nodes,
+        /// Messages retained.
+        retained_messages as Gauge = status.messages,
+        /// Bytes used by retained messages.
+        retained_bytes as Gauge = status.retained_bytes,
+        /// Messages known to exist but not yet received.
+        missing_messages as Gauge = status.missing,
+        /// Unacknowledged messages, summed over all links.
+        in_flight_messages as Gauge = sum(&status.peers, |peer| peer.in_flight.into()),
+    }
+}
+
+derived_statistics! {
+    OF_TRANSPORT(status: TransportStatus) {
+        /// Bytes that occupy congestion windows, summed over all links.
+        in_flight_bytes as Gauge = sum(&status.links, |link| link.in_flight_bytes),
+        /// Congestion windows, summed over the links with more than light traffic.
+        congestion_window_bytes as Gauge = sum(&status.links, |link| link.window_bytes),
+        /// Messages that wait for a congestion window, summed over all links.
+        queued_messages as Gauge = sum(&status.links, |link| link.queued_messages),
+        /// Neighbours that are so far behind that senders are held for them.
+        slow_neighbours as Gauge = status.waiting_for.len() as u64,
+        /// 1 while senders are held for a slow node anywhere in the network, otherwise 0.
+        senders_held as Gauge = status.senders_held.into(),
+    }
+}
+
+derived_statistics! {
+    OF_TRAFFIC(traffic: TrafficCounters) {
+        /// Datagrams sent with a payload from the strategy, or with a chunk.
+        traffic_payload_datagrams as Counter = traffic.payload.datagrams,
+        /// Bytes of the datagrams sent with a payload from the strategy, or with a chunk.
+        traffic_payload_bytes as Counter = traffic.payload.bytes,
+        /// Datagrams sent for repair.
+        traffic_repair_datagrams as Counter = traffic.repair.datagrams,
+        /// Bytes of the datagrams sent for repair.
+        traffic_repair_bytes as Counter = traffic.repair.bytes,
+        /// Datagrams sent for acknowledgements and signals.
+        traffic_signal_datagrams as Counter = traffic.signals.datagrams,
+        /// Bytes of the datagrams sent for acknowledgements and signals.
+        traffic_signal_bytes as Counter = traffic.signals.bytes,
+        /// Datagrams sent regardless of messages, such as heartbeats.
+        traffic_idle_datagrams as Counter = traffic.idle.datagrams,
+        /// Bytes of the datagrams sent regardless of messages.
+        traffic_idle_bytes as Counter = traffic.idle.bytes,
+    }
+}
+
+derived_statistics! {
+    OF_DELIVERY(status: DeliveryStatus) {
+        /// 1 while the node cannot write to its data directory and refuses new messages, otherwise
+        /// 0.
+        storage_failing as Gauge = status.storage_error.is_some().into(),
+    }
+}
+
+derived_statistics! {
+    OF_SECURITY(status: SecurityStatus) {
+        /// 1 while the key file cannot be reloaded, otherwise 0.
+        key_file_failing as Gauge = status.key_error.is_some().into(),
+    }
+}
+
+fn count_peers(status: &Status, state: PeerState) -> u64 {
+    sum(&status.peers, |peer| (peer.state == state).into())
+}
+
+/// Saturates, because the report may come from another host.
+fn sum<T>(items: &[T], value: impl Fn(&T) -> u64) -> u64 {
+    items.iter().map(value).fold(0, u64::saturating_add)
+}
+
+/// The reports from which statistics are read. An earlier release lacks some of them.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Reports<'a> {
+    pub status: Option<&'a Status>,
+    pub transport: Option<&'a TransportStatus>,
+    pub traffic: Option<&'a TrafficCounters>,
+    pub delivery: Option<&'a DeliveryStatus>,
+    pub security: Option<&'a SecurityStatus>,
+    pub recorded: Option<&'a Recorded>,
+}
+
+impl Reports<'_> {
+    /// Returns the statistics that these reports contain.
+    #[must_use]
+    pub fn statistics(self) -> Statistics {
+        Statistics(self.read().filter_map(|(statistic, value)| Some((statistic, value?))).collect())
+    }
+
+    /// Lists every statistic, with its value if its report is present.
+    fn read(self) -> impl Iterator<Item = (Statistic, Option<u64>)> {
+        fn table<T>(
+            readings: &'static [Option<Reading<T>>],
+            report: Option<&T>,
+        ) -> impl Iterator<Item = (Statistic, Option<u64>)> {
+            readings.iter().flatten().map(move |(statistic, read)| (*statistic, report.map(read)))
+        }
+        let Self { status, transport, traffic, delivery, security, recorded } = self;
+        table(OF_STATUS, status)
+            .chain(table(Counters::STATISTICS, status.map(|status| &status.counters)))
+            .chain(table(OF_TRANSPORT, transport))
+            .chain(table(TransportStatus::STATISTICS, transport))
+            .chain(table(TransportCounters::STATISTICS, transport.map(|status| &status.counters)))
+            .chain(table(OF_TRAFFIC, traffic))
+            .chain(table(OF_DELIVERY, delivery))
+            .chain(table(DeliveryStatus::STATISTICS, delivery))
+            .chain(table(OF_SECURITY, security))
+            .chain(table(SecurityStatus::STATISTICS, security))
+            .chain(table(Recorded::STATISTICS, recorded))
+    }
+}
+
+impl Statistics {
+    /// Lists every statistic of this release.
+    pub fn declared() -> impl Iterator<Item = Statistic> {
+        Reports::default().read().map(|(statistic, _)| statistic)
+    }
+
+    /// Returns a statistic's value, or `None` if it is unknown.
+    #[must_use]
+    pub fn get(&self, name: &str) -> Option<u64> {
+        self.iter().find(|(statistic, _)| statistic.name == name).map(|(_, value)| value)
+    }
+
+    /// Lists the statistics that have a value, in the order of [`Statistics::declared`].
+    pub fn iter(&self) -> impl ExactSizeIterator<Item = (Statistic, u64)> {
+        self.0.iter().copied()
+    }
+}
+
+/// Collects values by name, and skips unknown names.
+impl<'a> FromIterator<(&'a str, u64)> for Statistics {
+    fn from_iter<I: IntoIterator<Item = (&'a str, u64)>>(values: I) -> Self {
+        let values: BTreeMap<&str, u64> = values.into_iter().collect();
+        let known = |statistic: Statistic| Some((statistic, *values.get(statistic.name)?));
+        Self(Self::declared().filter_map(known).collect())
+    }
+}
+
+impl Serialize for Statistics {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_map(self.iter().map(|(statistic, value)| (statistic.name, value)))
+    }
+}
+
+impl<'de> Deserialize<'de> for Statistics {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let values = BTreeMap::<String, u64>::deserialize(deserializer)?;
+        Ok(values.iter().map(|(name, value)| (name.as_str(), *value)).collect())
+    }
+}
+
+#[cfg(feature = "schema")]
+impl schemars::JsonSchema for Statistics {
+    fn schema_name() -> std::borrow::Cow<'static, str> {
+        "Statistics".into()
+    }
+
+    fn json_schema(generator: &mut schemars::SchemaGenerator) -> schemars::Schema {
+        let mut properties = schemars::Schema::default();
+        for statistic in Self::declared() {
+            let mut property = generator.subschema_for::<u64>();
+            property.insert("description".into(), statistic.help().into());
+            properties.insert(statistic.name.into(), property.into());
+        }
+        schemars::json_schema!({
+            "description": "Counters and gauges. One that is absent is unknown, not zero.",
+            "type": "object",
+            "properties": properties,
+        })
+    }
+}
+
+impl Recorded {
+    /// Calls `visit` with the name and value of each of its statistics, without allocating.
+    pub(crate) fn for_each(&self, mut visit: impl FnMut(&'static str, u64)) {
+        self.released.for_each(&mut visit);
+        for (statistic, read) in Self::STATISTICS.iter().flatten() {
+            visit(statistic.name, read(self));
+        }
+    }
+}
+
+impl Deref for Recorded {
+    type Target = Counters;
+
+    fn deref(&self) -> &Counters {
+        &self.released
+    }
+}
+
+impl DerefMut for Recorded {
+    fn deref_mut(&mut self) -> &mut Counters {
+        &mut self.released
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+    use crate::datagram::codec;
+
+    #[test]
+    fn names_are_unique_and_described() {
+        let mut names = BTreeSet::new();
+        for statistic in Statistics::declared() {
+            assert!(names.insert(statistic.name()), "{statistic:?}");
+            let help = statistic.help();
+            assert!(help.ends_with('.') && !help.contains('['), "{statistic:?}");
+        }
+    }
+
+    #[test]
+    fn decoding_skips_unknown_names() {
+        let sent = BTreeMap::from([("accepted", 3u64), ("from_a_later_release", 4)]);
+        let statistics: Statistics = codec::decode(&codec::encode(&sent)).unwrap();
+        assert_eq!(statistics.iter().len(), 1);
+        assert_eq!([statistics.get("accepted"), statistics.get("delivered")], [Some(3), None]);
+        assert_eq!(codec::decode(&codec::encode(&statistics)), Ok(statistics));
+    }
+
+    #[test]
+    fn missing_reports_are_unknown() {
+        let delivery = DeliveryStatus { gaps: 2, ..DeliveryStatus::default() };
+        let statistics = Reports { delivery: Some(&delivery), ..Reports::default() }.statistics();
+        let values = ["gaps", "late_messages", "key_exchanges"].map(|name| statistics.get(name));
+        assert_eq!(values, [Some(2), Some(0), None]);
+    }
+}

@@ -1,0 +1,67 @@
+//! Collects the statistics of the nodes on other hosts, and sums those of several nodes.
+
+use std::cell::LazyCell;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use gossip_protocol::{NodeId, Query, QueryResult, Reports, Statistic, Statistics};
+
+use super::Record;
+use super::cluster::{Cluster, Member};
+
+/// Returns the statistics of the remote members that answered the [`Query::Status`] of `cluster`.
+///
+/// One survey is enough, unless a member or the surveying node runs release 0.1.1. The statistics
+/// are then read from the reports of that release.
+pub(crate) fn of_remote(
+    record: &Record,
+    cluster: &Cluster,
+    timeout: Duration,
+) -> BTreeMap<NodeId, Statistics> {
+    let survey = |query| Cluster::query(record, query, timeout);
+    let current = LazyCell::new(|| survey(Query::Statistics));
+    let earlier =
+        LazyCell::new(|| [Query::Transport, Query::Delivery, Query::Security].map(survey));
+    let statistics = |member: &Member| {
+        let mut reports = Reports { status: Some(member.status()?), ..Reports::default() };
+        if let Some(QueryResult::Statistics(all)) =
+            current.get(member.node).and_then(Member::result)
+        {
+            return Some((member.node, all.clone()));
+        }
+        for result in earlier.iter().filter_map(|survey| survey.get(member.node)?.result()) {
+            match result {
+                QueryResult::Transport(status) => reports.transport = Some(status),
+                QueryResult::Delivery(status) => reports.delivery = Some(status),
+                QueryResult::Security(status) => reports.security = Some(status),
+                _ => {}
+            }
+        }
+        Some((member.node, reports.statistics()))
+    };
+    cluster.remote().filter_map(statistics).collect()
+}
+
+/// Sums each counter that all of `nodes` report. The sum of any other is unknown.
+pub(crate) fn sum(nodes: &[&Statistics]) -> Statistics {
+    let sum = |counter: Statistic| {
+        let add =
+            |sum: u64, node: &&Statistics| Some(sum.saturating_add(node.get(counter.name())?));
+        Some((counter.name(), nodes.iter().try_fold(0, add)?))
+    };
+    let reported = nodes.first().into_iter().flat_map(|node| node.iter());
+    reported.map(|(statistic, _)| statistic).filter(Statistic::is_counter).filter_map(sum).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sums_only_counters_that_all_nodes_report() {
+        let new = Statistics::from_iter([("accepted", 1), ("gaps", 2), ("known_nodes", 3)]);
+        let old = Statistics::from_iter([("accepted", 4), ("known_nodes", 3)]);
+        assert_eq!(sum(&[&new, &old]), Statistics::from_iter([("accepted", 5)]));
+        assert_eq!(sum(&[]), Statistics::default());
+    }
+}
