@@ -75,6 +75,6 @@ pub(crate) fn started_json(started: &NodeRecord) -> Change {
 
 pub(crate) fn started_text(started: &NodeRecord) -> String {
     let NodeRecord { node, addr, incarnation, peers, .. } = started;
-    let again = if *incarnation > 1 { " again" } else { "" };
-    format!("node {node} runs{again} at {addr}, linked to {}\n", nodes_text(peers))
+    let verb = if *incarnation > 1 { "restarted" } else { "started" };
+    format!("node {node} {verb} at {addr}, linked to {}\n", nodes_text(peers))
 }

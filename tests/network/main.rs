@@ -22,6 +22,7 @@ mod keys;
 mod launch;
 mod launch_join;
 mod messages;
+mod node_options;
 mod plot;
 mod service;
 mod shared_state;

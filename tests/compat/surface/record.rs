@@ -19,10 +19,13 @@ const RUNS: usize = 3;
 #[test]
 fn this_build_can_be_recorded() {
     let lab = Lab::new();
-    let directory = env::var("GOSSIP_RECORD_RELEASE")
-        .map_or_else(|_| lab.directory().join("record"), |commit| release_directory(&commit));
+    // A second run is enough to test the comparison of runs.
+    let (directory, runs) = match env::var("GOSSIP_RECORD_RELEASE") {
+        Ok(commit) => (release_directory(&commit), RUNS),
+        Err(_) => (lab.directory().join("record"), 2),
+    };
     fs::create_dir(&directory).expect("a release is recorded only once");
-    record(&lab, &directory);
+    record(&lab, &directory, runs);
 
     open_stored_files(&directory);
     // These lists come from the help, whose layout may change.
@@ -38,7 +41,7 @@ fn this_build_can_be_recorded() {
     }
 }
 
-fn record(lab: &Lab, directory: &Path) {
+fn record(lab: &Lab, directory: &Path, runs: usize) {
     let is_step = |line: &&str| !line.is_empty() && !line.starts_with('#');
     let script: Vec<_> =
         include_str!("script.txt").lines().filter(is_step).map(str::to_owned).collect();
@@ -46,7 +49,7 @@ fn record(lab: &Lab, directory: &Path) {
     for (step, &code) in &output.exits {
         assert!(code == 0 || step.starts_with('!'), "{step}: exit code {code}");
     }
-    for _ in 1..RUNS {
+    for _ in 1..runs {
         intersect(&mut output, &script::run(&Lab::new(), &script));
     }
     // A later release may give a meaning to what is a usage error today.
@@ -79,10 +82,12 @@ fn row(line: &str) -> Option<(&str, &str)> {
 fn commands(lab: &Lab) -> BTreeMap<String, Vec<String>> {
     let help = lab.ok("--help");
     let names = help.lines().filter_map(row).map(|(name, _)| name).filter(|name| *name != "help");
-    names.map(|name| (name.to_owned(), flags(lab, name))).collect()
+    let mut values = BTreeMap::new();
+    names.map(|name| (name.to_owned(), flags(lab, name, &mut values))).collect()
 }
 
-fn flags(lab: &Lab, command: &str) -> Vec<String> {
+/// `values` has the value that each flag accepted in an earlier command, which is tried first.
+fn flags(lab: &Lab, command: &str, values: &mut BTreeMap<String, &str>) -> Vec<String> {
     let flag = |line: &str| {
         let (indent, rest) = line.split_once("--")?;
         if !matches!(indent.as_bytes(), b"  " | b"      " | [b' ', b' ', b'-', _, b',', b' ']) {
@@ -92,9 +97,13 @@ fn flags(lab: &Lab, command: &str) -> Vec<String> {
         if !after.starts_with(['<', '[']) {
             return Some(format!("--{name}"));
         }
-        let mut forms = VALUES.split(' ').map(|value| format!("--{name}={value}"));
-        let valid = forms.find(|form| lab.run(&format!("{command} {form} --help")).code == Some(0));
-        Some(valid.unwrap_or_else(|| panic!("add a value for `{command} --{name}` to VALUES")))
+        let is_valid =
+            |value: &&str| lab.run(&format!("{command} --{name}={value} --help")).code == Some(0);
+        let value = values.get(name).copied().into_iter().chain(VALUES.split(' ')).find(is_valid);
+        let value =
+            value.unwrap_or_else(|| panic!("add a value for `{command} --{name}` to VALUES"));
+        values.insert(name.to_owned(), value);
+        Some(format!("--{name}={value}"))
     };
     lab.ok(&format!("{command} --help")).lines().filter_map(flag).collect()
 }
