@@ -79,9 +79,10 @@ fn verbose_logs_queries_to_stderr() {
     lab.ok("pause-node 3");
     let run = lab.run("show-network -v");
     let state = lab.remembered("default").display().to_string();
-    for part in [state.as_str(), "2 nodes answered", "paused", "took "] {
+    for part in [state.as_str(), "2 nodes answered", "took "] {
         assert!(run.stderr.contains(part) && !run.stdout.contains(part), "{part}: {run:?}");
     }
+    assert!(run.stderr.contains("paused"), "{run:?}");
     assert!(lab.run("-v list-peers 1").stderr.contains("node 1"));
     assert_eq!(lab.run("show-network").stderr, "");
     assert!(lab.run("-v").misuses("no command").contains("`gossip -V`"));

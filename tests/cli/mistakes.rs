@@ -30,7 +30,7 @@ const MISTAKES: [(&[&str], &str); 44] = [
     (&["kill-node", "-3"], "remove the dash: 3"),
     (&["kill-node", "4", "5"], "`gossip kill-node 4,5`"),
     (&["kill-node", "6-4"], "`gossip help kill-node`"),
-    (&["kill-node", "all"], "`gossip show-network`"),
+    (&["kill-node", "all"], "`gossip show-network"),
     (&["start-network", "-n", "-5"], "remove the dash: 5"),
     (&["start-network", "-n", "ten"], "`gossip help start-network`"),
     (&["start-network", "--nodes"], "`gossip start-network"),

@@ -20,7 +20,8 @@ pub use saved::RestoreError;
 use crate::config::Limits;
 use crate::ids::set::{Account, Ids};
 use crate::ids::{MessageId, NodeId};
-use crate::report::{Counters, MessageInfo, MessagePage, MessageQuery, Which};
+use crate::report::statistics::Recorded;
+use crate::report::{MessageInfo, MessagePage, MessageQuery, Which};
 use crate::time::Wall;
 
 /// The maximum messages, and bytes of payloads and paths, per page. The control port's frame limit
@@ -260,7 +261,7 @@ impl Store {
 
     /// Evicts the oldest message if it has expired or a limit is exceeded. Only evictions due to a
     /// limit are counted.
-    pub(crate) fn evict(&mut self, limits: &Limits, counters: &mut Counters) -> Option<Record> {
+    pub(crate) fn evict(&mut self, limits: &Limits, counters: &mut Recorded) -> Option<Record> {
         if self.len() > limits.messages_max.max(1) {
             counters.limit_messages_evicted += 1;
         } else if self.bytes > limits.retained_bytes_max && self.len() > 1 {
@@ -365,7 +366,7 @@ mod tests {
     /// Evicts until all limits hold. Returns the evictions due to the count limit and the byte
     /// limit.
     fn evict(store: &mut Store, limits: &Limits) -> (u64, u64) {
-        let mut counters = Counters::default();
+        let mut counters = Recorded::default();
         while store.evict(limits, &mut counters).is_some() {}
         (counters.limit_messages_evicted, counters.limit_bytes_evicted)
     }

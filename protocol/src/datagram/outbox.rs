@@ -16,7 +16,8 @@ use crate::datagram::path;
 use crate::datagram::purpose::Purpose;
 use crate::datagram::transfer::{COPY_PATH_BYTES_MAX, Manifest, TransferFrame};
 use crate::ids::{NodeId, PeerAddr};
-use crate::report::{Counters, Event};
+use crate::report::Event;
+use crate::report::statistics::Recorded;
 
 /// The most bytes of control frames per flush, which bounds the response to any one datagram.
 const CONTROL_BYTES_MAX: usize = 128 << 10;
@@ -256,7 +257,7 @@ impl Outbox {
         to: NodeId,
         named: Option<SocketAddr>,
         frame: &Frame<'_>,
-        counters: &mut Counters,
+        counters: &mut Recorded,
     ) {
         self.send_for(Purpose::of(frame), to, named, frame, counters);
     }
@@ -268,7 +269,7 @@ impl Outbox {
         to: NodeId,
         named: Option<SocketAddr>,
         frame: &Frame<'_>,
-        counters: &mut Counters,
+        counters: &mut Recorded,
     ) {
         if self.control_bytes > CONTROL_BYTES_MAX {
             counters.limit_control_dropped += 1;
@@ -341,7 +342,7 @@ pub(crate) fn is_near(addr: SocketAddr) -> bool {
 }
 
 /// Counts one datagram.
-pub(crate) fn count(has_rumors: bool, bytes: usize, counters: &mut Counters) {
+pub(crate) fn count(has_rumors: bool, bytes: usize, counters: &mut Recorded) {
     counters.datagrams_sent += 1;
     counters.bytes_sent += bytes as u64;
     if has_rumors {

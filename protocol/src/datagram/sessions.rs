@@ -38,7 +38,7 @@ use crate::datagram::frame::Frames;
 use crate::datagram::header::{self, Dropped, Header, SessionId};
 use crate::datagram::outbox::{self, Outbox, Outputs};
 use crate::ids::{Incarnation, NodeId, Origin, PeerAddr};
-use crate::report::Counters;
+use crate::report::statistics::Recorded;
 use crate::time::Monotonic;
 
 pub(crate) mod exchange;
@@ -385,7 +385,7 @@ impl Sessions {
         from: SocketAddr,
         bytes: &'a [u8],
         plain: &'a mut Vec<u8>,
-        counters: &mut Counters,
+        counters: &mut Recorded,
     ) -> Result<Option<Datagram<'a>>, Dropped> {
         let datagram = header::read(bytes)?;
         if datagram.header.sender() == config.node
@@ -455,7 +455,7 @@ impl Sessions {
     }
 
     /// Appends hellos and welcomes. They follow the frames, which may make them unnecessary.
-    pub(crate) fn flush(&mut self, config: &Config, out: &mut Outputs, counters: &mut Counters) {
+    pub(crate) fn flush(&mut self, config: &Config, out: &mut Outputs, counters: &mut Recorded) {
         if !self.steps.is_empty() {
             self.flush_steps(config, out, counters);
         }
@@ -472,7 +472,7 @@ impl Sessions {
         config: &Config,
         now: Monotonic,
         to: PeerAddr,
-        counters: &mut Counters,
+        counters: &mut Recorded,
     ) -> Option<usize> {
         let Some(at) = self.ensure(config, now, to.node) else {
             counters.limit_sessions_refused += 1;
@@ -515,7 +515,7 @@ impl Sessions {
         to: PeerAddr,
         known: Incarnation,
         elsewhere: Option<SocketAddr>,
-        counters: &mut Counters,
+        counters: &mut Recorded,
     ) {
         let initiator = handshake::initiator_nonce(config, to, now);
         let (sender, receiver) = (me(config), to.node);
@@ -560,7 +560,7 @@ impl Sessions {
         to: NodeId,
         frame: outbox::Encoded,
         buffer: &[u8],
-        counters: &mut Counters,
+        counters: &mut Recorded,
     ) {
         let kept = self
             .index_of(to)
@@ -581,7 +581,7 @@ impl Sessions {
         &mut self,
         addr: SocketAddr,
         bytes: Vec<u8>,
-        counters: &mut Counters,
+        counters: &mut Recorded,
     ) {
         if self.replies.len() < REPLIES_MAX {
             // The receiver's number is unknown, so use 0, which is not a valid number.

@@ -6,7 +6,7 @@ use crate::config::Config;
 use crate::datagram::outbox::{Outbox, Outputs};
 use crate::datagram::sessions::Sessions;
 use crate::ids::{NodeId, PeerAddr};
-use crate::report::Counters;
+use crate::report::statistics::Recorded;
 use crate::time::Monotonic;
 
 /// The session layer of a node, without the rest.
@@ -26,7 +26,7 @@ impl SessionPeer {
 
     /// Returns a hello datagram, which requests a session.
     pub(crate) fn hello(&mut self, now: Monotonic, to: PeerAddr) -> Vec<u8> {
-        let (mut counters, mut out) = (Counters::default(), Outputs::default());
+        let (mut counters, mut out) = (Recorded::default(), Outputs::default());
         self.sessions.say_hello(&self.config, now, to, 0, None, &mut counters);
         self.sessions.flush(&self.config, &mut out, &mut counters);
         out.bytes
@@ -39,7 +39,7 @@ impl SessionPeer {
         from: SocketAddr,
         bytes: &[u8],
     ) -> Vec<Vec<u8>> {
-        let (mut counters, mut out) = (Counters::default(), Outputs::default());
+        let (mut counters, mut out) = (Recorded::default(), Outputs::default());
         // Dropped datagrams are ignored.
         let _ = self.sessions.open(&self.config, now, from, bytes, &mut Vec::new(), &mut counters);
         self.sessions.release(now, &mut Outbox::default());

@@ -93,7 +93,7 @@ fn flags(lab: &Lab, command: &str, values: &mut BTreeMap<String, &str>) -> Vec<S
         if !matches!(indent.as_bytes(), b"  " | b"      " | [b' ', b' ', b'-', _, b',', b' ']) {
             return None;
         }
-        let (name, after) = rest.split_once([' ', '.']).unwrap_or((rest, ""));
+        let (name, after) = rest.split_once([' ', '.', '[']).unwrap_or((rest, ""));
         if !after.starts_with(['<', '[']) {
             return Some(format!("--{name}"));
         }

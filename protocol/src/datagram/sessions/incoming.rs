@@ -13,7 +13,7 @@ use crate::config::{Config, Wiped};
 use crate::datagram::frame::{self, Frames};
 use crate::datagram::header::{Dropped, Header, KeyId, Nonce, Nonces, Sealed, SessionId};
 use crate::ids::{Incarnation, NodeId, Origin, PeerAddr};
-use crate::report::Counters;
+use crate::report::statistics::Recorded;
 use crate::time::Monotonic;
 
 /// An incoming datagram and the state needed to validate it.
@@ -23,7 +23,7 @@ pub(super) struct Incoming<'a, 's> {
     pub(super) now: Monotonic,
     pub(super) from: SocketAddr,
     pub(super) datagram: Sealed<'a>,
-    pub(super) counters: &'s mut Counters,
+    pub(super) counters: &'s mut Recorded,
 }
 
 impl<'a> Incoming<'a, '_> {

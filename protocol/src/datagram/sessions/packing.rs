@@ -10,7 +10,7 @@ use crate::datagram::header::{HEADER_BYTES_MAX, TAG_BYTES};
 use crate::datagram::outbox::{Item, Outbox, Outputs, REMOTE_BYTES_MAX, count, is_near};
 use crate::datagram::purpose::MessageTraffic;
 use crate::ids::{NodeId, PeerAddr};
-use crate::report::Counters;
+use crate::report::statistics::Recorded;
 use crate::time::Monotonic;
 
 /// The state that packing borrows for one flush.
@@ -20,7 +20,7 @@ pub(crate) struct Packing<'a> {
     pub(crate) sessions: &'a mut Sessions,
     /// Where datagrams are appended.
     pub(crate) out: &'a mut Outputs,
-    pub(crate) counters: &'a mut Counters,
+    pub(crate) counters: &'a mut Recorded,
     pub(crate) traffic: &'a mut MessageTraffic,
 }
 
@@ -111,8 +111,8 @@ mod tests {
 
     /// Packs the outbox. Returns each datagram's receiver, decoded frames and length, and the
     /// counters.
-    fn pack(outbox: &mut Outbox, config: &Config) -> (Vec<(u32, String, usize)>, Counters) {
-        let (mut out, mut counters) = (Outputs::default(), Counters::default());
+    fn pack(outbox: &mut Outbox, config: &Config) -> (Vec<(u32, String, usize)>, Recorded) {
+        let (mut out, mut counters) = (Outputs::default(), Recorded::default());
         let (mut sessions, settings) = (Sessions::new(config, NOW), config.clone());
         let packing = &mut Packing {
             config: &settings,
@@ -128,7 +128,7 @@ mod tests {
             theirs.node = to.node;
             theirs.neighbours = vec![PeerAddr { node: NodeId(1), addr: addr(NodeId(1)) }];
             let mut sessions = Sessions::new(&theirs, NOW);
-            let (settings, mut counters) = (theirs.clone(), Counters::default());
+            let (settings, mut counters) = (theirs.clone(), Recorded::default());
             let bytes = &out.bytes[range.clone()];
             let plain = &mut Vec::new();
             let opened =
@@ -140,7 +140,7 @@ mod tests {
     }
 
     fn send(outbox: &mut Outbox, to: u32, frame: &Frame<'_>) {
-        outbox.send(NodeId(to), None, frame, &mut Counters::default());
+        outbox.send(NodeId(to), None, frame, &mut Recorded::default());
     }
 
     fn receivers(datagrams: &[(u32, String, usize)]) -> Vec<u32> {
@@ -202,7 +202,7 @@ mod tests {
             }
             // A larger frame goes alone.
             send(&mut outbox, 2, &Frame::Have(vec![IdRange::one(MessageId::new(1, 1, 1)); 2_000]));
-            let (mut out, mut counters) = (Outputs::default(), Counters::default());
+            let (mut out, mut counters) = (Outputs::default(), Recorded::default());
             let addr = SocketAddr::new(ip.parse().unwrap(), 7_000);
             let mut config = config();
             config.neighbours[0].addr = addr;

@@ -14,7 +14,7 @@ use crate::datagram::frame::Frame;
 use crate::datagram::header::{Dropped, SessionId};
 use crate::datagram::outbox::{self, Outputs};
 use crate::ids::{NodeId, PeerAddr};
-use crate::report::Counters;
+use crate::report::statistics::Recorded;
 use crate::time::Monotonic;
 
 /// A peer that sends only clear text for this long is not about to exchange keys.
@@ -185,7 +185,7 @@ impl Sessions {
         &mut self,
         config: &Config,
         out: &mut Outputs,
-        counters: &mut Counters,
+        counters: &mut Recorded,
     ) {
         for Unsent { to, session, step } in std::mem::take(&mut self.steps) {
             let entry = self.index_of(to).ok().map(|at| &mut self.peers[at]);
@@ -210,7 +210,7 @@ impl Sessions {
         config: &Config,
         now: Monotonic,
         keys: &Keys,
-        counters: &mut Counters,
+        counters: &mut Recorded,
     ) {
         let Some(ring) = &mut self.keyring else { return };
         ring.set(keys);
