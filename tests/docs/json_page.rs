@@ -98,7 +98,7 @@ fn section((name, schema): (&String, &Value)) -> String {
 }
 
 #[test]
-fn the_page_and_the_schema_are_up_to_date() {
+fn page_and_schema_are_current() {
     let schema = json_schema();
     let row = |one: &Value| format!("| {} | {} |\n", one["title"].as_str().unwrap(), shape(one));
     let rows: String = choices(&schema).map(row).collect();
@@ -126,10 +126,10 @@ fn kind<'a>(all: &'a Value, schema: &'a Value) -> &'a str {
 }
 
 #[test]
-fn a_field_name_has_one_type_in_all_documents() {
+fn field_names_have_one_type() {
     let all = &json_schema()["$defs"];
     let mut words: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
-    // The page exempts these two, whose keys name metrics and parameters.
+    // `docs/json.md` exempts these two types, whose keys name metrics and parameters.
     for (_, schema) in
         entries(all).filter(|(name, _)| !["Figures", "Topology"].contains(&name.as_str()))
     {
@@ -175,7 +175,7 @@ fn every_field_has_a_description() {
 }
 
 #[test]
-fn a_missing_description_is_found_in_structs_and_variants() {
+fn finds_missing_descriptions() {
     let schema = json!({
         "properties": { "a": { "description": "Described." }, "b": {} },
         "oneOf": [{ "description": "Variant.", "properties": { "tag": { "const": 1 }, "c": {} } }],

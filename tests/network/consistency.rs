@@ -49,7 +49,7 @@ fn list(value: &Value) -> &[Value] {
     value.as_array().unwrap()
 }
 
-/// Each node's counters of copies.
+/// Each node's counts of the copies that it sent and received.
 fn copies(network: &Value) -> Vec<Value> {
     let of_node = |node: &Value| {
         let counters = &node["status"]["counters"];
@@ -218,7 +218,7 @@ fn failed_and_late_nodes() {
     lab.ok("kill-node 3");
     lab.ok("pause-node 5");
     let id = lab.ok("send-message 8 banana");
-    // The paused node is known to live without it. The dead one was gone before, and counts nowhere.
+    // The paused node counts as not reached. Node 3 was killed before the send, so it is excluded.
     assert_reports_agree(&lab, id.trim(), [10, 11, 0]);
     lab.ok("add-node");
     assert_reports_agree(&lab, id.trim(), [11, 12, 0]);

@@ -33,8 +33,8 @@ fn synthetic_page(nodes: u32) -> (Vec<Trace>, String) {
         leaf.unwrap().node.0
     };
     let first = spread::trace(&graph, 8, 1, "banana", &[]);
-    let without = leaf(&spread::trace(&graph, 3, 1, HOSTILE, &[]));
-    let second = spread::trace(&graph, 3, 1, HOSTILE, &[without]);
+    let missed = leaf(&spread::trace(&graph, 3, 1, HOSTILE, &[]));
+    let second = spread::trace(&graph, 3, 1, HOSTILE, &[missed]);
     let traces = vec![first, second];
     let page = page(&traces, &Scene { kind: kind.to_string(), ..Scene::default() }).unwrap();
     (traces, page)
@@ -234,7 +234,7 @@ fn shows_faults_at_any_time(browser: &Browser) {
         assert_eq!([count_of(".node.unknown"), count_of(".node.lacks")], [1, 0]);
     }
     browser.press(END);
-    assert_eq!(shown(browser).len(), 7, "node 2 had it, or node 3 would not");
+    assert_eq!(shown(browser).len(), 7, "node 2 counts, because it relayed to node 3");
     assert_eq!(browser.eval("return document.getElementById('untold').hidden"), false);
     assert_eq!(browser.text("have"), "7 of 7");
     let legend = browser.text("legend");
@@ -320,7 +320,7 @@ fn legend_toggles_other_transmissions(browser: &Browser) {
     fs::write(&file, page).unwrap();
     browser.open_at(&file, "#100,bare");
     let visible = "return [...document.querySelectorAll('#graph .marks path')].filter((path) => path.getClientRects().length).length";
-    // Every node but the origin sends one copy back without the text; all other copies have it.
+    // Every node but the origin returns one copy without the payload; all other copies carry it.
     assert_eq!(browser.eval(visible), 15, "only the kinds in the URL fragment");
     let copies = traces[0].sent.iter().filter(|sent| sent.what == What::Text).count();
     let later = format!("later copy with payload: {}", copies - 15);

@@ -10,8 +10,8 @@ use crate::{Item, Message, NodeId, Notice, Now, StartAt, Wall};
 
 const SECOND: Duration = Duration::from_secs(1);
 
-/// A triangle in which nodes 1 and 3 know that node 2 lacks chunks. Counts the extension frames sent
-/// to node 2, and the requests and listings that it sends.
+/// A triangle in which node 2 supports no extensions. Also returns two counts: the extension frames
+/// sent to node 2, and the `Want` and `Ranges` frames that it sends.
 fn with_an_old_node() -> (Table, Rc<Cell<(u32, u32)>>) {
     with_node_2_old(Table::ring(3))
 }
@@ -112,7 +112,7 @@ fn withheld_topic_is_reported_once() {
 }
 
 #[test]
-fn old_peer_is_no_topic_replica() {
+fn old_peer_cannot_replicate_topics() {
     let (mut table, counts) = with_an_old_node();
     table.kill(3);
     table.run(SECOND * 10);

@@ -147,8 +147,8 @@ pub(super) struct Paths {
     /// Indexed by node number, up to the highest that has sent or received.
     ends: Vec<End>,
     intact: Intact,
-    /// The longest delays so far, in nanoseconds: in an uplink plus the hosts' own delays, and in a
-    /// downlink.
+    /// The longest delays so far, in nanoseconds. The first is uplink queueing plus both hosts'
+    /// `delay`; the second is downlink queueing.
     longest_delays: (u64, u64),
     rng: Xoshiro256PlusPlus,
 }

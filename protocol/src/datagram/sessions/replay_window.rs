@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use crate::time::Monotonic;
 
-/// A datagram is rejected once a later one arrived between one and two of these periods ago.
+/// A missing counter expires one to two of these periods after a later one arrives.
 const FLOOR_PERIOD: Duration = Duration::from_secs(2);
 
 const WORDS: u64 = 16;
@@ -52,7 +52,7 @@ struct Gaps {
     /// A gap is declared lost once more than this many later datagrams have arrived. It is 0 until
     /// the path reorders (RFC 8985, section 6.2).
     reordering: u16,
-    /// Recorded below this are rejected.
+    /// Counters below this are rejected.
     floor: u64,
     /// The next floor, which is the value of `top` at the start of this period.
     next_floor: u64,
@@ -113,8 +113,8 @@ impl Gaps {
         self.seen[Self::word(counter)] & Self::bit(counter) == 0
     }
 
-    /// Returns the current floor. Recorded below it were overtaken at least two to four seconds
-    /// ago. It rises even if nothing arrives.
+    /// Returns the current floor. It passes a counter two to four seconds after a later one
+    /// arrived, even if nothing else arrives.
     fn floor_at(&self, now: Monotonic, top: u64) -> u64 {
         match now.since(self.period_start) {
             since if since >= FLOOR_PERIOD * 2 => top,
@@ -198,7 +198,7 @@ mod tests {
     fn loss_threshold_adapts_to_reordering() {
         let mut window = ReplayWindow::default();
         let mut lost = |counter| window.note(counter, START).lost;
-        // Recorded before the first one received are not losses.
+        // Counters before the first one received are not losses.
         assert_eq!([7, 8, 9].map(&mut lost), [0; 3]);
         assert_eq!([12, 14].map(&mut lost), [2, 1]);
         // 13 and 15 are only late, and 17 is lost.
@@ -229,7 +229,7 @@ mod tests {
     #[test]
     fn rejects_long_overtaken_counters() {
         let mut window = ReplayWindow::default();
-        // Recorded 10, 20, 30, … arrive 100 ms apart. Those in between are lost or withheld.
+        // Counters 10, 20, 30, … arrive 100 ms apart. Those in between are lost or withheld.
         for step in 1..=60 {
             assert!(arrives(&mut window, step * 10, step * 100));
         }

@@ -5,9 +5,9 @@ use std::time::Duration;
 use crate::config::Timing;
 use crate::time::Monotonic;
 
-/// A longer sample comes from a peer that was suspended.
+/// Longer samples are ignored, because they come from a peer that was suspended.
 const RTT_MAX: Duration = Duration::from_secs(10);
-/// A long RTT is measured again with every eighth heartbeat, since it may be a passing queue.
+/// Heartbeats between samples of a long RTT, which may be due to temporary queueing.
 const HEARTBEATS_PER_SAMPLE: u8 = 8;
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -35,8 +35,9 @@ impl PathDelay {
         now < self.awaited_until
     }
 
-    /// Heartbeats come quickly after a change of links, and on a long path each repeated
-    /// measurement would get a reply of its own. So it waits for a heartbeat at the idle rate.
+    /// Delays the next measurement by the RTT allowance, and by at least half the idle heartbeat
+    /// interval. Heartbeats are frequent after a link changes, so a long path would otherwise
+    /// carry several measurements, each with its own reply.
     pub(crate) fn on_measurement_sent(&mut self, now: Monotonic, timing: &Timing) {
         self.awaited_until = now + self.allowance(timing).max(timing.summary_interval_max / 2);
     }

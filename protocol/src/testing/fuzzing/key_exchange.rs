@@ -22,7 +22,8 @@ const KEYS: [Key; 2] = [Key([7; 32]), Key([8; 32])];
 const PAYLOAD: &[u8] = b"a secret payload";
 /// How many datagrams are kept in flight, and for replays.
 const KEPT_MAX: usize = 32;
-/// Longer than the lifetime of keys that one end has lost, and than the interval between probes.
+/// The deadline for recovery. It exceeds the probe interval, and the time for which a node keeps
+/// using session keys that its peer has lost.
 const RECOVERS_WITHIN: Duration = Duration::from_secs(120);
 
 /// Lets `data` decide what happens between two nodes. Neither may panic, repeat a nonce or deliver
@@ -237,7 +238,7 @@ impl Pair {
     }
 }
 
-/// Changes nothing half of the time.
+/// Corrupts `bytes` in about half of the calls.
 fn mutate(input: &mut Input<'_>, bytes: &mut Vec<u8>) {
     let at = usize::from(input.byte()) % bytes.len().max(1);
     match input.below(10) {

@@ -30,6 +30,7 @@ pub fn said(node: u32, holding: Option<Holding>, peers: &[u32]) -> Said {
     Said { node: NodeId(node), state: NodeState::Up, holding, peers }
 }
 
+/// Replaces the node's state in a reply.
 pub fn state(said: Said, state: NodeState) -> Said {
     Said { state, ..said }
 }

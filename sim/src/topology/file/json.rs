@@ -176,7 +176,7 @@ impl<'a> Reader<'a, '_> {
     }
 
     fn end_link(&mut self) -> Result<(), ReadError> {
-        let ends = (self.end(0, "source")?, self.end(1, "target")?);
+        let ends = (self.endpoint(0, "source")?, self.endpoint(1, "target")?);
         let mut link = std::mem::take(&mut self.item).link;
         if self.document.direction == Direction::Declared {
             link.direction = Direction::Declared;
@@ -184,7 +184,8 @@ impl<'a> Reader<'a, '_> {
         Ok(self.builder.link(ends, &link)?)
     }
 
-    fn end(&mut self, field: usize, name: &str) -> Result<u32, ReadError> {
+    /// Resolves the link's source or target to a node.
+    fn endpoint(&mut self, field: usize, name: &str) -> Result<u32, ReadError> {
         let error = |what| ReadError::syntax(0, format!("the link has {what} {name}"));
         let id = self.item.fields[field].as_deref().ok_or_else(|| error("no"))?;
         let positions = &self.document.positions;

@@ -1,11 +1,11 @@
-//! The parts of one line of an edge list, apart from CSV cells.
+//! Splits one line of an edge list into words, arrows and attributes. CSV is parsed elsewhere.
 
 use crate::topology::file::link_traits::is_unit;
 
 /// The characters that separate columns in CSV dialects.
 pub(super) const DELIMITERS: [char; 4] = ['\t', ';', ',', '|'];
 
-/// Longer arrows come before their parts.
+/// An arrow precedes any shorter one that it contains, so that the longest match wins.
 const ARROWS: [&str; 13] =
     ["<-->", "<->", "-->", "<--", "---", "--", "->", "<-", "=>", "→", "←", "↔", "-"];
 
