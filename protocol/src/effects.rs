@@ -49,7 +49,7 @@ pub(crate) struct Effects {
     pub(crate) is_relaying: bool,
     /// Whether the strategy sends payloads whole if they fit a UDP datagram.
     pub(crate) pushes_payloads: bool,
-    /// Present while a driver of many nodes has lent it.
+    /// The payload pool, present while a driver of many nodes has lent its buffers to this node.
     pub(crate) payloads: Option<Box<PayloadPool>>,
     pub(crate) sessions: Sessions,
     pub(crate) counters: Recorded,
@@ -63,7 +63,7 @@ pub(crate) struct Effects {
 
 /// Scratch memory that a node needs only between two flushes.
 ///
-/// Nodes that use the same buffers also store each large payload only once between them.
+/// Nodes that share one set of buffers also share a single copy of each large payload.
 ///
 /// See [`Node::lend_buffers`](crate::Node::lend_buffers).
 #[derive(Debug, Default)]

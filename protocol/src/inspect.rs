@@ -222,8 +222,8 @@ impl Node {
         awaited.filter_map(|record| Some(self.membership.peers.get(record.link.node)?.addr))
     }
 
-    /// Returns the earliest time at which a message that `peer` has not acknowledged was last
-    /// copied. Scans all messages.
+    /// Returns the earliest last-send time among the messages that `peer` has not acknowledged.
+    /// Scans all messages.
     pub fn in_flight_since(&self, peer: NodeId) -> Option<Monotonic> {
         let link = self.broadcast.links.to(peer)?.link.id;
         let all = &self.broadcast.store.messages;

@@ -125,9 +125,9 @@
 //!
 //! # Shutting down
 //!
-//! Call [`Node::hand_over`], and drive the node until [`Node::unshared`] is empty or you can wait no
-//! longer. Then call [`Node::leave`], which lets the neighbours repair the overlay at once. Keep driving the
-//! node until [`Node::has_left`] returns `true`: its messages are then acknowledged, or
+//! Call [`Node::hand_over`], and drive the node until [`Node::unshared`] is empty or you can wait
+//! no longer. Then call [`Node::leave`], which lets the neighbours repair the overlay at once. Keep
+//! driving the node until [`Node::has_left`] returns `true`: its messages are then acknowledged, or
 //! [`Timing::leave_timeout`] has expired. If a node just stops, its neighbours detect the failure
 //! within seconds.
 //!
@@ -188,7 +188,7 @@ pub use config::{
 pub use ids::topic::{ParseTopicError, Topic};
 pub use report::delivery::{DeliveryStatus, Gap, Item, Message, Stamp};
 pub use report::security::SecurityStatus;
-// For reading the statistics of nodes that predate them. Not a stable API.
+// For deriving statistics from the reports of older nodes, which send none. Not a stable API.
 #[doc(hidden)]
 pub use report::statistics::Reports;
 pub use report::statistics::Statistics;

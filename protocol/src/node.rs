@@ -158,7 +158,7 @@ impl Node {
         early_send: Option<EarlySend<'_>>,
     ) {
         self.fx.set_time(now);
-        // First, so that a node that was paused does not mistake its pause for silent peers.
+        // Check this first, so that a paused node does not mistake its pause for silent peers.
         self.membership.detect_own_pause(&self.fx);
         self.sync_layers();
         self.fx.counters.datagrams_received += 1;
@@ -190,14 +190,16 @@ impl Node {
         // The session proves that this incarnation of the sender is alive at this address.
         let sender = datagram.sender;
         if datagram.is_newest && !self.membership.hear(&mut self.fx, sender, datagram.incarnation) {
-            // The sessions have forgotten the newer incarnation, or they would have caught this.
+            // The datagram is from an earlier incarnation. The session layer would have rejected
+            // it, but has forgotten the newer one.
             let known = self.membership.peers.get(sender.node).map_or(0, |peer| peer.incarnation);
             let Effects { sessions, config, counters, .. } = &mut self.fx;
             sessions.say_hello(config, now.monotonic, sender, known, None, counters);
             counters.dropped_stale += 1;
             return;
         }
-        // Before the frames: a sender that recovered or restarted has a new link.
+        // Sync before handling the frames, because a sender that recovered or restarted has a new
+        // link.
         self.sync_layers();
         if datagram.frames.is_empty() {
             self.membership.on_session(&mut self.fx, sender.node);
@@ -537,7 +539,7 @@ impl Node {
         let Some(by) = self.leaves_by() else { return false };
         let said_goodbye = self.fx.outbox.is_empty() && self.fx.batch_deadline().is_none();
         let is_over = by <= now.monotonic;
-        // Its goodbye may still wait for a session.
+        // The `Leave` frame may still be waiting for a session.
         let is_done = self.in_flight() == 0 && self.fx.sessions.is_quiet(now.monotonic);
         said_goodbye && (is_over || is_done)
     }
@@ -582,7 +584,7 @@ impl Node {
             Dropped::Key => self.report_once.on_other_key(&mut self.fx, from),
             Dropped::Clear { is_persistent: true } => self.report_once.on_clear_text(from),
             Dropped::EncryptionRequired => self.report_once.on_encryption_required(from),
-            // From a peer that uses our version, it is a corrupted datagram.
+            // If a known peer has this address, it uses our version and the datagram is corrupted.
             Dropped::Version if !self.membership.hears(from) => {
                 self.report_once.on_other_version(from, bytes[MAGIC.len()]);
             }

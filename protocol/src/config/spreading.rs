@@ -55,7 +55,7 @@ impl Default for Spreading {
     }
 }
 
-/// The most parameters of a strategy.
+/// The maximum number of parameters that a strategy may have.
 pub const PARAMETERS_MAX: usize = 8;
 
 /// A strategy with its parameter values, parsed from and displayed as `NAME[:KEY=VALUE,…]`.
@@ -69,6 +69,6 @@ pub const PARAMETERS_MAX: usize = 8;
 pub struct StrategyChoice {
     /// The index into the table of strategies.
     pub(crate) strategy: u8,
-    /// In the order of the strategy's parameters; 0 where there are fewer.
+    /// The parameter values, in the order in which the strategy declares them. Unused slots are 0.
     pub(crate) values: [u32; PARAMETERS_MAX],
 }

@@ -7,7 +7,8 @@
 use crate::datagram::codec;
 use crate::ids::topic::Topic;
 
-/// The longest encoded annotation, with room for later fields. Nodes relay those unchanged.
+/// The maximum size of an encoded annotation. It leaves room for fields that later releases add,
+/// which nodes relay unchanged.
 pub(crate) const ANNOTATION_BYTES_MAX: usize = 320;
 
 /// A decoded annotation. Most messages have the default one, which is encoded as no bytes.

@@ -14,7 +14,7 @@ use crate::time::Monotonic;
 /// The frames that a node holds back.
 #[derive(Debug, Default)]
 pub(crate) struct Batches {
-    /// How long the first frame of a batch waits. Zero releases all at the next flush.
+    /// How long the first frame of a batch waits. If zero, the next flush releases all batches.
     pub(crate) time: Duration,
     /// At most one datagram's worth for each peer.
     held: BTreeMap<NodeId, Batch>,
@@ -30,9 +30,9 @@ struct Batch {
 }
 
 impl Batches {
-    /// Takes the frames that may wait out of `outbox`, and puts in the batches that are due or full.
-    /// `room` returns the bytes of frames that fit one datagram to a peer. A heartbeat may wait for
-    /// up to `slack`.
+    /// Moves the frames that may wait from `outbox` into batches, and moves the batches that are
+    /// due or full into `outbox`. `room` returns how many bytes of frames fit in one datagram to a
+    /// peer. A heartbeat may wait for up to `slack`.
     pub(crate) fn exchange(
         &mut self,
         now: Monotonic,

@@ -109,7 +109,7 @@ mod tests {
 
     #[test]
     fn one_number_has_several_encodings() {
-        // Why messages are identified by id, never by bytes.
+        // A value has several valid encodings, so messages are identified by id, never by bytes.
         assert_eq!(decode::<u32>(&[7]), Ok(7));
         assert_eq!(decode::<u32>(&[251, 7, 0]), Ok(7));
         assert_eq!(decode::<u32>(&[252, 7, 0, 0, 0]), Ok(7));

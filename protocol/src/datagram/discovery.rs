@@ -16,7 +16,7 @@ use crate::datagram::frame::Component;
 use crate::datagram::header::{self, Dropped, MAGIC, TAG_BYTES, VERSION};
 use crate::ids::{NodeId, Origin, PeerAddr};
 
-/// The header forms, which follow the four of [`header::Header`].
+/// The header form numbers, which continue after forms 0 to 3 of [`header::Header`].
 const DISCOVER: u8 = 4;
 const IDENTITY: u8 = 5;
 /// Magic, version and form.
@@ -56,7 +56,7 @@ pub(crate) enum Discovery {
     Identity(Identity),
 }
 
-/// Whether a datagram begins like one of the two.
+/// Whether a datagram has the prefix of a discover or an identity.
 pub(crate) fn matches(bytes: &[u8]) -> bool {
     matches!(bytes, [a, b, VERSION, DISCOVER | IDENTITY, ..] if [*a, *b] == MAGIC)
 }

@@ -53,7 +53,7 @@ pub(crate) enum Extension {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct CustomSignal {
     pub(crate) strategy: StrategyTag,
-    /// Its kind, among those of that strategy.
+    /// The signal's kind, as numbered by the strategy that defines it.
     pub(crate) number: u8,
     pub(crate) about: Vec<About>,
     pub(crate) data: Vec<u8>,
@@ -89,7 +89,7 @@ pub(crate) struct Response {
 pub(crate) enum Outcome {
     /// 0: part of the answer.
     Page(Page),
-    /// 1: this node of the route does not support queries, or not this one.
+    /// 1: the named node on the route does not support queries, or does not support this query.
     Unsupported(NodeId),
     /// 2: a node on the route has no session with the next one.
     Unreachable,

@@ -39,7 +39,7 @@ pub(super) const EXTENSION: u32 = 23;
 pub(crate) struct Rumor<'a> {
     /// The message id.
     pub(crate) id: MessageId,
-    /// When its origin accepted it. The wire has [`Rumor::stamp`] here.
+    /// When its origin accepted it. On the wire, this field holds [`Rumor::stamp`] instead.
     pub(crate) sent_at: Wall,
     /// The maximum number of copies that a node may send on each link.
     pub(crate) relays: u8,
@@ -168,7 +168,8 @@ pub(crate) struct Share {
     /// The round that the sender is in.
     pub(crate) round: u32,
     pub(crate) step: Step,
-    /// The round in which the half was sent, which distinguishes it from the same node's others.
+    /// The round in which the half was sent, which distinguishes it from other halves that the same
+    /// node sent.
     pub(crate) given_in: u32,
     pub(crate) mass: Mass,
 }
@@ -381,7 +382,7 @@ impl<'a> Rumor<'a> {
         Some(Self { sent_at, annotation, ..self })
     }
 
-    /// The most bytes that the annotation adds to a frame: its own, and those of the extension.
+    /// The maximum bytes that the annotation adds to a frame, including the extension's overhead.
     pub(crate) fn annotation_cost(&self) -> usize {
         if self.annotation.is_empty() { 0 } else { self.annotation.len() + 8 }
     }

@@ -137,7 +137,8 @@ pub(crate) enum Dropped {
     Stale,
     /// There is no room for another session.
     Refused,
-    /// It is not encrypted, which this node requires. A peer in transition sends a few such.
+    /// It is in clear text, but this node requires encryption. A peer in transitional mode sends a
+    /// few such datagrams before the key exchange completes.
     Clear { is_persistent: bool },
     /// Its sender requires encryption, which this node has off.
     EncryptionRequired,
@@ -175,8 +176,9 @@ pub(crate) struct Sealed<'a> {
 impl<'a> Sealed<'a> {
     /// The frames and the tag of an encrypted datagram, if its header is in the shortest form.
     ///
-    /// A Noise transport message has no associated data. As in WireGuard, each field of the header
-    /// selects the key or is the nonce, so only its encoding could be changed unnoticed.
+    /// A Noise transport message has no associated data, so the tag does not cover the header. As
+    /// in WireGuard, each header field either selects the key or is the nonce, so changing its
+    /// value fails decryption. Only a different encoding of the same value would go unnoticed.
     pub(crate) fn noise_message(&self) -> Option<(&'a [u8], &'a [u8; TAG_BYTES])> {
         let Header::Encrypted { sender, counter, .. } = self.header else { return None };
         let shortest =

@@ -89,7 +89,8 @@ pub(crate) struct Encoded {
 }
 
 impl Encoded {
-    /// How it is batched. Repairs are late already, and idle signals follow timers of their own.
+    /// Returns how the frame is batched. Repairs do not wait because they are already late, and
+    /// idle signals do not because they have their own timers.
     pub(super) fn batching(&self) -> Batching {
         match (self.batching, self.purpose) {
             (Batching::Waits, Purpose::Repair | Purpose::Idle) => Batching::Ends,
@@ -286,12 +287,12 @@ impl Outbox {
         std::mem::take(&mut self.items)
     }
 
-    /// Queues items again that [`Outbox::take_items`] returned.
+    /// Requeues items that [`Outbox::take_items`] returned.
     pub(super) fn keep(&mut self, items: &[Item]) {
         self.items.extend_from_slice(items);
     }
 
-    /// Appends the bytes of an item to `buffer`, and returns the item as it is there.
+    /// Appends the bytes of an item to `buffer`, and returns an item that points to the copy.
     pub(super) fn copy_to(&self, item: &Item, buffer: &mut Vec<u8>) -> Item {
         let moved = item.moved_to(buffer.len());
         buffer.extend_from_slice(item.frame.bytes(&self.bytes));

@@ -5,7 +5,7 @@ use crate::datagram::transfer::ANNOTATED;
 use crate::report::Counters;
 use crate::report::traffic::{TrafficCounters, Volume};
 
-/// Why a frame is sent. A datagram has the smallest purpose of its frames.
+/// Why a frame is sent. A datagram counts under the first variant that any of its frames has.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Purpose {
     Payload,

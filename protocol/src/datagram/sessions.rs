@@ -63,8 +63,8 @@ const KEPT_IF_ROOM: Duration = Duration::from_secs(60);
 /// For this long after a launch, sessions with nodes in the directory need no handshake. It must be
 /// less than `KEPT_MIN`: recreating a forgotten session would reset its replay window.
 const LAUNCH_PERIOD: Duration = Duration::from_secs(10);
-/// A session is superseded once the peer's other session has been heard this much later. Any
-/// datagram that still arrives in it has been withheld.
+/// A session is superseded once the peer has been heard in its other session this much later than
+/// in this one. A datagram that still arrives in it must have been withheld.
 const SUPERSEDED_AFTER: Duration = Duration::from_secs(4);
 /// How long an unconfirmed session is preferred to a new one; less than a nonce's lifetime.
 const OPENING_PERIOD: Duration = Duration::from_secs(3);
@@ -133,7 +133,8 @@ struct HandshakeState {
     ended: Vec<Ended>,
 }
 
-/// A session that ended with a change of keys, while a recording of its handshake is still valid.
+/// A session that was ended by a key change. It is remembered for as long as a replay of its
+/// handshake could recreate it.
 #[derive(Debug)]
 struct Ended {
     id: SessionId,
@@ -426,7 +427,7 @@ impl Sessions {
             && !self.peers.iter().any(|entry| entry.has_waiting(now))
     }
 
-    /// Whether nothing is to be sent by [`Sessions::release`] and [`Sessions::flush`].
+    /// Whether [`Sessions::release`] and [`Sessions::flush`] have nothing to send.
     #[cfg(any(test, feature = "inspect"))]
     pub(crate) fn is_flushed(&self) -> bool {
         self.replies.is_empty() && self.steps.is_empty() && self.released.is_empty()

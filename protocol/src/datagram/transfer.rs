@@ -292,7 +292,8 @@ mod tests {
         for_random_frames(500, |frame| {
             let (kind, mut body) = encoded(frame);
             assert_eq!(TransferFrame::decode(SENDER, kind, &body).as_ref(), Some(frame));
-            // A copy would take the first byte for the length of its annotation.
+            // The extra bytes start with 0, because a copy reads that byte as its annotation
+            // length.
             body.extend([0, 255, 7]);
             assert_eq!(TransferFrame::decode(SENDER, kind, &body).as_ref(), Some(frame));
         });

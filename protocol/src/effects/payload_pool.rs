@@ -22,8 +22,8 @@ pub(crate) struct PayloadPool {
 }
 
 impl PayloadPool {
-    /// Returns a shared copy of `payload`. The bytes are compared, so sharing cannot hide that two
-    /// nodes received different ones under one id.
+    /// Returns a shared copy of `payload`. The bytes are compared as well as the id, so sharing
+    /// cannot hide that two nodes received different payloads under one id.
     pub(crate) fn share(&mut self, id: MessageId, payload: &[u8]) -> SharedPayload {
         let known = self.payloads.get(&id).and_then(Weak::upgrade);
         if let Some(known) = known.filter(|known| known.as_slice() == payload) {

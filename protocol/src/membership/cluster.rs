@@ -25,7 +25,7 @@ use crate::ids::{NodeId, PeerAddr};
 use crate::report::PeerState;
 use crate::time::Monotonic;
 
-/// The shuffles of a walk, how many of them precede the first link request, and their interval.
+/// The number of shuffles in a walk, how many precede the first link request, and their interval.
 const WALK_STEPS: u8 = 16;
 const WALK_WARM_UP: u8 = 2;
 const WALK_INTERVAL: Duration = Duration::from_millis(100);
@@ -33,8 +33,9 @@ const WALK_INTERVAL: Duration = Duration::from_millis(100);
 const RETRY_AFTER: Duration = Duration::from_secs(2);
 /// The time between probes of a fixed peer that is not linked.
 const FIXED_PROBE_INTERVAL: Duration = Duration::from_secs(3);
-/// How long a random neighbour is remembered after it died or left. A drawn number never returns,
-/// and after a longer partition the seeds reconnect the cluster.
+/// How long a random neighbour is remembered after it died or left. A node with a randomly drawn
+/// number never returns under that number, and after a longer partition the seeds reconnect the
+/// cluster.
 const FORGET_AFTER: Duration = Duration::from_secs(300);
 
 /// The state of a node that was given [`ClusterOptions`].
@@ -65,7 +66,7 @@ impl Membership {
 
     /// Whether the node has a live neighbour, or has no reason to expect one.
     pub(crate) fn is_ready(&self, fx: &Effects) -> bool {
-        // Neighbours from the same launch say nothing about the cluster.
+        // Links to nodes of the same launch do not show that this node has reached the cluster.
         if fx.config.launch.is_some()
             && self.cluster.as_ref().is_some_and(|it| it.seeds.are_unreached())
         {
@@ -201,7 +202,8 @@ impl Membership {
         let is_linked = self.peers.get(seed.node).is_some_and(Peer::is_linked);
         let known = self.peers.get(seed.node).map(|peer| peer.incarnation);
         if known.is_some_and(|known| known < identity.sender.incarnation) {
-            // What is known about it is outdated, perhaps even its address. A handshake updates it.
+            // The seed has restarted, so even its known address may be stale. The probe triggers a
+            // handshake, which updates it.
             fx.send_to(seed, &Frame::Probe { on_behalf_of: None });
             fx.counters.probes_sent += 1;
         }
@@ -222,7 +224,7 @@ impl Membership {
     fn bridge(&mut self, fx: &mut Effects, contacts: &[PeerAddr]) {
         let candidates: Vec<&PeerAddr> =
             contacts.iter().filter(|contact| self.is_candidate(fx, contact.node)).collect();
-        // Two, in case one is dead or saturated.
+        // Ask two contacts, in case one is dead or saturated.
         for &&contact in candidates.sample(&mut fx.rng, 2).collect::<Vec<_>>() {
             self.stand_in(fx, contact, fx.config.node);
             self.shuffle_with(fx, contact);
@@ -246,9 +248,10 @@ impl Membership {
         cluster.walk -= 1;
         cluster.next_step = fx.now + WALK_INTERVAL;
         self.due.at(cluster.next_step);
-        // The link first: a shuffle takes its partner out of the sample until it answers.
-        // Only one link comes early. The sample is still close to the seed then, and nodes that join
-        // together would form dense groups, which lengthens paths.
+        // Request the link before shuffling, because a shuffle removes its partner from the sample
+        // until it answers. Early in the walk, request only one link: the sample still holds mostly
+        // nodes near the seed, so nodes that join together would form dense groups, which lengthens
+        // paths.
         let (is_early, is_late) = (cluster.walk < WALK_STEPS - WALK_WARM_UP, cluster.walk < 4);
         if is_late || (is_early && self.peers.linked().next().is_none()) {
             self.request_link(fx);
@@ -290,8 +293,8 @@ impl Membership {
         }
         let is_candidate = |peer: &PeerAddr| self.is_candidate(fx, peer.node);
         let mut candidates: Vec<PeerAddr> = self.sample.list.iter().filter(is_candidate).collect();
-        // After most nodes have gone, a few samples can name only each other, and shuffles never
-        // bring anything new. The neighbours' links lead out of such a group.
+        // After most nodes have gone, a few nodes may have only each other in their samples, so
+        // shuffles bring nothing new. Fall back to the neighbours' neighbours.
         if candidates.is_empty() && self.cluster.as_ref().is_some_and(|it| it.walk == 0) {
             let alive = self.peers.iter().filter(|peer| peer.status == PeerStatus::Alive);
             let theirs = alive.flat_map(|peer| peer.neighbours.iter()).filter(is_candidate);
@@ -332,9 +335,9 @@ impl Membership {
             && self.peers.get(node).is_none_or(is_free)
     }
 
-    /// Drops a link that this node picked at random, if it has two more than it aims for and the
-    /// other end has one to spare. The slack shortens paths: links made in a burst of joins are less
-    /// random than later ones.
+    /// Drops a link that this node picked at random, if this node is two links above its target
+    /// degree and the other end has one to spare. The margin shortens paths, because links made in
+    /// a burst of joins are less random than later ones.
     fn shed_link(&mut self, fx: &mut Effects) {
         let works = |peer: &Peer| peer.link_state() == Some(LinkState::Alive);
         if self.peers.linked().filter(|peer| works(peer)).count() <= self.target_degree() + 1 {
@@ -345,7 +348,7 @@ impl Membership {
             .linked()
             .filter(|peer| works(peer) && peer.spare && peer.history.is_random && !peer.configured);
         let busiest = spare.max_by_key(|peer| peer.neighbours.len()).map(|peer| peer.addr.node);
-        // At random, or all neighbours of a node could shed their links to it at once.
+        // Only half the time, or all neighbours of a node could shed their links to it at once.
         if let Some(node) = busiest.filter(|_| fx.rng.random_bool(0.5)) {
             self.unlink(fx, node);
             self.reset_trickle(fx);

@@ -111,8 +111,8 @@ impl Membership {
             peer.seen_version = 0;
             peer.last_vouched = None;
             peer.advertised = None;
-            // It may be unable to receive, and keep exiting for that reason. Flow control does not
-            // wait for it until the link is confirmed.
+            // The peer may be restarting repeatedly because it cannot receive. Flow control does
+            // not wait for it until the link is confirmed.
             peer.unconfirm_link(now);
         }
         self.report_link(node);

@@ -26,8 +26,8 @@ use crate::ids::set::mix;
 use crate::ids::{NodeId, Origin, PeerAddr};
 use crate::time::Monotonic;
 
-/// A root is lost if its beat has not advanced for this long. That is eight heartbeats, of which 40
-/// % may be dropped on each of the many links from the root.
+/// A root is lost if its beat has not advanced for this long. That is eight heartbeats, which
+/// allows for 40 % loss on each of the many links from the root.
 const ROOT_TIMEOUT: Duration = Duration::from_secs(10);
 /// A root is compared only after it has been unchanged for this long.
 const STABLE_AFTER: Duration = Duration::from_secs(10);

@@ -1,7 +1,7 @@
 //! Polls the seed addresses, for as long as the node runs.
 //!
-//! A node without neighbours polls often, to join. Any other polls slowly, to notice that a seed
-//! is in another component of the overlay. That is what merges islands after a restart or a
+//! A node without neighbours polls often, to join. A node with neighbours polls slowly, to notice
+//! that a seed is in another component of the overlay. This merges components after a restart or a
 //! partition.
 
 use std::net::SocketAddr;
@@ -43,7 +43,7 @@ pub(super) struct Seeds {
 #[derive(Debug)]
 struct Seed {
     addr: SocketAddr,
-    /// Whether this node itself answered last.
+    /// Whether the last answer from this address came from this node itself.
     is_self: bool,
     /// The node that answered last.
     node: Option<NodeId>,
@@ -75,7 +75,8 @@ impl Seeds {
         self.unresolved || self.list.iter().any(|seed| !seed.is_self)
     }
 
-    /// Whether this node is a seed, and too young for a running cluster to have polled it.
+    /// Whether this node is a seed that started too recently for a running cluster to have polled
+    /// it.
     pub(super) fn may_be_unpolled(&self, age: Duration) -> bool {
         self.list.iter().any(|seed| seed.is_self) && age < INTERVAL * 3 / 2
     }
@@ -85,8 +86,8 @@ impl Seeds {
         !self.has_answered && self.has_others()
     }
 
-    /// Polls if it is time to, and returns when to call again. A seed that `is_neighbour` is known
-    /// to be in the same component, and is skipped.
+    /// Polls if it is time to, and returns when to call again. Seeds for which `is_neighbour` is
+    /// true are skipped, because they are known to be in the same component.
     pub(super) fn poll(
         &mut self,
         fx: &mut Effects,
@@ -119,7 +120,7 @@ impl Seeds {
             if seed.node.is_some_and(&is_neighbour) {
                 continue;
             }
-            // One address that is unlikely to lead anywhere does not count towards the limit.
+            // One unpromising address (our own, or an unanswered one) is exempt from the limit.
             let is_unpromising = seed.is_self || seed.pending.is_some();
             polled += usize::from(!(is_unpromising && std::mem::take(&mut has_free_poll)));
             // A nonce is reused until it is answered, so that a slow answer still counts.

@@ -134,7 +134,7 @@ impl Node {
         }
     }
 
-    /// Answers with the key of the poll, which may be the only one that its sender has.
+    /// Answers a seed poll with the key that tagged it, which may be the only key its sender has.
     fn answer_poll(&mut self, to: SocketAddr, poll: &[u8], answer: &Discovery) {
         let Effects { sessions, config, counters, .. } = &mut self.fx;
         let key = sessions.keys(config).find(|(_, key)| header::has_valid_tag(poll, &key.0));
@@ -153,7 +153,8 @@ impl Node {
         }
     }
 
-    /// The peer treated a capability probe as an ordinary one, so it supports no extension.
+    /// Handles a peer that answered a capability probe as an ordinary probe, which shows that it
+    /// supports no extensions.
     pub(super) fn on_old_peer(&mut self, from: NodeId) {
         self.on_features(from, 0);
         if let (Some(from), Some(_)) = (self.peer_addr(from), &self.surveys) {

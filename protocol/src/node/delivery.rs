@@ -23,7 +23,7 @@ impl Node {
         relays: u8,
     ) -> Result<MessageId, Refused> {
         self.fx.set_time(now);
-        // A message that is never accepted is refused as such, not because the window is closed.
+        // Validate first, so that an invalid message gets its own error and not `Refused::Full`.
         self.check(payload, relays)?;
         if self.broadcast.send_window(&self.fx, payload.len()) == 0 {
             if self.broadcast.flow.window.on_refused() {
@@ -68,8 +68,8 @@ impl Node {
     /// Returns the subscription's next items. Call it until the batch is empty.
     ///
     /// Each sender's messages come in order, and each id is either delivered once or inside a gap.
-    /// Messages that are stored together come in stamp order. A node that finds history to fetch
-    /// right after its start yields nothing until it has it, or for at most five seconds.
+    /// Messages that are stored together come in stamp order. If a node that has just started has
+    /// earlier messages to fetch, it yields nothing until they arrive, for at most five seconds.
     pub fn read(&self, now: Now, subscription: &mut Subscription) -> Batch {
         subscription.read(now.monotonic, &self.broadcast)
     }
@@ -95,8 +95,8 @@ impl Node {
         }
     }
 
-    /// Returns how many other nodes are known to hold a message, and probes the neighbours for two
-    /// more seconds or until `wanted` do. Call it again after each input.
+    /// Returns how many other nodes are known to hold a message. Also probes the neighbours for two
+    /// more seconds, or until `wanted` nodes hold it. Call it again after each input.
     ///
     /// It counts neighbours that acknowledge and nodes that the message has passed. To count
     /// further nodes, [survey](Node::survey) them with [`Query::PayloadBytes`](crate::Query).

@@ -1,8 +1,8 @@
 //! The node's interface for a driver that keeps messages on disk.
 //!
 //! The store is a log: each message has an index in the order of arrival. A driver saves the
-//! messages in that order and at its own pace. It deletes saved ones only together with saving
-//! [`Node::save_evicted`], so that their ids stay known.
+//! messages in that order and at its own pace. Whenever it deletes saved messages, it must also
+//! save the result of [`Node::save_evicted`], so that their ids stay known.
 
 use std::ops::Range;
 

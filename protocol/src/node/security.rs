@@ -24,7 +24,7 @@ impl Node {
         Ok(())
     }
 
-    /// Replaces the network keys, of which there is at first only [`Config::key`](crate::Config).
+    /// Replaces the network keys. Initially the only key is [`Config::key`](crate::Config).
     ///
     /// The node uses the first key for new sessions, and accepts all. Sessions that were made with a
     /// key that is no longer among them end, and their peers are contacted again at once. To rotate
@@ -37,7 +37,7 @@ impl Node {
         let has_configured_key = ring.has(KeySerial::default());
         let Effects { config, sessions, counters, .. } = &mut self.fx;
         if has_configured_key && !keys.iter().any(|key| *key == config.key) {
-            // From here on, it only makes the node's nonces unpredictable.
+            // From here on, the configured key only serves to make the node's nonces unpredictable.
             keyring::retire(&mut config.key);
             config.launch = None;
         }

@@ -23,16 +23,17 @@ const EXTENSION_FRAME: u32 = 23;
 pub(crate) const INITIATION: u32 = 11;
 pub(crate) const RESPONSE: u32 = 12;
 
-/// The least time between two initiations while frames wait for the keys, and while they need not.
+/// The minimum interval between initiations, with and without frames waiting for the keys.
 const RETRY_INTERVAL_WAITING: Duration = Duration::from_millis(50);
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
-/// In transition, a peer that ignores this many initiations is not asked again until rekeying.
+/// In transitional mode, a peer that ignores this many initiations is not sent another until
+/// `rekey_after` has passed.
 const TRANSITION_ATTEMPTS: u8 = 3;
 /// How long keys that neither end uses are kept.
 const UNUSED_KEPT: Duration = Duration::from_secs(30);
 /// How long keys outlive `rekey_after` if no exchange replaces them, as in WireGuard.
 const EXPIRY_MARGIN: Duration = Duration::from_secs(60);
-/// Enough for both ends to rekey at once.
+/// The maximum number of key generations kept, which is enough for both ends to rekey at once.
 const GENERATIONS_MAX: usize = 4;
 
 /// A datagram of the key exchange.
@@ -86,7 +87,8 @@ struct Generation {
     number: u64,
     /// Boxed, because moving them within the list would leave copies behind.
     ciphers: Box<Ciphers>,
-    /// At the responder: both messages, to recognise a repetition and to repeat a lost response.
+    /// The initiation and the response. Only the responder keeps them, to recognise a retransmitted
+    /// initiation and resend the response.
     messages: Option<(Message, Message)>,
     /// Whether the peer is known to have the keys.
     is_confirmed: bool,
@@ -160,7 +162,7 @@ impl Exchange {
             return None;
         }
         (self.asked_at, self.attempts) = (Some(now), self.attempts % TRANSITION_ATTEMPTS + 1);
-        // A repetition is the same message, so a late response still counts.
+        // A retry resends the same message, so a late response to an earlier attempt is valid.
         if self.pending.is_none() {
             self.pending = Initiator::new(&psk(key), ring.draw_secret());
         }
@@ -187,7 +189,7 @@ impl Exchange {
                 }
                 let (ciphers, response) = noise::respond(&psk(key), ring.draw_secret(), &message)?;
                 self.add(now, ciphers, Some((message, response)));
-                // An exchange in the other direction would not finish any sooner.
+                // Postpone our own initiation, which would not finish sooner than this exchange.
                 self.asked_at = Some(now);
                 Some(Step::Response(response))
             }
@@ -240,7 +242,8 @@ impl Exchange {
         found.map(|generation| generation.number)
     }
 
-    /// Notes that a datagram with this generation was accepted. Returns whether that confirms it.
+    /// Records that a datagram encrypted with generation `number` was accepted. Returns whether it
+    /// is the first evidence that the peer has those keys.
     pub(super) fn on_received(&mut self, now: Monotonic, number: u64, is_newest: bool) -> bool {
         let Some(generation) = self.generations.iter_mut().find(|it| it.number == number) else {
             return false;
@@ -253,7 +256,8 @@ impl Exchange {
         if confirms {
             // A late confirmation must not bring older keys back.
             self.sending = self.sending.max(Some(number));
-            // Its secret would otherwise stay in memory until the next rekeying.
+            // Drop any pending initiation, or its ephemeral secret would stay in memory until the
+            // next rekeying.
             self.pending = None;
         }
         confirms

@@ -72,7 +72,7 @@ impl<'a> Incoming<'a, '_> {
         let is_superseded = entry.is_superseded(id);
         let session = entry.session(id).ok_or(Dropped::Session)?;
         // A superseded session still accepts an awaited key exchange response. If each end sends in
-        // a different session, that is the only traffic received in ours.
+        // a different session, such a response is all that arrives in the one this node sends in.
         if is_superseded
             && !(session.exchange().is_some_and(Exchange::awaits_response)
                 && !matches!(self.datagram.header, Header::Encrypted { .. })
@@ -218,14 +218,16 @@ impl<'a> Incoming<'a, '_> {
             return Ok(());
         }
         if sender.node == config.node {
-            // A welcome makes its receiver stop. If the sender has run longer, this node is the one
-            // that should stop, so it requests a welcome instead.
+            // Two nodes have the same number, and the one that receives a welcome stops. Here
+            // `known` is the sender's uptime. If the sender has run longer, this node should stop,
+            // so it sends its own hello to get a welcome.
             if known > self.sessions.age_in_millis(self.now) {
                 self.probe_own_number(from);
                 return Ok(());
             }
         } else if known > config.start.incarnation {
-            // This stays true once it is true, so a replay is harmless.
+            // The peer knows a later incarnation of this node. That cannot become false again, so
+            // acting on a replayed hello is harmless.
             return Err(Dropped::Outdated(known));
         }
         let entry = self.sessions.index_of(sender.node).ok().map(|at| &self.sessions.peers[at]);

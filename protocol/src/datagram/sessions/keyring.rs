@@ -8,7 +8,7 @@ use crate::config::{Key, Keys, Security, Wiped};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct KeySerial(u32);
 
-/// Allocated only for a node that was given more than the key of its configuration.
+/// A node's keys and security options. Allocated only if the node has more than its configured key.
 #[derive(Debug)]
 pub(crate) struct Keyring {
     pub(crate) security: Security,
@@ -35,7 +35,7 @@ pub(super) fn derive(context: &str, parts: &[&[u8]]) -> Wiped {
 }
 
 impl Keyring {
-    /// Begins with `key` alone.
+    /// Creates a keyring that contains only `key`.
     pub(crate) fn new(security: &Security, key: &Key, entropy: Wiped) -> Self {
         let mut ring = Self {
             security: security.clone(),
@@ -92,12 +92,12 @@ impl Keyring {
     }
 }
 
-/// Replaces a key that was removed with a value that is just as secret, but is no network key.
+/// Overwrites a removed key with a value that is equally secret but not valid as a network key.
 pub(crate) fn retire(key: &mut Key) {
     *key = derive("gossip-network 2026 retired key v1", &[&key.0]).0;
 }
 
-/// Mixes in the start nonce, so that even a driver that repeats its entropy repeats no secret.
+/// Mixes in the start nonce, so that ephemeral secrets differ even if a driver reuses its entropy.
 pub(crate) fn seed_entropy(mut entropy: [u8; 32], nonce: &[u8; 16]) -> Wiped {
     let seeded = derive("gossip-network 2026 entropy v1", &[&entropy, nonce]);
     entropy.zeroize();

@@ -64,7 +64,8 @@ fn write(state: &mut HandshakeState) -> Option<Message> {
 }
 
 impl Ciphers {
-    /// Takes the keys out of snow, which would neither encrypt in place nor zero them.
+    /// Extracts the keys from `snow`, whose transport mode neither encrypts in place nor zeroes
+    /// keys.
     fn of(state: &mut HandshakeState) -> Option<Self> {
         let id = KeyId(*state.get_handshake_hash().first_chunk()?);
         let keys = Zeroizing::new(state.dangerously_get_raw_split());
@@ -186,7 +187,7 @@ impl Dh for X25519 {
         #[cfg(test)]
         OPERATIONS.set(OPERATIONS.get() + 1);
         let shared = self.secret.diffie_hellman(&public);
-        // A point of low order would give a result that anyone knows.
+        // Reject a low-order point, which would give a publicly known shared secret.
         let out = out.first_chunk_mut().filter(|_| shared.was_contributory()).ok_or(Error::Dh)?;
         *out = *shared.as_bytes();
         Ok(())

@@ -1,5 +1,5 @@
-//! Takes the place of `noise` without the `encryption` feature. No handshake can begin, so the
-//! types have no values.
+//! Replaces `noise` when the `encryption` feature is off. No handshake can begin, so the types are
+//! uninhabited.
 
 use std::convert::Infallible;
 

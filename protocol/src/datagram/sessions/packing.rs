@@ -63,7 +63,7 @@ impl Packing<'_> {
     }
 }
 
-/// Returns the bytes of frames that are packed into one datagram.
+/// Returns how many bytes of frames may be packed into one datagram.
 pub(crate) fn room(is_near: bool, config: &Config) -> usize {
     let path_max = if is_near { UDP_PAYLOAD_BYTES_MAX } else { REMOTE_BYTES_MAX };
     let bytes_max = config.limits.packed_datagram_bytes_max.min(path_max);
@@ -207,7 +207,7 @@ mod tests {
             let mut config = config();
             config.neighbours[0].addr = addr;
             let mut sessions = Sessions::new(&config, NOW);
-            // Only the address of the session counts.
+            // Packing must use the session's address, not the one named here.
             let named = self::addr(NodeId(2));
             Packing {
                 config: &config,

@@ -17,13 +17,15 @@ use crate::ids::{NodeId, PeerAddr};
 use crate::report::statistics::Recorded;
 use crate::time::Monotonic;
 
-/// A peer that sends only clear text for this long is not about to exchange keys.
+/// A peer that sends only clear text for this long is reported, since it is unlikely to start a key
+/// exchange.
 const CLEAR_REPORTED_AFTER: Duration = Duration::from_secs(3);
-/// When a session ends with its key, a peer that was heard within this time is contacted at once.
+/// When removing a network key ends a session, the peer is contacted again at once if it was heard
+/// within this time.
 const IN_USE_WITHIN: Duration = Duration::from_secs(4);
 
-/// A step of a key exchange that waits for the flush. It gets its counter only then, or the frames
-/// that go first would seem to have overtaken it.
+/// A key exchange step that is queued until the flush. Its counter is assigned only then, or the
+/// frames sent before it would have higher counters and appear reordered.
 #[derive(Debug)]
 pub(super) struct Unsent {
     to: NodeId,
@@ -57,7 +59,7 @@ impl Entry {
         let sessions = self.newest.iter().chain(self.before.as_deref());
         let gone: Vec<_> = sessions.filter(|it| !ring.has(it.serial)).map(Ended::of).collect();
         gone.into_iter().for_each(|ended| self.handshake_state().note_ended(now, ended));
-        // Assigning drops a session where it is, which zeroes its keys there.
+        // Assignment drops a session in place, which zeroes its keys without leaving a copy.
         if self.before.as_ref().is_some_and(|session| !ring.has(session.serial)) {
             self.before = None;
         }
@@ -91,7 +93,8 @@ impl Sessions {
             && !self.index_of(node).is_ok_and(|at| self.can_encrypt(at))
     }
 
-    /// Takes the options of a node that has not run yet, and binds its launch sessions to the label.
+    /// Installs the keyring before the node first runs, and binds the sessions created at launch to
+    /// the cluster label.
     pub(crate) fn set_keyring(&mut self, config: &Config, ring: Keyring) {
         self.keyring = Some(Box::new(ring));
         let Some(launch) = &config.launch else { return };
@@ -125,7 +128,7 @@ impl Sessions {
         ring.security.encryption != Encryption::Required || entry.can_encrypt()
     }
 
-    /// Takes the key exchange out of a datagram in clear text, and refuses other frames if
+    /// Handles and removes any key exchange step in a clear-text datagram. Rejects other frames if
     /// encryption is required.
     pub(super) fn screen<'a>(
         &mut self,
@@ -153,7 +156,8 @@ impl Sessions {
         let Some(step) = step else {
             ring.dropped_clear += 1;
             let since = *entry.handshake_state().clear_since.get_or_insert(now);
-            // A peer in transition stops once it has the keys.
+            // Start a key exchange: a peer in transitional mode stops sending clear text once it
+            // has the keys.
             self.secure(at, now);
             let is_persistent = !could_encrypt && now.since(since) >= CLEAR_REPORTED_AFTER;
             return Err(Dropped::Clear { is_persistent });
@@ -166,7 +170,8 @@ impl Sessions {
         Ok(self.on_keys(at, now, could_encrypt).then_some(datagram))
     }
 
-    /// Releases the frames that waited if a peer has just got its first keys. Returns whether it has.
+    /// Releases the waiting frames if encryption with this peer has just become possible, and
+    /// returns whether it has.
     pub(super) fn on_keys(&mut self, at: usize, now: Monotonic, could_encrypt: bool) -> bool {
         let is_new = !could_encrypt && self.peers[at].can_encrypt();
         if is_new {
@@ -264,7 +269,8 @@ impl Sessions {
         self.peers.iter().map(|entry| entry.node)
     }
 
-    /// Tags any frames in the newest session with a peer, whether the node encrypts or not.
+    /// Wraps arbitrary frames in a clear-text datagram of the newest session with a peer, even if
+    /// the node encrypts.
     #[cfg(any(test, feature = "testing"))]
     pub(crate) fn forge(&mut self, config: &Config, to: NodeId, frames: &[u8]) -> Option<Vec<u8>> {
         let (at, mut bytes) = (self.index_of(to).ok()?, Vec::new());

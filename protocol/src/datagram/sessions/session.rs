@@ -12,12 +12,13 @@ use crate::datagram::header::{self, Dropped, Header, KeyId, Nonces, Sealed, Sess
 use crate::ids::{Incarnation, Origin};
 use crate::time::Monotonic;
 
-/// A session. Both ends have the same key: a datagram names its sender, and a node drops its own.
+/// A session. Both directions use the same key. A datagram cannot be reflected to its sender,
+/// because it names the sender and a node drops its own datagrams.
 #[derive(Debug)]
 pub(super) struct Session {
     key: Wiped,
     pub(super) serial: KeySerial,
-    /// Only if the node encrypts.
+    /// The key exchange state, present only if the node encrypts.
     exchange: Option<Box<Exchange>>,
     id: SessionId,
     /// The peer's incarnation.
@@ -70,7 +71,7 @@ impl Session {
         self.window.is_unused()
     }
 
-    /// Whether the peer is not known to have it.
+    /// Whether the peer has yet to show that it has this session.
     pub(super) fn is_unconfirmed(&self) -> bool {
         self.nonces.is_some()
     }

@@ -7,8 +7,9 @@ use crate::datagram::outbox::{Encoded, FRAME_BYTES_MAX};
 use crate::datagram::purpose::Purpose;
 use crate::time::Monotonic;
 
-/// Older frames are dropped: they have been retransmitted meanwhile, or repair requests them. A
-/// handshake takes one RTT, and its nonces are valid for at least this long.
+/// How long frames may wait. Older ones are dropped, because they have been retransmitted or will
+/// be requested by repair. A handshake takes one RTT, and its nonces are valid for at least this
+/// long.
 const TIME_MAX: Duration = Duration::from_secs(4);
 
 /// The frames to one peer.

@@ -223,7 +223,7 @@ impl Membership {
         let heard = beat.heard.map(|millis| Duration::from_millis(millis.into()));
         let timing = &fx.config.timing;
         let recent = heard.filter(|ago| *ago < timing.suspect_after + peer.delay.allowance(timing));
-        // A datagram that it received before the link became unconfirmed does not confirm it.
+        // The link is confirmed only if the peer heard this node after it became unconfirmed.
         let confirms_link = recent
             .is_some_and(|ago| peer.unconfirmed_since.is_none_or(|since| fx.now - ago >= since));
         let is_new_link = match peer.status {
@@ -259,7 +259,7 @@ impl Membership {
             fx.counters.probes_sent += 1;
             self.due.at(fx.now + fx.config.timing.suspect_after);
             self.report_link(from);
-            // If others reach it, senders need not wait for this link.
+            // If other nodes can reach the peer, senders need not wait for this link.
             self.probe_indirectly(fx, target);
         }
         if is_new_link || beat.asking {
@@ -286,8 +286,8 @@ impl Membership {
         }
         fx.counters.links_made += 1;
         fx.events.push(Event::LinkMade { node });
-        // It may be unable to receive, so its request neither confirms the link nor makes flow
-        // control wait for it again.
+        // The peer may be unable to receive, so its request neither confirms the link nor makes
+        // flow control wait for it again.
         if let Some(peer) = self.peers.get_mut(node) {
             peer.unconfirmed_since = Some(fx.now);
         }
