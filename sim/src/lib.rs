@@ -6,7 +6,7 @@
 //! # Running an experiment
 //!
 //! Build a graph with [`topology::build`], describe the conditions in an
-//! [`Experiment`](simulator::experiment::Experiment), and summarize the outcome with
+//! [`Experiment`](simulator::experiment::Experiment), and summarise the outcome with
 //! [`Measured`](analysis::summary::Measured). This example floods a random 3-regular graph with
 //! 10 % packet loss, once per seed:
 //!

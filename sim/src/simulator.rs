@@ -137,7 +137,7 @@ enum Event {
 pub struct Simulation {
     at: u64,
     queue: EventQueue,
-    /// The actions that were scheduled, done ones included.
+    /// All scheduled actions, including those already applied.
     actions: Vec<Action>,
     /// The number of actions still pending.
     to_do: usize,
@@ -165,9 +165,9 @@ pub struct Simulation {
     feeds: BTreeMap<usize, Feed>,
     /// The longest time that a send window stayed closed.
     held_up: Duration,
-    /// Members that ran with the number of another, and that number.
+    /// The members that ran under another member's node number, each with that number.
     numbers_taken: Vec<(NodeId, NodeId)>,
-    /// The launch of the nodes that start at once.
+    /// The launch ID shared by the nodes that start at time zero.
     launch: [u8; 16],
     /// The event log, if enabled.
     trace: Option<Vec<String>>,
@@ -186,12 +186,12 @@ pub struct Simulation {
     past_traffic: TrafficCounters,
     /// How many nodes run, paused or not.
     living: u64,
-    /// The memory that all nodes use in turn, each until its next flush.
+    /// Scratch buffers shared by all nodes. Each node borrows them until its next flush.
     buffers: Buffers,
     out: Outputs,
     pool: departure::Pool,
     cluster: Option<cluster::Cluster>,
-    /// By node; only for those that were given any.
+    /// The security settings by node number. Nodes that use the defaults have no entry.
     security: BTreeMap<u32, security::Settings>,
 }
 
@@ -388,7 +388,8 @@ impl Simulation {
         }
     }
 
-    /// Sends a node's output. `sent` is its traffic for messages before this input.
+    /// Sends a node's output. `sent` is the node's message traffic before the current input, and is
+    /// used to detect activity.
     fn flush(&mut self, at: usize, now: Now, sent: Volume) {
         let Self { members, out, checker, trace, eavesdropper, at: time, buffers, .. } = self;
         let member = &mut members[at];
@@ -406,7 +407,7 @@ impl Simulation {
         for event in &out.events {
             note(trace, *time, || format!("{} {event:?}", members[at].id));
             checker.on_event(*time, &members[at], event);
-            // As a process does: another node has its number, and was there first.
+            // Like a real process, the node exits if another node already uses its number.
             if matches!(event, protocol::Event::NumberTaken { .. }) {
                 ended = Some(Life::Crashed);
             }

@@ -125,7 +125,7 @@ impl Simulation {
         match action {
             Action::Send { node, text, relays } => {
                 if self.life(*node) == Life::Up {
-                    // A node may refuse: while it leaves, for instance.
+                    // Ignore refusals, such as that of a node that is leaving.
                     let _ = self.send_bytes(*node, &sized(text, self.payload_bytes), *relays);
                 }
             }
@@ -182,8 +182,8 @@ impl Simulation {
         self.start(node);
     }
 
-    /// Starts a node that does not run, with the incarnation of its clock and a number that may be
-    /// another node's.
+    /// Starts a node that is not running, with an incarnation taken from its wall clock. `number`
+    /// may belong to another node.
     fn run_node(&mut self, node: u32, number: NodeId) {
         let at = node as usize - 1;
         let mut incarnation = incarnation_at(self.members[at].now(self.at).wall);
@@ -215,7 +215,7 @@ impl Simulation {
         let seed = self.rng.next_u64();
         let nonce = (u128::from(seed) << 64 | u128::from(self.at)).to_le_bytes();
         let start = Start { incarnation, nonce };
-        // The initial nodes share a launch, and with it their first sessions.
+        // The initial nodes share a launch ID, from which their first sessions derive.
         let is_launched = self.at == 0 && incarnation == 1 && node <= self.first_nodes;
         let security = self.security.get(&node);
         let config = Config {

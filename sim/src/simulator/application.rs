@@ -47,7 +47,7 @@ pub(super) struct Running {
     behaviour: Application,
     subscriber: Subscriber,
     disk: Disk,
-    /// The messages that lack replicas, and until when each is waited for.
+    /// The messages that lack replicas, each with the deadline for getting them.
     unconfirmed: Vec<(MessageId, u64)>,
     /// The counts of replicas that have yet to be checked.
     counted: Vec<(MessageId, usize)>,
@@ -64,7 +64,8 @@ pub(super) struct Applications {
 }
 
 impl Applications {
-    /// Without all checks, there are none until a scenario asks for one.
+    /// Enables applications under `Checks::All`. Otherwise they stay disabled until a scenario sets
+    /// one.
     pub(super) fn for_checks(checks: Checks) -> Option<Box<Self>> {
         (checks == Checks::All).then(Box::default)
     }
@@ -94,7 +95,8 @@ impl Applications {
 impl Simulation {
     /// Replaces the application of a node. Its cursor and its saved messages stay.
     ///
-    /// With [`Checks::All`], every node has the default one. Otherwise, this call gives them one.
+    /// With [`Checks::All`], every node starts with the default application. Otherwise, nodes have
+    /// none until the first call, which gives the default to all other nodes.
     pub fn set_application(&mut self, node: u32, application: Application) {
         let at = node as usize - 1;
         let running = self.applications.get_or_insert_default().of(at);

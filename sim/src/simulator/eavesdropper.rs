@@ -13,7 +13,8 @@ use super::invariants::Checker;
 use super::member::Member;
 use super::virtual_network::node_at;
 
-/// The number of addresses that the eavesdropper owns: those of the numbers after the last node.
+/// The number of addresses that the eavesdropper owns. They belong to the unused node numbers that
+/// follow the last node.
 pub const EARS: u32 = 2;
 /// The number of most recent datagrams that are kept.
 const RECENT_MAX: usize = 256;

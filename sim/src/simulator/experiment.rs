@@ -177,7 +177,7 @@ impl Experiment {
         options.hop_times = Arc::clone(&self.hop_times);
         options.spreading = self.spreading;
         options.checks = Checks::Deliveries;
-        // As the launcher does: a hub may have more neighbours than the default allows.
+        // Raise the limit, as the launcher does, because a hub may exceed the default.
         let neighbours_max = workload.limits.neighbours_max.max(degree_max.unwrap_or(0) * 2);
         options.limits = Arc::new(Limits { neighbours_max, ..workload.limits.clone() });
         let mut simulation = match &workload.hosts {

@@ -58,8 +58,8 @@ impl Simulation {
         let now = member.now(self.at);
         let node = member.node.as_mut().filter(|_| member.life == Life::Up);
         let window = node.map_or(0, |node| window(node, now));
-        // A closed window starts a timer. If that did not fire, the node would conclude that it had
-        // been paused.
+        // Querying a closed window starts a timer in the node. Arm it, or the node would mistake
+        // the missed deadline for a pause.
         self.arm(at);
         window
     }

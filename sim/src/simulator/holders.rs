@@ -6,10 +6,10 @@ use gossip_protocol::{MessageId, NodeId};
 
 use super::member::Member;
 
-/// The records that the running nodes cannot supply.
+/// The history needed for these checks, which the running nodes do not keep.
 #[derive(Debug, Default)]
 pub(super) struct Holders {
-    /// For each message, the nodes that had it when they stopped, as member and node number.
+    /// For each message, the nodes that had it when they stopped, as `(member ID, node number)`.
     ended: BTreeMap<MessageId, BTreeSet<(NodeId, NodeId)>>,
     /// By member index, the messages that it accepted and no other member had at the last check.
     unshared: BTreeMap<usize, Vec<MessageId>>,
@@ -26,7 +26,7 @@ impl Holders {
         }
     }
 
-    /// Returns the member and the number of each node that has or had a message.
+    /// Returns `(member ID, node number)` for each node that has or had a message.
     fn of(&self, members: &[Member], id: MessageId) -> impl Iterator<Item = (NodeId, NodeId)> {
         let running = members.iter().filter(move |member| knows(member, id));
         let ended = self.ended.get(&id).into_iter().flatten().copied();

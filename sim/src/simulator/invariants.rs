@@ -301,9 +301,9 @@ impl Checker {
         }
     }
 
-    /// Checks a datagram on its way out: its size, that a non-relaying node sends only its own
-    /// messages, and at most R flood copies on each link and direction, for each pair of
-    /// incarnations.
+    /// Checks an outgoing datagram: that it fits the path, that a non-relaying node sends only its
+    /// own messages, and that a flood stays within the message's relay limit. That limit applies
+    /// per link, direction and pair of incarnations.
     pub(super) fn on_send(
         &mut self,
         at: u64,
@@ -419,7 +419,8 @@ impl Checker {
         }
     }
 
-    /// Checks that a complete survey lists every live neighbour of its members, unless it left.
+    /// Checks that a complete survey lists every peer that a respondent considers alive, unless
+    /// another respondent reports that peer as removed.
     pub(super) fn check_survey(&mut self, at: u64, member: &Member, survey: &Survey) {
         let answers = survey.members.iter().filter_map(|member| member.answer.as_ref());
         let peers = || answers.clone().flat_map(|answer| &answer.info.peers);

@@ -15,12 +15,12 @@ pub(super) struct Contents {
     pub(super) answers: bool,
 }
 
-/// Exists once a node has started with encryption.
+/// The state of the encryption checks, created when the first node starts with encryption.
 #[derive(Debug, Default)]
 pub(super) struct Secrecy {
-    /// The members whose current start requires encryption.
+    /// The members that were last started with encryption required.
     requiring: BTreeSet<NodeId>,
-    /// The hashes of all keys that any start of any node has used, each with its nonces.
+    /// The nonces used with each key, by key hash, across all nodes and restarts.
     nonces: HashMap<[u8; 32], HashSet<u64>>,
     /// Keyed by authentication tag. Stored because the sender's key may be gone by the time that a
     /// datagram leaves or arrives.
@@ -49,7 +49,7 @@ impl Secrecy {
     ) -> Result<(), String> {
         for (addr, bytes) in out.datagrams() {
             if inspect::is_encrypted(bytes) {
-                // The peer at an address usually has that address's number.
+                // Try the node that owns the address first, since it is usually the receiver.
                 let mut receivers = node_at(addr).into_iter().chain(node.session_peers());
                 let revealed = receivers.find_map(|to| node.reveal(to, bytes));
                 self.on_encrypted(bytes, &revealed.ok_or("encrypted with a key that it lacks")?)?;
@@ -77,7 +77,7 @@ impl Secrecy {
     }
 }
 
-/// Checks a node that requires encryption and has just received `bytes`.
+/// Checks that a node that requires encryption did not accept `bytes` if they are clear text.
 pub(super) fn check_refused(node: &Node, bytes: &[u8]) -> Result<(), String> {
     if node.last_datagram_was_in_session() && inspect::has_clear_text(bytes) {
         return Err(format!("accepted clear text: {}", inspect::describe(bytes)));
@@ -103,7 +103,7 @@ mod tests {
         assert_eq!([send(1, 0), send(1, 1), send(2, 0), send(1, 0)], [true, true, true, false]);
     }
 
-    /// The checks of a node that requires encryption, applied to one that has it off.
+    /// Triggers a violation by checking a node without encryption as if it required it.
     #[test]
     fn detects_clear_text() {
         let graph = topology::build(Kind::Line, 2, 1).unwrap().0;

@@ -22,8 +22,8 @@ impl Settings {
         self.security.encryption
     }
 
-    /// Secures a node that has just been created. Its start nonce comes from the seed, so deriving
-    /// the entropy from that leaves all other random choices as they are.
+    /// Applies the settings to a new node. The entropy is derived from the start nonce instead of
+    /// drawn from the RNG, so that encryption does not change any other random choice.
     pub(super) fn apply(&self, node: &mut Node, config: &Config, now: Now) {
         let entropy = blake3::hash(&config.start.nonce).into();
         node.secure(&self.security, entropy).expect("the options were validated");

@@ -10,11 +10,11 @@ use gossip_protocol::{
 
 use super::invariants::{Sent, Stamp};
 
-/// A sender's later messages wait this many gap timeouts for one that nobody offers.
+/// How many gap timeouts a missing message may delay its sender's later ones, if no peer offers it.
 const TIMEOUTS_MAX: u32 = 2;
-/// They wait this many for any message: the 60 of one that is being fetched, after the usual wait.
+/// The limit for any missing message: the usual wait, plus 60 timeouts while it is being fetched.
 const EXTENDED_TIMEOUTS_MAX: u32 = 60 + TIMEOUTS_MAX;
-/// A node that has just started may also hold its subscriptions for this long.
+/// The extra delay allowed while a node that has just started catches up.
 const CATCH_UP_MAX: Duration = Duration::from_secs(5);
 
 type AllSent = BTreeMap<MessageId, Sent>;
@@ -25,7 +25,7 @@ pub(super) struct Subscriber {
     subscription: Option<Subscription>,
     /// The last id of each sender that was read, skipped or inside a gap.
     positions: BTreeMap<Origin, Position>,
-    /// The senders of which the node knows a message beyond the position.
+    /// The senders for which the node knows of a message that this subscriber has not reached yet.
     delayed: BTreeMap<Origin, Delay>,
     /// The longest gap timeout that the node has had. It follows the RTT.
     timeout: Duration,
@@ -38,7 +38,7 @@ pub(super) struct Subscriber {
 #[derive(Debug)]
 struct Delay {
     since: u64,
-    /// When the node last had a reason to extend it.
+    /// When the node was last seen extending its gap timeout.
     extended_at: u64,
 }
 
@@ -126,7 +126,8 @@ impl Subscriber {
         }
     }
 
-    /// Moves to `position`. The ids that this passes before `first` must be of other topics.
+    /// Advances the sender's position to `position`. Any ids skipped before `first` must belong to
+    /// topics that `filter` excludes.
     fn advance(
         &mut self,
         first: MessageId,
@@ -152,7 +153,7 @@ impl Subscriber {
     }
 
     /// Checks that no missing message delays its sender's later ones for too long. Call it after
-    /// [`Subscriber::read`]. Only an audit looks for new delays.
+    /// [`Subscriber::read`]. New delays are detected only if `is_audit` is set.
     pub(super) fn check_delay(
         &mut self,
         node: &Node,

@@ -173,7 +173,7 @@ impl Network {
         Duration::from_nanos(*last - now)
     }
 
-    /// Decides the copies, delay and changes of one datagram; `None` if it is lost.
+    /// Decides how often a datagram is duplicated, and its delay and corruption; `None` if lost.
     pub(super) fn carry(
         &mut self,
         now: u64,

@@ -20,7 +20,7 @@ impl Simulation {
     /// Prefetches in three stages, one event apart: the member, its node, and the node's tables.
     /// Each stage loads the pointers that the next one follows.
     pub(in crate::simulator) fn prefetch(&self) {
-        // A packet only passes a queue, and does not reach the node.
+        // Skip packet events: they only enter a downlink queue, and do not touch the node.
         let ahead =
             |by| self.queue.ahead(by).filter(|(_, event)| !matches!(event, Event::Packet(_)));
         if let Some((index, event)) = ahead(3) {

@@ -47,8 +47,8 @@ impl ChurnSchedule {
         schedule
     }
 
-    /// Takes the next step, if it is due by `until`. Crashes are drawn over all `nodes`, running or
-    /// not, so skipping the others leaves each running node with the same rate.
+    /// Returns the next step, if it is due by `until`. Crashes are drawn over all `nodes`. The
+    /// caller skips those that are not running, so the crash rate per running node is constant.
     pub(super) fn next(&mut self, until: Duration, nodes: u32) -> Option<(Duration, Step)> {
         let limit = self.crash_at.map_or(until, |at| at.min(until));
         while let Some((at, node)) = self.restarts.front().copied().filter(|(at, _)| *at <= limit) {
@@ -69,7 +69,7 @@ impl ChurnSchedule {
         self.down.insert(node, restart_at);
     }
 
-    /// Cancels the restart of a node that an incident has taken over.
+    /// Cancels a node's pending restart, because an incident has killed or removed the node.
     pub(super) fn release(&mut self, node: u32) {
         self.down.remove(&node);
     }

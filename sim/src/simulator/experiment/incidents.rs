@@ -72,7 +72,7 @@ impl Incident {
 /// A selection of nodes for an incident.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Chosen {
-    /// This many random eligible nodes, excluding a fixed origin.
+    /// This fraction of the eligible nodes, chosen at random and excluding a fixed origin.
     Share(f64),
     /// These nodes, if eligible.
     Nodes(NodeRanges),
@@ -108,7 +108,7 @@ impl Plan {
     /// [`Workload::payload`] expands when they are sent.
     #[must_use]
     pub fn with_workload(experiment: &Experiment, workload: &Workload, nodes: u32) -> Self {
-        // The simulation begins with that very seed, and must not draw the same numbers.
+        // Invert the seed, so that this stream differs from the simulation's, which uses it as is.
         let rng = Xoshiro256PlusPlus::seed_from_u64(!experiment.seeds.noise);
         let lives = vec![Life::Up; nodes as usize];
         let (actions, incidents) = (Vec::new(), Vec::new());
@@ -169,7 +169,8 @@ impl Plan {
         }
     }
 
-    /// Where the next message starts: at the node named, or at any that is up.
+    /// Returns the origin of the next message: `named`, or a random running node if that is `None`.
+    /// Returns `None` if the named node is down or no node is up.
     fn origin(&self, named: Option<u32>, rng: &mut impl Rng) -> Option<u32> {
         let is_up = |node: &u32| self.lives[*node as usize - 1] == Life::Up;
         if named.is_some() || !self.lives.contains(&Life::Up) {
@@ -266,7 +267,7 @@ impl Plan {
         Chosen::Nodes(ranges(&nodes))
     }
 
-    /// The nodes that are meant, of those in one of these states, in ascending order.
+    /// Resolves `chosen` among the nodes whose state is in `of`. The result is in ascending order.
     fn choose(&mut self, chosen: &Chosen, of: &[Life]) -> Vec<u32> {
         let all = (1..).zip(&self.lives).filter(|(_, life)| of.contains(life));
         let mut nodes: Vec<u32> = all.map(|(node, _)| node).collect();
@@ -287,13 +288,13 @@ impl Plan {
     }
 }
 
-/// The rules by which the network does this to every datagram.
+/// Returns the fault rules that apply `effect` to every datagram.
 pub(super) fn everywhere(effect: Effect) -> Vec<FaultRule> {
     let rule = FaultRule { from: vec![], to: vec![], effect };
     if effect == Effect::default() { Vec::new() } else { vec![rule] }
 }
 
-/// The same nodes as ranges.
+/// Compresses sorted node numbers into ranges.
 fn ranges(nodes: &[u32]) -> NodeRanges {
     let runs = nodes.chunk_by(|a, b| a + 1 == *b);
     runs.map(|run| (run[0], run[run.len() - 1])).collect()

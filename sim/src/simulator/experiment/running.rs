@@ -134,7 +134,7 @@ impl Running {
         }
     }
 
-    /// Starts the next nodes.
+    /// Starts the next batch of nodes.
     fn start_some(&mut self) {
         let last = self.simulation.first_nodes.min(self.started + STARTS_AT_ONCE);
         for node in self.started + 1..=last {
@@ -146,7 +146,7 @@ impl Running {
         self.started = last;
     }
 
-    /// Whether it is over, and why.
+    /// Returns why the experiment has ended, or `None` if it has not.
     fn ending(&self) -> Option<Ending> {
         let simulation = &self.simulation;
         let is_everywhere = simulation.is_everywhere();
@@ -221,7 +221,7 @@ impl Simulation {
         self.checker.sent.len()
     }
 
-    /// Whether all that was planned is done, and every living node has every message.
+    /// Whether all scheduled actions have been applied, and every live node has every message.
     pub(super) fn is_everywhere(&self) -> bool {
         self.to_do == 0 && self.checker.held == self.sent() as u64 * self.living
     }

@@ -2,7 +2,7 @@
 
 use super::link_traits::{Properties, Property};
 
-/// No attribute with a longer name has a meaning.
+/// Attributes with longer names are not recognised.
 const NAME_BYTES_MAX: usize = 64;
 
 /// Parts of names that suggest a link property, in lower case and without punctuation.
@@ -54,7 +54,7 @@ impl Meaning {
         };
         let first_word = name.split(|c: char| !c.is_ascii_alphabetic()).next().unwrap_or_default();
         let mut words = name.split(|c: char| !c.is_ascii_alphabetic());
-        // The `s` is that of `Mbit/s`.
+        // Skip the `s` in units such as `Mbit/s`.
         let last_word = words.rfind(|word| !matches!(*word, "" | "s")).unwrap_or_default();
         let is_related = || {
             RELATED.iter().any(|part| plain.contains(part))

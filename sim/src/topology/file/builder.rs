@@ -253,7 +253,7 @@ impl Builder {
     ) -> Result<Vec<u32>, Unread> {
         let mut sizes = vec![0usize; components.len()];
         components.iter().for_each(|component| sizes[*component as usize] += 1);
-        // A group without links is a component by itself.
+        // Drop the groups that have no links, each of which is a component of size 1.
         let mut groups = 0;
         for group in self.groups.iter().map(|group| *group as usize) {
             if sizes[group] == 1 {

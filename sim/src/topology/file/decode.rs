@@ -62,7 +62,7 @@ pub(super) fn decode(bytes: &[u8], given: Option<Encoding>) -> Result<Decoded<'_
     let known = encoding_rs::Encoding::for_bom(&bytes).map(|(encoding, _)| encoding);
     let known = known.or(given.map(|given| given.0)).or_else(|| unmarked_utf16(&bytes));
     let is_utf16 = known.is_some_and(|known| known == UTF_16LE || known == UTF_16BE);
-    // Some programs pad a file with zeros, so only those before the end count.
+    // Zero bytes indicate binary data, except at the end, where some programs add them as padding.
     let content = bytes.iter().rposition(|byte| *byte != 0).map_or(bytes.len(), |last| last + 1);
     if !is_utf16 && bytes[..content.min(PREFIX_BYTES)].contains(&0) {
         return Err(ImportError::Unsupported("binary data".into()));
@@ -93,8 +93,8 @@ impl Decoded<'_> {
         self.text.trim_start_matches('\u{feff}').trim_end_matches(['\0', '\u{1a}'])
     }
 
-    /// Checks a guessed encoding against the node ids that resulted. Western names have occasional
-    /// accents, whereas other scripts turn into runs of them.
+    /// Checks a guessed encoding against the decoded node ids. Western names have isolated accented
+    /// letters, whereas other scripts misread as windows-1252 give runs of them.
     pub(super) fn check_guess<'i>(
         &self,
         mut ids: impl Iterator<Item = &'i str>,
@@ -149,7 +149,8 @@ fn binary_format(bytes: &[u8]) -> Option<&'static str> {
     }
 }
 
-/// Recognises UTF-16 by the zero bytes of its ASCII characters, which share a parity.
+/// Recognises UTF-16 without a byte order mark: the zero bytes of its ASCII characters are all at
+/// even offsets or all at odd ones.
 fn unmarked_utf16(bytes: &[u8]) -> Option<&'static encoding_rs::Encoding> {
     let units = || bytes[..bytes.len().min(PREFIX_BYTES)].chunks_exact(2);
     let is_text = |byte: u8| byte.is_ascii_graphic() || byte.is_ascii_whitespace();
@@ -161,7 +162,8 @@ fn unmarked_utf16(bytes: &[u8]) -> Option<&'static encoding_rs::Encoding> {
     [UTF_16LE, UTF_16BE].into_iter().enumerate().find(|(low, _)| fits(*low)).map(|found| found.1)
 }
 
-/// The encoding in `<?xml … encoding="…"?>`, unless it is one that the bytes have ruled out.
+/// The encoding in `<?xml … encoding="…"?>`. Ignores UTF-8 and UTF-16, which the bytes have already
+/// ruled out.
 fn declared_in_xml(bytes: &[u8]) -> Option<&'static encoding_rs::Encoding> {
     let declaration = bytes.strip_prefix(b"<?xml")?.utf8_chunks().next()?.valid();
     let (_, rest) = declaration.split_once("?>")?.0.split_once("encoding")?;

@@ -119,7 +119,8 @@ fn is_dimacs(head: &str) -> bool {
         if problem.len() > 1 && nodes.parse::<u64>().is_ok() && links.parse::<u64>().is_ok())
 }
 
-/// Node names may start with a bracket too, as IPv6 addresses and GUIDs do.
+/// Whether `head` starts like JSON. A bracket is not enough, because node names such as IPv6
+/// addresses and GUIDs may start with one too.
 fn is_json(head: &str) -> bool {
     let Some(rest) = head.strip_prefix(['{', '[']) else { return false };
     let after_number = rest.trim_start_matches(|c: char| c.is_ascii_digit());

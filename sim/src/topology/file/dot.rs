@@ -69,7 +69,7 @@ fn skip_header(lexer: &mut Lexer<'_>) -> Result<(), ReadError> {
     (0..HEADER_TOKENS_MAX).try_for_each(|_| lexer.id().map(drop))
 }
 
-/// The graph or a subgraph. A subgraph continues where its name appears again in the same parent.
+/// The graph or a subgraph. Repeating a subgraph's name within the same parent reopens it.
 #[derive(Default)]
 struct Scope<'a> {
     /// The nodes of a subgraph. Shared with the edge statement that has it as an operand.

@@ -105,7 +105,8 @@ impl<'r> Reader<'r> {
             && ids().any(|id| float_as_integer(id).is_some())
             && ids().all(|id| id.parse::<u64>().is_ok() || float_as_integer(id).is_some());
         let meanings: Vec<Meaning> = layout.names.iter().map(|name| Meaning::of(name)).collect();
-        // A last column may lack a name, unless its cells could be the decimals of a property.
+        // Allow one unnamed last column, unless the table has a link property: the extra cell could
+        // then be the fractional part of a value that was split at its decimal comma.
         let has_unnamed = sample.iter().all(|row| row.width() > meanings.len())
             && !meanings.iter().any(Meaning::is_property_like);
         let width = match meanings.len() {
@@ -239,7 +240,8 @@ impl<'r> Reader<'r> {
         Ok(())
     }
 
-    /// Whether a name in the header is also a node, further down than the sample reaches.
+    /// Whether the supposed header is really a link, because one of its endpoint names occurs as a
+    /// node. This catches occurrences beyond the sample.
     fn is_header_a_link(&self) -> bool {
         let Layout { skipped, titles, names, ends, .. } = self.layout;
         let is_node = |name: &String| !is_number(name) && self.builder.contains(name);
@@ -248,8 +250,8 @@ impl<'r> Reader<'r> {
             && ends.iter().filter_map(|column| names.get(*column)).any(is_node)
     }
 
-    /// Whether the first link joins two names that occur nowhere else: words, or the `0,1` that
-    /// pandas writes above unnamed columns.
+    /// Whether the first link is probably a header: its endpoints occur nowhere else, and are
+    /// either words or the `0,1` that pandas writes above unnamed columns.
     fn is_first_link_a_header(&self, first: &Row<'_>) -> bool {
         let is_words = self.layout.ends.iter().all(|column| !is_number_like(first.cell(*column)));
         let is_numbering = self.layout.ends.map(|column| first.cell(column)) == ["0", "1"]
@@ -269,7 +271,8 @@ impl<'r> Reader<'r> {
             && other_nodes().is_some_and(|nodes| first.cell(0).parse() == Ok(nodes))
     }
 
-    /// `None` if the file has a header, has no second link, or starts with a self-loop.
+    /// Counts the endpoints of the first link that occur in no other link. Returns `None` if the
+    /// file has a header, is bipartite, has no second link, or starts with a self-loop.
     fn nodes_only_in_first_link(&self) -> Option<usize> {
         let (source, target) = self.builder.links().next()?;
         let others = || self.builder.links().skip(1);
@@ -301,8 +304,8 @@ fn is_number_like(cell: &str) -> bool {
     cell.starts_with(|c: char| c.is_ascii_digit())
 }
 
-/// The value of `1.0`, `1,00` or `1E+00`. pandas and spreadsheets write some integers like that.
-/// `1.000` is not one of them, since it may be a thousand.
+/// Parses an integer written as `1.0`, `1,00` or `1E+00`, as pandas and spreadsheets sometimes do.
+/// Rejects `1.000`, which may mean a thousand.
 fn float_as_integer(id: &str) -> Option<u32> {
     match id.split_once(['.', ',']) {
         Some((whole, "0" | "00")) => whole.parse().ok(),

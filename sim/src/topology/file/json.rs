@@ -61,7 +61,7 @@ fn scan<'a>(
 struct Document {
     has_links: bool,
     direction: Direction,
-    /// The name of another layout that a key suggests.
+    /// The name of another JSON graph format, if one of the keys suggests it.
     layout: Option<&'static str>,
     /// The nodes by position, unless one has an `id`.
     positions: Vec<u32>,

@@ -10,11 +10,11 @@ use super::notice::Warning;
 
 /// Longer ids were not typed by hand.
 const TYPED_BYTES_MAX: usize = 256;
-/// An id that is not a number stands out among this many that are.
+/// A non-numeric id is suspicious only if there are more than this many ids for each such id.
 const NUMBERS_PER_ODD_ID: usize = 5;
 const ODD_IDS_MAX: usize = 2;
 
-/// Returns the first likely mistake. In a file that does not declare its nodes, each adds a node.
+/// Returns the first likely typo. If a file does not declare its nodes, a typo creates a new node.
 pub(super) fn likely_mistake(ids: &Ids) -> Option<Warning> {
     let mut by_key: HashMap<String, &str> = HashMap::new();
     for id in ids.iter().filter(|id| id.len() <= TYPED_BYTES_MAX) {
@@ -30,8 +30,8 @@ pub(super) fn likely_mistake(ids: &Ids) -> Option<Warning> {
     odd.first().filter(|_| stands_out).map(|id| Warning::OddId(excerpt(id)))
 }
 
-/// An id without differences of case, width, spacing, leading zeros and a final full stop. `None`
-/// if that is the id itself.
+/// Normalises an id's case, character width, spacing, leading zeros and final full stop. Returns
+/// `None` if that changes nothing.
 fn key(id: &str) -> Option<String> {
     if id.bytes().all(|byte| byte.is_ascii_digit()) && !id.starts_with('0') {
         return None;

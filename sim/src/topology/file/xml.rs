@@ -26,7 +26,7 @@ use parser::{Element, Parser};
 
 /// Detects the format from the root element.
 pub(super) fn format(text: &str) -> Result<FileFormat, ImportError> {
-    // Reading reports a syntax error, with its line.
+    // On a syntax error, assume GraphML: `read` then reports the error with its line number.
     let Ok(Some(root)) = Parser::new(text).child() else { return Ok(FileFormat::GraphMl) };
     let name = match root.name().to_ascii_lowercase().as_str() {
         "graphml" => return Ok(FileFormat::GraphMl),
@@ -257,7 +257,8 @@ impl Reader<'_, '_> {
         Ok(self.builder.link((source, target), &link)?)
     }
 
-    /// Reads the children of an edge. `mark` is cleared if they override a default direction.
+    /// Reads the children of an edge. Resets `mark` to undirected if a child overrides the default
+    /// direction.
     fn edge_contents(
         &mut self,
         link: &mut LinkAttributes,

@@ -84,7 +84,7 @@ impl<'a> Lexer<'a> {
         self.skip_blanks();
         self.token_at = self.position;
         let rest = self.rest();
-        // Graphviz would split `10ms` or `a.b` and warn. One token is what the author meant.
+        // Read `10ms` or `a.b` as one token, as the author meant. Graphviz would split it and warn.
         let is_part =
             |byte: u8| byte.is_ascii_alphanumeric() || b"_.".contains(&byte) || byte > 127;
         let (token, length) = match *rest.as_bytes() {

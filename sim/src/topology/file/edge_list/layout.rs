@@ -66,7 +66,8 @@ impl Layout {
             }
             _ if arrow.is_some() => [0, 2],
             (_, Some(ends)) if !is_matrix(&names[ends[0]]) => {
-                // Nodes are numbered as they appear in the rows, whatever a comment calls them.
+                // Keep the columns in file order if the header is a comment, so that a comment
+                // cannot change how nodes are numbered.
                 if is_commented { [ends[0].min(ends[1]), ends[0].max(ends[1])] } else { ends }
             }
             _ => {
@@ -112,7 +113,8 @@ fn preamble<'r, 'a>(
     };
     let above = (0..candidates.min(rows.len() - 1)).take_while(is_above).count();
     let is_header = |header: &Row<'_>| {
-        // R leaves out the name of its first column. The words of a title are not column names.
+        // A header may be one cell short, because R omits the first column's name. A row with more
+        // words than there are columns is a title.
         let width = rows[above..].iter().map(Row::width).max().unwrap_or(0);
         let is_too_wide = header.width() > width && separator.delimiter().is_none();
         header.filled().count() >= 2 && header.width() + 1 >= width && !is_too_wide
@@ -215,7 +217,7 @@ fn commented_header(
     Rows::new(first.comments().next_back()?, 0, separator).next(&mut header).ok()?;
     let is_named = has_requested_names(&header, options);
     let fits = is_named.unwrap_or_else(|| match names::ends(header.cells()) {
-        // The words of a sentence could be taken for other columns.
+        // A prose comment may contain `from` and `to`, so require all words to be known names.
         Some(ends) if ends != [0, 1] && separator.delimiter().is_none() => {
             names::are_all_known(header.cells())
         }

@@ -53,7 +53,7 @@ pub(super) fn split_tail(line: &str) -> (&str, Option<&str>) {
             if cells >= 2 && is_attributes {
                 return (&line[..at - previous.len_utf8()], Some(&line[at..]));
             }
-            // `Room # 5` is a name.
+            // A `#` before a number, as in `Room # 5`, is part of a name.
             let is_comment = c == '#'
                 && previous.is_whitespace()
                 && rest.strip_prefix(' ').is_some_and(|it| !it.starts_with(char::is_numeric));
@@ -72,7 +72,7 @@ pub(super) fn split_tail(line: &str) -> (&str, Option<&str>) {
 /// word together, and a value keeps its unit.
 pub(super) fn words(line: &str, is_separator: fn(char) -> bool) -> impl Iterator<Item = &str> {
     let (mut rest, mut count) = (line, 0);
-    // An unclosed bracket must not be searched for again at every later word.
+    // Cleared after an unclosed bracket, so that later words do not repeat the search for its end.
     let mut may_group = true;
     std::iter::from_fn(move || {
         rest = rest.trim_start_matches(is_separator);

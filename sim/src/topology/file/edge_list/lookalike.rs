@@ -123,7 +123,7 @@ fn is_adjacency_list(rows: &[Row<'_>]) -> bool {
     let Some(first) = rows.first() else { return false };
     // An IPv6 prefix ends in two colons.
     let is_key = |word: &str| word.ends_with(':') && !word.ends_with("::");
-    // networkx starts both its kinds of adjacency list with the time.
+    // networkx writes a timestamp comment at the top of both its adjacency list formats.
     if first.comments().take(3).any(|comment| comment.starts_with(" GMT "))
         || rows.iter().all(|row| row.cell(0).split(' ').next().is_some_and(is_key))
     {
@@ -178,7 +178,8 @@ pub(super) fn has_row_numbers(rows: &[Row<'_>], [index, source, target]: [usize;
             .iter()
             .all(|row| number(row, from).is_some_and(|from| Some(from + 1) == number(row, to)))
     };
-    // Children and their parents, after an index from 0. Weights would hardly begin with 0.
+    // Recognise a tree written as `index child parent`. If the rows were `source target weight`
+    // instead, the weights would be unlikely to start at 0.
     let is_parent = |row: &Row<'_>| {
         number(row, target).is_some_and(|parent| Some(parent) < number(row, source))
     };
@@ -210,7 +211,7 @@ pub(super) fn name_with_spaces(rows: &[Row<'_>]) -> Option<usize> {
     let is_word = |cell: &str| cell.starts_with(char::is_alphabetic);
     let nodes = &values(rows, 0) | &values(rows, 1);
 
-    // With names of two words, the first two columns repeat as a pair and never mix.
+    // If the first two columns are one two-word name, they repeat as a pair and share no values.
     let pairs: BTreeSet<_> = rows.iter().map(|row| (row.cell(0), row.cell(1))).collect();
     let has_two_words = pairs.len() < rows.len()
         && pairs.len() == values(rows, 0).len()

@@ -2,7 +2,7 @@
 
 use crate::topology::file::attribute::Meaning;
 
-/// Pairs of names for the source and the target, most specific first. They count in any column.
+/// Pairs of names for the source and the target, most specific first. They match in any column.
 const ENDS: [(&[&str], &[&str]); 4] = [
     (&["source", "src"], &["target", "tgt", "dst", "dest", "destination", "sink"]),
     (&["from"], &["to"]),
@@ -10,7 +10,7 @@ const ENDS: [(&[&str], &[&str]); 4] = [
     (&["sender"], &["receiver", "recipient"]),
 ];
 
-/// Pairs that also have other meanings. They count as the first two columns, or with a word of
+/// Ambiguous pairs of names. They match only as the first two columns, or when combined with one of
 /// [`NODE_WORDS`], as in `node_1`.
 const WEAK_ENDS: [[&str; 2]; 12] = [
     ["1", "2"],
@@ -84,13 +84,14 @@ pub(super) fn ends<'n>(names: impl Iterator<Item = &'n str>) -> Option<[usize; 2
     };
     let weak = |pair @ [source, target]: &[&str; 2]| {
         let ends = [find(&[source])?, find(&[target])?];
-        // Single characters are as likely to be nodes, unless a later column has a known name.
+        // One-character names may just as well be node ids, unless another column has a known name.
         let is_plausible = source.len() > 1
             || !source.starts_with(char::is_numeric)
                 && (first > 0 || names.iter().skip(2).any(|name| is_attribute(name)));
         (qualified(pair).is_some() || ends == [first, first + 1] && is_plausible).then_some(ends)
     };
-    // In `node1,node2,from,to`, the later pair describes the link.
+    // In `node1,node2,from,to`, the first pair holds the endpoints, and the second holds
+    // attributes.
     let leading = WEAK_ENDS.iter().filter_map(qualified).find(|ends| *ends == [first, first + 1]);
     leading.or(strong).or_else(|| WEAK_ENDS.iter().find_map(weak))
 }
@@ -102,7 +103,7 @@ pub(super) fn are_all_known<'n>(names: impl Iterator<Item = &'n str> + Clone) ->
     names.enumerate().all(|(column, name)| ends.contains(&column) || is_known(name))
 }
 
-/// Whether a header's source and target are names that nodes could have as well, such as `node1`.
+/// Whether a header's source column has a name that could also be a node id, such as `node1`.
 pub(super) fn could_be_nodes(source: &str) -> bool {
     let plain = plain(source);
     !ENDS.iter().any(|(names, _)| names.contains(&core(&plain)))

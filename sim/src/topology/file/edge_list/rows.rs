@@ -200,7 +200,8 @@ fn split_arrow_row(head: &str, row: &mut Row<'_>) {
     let extra = rest.iter().enumerate().skip(1).find(|word| is_extra(*word));
     let (target, extra) = rest.split_at(extra.map_or(rest.len(), |(index, _)| index));
     row.push(&target.join(" "));
-    // The two leading words stand for the nodes, after which a value keeps its unit.
+    // Prepend two dummy nodes, because `words` joins a value to its unit only after the node
+    // columns.
     words(&format!("_ _ {}", extra.join(" ")), char::is_whitespace)
         .skip(2)
         .for_each(|it| row.push(it));

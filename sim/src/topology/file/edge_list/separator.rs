@@ -73,7 +73,8 @@ fn without_delimiter(lines: &[String], spaces: Option<Split<'_>>) -> Separator {
     if Split::new(lines, Separator::Mixed).is_some_and(|mixed| mixed.is_rectangular()) {
         return Separator::Mixed;
     }
-    // Some row is broken. With the separator that fits most rows, the error names that row.
+    // Some row is malformed. Choose a separator that fits most rows, so that the error points at
+    // the malformed one.
     let fits_most = |separator: &Separator| {
         2 * lines.iter().filter(|line| cells(line, *separator).len() >= 2).count() >= lines.len()
     };

@@ -40,7 +40,7 @@ impl Element<'_> {
         &self,
     ) -> impl Iterator<Item = Result<(&str, Cow<'_, str>), ReadError>> {
         let mut attributes = self.tag.attributes();
-        // The check for duplicates would be repeated at every lookup.
+        // Disable the check for duplicate attributes, which would be repeated at every lookup.
         attributes.with_checks(false);
         attributes.map(|attribute| {
             let attribute = attribute.map_err(|error| invalid(self.at, &error))?;

@@ -20,7 +20,7 @@ pub fn rotation_steps() -> [Keys; 3] {
         .map(|keys| Keys::new(keys.to_vec()).expect("one or two keys"))
 }
 
-/// The options of each node, node 1 first. Any two of them can link.
+/// Draws the security options of each node, node 1 first. The modes of any two are compatible.
 pub fn security(rng: &mut Xoshiro256PlusPlus, nodes: u32) -> Vec<Security> {
     use Encryption::{Off, Required, Transitional};
     let modes =
@@ -28,7 +28,7 @@ pub fn security(rng: &mut Xoshiro256PlusPlus, nodes: u32) -> Vec<Security> {
     let modes = modes[rng.random_range(0..modes.len())];
     let mut security = Security::default();
     security.label = rng.random_bool(0.5).then(|| "drawn".into());
-    // A shorter time would exceed the bound on idle traffic; `encryption` tests those.
+    // Shorter intervals would exceed the bound on idle traffic; `encryption` tests those.
     security.rekey_after = Duration::from_secs([30, 120][rng.random_range(0..2)]);
     let mut draw = |_| {
         security.encryption = modes[rng.random_range(0..2)];
@@ -37,7 +37,8 @@ pub fn security(rng: &mut Xoshiro256PlusPlus, nodes: u32) -> Vec<Security> {
     (0..nodes).map(&mut draw).collect()
 }
 
-/// The changes of a rotation, or none. Each step reaches all nodes before the next begins.
+/// Draws a key rotation as a sequence of nodes and their new keys, which may be empty. Each step
+/// reaches all nodes before the next begins.
 pub fn rotation(rng: &mut Xoshiro256PlusPlus, nodes: u32) -> Vec<(u32, Keys)> {
     let (mut changes, mut order) = (Vec::new(), (1..=nodes).collect::<Vec<_>>());
     if rng.random_bool(0.6) {

@@ -1,4 +1,4 @@
-//! The hazard that puts a plan on hosts, and the extra time that such a plan may take.
+//! The hazard that runs a plan on simulated hosts, and the extra time that such a plan may take.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use crate::simulator::{Action, Host, Hosts, Shaper};
 const MESSAGE_OVERHEAD_BYTES: usize = 150;
 /// The links that a node may gain during a plan.
 const LINKS_GAINED: usize = 2;
-/// The RTTs that handshakes, failure detection and new links take, apart from the hops.
+/// The RTTs allowed for handshakes, failure detection and new links, on top of message delivery.
 const SETTLING_RTTS: u32 = 20;
 
 /// Draws the MTU, loss, rates, queues and delays, and some large messages.
@@ -46,7 +46,7 @@ pub(super) fn draw(draw: &mut Draw) {
     }
 }
 
-/// A host that is limited to one of these rates in one direction or both.
+/// Draws a host whose uplink, downlink or both are limited to one of `rates`.
 fn host(draw: &mut Draw, rates: [u64; 3]) -> Host {
     let rate = rates[draw.below(3)];
     let queue_ms = [5, 50, 250, 2_000][draw.below(4)];
