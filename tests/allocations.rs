@@ -36,7 +36,8 @@ struct Network {
     relays: u8,
 }
 
-/// The measured node's allocations for first copies and for duplicates, and its copies received.
+/// The measured node's allocations for first copies and for duplicates, and the number of copies
+/// that it received.
 #[derive(Debug, Default)]
 struct Allocations {
     new: u64,
@@ -121,10 +122,10 @@ fn now(nanos: u64) -> Now {
     Now { monotonic: Monotonic(nanos), wall: Wall(nanos) }
 }
 
-/// Measures 1,000 messages at each of two store sizes, `held`. `links` is the degree of each node,
-/// and `new_max` the maximum number of allocations for their first copies. The first 1,000 messages
-/// are not measured: they set up congestion control, whose timestamps and echoes count as
-/// duplicates.
+/// Counts allocations over 1,000 messages at each of the two store sizes in `held`. `links` is the
+/// degree of each node, and `new_max` bounds the total allocations for first copies. The first
+/// 1,000 messages are not measured: they set up congestion control, whose timestamps and echoes
+/// would be counted as allocations for duplicates.
 fn assert_allocations(links: u32, relays: u8, held: [u64; 2], new_max: u64) {
     let mut network = Network::new(links + 1, relays, Encryption::Off);
     for held in held {

@@ -60,7 +60,7 @@ fn commands_accept_several_nodes() {
     let resumed = per_node(&lab.json("resume-node 1-3"), "resumed");
     assert_eq!(resumed, json!([[1, false], [2, false], [3, true]]));
     assert_eq!(lab.json("remove-node 8")["removed"], true);
-    // A node that cannot be killed does not stop the others; an unknown node does.
+    // If one node cannot be killed, the others still are. If one is unknown, none is killed.
     let run = lab.run("kill-node 7-8,6");
     let reported = ["node 6", "node 7", "node 8"].map(|node| run.stdout.contains(node));
     assert_eq!((run.code, reported), (Some(1), [true, true, false]), "{run:?}");

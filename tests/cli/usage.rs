@@ -361,7 +361,7 @@ fn with_control_port(serve: impl FnOnce(TcpListener) + Send + 'static, test: imp
     // The thread runs until the test process exits.
     thread::Builder::new().name("port".into()).spawn(move || serve(listener)).unwrap();
     test(&lab);
-    // Dropping the lab stops the network, and with it the bystander that poses as the node.
+    // Dropping the lab stops the network, which ends the unrelated process recorded as its node.
 }
 
 const NODE_QUERIES: [&str; 3] = ["send-message 1 apple", "get-messages 1", "list-peers 1"];

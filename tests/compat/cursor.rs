@@ -18,8 +18,8 @@ fn a_cursor_of_format_1_is_read() {
         fs::write(lab.directory().join("cursor"), cursor).unwrap();
         lab.json("follow-messages 1 --topic fruit --cursor cursor --from now -n 1")["text"].clone()
     };
-    // Its stamps show that it belongs to an earlier network with the same ids.
+    // The cursor's timestamps show that it is from an earlier network with the same message ids.
     assert_eq!(first_after(FORMAT_1), "apple");
-    // With stamps that are not older than this network, its positions apply.
+    // If its timestamps are not older than this network, reading resumes at its positions.
     assert_eq!(first_after(&FORMAT_1.replace(r#""stamp_time":"1"#, r#""stamp_time":"f"#)), "plum");
 }

@@ -1,4 +1,4 @@
-//! A data directory of each format still opens whole.
+//! A data directory in each released format still opens, with all its contents.
 
 use std::fs::{self, File};
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The JSON fields of d697a66 keep their values.
+//! The JSON fields of release d697a66 keep their values.
 
 use std::fs::{self, File};
 

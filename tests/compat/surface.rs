@@ -13,7 +13,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::harness::{Lab, finish};
 
-/// Where d697a66 and 577b404 disagree, 577b404 holds: see `docs/upgrading.md`.
+/// Expected differences from release d697a66. If it conflicts with 577b404, the program follows
+/// 577b404: see `docs/upgrading.md`.
 const D697A66_CONTRADICTIONS: [&str; 5] = [
     "plot-network: $.format is number, was string",
     "send-message 3 unnamed: exit code 0, was 1",
@@ -22,7 +23,7 @@ const D697A66_CONTRADICTIONS: [&str; 5] = [
     "simulate: $.topology is object, was string",
 ];
 
-/// The files that a record keeps, and the command that opens them.
+/// The files stored with a release's record, and the command that opens them.
 const STORED: [(&[&str], &str); 3] = [
     (&["trace.json"], "simulate --replay trace.json"),
     (&["overlay.dot"], "simulate file:overlay.dot --seed 1"),

@@ -1,4 +1,4 @@
-//! Traces written by d697a66 replay.
+//! Traces written by release d697a66 can still be replayed.
 
 use std::fs;
 use std::path::Path;

@@ -43,7 +43,8 @@ const PROGRAM_LAYERS: [(&str, &[&str]); 6] = [
     ("cli", &["api", "compat", "experiment", "network", "picture"]),
 ];
 
-/// The same for the protocol. Only `node` connects membership, broadcast and aggregation.
+/// The protocol's modules, and the others that each may use. Only `node` connects membership,
+/// broadcast and aggregation.
 const PROTOCOL_LAYERS: [(&str, &[&str]); 12] = [
     ("time", &[]),
     ("ids", &["time"]),

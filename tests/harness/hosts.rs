@@ -130,7 +130,7 @@ impl Hosts {
     /// Makes `name` the only host name that resolves, to these addresses.
     pub(crate) fn resolve(&self, name: &str, addrs: impl IntoIterator<Item = String>) {
         let lines: String = addrs.into_iter().map(|addr| format!("{addr} {name}\n")).collect();
-        // In place, because the file itself is mounted.
+        // Overwrite the file in place, because a bind mount would not follow a rename.
         fs::write(self.lab.directory().join("hosts"), lines).unwrap();
     }
 
@@ -244,7 +244,7 @@ impl Host<'_> {
         self.spawn(&mut self.command(&format!("run-node {arguments} --key-file my.key --json")))
     }
 
-    /// The same for a complete command line.
+    /// Spawns a complete `run-node` command, and waits until the node listens.
     #[track_caller]
     pub(crate) fn spawn(&self, command: &mut Command) -> HostNode<'_> {
         let mut child = command.spawn().unwrap();

@@ -43,7 +43,7 @@ pub(crate) fn inside(body: impl FnOnce()) {
     unshare.arg(std::env::current_exe().unwrap()).args(["--exact", name, "--nocapture"]);
     let status = unshare.env(INSIDE, &note).status();
     let status = status.unwrap_or_else(|error| panic!("cannot run `unshare`: {error}. {HELP}"));
-    // A run without any test would succeed as well, and prove nothing.
+    // The inner run also succeeds if it matches no test, so check that the body completed.
     let ended = fs::read_to_string(&note).ok();
     let _ = fs::remove_dir_all(directory);
     assert!(status.success(), "`{name}` failed inside its namespace, see above. {HELP}");

@@ -1,6 +1,7 @@
 //! Waiting for a condition, a thread, a line of output, or a fixed time.
 //!
-//! Every wait has a deadline. A timeout fails the test with the expected and the last observed state.
+//! Every wait has a deadline. A timeout fails the test, and reports the expected state and the last
+//! one observed.
 
 use std::io::{BufRead, BufReader, Read};
 use std::thread;

@@ -10,7 +10,7 @@ fn embed(lab: &Lab, number: u32) -> Handle {
     let key = read_keys(lab.directory().join("my.key")).unwrap();
     let addr = ([127, 0, 0, 1], lab.ports_origin() + 1).into();
     let mut node = None;
-    // A child that another test's thread is spawning holds the earlier node's socket until its exec.
+    // Retry: a child that another test is spawning holds the previous node's socket until `exec`.
     wait_until("the port to be free", PATIENCE, || {
         let builder = Builder::new(key.clone()).number(NodeId(number)).listen(addr).control_port();
         node = Some(builder.spawn().map_err(|error| error.to_string())?);

@@ -4,7 +4,7 @@ use crate::harness::{Lab, finish};
 
 const MESSAGES: usize = 5;
 
-/// The datagrams with copies that a node has sent.
+/// The number of datagrams carrying messages that a node has sent.
 fn datagrams(lab: &Lab, node: usize) -> u64 {
     let network = lab.json("show-network");
     network["nodes"][node - 1]["status"]["counters"]["rumor_datagrams_sent"].as_u64().unwrap()
@@ -15,13 +15,13 @@ fn batches_share_datagrams_and_flush() {
     let lab = Lab::new();
     let line = format!("start-network line -n 3 --ports-origin {}", lab.ports_origin());
     finish(lab.command(&line).env("GOSSIP_BATCH", "1s").spawn().unwrap()).ok(&line);
-    // It must apply to a node that starts later, too.
+    // `--batch` must also apply to a restarted node.
     lab.ok("kill-node 1");
     lab.ok("start-node 1");
     lab.ok("send-message 1 apple");
     lab.until_messages(3, 1);
 
-    // A slow machine may spread a series over several batches, so one series of many is enough.
+    // On a slow machine each message may miss the previous batch, so retry until some share one.
     let mut sent = 1;
     loop {
         let before = datagrams(&lab, 1);

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use crate::files::binary_file;
 use crate::harness::{Lab, PATIENCE, Run, signal, wait_until};
 
-/// Sparse numbers, up to the highest that a node draws.
+/// Sparse node numbers, up to the highest that a node can choose at random.
 const NUMBERS: [u32; 5] = [7, 1_000_003, 52_000_000, 900_000_001, 2_147_483_647];
 const NAMES: [&str; 5] = ["alpha", "beta", "gamma", "delta", "epsilon"];
 
@@ -46,7 +46,7 @@ impl Host {
         signal(self.node.id().try_into().unwrap(), what);
     }
 
-    /// Lists the members until the list is as wanted, complete or not.
+    /// Polls the member list until it satisfies `holds`, even if it is incomplete.
     #[track_caller]
     fn until_members(&self, holds: impl Fn(&Value) -> bool) -> Value {
         let mut list = Value::Null;
@@ -111,7 +111,7 @@ fn reports_remote_only_facts() {
     let slow = &near.lab.json(&format!("status {SLOW}"))["networks"][0]["slow_peers"];
     assert_eq!((&slow["skipping"], &slow["unknown_at"]), (&json!([2]), &json!([])));
 
-    // More than a survey's answer holds.
+    // The payload is too large for a survey reply.
     binary_file(&far.lab, "sent", 1 << 20);
     let id = far.lab.ok("send-message local --file sent");
     let reply = near.lab.json(&format!("trace-message {id} {SLOW}"));
@@ -283,7 +283,7 @@ fn names_select_local_nodes() {
     ] {
         assert!(other.fails(line).contains("not on this host"), "{line}");
     }
-    // Remote nodes take part, so the local ones do not determine the exact value.
+    // The exact value is unknown, because it also depends on nodes on other hosts.
     lab.ok("set-value local 42");
     let aggregated = other.json("aggregate-network max");
     assert_eq!((aggregated["answer"].as_f64(), aggregated["exact"].as_f64()), (Some(42.0), None));

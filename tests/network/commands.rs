@@ -190,7 +190,7 @@ fn paused_node_resumes() {
 fn relay_stores_forwarded_message() {
     let lab = Lab::new();
     lab.start("circular -n 4 --timing ack-timeout-min=60min --timing ack-timeout-max=60min");
-    // Node 3 can only get it through node 2, which only the copy from node 1 wakes.
+    // Node 3 can get a message only through node 2, and only the copy from node 1 wakes node 2.
     lab.ok("inject-faults --from 3 --to 2 --loss 100%");
     lab.ok("inject-faults --from 4 --to 3 --loss 100%");
     for text in ["pear", "plum", "banana"] {
@@ -281,7 +281,7 @@ fn later_nodes_inherit_partners() {
     lab.ok("add-node");
     for sender in [1, 7] {
         let id = lab.json(&format!("send-message {sender} banana"))["id"].clone();
-        // Node 4 is no neighbour of either.
+        // Node 4 is not a neighbour of either sender.
         lab.until("get-messages 4", |reply| {
             let mut messages = reply["messages"].as_array().unwrap().iter();
             let paths = messages.find(|it| it["id"] == id).and_then(|it| it["paths"].as_array());

@@ -51,7 +51,7 @@ fn remove_node_reports_lost_messages() {
     lab.ok("send-message 1 apple");
     lab.ok("send-message 2 pear");
     assert!(lab.fails("remove-node 1").contains("message 1.1"));
-    // The whole network ends, so there is nobody to hand over to.
+    // The whole network stops, so no node waits to hand over its messages.
     assert_eq!(lab.json("stop-network")["signalled"].as_array().unwrap().len(), 0);
 }
 

@@ -32,7 +32,7 @@ fn networks_are_independent() {
     assert_eq!(reply["networks"][1]["up"], 5);
     assert_eq!(lab.json("stop-network")["network"], "default");
     assert_eq!(lab.json("list-networks")["networks"].as_array().unwrap().len(), 1);
-    // It is the only one now.
+    // The remaining network is now selected by default.
     assert_eq!(lab.json("get-messages 1")["messages"][0]["text"], "there");
     lab.ok("stop-network");
 }
@@ -194,7 +194,7 @@ fn foreground_stops_on_signal() {
     assert!(lines.next("the network").contains("default"));
     let mut notes = Lines::of(child.stderr.take().unwrap());
     assert!(notes.next("the first note").contains("Ctrl-C"));
-    // The first messages are missed if the command subscribes only then.
+    // Keep sending, because the command misses messages sent before it has subscribed.
     wait_for("a message to be shown", || {
         lab.ok("send-message 1 hello");
         let shown = |line: &String| line.contains("node 2") && line.contains("hello");
@@ -342,7 +342,7 @@ fn rapid_restarts_lose_no_message() {
     assert_eq!(finish(first).code, Some(0));
 }
 
-/// Its neighbours remember a higher incarnation, which must not exclude the node.
+/// The node's neighbours remember a higher incarnation, but must still let it rejoin.
 #[test]
 fn rejoins_after_clock_rollback() {
     let lab = Lab::new();

@@ -17,7 +17,7 @@ fn join(lab: &Lab, seed: &Lab, options: &str) -> u32 {
     if !key.exists() {
         seed.ok("new-key my.key");
     }
-    // An address that only a listener on all addresses has.
+    // Only a node that listens on all addresses is reachable at 127.0.0.2.
     let cluster =
         format!("--join 127.0.0.2:{} --key-file {}", seed.ports_origin() + 1, key.display());
     let ports = lab.ports_origin();

@@ -45,7 +45,7 @@ fn quick_start_works() {
     lab.until_messages(3, 2);
     let shown = lab.ok("get-messages 8");
     assert!(shown.contains("4.1  apple\n") && shown.contains("8.1  banana\n"), "{shown}");
-    // `until_messages` has shown them to node 3's reader already.
+    // `until_messages` has already marked node 3's messages as read.
     let run = lab.run("get-messages 3 unread");
     assert_eq!((run.code, run.stdout.as_str()), (Some(0), ""));
     assert!(run.stderr.contains("unread"), "{run:?}");
@@ -66,7 +66,7 @@ fn push_cost_matches_fanout() {
     let shown = lab.ok("show-network");
     assert!(shown.contains("push:fanout=2, repair off"), "{shown}");
     lab.ok("send-message 8 banana");
-    // Each node that gets it sends two copies at once, so none is in flight when these agree.
+    // Each node sends two copies on delivery, so none is in flight once the totals match.
     let reply = lab.until("show-network", |reply| {
         total(reply, "rumors_received") == 2 * total(reply, "delivered")
             && total(reply, "delivered") > 0

@@ -1,4 +1,4 @@
-//! `--slow-peers`, and how `status` and `send-message` report a peer that senders are held for.
+//! `--slow-peers`, and how `status` and `send-message` report a slow peer that blocks senders.
 
 use rustix::process::Signal;
 use serde_json::json;
@@ -6,7 +6,8 @@ use serde_json::json;
 use crate::files::binary_file;
 use crate::harness::{Lab, Lines, finish, signal};
 
-/// A paused node is not suspected, and five files of 180 kB are a quarter of the retention.
+/// With these options, a paused node is not suspected, and five files of 180 kB exceed a quarter of
+/// `retained-bytes-max`.
 const TIGHT: &str = "circular -n 2 --limit retained-bytes-max=3000000 --timing suspect-after=10min";
 
 #[test]

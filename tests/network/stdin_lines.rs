@@ -81,7 +81,7 @@ fn stops_at_invalid_line() {
 fn mixed_sizes_keep_order() {
     let lab = Lab::new();
     lab.start("circular -n 2");
-    // The second exceeds a frame of the control port.
+    // The second line is longer than a frame of the control port.
     let lines = ["apple".into(), "ä".repeat(600_000), "pear".into(), "y".repeat(70_000)];
     let run = feed(&lab, "send-message 1 -", lines.join("\n").as_bytes());
     assert_eq!(run.ok("large lines"), "1.1\n1.2\n1.3\n1.4\n");
@@ -100,7 +100,7 @@ fn sends_single_line_immediately() {
     child.stdin.as_mut().unwrap().write_all(b"apple\nunfin").unwrap();
     assert_eq!(ids.next("the id"), "1.1");
     lab.until_messages(2, 1);
-    // `wait_with_output` would close it.
+    // Keep stdin open: `wait_with_output` would close it.
     let stdin = child.stdin.take();
     signal(i32::try_from(child.id()).unwrap(), Signal::INT);
     let run = finish(child);
@@ -157,7 +157,7 @@ fn ctrl_c_interrupts_blocked_stdout() {
     let mut child = begin(&lab, "send-message 1 -");
     let (stdin, stdout) = (child.stdin.take().unwrap(), child.stdout.take().unwrap());
     let feed = feed_forever(stdin);
-    // It sends more only when it has written the ids of the messages before.
+    // The command sends more only after it has printed the ids of the previous messages.
     let accepted = || lab.json("show-network")["totals"]["counters"]["accepted"].as_u64();
     lab.until("show-network", |_| {
         let before = accepted();

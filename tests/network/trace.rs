@@ -23,7 +23,7 @@ fn send(lab: &Lab, arguments: &str) -> String {
     lab.ok(&format!("send-message {arguments}")).trim().to_owned()
 }
 
-/// The nodes that lack it, each with the reason.
+/// The nodes that lack the traced message, each with the reason.
 fn lacking(trace: &Value) -> Vec<(u64, String)> {
     let nodes = trace["nodes"].as_array().unwrap().iter();
     let lacks =
@@ -40,12 +40,13 @@ fn receipts(trace: &Value) -> Vec<(u64, &Value)> {
 /// Returns the costs that do not depend on arrival order: copies, stored paths, the distance to the
 /// farthest node and, on a ring, the bytes if every copy carried its payload.
 ///
-/// `hops` has the length of every stored path. Each copy stores one, so they account for all bytes
-/// except omitted payloads, whose number depends on which copies cross.
+/// `hops` has the length of every stored path. Each copy stores one path, so the lengths determine
+/// the total bytes, apart from omitted payloads. How many are omitted depends on which copies cross
+/// in flight.
 fn costs(kind: Kind, figures: &Value, hops: &[u64]) -> [u64; 4] {
     let number = |name: &str, of: &str| figures[name][of].as_u64().unwrap();
     let (bytes, shortest) = (number("bytes", "value"), number("bytes", "floor") / (NODES - 1));
-    // Each hop further adds a node to the path, and a number as small as these takes a byte.
+    // Each extra hop adds a node number to the path, and numbers this small take one byte.
     let of_copies = hops.iter().filter(|hops| **hops > 0);
     let whole = of_copies.map(|hops| shortest + hops - 1).sum::<u64>();
     let (left_out, rest) = ((whole - bytes) / "banana".len() as u64, (whole - bytes) % 6);
@@ -56,7 +57,7 @@ fn costs(kind: Kind, figures: &Value, hops: &[u64]) -> [u64; 4] {
     [copies, hops.len() as u64, farthest, fixed]
 }
 
-/// The hops of all paths that the nodes of a network kept of a message.
+/// The hop count of every path that any node stored for a message.
 fn hops_kept(lab: &Lab, id: &str) -> Vec<u64> {
     let of_node = |node| {
         let reply = lab.json(&format!("get-messages {node}"));
@@ -200,7 +201,7 @@ fn explains_missing_deliveries() {
     complete_trace(&lab, &kept);
     lab.ok("partition-network 1-4 5-8");
     let missed = send(&lab, "1 missed");
-    // These evict the first.
+    // These messages evict `kept`.
     lab.send_many(2, 127);
     let is_lacked_by = |why: &'static str, nodes: &'static [u64]| {
         move |reply: &Value| {
@@ -273,7 +274,7 @@ fn ignores_later_events() {
     let drawing = drawn(&id);
     assert!(drawing.contains("cut by a fault") && drawing.contains("paused"), "{drawing}");
 
-    // A node that was added later counts as down until then.
+    // A node added after the send counts as down until it was added.
     lab.ok("add-node");
     let added = node(&trace(&id), 9)["away"][0].clone();
     assert!(added["state"] == "down" && added["from_us"].as_f64().unwrap() < 0.0, "{added}");

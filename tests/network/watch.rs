@@ -202,7 +202,7 @@ fn subscribe(lab: &Lab, node: u32) -> Subscription {
     lab.record().connect(NodeId(node)).unwrap().subscribe().unwrap()
 }
 
-/// More than all buffers between a node and its subscriber hold.
+/// Enough messages to overflow all buffers between a node and its subscriber.
 const MESSAGES: u64 = 600;
 const TEXT_BYTES: usize = 50_000;
 

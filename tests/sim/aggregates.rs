@@ -1,4 +1,5 @@
-//! Aggregation on complete nodes: it converges at the published rates, and only a crash loses mass.
+//! Aggregation on full protocol nodes converges at the published rates, and only a crash loses
+//! mass.
 
 use std::time::Duration;
 
@@ -110,8 +111,8 @@ fn mass_survives_loss_and_duplication() {
     }
 }
 
-/// The halves sent to a paused node wait in its queue, while their senders time out and take them
-/// back. They must not be counted twice.
+/// Shares of mass sent to a paused node wait in its queue, while their senders time out and reclaim
+/// them. They must not be counted twice.
 #[test]
 fn mass_survives_a_pause() {
     for (paused, seed) in [(30, 1), (100, 2), (200, 3), (400, 4), (3_000, 5)] {

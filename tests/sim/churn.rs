@@ -59,7 +59,7 @@ fn play(seed: u64) -> Result<(), Box<dyn Error>> {
     key_changes.for_each(|(node, keys)| simulation.set_keys(node, &keys));
     simulation.act(&Action::Heal);
     (1..=nodes).for_each(|node| simulation.resume(node));
-    // Nodes that are leaving finish first. Then at least one seed runs.
+    // Let leaving nodes finish, then ensure that at least one seed node is running.
     simulation.run_for(secs(2))?;
     simulation.start(seeds[rng.random_range(0..seeds.len())]);
     check(&mut simulation, links)

@@ -32,7 +32,8 @@ fn degrees(simulation: &Simulation) -> (usize, usize) {
     (degrees.clone().min().unwrap(), degrees.max().unwrap())
 }
 
-/// The exact diameter of a connected overlay. Searches from 128 nodes at a time, one bit each.
+/// The exact diameter of a connected overlay. Runs 128 breadth-first searches at a time, with one
+/// bit for each source node.
 fn diameter(simulation: &Simulation) -> u32 {
     let living = simulation.living();
     let neighbours: Vec<Vec<u32>> = (0..=simulation.nodes())

@@ -19,7 +19,7 @@ const RUNS: usize = 3;
 #[test]
 fn this_build_can_be_recorded() {
     let lab = Lab::new();
-    // A second run is enough to test the comparison of runs.
+    // Outside a release, two runs are enough to test that runs are compared.
     let (directory, runs) = match env::var("GOSSIP_RECORD_RELEASE") {
         Ok(commit) => (release_directory(&commit), RUNS),
         Err(_) => (lab.directory().join("record"), 2),
@@ -28,7 +28,7 @@ fn this_build_can_be_recorded() {
     record(&lab, &directory, runs);
 
     open_stored_files(&directory);
-    // These lists come from the help, whose layout may change.
+    // Commands and flags are parsed from the help. Check that a new layout has not broken that.
     let (new, old) = (Surface::read(&directory), load("577b404"));
     for command in old.commands.keys() {
         assert!(new.commands[command].iter().any(|flag| flag == "--help"), "{command}");
@@ -86,7 +86,8 @@ fn commands(lab: &Lab) -> BTreeMap<String, Vec<String>> {
     names.map(|name| (name.to_owned(), flags(lab, name, &mut values))).collect()
 }
 
-/// `values` has the value that each flag accepted in an earlier command, which is tried first.
+/// Lists a command's flags. `values` caches the value that each flag accepted in an earlier
+/// command, which is tried first.
 fn flags(lab: &Lab, command: &str, values: &mut BTreeMap<String, &str>) -> Vec<String> {
     let flag = |line: &str| {
         let (indent, rest) = line.split_once("--")?;

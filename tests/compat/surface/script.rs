@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::Output;
 use crate::harness::{Lab, Lines, PATIENCE, finish};
 
-/// The experiment that the steps know as `study.toml`.
+/// The experiment file that steps refer to as `study.toml`.
 const STUDY: &str = r#"topology = "circular"
 num-nodes = 8
 loss = ["0%", "10%"]

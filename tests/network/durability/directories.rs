@@ -45,7 +45,7 @@ fn rejoins_through_former_peers() {
     });
     assert_eq!((seed.stop().0, node.stop().0), (Some(0), Some(0)));
 
-    // At another port, so that node 2 cannot find it by itself.
+    // Restart on another port, so that node 2 cannot find the node by itself.
     let _node = start(&lab, 4, &format!("3 {join} --data-dir data"));
     lab.ok("send-message 3 apple");
     wait_for("the message", || texts(&lab, "2 all").contains(&"apple".into()));

@@ -57,7 +57,8 @@ fn break_a_link(both_ways: bool) {
     });
     let slowest = streams.map(|(_, took)| took).into_iter().max().unwrap();
     if slowest > STREAM_FOR {
-        // That is acceptable only if the machine is also slow now that the link is out of use.
+        // A slow stream is acceptable only if the machine itself is slow. Measure that with another
+        // stream, now that the broken link is out of use.
         let (_, reference) = stream(&mut lab, end);
         assert!(slowest < STREAM_FOR / 2 + reference * 2, "{streams:?}, then {reference:?}");
     }

@@ -206,8 +206,8 @@ impl Lab {
         })
     }
 
-    /// Asserts that every node that was not killed holds exactly these, and delivered each once.
-    /// Returns the highest latency.
+    /// Asserts that every node that was not killed holds exactly the messages `ids`, and delivered
+    /// each once. Returns the highest latency.
     #[track_caller]
     pub(crate) fn assert_all_hold_once(&mut self, ids: &[MessageId]) -> Duration {
         let mut slowest = Duration::ZERO;

@@ -129,7 +129,7 @@ fn udp(packet: &[u8]) -> Option<Captured> {
     (is_udp && is_ours).then_some(Captured { from, to, bytes })
 }
 
-/// The eavesdropper's own address.
+/// The eavesdropper's own socket.
 struct Eve {
     socket: UdpSocket,
     sent: usize,

@@ -7,7 +7,7 @@ use crate::harness::wait_for;
 fn replies_from_contacted_address() {
     with_hosts(|net| {
         let hosts = net.add_many(2);
-        // The system never picks these as sources by itself.
+        // The kernel never chooses these as source addresses by default.
         hosts[0].shell(
             "ip address add 192.0.2.101/24 dev eth0
              ip address add 2001:db8::101/64 dev eth0 nodad preferred_lft 0",
@@ -75,7 +75,8 @@ fn ipv4_alone_is_enough() {
 fn advertised_address_crosses_port_mapping() {
     with_hosts(|net| {
         let hosts = net.add_many(3);
-        // Port 7100 is published. Host 2 can send first only to host 1, and from another port.
+        // Host 2 is behind NAT, with port 7100 forwarded to its node. It can initiate traffic only
+        // to host 1, and its source port is then rewritten to 40000.
         hosts[1].shell(
             "nft 'table ip mapping {
                 chain published {

@@ -166,7 +166,7 @@ fn capture(net: &Hosts, hosts: &[Host<'_>], option: &str) -> Vec<u8> {
     hosts[1].until("list-members", |it| it["members"].as_array().unwrap().len() == hosts.len());
     nodes.into_iter().for_each(HostNode::stop);
 
-    // Once this is in the file, so is everything before it.
+    // Send a marker. Once it is in the capture file, so are all earlier packets.
     let path = net.lab().directory().join(file);
     crate::harness::wait_for("the capture to be written", || {
         hosts[0]

@@ -1,4 +1,4 @@
-//! Finding a cluster by name, the overlay that results, and drawn numbers.
+//! Finding a cluster by name, the resulting overlay, and randomly chosen node numbers.
 
 use std::collections::{BTreeMap, BTreeSet};
 

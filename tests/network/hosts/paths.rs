@@ -120,7 +120,8 @@ fn long_lossy_path_loses_nothing() {
         for host in &hosts {
             host.json("inject-faults --delay 1100ms");
         }
-        // One packet each, so that some of those that must be evicted are lost on the way.
+        // Each message fills one packet, so that some of those due for eviction are lost in
+        // transit.
         mesh.send_texts(130, 1_000);
         mesh.until_texts(2);
         assert!(mesh.status(1).counters.limit_messages_evicted >= 30);
@@ -136,8 +137,8 @@ fn slow_host_delays_no_other() {
         let mut mesh = Mesh::start(net, &hosts, "");
         mesh.send_texts(3_000, 200);
         (2..=4).for_each(|node| mesh.until_delivered(node, 3_000));
-        // Its link needs over 15 s for so many. If it paced the sender, it would lag by no more
-        // than `in-flight-max`, which is 256.
+        // The slow host's link needs over 15 s for 2,400 messages. If that host throttled the
+        // sender, it would lag by no more than `in-flight-max`, which is 256.
         let delivered = mesh.status(5).counters.delivered;
         assert!(delivered < 2_400, "the slow host already has {delivered}");
 
@@ -169,7 +170,7 @@ fn status_names_slow_peer() {
 fn short_message_overtakes_large() {
     with_hosts(|net| {
         let hosts = net.add_routed(2, MTU);
-        // The large one would take over two minutes.
+        // At this rate, the large message would take over two minutes.
         shape_downlink(net, 2, "256kbit", 1_000_000);
         let mut mesh = Mesh::start(net, &hosts, "");
         fs::write(net.lab().directory().join("sent"), vec![0xff; 4 << 20]).unwrap();

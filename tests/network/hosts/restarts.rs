@@ -1,4 +1,4 @@
-//! One network results after seeds, or all nodes, are stopped cleanly and restarted.
+//! The cluster forms a single network again after its seeds, or all its nodes, restart cleanly.
 
 use crate::harness::hosts::{Host, HostNode, broadcast, with_hosts};
 use crate::harness::wait_for;

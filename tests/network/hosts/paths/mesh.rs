@@ -43,7 +43,7 @@ impl<'a> Mesh<'a> {
 
     /// Starts sending `count` different texts of `bytes` each, in the background.
     pub(super) fn send_texts(&mut self, count: usize, bytes: usize) {
-        // Counting, so that a chunk in the wrong place changes the text.
+        // The words are numbered, so that a misplaced chunk changes the text.
         let text = |number: usize| {
             let words = (0..bytes.div_ceil(10)).map(|word| format!("{number:04}.{word:04};"));
             words.collect::<String>()[..bytes].to_owned()
