@@ -18,7 +18,7 @@ use crate::time::Monotonic;
 const PROBE_INTERVAL: Duration = Duration::from_millis(100);
 /// The maximum number of frames that wait for one peer's reply. Their senders retransmit.
 const QUEUED_MAX: usize = 16;
-/// The maximum number of peers in the table. The least recently probed one makes room.
+/// The maximum number of peers in the table. Beyond that, the least recently probed is dropped.
 const PEERS_MAX: usize = 512;
 
 /// The peer lacks a feature.

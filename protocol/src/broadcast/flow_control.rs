@@ -29,8 +29,8 @@ pub(crate) struct FlowControl {
 }
 
 impl FlowControl {
-    /// Returns how many more messages this node may originate now. `next` is its latest one, and
-    /// whether the next one is short.
+    /// Returns how many more messages this node may originate now. `next` holds the id of the last
+    /// message that it sent, and whether the next one is short.
     pub(super) fn available(
         &mut self,
         fx: &Effects,
@@ -96,9 +96,9 @@ impl FlowControl {
         if theirs.wave > self.back_pressure.wave() {
             self.start_wave(fx, links, theirs.wave, Some(from));
         } else if theirs.wave < self.back_pressure.wave() && !self.back_pressure.is_active(fx.now) {
-            // The peer restarted, or two networks merged. Its waves would be ignored, so send it
-            // the current number. Not during a pause: on a long path, the reply would be outdated
-            // when it arrives and be answered in turn.
+            // The peer's wave number is behind: it restarted, or two networks merged. Its waves
+            // would be ignored, so send it the current number. Skip this during a pause, because on
+            // a long path the reply would arrive outdated and trigger another reply.
             self.back_pressure.send(fx, from);
         }
     }

@@ -18,7 +18,7 @@ pub(super) enum Form {
     Bare,
     /// The payload and the annotation, if there is one.
     Whole,
-    /// The payload alone. The receiver takes the stamp for the send time.
+    /// The payload without its annotation. The receiver uses the stamp as the send time.
     Plain,
     /// A copy with a manifest, for the peer to fetch the chunks.
     Manifest,
@@ -71,8 +71,8 @@ impl Form {
     }
 }
 
-/// Returns the stored messages that a peer cannot get from here: because it is too old, or because
-/// this node does not relay.
+/// Returns the stored messages that this node cannot send to a peer, because the peer's release is
+/// too old or this node does not relay.
 pub(super) fn withheld_from<'a>(
     fx: &Effects,
     store: &'a Store,

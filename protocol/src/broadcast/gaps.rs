@@ -25,7 +25,8 @@ pub(crate) struct Gaps {
     /// One entry for each sender that is waited for.
     timers: BTreeSet<(Monotonic, Origin)>,
     pub(crate) reports: VecDeque<Gap>,
-    /// The number of gaps reported, of messages in them, and of those that arrived afterwards.
+    /// The totals of reported gaps, of the messages in them, and of such messages that arrived
+    /// later.
     pub(crate) count: u64,
     pub(crate) messages: u64,
     pub(crate) late: u64,

@@ -18,7 +18,7 @@ pub(crate) mod copies;
 pub(crate) mod health;
 pub(crate) mod in_flight;
 
-/// An older echo is no RTT sample: the neighbour was suspended, or the datagram was held back.
+/// Longer RTT samples are ignored: the neighbour was suspended, or the datagram was held back.
 const RTT_SAMPLE_MAX: Duration = Duration::from_secs(4);
 
 /// A link that takes longer than this to acknowledge no longer limits the send window.
@@ -179,7 +179,8 @@ impl Links {
     /// Returns how long a message may be in flight on a link before it is probed for.
     pub(crate) fn ack_timeout(&self, record: &LinkRecord, timing: &Timing) -> Duration {
         let timeout = record.in_flight.timeout(&self.rtt, self.watched > 0, timing);
-        // A probe ends the batch, so it comes early only if a sender is about to be held up.
+        // A probe flushes the batch, so allow for the batch delay unless a send window is nearly
+        // full.
         if !self.is_pressed {
             return timeout + self.batch_delay();
         }

@@ -21,7 +21,7 @@ const PROBE_INTERVAL_MIN: Duration = Duration::from_millis(10);
 const PROBE_INTERVAL_MAX: Duration = Duration::from_millis(320);
 /// A message is no longer watched if the driver has not asked about it for this long.
 const WATCHED_FOR: Duration = Duration::from_secs(2);
-/// The most watched messages, and the most others in one probe.
+/// The maximum number of watched messages, and of unwatched ones in one probe.
 const IDS_MAX: usize = 1_024;
 
 /// The messages whose holders are wanted.
@@ -29,7 +29,7 @@ const IDS_MAX: usize = 1_024;
 pub(super) struct Receipts {
     watched: BTreeMap<MessageId, Watch>,
     is_handing_over: bool,
-    /// The newest message that the last probe handed over.
+    /// The newest message that only this node held at the last probe.
     newest_unshared: Option<MessageId>,
     probe_at: Monotonic,
     interval: Duration,

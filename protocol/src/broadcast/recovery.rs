@@ -5,7 +5,7 @@
 //! the neighbour is alive. The neighbour answers [`Frame::Got`], or requests the message with
 //! [`Frame::Want`] ([`Repair`]), and the sender retransmits it ([`Replies`]).
 //!
-//! Flow control does not wait for a message that cannot reach a peer without chunks.
+//! Flow control does not wait for a message that a peer cannot receive for lack of chunk support.
 
 use acks::{Acks, Settled};
 use passed_over::PassedOver;
@@ -193,7 +193,7 @@ impl Recovery {
         for (to, id, failure) in self.replies.flush(fx, store, transport) {
             match failure {
                 Failure::Impossible => self.on_impossible(store, links, to, id),
-                // The peer still requests it after each summary.
+                // Only the wait ends: the peer still requests the message after each summary.
                 Failure::Stuck => {
                     fx.counters.messages_stuck += 1;
                     fx.events.push(Event::MessageStuck { id, node: to });

@@ -153,8 +153,8 @@ impl Broadcast {
         self.evict(fx);
     }
 
-    /// Requests a message that came without its payload: this node is catching up, or had it before
-    /// a restart.
+    /// Requests a message whose copy came without the payload. That happens if this node is
+    /// catching up, or had the message before a restart.
     fn fetch_payload(&mut self, fx: &mut Effects, from: NodeId, id: MessageId) {
         if fx.config.spreading.repair
             && self.recovery.repair.add_offers(fx, &self.store, from, &[IdRange::one(id)])
@@ -284,7 +284,7 @@ impl Broadcast {
         let mut first: SmallVec<[LinkId; 4]> = SmallVec::new();
         let outcome = store.update_at(slot, |record| {
             let acknowledged = record.acknowledges(from);
-            // The time of a transfer says nothing about short messages.
+            // A large message's transfer time does not predict the RTT of short messages.
             let is_short = record.payload().len() <= CHUNK_BYTES;
             let is_timed = is_short && record.is_timed_by(from, rumor.repaired);
             let since = is_timed.then_some(record.arrived);

@@ -81,7 +81,7 @@ impl Signals {
         self.queued.retain(|(_, kind, _)| matches!(kind.0, Kind::Standard(_)));
     }
 
-    /// Takes a peer that could not be sent a custom signal, because its release has none.
+    /// Takes a peer whose release does not support the custom signal that was meant for it.
     pub(super) fn take_too_old(&mut self) -> Option<NodeId> {
         self.sender.as_mut()?.custom.too_old.take()
     }
@@ -127,7 +127,7 @@ impl Sender {
                 let Some(tag) = fx.config.spreading.strategy.tag() else { return };
                 let is_idle = about.is_empty() && strategy.polls_when_idle();
                 let purpose = if is_idle { Purpose::Idle } else { Purpose::Signal };
-                // The other kinds would falsify the counts of copies, and the tree.
+                // Any other kind would distort the trace's copy counts and its tree.
                 let what = strategy.trace_as(number).filter(|what| {
                     matches!(what, What::Announcement | What::Request | What::Graft | What::Prune)
                 });

@@ -82,7 +82,7 @@ impl Broadcast {
         }
     }
 
-    /// Takes a peer that could not be sent a custom signal, because its release has none.
+    /// Takes a peer whose release does not support the custom signal that was meant for it.
     pub(crate) fn take_peer_without_signals(&mut self) -> Option<NodeId> {
         self.signals.take_too_old()
     }

@@ -133,7 +133,7 @@ impl Broadcast {
         let counters = fx.transport_counters();
         counters.chunk_bytes_received += chunk.bytes.len() as u64;
         counters.chunk_bytes_dropped += (chunk.bytes.len() - stored) as u64;
-        // The cancellation may have been lost.
+        // Cancel the fetch again, because the earlier cancellation may have been lost.
         if !wants_more && chunk.ack_now {
             fx.send_transfer(from.node, &TransferFrame::Fetch { id: chunk.id, chunks: Vec::new() });
         }
@@ -157,7 +157,7 @@ impl Broadcast {
         download.served.iter().for_each(|peer| self.count_payload(id, *peer));
     }
 
-    /// Ends the download of a message that has arrived whole from a peer without chunks.
+    /// Ends the download of a message that has arrived whole from a peer without chunk support.
     pub(super) fn cancel_download(&mut self, id: MessageId) {
         if self.downloads.as_mut().is_some_and(|downloads| downloads.remove(id).is_some()) {
             self.store.set_arriving(id, false);
@@ -175,8 +175,8 @@ impl Broadcast {
         }
     }
 
-    /// Announces to all neighbours the downloads that later messages of their senders have
-    /// overtaken. A neighbour that knows only the later message would report a gap.
+    /// Announces a download to all neighbours if a later message from the same sender has overtaken
+    /// it. A neighbour that knew only the later message would report a gap.
     pub(super) fn announce_overtaken(&mut self, fx: &mut Effects) {
         let Self { downloads: Some(downloads), store, links, .. } = self else { return };
         let is_overtaken = |MessageId { origin, sequence }| {

@@ -33,7 +33,7 @@ mod policer;
 mod received;
 mod uploads;
 
-/// Traffic below this many bytes per period, 38 kbit/s, is not accounted.
+/// Traffic below this many bytes per period (38 kbit/s) bypasses congestion control.
 const LIGHT_BYTES: usize = 2_400;
 const LIGHT_PERIOD: Duration = Duration::from_millis(500);
 /// An unused channel is dropped after this time, so that an outdated window is not used.
@@ -44,13 +44,13 @@ const SILENCE_MAX: Duration = Duration::from_secs(30);
 const PROBE_BACKOFF_MAX: Duration = Duration::from_secs(30);
 /// An unchanged channel is still flushed this often, to notice that it is idle.
 const SKIP_MAX: Duration = Duration::from_millis(250);
-/// Beyond this many queued copies for one peer, only its first copy of a message is queued.
+/// Beyond this many queued copies for one peer, repeated copies of a message are dropped.
 const QUEUED_REPEATS_MAX: usize = 65_536;
 
 /// The channels of one node.
 #[derive(Debug, Default)]
 pub(crate) struct Transport {
-    /// The bytes that any one peer may have got without a channel, and since when.
+    /// An upper bound on the bytes sent to any one peer without a channel since `light_since`.
     light_bytes: usize,
     light_since: Monotonic,
     /// Sorted by node.
@@ -84,8 +84,8 @@ pub(super) struct Channel {
     /// time of the next capability probe.
     probing: Option<(Monotonic, Monotonic)>,
     used_at: Monotonic,
-    /// The result of its last flush, which holds until `skip_until`. A change of its state resets
-    /// that time. A busy node has many channels, and most inputs concern one.
+    /// The deadline from the last flush. Flushes skip this channel until `skip_until`, which any
+    /// state change resets, because a busy node has many channels and most inputs affect only one.
     deadline: Option<Monotonic>,
     skip_until: Monotonic,
 }

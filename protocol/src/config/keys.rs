@@ -49,7 +49,7 @@ impl Key {
 }
 
 impl Keys {
-    /// The most keys. A datagram of a handshake costs up to two hashes for each.
+    /// The maximum number of keys. A handshake datagram costs up to two hashes per key.
     pub const MAX: usize = 16;
 
     /// Collects keys in order, leaving out repetitions.
@@ -123,7 +123,7 @@ mod tests {
 
     use super::*;
 
-    /// Few enough different keys for repetitions, and enough to exceed the limit.
+    /// Draws from few enough distinct keys to cause repetitions, but enough to exceed the limit.
     fn lines() -> impl Strategy<Value = Vec<(Option<Key>, String)>> {
         let key = prop::option::weighted(0.8, (0..24u8).prop_map(|n| Key([n * 11; 32])));
         let line = (key, any::<bool>(), "[ \\t]{0,2}", "( ?#[^\\n]{0,70})?\\r?");

@@ -23,7 +23,7 @@ pub(in crate::broadcast) struct Download {
     pub(super) request: Option<Request>,
     /// When it began or a chunk last arrived.
     pub(super) progress_at: Monotonic,
-    /// When it started, or was last announced because it was overtaken.
+    /// When it started, or was last announced because a later message overtook it.
     pub(super) reminded_at: Monotonic,
     /// The peers that fetched chunks from this node meanwhile, and the frame bytes sent to them.
     pub(in crate::broadcast) served: Vec<Sender>,
@@ -62,8 +62,8 @@ pub(super) struct Request {
     /// How often it was sent without a reply; 0 once the source has confirmed it.
     pub(super) attempts: u8,
     pub(super) sent_at: Monotonic,
-    /// The start of the period over which the source is measured; the chunks that were missing
-    /// then; and the bytes that the source had supplied by then, for all messages.
+    /// The start of the source's current rate measurement, with the missing chunks and the source's
+    /// total bytes (for all messages) at that time.
     pub(super) period_began: Monotonic,
     pub(super) missing_before: u32,
     pub(super) supplied_before: u64,
@@ -158,7 +158,7 @@ impl Download {
         self.body.as_ref().is_some_and(|body| body.missing.is_empty())
     }
 
-    /// Takes the payload of a filled download.
+    /// Takes the payload, once every chunk has arrived.
     pub(in crate::broadcast) fn take_payload(&mut self) -> Vec<u8> {
         self.body.take().map(|body| body.payload).unwrap_or_default()
     }

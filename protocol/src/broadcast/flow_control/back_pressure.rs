@@ -19,8 +19,8 @@ pub(super) const BACK_PRESSURE_FOR: Duration = Duration::from_millis(100);
 /// How long before its end a wave may be renewed. Renewing earlier would only add frames.
 const RENEWED_BEFORE: Duration = Duration::from_millis(75);
 
-/// How much longer a large message waits. A wave may be late or lost, and each such gap would let one
-/// in.
+/// How much longer a large message waits after a pause. A wave may be late or lost, and each gap
+/// between waves would otherwise admit a large message.
 const LARGE_MESSAGES_WAIT: Duration = Duration::from_millis(900);
 
 /// The back-pressure that this node is under.

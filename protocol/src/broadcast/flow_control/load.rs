@@ -9,7 +9,7 @@ use crate::time::Monotonic;
 pub(super) struct Load {
     pub(super) messages: usize,
     pub(super) bytes: u64,
-    /// Whether no link keeps up, so that this is the least loaded one.
+    /// Whether all links are slow. The load is then that of the least loaded link.
     pub(super) is_slow: bool,
 }
 

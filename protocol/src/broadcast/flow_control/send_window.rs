@@ -50,7 +50,7 @@ pub(crate) struct SendWindow {
     used: Option<(Mark, Monotonic)>,
     /// When a caller last polled the window.
     polled: Option<Monotonic>,
-    /// Since when a full link has kept every message out.
+    /// When a full link began to block all new messages.
     full_since: Option<Monotonic>,
     /// Whether the last message was refused.
     refused: bool,
@@ -107,8 +107,8 @@ impl SendWindow {
     fn left(&self, limits: &Limits, is_short: bool) -> usize {
         let (most, Accepted { messages, bytes }) = (self.capacity(limits), self.accepted);
         let bytes = counted_bytes(limits, is_short, messages, bytes);
-        // A fully open window is bounded by what is in flight alone, and an unused one takes any
-        // message, however large.
+        // At its maximum size, the window sets no limit beyond that on messages in flight. An
+        // unused window accepts any message, however large.
         match () {
             () if self.halved == 0 => usize::MAX,
             () if bytes > 0 && bytes >= most.bytes => 0,
@@ -207,8 +207,8 @@ impl SendWindow {
     }
 }
 
-/// Whether a large message is the oldest in `backlog`, and the short ones among its `last` are all
-/// acknowledged. A transfer must not keep the window closed for short messages.
+/// Returns whether the oldest message in `backlog` is large, and all short ones among the newest
+/// `last` are acknowledged. A large transfer must not keep the window closed for short messages.
 fn only_large_are_left(limits: &Limits, store: &Store, backlog: Range<u64>, last: usize) -> bool {
     let is_large = |record: &Record| record.payload().len() > limits.short_text_bytes_max;
     let is_acked = |record: &Record| !record.copies.iter().any(|copies| copies.is_in_flight());
@@ -217,8 +217,8 @@ fn only_large_are_left(limits: &Limits, store: &Store, backlog: Range<u64>, last
     oldest.is_some_and(is_large) && latest.all(|record| is_large(record) || is_acked(record))
 }
 
-/// The part of the `bytes` of some `messages` that limits the next one. A short message does not wait
-/// for large ones.
+/// Returns how many of the `bytes` in `messages` count against the next message. If that one is
+/// short, each counts as at most a short message, so that it does not wait for large ones.
 fn counted_bytes(limits: &Limits, is_short: bool, messages: usize, bytes: u64) -> u64 {
     let if_all_were_short = messages as u64 * in_flight_bytes(limits.short_text_bytes_max);
     if is_short { bytes.min(if_all_were_short) } else { bytes }

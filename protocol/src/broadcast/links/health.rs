@@ -28,8 +28,8 @@ const RETRY_DIVISOR: u32 = 16;
 /// but at least an RTT.
 const PING_DIVISOR: u32 = 16;
 
-/// An echo proves that the link worked when its timestamp was sent. Its age is capped at this
-/// value, so that a slow neighbour is waited for as long as it answers.
+/// Returns the cap on an echo's age. An echo proves only that the link worked when its timestamp
+/// was sent, so without the cap a slow neighbour would time out although it answers.
 pub(in crate::broadcast) fn echo_age_max(timing: &Timing) -> Duration {
     timing.suspect_after / 4
 }
@@ -45,7 +45,7 @@ pub(super) fn default_ping_after(timing: &Timing) -> Duration {
 pub(crate) struct LinkHealth {
     /// The messages that were probed for, by the time of their retry.
     retries: BTreeSet<(Monotonic, MessageId)>,
-    /// When the outstanding probe was sent, and when any was.
+    /// When the outstanding probe was sent or last retried. `last_probe` covers all probes.
     probed_at: Monotonic,
     pub(crate) last_probe: Monotonic,
     is_probe_outstanding: bool,
@@ -127,7 +127,7 @@ impl LinkHealth {
         self.stalled_since = self.stalled_since.max(at);
     }
 
-    /// Counts the silence from `at` at the earliest.
+    /// Moves the start of the silence forward to `at`, unless it is already later.
     pub(crate) fn restart_silence(&mut self, at: Monotonic) {
         self.silent_since = self.silent_since.max(at);
     }

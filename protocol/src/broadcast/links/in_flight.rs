@@ -14,8 +14,9 @@ use crate::time::round_trip::RoundTrip;
 /// probe causes no retransmission; see [`InFlight::may_be_in_transit`].
 const INITIAL_PROBE_DIVISOR: u32 = 32;
 
-/// A sample is capped at this many timeouts of at least `OUTLIER_FROM`. Otherwise one pause of a
-/// node would delay the detection of the next dozens of losses.
+/// A sample is capped at this multiple of the current timeout, which counts as at least
+/// `OUTLIER_FROM`. Otherwise one pause of a node would delay detection of the next few dozen
+/// losses.
 const OUTLIER_TIMEOUTS: u32 = 4;
 const OUTLIER_FROM: Duration = Duration::from_millis(10);
 
@@ -183,7 +184,7 @@ impl InFlight {
         let health = self.health.as_deref();
         let latest_rtt = health.and_then(|health| health.latest_rtt);
         let round_trip = latest_rtt.or(all.probe.smoothed());
-        // A request may overtake the answer to the first probe, which brings an RTT sample.
+        // There may be no RTT sample yet, because a request can overtake the first probe's answer.
         round_trip.map_or(health.is_some() && age < TIMED_FOR, |round_trip| age < round_trip * 2)
     }
 

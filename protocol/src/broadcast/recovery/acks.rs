@@ -124,7 +124,7 @@ impl Acks {
         let Found::Held(slot) = store.find(id) else { return false };
         let is_timed = |record: &Record| record.acknowledges(link) && record.repairs_sent == 0;
         let is_timed = store.at(slot).is_some_and(is_timed);
-        // The time of a transfer says nothing about short messages.
+        // A large message's transfer time does not predict the RTT of short messages.
         let is_large = store.at(slot).is_some_and(|record| record.payload().len() > CHUNK_BYTES);
         // After a loss, early probes get an acknowledgement before the flood returns a copy.
         let is_early = self.are_implicit && links.watched > 0;

@@ -231,7 +231,7 @@ impl Repair {
             // Saturate, because the source may have been removed and added again with a count of 0.
             peer.asked = peer.asked.saturating_sub(1);
         }
-        // The time of a transfer says nothing about how soon the peer replies.
+        // A large message's transfer time does not predict the peer's response time.
         let is_timed = is_answer && rumor.payload.len() <= CHUNK_BYTES;
         if let Some(peer) = self.sources.get_mut(&wanted.asked).filter(|_| is_timed) {
             peer.replied_at = fx.now;

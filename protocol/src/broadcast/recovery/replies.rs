@@ -25,7 +25,7 @@ mod stuck;
 
 /// The longest that a message is presumed to be in transit. After that it counts as missing.
 pub(in crate::broadcast) const TRANSIT_TIME_MAX: Duration = Duration::from_secs(5);
-/// The link RTTs that a message is given to reach any node (64 hops), and to reach a neighbour.
+/// The time allowed for a message to reach a non-neighbour (64 hops) and a neighbour, in link RTTs.
 const ROUND_TRIPS_TO_STRANGER: u32 = 32;
 const ROUND_TRIPS_TO_NEIGHBOUR: u32 = 8;
 
@@ -39,7 +39,7 @@ pub(crate) struct Replies {
     stuck: StuckMessages,
 }
 
-/// Why a requested message does not reach a peer that lacks chunks.
+/// Why a requested message cannot reach a peer without chunk support.
 pub(super) enum Failure {
     /// It has a topic, or does not fit a datagram.
     Impossible,

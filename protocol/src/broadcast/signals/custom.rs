@@ -1,4 +1,4 @@
-//! Custom signals, which only peers with the feature may be sent.
+//! Custom signals, which are sent only to peers that support them.
 //!
 //! A signal for a peer whose features are unknown waits for the reply to a capability probe. Signals
 //! may be lost anyway, so there is no timer: the next signal for that peer repeats the probe.
@@ -13,7 +13,7 @@ use crate::effects::Effects;
 use crate::ids::NodeId;
 use crate::time::Monotonic;
 
-/// The most signals that wait for replies. The oldest makes room.
+/// The most signals that wait for capability replies. Beyond that, the oldest is dropped.
 const WAITING_MAX: usize = 256;
 /// How long a signal waits: enough for a handshake and a probe on a very slow path.
 const WAIT_MAX: Duration = Duration::from_secs(4);

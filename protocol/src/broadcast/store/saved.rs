@@ -51,8 +51,8 @@ impl Store {
         codec::encode(&evicted)
     }
 
-    /// Sets the evicted ids of an empty store, and the index of its next message. Returns the
-    /// saved floor for stamps.
+    /// Sets the evicted ids of an empty store, and the index of its next message. Returns the saved
+    /// lower bound for new stamps.
     pub(crate) fn restore_evicted(
         &mut self,
         bytes: Option<&[u8]>,

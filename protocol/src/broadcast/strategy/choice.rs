@@ -11,9 +11,10 @@ use crate::config::{PARAMETERS_MAX, RoundPhase, StrategyChoice};
 use crate::datagram::extension::StrategyTag;
 use crate::ids::link::LinkId;
 
-/// The index of a strategy that this program lacks. Its first value is the index of its text.
+/// The index that marks a strategy that this program lacks. The first parameter value then holds
+/// the index of its specification text.
 const UNAVAILABLE: u8 = u8::MAX;
-/// The longest text of such a strategy, which is above that of any valid one.
+/// The maximum length of such a text, which exceeds that of any valid specification.
 const TEXT_BYTES_MAX: usize = 1_024;
 
 /// The error returned when parsing an invalid [`StrategyChoice`].
@@ -125,8 +126,8 @@ impl StrategyChoice {
         self.settings().map(|(parameter, _)| parameter.described()).collect()
     }
 
-    /// Returns a specification with the values that it runs with, if they differ from the given
-    /// ones: `mesh:low=10` runs as `mesh:low=6`, because `low` cannot exceed `degree`.
+    /// Returns the specification with its effective values, if they differ from those in `text`.
+    /// For example, `mesh:low=10` runs as `mesh:low=6`, because `low` cannot exceed `degree`.
     #[must_use]
     pub fn corrected(text: &str) -> Option<String> {
         let choice: Self = text.parse().ok()?;

@@ -6,7 +6,8 @@ use super::Strategy;
 use crate::config::{RoundPhase, StrategyChoice};
 use crate::time::Monotonic;
 
-/// The timer runs at most once per interval on average, and in bursts of this much credit.
+/// The timer runs at most once per interval on average. Up to `TIMER_CREDIT` of unused time can be
+/// spent in a burst.
 const TIMER_INTERVAL: Duration = Duration::from_millis(1);
 const TIMER_CREDIT: Duration = Duration::from_millis(100);
 /// Above the longest delay of a built-in strategy, which is 20 minutes.
@@ -28,8 +29,8 @@ impl Instance {
         self.handlers.deadline().map(|deadline| deadline.max(self.timer_allowed))
     }
 
-    /// Charges for a run of the timer. A deadline that is still due uses up all credit, so that the
-    /// node's own deadline advances.
+    /// Charges one timer run to the rate limit. If the strategy's deadline is still due, all burst
+    /// credit is forfeited, so that the node's own deadline advances.
     pub(crate) fn on_timer_ran(&mut self, now: Monotonic) {
         let is_stuck = self.handlers.deadline().is_some_and(|deadline| deadline <= now);
         let earliest = if is_stuck { now } else { now - TIMER_CREDIT };

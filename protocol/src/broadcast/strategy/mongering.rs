@@ -189,7 +189,7 @@ impl Strategy for Mongering {
         });
         self.rumors = rumors;
         if let Some(partner) = cx.random_link() {
-            // Before the copies, which may reach the limit on actions.
+            // Pull first, because the copies may exhaust the limit on actions.
             if self.pulls {
                 cx.signal_list(partner, SignalKind::CALL, &self.known());
             }

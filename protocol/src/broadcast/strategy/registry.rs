@@ -240,7 +240,7 @@ pub(super) fn is_name(name: &str) -> bool {
         && name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'))
 }
 
-/// A hash instead of the name, so that the measured cost of a strategy does not depend on its name.
+/// Hashes a name to a fixed-size tag, so that the name's length does not affect measured traffic.
 fn tag_of(name: &str) -> StrategyTag {
     let [a, b, c, d, ..] = *blake3::hash(name.as_bytes()).as_bytes();
     [a, b, c, d]

@@ -15,7 +15,7 @@ use crate::time::Monotonic;
 pub struct Rounds {
     length: Duration,
     phase: RoundPhase,
-    /// The start of some round, if the node has a phase of its own.
+    /// The start of any one round, which fixes this node's phase if rounds are not aligned.
     began: Option<Monotonic>,
     next: Option<Monotonic>,
 }

@@ -110,8 +110,9 @@ impl<'a> Settings<'a> {
         choices.get(self.read(name, Some(0), names) as usize).unwrap_or(&choices[0]).1
     }
 
-    /// Reads an integer within `range`, and then moves it into `consistent`, which may depend on
-    /// other parameters. The user is warned, and results show the value that was used.
+    /// Reads an integer within `range`, and then clamps it to `consistent`, which may depend on
+    /// other parameters. If that changes it, the user is warned, and results show the clamped
+    /// value.
     pub fn integer_clamped(
         &mut self,
         name: &'static str,

@@ -22,21 +22,20 @@ const WINDOW_MIN: usize = 2 * PACKET_BYTES;
 /// The initial window of RFC 3390. Ten packets to each of four neighbours would silence a node on a
 /// 64 kbit/s uplink for long enough to be declared dead.
 const WINDOW_INITIAL: usize = 4 * PACKET_BYTES;
-/// On loopback, delay mostly means a wait for a processor, and does not shrink the window below
-/// this.
+/// Delay does not shrink a loopback window below this, because it is mostly CPU scheduling delay.
 const WINDOW_LOOPBACK: usize = 32 << 10;
 const WINDOW_MAX: usize = 8 << 20;
-/// From this fraction of the delay target on, loss is taken for congestion.
+/// Once queueing delay exceeds this fraction of its target, loss is attributed to congestion.
 const QUEUEING_FROM: f64 = 0.3;
 /// Loss is judged once per RTT, but over at least this time and this many packets.
 const ROUND_MIN: Duration = Duration::from_millis(10);
 const ROUND_PACKETS_MIN: u32 = 8;
-/// More loss than this is never taken as usual.
+/// The cap on the estimate of a path's usual loss.
 const USUAL_LOSS_MAX: f64 = 0.75;
 /// The pacer allows a burst of this many bytes, or of this much time if that is more.
 const BURST_BYTES: usize = 10 * PACKET_BYTES;
 const BURST_TIME: Duration = Duration::from_millis(4);
-/// With a very short RTT, that time covers any window. A burst must still fit a receive buffer.
+/// Caps a burst to fit a receive buffer. With a very short RTT, `BURST_TIME` covers a whole window.
 const BURST_BYTES_MAX: usize = 128 << 10;
 /// The resolution of the pacing timer.
 const PACING_INTERVAL_MIN: Duration = Duration::from_millis(1);
@@ -112,8 +111,8 @@ impl Controller {
         self.window
     }
 
-    /// The bytes of short messages per timestamp. On loopback, each echo costs as much processor
-    /// time as dozens of copies.
+    /// Returns how many bytes of short messages are sent between timestamps. Batches are larger on
+    /// loopback, where each echo costs as much CPU time as dozens of copies.
     pub(super) fn batch_bytes(&self) -> usize {
         self.window / if self.floor == WINDOW_LOOPBACK { 2 } else { 4 }
     }
@@ -134,8 +133,8 @@ impl Controller {
         }
     }
 
-    /// Grows the window: quickly while the queue is short, by a packet per RTT near the target or
-    /// in competition.
+    /// Grows the window: quickly while the queue is short, but by one packet per RTT near the delay
+    /// target or while competing with other flows.
     pub(super) fn on_acked(&mut self, now: Monotonic, sent: Sent) {
         if !self.counts(now, sent, false) {
             return;
@@ -194,8 +193,8 @@ impl Controller {
         let fraction = lost / packets;
         let is_queueing =
             self.delay.current().is_some_and(|rtt| self.delay.load(rtt) > QUEUEING_FROM);
-        // The estimate rises only after a reduction has emptied the queue and not helped, or it would
-        // follow the loss that we cause.
+        // Raise the usual loss only if a reduction emptied the queue and the loss persisted.
+        // Otherwise the estimate would include the loss that this sender causes.
         let is_unexplained = unexplained_above.is_some_and(|least| fraction > least);
         let weight = match () {
             () if is_unexplained && !is_queueing => (packets / 16.0).min(0.5),
@@ -213,7 +212,8 @@ impl Controller {
             self.window = self.window.min((windows / packets) as usize);
             let before = self.window as f64;
             self.reduce(now, (0.9 * (1.0 - fraction) / (1.0 - usual)).min(0.8), WINDOW_MIN);
-            // With congestion, as much arrives as before. With random loss, the same fraction does.
+            // After the reduction, congestion would deliver the same bytes per round, and random
+            // loss the same fraction. Put the threshold between the two.
             let between = 1.0 - (1.0 - fraction) * (before / self.window as f64).sqrt();
             let is_smallest = self.window == WINDOW_MIN;
             self.loss.unexplained_above = Some(if is_smallest { 0.0 } else { between });

@@ -10,21 +10,22 @@ use std::time::Duration;
 
 use crate::time::Monotonic;
 
-/// The target is half the baseline RTT, within these bounds. TCP puts only a few packets into a queue on
-/// its own host, and gets the same fraction of the link as of that queue.
+/// The target delay is half the baseline RTT, within these bounds. It is small because TCP queues
+/// only a few packets on its own host, and its share of the link equals its share of that queue.
 const TARGET_MIN: Duration = Duration::from_millis(1);
 const TARGET_MAX: Duration = Duration::from_millis(12);
-/// On a very long path, the target is this fraction of the baseline instead, up to a limit. A few
-/// packets of other traffic would otherwise keep a window small that grows only once per RTT.
+/// On a very long path, the target is 1/32 of the baseline instead, up to a limit. The window grows
+/// only once per RTT, so a few packets of other traffic would otherwise keep it small.
 const LONG_PATH_DIVISOR: u32 = 32;
 const LONG_PATH_TARGET_MAX: Duration = Duration::from_millis(50);
-/// The most that jitter adds to the target. On a link, its first millisecond comes with any queue.
+/// The most that jitter adds to the target. Except on loopback, the first millisecond of jitter is
+/// ignored, because any queue causes that much.
 const JITTER_ALLOWANCE_MAX: Duration = Duration::from_millis(40);
-/// In competition, three times the other flows' delay is added, up to this: their queue keeps
-/// growing until it overflows.
+/// In competition, the target grows by three times the other flows' delay, up to this limit,
+/// because their queue keeps growing until it overflows.
 const COMPETITION_ALLOWANCE_MAX: Duration = Duration::from_millis(150);
-/// This much of other flows' delay starts competition. It ends after a while, to see whether the
-/// queue is still theirs.
+/// Competition starts when other flows add this much delay. It ends after `COMPETITION_FOR`, to
+/// check whether they still cause the queue.
 const COMPETITION_FROM: Duration = Duration::from_millis(20);
 const COMPETITION_FOR: Duration = Duration::from_secs(8);
 /// The delay is the lowest of this many samples, so that one late acknowledgement changes nothing.
@@ -32,7 +33,7 @@ const SAMPLES: usize = 4;
 
 #[derive(Debug, Default)]
 pub(super) struct Delay {
-    /// On loopback, delay mostly means a wait for a processor, and the target is the highest.
+    /// On loopback, delay is mostly due to CPU scheduling, so the target is `TARGET_MAX`.
     is_loopback: bool,
     base: Option<Duration>,
     latest: Duration,
@@ -50,7 +51,8 @@ struct Competition {
     /// The baseline before the other flows came.
     own_base: Duration,
     until: Monotonic,
-    /// A full queue drops packets. Without any loss, the route has become longer instead.
+    /// Whether a packet was lost, which indicates a full queue. Without loss, the delay is
+    /// attributed to a longer route.
     saw_loss: bool,
 }
 
@@ -89,8 +91,8 @@ impl Delay {
     /// Accepts `rtt`, measured at the smallest window, as the baseline.
     pub(super) fn rebase(&mut self, now: Monotonic, rtt: Duration) {
         let before = self.base.replace(rtt).unwrap_or(rtt);
-        // A baseline that keeps rising is the queue of a flow that was there first. The RTT without
-        // that queue is unknown.
+        // If the baseline keeps rising, it already included the queue of an earlier flow. The RTT
+        // without that queue is unknown, so assume half the previous baseline.
         let rose_lately = self.rebased_at.replace(now).is_some_and(|at| now < at + COMPETITION_FOR);
         let own_base = if rose_lately { before / 2 } else { before };
         if !self.is_loopback && rtt >= own_base + COMPETITION_FROM {

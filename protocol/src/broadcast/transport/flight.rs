@@ -20,7 +20,7 @@ use crate::time::{Monotonic, round_trip};
 
 /// The most bytes between two requests for an acknowledgement.
 const ACK_INTERVAL_MAX: usize = 16 * PACKET_BYTES;
-/// Chunks that trickle ask for an acknowledgement this often.
+/// While chunks are sent only sporadically, an acknowledgement is requested this often.
 const ACK_DELAY: Duration = Duration::from_millis(2);
 /// The least time that a skipped packet is given to arrive.
 const REORDERING_MIN: Duration = Duration::from_millis(1);
@@ -56,7 +56,7 @@ pub(super) struct Flight {
     /// Packets that a later one has overtaken, and since when. They are no longer in flight.
     skipped: VecDeque<(Monotonic, Packet)>,
     pub(super) next_packet: u64,
-    /// The bytes since the last request for an acknowledgement, and the time of that.
+    /// The bytes sent since an acknowledgement was last requested, at `requested_at`.
     unrequested: usize,
     requested_at: Monotonic,
     last_ack: Option<PacketAck>,
@@ -99,7 +99,8 @@ impl Flight {
         self.bytes() < self.controller.window() && self.controller.paced_until(now).is_none()
     }
 
-    /// Whether a short message may be sent now. One packet of them never waits for chunks.
+    /// Whether a short message may be sent now. Up to one packet of short messages may bypass a
+    /// window that chunks have filled.
     pub(super) fn may_send_short(&self, now: Monotonic) -> bool {
         self.has_room(now)
             || (self.packet_bytes > 0 && self.unmarked + self.batch_bytes < PACKET_BYTES)
@@ -284,7 +285,8 @@ impl Flight {
         let now = fx.now;
         let loss_at = self.skipped.front().map(|(at, _)| *at + self.reordering_window());
         let paced_until = is_blocked.then(|| self.controller.paced_until(now)).flatten();
-        // A lost echo matters only while something waits. Otherwise the next one stands in for it.
+        // A lost echo matters only while something waits for the window. Otherwise the next echo
+        // covers its batch too.
         let awaits_echo = is_blocked && !self.batches.is_empty();
         if !awaits_echo && self.packets.is_empty() {
             return Monotonic::earliest([loss_at, paced_until]);

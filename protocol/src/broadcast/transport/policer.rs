@@ -10,7 +10,8 @@ use crate::time::Monotonic;
 /// A sample has at least this many packets and lasts at least this long.
 const SAMPLE_PACKETS: u32 = 64;
 const SAMPLE_TIME: Duration = Duration::from_millis(50);
-/// More loss than this is not random. A round trip with 50 % loss each way fails in 75 %.
+/// Loss above this indicates a policer. Even 50% random loss each way fails only 75% of round
+/// trips.
 const LOSS_MIN: f64 = 0.85;
 /// The limit is this many times the delivery rate, and at least this many bytes per second.
 const GAIN: f64 = 1.5;

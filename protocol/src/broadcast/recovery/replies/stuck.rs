@@ -1,5 +1,5 @@
-//! Backoff for stuck messages: those that go whole to a peer without chunks, need IP fragmentation,
-//! and repeatedly fail to arrive.
+//! Backoff for stuck messages: those that are sent whole because the peer lacks chunk support, need
+//! IP fragmentation, and repeatedly fail to arrive.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

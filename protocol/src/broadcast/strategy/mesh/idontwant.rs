@@ -7,16 +7,16 @@ use std::time::Duration;
 use super::super::{Context, LinkId, MessageId, Monotonic, SignalKind};
 
 pub(super) const IDONTWANT: SignalKind = SignalKind::custom(0);
-/// A shorter payload costs little more than the signals that might save it.
+/// The smallest payload that is declined. A shorter one costs little more than the signals.
 pub(super) const DECLINED_BYTES_MIN: usize = 1_000;
-/// Copies follow this much later, or the signals would queue behind them in the uplink.
+/// How long copies are delayed, so that the signals do not queue behind them in the uplink.
 const HEAD_START: Duration = Duration::from_millis(1);
 /// The most declines that are remembered per heartbeat.
 const DECLINES_MAX: usize = 65_536;
 
 #[derive(Debug, Default)]
 pub(super) struct Declines {
-    /// Those received since the last heartbeat, and in the interval before.
+    /// The declines received since the last heartbeat, and in the interval before it.
     declined: [BTreeSet<(MessageId, LinkId)>; 2],
     /// The copies that are sent when `due` has come.
     waiting: Vec<(MessageId, LinkId)>,

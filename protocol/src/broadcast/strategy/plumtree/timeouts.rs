@@ -23,12 +23,12 @@ const FIRST_MIN: Duration = Duration::from_millis(100);
 const RETRY_MIN: Duration = Duration::from_millis(50);
 /// Bounds the recovery time after a misleading sample.
 const FIRST_MAX: Duration = Duration::from_secs(10);
-/// A longer sample comes from a peer that was suspended.
+/// Longer samples are ignored, because they come from a peer that was suspended.
 const SAMPLE_MAX: Duration = Duration::from_secs(4);
 /// The minimum time between two timed messages, which bounds their number in a stream.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
-/// Grafts follow each other along a broken branch. Repair waits for this many, and for at most
-/// [`RECOVERY_MAX`] unless the timeout is fixed.
+/// A broken branch needs several grafts in sequence. Repair waits for `FIXED_GRAFTS` fixed
+/// timeouts, or for `SCALED_GRAFTS` RTT-based ones up to [`RECOVERY_MAX`].
 const FIXED_GRAFTS: u32 = 5;
 const SCALED_GRAFTS: u32 = 8;
 const RECOVERY_MAX: Duration = Duration::from_secs(30);
@@ -81,8 +81,9 @@ impl GraftTimeouts {
         self.relayed.push_back((id, now));
     }
 
-    /// A copy was sent in reply to a graft. A prune no longer shows which copy caused it, and a
-    /// sample that included the peer's timeout would make timeouts grow without bound.
+    /// Stops timing a message after a copy was sent in reply to a graft. A prune could then be due
+    /// to either copy, and a sample that included the peer's timeout would make timeouts grow
+    /// without bound.
     pub(super) fn on_relayed_late(&mut self, id: MessageId) {
         self.relayed.retain(|(timed, _)| *timed != id);
     }
