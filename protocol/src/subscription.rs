@@ -1,8 +1,8 @@
 //! Subscriptions: ordered reading of the store.
 //!
 //! Relaying is unordered. A subscription restores each sender's order by keeping one position per
-//! sender, and merges the senders by stamp. It holds no messages, so a stalled consumer costs
-//! nothing, and finds a gap where messages were evicted meanwhile.
+//! sender, and merges the senders by stamp. It buffers no messages, so a stalled consumer uses no
+//! extra memory. If messages are evicted before the consumer reads them, it gets a gap instead.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap};
@@ -20,8 +20,8 @@ use crate::time::Monotonic;
 
 mod cursor;
 
-/// The maximum number of messages and gaps examined for one batch. The node relays nothing
-/// meanwhile.
+/// The maximum number of messages and gaps examined for one batch. The node cannot relay while it
+/// builds a batch.
 const STEPS_MAX: usize = 512;
 /// A batch ends once its payloads reach this size.
 const BATCH_BYTES: usize = 256 << 10;
@@ -46,9 +46,9 @@ pub enum StartAt {
 pub struct Batch {
     /// The next messages and gaps: at most 512, and about 256 KiB plus one message.
     pub items: Vec<Item>,
-    /// The positions after messages of other topics, or before [`StartAt::Now`]. Add them to a
-    /// saved [`Cursor`] once all `items` are handled, or those messages turn into a gap when they
-    /// are evicted.
+    /// The positions past messages that were skipped because they are on other topics or precede
+    /// [`StartAt::Now`]. Add them to a saved [`Cursor`] once all `items` are handled. Otherwise a
+    /// resumed subscription reports those messages as a gap once they are evicted.
     pub skipped: Vec<Position>,
 }
 
@@ -118,7 +118,8 @@ impl Subscription {
 
     pub(crate) fn read(&mut self, now: Monotonic, broadcast: &Broadcast) -> Batch {
         let mut batch = Batch::default();
-        // Skipped positions come after a batch's items, so older ones must be reported first.
+        // The consumer applies skipped positions after a batch's items. So those left over from
+        // earlier batches must be reported before any new item.
         if self.skipped.positions().len() == 0 && !broadcast.history.holds_subscriptions(now) {
             self.find_pending(broadcast);
             self.merge(broadcast, &mut batch.items);
@@ -188,8 +189,9 @@ impl Subscription {
         }));
     }
 
-    /// Forgets a resumed position if it belongs to an earlier network with the same ids. Stamps
-    /// rise with sequence numbers, so no message up to the position can have a later one.
+    /// Forgets a resumed position if it belongs to an earlier network that used the same ids.
+    /// Stamps rise with sequence numbers, so this is the case if a stored message at or before the
+    /// position has a later stamp than the position.
     fn verify(&mut self, store: &Store, origin: Origin) {
         if !self.unverified.contains(&origin) {
             return;
@@ -214,7 +216,8 @@ impl Subscription {
             let stamp = Stamp { time: store.at(slot)?.first_copy().stamp(), id };
             return Some(Next::Message { stamp, slot: slot.0 });
         }
-        // The gap covers what was given up and what was evicted, up to the next stored message.
+        // The gap extends to the next stored message. It covers both evicted messages and those
+        // that the node stopped waiting for.
         let given_up = broadcast.delivery.as_ref().map_or(0, |it| it.gaps.given_up(origin));
         let from = |first: u64| IdRange { origin, first, more: u64::MAX - first };
         let after = given_up.max(done).saturating_add(1);

@@ -137,7 +137,7 @@ impl Surveys {
         };
         if index > 0 {
             let node = route[index - 1];
-            // The request came from there, so that peer supports extensions.
+            // The previous hop sent the request, so it supports extensions.
             if let Some(addr) = fx.sessions.addr_of(node) {
                 fx.send_extension(PeerAddr { node, addr }, &Extension::Response(response));
             }

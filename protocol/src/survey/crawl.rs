@@ -26,7 +26,7 @@ const IN_FLIGHT_MAX: usize = 64;
 const DIRECT_MAX: usize = 128;
 /// The retransmission interval is the timeout divided by this.
 const ATTEMPTS: u32 = 16;
-/// The whole survey ends after this many times the timeout for one member.
+/// The timeout of the whole survey, as a multiple of the timeout for one member.
 const TIMEOUTS_MAX: u32 = 10;
 const TIMEOUT_MIN: Duration = Duration::from_millis(100);
 
@@ -38,7 +38,7 @@ pub(super) struct Crawl {
     timeout: Duration,
     ends: Monotonic,
     members: BTreeMap<NodeId, Member>,
-    /// The latest incarnation of each node that some member knows, and whether it was seen to leave.
+    /// For each node, the latest incarnation that any member reported, and whether it has left.
     latest: BTreeMap<NodeId, (Incarnation, bool)>,
     queued: VecDeque<Transfer>,
     in_flight: Vec<Transfer>,

@@ -1,4 +1,4 @@
-//! Tests on lossy paths: repair uses the capacity that they have, and no more.
+//! Tests that repair uses the full capacity of a lossy path without exceeding it.
 
 use std::cell::Cell;
 use std::net::SocketAddr;
@@ -21,8 +21,7 @@ mod rejoining;
 const SECOND: Duration = Duration::from_secs(1);
 const STEP: Duration = Duration::from_millis(5);
 
-/// Node 1 holds messages, and node 2 joins later. Datagrams are limited to the size for other
-/// hosts.
+/// Node 1 holds messages, and node 2 joins later. The datagram size limit for remote hosts applies.
 fn with_late_joiner(messages: usize, bytes: usize) -> Table {
     let mut table =
         Table::with(2, &[], |config| config.limits_mut().packed_datagram_bytes_max = 1_200);
@@ -198,7 +197,7 @@ fn repair_works_without_fragments() {
     table.passes = Box::new(|_, _, frames| encoded(frames).len() <= 1_200);
     table.run(SECOND);
     for start in 1..=300 {
-        // As many ranges as messages.
+        // Each message has its own origin, so it needs its own id range.
         let id = MessageId::new(9, start << 50, 1 << 20);
         let arrival = Arrival::of(id, b"banana", 1, &[9]);
         table.node(1).broadcast.store.insert(&arrival, Default::default());
@@ -249,6 +248,6 @@ fn probes_leave_room_on_policed_path() {
         tokens.set((tokens.get() + 150).min(30_000));
         table.run(STEP);
     }
-    // The path carries 1,800 of them in that time.
+    // The path has capacity for 1,800 messages in that time.
     assert!(table.held(2) > 600, "{} in {} datagrams", table.held(2), table.sent.len());
 }

@@ -8,8 +8,8 @@ use crate::*;
 
 const SECOND: Duration = Duration::from_secs(1);
 const COMPLETE_4: [(u32, u32); 6] = [(1, 2), (1, 3), (1, 4), (2, 3), (2, 4), (3, 4)];
-/// How many of 10,000 messages, one per millisecond, a node accepts if it is blocked for no longer
-/// than the suspicion timeout.
+/// The minimum number of messages that a node must accept out of 10,000, sent one per millisecond.
+/// It allows for being blocked no longer than the suspicion timeout.
 const ACCEPTED_MIN: usize = 7_000;
 
 /// Sends a message every millisecond for ten seconds while the node's window is open, and returns
@@ -138,7 +138,7 @@ fn absent_neighbour_backlog_is_bounded() {
 
 #[test]
 fn stand_ins_cover_broken_link() {
-    // None of these forms a triangle, from which any link might later be dropped.
+    // Links to these peers form no triangle. If they did, any of its links might later be dropped.
     let sample = |config: &mut Config| {
         let known: &[u32] = match config.node.0 {
             1 => &[4, 6],

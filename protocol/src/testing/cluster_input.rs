@@ -29,7 +29,7 @@ impl Input<'_> {
         }
     }
 
-    /// A discover, or an identity that may answer one of the polls with these nonces.
+    /// A discovery request, or an identity reply that may echo one of `nonces`.
     pub(super) fn discovery(&mut self, nonces: &[[u8; 16]]) -> Discovery {
         let sender = Origin { node: self.peer().node, incarnation: self.skewed_u64() };
         let nonce = self.one_of(nonces).unwrap_or_else(|| self.nonce().0);
@@ -98,7 +98,7 @@ impl Input<'_> {
         codec::encode_into(&Frame::Extension { kind, body: &body }, to);
     }
 
-    /// Mostly a signal of the strategy that the node under test may run.
+    /// A custom signal, usually of the strategy that the node under test may run.
     fn custom_signal(&mut self) -> CustomSignal {
         let own = erratic::register().tag().filter(|_| self.below(4) > 0);
         let data_bytes = [0, 3, SIGNAL_DATA_BYTES_MAX, SIGNAL_DATA_BYTES_MAX + 1];
@@ -155,7 +155,8 @@ impl Input<'_> {
         Response { envelope, outcome }
     }
 
-    /// Usually a whole answer of `node`, and otherwise a page that may not fit its neighbours.
+    /// Usually a whole answer of `node`, and otherwise a page that may be inconsistent with the
+    /// answer's other pages.
     fn answer_page(&mut self, node: NodeId) -> Page {
         let info = MemberInfo {
             node,

@@ -1,4 +1,5 @@
-//! Registered strategies on whole nodes: their signals, and the bounds on their mistakes.
+//! Tests of registered strategies on full nodes: their signals, and the limits that contain a
+//! misbehaving strategy.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,7 +21,7 @@ const ACCEPT: SignalKind = SignalKind::custom(1);
 struct Script {
     on_message: fn(&mut Context<'_>, MessageId),
     on_signal: fn(&mut Context<'_>, LinkId, &Signal<'_>),
-    /// Returns the next deadline. The first is at the start.
+    /// Returns the next deadline. It is first called when the strategy starts.
     on_timer: fn(&mut Context<'_>) -> Option<Monotonic>,
     deadline: Option<Monotonic>,
 }
@@ -160,7 +161,7 @@ fn signals_are_scoped_to_strategy() {
     table.run(SECOND);
     assert_eq!((reached(&mut table), table.node(2).next_notice()), (1, None));
 
-    // Nor is a signal that was queued before a switch.
+    // A signal queued before a strategy switch does not reach the other strategy either.
     let now = table.now();
     table.node(1).send(now, b"cherry", 1).unwrap();
     table.node(1).set_strategy(now, other);
@@ -286,7 +287,7 @@ fn timer_is_rate_limited() {
         let mut table = line(2, registered(name, script), true);
         let calls = table.node(1).status().counters.signals_sent;
         assert!((990..=1_101).contains(&calls), "{name}: {calls}");
-        // This uses its delay, which is the longest possible.
+        // Sending exercises the strategy's `max_delay`, which is `Duration::MAX`.
         table.send(1, "banana");
         table.run(SECOND);
     }

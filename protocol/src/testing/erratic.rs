@@ -11,7 +11,7 @@ pub(super) const NAME: &str = "erratic";
 /// How many links and message ids it remembers, whether they still exist or not.
 const REMEMBERED_MAX: usize = 16;
 
-/// Registers the strategy, unless it is registered.
+/// Registers the strategy, if it is not already registered.
 pub(super) fn register() -> StrategyChoice {
     let factory = || Factory::new(NAME, "act at random", |_| Erratic::default());
     let registered = NAME.parse().ok().or_else(|| strategy::register(factory()).ok());

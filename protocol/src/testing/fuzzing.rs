@@ -322,7 +322,8 @@ impl Harness {
         }
     }
 
-    /// Keeps the node's polls and identities, to answer them or to send them back to it.
+    /// Records the node's seed polls and identity replies, so that later steps can answer them or
+    /// reflect them back to the node.
     fn note_discovery(&mut self) {
         let sent = self.out.datagrams().filter_map(|(_, bytes)| Discovery::parse(bytes));
         for discovery in sent.collect::<Vec<_>>() {
@@ -532,8 +533,8 @@ impl Harness {
             datagrams += 1;
             bytes += datagram.len();
         }
-        // Some frames to every neighbour, a budget of repairs, held-back datagrams, and a small
-        // multiple of what came in.
+        // The bound allows for some frames to every neighbour, the repair budget, deferred
+        // datagrams, and a small multiple of the input.
         assert!(datagrams < 1_000, "{datagrams} datagrams at once");
         assert!(bytes < (256 << 10) + 64 * self.fed, "{bytes} bytes for {} received", self.fed);
         self.fed = 0;
@@ -623,7 +624,7 @@ mod tests {
             }
             reassembled += harness.transfers.reassembled;
         }
-        // The limits on pending transfers are far beyond short inputs; see `hostile_chunks`.
+        // Short inputs cannot reach the limits on pending transfers; `hostile_chunks` tests those.
         totals.remove("transfers_refused");
         assert!(reassembled >= 20 && totals.values().all(|n| *n > 0), "{reassembled}, {totals:?}");
     }

@@ -42,7 +42,8 @@ impl Attack {
     fn new() -> Self {
         let mut table =
             Table::with_links(4, &[(HOSTILE, TARGET), (TARGET, HONEST), (TARGET, BEHIND)]);
-        // The real node 1 keeps its link alive, but must not answer for the test in a transfer.
+        // The test impersonates node 1. The real node 1 keeps the link alive, but must not receive
+        // transfer frames, which it would answer.
         table.passes = Box::new(|_, to, frames| {
             to != HOSTILE || !frames.iter().any(|frame| matches!(frame, Frame::Extension { .. }))
         });

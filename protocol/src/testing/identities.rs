@@ -44,7 +44,7 @@ fn lower_incarnation_is_raised_at_once() {
     table.start(3, 500, &[1, 2]);
     let early = table.send(3, "early");
     assert_eq!(early, MessageId::new(3, 500, 1));
-    // Hello and its answer; hello, welcome, and the message.
+    // Five datagrams: a hello and its answer, then a second hello, the welcome and the message.
     table.run(MS * 5);
     let [Event::IncarnationRaised { before: 500, known, now }] = raised(&table)[..] else {
         panic!("{:?}", raised(&table))
@@ -61,7 +61,7 @@ fn lower_incarnation_is_raised_at_once() {
     assert_eq!(raised(&table).len(), 1);
 }
 
-/// Its neighbours have forgotten its sessions, but not its incarnation.
+/// The restarted node's neighbours have forgotten its sessions, but not its incarnation.
 #[test]
 fn incarnation_is_raised_after_sessions_expire() {
     for named in [&[1, 2][..], &[]] {
@@ -90,7 +90,7 @@ fn with_a_second_node_3(incarnation: u64) -> Table {
     table
 }
 
-/// Regression: the two silently displaced each other.
+/// Regression: two nodes with the same number silently displaced each other.
 #[test]
 fn duplicate_number_affects_only_newcomer() {
     // The later start may have the lower incarnation, or the same.
@@ -165,8 +165,8 @@ fn after_a_number_was_taken() -> Table {
     table
 }
 
-/// Regression: its neighbours kept probing node 12 at that address, and linked to the real node 12
-/// once they found it.
+/// Regression: node 6's neighbours kept probing node 12 at node 6's address, and linked to the real
+/// node 12 once they found it.
 #[test]
 fn mistaken_number_leaves_no_trace() {
     let mut table = after_a_number_was_taken();
@@ -181,7 +181,8 @@ fn mistaken_number_leaves_no_trace() {
     }
 }
 
-/// Regression: they reported it as dead or cut until they met it by chance.
+/// Regression: node 6's neighbours reported the real node 12 as dead or cut until they met it by
+/// chance.
 #[test]
 fn real_owner_of_number_is_found() {
     let mut table = after_a_number_was_taken();
@@ -194,7 +195,8 @@ fn real_owner_of_number_is_found() {
     }
 }
 
-/// An attacker reflects a node's check for a duplicate of its number back to it, from any address.
+/// A node checks whether another node has its number. An attacker reflects that check back to it,
+/// from any address.
 #[test]
 fn reflected_number_check_is_ignored() {
     let mut table = with_a_second_node_3(1 << 40);

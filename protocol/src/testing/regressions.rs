@@ -97,7 +97,7 @@ fn resumed_node_does_not_undo_rewiring() {
     table.run(SECOND * 5);
     let paused = table.nodes[2].take();
     table.run(SECOND * 8);
-    // 1-2-5-4-6-1 without 3.
+    // Rewire to the ring 1-2-5-4-6-1, which omits the paused node 3.
     let now = table.now();
     for (node, links) in [(1u32, [2, 6]), (2, [1, 5]), (5, [2, 4]), (4, [5, 6]), (6, [1, 4])] {
         table.node(node).rewire(now, &links.map(addr));
@@ -380,7 +380,7 @@ fn offer_from_contact_makes_no_link() {
     let mut table = Table::with(9, &[(1, 2), (2, 3), (3, 1)], |_| {});
     table.run(SECOND * 5);
     for round in 1..=2u64 {
-        // A contact offers what a neighbour pushes a moment later.
+        // A contact offers a message, and a neighbour pushes the same one a moment later.
         let id = MessageId::new(2, 1, round);
         table.feed(1, 9, &[Frame::Have(vec![IdRange::one(id)])]);
         let sent = table.send(2, "banana");

@@ -92,8 +92,8 @@ fn lost_datagrams_delay_death_briefly() {
 fn reordered_answer_clears_no_suspicion() {
     for mode in MODES {
         let mut table = recorded_ring(mode);
-        // Gaps in the replay window close together, every two seconds from the first gap. The
-        // answer's gap therefore stays open for four.
+        // All gaps in the replay window expire together, on a two-second cycle that starts with the
+        // first gap. Opening one first keeps the answer's gap open for four seconds.
         let [_, first] = [0; 2].map(|_| table.sealed(2, 3, &[Frame::Have(vec![])]));
         table.inject(2, 3, &first);
         let [answer, later] = [Frame::Answer { on_behalf_of: None }, Frame::Have(vec![])]
@@ -137,8 +137,8 @@ fn dies_after(mode: Encryption, replays: bool) -> usize {
     steps
 }
 
-/// Forwards what nodes 1 and 2 send to the eavesdropper to the other node, from the eavesdropper's
-/// address. Returns the number of datagrams.
+/// Makes the eavesdropper a relay between nodes 1 and 2: each datagram sent to it is forwarded to
+/// the other node, from its own address. Returns the number of datagrams.
 fn forward(table: &mut Table) -> usize {
     table.run(MS * 20);
     let to_eve =
@@ -175,7 +175,7 @@ fn link_recovers_from_relayed_handshake() {
     }
 }
 
-/// Regression: it was accepted an hour later, as the newest datagram of its session.
+/// Regression: a withheld datagram was accepted an hour later, as the newest of its session.
 #[test]
 fn old_session_datagram_is_dropped() {
     for mode in MODES {
@@ -252,7 +252,7 @@ fn replayed_unlink_is_ignored() {
     }
 }
 
-/// The hello, the welcome, and the message.
+/// Delivery takes three datagrams: the hello, the welcome, and the message.
 #[test]
 fn handshake_adds_one_round_trip() {
     let mut table = Table::with(2, &[(1, 2)], |config| config.launch = None);
@@ -320,7 +320,7 @@ fn immediate_leave_is_announced() {
     }
 }
 
-/// Everything that its neighbours sent during the pause is in its receive buffer.
+/// Everything that was sent to the node during its pause is in its receive buffer.
 #[test]
 fn resumed_node_accepts_buffered_datagrams() {
     for mode in MODES {

@@ -32,8 +32,8 @@ impl Saved {
     }
 }
 
-/// A pair whose nodes have evicted two messages and hold four: of both nodes, with and without a
-/// topic and a lead, and a large one.
+/// Two nodes that have each evicted two messages and hold four. The four come from both nodes, and
+/// vary in topic and clock lead. One is large.
 fn pair_with_history() -> Table {
     let mut table = Table::with(2, &[(1, 2)], |config| config.limits_mut().messages_max = 4);
     table.run(SECOND);

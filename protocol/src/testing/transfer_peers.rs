@@ -199,7 +199,8 @@ impl TransferPeers {
     }
 }
 
-/// Every fourth peer is of release 577b404, and node 5 knows extensions but not chunks.
+/// A peer's reply to a capability probe. Every fourth peer acts like release 577b404, which has no
+/// extensions. Node 5 supports extensions but not chunks.
 fn capability_reply(peer: NodeId, prober: PeerAddr) -> Vec<u8> {
     if peer.0.is_multiple_of(4) {
         return codec::encode(&Frame::Answer { on_behalf_of: Some(prober) });

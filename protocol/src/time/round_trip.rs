@@ -50,8 +50,8 @@ impl RoundTrip {
         self.measure(sample);
     }
 
-    /// Raises the estimate to at least `time` until the next sample. For a wait that ended without
-    /// yielding a sample.
+    /// Raises the estimate to at least `time` until the next sample. Call it when a wait ends
+    /// without yielding a sample.
     pub(crate) fn raise_to(&mut self, time: Duration) {
         let micros = u32::try_from(time.as_micros()).unwrap_or(u32::MAX);
         if micros > self.smoothed {

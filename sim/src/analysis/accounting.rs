@@ -15,8 +15,8 @@ use gossip_protocol::{Timing, TrafficCounters, Volume};
 pub struct Accounting {
     /// The traffic of all nodes since the warm-up.
     pub traffic: TrafficCounters,
-    /// Whether `traffic` covers all nodes, and the messages will cause no more. If not, costs per
-    /// message are unknown.
+    /// Whether `traffic` covers all nodes, and the messages will cause no further traffic. If not,
+    /// costs per message are unknown.
     pub is_complete: bool,
     /// The largest number of payloads sent by one node.
     pub payload_load: u64,
@@ -27,7 +27,8 @@ pub struct Accounting {
 }
 
 impl Accounting {
-    /// Divides a total among `messages`. Returns `None` if there are none, or if it is incomplete.
+    /// Divides `total` by `messages`. Returns `None` if there are no messages, or if the traffic
+    /// count is incomplete.
     #[must_use]
     pub fn per_message(&self, total: u64, messages: usize) -> Option<f64> {
         (self.is_complete && messages > 0).then(|| total as f64 / messages as f64)

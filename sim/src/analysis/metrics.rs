@@ -262,8 +262,8 @@ mod tests {
 
     #[test]
     fn star_has_no_redundancy() {
-        // From the centre: a copy to each leaf, and none back. From a leaf: one more to the
-        // centre, and none back to that leaf.
+        // If the origin is the centre, each leaf gets one copy and sends none back. If it is a
+        // leaf, it sends one copy to the centre and gets none back.
         let centre = spread(9, [1; 8]);
         assert_eq!(centre.relative_message_redundancy(8), Some(0.0));
         assert_eq!(centre.last_delivery_hop(), 1);

@@ -109,7 +109,7 @@ impl DieOut {
     }
 }
 
-/// Returns the highest coverage that any strategy can have from each time on, starting at time 0.
+/// Returns an upper bound on any strategy's coverage, as a step function of time from 0.
 ///
 /// If every node has d links, at most 1 + d + d(d − 1) + … nodes are within k hops of the origin
 /// (the Moore bound). Returns `None` unless copies follow the links of a regular graph, all of
@@ -209,7 +209,7 @@ fn of_mongering(experiment: &Experiment, shape: &Shape, text: &str) -> Vec<Law> 
         && is_uniform_gossip(experiment, shape)
         && experiment.effect.loss == 0.0;
     let k = number(text, "k").filter(|_| applies);
-    // The residue s solves the same equation.
+    // With z = 1 − s and r = k + 1, the equation for the residue s is that of `final_size`.
     let source = "residue s = e^(−(k+1)(1−s)): Demers et al. 1987";
     k.map(|k| prediction("coverage", final_size(k + 1.0), source)).into_iter().collect()
 }

@@ -335,8 +335,8 @@ mod tests {
         assert_eq!(Trace::of("default", ID.parse().unwrap(), said, &Faults::default()), None);
     }
 
-    /// The neighbours sent it copies before detecting the failure, so the cost exceeds that of a
-    /// flood among the surviving nodes.
+    /// The failed node's neighbours sent it copies before detecting the failure, so the cost
+    /// exceeds that of a flood among the surviving nodes.
     #[test]
     fn no_theory_after_neighbour_failure() {
         let theory = |nodes: Vec<Said>| trace(nodes, &[]).figures.copies.theory;
@@ -388,7 +388,7 @@ mod tests {
     #[test]
     fn infers_delivery_before_restart() {
         let mut nodes = ring(8, 1);
-        // It got the message back from the node that it had sent it to.
+        // Node 3 relayed the message to node 4, restarted, and got it back from node 4.
         nodes[2] = held(3, &[1, 2, 3, 4, 3], 0, &[2, 4]);
         let restarted = trace(nodes.clone(), &[]);
         let three = restarted.node(NodeId(3)).unwrap();

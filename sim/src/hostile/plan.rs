@@ -19,15 +19,17 @@ pub mod draw;
 const EVERYWHERE_WITHIN: Duration = Duration::from_secs(35);
 /// The network must be at rest this long after the last fault.
 ///
-/// A second or two is typical, but timeouts can add up. A neighbour that has never answered is
-/// waited for 30 s. If part of the overlay then forms an island, detecting that takes about 40 s
-/// more. A dead peer is probed after an eighth of the time since it died, which is at most 45 s.
+/// A second or two is typical, but timeouts can add up. A node waits 30 s for a neighbour that has
+/// never answered. If part of the overlay then forms an island, detecting that takes about 40 s
+/// more. A dead peer is probed after an eighth of the time since it died, and it died at most 45 s
+/// before the faults ended.
 const REST_WITHIN: Duration = Duration::from_secs(90);
 /// How long the network must then stay at rest.
 const QUIET_FOR: Duration = Duration::from_secs(10);
-/// The longest that a send window may stay closed. A dead neighbour is suspected after 2 s. One that
-/// no longer hears this node reports that 2 s later, in a heartbeat, which comes within 1.25 s; one
-/// of two may be lost. Back-pressure then lasts another 0.1 s, and the window reopens within 1 s.
+/// The longest that a send window may stay closed. A dead neighbour is suspected after 2 s. A
+/// neighbour that stops hearing this node notices after 2 s, and reports it in its next heartbeat.
+/// Heartbeats are up to 1.25 s apart, and one may be lost. Back-pressure then lasts another 0.1 s,
+/// and the window reopens within 1 s.
 const HELD_UP_FOR: Duration = Duration::from_millis(2_000 + 2 * 1_250 + 100 + 1_000);
 /// How often the conditions are checked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -51,7 +53,7 @@ pub struct Plan {
     pub node_options: NodeOptions,
     /// The encryption and label of each node, node 1 first; empty for the defaults.
     pub security: Vec<Security>,
-    /// When which node gets which keys, by time.
+    /// Key changes in order of time: when, at which node, and the new keys.
     pub key_changes: Vec<(Duration, (u32, Keys))>,
     /// The nodes that start later than the rest, by an action, or never.
     pub late: Vec<u32>,
@@ -61,7 +63,7 @@ pub struct Plan {
     pub faulty_for: Duration,
 }
 
-/// The result of a run in which all promises held.
+/// The result of a run in which all guarantees held.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Outcome {
     /// How many messages were accepted.
@@ -79,7 +81,7 @@ pub struct Outcome {
 }
 
 impl Plan {
-    /// The scenario of a seed, in which these hazards are drawn as well.
+    /// Draws the scenario for `seed`. Each of `hazards` may be added to the usual faults.
     pub fn random(seed: u64, hazards: &[Hazard]) -> Self {
         Draw::plan(seed, hazards)
     }
@@ -141,7 +143,8 @@ impl Plan {
         })
     }
 
-    /// Waits until all nodes have all messages: they are linked, and no neighbour has what another lacks.
+    /// Waits until all nodes have all messages: the overlay is connected, and no node lacks a
+    /// message that a neighbour has.
     fn get_everywhere(
         simulation: &mut Simulation,
         within: Duration,
@@ -180,8 +183,9 @@ impl Plan {
         }
     }
 
-    /// Counts the datagrams of a period without deliveries. With little retention, a shuffle partner
-    /// may still supply messages that all neighbours have evicted.
+    /// Waits for a period without deliveries, and counts its datagrams. Deliveries can occur at
+    /// rest: with low retention limits, a shuffle partner may supply messages that all neighbours
+    /// have evicted.
     fn datagrams_at_rest(simulation: &mut Simulation) -> Result<u64, Box<dyn Error>> {
         let mut delivered_before = simulation.counters().delivered;
         for _ in 0..REST_WITHIN.as_secs() / QUIET_FOR.as_secs() {
@@ -205,7 +209,8 @@ impl Plan {
         // A strategy that polls when idle does so ten times a second, and each poll is answered.
         let calls = if self.options.spreading.strategy.calls_at_rest() { 20.0 } else { 0.0 };
         let nodes = living.len() as f64 * (1.5 + calls);
-        // A heartbeat, the name of the component and the summary are three datagrams where they do not fit into one.
+        // The heartbeat, the component name and the summary take three datagrams if they do not fit
+        // into one.
         let is_packed = self.options.limits.packed_datagram_bytes_max >= 128;
         let frames = if is_packed { 1.0 } else { 3.0 };
         let most = (links as f64 * IDLE_DATAGRAMS_PER_END + nodes) * frames;
@@ -222,7 +227,8 @@ pub fn check_delivered(
     simulation: &mut Simulation,
     allowance: Duration,
 ) -> Result<(), Box<dyn Error>> {
-    // A comparison with a neighbour, and two gap timeouts with the pauses of any strategy.
+    // Allows for one anti-entropy exchange with a neighbour and two gap timeouts, including the
+    // delays that any strategy adds.
     let within = Duration::from_secs(30) + allowance;
     simulation.run_until(within, CHECK_INTERVAL, |s| s.undelivered().is_none())?;
     simulation.undelivered().map_or(Ok(()), |what| Err(format!("at rest, {what}").into()))

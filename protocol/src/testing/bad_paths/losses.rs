@@ -71,8 +71,8 @@ fn lossless_path_needs_few_probes() {
     assert_eq!(table.count(|c| c.repairs_sent + c.datagrams_lost), 0);
 }
 
-/// Regression: each new probe repeated those of half an RTT earlier, with their payloads, so 394 of
-/// 400 messages were probed twice.
+/// Regression: each new probe also covered the messages probed half an RTT earlier, and resent
+/// their payloads. So 394 of 400 messages were probed twice.
 #[test]
 fn single_loss_causes_few_retransmissions() {
     let mut table = Table::ring(8);

@@ -17,7 +17,8 @@ fn key_ids(table: &Table, from: u32) -> Vec<[u8; 2]> {
     ids
 }
 
-/// Each end then sends in a session in which it receives only the key exchange.
+/// Simultaneous hellos create two sessions. Each end sends in one of them, and receives only key
+/// exchange messages in that one.
 #[test]
 fn rekeys_after_simultaneous_hellos() {
     let mut table = line(&[Encryption::Required; 2]);
@@ -55,7 +56,7 @@ fn unused_session_keys_are_erased() {
     assert!(table.node(1).reveal(NodeId(2), &sent).is_none());
 }
 
-/// The peer would reply in the old session, which has expired at this end.
+/// The peer must not reply in the old session, which has expired at the sender.
 #[test]
 fn reply_arrives_after_long_silence() {
     let mut table = Table::with(2, &[], |config| {
@@ -73,7 +74,7 @@ fn reply_arrives_after_long_silence() {
     assert_eq!(table.count(|c| c.dropped_session), 0);
 }
 
-/// A host with several addresses must send its response from the one that was addressed.
+/// A host with several addresses must respond from the one that received the request.
 #[test]
 fn key_exchange_validates_address() {
     let mut table = Table::with_links(2, &[(1, 2)]).secured(Encryption::Required);
@@ -85,7 +86,8 @@ fn key_exchange_validates_address() {
     assert!(table.node(2).last_datagram_was_in_session());
 }
 
-/// The hello, the welcome, both messages of the key exchange, and the message.
+/// Delivery takes five datagrams: the hello, the welcome, both messages of the key exchange, and
+/// the message.
 #[test]
 fn encryption_adds_one_round_trip() {
     let mut table = line(&[Encryption::Required; 2]);

@@ -21,7 +21,8 @@ fn key_removal_right_after_handshake() {
     }
 }
 
-/// Its nonces are still valid, so a recorded opening could make the session again.
+/// The ended session's nonces are still valid, so a replay of its opening datagram could recreate
+/// it.
 #[test]
 fn restored_key_revives_no_session() {
     for mode in MODES {

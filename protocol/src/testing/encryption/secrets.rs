@@ -13,7 +13,7 @@ fn outsiders_cause_no_public_key_work() {
         let before = OPERATIONS.get();
         assert!(before > 0, "the counter works");
         for (from, to, bytes) in &recorded {
-            // A fresh counter, so that only the tag stands in the way.
+            // Use a fresh counter, so that only the tag check can reject the datagram.
             let mut sealed = header::read(bytes).unwrap();
             if let header::Header::Opening { counter, .. }
             | header::Header::Session { counter, .. } = &mut sealed.header

@@ -114,7 +114,7 @@ fn full_links_admit_one_message() {
         for _ in 0..tenths {
             window(fixture);
             fixture.wait(100);
-            // The neighbours answer, so they count as slow, and their links not as broken.
+            // The neighbours answer, so their links count as slow rather than broken.
             fixture.receive(2, Frame::Got(Vec::new()));
             fixture.receive(3, Frame::Got(Vec::new()));
         }
@@ -166,7 +166,8 @@ fn silent_link_is_pinged_then_skipped() {
     assert_eq!(fixture.node().in_flight(), 1);
     fixture.wait(1);
     assert_eq!(fixture.node().in_flight(), 0);
-    // Neither an empty link nor a new message shows that it works.
+    // The link stays skipped: neither having nothing in flight nor sending a new message shows that
+    // it works.
     fixture.receive(2, Frame::Have(vec![IdRange::one(MessageId::new(1, 1, 1))]));
     send(&mut fixture, 6);
     assert_eq!(receivers!(fixture.wait(1_900), Frame::Timestamp(_)), [2; 2], "one a second");
@@ -194,7 +195,7 @@ fn distant_neighbour_is_pinged_early() {
     let mut fixture =
         Fixture::with(&[2], |config| config.timing_mut().ack_timeout_initial = MS * 2_000);
     fixture.wait(2_000);
-    // Twice, or membership measures again with each heartbeat.
+    // Two samples are needed, or membership measures the RTT again with each heartbeat.
     (0..2).for_each(|_| fixture.learn_round_trip(2, 1_200));
     send(&mut fixture, 6);
     assert_eq!(receivers!(fixture.wait(301), Frame::Timestamp(_)), [2]);
@@ -212,7 +213,7 @@ fn pause_does_not_expire_link() {
 
 #[test]
 fn skipped_neighbours_get_offers() {
-    // A 128th is 10 messages, or 5 long ones.
+    // 1/128 of the retention limits is 10 short messages, or 5 long ones.
     for (bytes, many) in [(6, 11), (1_000, 6)] {
         let mut fixture = Fixture::with(&[2, 3], |config| {
             spread_by("mongering")(config);

@@ -40,7 +40,7 @@ fn deaf_neighbour_needs_confirmation() {
     assert_eq!(fixture.receive(2, beat(false, Some(2_000))), [(2, PROBE), (4, indirect)]);
     assert_eq!(fixture.counters().probes_sent, 2);
     fixture.wait(100);
-    // What it heard was sent before the link became unconfirmed.
+    // Node 2 last heard node 1 200 ms ago, which is before the link became unconfirmed.
     fixture.receive(2, beat(false, Some(200)));
     fixture.wait(1_900);
     assert_eq!(fixture.state(2), Some(Suspected));

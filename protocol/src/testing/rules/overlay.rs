@@ -8,7 +8,7 @@ fn joining(fixture: &mut Fixture) -> Vec<u32> {
     (2..=9).filter(|node| fixture.state(*node) == Some(Joining)).collect()
 }
 
-/// A neighbour with these links leaves.
+/// Makes the neighbour `node` leave. `theirs` are its own neighbours.
 fn leave(fixture: &mut Fixture, node: u32, theirs: &[u32]) -> Sent {
     fixture.receive(node, links(theirs, false));
     fixture.receive(node, Frame::Leave)

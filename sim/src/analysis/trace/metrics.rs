@@ -146,15 +146,16 @@ impl Figure {
         Self { value, floor: none, theory: none, estimate: none, to_floor: none, to_theory: none }
     }
 
-    /// Sets the lower bound. One above the measured value is dropped: the overlay has changed.
+    /// Sets the lower bound, unless it exceeds the measured value, which means that the overlay has
+    /// changed.
     fn floor(self, floor: Option<f64>) -> Self {
         let floor = floor.filter(|floor| *floor <= self.value);
         let to_floor = floor.filter(|floor| *floor > 0.0).map(|floor| self.value / floor);
         Self { floor, to_floor, ..self }
     }
 
-    /// Sets the theoretical value. One above the measured value is dropped: copies are still in
-    /// flight, or links were added.
+    /// Sets the theoretical value, unless it exceeds the measured value, which means that copies
+    /// are still in flight or links were added.
     fn theory(self, theory: Option<f64>) -> Self {
         let theory = theory.filter(|theory| *theory <= self.value);
         let to_theory = theory.filter(|theory| *theory > 0.0).map(|theory| self.value / theory);
@@ -226,9 +227,9 @@ pub(super) fn compute(
     }
 }
 
-/// Returns all deliveries, with untimed ones last, and separately the timed deliveries among all
-/// nodes including unknown ones. The latter gives times to coverage that hold whatever the unknown
-/// nodes received.
+/// Returns two spreads. The first has all deliveries, with untimed ones last. The second has only
+/// timed deliveries and counts unknown nodes as not reached, so its times to coverage hold whatever
+/// those nodes received.
 fn spreads(nodes: &[TraceNode], coverage: Coverage) -> (Spread, Spread) {
     let arrivals = nodes.iter().filter_map(TraceNode::arrival).filter(|(_, hops)| *hops > 0);
     let span = |us: f64| Duration::from_nanos((us * 1e3).round() as u64);
@@ -310,7 +311,8 @@ impl Trace {
 fn hop_latencies_us(receipts: &BTreeMap<NodeId, &Receipt>) -> Vec<f64> {
     let hop = |receipt: &&Receipt| {
         let from = receipts.get(&receipt.from?)?;
-        // Otherwise the sender reports a later copy, such as one received after a restart.
+        // A sender without a lower hop count is reporting a later copy, such as one received after
+        // a restart, so its arrival time does not apply.
         (from.hops < receipt.hops).then(|| (receipt.after_us - from.after_us).max(0.0))
     };
     let mut hops: Vec<f64> = receipts.values().filter_map(hop).collect();

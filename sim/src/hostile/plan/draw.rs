@@ -25,10 +25,10 @@ pub(super) struct Draw {
     key_changes: Vec<(Duration, (u32, Keys))>,
     faulty_for: Duration,
     actions: Vec<(Duration, Action)>,
-    /// Which nodes are up, as far as the plan goes, in the order of its actions.
+    /// Which nodes are up after the actions drawn so far.
     up: Vec<bool>,
     late: Vec<u32>,
-    /// The faults that apply to all datagrams, and the current cuts.
+    /// The faults that apply to all datagrams.
     everywhere: Vec<FaultRule>,
     cuts: Vec<FaultRule>,
 }
@@ -70,7 +70,7 @@ impl Draw {
         draw.end_faults();
         draw.replays();
         hazards.iter().for_each(|hazard| hazard.draw(seed, &mut draw));
-        // Stable: actions of the same time keep their order.
+        // The sort is stable, so simultaneous actions keep their order.
         draw.actions.sort_by_key(|(at, _)| *at);
         let Self {
             options,
@@ -127,7 +127,7 @@ impl Draw {
             .0
     }
 
-    /// Limits so low that they are reached: promises hold for the messages retained.
+    /// Limits low enough to be reached. The guarantees then cover only the retained messages.
     fn tiny_limits(&mut self) -> Limits {
         let messages_min = least_of(|limits| &mut limits.messages_max, self.nodes);
         Limits {
@@ -224,7 +224,7 @@ impl Draw {
         }
     }
 
-    /// Draws one fault. Call it in the order of time.
+    /// Draws one fault. Calls must be in ascending order of `at`.
     fn fault(&mut self, at: Duration) {
         match self.below(12) {
             0 => self.crash_some(at),

@@ -102,7 +102,7 @@ fn make_links(draw: &mut Draw) {
     }
 }
 
-/// Some limits are the smallest that are allowed.
+/// Sets some limits to their smallest allowed values.
 fn take_least_limits(draw: &mut Draw) {
     // The message size, and the limits that connectivity and deduplication need, keep their defaults.
     let limits: [fn(&mut Limits) -> &mut usize; 11] = [
@@ -197,7 +197,7 @@ fn feed(draw: &mut Draw) {
         draw.at(at, Action::Feed { node, texts });
         draw.at(Duration::MAX, Action::Feed { node, texts: 0 });
     }
-    // So that a few messages fill a link.
+    // Usually lower the in-flight limit, so that a few messages fill a link.
     if draw.rng.random_bool(0.7) {
         Arc::make_mut(&mut draw.options.limits).in_flight_max = draw.rng.random_range(8..64);
     }
