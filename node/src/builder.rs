@@ -20,7 +20,7 @@ use crate::runtime::{self, ClusterConfig, HANDOVER_TIMEOUT, Options, Runtime};
 #[cfg(feature = "storage")]
 mod restore;
 
-/// How many assigned UDP ports are tried until the TCP port with the same number is free too.
+/// With port 0, the maximum attempts to find a port number that is free for both UDP and TCP.
 #[cfg(feature = "control")]
 const PORT_ATTEMPTS: usize = 16;
 
@@ -51,7 +51,7 @@ pub enum SpawnError {
     #[cfg(feature = "storage")]
     #[error(transparent)]
     Storage(#[from] crate::StorageError),
-    /// The given incarnation is not above this one, which the data directory records.
+    /// The configured incarnation must exceed this one, which is stored in the data directory.
     #[cfg(feature = "storage")]
     #[error("the incarnation must be higher than {0}, which the data directory records")]
     Incarnation(Incarnation),
@@ -61,7 +61,7 @@ pub enum SpawnError {
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct Builder {
-    /// Its number, start, key and seed are set at the end.
+    /// Its `node`, `start`, `key` and `seed` are placeholders until `settle` fills them in.
     config: Config,
     keys: Keys,
     key_file: Option<PathBuf>,
@@ -85,7 +85,8 @@ pub struct Builder {
 }
 
 impl Builder {
-    /// Begins with the network's [`Key`], which all its nodes share, or with several [`Keys`].
+    /// Creates a builder with the network's [`Key`], which all its nodes share, or with several
+    /// [`Keys`].
     pub fn new(keys: impl Into<Keys>) -> Self {
         let mut cluster = ClusterOptions::default();
         cluster.fixed_neighbours = true;
@@ -118,8 +119,8 @@ impl Builder {
         }
     }
 
-    /// Begins with the keys in a file, as `gossip new-key` writes it. The node reloads the file when
-    /// it changes, so keys can be rotated without a restart.
+    /// Creates a builder with the keys in a file written by `gossip new-key`. The node reloads the
+    /// file when it changes, so keys can be rotated without a restart.
     ///
     /// # Errors
     ///
@@ -129,7 +130,7 @@ impl Builder {
         Ok(Self::new(read_keys(&path)?).watch_key_file(path))
     }
 
-    /// Replaces the keys whenever this file has other ones; see [`Runtime::watch_key_file`].
+    /// Reloads the keys whenever this file changes; see [`Runtime::watch_key_file`].
     pub fn watch_key_file(self, path: impl Into<PathBuf>) -> Self {
         Self { key_file: Some(path.into()), ..self }
     }
@@ -183,7 +184,7 @@ impl Builder {
         Self { number: Some(number), ..self }
     }
 
-    /// Sets the number to try first, in place of a drawn one.
+    /// Sets the initial node number instead of a random one. It is still replaced if it is taken.
     pub fn first_number(self, number: NodeId) -> Self {
         Self { first_number: Some(number), ..self }
     }

@@ -83,7 +83,7 @@ pub struct StorageFailure {
     pub was_relayed: bool,
 }
 
-/// The most bytes of a payload that count as short.
+/// The maximum length of a short payload, in bytes. Longer ones are called large.
 pub(crate) const SHORT_BYTES_MAX: usize = gossip_protocol::Query::PAYLOAD_BYTES_MAX;
 /// A survey ends after this many timeouts; see [`gossip_protocol::Node::survey`].
 pub(crate) const SURVEY_TIMEOUTS: u32 = 10;

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) mod resolver;
 
-/// The port of a seed that names none.
+/// The port of a seed that does not specify one.
 pub const DEFAULT_PORT: u16 = 7000;
 
 /// The most seeds of a node. Each host name has a resolver thread, and may have many addresses.
@@ -18,8 +18,8 @@ pub const SEEDS_MAX: usize = 64;
 const NAME_BYTES_MAX: usize = 253;
 const LABEL_BYTES_MAX: usize = 63;
 
-/// Returns the address that listens at [`DEFAULT_PORT`] on all addresses: IPv4 and IPv6, or only
-/// IPv4 if the system has no IPv6.
+/// Returns the wildcard address with [`DEFAULT_PORT`]: dual-stack, or only IPv4 if the system has
+/// no IPv6.
 #[must_use]
 pub fn default_listen() -> SocketAddr {
     match UdpSocket::bind((Ipv6Addr::UNSPECIFIED, 0)) {

@@ -85,9 +85,9 @@ struct Shared {
     addr: SocketAddr,
     #[cfg(feature = "metrics")]
     metrics_addr: Option<SocketAddr>,
-    /// The socket loop's thread, for whoever waits first.
+    /// The join handle of the socket loop's thread. The first caller that waits takes it.
     thread: Receiver<JoinHandle<()>>,
-    /// Disconnects when that thread ends. It sets `result` first, unless it panics.
+    /// Disconnects when the loop's thread ends. The thread sets `result` first, unless it panics.
     ended: Receiver<Infallible>,
     result: Arc<OnceLock<Result<(), ShutdownError>>>,
 }
@@ -223,7 +223,8 @@ impl Handle {
             });
             let texts = Texts::new(batch, topic.parse()?, RELAYS, WaitPolicy::RefuseIfHeld);
             let (accepted, refused) = self.0.queue.admit(texts)??;
-            // Offer twice what the node took, so that few payloads are copied twice.
+            // Make the next batch twice what the node accepted. Payloads that it does not accept
+            // have to be copied again.
             count = (2 * accepted.len()).clamp(BATCH_MESSAGES / 16, BATCH_MESSAGES);
             payloads = &payloads[accepted.len()..];
             ids.extend(accepted);
@@ -396,7 +397,7 @@ impl Handle {
 impl Shared {
     fn join(&self) -> Result<(), ShutdownError> {
         let _ = self.ended.recv();
-        // A panic shows in the missing result.
+        // If the thread panicked, `result` is unset, which is reported below.
         let _ = self.thread.try_recv().map(JoinHandle::join);
         let panicked = || Err(ShutdownError::Failed("the node's thread panicked".into()));
         self.result.get().cloned().unwrap_or_else(panicked)

@@ -32,7 +32,7 @@ pub fn read_keys(path: impl AsRef<Path>) -> io::Result<Keys> {
 /// The same as [`read_keys`], without the file's name.
 pub fn read_keys_from(file: impl Read) -> io::Result<Keys> {
     let invalid = |why: String| io::Error::new(ErrorKind::InvalidData, why);
-    // Growing would leave copies behind.
+    // Preallocate, because reallocation would leave copies of the keys in freed memory.
     let mut bytes = Zeroizing::new(Vec::with_capacity(2 * FILE_BYTES_MAX));
     if file.take(FILE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes)? > FILE_BYTES_MAX {
         return Err(invalid(format!("it is larger than {} KiB", FILE_BYTES_MAX >> 10)));

@@ -13,7 +13,7 @@ use crate::addresses::reachable;
 
 /// The delay after a failed `accept`, for example when out of file descriptors.
 const RETRY_AFTER: Duration = Duration::from_millis(20);
-/// Enough for the accepting thread and those of connections: requests and answers are on the heap.
+/// The stack size of the accepting and connection threads. Requests and responses are on the heap.
 pub(crate) const STACK_BYTES: usize = 128 << 10;
 
 /// Stops the thread and closes the port when dropped.

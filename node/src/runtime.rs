@@ -158,14 +158,14 @@ pub struct Runtime {
     timed_out: bool,
     /// Blocking receives since the last check for a backlog.
     lone: u8,
-    /// Whether this iteration relayed a lone message to several peers.
+    /// Whether this iteration relayed a lone message (one with no backlog) to several peers.
     fanned_out: bool,
-    /// Whether to yield the CPU after that.
+    /// Whether to yield the CPU when `fanned_out` is set.
     yields: bool,
     state: State,
     secured: security::Secured,
     handover_timeout: Duration,
-    /// The messages that the handover did not place.
+    /// The messages that no other node had confirmed when the handover ended.
     unshared: Vec<MessageId>,
     #[cfg(feature = "control")]
     control: Option<control_port::OpenPort>,
@@ -186,7 +186,7 @@ impl std::fmt::Debug for Runtime {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
     Running,
-    /// Running, without new messages, until peers have this node's own.
+    /// Refusing new messages, and running until peers have those that this node originated.
     HandingOver {
         until: Monotonic,
     },
@@ -368,7 +368,8 @@ impl Runtime {
         let finished =
             self.finish().map_err(|error| Error::Io("stop cleanly", io::Error::other(error)));
         let now = self.clock.now();
-        // Before the readers' requests are dropped: they continue with the stopped node.
+        // Publish the stopped node before dropping the readers' requests, because the readers then
+        // continue from its store.
         self.commands.close(self.node);
         drop(self.readers);
         self.subscribers.finish(now.wall, clock::monotonic);
@@ -445,7 +446,8 @@ impl Runtime {
         self.readers.serve(now, &self.node);
         #[cfg(feature = "storage")]
         if let Some(journal) = &mut self.journal {
-            // Not every new neighbour has an event, so the journal also checks periodically.
+            // Save a raised incarnation at once. The journal checks for new neighbours
+            // periodically, because not all of them cause an event.
             if events.iter().any(|event| matches!(event, Event::IncarnationRaised { .. })) {
                 journal.update_identity(&self.node);
             }

@@ -156,8 +156,8 @@ impl DataDir {
     }
 
     fn try_commit(&mut self, batch: &Batch) -> Result<(), Fault> {
-        // Reopening scans the whole file, so first check that there is a point. A smaller batch
-        // may fit where the last one did not.
+        // Reopening scans the whole file, so first check that space has been freed. Skip the check
+        // for a smaller batch, which may fit where the last one did not.
         if self.database.is_none() && batch.bytes() >= self.failed_bytes {
             self.device.probe()?;
         }
@@ -205,8 +205,8 @@ fn transact(
     change: impl FnOnce(&WriteTransaction) -> Result<(), Fault>,
 ) -> Result<(), Fault> {
     let mut transaction = database.begin_write()?;
-    // This costs a second fsync. With one, damage to the last commit cannot be distinguished from
-    // a crash during it, and redb would silently roll it back.
+    // Two-phase commit costs a second fsync. Without it, damage to the last commit cannot be
+    // distinguished from a crash during that commit, and redb would silently roll it back.
     transaction.set_two_phase_commit(true);
     change(&transaction)?;
     Ok(transaction.commit()?)

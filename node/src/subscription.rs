@@ -17,8 +17,8 @@ use crate::runtime::readers::Reader;
 const ITEMS_MAX: usize = 1_024;
 /// No further batch is fetched while the payloads in the channel exceed this.
 const BYTES_MAX: usize = 4 << 20;
-/// The bounds of the time between two checks of that, which doubles. A channel signals only that it
-/// has room for an item.
+/// The interval for polling that byte limit doubles from the minimum to the maximum. Polling is
+/// needed because a channel signals only that it has room for an item.
 const PAUSE_MIN: Duration = Duration::from_millis(1);
 const PAUSE_MAX: Duration = Duration::from_millis(64);
 /// How often an idle subscription checks whether it has been dropped.
@@ -56,7 +56,7 @@ fn forward(mut reader: Reader, items: &Sender<Item>, alive: &Receiver<Infallible
     {
         for item in batch.items {
             queued.push(&item);
-            // `select!` costs several times as much.
+            // Try a plain send first, because `select!` costs several times as much.
             let Err(refused) = items.try_send(item) else { continue };
             select! {
                 send(items, refused.into_inner()) -> sent => if sent.is_err() { return },

@@ -108,7 +108,7 @@ impl Aggregation {
         true
     }
 
-    /// Handles a partner's half, its reply, or the announcement of an aggregation.
+    /// Handles half of a partner's mass, a partner's reply, or the announcement of an aggregation.
     pub(crate) fn on_share(
         &mut self,
         fx: &mut Effects,
@@ -196,7 +196,7 @@ mod tests {
         assert_eq!(table.count(|counters| counters.limit_aggregations_refused), 2);
     }
 
-    /// The half is returned to its sender, like one that arrives too late.
+    /// Mass that would overflow is returned to its sender, like mass that arrives too late.
     #[test]
     fn overflowing_mass_is_refused() {
         let mut table = Table::with_links(2, &[(1, 2)]);

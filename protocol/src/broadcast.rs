@@ -111,7 +111,8 @@ impl Broadcast {
                 let before = self.links.up(link);
                 let was_quiet = before.is_some_and(|before| before != LinkState::Alive);
                 if was_quiet && link.state == LinkState::Alive {
-                    // Its messages in flight are due for a probe, and count for flow control again.
+                    // The link is alive again, so its in-flight messages are due for a probe, and
+                    // count for flow control again.
                     self.recovery.repair.timer.at(now);
                     self.store.rescan_in_flight();
                 }
@@ -130,7 +131,8 @@ impl Broadcast {
         }
     }
 
-    /// Runs the timers that have expired. `membership_ticked` is whether membership's just did.
+    /// Runs the timers that have expired. `membership_ticked` is whether a membership timer just
+    /// fired.
     pub(crate) fn tick(&mut self, fx: &mut Effects, membership_ticked: bool) {
         let Self { store, links, recovery, flow, transport, .. } = self;
         let Recovery { probes, repair, replies, .. } = recovery;
@@ -194,8 +196,8 @@ impl Broadcast {
         repair.missing().saturating_add(unrequested.count() as u64)
     }
 
-    /// Returns whether a large message has to wait: after back-pressure, or while so many are arriving
-    /// that another could push one out of the store too early.
+    /// Returns whether a new large message has to wait: after back-pressure, or while so many are
+    /// being downloaded that another could evict one from the store too early.
     pub(crate) fn holds_large_messages(&self, fx: &Effects) -> bool {
         let arriving = self.downloads.as_ref().map_or(0, |downloads| downloads.used.bytes);
         self.flow.holds_large_messages(fx.now)
@@ -227,7 +229,8 @@ impl Broadcast {
         self.recovery.probes.on_losses(&mut self.links, now, lost);
     }
 
-    /// Handles a datagram that was presumed lost. The path reorders, so signs of loss mean little.
+    /// Handles the late arrival of a datagram that was presumed lost. The path reorders datagrams,
+    /// so apparent losses are unreliable.
     pub(crate) fn on_reordering(&mut self) {
         self.links.watched = 0;
     }

@@ -12,7 +12,7 @@ use gossip_node::{Error, Handle, Item, Message, Stamp, Subscription};
 use serde::{Deserialize, Serialize};
 
 const TOPIC: &str = "config";
-/// The bounds of the time between two requests, which doubles.
+/// The interval between requests doubles from the minimum to the maximum.
 const ASK_INTERVAL_MIN: Duration = Duration::from_millis(250);
 const ASK_INTERVAL_MAX: Duration = Duration::from_secs(300);
 

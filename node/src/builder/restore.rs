@@ -23,10 +23,11 @@ impl Builder {
             if self.incarnation.is_some_and(|given| given <= before.incarnation) {
                 return Err(SpawnError::Incarnation(before.incarnation));
             }
-            // Whatever the clock says, no id is used twice.
+            // Exceed the stored incarnation even if the clock went back, so that no id is reused.
             let incarnation = &mut config.start.incarnation;
             *incarnation = before.incarnation.saturating_add(1).max(*incarnation);
-            // A collision now means that the directory was copied, which its owner should know.
+            // Keep the stored number. A collision then means that the directory was copied, so the
+            // node fails instead of drawing a new number.
             (config.node, cluster.redraw_number, peers) = (before.node, false, before.peers);
             if cluster.options.links.is_some() {
                 config.sample = peers.iter().copied().take(config.limits.sample_max).collect();

@@ -12,8 +12,8 @@ use super::{FRAME_BYTES_MAX, Hello, RESPONSE_BYTES_MAX, Request, Response, Token
 
 /// The delay before reconnecting to a busy node.
 const TRY_AGAIN_AFTER: Duration = Duration::from_millis(5);
-/// How many connections may be closed before authentication. A node closes some during a connection
-/// flood, whereas an unrelated program closes all.
+/// The client gives up after this many connections have been closed before authentication. A
+/// node closes some during a connection flood, whereas an unrelated program closes all.
 const CLOSED_MAX: u32 = 20;
 
 /// A connection to one node. Every request has a timeout.
@@ -165,7 +165,7 @@ impl Client {
         }
     }
 
-    /// Call it once the node has confirmed the subscription.
+    /// Converts the connection to an event stream. The node must have confirmed the subscription.
     pub(super) fn into_subscription(self) -> Result<Subscription, Error> {
         // A paused node may be silent indefinitely.
         self.stream.set_read_timeout(None).map_err(failed(self.addr, self.timeout))?;
@@ -207,7 +207,7 @@ pub(super) fn failed(addr: SocketAddr, timeout: Duration) -> impl Fn(io::Error) 
         }
         ErrorKind::InvalidData => Error::Rubbish(addr),
         ErrorKind::InvalidInput => Error::TooLong,
-        // Reads may report a timeout either way.
+        // A read timeout has either kind, depending on the platform.
         ErrorKind::WouldBlock | ErrorKind::TimedOut => Error::TimedOut(addr, timeout),
         _ => Error::Io(addr, error),
     }

@@ -28,15 +28,16 @@ const TRY_AGAIN_AFTER: Duration = Duration::from_millis(20);
 /// The most members that a client accepts, well above what a survey covers.
 const MEMBERS_MAX: usize = 100_000;
 
-// These travel between releases: append variants, and change none.
+// These types are a wire format shared between releases: append variants, and change none.
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) enum ClusterRequest {
     /// Answered with `Info`.
     Member,
-    /// Answered with any number of `Pending`, one `Member` for each, and `End`.
+    /// Answered with any number of `Pending`, then one `Member` per member, then `End`.
     Survey { query: Query, timeout: Duration },
-    /// Answered with `StrategyRefusal`. It is text, because the node may fail to parse it.
+    /// Answered with `StrategyRefusal`. The strategy is sent as text, because the node may not know
+    /// it and so could not decode it.
     CheckStrategy(String),
 }
 
@@ -220,7 +221,7 @@ fn write_survey(stream: &mut impl Write, survey: Survey) -> io::Result<()> {
     for member in survey.members {
         let mut response = ClusterResponse::Member(Box::new(member));
         match (frame::write(&mut stream, &response), &mut response) {
-            // Too long even by itself. Nothing was written.
+            // This member alone exceeds a frame, so nothing was written. Omit its answer.
             (Err(error), ClusterResponse::Member(member))
                 if error.kind() == ErrorKind::InvalidInput =>
             {

@@ -82,7 +82,8 @@ fn payloads_mut(response: &mut Response) -> Vec<&mut Vec<u8>> {
     }
 }
 
-// These travel between releases: change no variant, and make new requests with `Named`.
+// These types are a wire format shared between releases: change no variant, and add new requests
+// through `Named`.
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) enum PayloadRequest {
@@ -126,7 +127,7 @@ pub(crate) enum PayloadResponse {
     Transport(Box<TransportStatus>),
     Proceed,
     Refused(Refused),
-    /// Senders are held for a slow peer.
+    /// New messages are blocked by back-pressure from a slow peer.
     Held,
     Sent(MessageId),
     /// This many raw bytes follow.

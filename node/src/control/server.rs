@@ -76,7 +76,7 @@ pub(crate) struct Services {
     pub(crate) payloads: Option<Arc<dyn PayloadService>>,
 }
 
-/// Like [`spawn`], for all kinds of connection. Each of `new_tokens` replaces `tokens`.
+/// Like [`spawn`], for all protocol versions. Each list received on `new_tokens` replaces `tokens`.
 pub(crate) fn spawn_services(
     listener: TcpListener,
     mut tokens: Tokens,

@@ -33,14 +33,14 @@ pub(crate) struct Resolved {
 /// The current addresses of a node's seeds. Dropping it ends the resolver threads.
 #[derive(Debug)]
 pub(crate) struct Resolver {
-    /// For each seed; empty until it has an address that the socket can use.
+    /// The addresses of each seed; empty until it has one that the socket can use.
     addrs: Vec<Vec<SocketAddr>>,
     _running: Sender<Infallible>,
 }
 
 impl Resolver {
     /// Starts resolving for a socket bound to `local`. The threads pass each change to `report`,
-    /// which must get it to [`Resolver::on_resolved`].
+    /// which must forward it to [`Resolver::on_resolved`].
     pub(crate) fn start(
         seeds: &[Seed],
         local: SocketAddr,

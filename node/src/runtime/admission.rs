@@ -21,9 +21,10 @@ pub(crate) const ADMISSION_TIMEOUT: Duration = Duration::from_secs(2);
 /// The most messages taken from one request; the client resends the rest. This bounds the queue and
 /// keeps the reply within one frame.
 pub(crate) const TEXTS_MAX: usize = 16_384;
-/// The same for a node without storage, which takes only one window of them anyway.
+/// The limit for a node without storage, which accepts only one send window per request anyway.
 const WINDOW_TEXTS_MAX: usize = 1_024;
-/// With storage, a request stays for further windows for this long, so that they share one sync.
+/// With storage, a partly accepted request stays queued for this long, so that several send windows
+/// of messages share one sync.
 const GROUP_TIME: Duration = Duration::from_millis(100);
 
 /// The accepted ids and why the next message was refused, unless the disk failed.
@@ -32,21 +33,22 @@ pub(crate) type Admitted = Result<(Vec<MessageId>, Option<Refused>), StorageFail
 /// What happens to a request while the window stays closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum WaitPolicy {
-    /// One message is accepted after [`ADMISSION_TIMEOUT`]. While senders are held for a slow peer,
-    /// that applies only to a short one: clients of release 577b404 fail otherwise, but a few large
-    /// messages would evict what the peer needs.
+    /// One message is accepted after [`ADMISSION_TIMEOUT`]. Under back-pressure from a slow peer,
+    /// only a short message is. Clients of release 577b404 would fail without that, whereas a few
+    /// large messages would evict what the peer needs.
     #[cfg(any(test, feature = "control"))]
     OldClient,
-    /// The same, but it is refused with [`Refused::Full`] while senders are held. The client retries.
+    /// One message is accepted after the same timeout, except under back-pressure from a slow peer.
+    /// Then the request is refused with [`Refused::Full`], and the client retries.
     RefuseIfHeld,
-    /// It is refused with [`Refused::Full`] after this time.
+    /// The request is refused with [`Refused::Full`] after this time.
     Timeout(Duration),
 }
 
 /// The messages of one request.
 pub(crate) struct Texts {
     pub(crate) payloads: VecDeque<Vec<u8>>,
-    /// The only message, if there are no others. The client keeps it for a retry.
+    /// A single payload, used instead of `payloads`. It is shared so that the caller can retry.
     pub(crate) shared: Option<Arc<dyn AsRef<[u8]> + Send + Sync>>,
     pub(crate) topic: Topic,
     pub(crate) relays: u8,
@@ -227,7 +229,7 @@ mod tests {
         let mut config =
             Config::new(NodeId(1), gossip_protocol::testing::start(1), Key([1; 32]), 1);
         config.limits_mut().in_flight_max = 4;
-        // A slow link gets a sixteenth of this window.
+        // A slow link's send window is a sixteenth of this limit.
         config.limits_mut().messages_max = 64;
         change(config.limits_mut());
         let addr = ([127, 0, 0, 1], 7002).into();

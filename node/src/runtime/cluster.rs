@@ -56,7 +56,7 @@ pub fn draw_number(seed: u64) -> NodeId {
 #[derive(Debug)]
 pub(super) struct Cluster {
     settings: ClusterConfig,
-    /// For the node that replaces this one after a collision.
+    /// The configuration from which a replacement node is built after a number collision.
     pub(super) config: Config,
     /// Present while a node with seeds runs.
     resolver: Option<Resolver>,
@@ -143,9 +143,9 @@ impl Runtime {
         self.update_seeds();
     }
 
-    /// Polls the initial sample like seeds, so that a restarted node rejoins at once even if it has
-    /// no live seed. That has a time limit, because a node with silent seeds is not ready, and its
-    /// former peers may be gone for good.
+    /// Polls the neighbours from before the restart as if they were seeds, so that the node rejoins
+    /// at once even without a live seed. Polling has a time limit, because a node is not ready
+    /// while its seeds are silent, and its former peers may be gone for good.
     #[cfg(feature = "storage")]
     pub(crate) fn poll_former_peers(&mut self) {
         if let Some(cluster) = self.cluster.as_mut().filter(|it| !it.config.sample.is_empty()) {
@@ -155,7 +155,8 @@ impl Runtime {
         }
     }
 
-    /// Needs no deadline of its own: the polls wake the loop.
+    /// Stops polling the former peers after the time limit. This needs no deadline of its own,
+    /// because the polls wake the loop.
     pub(super) fn expire_former_peers(&mut self, now: Now) {
         if let Some(cluster) = &mut self.cluster
             && cluster.former_peers.take_if(|(_, until)| *until <= now.monotonic).is_some()
@@ -213,7 +214,7 @@ impl Runtime {
         let Some(cluster) = self.cluster.as_mut().filter(may_redraw) else { return false };
         cluster.redraws += 1;
         let config = &mut cluster.config;
-        // From the nonce, because the other node may have been given the same seed.
+        // Derive the number from the nonce, because the other node may have the same RNG seed.
         let random = blake3::derive_key("gossip-network 2026 redraw v1", &config.start.nonce);
         let (nonce, rest) = random.split_first_chunk().expect("a hash has 32 bytes");
         config.seed = u64::from_le_bytes(*rest.first_chunk().expect("a hash has 32 bytes"));
@@ -243,7 +244,7 @@ impl Runtime {
         self.faults.set(&rules);
         self.number = config.node;
         for watcher in &cluster.watchers {
-            // It has room for every redraw, but may have been dropped.
+            // The channel has room for every redraw, but its receiver may have been dropped.
             let _ = watcher.try_send(self.number);
         }
         for (_, reply) in self.surveys.drain(..) {
@@ -255,11 +256,12 @@ impl Runtime {
     }
 }
 
-/// Sends again the messages that `old` accepted and never passed on. Any other may have been
-/// delivered under its id, so sending it again could deliver it twice.
+/// Resends the messages that `old` accepted and never transmitted. Any other message may have been
+/// delivered under its old id, so resending it could deliver it twice.
 fn take_over(now: Now, old: &Node, new: &mut Node) {
     let status = old.status();
-    // Copies for a peer without a session are counted, but only wait.
+    // A copy counts as sent even while it waits for a session. Without one, nothing was
+    // transmitted.
     let had_session = status.counters.sessions_made > 0;
     new.set_value(status.value);
     let own = own_messages(old, status.node);

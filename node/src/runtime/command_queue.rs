@@ -37,7 +37,8 @@ pub(crate) struct CommandQueue {
     /// Whether a wake-up is already pending.
     waiting: AtomicBool,
     is_stopped: AtomicBool,
-    /// The node after the loop has stopped, so that subscriptions can finish. They take turns with it.
+    /// Holds the node after the loop has stopped, so that subscriptions can finish reading. Each
+    /// takes it from the channel and puts it back.
     stopped_node: (Sender<Box<Node>>, Receiver<Box<Node>>),
     has_stopped_node: AtomicBool,
 }
@@ -80,17 +81,18 @@ impl CommandQueue {
         canonical(self.addr) == addr
     }
 
-    /// Whether commands may wait.
+    /// Whether commands may be pending.
     pub(super) fn has_waiting(&self) -> bool {
         self.waiting.load(Ordering::Acquire)
     }
 
-    /// Whether commands may wait; the next command wakes the loop again.
+    /// Returns whether commands may be pending, and clears the flag so that the next command wakes
+    /// the loop again.
     pub(super) fn take_waiting(&self) -> bool {
         self.has_waiting() && self.waiting.swap(false, Ordering::AcqRel)
     }
 
-    /// Notes that commands may still wait. The loop sees it without a datagram.
+    /// Flags that commands may still be pending. The loop sees this without a wake-up datagram.
     pub(super) fn note_waiting(&self) {
         self.waiting.store(true, Ordering::Release);
     }
@@ -109,7 +111,8 @@ impl CommandQueue {
     ) -> Result<(), Unanswered> {
         let taken = self.commands.send_timeout(Box::new(command), ANSWER_TIMEOUT);
         if self.is_stopped() {
-            // The loop may have run this one, and its reply then still counts.
+            // Return no error: the loop may have run this command before it stopped, and its reply
+            // is then valid.
             self.discard_commands();
         }
         self.wake();
@@ -120,7 +123,7 @@ impl CommandQueue {
         self.is_stopped.load(Ordering::SeqCst)
     }
 
-    /// Drops the commands that the stopped loop will never run, which tells their callers.
+    /// Drops the commands that the stopped loop will never run, which disconnects their callers.
     fn discard_commands(&self) {
         self.receiver.try_iter().for_each(drop);
     }

@@ -44,7 +44,7 @@ struct ControlPort {
     /// The connections refused since the last request.
     refused: AtomicU64,
     message_bytes_max: usize,
-    /// For large payloads from clients, and to them.
+    /// The permits for large payloads from clients, and to clients.
     uploads: Permits,
     downloads: Permits,
 }
@@ -250,7 +250,8 @@ impl PayloadService for ControlPort {
         if bytes <= bytes_max {
             return Ok(());
         }
-        // The node refuses and counts this without reading it, so no page is touched.
+        // Submit an oversized dummy so that the node counts the refusal. It is never read, so its
+        // zeroed pages use no memory.
         let _ = self.queue.submit(move |runtime| {
             let _ = runtime.node.send_anyway(runtime.clock.now(), &vec![0; bytes_max + 1], 1);
         });
@@ -274,7 +275,7 @@ impl PayloadService for ControlPort {
 
     fn follow(&self, topic: Option<Topic>, start: StartAt) -> Result<ReadBatch<'_>, Unanswered> {
         let mut reader = Reader::new(&self.queue, topic, start)?;
-        // The client can save its position only after the first batch.
+        // Return the first batch without waiting, because the client needs it to save its position.
         let read = move || {
             reader.take_start().or_else(|| reader.read(READ_WAIT)).ok_or(Unanswered::Closed)
         };

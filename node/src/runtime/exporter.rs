@@ -25,8 +25,8 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 const OK: &str = "200 OK";
 const UNAVAILABLE: &str = "503 Service Unavailable";
 
-/// The endpoints, which close when this is dropped. A channel holds them because the released
-/// [`Runtime::serve_metrics`] takes a shared reference.
+/// The endpoints, which close when this is dropped. They are kept in a channel because
+/// [`Runtime::serve_metrics`] takes `&self`, and that signature is already released.
 #[derive(Debug)]
 pub(super) struct Exporters {
     listening: (Sender<Listening>, Receiver<Listening>),
@@ -55,7 +55,7 @@ impl Runtime {
         let listener = TcpListener::bind(addr)?;
         let exporter = Arc::new(Exporter { queue: Arc::clone(&self.queue) });
         let on_connection = move |stream| {
-            // Each connection holds a copy, and so does the accepting thread.
+            // Each connection holds a clone of the `Arc`, and so does the accepting thread.
             if Arc::strong_count(&exporter) <= CONNECTIONS_MAX {
                 let exporter = Arc::clone(&exporter);
                 let scrape = thread::Builder::new().name("scrape".into()).stack_size(STACK_BYTES);

@@ -22,11 +22,12 @@ use crate::storage::{Batch, DataDir, Identity, StorageError};
 
 /// How long changes that no sender waits for may accumulate. Peers have them too.
 const LAZY_INTERVAL: Duration = Duration::from_millis(100);
-/// The interval between attempts after a failure, deletions of a few messages, and checks of the peers.
+/// The interval for retrying a failed write, deleting a few evicted messages, and checking for
+/// changed neighbours.
 const SLOW_INTERVAL: Duration = Duration::from_secs(1);
 /// Evicted messages are deleted at once if they exceed this fraction of the retained ones.
 const PRUNE_DIVISOR: u64 = 8;
-/// A transaction ends at either size, because the loop relays nothing while it copies them.
+/// The maximum messages and bytes per transaction. The loop relays nothing while it copies them.
 const BATCH_MESSAGES: usize = 16_384;
 const BATCH_BYTES: usize = 4 << 20;
 /// How long a stopping node waits for one transaction.

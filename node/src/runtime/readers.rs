@@ -12,16 +12,18 @@ use gossip_protocol::{Batch, Monotonic, Node, Now, StartAt, Subscription, Topic,
 use super::command_queue::{ANSWER_TIMEOUT, CommandQueue};
 use crate::control::Unanswered;
 
-/// Nothing more arrives at a stopped node, so there is no catch-up to wait for.
+/// The time at which a stopped node is read. It is past every deadline, so that a subscription does
+/// not wait for a catch-up that cannot happen.
 const END_OF_TIME: Now = Now { monotonic: Monotonic(u64::MAX), wall: Wall(0) };
 
 /// A subscription that is read in batches; see [`Handle::reader`](crate::Handle::reader).
 #[derive(Debug)]
 pub struct Reader {
     queue: Arc<CommandQueue>,
-    /// `None` while the loop has it. A loan outlasts a timeout, so that no batch is lost.
+    /// `None` while it is lent to the loop. It stays there after a read times out, so that no batch
+    /// is lost.
     subscription: Option<Subscription>,
-    /// For [`StartAt::Now`], the batch that says where that is, until it is taken.
+    /// For [`StartAt::Now`], the initial batch, which carries the starting position.
     start: Option<Batch>,
     give_back: Sender<(Subscription, Batch)>,
     returned: Receiver<(Subscription, Batch)>,
@@ -29,7 +31,7 @@ pub struct Reader {
     alive: Arc<()>,
 }
 
-/// A subscription at the loop. It returns to its reader when this is dropped, whatever the reason.
+/// A subscription lent to the loop. Dropping this, for any reason, returns it to its reader.
 #[derive(Debug)]
 struct Loan {
     subscription: Subscription,
@@ -84,7 +86,7 @@ impl Reader {
         if let Some(subscription) = self.subscription.take() {
             let (give_back, reader) = (self.give_back.clone(), Arc::downgrade(&self.alive));
             let loan = Loan { subscription, batch: Batch::default(), give_back, reader };
-            // If this fails, the loan returns at once.
+            // If this fails, the loan is dropped, which returns the subscription at once.
             let _ = self.queue.submit(|runtime| runtime.readers.0.push(loan));
         }
         let (subscription, batch) = match self.queue.wait(&self.returned, timeout) {

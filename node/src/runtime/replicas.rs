@@ -12,7 +12,7 @@ use super::clock;
 use super::command_queue::{ANSWER_TIMEOUT, CommandQueue};
 use crate::control::Unanswered;
 
-/// The bounds of the time between two surveys, which doubles.
+/// The interval between surveys (the step) doubles from the minimum to the maximum.
 const STEP_MIN: Duration = Duration::from_millis(25);
 const STEP_MAX: Duration = Duration::from_secs(2);
 /// A survey waits this many steps for a member.

@@ -18,7 +18,7 @@ use crate::key::{random, read_keys};
 /// follows a symbolic link that is swapped.
 const RELOAD_INTERVAL: Duration = Duration::from_millis(500);
 
-/// What the runtime needs to secure a node that replaces its present one.
+/// The security settings, kept so that a replacement node gets the same ones.
 #[derive(Debug, Default)]
 pub(super) struct Secured {
     security: Security,

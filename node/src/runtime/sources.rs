@@ -27,18 +27,21 @@ pub(super) struct Source {
 pub(super) struct Sources {
     /// Where each peer's latest datagram in a session arrived, and when.
     proven: BTreeMap<SocketAddr, (Source, Monotonic)>,
-    /// The same for other datagrams since the last flush, so at most one batch.
+    /// Where datagrams outside a session arrived since the last flush, so at most one receive
+    /// batch.
     unproven: Vec<(SocketAddr, Source)>,
     fresh_for: Duration,
 }
 
 impl Sources {
-    /// For `fresh_for` after a datagram in a session, no other datagram affects that peer's source.
+    /// After a datagram in a session, datagrams outside it cannot change that peer's source address
+    /// for the duration `fresh_for`.
     pub(super) fn new(fresh_for: Duration) -> Self {
         Self { proven: BTreeMap::new(), unproven: Vec::new(), fresh_for }
     }
 
-    /// Notes where a datagram arrived, once the node has judged it.
+    /// Records the local address of a datagram, after the node has checked whether it is in a
+    /// session.
     pub(super) fn on_datagram(
         &mut self,
         now: Monotonic,
@@ -58,7 +61,7 @@ impl Sources {
         }
     }
 
-    /// The immediate replies have been sent.
+    /// Forgets the unproven sources, once the immediate replies have been sent.
     pub(super) fn on_flushed(&mut self) {
         self.unproven.clear();
     }
@@ -71,7 +74,7 @@ impl Sources {
         within(self.fresh_for).or_else(unproven).or_else(|| within(EXPIRE_AFTER))
     }
 
-    /// The source for this peer does not work.
+    /// Forgets a peer's source address, after sending from it has failed.
     pub(super) fn forget(&mut self, peer: SocketAddr) {
         self.proven.remove(&peer);
         self.unproven.retain(|(from, _)| *from != peer);

@@ -161,7 +161,8 @@ impl Subscriber {
         (Self { cuts: true, gets_gaps: true, ..subscriber }, events)
     }
 
-    /// Queues an event, or only the count of dropped ones. Detects a disconnected receiver.
+    /// Queues an event, or without one only the count of dropped events. Detects a disconnected
+    /// receiver.
     fn notify(&mut self, at: Wall, event: Option<Cow<'_, Event>>, gap: Option<Gap>) {
         let whole_bytes = event.as_ref().map_or(0, |event| event.payload().len());
         let is_cut = self.cuts && whole_bytes > SHORT_BYTES_MAX;
@@ -216,7 +217,8 @@ impl Subscribers {
             let told = Told { at, event: None, lost: *lost };
             let _ = channel.try_send(Queued { told, whole_bytes: 0, gap: None });
         }
-        // Disconnect all before waiting for any, since that ends their pauses.
+        // Disconnect all subscribers before waiting for any, since that wakes those that are
+        // sleeping between batches.
         let ends: Vec<Receiver<Infallible>> = self.0.into_iter().map(|one| one.done).collect();
         for end in ends {
             let _ = end.recv_timeout(until.since(clock()));

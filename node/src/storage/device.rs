@@ -50,10 +50,11 @@ impl Device {
         self.backend.clone()
     }
 
-    /// Fails if the operation that ran out of space still does. No stored data changes.
+    /// Retries the operation that ran out of space, and fails if there is still none. No stored
+    /// data changes.
     pub(super) fn probe(&self) -> io::Result<()> {
         let Ok(shortage) = self.shortage.try_recv() else { return Ok(()) };
-        // It stays until a new database is opened.
+        // Put the record back: it is needed until a new database is opened.
         let _ = self.backend.shortage.try_send(shortage);
         match shortage {
             Shortage::Grow { len } => self.backend.set_len(len),
@@ -69,7 +70,7 @@ impl Device {
 
 impl Drop for Device {
     fn drop(&mut self) {
-        // This only releases the lock, which closing the descriptor does too, if later.
+        // This only releases the lock. If it fails, closing the descriptor does that later.
         let _ = self.backend.file.close();
     }
 }
@@ -96,7 +97,8 @@ impl StorageBackend for Backend {
             return self.file.set_len(len);
         }
         self.file.set_len(len).inspect_err(|error| self.on_error(error, Shortage::Grow { len }))?;
-        // After a power failure, a header that got ahead of the length would look like truncation.
+        // Sync the new length before a header can refer to it. Otherwise the file could look
+        // truncated after a power failure.
         self.file.sync_data()
     }
 

@@ -12,8 +12,8 @@ use super::error::Fault;
 use super::header;
 
 const VERSION: u32 = 1;
-/// Followed by the version. The marker is empty, so it cannot be half written, and a flipped bit
-/// in a file cannot pass for a newer format.
+/// The name of the format marker, up to the version. The marker is an empty file, so it cannot be
+/// half written, and a flipped bit in a file cannot pass for a newer format.
 const MARKER_PREFIX: &str = "gossip-format-";
 pub(super) const DATABASE: &str = "gossip.redb";
 pub(super) const DRAFT: &str = "gossip.redb.new";
@@ -65,7 +65,8 @@ impl Directory {
             match entry.file_name().to_str() {
                 Some("lost+found") => {}
                 Some(DATABASE) if entry.path().is_file() => database = true,
-                // Not a symbolic link: a draft is overwritten.
+                // Require a regular file: a draft is overwritten, which would destroy a symbolic
+                // link's target.
                 Some(DRAFT) if entry.file_type()?.is_file() => draft = true,
                 name => match name.and_then(marker_version) {
                     Some(found) => version = version.max(Some(found)),
@@ -123,12 +124,13 @@ impl Directory {
         self.handle.sync_all()
     }
 
-    /// Any ancestor may be new, from this attempt or from one that was killed.
+    /// Syncs all ancestors, because this attempt or one that was killed may have created any of
+    /// them.
     fn sync_ancestors(&self) -> io::Result<()> {
         use ErrorKind::{InvalidInput, PermissionDenied, ReadOnlyFilesystem};
         for ancestor in fs::canonicalize(&self.path)?.ancestors().skip(1) {
             match File::open(ancestor).and_then(|handle| handle.sync_all()) {
-                // Such a directory is not one that we created.
+                // An ancestor that fails like this was not created by us, so it needs no sync.
                 Err(error)
                     if matches!(
                         error.kind(),

@@ -62,7 +62,8 @@ impl Header {
             return Err(Fault::corrupt("the database header fails its checksum"));
         }
         let header = Self(start);
-        // redb asserts both. A longer file is normal after a crash, because it grows first.
+        // redb panics if the file is too short or ends within a page. A longer file is normal after
+        // a crash, because the file grows before the header is updated.
         if u128::from(file_bytes / PAGE_BYTES) < header.pages() || file_bytes % PAGE_BYTES != 0 {
             return Err(Fault::corrupt("the database file has the wrong length"));
         }

@@ -39,7 +39,7 @@ impl TempDir {
         dir
     }
 
-    /// While the directory is open, this is what `kill -9` would leave.
+    /// Copies the files. While the directory is open, they are what `kill -9` would leave.
     pub(super) fn files(&self) -> Files {
         let entries = fs::read_dir(&self.0).unwrap().map(Result::unwrap);
         entries.map(|entry| (entry.file_name(), fs::read(entry.path()).unwrap())).collect()
@@ -62,7 +62,7 @@ pub(super) struct Disk(Arc<DiskState>);
 
 #[derive(Debug, Default)]
 struct DiskState {
-    /// The error of all operations once none are left; 0 for a healthy disk.
+    /// The error of every operation after the allowed number is used up; 0 for a healthy disk.
     errno: AtomicI32,
     operations_left: AtomicU32,
     syncs: AtomicU32,

@@ -85,7 +85,8 @@ fn data_directory_restores_state() {
     wait_until("the nodes are linked", || neighbours(&node) == 1);
     node.shutdown().unwrap();
 
-    // It has no seed now, a new port, no shuffle to fall back on, and a clock that has gone back.
+    // The node restarts with no seed, a new port, no shuffle to fall back on, and a clock that has
+    // gone back.
     let timing = Timing { shuffle_interval: 10 * TIMEOUT, ..Timing::default() };
     let node = durable.timing(timing).clock_skew_secs(-3_600).spawn().unwrap();
     assert!(node.delivery_status().unwrap().durable);

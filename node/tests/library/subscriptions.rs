@@ -101,7 +101,7 @@ fn stalled_subscriber_has_bounded_buffer() {
     let stalled = node.subscribe("t").unwrap();
     node.send_all("t", &[&vec![0; 1 << 20]; 20], &mut ids).unwrap();
     wait_until("the channel has 5 MiB", || stalled.len() >= 5);
-    // These round trips give the subscription time to fetch more, if it were to.
+    // These round trips give a faulty subscription time to fetch more than its limit.
     (0..100).for_each(|_| drop(node.status()));
     assert_eq!(stalled.len(), 5);
     assert_eq!(count_missed(&stalled, &ids), 0);

@@ -148,7 +148,7 @@ impl Part {
     }
 
     /// Adds to this node's mass. Returns false and adds nothing if the sum would be invalid, which
-    /// takes a dishonest peer.
+    /// only a dishonest peer can cause.
     fn add(&mut self, mass: Mass) -> bool {
         let is_counted_later = self.task.mixing == Mixing::PushSum && !self.is_over();
         let to = if is_counted_later { &mut self.received } else { &mut self.mass };
@@ -204,8 +204,8 @@ impl Part {
         }
         let rounds_since = self.round.saturating_sub(share.given_in);
         let age = now.since(self.began) + self.task.round() * rounds_since;
-        // Accept it only in the first half of the retransmission period, which leaves the second
-        // half for a reply to get through. Otherwise return it.
+        // Accept the mass only in the first half of the retransmission period, which leaves the
+        // rest for a reply to get through. Otherwise return it to the sender.
         if age > self.task.answered_within() / 2 || self.replies.len() >= self.replies_max {
             return share.mass;
         }

@@ -37,7 +37,7 @@ const RANGES_PER_FRAME_MAX: usize = 1_000;
 const FAR_LIST_BYTES_MAX: usize = (FRAME_BYTES_MAX - 80) / 2;
 /// The maximum number of known ids examined for the recent list of a summary.
 const RECENT_IDS_MAX: usize = 65_536;
-/// With batching, a message is presumed to be in transit for this many batch times longer.
+/// Batching extends a message's presumed transit time by this many batch intervals.
 const BATCHED_HOPS: u32 = 8;
 /// Where the first page begins.
 const START: MessageId =
@@ -59,7 +59,7 @@ pub(crate) struct AntiEntropy {
 /// The state of the comparison with one peer.
 #[derive(Debug, Default)]
 struct Comparison {
-    /// A difference between the accounts in which there is nothing to fetch.
+    /// A known difference between the checksums that is ignored, because there is nothing to fetch.
     agreed: Account,
     /// When the outstanding listing times out.
     listing_until: Option<Monotonic>,
@@ -192,7 +192,8 @@ impl AntiEntropy {
             self.shared_before = self.shared_before.max(cx.fx.now - cx.recent_window());
             return;
         }
-        // This proves nothing about what the peer has: it may still be fetching a large message.
+        // An agreed difference does not advance `shared_before`, because the peer may still be
+        // fetching a large message.
         if difference == agreed {
             return;
         }
@@ -219,8 +220,9 @@ impl AntiEntropy {
             gone.extend(held.iter().flat_map(|range| withheld.ids().common_with(*range)));
             held = held.iter().flat_map(|range| withheld.ids().missing_in(*range)).collect();
         }
-        // Messages that are being fetched need no offer. Only in a whole listing can the peer tell
-        // that they are not all evicted: see `evicted_in`.
+        // List messages that are being fetched as gone, so that the peer does not offer them. Do so
+        // only in a single-page listing, where the peer can distinguish this from eviction: see
+        // `evicted_in`.
         if let Some(arriving) = cx.store.arriving().filter(|_| is_whole(&page)) {
             let used: usize = held.iter().chain(&gone).map(IdRange::encoded_bytes).sum();
             let ranges: Vec<IdRange> = arriving.ids().between(page.first, page.end).collect();
@@ -265,8 +267,9 @@ impl AntiEntropy {
         let gone = unlisted.flat_map(|range| cx.store.held().missing_in(range));
         let mut gone: Vec<IdRange> = gone.take(RANGES_PER_FRAME_MAX).collect();
         gone.truncate(set::fitting(&gone, list_bytes_max));
-        // Nothing repeats a lost `Lacks`. Without an agreement, this node sends a listing of its
-        // own, which names the same ids and is repeated until it is answered.
+        // `Lacks` is not retransmitted, so do not agree on the difference if one is sent. This node
+        // then sends its own listing, which names the same ids and is repeated until it is
+        // answered.
         let is_settled = gone.is_empty() && evicted_in(theirs).is_some();
         if wanting || !held.is_empty() {
             // Heartbeats come sooner, so that the next summary checks the result soon.
@@ -335,7 +338,7 @@ fn is_whole(page: &Page) -> bool {
 }
 
 /// Returns the ids that the sender of a listing has evicted, or `None` if they are mixed with
-/// messages that it is still fetching. It then lists more ids than its summary counts.
+/// messages that it is still fetching. In that case the listing has more ids than its summary.
 pub(super) fn evicted_in(listing: &Ranges) -> Option<&[IdRange]> {
     let add = |sum: u64, range: &IdRange| sum.wrapping_add(range.more).wrapping_add(1);
     let listed = listing.held.iter().chain(&listing.gone).fold(0, add);

@@ -66,7 +66,7 @@ impl ChunkSet {
         })
     }
 
-    /// Ranges that cover the set and fit one frame. The last may cover more.
+    /// Ranges that cover the set and fit one frame. The last may include chunks outside the set.
     pub(super) fn ranges(&self) -> Vec<ChunkRange> {
         let mut ranges: Vec<ChunkRange> = Vec::new();
         for index in (0..self.total).filter(|index| self.contains(*index)) {

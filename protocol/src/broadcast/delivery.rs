@@ -15,7 +15,7 @@ use crate::time::timers::Due;
 use crate::time::{Monotonic, Wall};
 
 const GAP_TIMEOUT_MIN: Duration = Duration::from_millis(10);
-/// Finding and fetching a message takes four round trips. Allow for as many retries.
+/// Finding and fetching a message takes four round trips. Four more allow for retries.
 const GAP_ROUND_TRIPS: u32 = 8;
 /// How often messages are checked for their age.
 const EXPIRY_INTERVAL: Duration = Duration::from_millis(500);
@@ -149,7 +149,8 @@ impl Broadcast {
             let age = u64::try_from(age.as_nanos()).unwrap_or(u64::MAX);
             store.expires_before = Wall(fx.wall.0.saturating_sub(age));
             self.evict(fx);
-            // If the wall clock is set back, the threshold would evict new messages at once.
+            // Clear the threshold, or it would evict new messages at once if the wall clock went
+            // back.
             self.store.expires_before = Wall(0);
         }
     }

@@ -27,8 +27,8 @@ use crate::time::timers::{Due, back_off};
 
 mod download;
 
-/// The most incomplete messages, and the most of them that are being fetched. One peer's
-/// announcements may take half of each, and half of the memory.
+/// The maximum number of incomplete messages, and of those being fetched. One peer's announcements
+/// may use half of each limit, and half of the memory.
 pub(crate) const DOWNLOADS_MAX: usize = 1_024;
 const ACTIVE_MAX: usize = UPLOADS_MAX;
 /// A source is measured over this period, or over two answer timeouts if that is longer.
@@ -42,8 +42,8 @@ const REFRESH_AFTER: Duration = Duration::from_secs(4);
 /// if others wait for its memory and no peer has the whole message.
 const ABANDON_AFTER: Duration = Duration::from_secs(30);
 const DISPLACED_AFTER: Duration = Duration::from_secs(2);
-/// How often an overtaken download is announced. The announcement advances one hop in this time,
-/// and must reach a node within its gap timeout.
+/// How often a download is announced again once a later message of its sender has overtaken it. The
+/// announcement advances one hop per interval, and must reach a node within its gap timeout.
 const REMINDER_INTERVAL: Duration = Duration::from_millis(250);
 /// The resolution of the timer.
 const GRANULARITY: Duration = Duration::from_millis(2);
@@ -56,7 +56,7 @@ pub(crate) fn reassembly_bytes_max(limits: &Limits) -> usize {
 #[derive(Debug, Default)]
 pub(crate) struct Downloads {
     all: BTreeMap<MessageId, Download>,
-    /// Those that wait for memory, oldest first.
+    /// The downloads that wait for memory, oldest first.
     waiting: VecDeque<MessageId>,
     peers: BTreeMap<NodeId, Supplier>,
     pub(crate) used: Usage,
@@ -110,7 +110,8 @@ impl Downloads {
         copy: Option<&Rumor<'_>>,
     ) -> bool {
         if let Some(known) = self.all.get(&id).filter(|known| known.manifest != manifest) {
-            // Only a copy was verified by its sender, so it overrides announcements.
+            // The manifests conflict. A copy overrides mere announcements, because only the sender
+            // of a copy has verified the payload.
             if copy.is_none() || known.has_complete_source() {
                 return false;
             }
@@ -130,7 +131,8 @@ impl Downloads {
         let download =
             self.all.entry(id).or_insert_with(|| Download::new(fx.now, from.node, manifest));
         download.add_source(from.node, copy.is_some());
-        // It must not wait behind a stalled peer's messages if another peer can supply it.
+        // Charge a waiting download to this sender if it uses less memory than the current owner,
+        // so that the download does not wait behind a stalled peer's messages.
         if copy.is_some() && download.body.is_none() {
             let [owner, sender] =
                 [download.owner, from.node].map(|node| self.peers.entry(node).or_default().used);
@@ -158,7 +160,7 @@ impl Downloads {
             return None;
         }
         let bytes_max = reassembly_bytes_max(&fx.config.limits);
-        // A peer's messages start in order, or small ones would keep a large one out.
+        // Each peer's downloads start in order, or small ones would starve a large one.
         let mut full: Vec<NodeId> = Vec::new();
         let at = self.waiting.iter().position(|id| {
             let Download { owner, manifest, .. } = &self.all[id];
@@ -443,7 +445,8 @@ impl Downloads {
             supplier.rate = Some(rate);
             (request.period_began, request.missing_before) = (fx.now, missing);
             request.supplied_before = supplier.supplied;
-            // With backoff, because the source may itself be waiting for an origin that is gone.
+            // Repeat the request with backoff, because the source may itself be waiting for an
+            // origin that is gone.
             let is_due = quiet_for >= fx.now.since(download.progress_at) / 2;
             repeats |= rate == 0 && request.attempts == 0 && is_due;
 

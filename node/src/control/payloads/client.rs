@@ -24,7 +24,8 @@ use crate::runtime::clock;
 
 /// The shortest timeout for a step of a transfer. The node responds at least every two seconds.
 const STEP_TIMEOUT_MIN: Duration = Duration::from_secs(5);
-/// By then the node has disconnected any client that stopped reading a payload.
+/// How long a download is retried. Within this time the node disconnects any client that has
+/// stalled in a download, which frees its permit.
 const DOWNLOAD_WAIT_MAX: Duration = Duration::from_secs(30);
 /// The most positions of a cursor in one request.
 const POSITIONS_MAX: usize = 16_384;
@@ -111,9 +112,9 @@ impl PayloadClient {
         self.topic = topic;
     }
 
-    /// Broadcasts short texts in order. Returns the ids of those that the node accepted, which are a
-    /// prefix, and why it refused the next one, if it did. Send the rest again unless that is a
-    /// reason other than [`Refused::Full`].
+    /// Broadcasts short texts in order. Returns the ids of those that the node accepted, which are
+    /// a prefix, and why it refused the next one, if it did. Resend the rest if there is no refusal
+    /// or it is [`Refused::Full`].
     ///
     /// A node with a data directory syncs once per call, and takes up to 16,384 texts in one. The
     /// texts must fit [`FRAME_BYTES_MAX`](control::FRAME_BYTES_MAX) together.
@@ -147,8 +148,8 @@ impl PayloadClient {
         }
     }
 
-    /// Waits until `wanted` other nodes hold a message, or for `timeout`. Returns how many are known
-    /// to, or `None` if the node runs release 577b404, which cannot tell.
+    /// Waits until `wanted` other nodes hold a message, or for `timeout`. Returns the number of
+    /// known holders, or `None` if the node runs release 577b404, which does not report it.
     ///
     /// # Errors
     ///

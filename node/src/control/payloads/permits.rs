@@ -31,7 +31,7 @@ impl Permits {
 
 impl Drop for Permit {
     fn drop(&mut self) {
-        // Its own item is in the channel, so this does not fail.
+        // This permit's item is still in the channel, so the receive cannot fail.
         let _ = self.0.try_recv();
     }
 }

@@ -15,9 +15,9 @@ use crate::control::payloads::{
 };
 use crate::control::{RESPONSE_BYTES_MAX, Request, Response, StorageFailure, Unanswered, frame};
 
-/// How long a request waits for a permit before the client hears of it.
+/// How long a request waits for a permit before the client is asked to retry.
 const PERMIT_TIMEOUT: Duration = Duration::from_secs(1);
-/// The same for a client that cannot be told to wait. It gets [`Response::Busy`].
+/// The permit timeout for a client whose protocol has no `Wait`. It gets [`Response::Busy`].
 const LAST_PERMIT_TIMEOUT: Duration = Duration::from_secs(4);
 /// How long the consumer of a subscription may stall before it is disconnected.
 const FOLLOWER_TIMEOUT: Duration = Duration::from_secs(3_600);
@@ -195,7 +195,8 @@ fn on_send(
         });
         if response == Ok(PayloadResponse::Refused(Refused::Full)) {
             frame::write(stream, &PayloadResponse::Held)?;
-            // A client that was interrupted must not have its message sent much later.
+            // Retry only if the client confirms, so that an interrupted client's message is not
+            // sent much later.
             if frame::read::<bool>(stream)? {
                 continue;
             }
