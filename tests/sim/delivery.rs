@@ -10,7 +10,7 @@ mod gaps;
 mod holders;
 mod stamps;
 
-/// Gives a node an application that keeps what it reads.
+/// Gives a node an application that records the messages and gaps that it reads.
 fn set_application(simulation: &mut Simulation, node: u32, change: impl FnOnce(&mut Application)) {
     let mut application = Application::default();
     application.keeps_items = true;

@@ -79,7 +79,8 @@ fn frequent_rekeying_loses_nothing() {
     }
 }
 
-/// The bound for unencrypted clusters holds in every 10 s window, including those with a rekeying.
+/// Idle traffic stays within the bound for unencrypted clusters in every 10 s window, including
+/// windows with a rekeying.
 #[test]
 fn idle_cluster_stays_quiet() {
     for seed in 1..=3 {
@@ -114,7 +115,8 @@ fn labels_separate_clusters_sharing_a_key() {
             start(&mut simulation, &[1, 2, 3, 4], labels[0]);
             simulation.run_for(secs(10)).unwrap();
             simulation.crash(4);
-            // Paused nodes miss the change, so only the second cluster uses the new seed.
+            // Nodes 1 to 3 are paused while the seed list changes, so only the second cluster uses
+            // the new seed node.
             (1..=3).for_each(|node| simulation.pause(node));
             simulation.set_seeds(&[5]);
             (1..=3).for_each(|node| simulation.resume(node));

@@ -102,7 +102,7 @@ fn long_ring_causes_no_repairs() {
     assert!(counters.haves_sent < 8 * 2_000 / 20, "{}", counters.haves_sent);
 }
 
-/// Regression: the mesh sent its signal after the payload, too late to save a duplicate.
+/// Regression: the mesh sent IDONTWANT after the payload, too late to prevent a duplicate.
 #[test]
 fn idontwant_saves_payloads_on_narrow_links() {
     let payloads_and_copies = |strategy: &str, short_text_bytes_max| {

@@ -129,7 +129,8 @@ fn mix(number: u64) -> u64 {
 
 #[test]
 fn ring_survives_crash_of_its_root() {
-    // With seed 4, a node lost a second root while the last beats of the first were in flight.
+    // With seed 4, a node lost a second root while the first root's last heartbeats were still in
+    // flight.
     for (nodes, seed) in [(200, 1), (200, 4), (1_000, 1)] {
         let mut simulation =
             started_with(RING, nodes, seed, |options| options.checks = Checks::Deliveries);

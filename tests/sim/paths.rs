@@ -44,7 +44,7 @@ impl Setup {
         Self { options, hosts: Hosts::default() }
     }
 
-    /// A line whose ends do not link to further nodes.
+    /// A line topology whose end nodes do not add links of their own.
     fn line(nodes: u32, rtt: Duration) -> Self {
         let mut setup = Self::new(Kind::Line, nodes, rtt);
         setup.options.spreading.healing = false;
@@ -107,7 +107,7 @@ fn delivered(simulation: &Simulation, node: u32) -> u64 {
     simulation.node(node).unwrap().counters().delivered
 }
 
-/// The bytes that all hosts have sent, with headers and with what their own queues dropped.
+/// The bytes that all hosts have sent, including headers and packets dropped by their own queues.
 fn bytes_sent(simulation: &Simulation) -> u64 {
     let uplinks = (1..=simulation.nodes()).map(|node| simulation.host_traffic(node).uplink);
     uplinks.map(|uplink| uplink.bytes + uplink.dropped_bytes).sum()

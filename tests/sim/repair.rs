@@ -11,7 +11,8 @@ use super::harness::{
     partition, secs, send_paced, started, started_with,
 };
 
-/// Sends 50 messages from different nodes of 32, and asserts that all arrive despite loss.
+/// Sends 50 messages from different nodes in a network of 32, and asserts that all arrive despite
+/// loss.
 fn fifty_messages(kind: gossip_sim::topology::Kind, loss_rate: f64, within: Duration) {
     for seed in 1..=3 {
         let mut simulation = started(kind, 32, seed);
@@ -71,7 +72,7 @@ fn repair_is_idle_without_loss() {
     }
 }
 
-/// Datagrams with rumors, and those without.
+/// Counts the datagrams sent between two snapshots: those with rumors, and those without.
 fn sent_between(before: &Counters, after: &Counters) -> (u64, u64) {
     (
         after.rumor_datagrams_sent - before.rumor_datagrams_sent,
@@ -246,7 +247,7 @@ fn sudden_delay_causes_no_retransmissions() {
 
 #[test]
 fn large_network_repairs_within_few_rtts() {
-    // A hop takes a millisecond, and a message 13 without loss.
+    // A hop takes 1 ms. Without loss, a message spreads in 13 ms.
     for (loss, mean_max) in [(0.2, 45), (0.4, 150)] {
         let effect = Effect { loss, ..Effect::default() };
         let experiment = Experiment { messages: 10, effect, ..Experiment::default() };

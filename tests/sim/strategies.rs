@@ -90,7 +90,8 @@ fn run_in_rounds(strategy: &str, until: Until, seed: u64) -> Outcome {
 #[test]
 fn round_counts_match_theory() {
     let runs = 10;
-    // Push-pull nodes call even without a message, so its first round begins as it is sent.
+    // Push-pull nodes call peers even without a message, so the first round begins at the moment
+    // the message is sent.
     for (strategy, initial_round, rounds, tolerance) in [
         ("mongering:k=20", 0.0, 1000f64.log2() + 1000f64.ln(), 1.5),
         ("push-pull", 1.0, 1000f64.log(3.0) + 1000f64.ln().log2(), 0.6),
@@ -185,7 +186,8 @@ fn tree_settles_on_slow_links() {
 
 #[test]
 fn tree_adapts_to_slower_links() {
-    // The estimates rise gradually, so some needless grafts remain. A fixed 100 ms gives over 1.
+    // The RTT estimates rise gradually, so some needless grafts remain. A fixed timeout of 100 ms
+    // gives a redundancy above 1.
     let redundancy = copies_on_a_slow_tree("tree", false, false) as f64 / (20.0 * 99.0) - 1.0;
     assert!(redundancy < 0.25, "{redundancy}");
 }

@@ -12,7 +12,7 @@ use gossip_sim::topology::Kind;
 
 use super::harness::{graph, millis, secs};
 
-/// The actions on `nodes` nodes in 100 s with this churn.
+/// The actions that this churn generates for `nodes` nodes in 100 s.
 fn churned(
     nodes: u32,
     churn: Churn,
@@ -79,7 +79,8 @@ fn non_relaying_node_forwards_nothing() {
         let large = simulation.send_bytes(1, &[7; 200_000], 1).unwrap();
         let own = simulation.send(2, "own", 1).unwrap();
         simulation.run_for(secs(10)).unwrap();
-        // Node 3 then asks for everything, and node 2 keeps its role when it restarts.
+        // After its restart, node 3 requests every message. After its own restart, node 2 must
+        // still not relay.
         for node in [3, 2] {
             simulation.crash(node);
             simulation.run_for(millis(100)).unwrap();

@@ -106,7 +106,8 @@ fn rounds_are_compared_in_pairs() {
     let rounds = |medians: &[f64]| -> Rounds {
         medians.iter().map(|median| vec![median - 1.0, *median, median + 1.0]).collect()
     };
-    // The machine slowed down halfway. That affects both, so the ratio is unchanged.
+    // The machine slowed down halfway. That affects `gossip` and the bare forwarder alike, so the
+    // ratio is unchanged.
     let (ours, bare) = (rounds(&[4.0, 4.0, 8.0, 8.0]), rounds(&[2.0, 2.0, 4.0, 4.0]));
     let mut report = read("pairs", &document(&[])).unwrap();
     report.add("x".into(), "ms", ours.clone(), bare);

@@ -34,7 +34,7 @@ fn run_length_changes_no_cost() {
         "compare-strategies random 6 -n 50 --runs 3 --seed 1 \
          --strategies flood,push,mongering,push-pull,tree,mesh,{pulls}"
     );
-    // Each event changes nothing but the end of the run.
+    // Each event leaves the conditions as they are, and only makes the run last longer.
     for (conditions, event) in
         [("", "--heal"), ("--loss 20% --warm-up 0", "--loss 20%"), ("--kill 10%", "--heal")]
     {
@@ -77,7 +77,8 @@ fn costs_are_split_by_purpose() {
             let total = mean(case, &format!("{unit}_per_message"));
             assert_close(sum.iter().sum(), total, 1e-9, unit);
         }
-        // A heartbeat on each of 6 links in 1.25 s, and a call and an answer in each round.
+        // Each node sends a heartbeat on its 6 links every 1.25 s. Push-pull adds a call and an
+        // answer in each round.
         let calls = if case["values"]["strategy"] == "push-pull" { 20.0 } else { 0.0 };
         let idle = mean(case, "idle_datagrams_per_node_second");
         assert_close(idle, 4.8 + calls, 0.1, &case["values"].to_string());
@@ -90,7 +91,8 @@ fn idle_rate_excludes_failure_detection() {
     let text = "topology = \"random 6\"\nnum-nodes = 60\nseeds = 5\nkill = \"10%\"\n[[expect]]\n\
                 figure = \"idle_datagrams_per_node_second\"\nat-least = 4\nat-most = 8\n";
     fs::write(lab.directory().join("idle.toml"), text).unwrap();
-    // While neighbours probe the crashed nodes, the rate is about 20.
+    // The idle rate must exclude the time in which neighbours probe the crashed nodes. The rate is
+    // then about 20 datagrams per node and second.
     let json = lab.json("run-experiment idle.toml");
     assert_eq!(json["expectations"][0]["holds"], true, "{json}");
 }
@@ -190,7 +192,7 @@ fn backends_share_delay_and_accounting() {
     assert_eq!(cases(&json).len(), 2);
     for case in cases(&json) {
         assert!(mean(case, "time_to_100_us") >= 6.0 * json["delay_us"].as_f64().unwrap(), "{case}");
-        // One copy in each direction of each link, whichever of them cross.
+        // One copy in each direction of each link, regardless of which copies cross in flight.
         assert_eq!(mean(case, "datagrams_per_message"), 24.0, "{case}");
         assert!((11.0..=13.0).contains(&mean(case, "payload_datagrams_per_message")), "{case}");
         assert!(mean(case, "idle_datagrams_per_node_second") > 0.0, "{case}");

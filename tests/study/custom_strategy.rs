@@ -75,7 +75,7 @@ fn stock_program_manages_its_network() {
     hush(&lab, "trace-message last --html page.html").ok("page");
     assert!(fs::read_to_string(lab.directory().join("page.html")).unwrap().contains("banana"));
 
-    // This rewrites the record.
+    // The stock program rewrites the network's record here, and must preserve the custom strategy.
     lab.ok("kill-node 2");
     assert_eq!(lab.json("show-network")["spreading"]["strategy"], strategy);
     for line in ["add-node", "start-node 2"] {

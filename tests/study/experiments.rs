@@ -14,7 +14,7 @@ use crate::harness::{Lab, Run, finish, path_to_program, signal, wait_for};
 use rustix::process::Signal;
 use serde_json::Value;
 
-/// Two lists: four cases.
+/// An experiment with two topologies and two loss rates, which gives four cases.
 const LINKS: &str = r#"
 title = "Links against losses"
 topology = ["random 3", "random 5"]
@@ -176,7 +176,8 @@ fn killed_experiment_resumes() {
     write(&lab, "links.toml", LINKS);
     lab.ok("run-experiment links.toml --out whole");
     let whole = results(&lab, "whole");
-    // What a kill or a full disk leaves: a truncated last row, and messages without their run.
+    // Imitate a killed process or a full disk: the last row is truncated, and some message rows
+    // belong to a run that is not recorded.
     let folder = lab.directory().join("killed");
     fs::create_dir(&folder).unwrap();
     fs::copy(lab.directory().join("whole/experiment.toml"), folder.join("experiment.toml"))
@@ -351,7 +352,8 @@ fn the_bundled_experiments_meet_expectations() {
     for file in files {
         let name = file.file_stem().unwrap().to_str().unwrap();
         let text = fs::read_to_string(&file).unwrap();
-        // Latencies of processes depend on the machine, and the full Vac workload is in the bench.
+        // Skip runs on processes, whose latencies depend on the machine. Shrink the Vac workload,
+        // which the benchmark runs at full size.
         let (text, seeds) = match name {
             "gossip-glomers" | "gossip-glomers-partition" => {
                 (text.replace("world = \"both\"", ""), 1)

@@ -418,7 +418,7 @@ fn fits_every_screen_and_theme() {
             assert_eq!(theme, scheme, "the theme must follow the preference");
             let too_wide = browser.eval("return document.documentElement.scrollWidth - innerWidth");
             assert!(too_wide.as_i64().unwrap() <= 0, "{name}: the page overflows by {too_wide}");
-            // Before `LARGE_NUMBERS` changes the page.
+            // Take the screenshot before `LARGE_NUMBERS` changes the page.
             let png = browser.screenshot();
             let too_wide = browser.eval(LARGE_NUMBERS);
             assert!(too_wide.as_i64().unwrap() <= 0, "{name}: the table overflows by {too_wide}");

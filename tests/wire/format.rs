@@ -33,7 +33,8 @@ fn at(ms: u64) -> Now {
     Now { monotonic: Monotonic(ms * 1_000_000), wall: Wall(SENT_AT + ms * 1_000_000) }
 }
 
-/// The destination and the frames of a sent datagram. One outside a known session is kept whole.
+/// The destination and the frames of a sent datagram. If the datagram belongs to no known session,
+/// this holds all its bytes instead of its frames.
 type Sent = (SocketAddr, Vec<u8>);
 
 /// The node under test: node 9, launched together with its neighbours 8 and 10.
@@ -351,7 +352,7 @@ mod golden {
         let mut bench = Bench::new();
         bench.feed(8, RUMOR);
         assert_eq!(bench.feed(10, HAVE), [(addr(10), hex(GOT))]);
-        // 8.1 to 8.5, of which only the first is here.
+        // Node 10 announces 8.1 to 8.5, of which node 9 holds only the first.
         let sent = bench.feed(10, "01 01 08 01 01 04");
         assert_eq!(sent, [(addr(10), hex(GOT)), (addr(10), hex(TIMESTAMP)), (addr(10), hex(WANT))]);
         assert_eq!(bench.feed(10, TIMESTAMP), [(addr(10), hex(ECHO))]);
@@ -431,7 +432,7 @@ mod golden {
             up_to_date.feed(node, "07 00 00 01 01 00");
         }
         let sent = up_to_date.pass(200);
-        // The last byte: how many milliseconds ago node 8 was heard.
+        // The last byte is the number of milliseconds since node 8 was last heard from.
         let beat = |ms: u64| hex(&format!("07 00 01 00 01 {ms:02x}"));
         assert!((1..=200).any(|ms| sent.contains(&(addr(8), beat(ms)))));
     }
@@ -451,7 +452,8 @@ mod golden {
         let mut bench = Bench::new().joined();
         assert_eq!(bench.feed(8, BACK_PRESSURE), [(addr(10), hex(BACK_PRESSURE))]);
         assert_eq!(bench.feed(10, BACK_PRESSURE), []);
-        // A neighbour with a lower wave number is sent the current one, but not during the pause.
+        // A neighbour with a lower wave number is sent the current one, but only after the node's
+        // own back-pressure pause has ended.
         assert_eq!(bench.feed(8, "11 04"), []);
         bench.pass(100);
         assert_eq!(bench.feed(8, "11 04"), [(addr(8), hex(BACK_PRESSURE))]);

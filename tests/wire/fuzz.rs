@@ -57,7 +57,8 @@ fn random_control_frames_never_panic() {
             // A real request, with a byte changed.
             data = codec::encode(&Request::Send { texts: vec!["banana".into()], relays: 3 });
             if rng.random() {
-                // The same request from a payload client, which wraps it in its first variant.
+                // The same request as a payload client sends it: wrapped in the first variant of
+                // that client's request enum.
                 data.insert(0, 0);
             }
             let at = rng.random_range(0..data.len());

@@ -37,7 +37,7 @@ fn gaps_match_evicted_messages() {
         simulation.run_for(secs(1)).unwrap();
         assert_eq!(take(&mut simulation, 4).0.len(), 10);
         simulation.act(&away);
-        // All of node 2's messages are evicted, so no later one reveals them.
+        // All of node 2's messages are evicted, so no later message from node 2 can reveal the gap.
         let (second, first) =
             (send_many(&mut simulation, 2, 500), send_many(&mut simulation, 1, 2_500));
         simulation.run_for(secs(1)).unwrap();
@@ -48,7 +48,7 @@ fn gaps_match_evicted_messages() {
         gaps.sort_by_key(|gap| gap.first);
         assert_eq!(ends(&gaps), [(first[0], first[1_499]), (second[0], second[499])], "{away:?}");
         assert!(messages.iter().map(|message| message.id).eq(first[1_500..].iter().copied()));
-        // A restarted node has also lost the ten that its subscriber had read.
+        // A restarted node also counts as lost the ten messages that it delivered before the crash.
         let lost = if away == Action::Crash(4) { 2_010 } else { 2_000 };
         let status = simulation.node(4).unwrap().delivery_status();
         assert_eq!((status.gaps, status.gap_messages, status.late_messages), (2, lost, 0));

@@ -40,7 +40,8 @@ fn restarted_node_replays_in_stamp_order() {
         simulation.crash(4);
         set_application(&mut simulation, 4, |application| application.forgets_cursor = true);
         simulation.set_faults(loss(lost));
-        // This subscription begins before the catch-up, and that of `replay` after it.
+        // This subscription begins before the node catches up; the one in `replay` begins
+        // afterwards.
         simulation.start(4);
         simulation.run_for(secs(10)).unwrap();
         for messages in [take(&mut simulation, 4).0, replay(&mut simulation, 4)] {
@@ -68,7 +69,7 @@ fn send_time_is_independent_of_stamp() {
     assert_eq!(messages[1].sent_at, sent_at);
 }
 
-/// The winning write to each key, which is a message's topic.
+/// The stamp of the winning write to each key. A message's topic serves as its key.
 type Map = BTreeMap<String, Stamp>;
 
 fn apply(map: &mut Map, messages: Vec<Message>) {
@@ -112,15 +113,16 @@ fn last_writer_wins_map_converges() {
 
         let mut maps = vec![Map::new(); 10];
         for (node, map) in (1..).zip(&mut maps) {
-            // A map belongs to the node's current life, like that of an application in memory.
+            // Each map is rebuilt from the node's store, as an in-memory application would do after
+            // a restart.
             apply(map, replay(&mut simulation, node));
         }
         assert!(maps[0].len() > 30 && maps.iter().all(|map| *map == maps[0]), "seed {seed}");
         for node in 1..=10 {
             let ((messages, gaps), mut live) = (take(&mut simulation, node), Map::new());
             apply(&mut live, messages);
-            // A running subscription misses only the winners that came after their gap. It may
-            // also have seen a later write that a crash then destroyed.
+            // A running subscription may miss a winning write only if it reported that write in a
+            // gap. It may also have seen a later write that a crash then destroyed.
             for (key, stamp) in &maps[0] {
                 let is_in_gap = gaps.iter().any(|gap| gap.contains(stamp.id));
                 assert!(is_in_gap || live.get(key) >= Some(stamp), "seed {seed}: {key} at {node}");

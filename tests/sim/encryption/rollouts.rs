@@ -21,7 +21,7 @@ fn stream(simulation: &mut Simulation, time: Duration, except: u32, ids: &mut Ve
 
 #[test]
 fn lossless_rotation_excludes_old_key() {
-    // Without a pause, all hosts take a step at the same moment.
+    // With a pause of 0, all hosts apply each rotation step at the same moment.
     let cases = [(0.0, millis(500)), (0.05, millis(500)), (0.05, millis(0))];
     for (mode, (seed, (loss, pause))) in
         MODES.into_iter().flat_map(|mode| (1..).zip(cases).map(move |case| (mode, case)))

@@ -46,11 +46,11 @@ fn deep_queue_causes_no_false_deaths() {
     assert_within(took, secs(12));
 }
 
-/// Simulated nodes cannot block. A socket does, or drops, once its packets in the interface's queue
-/// fill its send buffer.
+/// A real socket blocks or drops packets once those waiting in the interface's queue fill its send
+/// buffer. The simulator does not model that, so this test checks the peak queue size instead.
 #[test]
 fn shaped_interface_never_fills_send_buffer() {
-    // Linux's default, of which the kernel's bookkeeping takes about half.
+    // Half of Linux's default size, because the kernel's bookkeeping takes about the other half.
     const SEND_BUFFER_BYTES: u64 = 212_992 / 2;
     let mut simulation = Setup::line(2, LAN).uplinks(Shaper::new(256_000, 10_000_000)).start();
     simulation.feed_bytes(1, 20, 50_000);

@@ -9,7 +9,7 @@ use crate::harness::{millis, secs};
 
 const BITS_PER_SECOND: u64 = 20_000_000;
 
-/// A link whose queue holds the traffic of `queue`.
+/// A link whose queue takes the duration `queue` to drain when it is full.
 fn link(queue: Duration) -> Shaper {
     Shaper::new(BITS_PER_SECOND, BITS_PER_SECOND / 8 * queue.as_millis() as u64 / 1_000)
 }

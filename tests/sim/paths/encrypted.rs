@@ -10,7 +10,8 @@ use super::{LAN, SLOW, Setup, assert_within, delivered, send, time_to_all, time_
 use crate::harness::{millis, secs, secure, security};
 use crate::random_encryption::rotation_steps;
 
-/// Starts nodes that join through node 1, and rekey often enough for every test to see it.
+/// Starts nodes that join through node 1. They rekey often enough that every test includes a
+/// rekeying.
 fn joining(Setup { mut options, hosts }: Setup) -> Simulation {
     options.neighbours.iter_mut().for_each(Vec::clear);
     let mut simulation = Simulation::on_hosts(options, hosts);

@@ -49,7 +49,8 @@ fn payloads_near_datagram_size_arrive() {
     let mut setup = Setup::line(4, millis(2));
     (setup.hosts.mtu, setup.hosts.drop_fragments) = (1_280, true);
     let mut simulation = setup.start();
-    // The path grows with each hop, so a copy may stop fitting on its way.
+    // The path recorded in a copy grows with each hop, so the copy may outgrow a datagram on its
+    // way.
     for bytes in (1_000..=1_210).chain([2_047, 2_048, 2_049, 60_000, 60_001]) {
         let id = send(&mut simulation, 1, bytes);
         assert!(time_to_all(&mut simulation, id, secs(1)).is_some(), "{bytes} bytes");
@@ -146,7 +147,8 @@ fn slow_origin_uploads_only_to_neighbours() {
     let took = simulation.run_until(secs(120), millis(100), |s| s.reached(id) == nodes as usize);
     let uploaded = transport(&simulation, 1).counters.chunk_bytes_sent as f64 / bytes as f64;
     println!("{took:?}, and the origin sent {uploaded:.2} × the payload");
-    // One copy for each of its two neighbours takes 33 s, in which most nodes meet it in a shuffle.
+    // Uploading one copy to each of its two neighbours takes the origin 33 s. In that time, most
+    // other nodes meet the origin in a shuffle and could try to fetch from it.
     assert_within(took.unwrap(), secs(45));
     assert!(uploaded <= 2.3);
 }

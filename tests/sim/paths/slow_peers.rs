@@ -20,7 +20,7 @@ fn is_held(simulation: &Simulation) -> bool {
     all.any(|status| status.senders_held || !status.waiting_for.is_empty())
 }
 
-/// Five linked hosts that retain 2,000 messages. The fifth is slow.
+/// Five linked hosts that each retain 2,000 messages. The fifth is slow.
 fn retaining_2000(slow_peers: SlowPeers) -> Simulation {
     let mut setup = Setup::new(Kind::Full, 5, LAN).uplinks(FAST).behind(5, SLOW);
     Arc::make_mut(&mut setup.options.limits).messages_max = 2_000;
@@ -45,7 +45,7 @@ fn slow_host_delays_no_others() {
          {dead} declared dead"
     );
     assert_within(took, usual.unwrap() * 2);
-    // One copy of each takes 24 s, and the flood sends up to four.
+    // One copy of each message takes 24 s on the slow link, and the flood sends up to four copies.
     assert_within(slow, secs(120));
     assert_eq!(dead, 0);
 }
@@ -102,7 +102,7 @@ fn skip_never_blocks_senders() {
     let slow = delivered(&simulation, 5);
     println!("healthy hosts {took:?}; the slow one has {slow} of 5,000 after {rest:?}");
     assert_within(took, secs(1));
-    // It gets what is still retained.
+    // The slow host gets the messages that are still retained.
     assert_within(rest, secs(100));
     assert!((2_000..5_000).contains(&slow));
 }

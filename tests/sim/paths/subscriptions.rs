@@ -42,7 +42,7 @@ fn overtaken_large_message_causes_no_gap() {
             let mut setup = Setup::line(4, millis(20)).behind(1, SLOW).loss(lost);
             setup.options.spreading.strategy = strategy.parse().unwrap();
             let mut simulation = setup.start();
-            // It takes over half a minute, or six gap timeouts.
+            // This message takes over half a minute to arrive, which is six times the gap timeout.
             send(&mut simulation, 1, MIB);
             send(&mut simulation, 1, 100);
             gaps.push((strategy, lost, in_gaps(&mut simulation, 2)));

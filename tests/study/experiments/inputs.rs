@@ -22,7 +22,7 @@ fn different_topologies_are_never_combined() {
     let lab = lab_with_triangle();
     lab.ok("run-experiment net.toml --shard 1/2 --out one");
     let before = read(&lab, "one/runs.csv");
-    // The second has as many nodes and bytes as the triangle.
+    // The second replacement has as many nodes and bytes as the triangle.
     for changed in [HEXAGON, "1 2\n2 3\n3 2\n"] {
         write(&lab, "net.txt", changed);
         let error = lab.fails("run-experiment net.toml --out one");
@@ -34,7 +34,7 @@ fn different_topologies_are_never_combined() {
     }
     assert!(!lab.directory().join("all").exists());
     assert_eq!(read(&lab, "one/runs.csv"), before);
-    // The advice works: the folder continues with its own copy.
+    // The error's advice works: the run resumes from the folder's own copy of the experiment.
     lab.ok("run-experiment one/experiment.toml --out one");
     assert_eq!(column(&lab, "one/messages.csv", "nodes"), ["3"; 4]);
 }
@@ -149,7 +149,7 @@ fn released_folders_merge_and_resume() {
         assert_kept(&first, &format!("part-1/{table}"));
         assert_kept(&[first, second].concat(), &format!("merged/{table}"));
     }
-    // The release did not measure this, so only the new runs have it.
+    // Release 577b404 did not measure this metric, so only the new runs have a value.
     let costs = column(&lab, "part-1/runs.csv", "datagrams_per_message");
     assert_eq!(costs.iter().map(String::is_empty).collect::<Vec<_>>(), [true, false, true, false]);
     assert_eq!(read(&lab, "part-1/inputs/1/ring.txt"), read(&lab, "ring.txt"));

@@ -6,7 +6,7 @@ use crate::harness::Lab;
 #[test]
 fn user_text_is_escaped() {
     let lab = Lab::new();
-    // As TOML writes it.
+    // The name of the file below, with TOML's escapes.
     let hostile = r"<img src=x onerror=y> [a](b) *c* | \u001b[2J \u202e";
     write(&lab, "<img src=x onerror=y> [a](b) *c* | \u{1b}[2J \u{202e}", "1 2\n2 3\n3 1\n");
     let text = format!(

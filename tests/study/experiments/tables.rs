@@ -51,7 +51,7 @@ fn dialect_and_order_change_no_result() {
                 rows.iter_mut().flatten().for_each(|cell| *cell = cell.replace('.', ","));
             });
         }
-        // A merge cannot repeat runs, so it shows that all were read.
+        // A merge cannot rerun missing runs, so its success shows that every row was read.
         lab.ok(&format!("merge-results out --out merged-{delimiter}"));
         assert_eq!(results(&lab, &format!("merged-{delimiter}")), expected);
         lab.ok(RESUME);
@@ -144,7 +144,7 @@ fn measured_hop_times_survive_a_spreadsheet() {
     edit(&lab, "out/hop_times.csv", b';', |rows| {
         rows.iter_mut().flatten().for_each(|cell| *cell = cell.replace('.', ","));
     });
-    // The simulated run is repeated from the stored times.
+    // Remove the simulated run, so that it is rerun with the stored hop times.
     edit(&lab, TABLES[0], b',', |rows| drop(rows.remove(1)));
     assert_eq!(lab.run("merge-results out --out merged").code, Some(1), "a run is missing");
     assert_eq!(

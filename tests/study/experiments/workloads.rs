@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::{assert_mentions, column, read, results, write};
 use crate::harness::Lab;
 
-/// The two directions differ.
+/// A latency matrix in which the two directions between the regions differ.
 const REGIONS: &str = "region,near,far\nnear,2ms,30ms\nfar,50ms,4ms\n";
 const PAIR: &str = "simulate line -n 2 --seed 1";
 
@@ -81,7 +81,7 @@ fn regions_set_directional_latency() {
     write(&lab, "net.csv", "source,target,latency\n1,2,7ms\n2,3,\n");
     let own = "simulate file:net.csv --regions r.csv --placement far --from 1";
     assert_eq!(millis_to_all(&lab, own), 7.0 + 4.0);
-    // Added nodes are placed too.
+    // Nodes added during the run are also assigned to regions.
     lab.ok("simulate -n 10 --regions r.csv --uplink 1Mbit,2Mbit --add 5 --at 1s --seed 1");
 }
 
@@ -172,7 +172,7 @@ fn invalid_workloads_are_rejected() {
         let error = lab.run(&format!("simulate line -n 2 {options}")).misuses(options);
         assert_mentions(&error, &[part]);
     }
-    // The advice works.
+    // The limits that the error message suggests make the large message acceptable.
     lab.ok(&format!(
         "{PAIR} --size 5MB --limit text-bytes-max=5000000 --limit retained-bytes-max=80000000"
     ));
@@ -216,7 +216,7 @@ fn every_key_can_be_swept() {
         assert_ne!(first["figures"], second["figures"], "{axis}");
         assert_ne!(first["workload"], second["workload"], "{axis}");
         assert_eq!(column(&lab, &format!("{axis}/runs.csv"), axis).len(), 2);
-        // No model covers a workload.
+        // No theoretical model applies to a run with a workload.
         assert_eq!(second["figures"]["copies"]["theory"], Value::Null, "{axis}");
     }
     assert_eq!(column(&lab, "regions/runs.csv", "regions"), [",a / a,5ms", ",a / a,9ms"]);

@@ -85,7 +85,7 @@ fn curves_are_steps_with_bounded_bands(browser: &Browser) {
             .map((x) => Math.round(20 * (x - start[0]) / (tick('20 ms', 'x') - start[0])))";
     let millis: Vec<u32> =
         serde_json::from_value(in_chart(browser, "over time", first_rises)).unwrap();
-    // After one hop, 4 % have it, and the first step is at 5 %.
+    // After one hop, 4 % of the nodes have the message, but a curve's first step is at 5 %.
     assert!(millis.len() == 3 && millis.iter().all(|it| [5, 10].contains(it)), "{millis:?}");
     let outside = "return all('polygon').flatMap(corners).filter(([, y]) => y < tick('100 %', 'y') || y > tick('0 %', 'y'))";
     for chart in ["over time", "Coverage by loss"] {

@@ -1,4 +1,4 @@
-//! Edge lists as libraries, data sets, spreadsheets and people write them.
+//! Edge lists in the dialects written by libraries, data sets, spreadsheets and people.
 
 use gossip_sim::topology::file::{Ambiguity, Count, ImportError, Unread, Warning};
 

@@ -23,7 +23,8 @@ fn random_graphs_survive_random_dialects() {
         let (text, settled) = writer.text();
         let file = writer.encode(&text);
         let mut result = import(&file, "file", &ImportOptions::default());
-        // A bare table may be refused, but never misread, and the options must then settle it.
+        // A table without a header may be refused as ambiguous, but never misread. If it is
+        // refused, the options must resolve the ambiguity.
         if let (Err(ImportError::Ambiguous { .. }), Some(options)) = (&result, &settled) {
             ambiguous += 1;
             result = import(&file, "file", options);

@@ -103,7 +103,8 @@ mod structure {
 
     #[test]
     fn rings_are_uniformly_distributed() {
-        // There are 5!/2 = 60; 6,000 seeds give 100 of each, with a standard deviation of 10.
+        // There are 5!/2 = 60 rings of six nodes. 6,000 seeds give 100 of each, with a standard
+        // deviation of 10.
         let mut seen: BTreeMap<Vec<(u32, u32)>, u32> = BTreeMap::new();
         for seed in 0..6000 {
             *seen.entry(links(&built(random(2), 6, seed))).or_default() += 1;
@@ -280,7 +281,7 @@ mod seeds {
 #[test]
 fn docs_describe_every_topology() {
     let document = include_str!("../../../docs/topologies.md");
-    // Another table lists options.
+    // Skip the rows of the document's other table, which lists options.
     let is_topology = |line: &&str| line.starts_with("| `") && !line.starts_with("| `--");
     let rows: Vec<&str> = document.lines().filter(is_topology).collect();
     assert_eq!(rows.len(), ALL.len(), "{rows:?}");
@@ -354,7 +355,8 @@ mod errors {
         for (error, value) in cases {
             let message = error.to_string();
             assert!(message.contains(value), "{message}");
-            // The CLI prints it after `why:`.
+            // The CLI prints the message after `why:`, so it starts in lower case and has no full
+            // stop.
             assert!(
                 message.starts_with(char::is_lowercase) && !message.ends_with('.'),
                 "{message}"

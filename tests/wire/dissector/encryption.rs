@@ -9,7 +9,7 @@ use super::examples::{bytes, datagram};
 use super::tshark::{Pcap, Tshark};
 use crate::harness::Lab;
 
-/// Its frames would be malformed if they were read as clear text.
+/// An encrypted datagram whose frames would be malformed if they were read as clear text.
 fn encrypted(length: usize) -> Vec<u8> {
     bytes(&format!("67c5 02 06 09 01020304 abcd 07 {}", "ff".repeat(length + 16)))
 }

@@ -16,7 +16,7 @@ use crate::harness::namespace;
 use crate::harness::{Lab, PATIENCE, finish, signal, wait_for};
 
 const NODES: u64 = 8;
-/// The links of a random 3-regular graph of that many nodes.
+/// The number of links in a 3-regular graph of `NODES` nodes.
 const LINKS: u64 = NODES * 3 / 2;
 const KINDS: u32 = 17;
 
@@ -54,7 +54,8 @@ fn captured_chunks_match_manifest() {
         let text: String = (0..20_000).map(|number| format!("{number:05}")).collect();
         let id = lab.run_words(["send-message", "1", &text]).ok("a large message");
         lab.until_messages(3, 1);
-        // Node 3 returns a copy, or acknowledges it otherwise, after the last chunk.
+        // After the last chunk, node 3 acknowledges the message, by returning a copy or with a
+        // `Got`.
         let last = "gossip.sender == 3 && (gossip.copy || gossip.rumor || gossip.got)";
         wait_for("the transfer to be captured", || {
             !capture.tshark().fields(last, &["frame.number"]).is_empty()
@@ -222,7 +223,7 @@ fn total(shown: &Value, counter: &str) -> u64 {
 
 /// What the nodes report while the network is quiet.
 struct Reports {
-    /// In seconds since 1970.
+    /// When the reports were collected, in seconds since 1970.
     at: f64,
     shown: Value,
     /// The paths by which a message arrived, keyed by node and message ID.
@@ -248,7 +249,7 @@ impl Reports {
         Self { at: nanoseconds as f64 / 1e9, shown, paths }
     }
 
-    /// A filter for the packets captured up to then.
+    /// Restricts `filter` to the packets captured before the reports were collected.
     fn before(&self, filter: &str) -> String {
         format!("{filter} && frame.time_epoch < {:.6}", self.at)
     }

@@ -7,7 +7,7 @@ use gossip_protocol::strategy::{
 use super::large_messages::assert_sent;
 use super::*;
 
-/// Sends signal 5 about each message, and returns the data of signal 6.
+/// A strategy that sends signal 5 about each message, and echoes signal 6 back to its sender.
 #[derive(Debug)]
 struct Example;
 

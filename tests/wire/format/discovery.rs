@@ -27,7 +27,8 @@ fn polls_seed_then_sends_hello() {
     let expected = [&hex("67c5 02 04 09 01"), nonce, &[0; 154]].concat();
     assert_eq!((*to, discover), (addr(12), &hand::tagged(&key().0, expected)));
 
-    // From another address of the seed, and with a field of a later release.
+    // The reply comes from another address of the seed, and ends with a field that a later release
+    // might add.
     let rest = hex("0102030405060708 0c 01 00 00 00 00 abcd");
     let identity = hand::tagged(&key().0, [&hex("67c5 02 05 0c 01"), nonce, &rest].concat());
     let mut sent = bench.feed_bytes(13, &identity);

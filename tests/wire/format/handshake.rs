@@ -41,7 +41,7 @@ fn frames_follow_the_welcome() {
     let opened = bench.feed_bytes(8, &tagged(&session.key, body));
     let rumor = "00 09 01 01 fd15cd853dfe9c9717 03 00 01 01 09 06 62616e616e61";
     assert_eq!(opened, [(addr(8), session.opening((9, 1), 0, &hex(rumor)))]);
-    // Once the peer has used the session, the nonces need not be sent along.
+    // Once the peer has used the session, datagrams no longer need to carry the nonces.
     let sent = bench.feed_bytes(8, &session.datagram(8, 0, &hex(PROBE)));
     assert_eq!(sent, [(addr(8), session.datagram(9, 1, &hex(ANSWER)))]);
 }

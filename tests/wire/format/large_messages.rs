@@ -21,7 +21,7 @@ fn chunk(packet: u8, index: u8) -> String {
     format!("17 07 fb0904 {packet:02x} 00 08 01 01 {index:02x} fb0004 {data}")
 }
 
-/// Node 9 after the copy from node 8, with what it sent.
+/// Node 9 after it has received the copy from node 8, and the frames that it sent in response.
 fn fetching() -> (Bench, Vec<Sent>) {
     let mut bench = Bench::new().joined();
     let sent = bench.feed(8, &hashed(COPY));

@@ -6,7 +6,7 @@ use super::*;
 fn missing_messages_get_lacks() {
     let mut bench = Bench::new();
     bench.feed(8, RUMOR);
-    // 8.1 to 8.5, of which only the first is here.
+    // Node 10 requests 8.1 to 8.5, of which node 9 holds only the first.
     let sent = bench.feed(10, "03 01 08 01 01 04");
     assert_eq!(sent, [(addr(10), hex(LACKS)), (addr(10), hex(REPAIRED))]);
 }

@@ -70,7 +70,7 @@ impl Transport {
     }
 }
 
-/// Supplies only randomness, which snow is built without.
+/// A resolver that supplies only an RNG, with fixed output, because snow is built without one.
 struct FixedRandom;
 
 impl Random for FixedRandom {

@@ -53,7 +53,7 @@ fn rejects_invalid_tags() {
     for at in 9..good.len() {
         let mut flipped = good.clone();
         flipped[at] ^= 1;
-        // The heartbeat had the counter 0.
+        // Flipping the counter from 1 to 0 makes this a replay: the heartbeat used counter 0.
         let counter = if at == 9 { "dropped_replayed" } else { "dropped_tag" };
         assert_refused(&flipped, counter);
     }

@@ -1,4 +1,5 @@
-//! Extension frames and surveys. Answers travel between releases, so each is pinned by its bytes.
+//! Extension frames and surveys. Nodes of different releases exchange answers, so the tests check
+//! the exact bytes of each.
 
 use std::time::Duration;
 
@@ -9,7 +10,7 @@ use super::*;
 
 /// Where the answer starts in the document's response.
 const ANSWER_FROM: usize = 22;
-/// The query for message 8.1 with the payload from node 9, and its result there.
+/// The query for message 8.1, which asks node 9 for the payload. `HELD` is node 9's result.
 const MESSAGE: &str = "02 08 01 01 01 09";
 const HELD: &str = "02 00 08 01 01 06 62616e616e61 fd15cd853dfe9c9717 fd15cd853dfe9c9717 01 03 01 00 \
                     01 01 02 01 08 01 09 01 01 00 1a 01 01 0a 00 01 01";

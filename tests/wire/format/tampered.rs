@@ -123,7 +123,8 @@ fn every_truncation_is_refused_or_harmless() {
                 assert_eq!(bench.feed_bytes(8, &good[..end]), []);
                 assert_eq!(bench.state(), before, "{frame}, {end} bytes");
                 if end > 3 {
-                    // Key exchanges would make a fresh node for each length too slow.
+                    // Use a fresh node for each length, except with encryption, where the key
+                    // exchanges would make that too slow.
                     if mode == Encryption::Off {
                         target = busy(mode);
                     }
@@ -140,13 +141,13 @@ fn every_truncation_is_refused_or_harmless() {
 #[test]
 fn large_request_is_answered_in_batches() {
     let mut bench = busy(Encryption::Off);
-    // Without chunks, node 10 gets the five messages of 30,000 bytes whole.
+    // Node 10 announces no support for chunks, so it gets the five messages of 30,000 bytes whole.
     bench.feed(10, "17 00 01 01");
     let (mut frames, mut batches) = (String::from("03 01 09 01 01 fc00ffff00"), Vec::new());
     for _ in 0..10 {
         let sent = [bench.feed(10, &frames), bench.pass(5)].concat();
         batches.push(sent.iter().filter(|(_, bytes)| bytes.len() > 30_000).count());
-        // Echoes of its timestamps open the congestion window again.
+        // Echo node 9's timestamps, to reopen its congestion window.
         frames = BEAT.into();
         for (_, packed) in sent.iter().filter(|(to, _)| *to == addr(10)) {
             if let [0x15, stamp @ ..] = &packed[..] {

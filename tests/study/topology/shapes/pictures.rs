@@ -43,7 +43,7 @@ fn graphviz(format: &str, dot: &str) -> String {
         .stderr(Stdio::piped())
         .spawn()
         .expect("this test needs Graphviz' `dot`, which scripts/test installs");
-    // It reads everything before it writes anything, so this does not block.
+    // `dot` reads all its input before it writes any output, so this cannot deadlock.
     child.stdin.take().unwrap().write_all(dot.as_bytes()).unwrap();
     let run = finish(child);
     assert_eq!(run.code, Some(0), "dot failed: {}", run.stderr);
