@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use gossip_protocol::{NodeId, Query, QueryResult, Reports, Statistic, Statistics};
 
-use super::Record;
 use super::cluster::{Cluster, Member};
+use super::{Record, fan_out};
 
 /// Returns the statistics of the remote members that answered the [`Query::Status`] of `cluster`.
 ///
@@ -18,10 +18,14 @@ pub(crate) fn of_remote(
     cluster: &Cluster,
     timeout: Duration,
 ) -> BTreeMap<NodeId, Statistics> {
-    let survey = |query| Cluster::query(record, query, timeout);
-    let current = LazyCell::new(|| survey(Query::Statistics));
-    let earlier =
-        LazyCell::new(|| [Query::Transport, Query::Delivery, Query::Security].map(survey));
+    let current = LazyCell::new(|| Cluster::query(record, Query::Statistics, timeout));
+    // Concurrently, because each survey waits for any silent member.
+    let earlier = LazyCell::new(|| {
+        let record = record.clone();
+        let survey = move |query| Cluster::query(&record, query, timeout);
+        let queries = [Query::Transport, Query::Delivery, Query::Security];
+        fan_out::map(queries, survey).into_iter().collect::<Vec<_>>()
+    });
     let statistics = |member: &Member| {
         let mut reports = Reports { status: Some(member.status()?), ..Reports::default() };
         if let Some(QueryResult::Statistics(all)) =

@@ -2,15 +2,8 @@
 
 use crate::datagram::faults::FaultCounts;
 use crate::node::Node;
-use crate::report::statistics::Recorded;
 
 impl Node {
-    /// Lets the node crate update the statistics that only a driver can measure. Not a stable API.
-    #[doc(hidden)]
-    pub fn recorded(&mut self) -> &mut Recorded {
-        &mut self.fx.counters
-    }
-
     /// Counts one wait for the send window, by one message or by a batch.
     pub fn count_held_up(&mut self) {
         self.fx.counters.limit_in_flight_held_up += 1;

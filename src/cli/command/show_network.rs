@@ -46,7 +46,10 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let record = state.load(&global.network)?;
     let cluster = Cluster::query(&record, Query::Status, args.survey.timeout);
     let mut shown = Shown::new(&record, cluster, query::all(&record, query::status));
-    shown.launch_options = record.kind.map(|_| state.node_options(&record)).transpose()?;
+    match record.kind.map(|_| state.node_options(&record)).transpose() {
+        Ok(options) => shown.launch_options = options,
+        Err(error) => output::warn(&Error::from(error).on_one_line()),
+    }
     shown.options = record.query_each(shown.responsive(), |client| client.options());
     if global.json {
         shown.fetch_statistics(args.survey.timeout);
@@ -106,7 +109,8 @@ struct Shown<'a> {
     record: &'a Record,
     cluster: Cluster,
     nodes: Vec<Observed<Status>>,
-    /// The options given to `start-network`; `None` if the nodes were started individually.
+    /// The options given to `start-network`; `None` if they are unknown, or if the nodes were
+    /// started individually.
     launch_options: Option<NodeOptions>,
     /// The options of the local nodes that report them.
     options: BTreeMap<NodeId, NodeOptions>,
@@ -181,6 +185,11 @@ impl<'a> Shown<'a> {
             groups.entry(text(options)).or_default().push(*node);
         }
         groups.remove(&common);
+        // A node that an earlier release added may lack some of the network's options.
+        let is_silent = |node: &NodeId| !common.is_empty() && !self.options.contains_key(node);
+        for node in self.responsive().map(|local| local.node).filter(is_silent) {
+            groups.entry("not reported".into()).or_default().push(node);
+        }
         let exceptions = groups.iter().map(|(text, nodes)| {
             format!("{}: {}", nodes_text(nodes), if text.is_empty() { "defaults" } else { text })
         });

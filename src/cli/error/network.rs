@@ -279,7 +279,8 @@ fn numbers(known: Option<(NodeId, NodeId)>) -> String {
 /// The next step for an unreadable record. Its nodes may still be running, and can be found by the
 /// network name on their command lines.
 fn remove_state(path: &Path) -> String {
-    if !path.ends_with("network.json") {
+    // These hold settings that nodes added later need, so they must not be removed alone.
+    if !["network.json", "options.json", "join.json"].iter().any(|file| path.ends_with(file)) {
         return format!("remove it with `rm -r {}`; it holds no network state", path.display());
     }
     let directory = path.parent().unwrap_or(path);
