@@ -15,14 +15,14 @@ use crate::time::Monotonic;
 
 /// A message that is being fetched is given up after this many timeouts.
 const TIMEOUTS_MAX: u8 = 60;
-/// The most gaps that wait for the driver. Older ones are only counted.
+/// The maximum number of gap reports queued for the driver. Older ones are dropped but counted.
 const REPORTS_MAX: usize = 1_024;
 
 /// The missing messages of all senders.
 #[derive(Debug, Default)]
 pub(crate) struct Gaps {
     senders: BTreeMap<Origin, Missing>,
-    /// One entry for each sender that is waited for.
+    /// One deadline for each sender whose missing messages are still awaited.
     timers: BTreeSet<(Monotonic, Origin)>,
     pub(crate) reports: VecDeque<Gap>,
     /// The totals of reported gaps, of the messages in them, and of such messages that arrived
@@ -59,7 +59,7 @@ impl Gaps {
         unknown(store, id.origin, 0, id.sequence).next().is_some()
     }
 
-    /// Notes that `id` exists. What is missing up to it is checked at `due`.
+    /// Records that `id` exists, and schedules a check at `due` for missing ids up to `id`.
     pub(super) fn expect(&mut self, id: MessageId, due: Monotonic, senders_max: usize) {
         if self.senders.len() >= senders_max && !self.senders.contains_key(&id.origin) {
             return;

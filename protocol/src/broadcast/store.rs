@@ -101,7 +101,8 @@ impl Store {
         self.messages.len()
     }
 
-    /// Makes [`Store::in_flight`] scan all messages again, because more links may count now.
+    /// Makes [`Store::in_flight`] scan all messages again, because a link that flow control
+    /// ignored may have recovered.
     pub(crate) fn rescan_in_flight(&mut self) {
         self.acknowledged_before = self.messages.first;
         self.acknowledged_bytes = self.evicted_bytes;
@@ -168,7 +169,7 @@ impl Store {
     /// Returns whether the messages since `mark` take more than 1/`divisor` of a retention limit.
     pub(crate) fn exceeds_fraction(&self, limits: &Limits, mark: Mark, divisor: u64) -> bool {
         let (messages, bytes) = self.since(mark);
-        // A single message is no lag, however large it is.
+        // A single message never counts as a backlog, however large it is.
         messages > 1
             && (messages > limits.messages_max as u64 / divisor
                 || bytes > limits.retained_bytes_max as u64 / divisor)

@@ -30,8 +30,8 @@ impl Node {
     /// it again whenever seed names resolve differently; `unresolved` says that some name has no
     /// address yet. At most 256 addresses are used.
     ///
-    /// A node with seeds picks random neighbours, so [`ClusterOptions::links`] takes its usual
-    /// value if it was `None`.
+    /// A node with seeds picks random neighbours, so [`ClusterOptions::links`] is set to
+    /// [`ClusterOptions::LINKS_DEFAULT`] if it was `None`.
     pub fn set_seeds(&mut self, now: Now, addrs: &[SocketAddr], unresolved: bool) {
         self.fx.set_time(now);
         self.membership.set_seeds(&mut self.fx, addrs, unresolved);
@@ -134,7 +134,8 @@ impl Node {
         }
     }
 
-    /// Answers a seed poll with the key that tagged it, which may be the only key its sender has.
+    /// Answers a seed poll, sealing the reply with the key that authenticated the poll. The sender
+    /// may have no other key.
     fn answer_poll(&mut self, to: SocketAddr, poll: &[u8], answer: &Discovery) {
         let Effects { sessions, config, counters, .. } = &mut self.fx;
         let key = sessions.keys(config).find(|(_, key)| header::has_valid_tag(poll, &key.0));

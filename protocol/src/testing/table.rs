@@ -118,7 +118,7 @@ impl Table {
         Self::with_links(nodes, &links)
     }
 
-    /// Sets the encryption of all nodes, which have not run yet, and of their later starts.
+    /// Sets the encryption mode of all nodes, also for restarts. Call it before any node runs.
     pub(crate) fn secured(mut self, encryption: Encryption) -> Self {
         self.encryption = encryption;
         (1..=self.nodes.len() as u32).for_each(|node| self.secure(node));
@@ -211,7 +211,7 @@ impl Table {
         })
     }
 
-    /// Feeds a node bytes from the address of this number.
+    /// Delivers raw bytes to node `to` from the initial address of node `from`.
     pub(crate) fn inject(&mut self, to: u32, from: u32, bytes: &[u8]) {
         let now = self.now();
         self.node(to).receive(now, addr(from).addr, bytes);

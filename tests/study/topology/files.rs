@@ -1,5 +1,5 @@
-//! Topology files on processes and in the simulator: what was read is reported, and a message
-//! reaches every node. The samples are in `tests/topologies`.
+//! Topology files, with node processes and in the simulator: the CLI summarizes the parsed file,
+//! and a message reaches every node. The samples are in `tests/topologies`.
 
 use std::path::Path;
 

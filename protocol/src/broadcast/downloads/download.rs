@@ -13,17 +13,18 @@ pub(super) const SOURCES_MAX: usize = 16;
 #[derive(Debug)]
 pub(in crate::broadcast) struct Download {
     pub(in crate::broadcast) manifest: Manifest,
-    /// The peer whose limits it counts towards: usually the first to announce it.
+    /// The peer whose quota this download uses: usually the first to announce the message.
     pub(super) owner: NodeId,
     pub(super) sources: Vec<Source>,
     /// The copies that arrived. They take effect once the payload is complete.
     pub(in crate::broadcast) copies: Vec<PendingCopy>,
-    /// `None` while it waits for memory.
+    /// `None` while the download waits for memory.
     pub(super) body: Option<Body>,
     pub(super) request: Option<Request>,
-    /// When it began or a chunk last arrived.
+    /// When the download started or a chunk last arrived.
     pub(super) progress_at: Monotonic,
-    /// When it started, or was last announced because a later message overtook it.
+    /// When the download started, or when this node last re-announced the message because a later
+    /// message had overtaken it.
     pub(super) reminded_at: Monotonic,
     /// The peers that fetched chunks from this node meanwhile, and the frame bytes sent to them.
     pub(in crate::broadcast) served: Vec<Sender>,
@@ -34,7 +35,7 @@ pub(in crate::broadcast) struct Download {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Source {
     pub(super) node: NodeId,
-    /// Whether it has all of them. Otherwise it relays them as they arrive.
+    /// Whether the peer has every chunk. Otherwise it relays chunks as they arrive.
     pub(super) is_complete: bool,
     /// Chunks are accepted only from a source that was asked for them.
     pub(super) was_asked: bool,
@@ -67,7 +68,7 @@ pub(super) struct Request {
     pub(super) period_began: Monotonic,
     pub(super) missing_before: u32,
     pub(super) supplied_before: u64,
-    /// The source's rate in the period before.
+    /// The source's rate in the previous measurement period.
     pub(super) last_rate: Option<u64>,
 }
 

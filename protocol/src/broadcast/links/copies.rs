@@ -19,7 +19,7 @@ pub(crate) struct LinkCopies {
 /// The acknowledgement state of a message on a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Ack {
-    /// Awaited if a copy has been sent.
+    /// The initial state. An acknowledgement is awaited only if a copy has been sent.
     Open,
     /// Awaited, and the copy is still queued for the congestion window.
     Queued,
@@ -50,7 +50,7 @@ impl LinkCopies {
     }
 
     /// Returns whether a received copy shows that the peer has the payload. A non-neighbour may
-    /// have restarted unnoticed, so this holds for it only if it can recover the payload by repair.
+    /// have restarted unnoticed, so its copies count only if repair can restore the payload.
     pub(crate) fn peer_has_payload(&self, repair: bool) -> bool {
         self.received > 0 && (repair || self.link.unwatched_node().is_none())
     }

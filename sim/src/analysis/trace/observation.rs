@@ -11,7 +11,8 @@ pub struct Said {
     pub node: NodeId,
     /// The state of its process.
     pub state: NodeState,
-    /// What it holds of the message, or held when it died. `None` if it did not reply.
+    /// The node's record of the message, as of its death if it has died. `None` if the node did
+    /// not reply.
     pub holding: Option<Holding>,
     /// Its neighbours; empty if it did not reply.
     pub peers: Vec<PeerInfo>,

@@ -105,7 +105,8 @@ impl Workload {
             || self.payload_bytes.is_some_and(|bytes| bytes > short)
     }
 
-    /// Like [`Experiment::skips_greetings`], which holds only for the default workload.
+    /// Whether links start established, without handshakes. This requires both
+    /// [`Experiment::skips_greetings`] and the default workload.
     #[must_use]
     pub fn skips_greetings(&self, experiment: &Experiment) -> bool {
         experiment.skips_greetings() && *self == Self::default()
