@@ -7,7 +7,7 @@ use gossip_protocol::PeerState;
 
 use super::lab::Lab;
 use crate::harness::namespace::{drop_between, inside};
-use crate::harness::{PATIENCE, pause, pause_until, wait_until};
+use crate::harness::{pause, pause_until, wait_until};
 
 const NODES: u16 = 8;
 /// The links of a random network of that many nodes and of degree 3.
@@ -47,7 +47,9 @@ fn break_a_link(both_ways: bool) {
         drop_between(to, from);
     }
     let streams = [end, other, elsewhere.unwrap()].map(|node| stream(&mut lab, node));
-    lab.until_all_hold(streams.iter().map(|(sent, _)| u64::from(*sent)).sum(), PATIENCE);
+    assert!(streams.iter().all(|(_, took)| *took <= STREAM_FOR), "{streams:?}");
+    let sent = streams.iter().map(|(sent, _)| u64::from(*sent)).sum();
+    lab.until_all_hold(sent, Duration::from_secs(10));
     wait_until("both ends to give the link up", Duration::from_secs(15), || {
         let state = |lab: &mut Lab, a, b| {
             lab.status(a).peers.iter().find(|peer| peer.node.0 == b).map(|peer| peer.state)
@@ -55,13 +57,6 @@ fn break_a_link(both_ways: bool) {
         let states = [(end, other), (other, end)].map(|(a, b)| state(&mut lab, a, b));
         if states == [Some(PeerState::Cut); 2] { Ok(()) } else { Err(format!("{states:?}")) }
     });
-    let slowest = streams.map(|(_, took)| took).into_iter().max().unwrap();
-    if slowest > STREAM_FOR {
-        // A slow stream is acceptable only if the machine itself is slow. Measure that with another
-        // stream, now that the broken link is out of use.
-        let (_, reference) = stream(&mut lab, end);
-        assert!(slowest < STREAM_FOR / 2 + reference * 2, "{streams:?}, then {reference:?}");
-    }
     until_idle(&mut lab);
     assert_eq!(lab.counters().peers_dead, 0);
 }
