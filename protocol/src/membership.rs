@@ -6,7 +6,8 @@
 //!
 //! A *configured* link is one that the node started with, or was given by `link` or `rewire`. A
 //! *stand-in* is a link made to replace a neighbour that died or left. A *contact* is a known peer
-//! that is not a neighbour.
+//! that is not a neighbour. A *lost* peer is a former neighbour that stopped answering: it is
+//! either *dead*, or alive behind a *cut* link. A *component* is a connected part of the overlay.
 //!
 //! | File | Responsibility |
 //! |---|---|
@@ -52,8 +53,10 @@ pub(crate) struct Membership {
     pub(crate) sample: Sample,
     partition: PartitionDetection,
     pub(crate) cluster: Option<Box<Cluster>>,
-    /// Schedules heartbeats.
+    /// Schedules heartbeats with the Trickle algorithm (RFC 6206): the interval grows while nothing
+    /// changes.
     trickle: Trickle,
+    /// The earliest deadline of all membership timers.
     due: Due,
     /// The deadline for leaving, once the node has been asked to leave.
     pub(crate) leaving: Option<Monotonic>,
@@ -93,7 +96,8 @@ impl Membership {
         membership
     }
 
-    /// Puts all peers in the state that follows a successful first exchange of heartbeats.
+    /// Marks all peers as alive and their links as confirmed, as if the first heartbeats had
+    /// already been exchanged.
     pub(crate) fn skip_greetings(&mut self, fx: &mut Effects) {
         self.trickle.fire(fx.now, fx.config.timing.summary_interval_max, &mut fx.rng);
         for peer in self.peers.iter_mut() {
@@ -162,7 +166,8 @@ impl Membership {
         all.len() as u64 - u64::from(all.contains(&me))
     }
 
-    /// Continues under a new incarnation, and notifies the neighbours soon.
+    /// Continues under a new incarnation, and speeds up the heartbeats so that the neighbours learn
+    /// of it.
     pub(crate) fn on_new_incarnation(&mut self, fx: &mut Effects) {
         self.partition = PartitionDetection::new(fx.me(), fx.now);
         self.reset_trickle(fx);

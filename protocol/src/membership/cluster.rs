@@ -1,11 +1,14 @@
 //! Joining a cluster through seeds, and keeping a random overlay in it.
 //!
-//! A seed only provides first contacts. The joining node then runs a quick series of shuffles,
-//! which is a random walk through the peer samples like HyParView's forward join, and links to
+//! A seed only provides first contacts. The joining node then runs a quick series of shuffles, the
+//! *walk*: a random walk through the peer samples like HyParView's forward join, and links to
 //! random nodes from its sample. As in Araneola (Melamed and Keidar 2004), a node below its target
-//! degree adds links, and a link is dropped if both ends have a surplus. The overlay stays close
-//! to a random regular graph, and the seeds do not become hubs. All of this uses frames that
-//! release 577b404 knows.
+//! degree adds links, and a link is dropped if both ends have a surplus. The overlay stays close to
+//! a random regular graph, and the seeds do not become hubs. All of this uses frames that release
+//! 577b404 understands.
+//!
+//! A *fixed* peer is a configured neighbour whose link is never pruned, and is restored when the
+//! peer restarts.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -25,11 +28,13 @@ use crate::ids::{NodeId, PeerAddr};
 use crate::report::PeerState;
 use crate::time::Monotonic;
 
-/// The number of shuffles in a walk, how many precede the first link request, and their interval.
+/// The number of shuffles in a walk.
 const WALK_STEPS: u8 = 16;
+/// The number of shuffles before a walk's first link request.
 const WALK_WARM_UP: u8 = 2;
+/// The time between the shuffles of a walk.
 const WALK_INTERVAL: Duration = Duration::from_millis(100);
-/// How long to wait before asking a node that refused or dropped a link again.
+/// How long to wait before requesting a link again from a node that refused or dropped one.
 const RETRY_AFTER: Duration = Duration::from_secs(2);
 /// The time between probes of a fixed peer that is not linked.
 const FIXED_PROBE_INTERVAL: Duration = Duration::from_secs(3);
@@ -43,20 +48,24 @@ const FORGET_AFTER: Duration = Duration::from_secs(300);
 pub(crate) struct Cluster {
     pub(crate) options: ClusterOptions,
     seeds: Seeds,
+    /// The fixed peers, whether they are currently linked or not.
     fixed: Vec<PeerAddr>,
     next_fixed_probe: Monotonic,
-    /// The remaining shuffles of the walk, and when the next is due.
-    walk: u8,
+    /// The number of shuffles left in the walk; 0 if no walk is in progress.
+    walk_steps_left: u8,
+    /// When the walk's next shuffle is due.
     next_step: Monotonic,
 }
 
 impl Membership {
+    /// Applies the cluster options. If they ask for it, `neighbours` become fixed peers.
     pub(crate) fn enter_cluster(&mut self, options: &ClusterOptions, neighbours: &[PeerAddr]) {
         let fixed = if options.fixed_neighbours { neighbours.to_vec() } else { Vec::new() };
         self.cluster =
             Some(Box::new(Cluster { options: options.clone(), fixed, ..Cluster::default() }));
     }
 
+    /// Replaces the seed addresses. `unresolved` means that some seed name has no address yet.
     pub(crate) fn set_seeds(&mut self, fx: &mut Effects, addrs: &[SocketAddr], unresolved: bool) {
         let cluster = self.cluster.get_or_insert_default();
         cluster.options.links.get_or_insert(ClusterOptions::LINKS_DEFAULT);
@@ -66,7 +75,8 @@ impl Membership {
 
     /// Whether the node has a live neighbour, or has no reason to expect one.
     pub(crate) fn is_ready(&self, fx: &Effects) -> bool {
-        // Links to nodes of the same launch do not show that this node has reached the cluster.
+        // Links to nodes that were launched together with this one do not show that this node has
+        // reached the cluster.
         if fx.config.launch.is_some()
             && self.cluster.as_ref().is_some_and(|it| it.seeds.are_unreached())
         {
@@ -77,7 +87,8 @@ impl Membership {
         !expects_neighbours || self.peers.iter().any(|peer| peer.status == PeerStatus::Alive)
     }
 
-    /// See [`MemberInfo::cut_off`](crate::MemberInfo::cut_off).
+    /// Whether there may be members to which this node has no path; see
+    /// [`MemberInfo::cut_off`](crate::MemberInfo::cut_off).
     pub(crate) fn is_cut_off(&self, fx: &Effects) -> bool {
         let seeds = self.cluster.as_ref().map(|cluster| &cluster.seeds);
         let states = || self.peers.iter().filter_map(Peer::state);
@@ -96,6 +107,7 @@ impl Membership {
         cluster.map(|cluster| cluster.seeds.silent(now).collect()).unwrap_or_default()
     }
 
+    /// Whether the node has no established link. Pending link requests do not count.
     fn is_isolated(&self) -> bool {
         self.peers.linked().all(|peer| matches!(peer.status, PeerStatus::Joining { .. }))
     }
@@ -110,7 +122,7 @@ impl Membership {
         self.overlay.configured_degree.max(self.random_links().unwrap_or(0))
     }
 
-    /// Whether a random overlay allows no further link.
+    /// Whether a node that picks random neighbours has reached its maximum degree.
     pub(super) fn is_saturated(&self) -> bool {
         self.random_links()
             .is_some_and(|links| self.peers.linked().count() >= self.target_degree() + links)
@@ -158,7 +170,7 @@ impl Membership {
         self.continue_walk(fx);
     }
 
-    /// Answers a poll. Every node does, so that any member can be a seed.
+    /// Answers a seed poll. Every node answers, so that any member can be a seed.
     pub(crate) fn on_discover(
         &mut self,
         fx: &mut Effects,
@@ -232,36 +244,39 @@ impl Membership {
     }
 
     fn start_walk(&mut self, fx: &Effects) {
-        if let Some(cluster) = self.cluster.as_mut().filter(|cluster| cluster.walk == 0) {
-            cluster.walk = WALK_STEPS;
+        if let Some(cluster) = self.cluster.as_mut().filter(|cluster| cluster.walk_steps_left == 0)
+        {
+            cluster.walk_steps_left = WALK_STEPS;
             self.due.at(fx.now);
         }
     }
 
     fn continue_walk(&mut self, fx: &mut Effects) {
-        let Some(cluster) = self.cluster.as_mut().filter(|cluster| cluster.walk > 0) else {
+        let Some(cluster) = self.cluster.as_mut().filter(|cluster| cluster.walk_steps_left > 0)
+        else {
             return;
         };
         if cluster.next_step > fx.now {
             return self.due.at(cluster.next_step);
         }
-        cluster.walk -= 1;
+        cluster.walk_steps_left -= 1;
         cluster.next_step = fx.now + WALK_INTERVAL;
         self.due.at(cluster.next_step);
         // Request the link before shuffling, because a shuffle removes its partner from the sample
-        // until it answers. Early in the walk, request only one link: the sample still holds mostly
-        // nodes near the seed, so nodes that join together would form dense groups, which lengthens
-        // paths.
-        let (is_early, is_late) = (cluster.walk < WALK_STEPS - WALK_WARM_UP, cluster.walk < 4);
-        if is_late || (is_early && self.peers.linked().next().is_none()) {
+        // until it answers. Until the last four steps, request only one link: the sample still
+        // holds mostly nodes near the seed, so nodes that join together would form dense groups,
+        // which lengthens paths.
+        let (is_warmed_up, is_ending) =
+            (cluster.walk_steps_left < WALK_STEPS - WALK_WARM_UP, cluster.walk_steps_left < 4);
+        if is_ending || (is_warmed_up && self.peers.linked().next().is_none()) {
             self.request_link(fx);
         }
         self.shuffle_with_one(fx);
     }
 
-    /// Asks for all missing links, unless a walk is doing that.
+    /// Requests all missing links, unless a walk is in progress, which requests them itself.
     pub(super) fn request_links(&mut self, fx: &mut Effects) {
-        if self.cluster.as_ref().is_some_and(|cluster| cluster.walk == 0) {
+        if self.cluster.as_ref().is_some_and(|cluster| cluster.walk_steps_left == 0) {
             while self.request_link(fx) {}
         }
     }
@@ -295,7 +310,8 @@ impl Membership {
         let mut candidates: Vec<PeerAddr> = self.sample.list.iter().filter(is_candidate).collect();
         // After most nodes have gone, a few nodes may have only each other in their samples, so
         // shuffles bring nothing new. Fall back to the neighbours' neighbours.
-        if candidates.is_empty() && self.cluster.as_ref().is_some_and(|it| it.walk == 0) {
+        if candidates.is_empty() && self.cluster.as_ref().is_some_and(|it| it.walk_steps_left == 0)
+        {
             let alive = self.peers.iter().filter(|peer| peer.status == PeerStatus::Alive);
             let theirs = alive.flat_map(|peer| peer.neighbours.iter()).filter(is_candidate);
             candidates.extend(theirs.filter(|peer| !self.is_known_gone(peer.node)));
@@ -310,9 +326,10 @@ impl Membership {
         true
     }
 
-    /// Whether a node of a random overlay left, died or did not answer. Such a node is kept out of
-    /// the sample: in a small cluster, where links are always missing, members would otherwise pass
-    /// it back and forth and keep asking it.
+    /// Whether `node` is known to have left, died or ignored a request. Always false unless this
+    /// node picks random neighbours. A node that is gone is kept out of the sample: in a small
+    /// cluster, where links are always missing, members would otherwise pass it back and forth and
+    /// keep asking it.
     pub(super) fn is_known_gone(&self, node: NodeId) -> bool {
         let is_gone = |peer: &Peer| match peer.status {
             PeerStatus::Lost { .. } | PeerStatus::Removed => true,
@@ -325,14 +342,15 @@ impl Membership {
             && self.peers.get(node).map_or_else(|| self.sample.lost.contains(node), is_gone)
     }
 
+    /// Whether `node` may be asked for a random link now.
     fn is_candidate(&self, fx: &Effects, node: NodeId) -> bool {
-        let is_free = |peer: &Peer| {
+        let is_available = |peer: &Peer| {
             !peer.is_linked()
                 && peer.history.unlinked_at.is_none_or(|at| fx.now.since(at) >= RETRY_AFTER)
         };
         self.may_answer(fx, node)
             && !self.is_fixed(node)
-            && self.peers.get(node).is_none_or(is_free)
+            && self.peers.get(node).is_none_or(is_available)
     }
 
     /// Drops a link that this node picked at random, if this node is two links above its target

@@ -7,13 +7,14 @@
 //! suspended or starved of CPU. All its peers then appear silent, so it restarts their timeouts
 //! instead of suspecting them. (SWIM, Das et al. 2002; Lifeguard, Dadgar et al. 2018.) On a path
 //! whose RTT exceeds the probe interval, suspicion waits one RTT longer, and the probes are spread
-//! over two more.
+//! over two more RTTs.
 //!
-//! Links and nodes fail separately. If another node vouches for a suspect, the suspect is not
-//! declared dead, but a link that still carries nothing is marked as cut. A link may also work in
-//! one direction only. Each heartbeat therefore says how long ago its sender heard from its
-//! receiver, and a neighbour that does not hear this node is also suspected, until it shows that it
-//! does (`confirm_link`). Dead peers and cut links are still probed, at growing intervals, or a
+//! Links and nodes fail separately. If another node *vouches* for a suspect, by reporting that it
+//! has just heard from it, the suspect is not declared dead, but a link that still carries nothing
+//! is marked as cut. A link may also work in one direction only. Each heartbeat therefore says how
+//! long ago its sender heard from its receiver, and a neighbour that does not hear this node is
+//! also suspected, until there is evidence that it hears this node again. Such evidence *confirms*
+//! the link (`confirm_link`). Dead peers and cut links are still probed, at growing intervals, or a
 //! partition would never heal.
 
 use super::Membership;
@@ -190,7 +191,8 @@ impl Membership {
     /// Suspects neighbours that are silent or do not hear this node, probes suspected and lost
     /// peers, and times out link requests.
     pub(super) fn check_liveness(&mut self, fx: &mut Effects) {
-        // A peer that is not due yet must set a deadline, or nothing would wake the node for it.
+        // Every timer that has not expired must register its deadline again, or the node would not
+        // wake up for it.
         for node in self.peers.nodes() {
             let Some(peer) = self.peers.get(node) else { continue };
             match peer.status {
@@ -231,7 +233,7 @@ impl Membership {
         if !peer.awaited {
             return;
         }
-        // It may answer a probe and still never join, for example because it is leaving.
+        // The neighbour may answer a probe and still never join, for example because it is leaving.
         let until =
             peer.unconfirmed_since.unwrap_or(peer.silent_since) + fx.config.timing.suspect_after;
         if until <= fx.now {
@@ -247,9 +249,9 @@ impl Membership {
     fn probe_again(&mut self, fx: &mut Effects, node: NodeId, probes: u32) {
         let Some(peer) = self.peers.get(node) else { return };
         let timing = &fx.config.timing;
-        let fresh = fx.now - timing.suspect_after - peer.delay.allowance(timing);
+        let recent_since = fx.now - timing.suspect_after - peer.delay.allowance(timing);
         let is_alive =
-            [peer.last_heard, peer.last_vouched].into_iter().flatten().any(|at| at >= fresh);
+            [peer.last_heard, peer.last_vouched].into_iter().flatten().any(|at| at >= recent_since);
         let factor = if is_alive { LINK_PROBES_FACTOR } else { 1 };
         if probes < timing.probes.saturating_mul(factor) {
             self.probe(fx, node, probes);
@@ -271,8 +273,8 @@ impl Membership {
         self.due.at(next);
         fx.send(node, &Frame::Probe { on_behalf_of: None });
         // The suspect may still hear this node, and be waiting for acknowledgements. A heartbeat
-        // shows it that it is not being heard. The first probes go without one, because most
-        // suspects answer.
+        // informs it that its datagrams do not arrive. The first probes carry no heartbeat, because
+        // most suspects answer.
         if probes >= PROBES_BEFORE_HEARTBEAT {
             self.send_beat_only(fx, node);
         }
@@ -322,9 +324,9 @@ impl Membership {
     /// Handles a link request that timed out.
     fn on_join_timeout(&mut self, fx: &mut Effects, node: NodeId) {
         let Some(peer) = self.peers.get_mut(node) else { return };
-        // A configured neighbour may just be late, so it is declared dead, which keeps it probed.
-        // Others become contacts: a stand-in may not exist, and a peer whose link was dropped as
-        // surplus may have left since.
+        // A configured neighbour may just be late, so it is declared dead, because dead peers
+        // continue to be probed. Others become contacts: a stand-in may not exist, and a peer whose
+        // link was dropped as surplus may have left since.
         if peer.configured && peer.history.unlinked_at.is_none() {
             self.declare_dead(fx, node);
             return;
@@ -338,15 +340,16 @@ impl Membership {
             self.sample.remove(node);
         }
         if let Some(dead) = replaced {
-            // Remove it from the dead peer's neighbour list, or a long run of dead nodes would be
-            // asked in an endless cycle. If the dead peer returns, it sends its list again.
+            // Remove the unresponsive stand-in from the dead peer's neighbour list, or a long run
+            // of dead nodes would be asked in an endless cycle. If the dead peer returns, it sends
+            // its list again.
             if let Some(dead) = self.peers.get_mut(dead) {
                 dead.neighbours = dead.neighbours.iter().filter(|it| it.node != node).collect();
                 dead.neighbours_version = 0;
             }
             self.heal_around(fx, dead);
         }
-        // This speeds up heartbeats only if there is another node to ask.
+        // `find_links` speeds up the heartbeats only if it finds another node to ask.
         if self.leaving.is_none() {
             self.find_links(fx);
         }
@@ -402,8 +405,8 @@ impl Membership {
         let target = target.reported_by(Some(requester.addr));
         // Only datagrams from the peer itself count. If nodes passed on each other's vouches, a
         // dead node would appear alive for ever.
-        let fresh = fx.now - fx.config.timing.late_tick;
-        let alive = |peer: &Peer| peer.last_heard.is_some_and(|at| at >= fresh);
+        let recent_since = fx.now - fx.config.timing.late_tick;
+        let alive = |peer: &Peer| peer.last_heard.is_some_and(|at| at >= recent_since);
         // Vouch if the target was heard recently, and otherwise probe it. Its answer names the
         // requesting node, so that `on_answer` can send the vouch.
         if self.peers.get(target.node).is_some_and(alive) {
@@ -428,8 +431,8 @@ impl Membership {
 /// fail, and 36 in a row fail about once in ten million times.
 const LINK_PROBES_FACTOR: u32 = 3;
 
-/// After this many probes, each further one includes a heartbeat, which shows the suspect that it
-/// is not being heard.
+/// After this many probes, each further one includes a heartbeat, which informs the suspect that
+/// its datagrams do not arrive.
 const PROBES_BEFORE_HEARTBEAT: u32 = 2;
 
 #[cfg(test)]
@@ -441,7 +444,7 @@ mod tests {
 
     const SECOND: Duration = Duration::from_secs(1);
 
-    fn dead(table: &Table) -> usize {
+    fn deaths(table: &Table) -> usize {
         table.count_events(|_, event| matches!(event, Event::PeerDead { .. }))
     }
 
@@ -451,12 +454,12 @@ mod tests {
         table.run(SECOND * 10);
         table.kill(3);
         table.run(SECOND * 5);
-        let by = |node| {
+        let reports_by = |node| {
             table.count_events(|at, event| {
                 at == node && *event == Event::PeerDead { node: NodeId(3) }
             })
         };
-        assert_eq!((by(2), by(4), dead(&table)), (1, 1, 2));
+        assert_eq!((reports_by(2), reports_by(4), deaths(&table)), (1, 1, 2));
     }
 
     #[test]
@@ -465,7 +468,7 @@ mod tests {
         table.run(SECOND * 5);
         table.passes = Box::new(|from, to, _| !matches!((from, to), (1, 2) | (2, 1)));
         table.run(SECOND * 60);
-        assert_eq!(dead(&table), 0);
+        assert_eq!(deaths(&table), 0);
         assert_eq!(table.count(|c| c.peers_suspected), 2, "once at each end");
         assert_eq!(table.count(|c| c.links_broken), 2);
         assert_eq!((table.neighbours(1), table.neighbours(3)), (vec![3], vec![1, 2]));
@@ -480,7 +483,7 @@ mod tests {
         table.events.clear();
         table.nodes[0] = paused;
         table.run(SECOND * 10);
-        assert_eq!(dead(&table), 0);
+        assert_eq!(deaths(&table), 0);
         let suspects = |at, event: &Event| at == 1 && matches!(event, Event::PeerSuspected { .. });
         assert_eq!(table.count_events(suspects), 0, "node 1 was paused, not its peers");
         assert_eq!(table.neighbours(1), vec![2, 4]);
@@ -563,9 +566,9 @@ mod tests {
         let mut table = Table::with_links(2, &[(1, 2)]);
         let late = table.nodes[1].take();
         table.run(SECOND * 29);
-        assert_eq!(dead(&table), 0);
+        assert_eq!(deaths(&table), 0);
         table.run(SECOND * 3);
-        assert_eq!(dead(&table), 1);
+        assert_eq!(deaths(&table), 1);
         table.nodes[1] = late;
         table.run(SECOND * 10);
         assert_eq!(table.neighbours(1), vec![2]);

@@ -1,10 +1,13 @@
 //! The overlay: adding and dropping links, and healing around nodes that die or leave.
 //!
 //! A link exists while both ends send each other [`Frame::Beat`]s. Each node sends its neighbours
-//! an ordered list of its links. When it dies or leaves, they connect in a chain in that order,
-//! which needs no negotiation and closes a ring again. The nodes with the most links are placed at
-//! the ends of the list, where they lose one link and gain one; those in between gain one overall.
-//! If the list has no live node, new links come from the random sample.
+//! an ordered list of its links. When the node dies or leaves, those neighbours connect in a chain
+//! in that order, which needs no negotiation and closes a ring again. The nodes with the most links
+//! are placed at the ends of the list, where they lose one link and gain one; those in between gain
+//! one overall. If the list has no live node, new links come from the random sample.
+//!
+//! A node has a link *to spare* if it is above its target degree. It announces this with the spare
+//! flag of its neighbour list.
 
 use super::Membership;
 use super::peer_list::PeerList;
@@ -24,9 +27,11 @@ mod heartbeats;
 pub(super) struct Overlay {
     /// The number of configured links.
     pub(crate) configured_degree: usize,
-    /// The neighbour list that this node advertises, its spare flag, and their version.
+    /// The neighbour list that this node advertises.
     list: PeerList,
+    /// The spare flag that is advertised with `list`.
     list_spare: bool,
+    /// Incremented whenever `list` or `list_spare` changes.
     version: u32,
     /// The bytes of neighbour lists sent since the current round of heartbeats began.
     list_bytes_sent: usize,
@@ -89,7 +94,7 @@ impl Membership {
         self.set_status(fx, node, PeerStatus::Contact);
     }
 
-    /// Links to the nodes on either side of this one in a lost neighbour's list. Skips nodes that
+    /// Links to the nodes before and after this node in a lost neighbour's list. Skips nodes that
     /// are known to be gone, or that recently failed to answer.
     pub(super) fn heal_around(&mut self, fx: &mut Effects, lost: NodeId) {
         let Some(peer) = self.peers.get(lost) else { return };
@@ -105,7 +110,8 @@ impl Membership {
         }
     }
 
-    /// Whether it is worth asking a node for a link.
+    /// Whether a node may answer a link request: it is not known to be gone, and has not ignored a
+    /// request recently.
     pub(super) fn may_answer(&self, fx: &Effects, node: NodeId) -> bool {
         let memory = fx.config.timing.unlinked_memory;
         node != fx.config.node
@@ -137,8 +143,8 @@ impl Membership {
         peer.configured = false;
         let was_silent = peer.history.unanswered || self.sample.lost.contains(addr.node);
         self.join(fx, addr.node, until);
-        // Heartbeats repeat the request. They are not sped up for a node that failed to answer
-        // before: when few nodes survive, dead ones are asked repeatedly.
+        // Heartbeats repeat the request. The heartbeats are not sped up for a node that failed to
+        // answer before: when few nodes survive, dead ones are asked repeatedly.
         if !was_silent {
             self.reset_trickle(fx);
         }
@@ -155,7 +161,7 @@ impl Membership {
     /// Requests a link to a peer, with a timeout at `until`.
     pub(super) fn join(&mut self, fx: &mut Effects, node: NodeId, until: Monotonic) {
         let Some(peer) = self.peers.get_mut(node) else { return };
-        // Measure its silence from now.
+        // Measure the peer's silence from now.
         peer.silent_since = fx.now;
         peer.begin_link(fx.now);
         fx.counters.links_made += 1;
@@ -198,8 +204,8 @@ impl Membership {
         if self.random_links().is_some() {
             return self.request_links(fx);
         }
-        // A late neighbour still counts, since it may yet join. But if all are late, all may be
-        // dead.
+        // A neighbour that is late to join still counts as a link, since it may yet answer. If all
+        // neighbours are late, none counts, because they may all be dead.
         let is_late =
             |peer: &Peer| matches!(peer.status, PeerStatus::Joining { .. }) && !peer.awaited;
         let is_alone = self.peers.linked().all(is_late);
@@ -322,7 +328,7 @@ impl Membership {
             return;
         }
         for node in std::mem::take(&mut self.overlay.retiring) {
-            // It may have died, or been configured again, in the meantime.
+            // The peer may have died, or been configured again, in the meantime.
             if self.peers.get(node).is_some_and(|peer| peer.is_linked() && !peer.configured) {
                 self.unlink(fx, node);
             }

@@ -7,9 +7,10 @@
 //!
 //! Each component is therefore identified by its *root*: the member that comes first in an order on
 //! which all nodes agree. The root increments a counter, its *beat*, which travels with the
-//! heartbeats. A node that has not seen the beat advance for a while considers the root lost. When
-//! two nodes that are not neighbours shuffle, they compare roots. If both roots are stable and keep
-//! differing, the overlay has split, and the node with the later root requests a link.
+//! heartbeats. Root and beat together are the *component id*. A node that has not seen the beat
+//! advance for a while considers the root lost. When two nodes that are not neighbours shuffle,
+//! they compare roots. If both roots are stable and keep differing, the overlay has split, and the
+//! node whose root comes later in the order requests a link.
 //!
 //! The root is elected as in the spanning tree protocol (Perlman 1985), without building the tree.
 //! Detection is deliberately slow: roots differ for a while in a network that is starting or
@@ -34,15 +35,15 @@ const STABLE_AFTER: Duration = Duration::from_secs(10);
 /// Two roots that still differ after this long belong to different components.
 const SPLIT_AFTER: Duration = Duration::from_secs(5);
 /// The maximum number of lost roots remembered. When the root of a large network dies, several
-/// nodes succeed it in turn while its last beats are still spreading. Some of those time out too,
-/// because a distant root's id spreads much faster than its beats.
-const LOST_MAX: usize = 8;
-/// The number of extra shuffles after a root is lost, since it may be alive in another component.
-/// Without them, a few nodes whose samples are half dead would take half a minute to reach that
-/// component.
+/// nodes succeed it in turn while its last beats are still spreading. Some of these successors time
+/// out too, because a distant root's id spreads much faster than its beats.
+const LOST_ROOTS_MAX: usize = 8;
+/// The number of extra shuffles after a root is lost, since the root may be alive in another
+/// component. Without these shuffles, a few nodes whose samples are half dead would take half a
+/// minute to reach that component.
 const EARLY_SHUFFLES: u8 = 2;
 /// The minimum interval between announcements of a new root.
-const ROOT_PAUSE: Duration = Duration::from_millis(10);
+const ANNOUNCE_INTERVAL_MIN: Duration = Duration::from_millis(10);
 
 /// This node's view of its component of the overlay.
 #[derive(Debug)]
@@ -61,11 +62,12 @@ pub(super) struct PartitionDetection {
     /// A node whose component has an earlier root, and when that was first seen.
     suspected_split: Option<(NodeId, Monotonic)>,
     /// A node that reported a different root while either root was unstable. It is asked again.
-    unsettled: Option<NodeId>,
+    compare_again_with: Option<NodeId>,
     /// The number of extra shuffles to run once the root is stable.
     early_shuffles: u8,
-    /// Whether the root still has to be announced to the neighbours, and the earliest time for it.
+    /// Whether the root still has to be announced to the neighbours.
     announcement_due: bool,
+    /// The earliest time for the next announcement.
     quiet_until: Monotonic,
 }
 
@@ -79,7 +81,7 @@ impl PartitionDetection {
             own_beat: 0,
             lost: Vec::new(),
             suspected_split: None,
-            unsettled: None,
+            compare_again_with: None,
             early_shuffles: 0,
             announcement_due: false,
             quiet_until: now,
@@ -99,7 +101,7 @@ impl PartitionDetection {
     /// Records the root as lost, so that nodes that still follow it cannot reinstate it.
     fn lose_root(&mut self) {
         self.lost.retain(|(lost, _)| *lost != self.root);
-        if self.lost.len() == LOST_MAX {
+        if self.lost.len() == LOST_ROOTS_MAX {
             self.lost.remove(0);
         }
         self.lost.push((self.root, self.beat));
@@ -175,8 +177,8 @@ impl Membership {
     }
 
     /// Adopts a neighbour's root if it precedes the current one, and announces it to the other
-    /// neighbours within [`ROOT_PAUSE`] instead of with the next heartbeat. That bounds the delay
-    /// per hop, and several roots in quick succession cost one datagram.
+    /// neighbours within [`ANNOUNCE_INTERVAL_MIN`] instead of with the next heartbeat. This bounds
+    /// the delay per hop, and several roots in quick succession cost one datagram.
     fn follow_root(&mut self, fx: &mut Effects, from: NodeId, theirs: &Component) {
         let stale = self.partition.is_stale(theirs);
         let partition = &mut self.partition;
@@ -191,8 +193,9 @@ impl Membership {
         }
     }
 
-    /// Announces a new root to the neighbours, at most once per [`ROOT_PAUSE`]. When a whole
-    /// network starts, a dozen better roots can arrive together.
+    /// Announces a new root to all neighbours except `from`, at most once per
+    /// [`ANNOUNCE_INTERVAL_MIN`]. When a whole network starts, a dozen roots, each preceding the
+    /// last, can arrive together.
     pub(super) fn announce_root(&mut self, fx: &mut Effects, from: Option<NodeId>) {
         let partition = &mut self.partition;
         if !partition.announcement_due || self.leaving.is_some() {
@@ -203,7 +206,7 @@ impl Membership {
             return;
         }
         partition.announcement_due = false;
-        partition.quiet_until = fx.now + ROOT_PAUSE;
+        partition.quiet_until = fx.now + ANNOUNCE_INTERVAL_MIN;
         let root = self.component(fx.now);
         let frame = fx.outbox.encode(&Frame::Component(root));
         let others = self.peers.linked().filter(|peer| Some(peer.addr.node) != from);
@@ -219,25 +222,26 @@ impl Membership {
         self.partition.suspected_split.take_if(|(_, since)| now.since(*since) > SPLIT_AFTER * 2);
         let suspected_split =
             self.partition.suspected_split.filter(|(_, since)| now.since(*since) >= SPLIT_AFTER);
-        let node =
-            suspected_split.map(|(node, _)| node).or_else(|| self.partition.unsettled.take())?;
+        let node = suspected_split
+            .map(|(node, _)| node)
+            .or_else(|| self.partition.compare_again_with.take())?;
         self.peers.get(node).map(|peer| peer.addr)
     }
 
     /// Checks whether a node that is not a neighbour belongs to another component.
     fn compare_components(&mut self, fx: &mut Effects, from: NodeId, theirs: &Component) {
         let mine = self.component(fx.now);
-        let first = self.partition.suspected_split.filter(|(node, _)| *node == from);
+        let earlier_mismatch = self.partition.suspected_split.filter(|(node, _)| *node == from);
         // On a large ring, a lost root's last beat may still be spreading after this node has timed
         // the root out. That does not indicate another component.
         if theirs.root.node == mine.root.node || self.partition.is_stale(theirs) {
-            self.partition.suspected_split.take_if(|_| first.is_some());
+            self.partition.suspected_split.take_if(|_| earlier_mismatch.is_some());
             return;
         }
         // Roots are still changing while a network starts or heals, so compare again later.
         if !mine.stable || !theirs.stable {
             if fx.config.spreading.healing {
-                self.partition.unsettled = Some(from);
+                self.partition.compare_again_with = Some(from);
                 self.sample.shuffle_at = self.sample.shuffle_at.min(fx.now + SPLIT_AFTER);
                 self.due.at(self.sample.shuffle_at);
             }
@@ -249,7 +253,7 @@ impl Membership {
             return;
         }
         // Add a link only if the roots still differ when the same two nodes compare again.
-        let Some((_, since)) = first else {
+        let Some((_, since)) = earlier_mismatch else {
             if self.partition.suspected_split.is_none() {
                 self.partition.suspected_split = Some((from, fx.now));
                 self.sample.shuffle_at = fx.now + SPLIT_AFTER;

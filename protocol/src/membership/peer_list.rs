@@ -1,7 +1,7 @@
 //! Compact storage for long-lived, rarely read lists of peers.
 //!
 //! A [`PeerAddr`] takes 36 bytes, because it has room for an IPv6 address, and a node keeps about
-//! eighty of them. If a list has only IPv4 addresses, each entry takes ten bytes.
+//! eighty peer addresses. If a list has only IPv4 addresses, each entry takes ten bytes.
 
 use std::net::{SocketAddr, SocketAddrV4};
 use std::sync::Arc;
@@ -27,12 +27,12 @@ impl Default for PeerList {
 impl FromIterator<PeerAddr> for PeerList {
     fn from_iter<T: IntoIterator<Item = PeerAddr>>(peers: T) -> Self {
         let peers: Vec<PeerAddr> = peers.into_iter().collect();
-        let short = |peer: &PeerAddr| match peer.addr {
+        let to_v4 = |peer: &PeerAddr| match peer.addr {
             SocketAddr::V4(addr) => Some((peer.node.0.to_ne_bytes(), addr)),
             SocketAddr::V6(_) => None,
         };
-        let all_short: Option<Arc<[V4Peer]>> = peers.iter().map(short).collect();
-        all_short.map_or_else(|| Self::Mixed(peers.into()), Self::V4)
+        let all_v4: Option<Arc<[V4Peer]>> = peers.iter().map(to_v4).collect();
+        all_v4.map_or_else(|| Self::Mixed(peers.into()), Self::V4)
     }
 }
 
@@ -50,15 +50,15 @@ impl PeerList {
 
     /// The peers, in their original order.
     pub(crate) fn iter(&self) -> impl Iterator<Item = PeerAddr> {
-        let (short, full): (&[V4Peer], &[PeerAddr]) = match self {
+        let (v4, mixed): (&[V4Peer], &[PeerAddr]) = match self {
             Self::V4(peers) => (peers, &[]),
             Self::Mixed(peers) => (&[], peers),
         };
-        let from_short = |(node, addr): &V4Peer| PeerAddr {
+        let from_v4 = |(node, addr): &V4Peer| PeerAddr {
             node: NodeId(u32::from_ne_bytes(*node)),
             addr: (*addr).into(),
         };
-        short.iter().map(from_short).chain(full.iter().copied())
+        v4.iter().map(from_v4).chain(mixed.iter().copied())
     }
 
     pub(crate) fn contains(&self, node: NodeId) -> bool {

@@ -34,46 +34,48 @@ pub(crate) enum PeerStatus {
     Removed,
 }
 
-/// One peer.
+/// Everything that membership knows about one peer.
 #[derive(Debug)]
 pub(crate) struct Peer {
     pub(crate) addr: PeerAddr,
-    /// The address that it wants passed on instead of `addr`. Boxed, because few peers have one.
+    /// The address that the peer wants passed on to other nodes instead of `addr`. Boxed, because
+    /// few peers have one.
     pub(crate) advertised: Option<Box<SocketAddr>>,
-    /// Its latest incarnation; 0 until heard from.
+    /// The peer's latest incarnation; 0 until heard from.
     pub(crate) incarnation: Incarnation,
     /// The id of the link to this incarnation.
     pub(crate) link: LinkId,
     /// Whether the link has been reported to broadcast as up.
     pub(crate) reported_up: bool,
     pub(crate) status: PeerStatus,
-    /// The start of its silence, for timeouts: its last datagram, or a later event that restarted
-    /// the count.
+    /// The time from which the peer's silence is measured: its last datagram, or a later event that
+    /// restarted the timeout.
     pub(crate) silent_since: Monotonic,
-    /// When its last datagram arrived, if any has.
+    /// When the peer's last datagram arrived, if any has.
     pub(crate) last_heard: Option<Monotonic>,
-    /// When another node last reported having just heard from it.
+    /// When another node last reported having just heard from the peer.
     pub(crate) last_vouched: Option<Monotonic>,
     pub(crate) delay: PathDelay,
     /// The number of indirect probes so far, which selects the next helper in round-robin order.
     pub(crate) indirect_probes: u8,
     /// Whether this dead peer is to be probed indirectly with the next round of heartbeats.
     pub(crate) indirect_probe_due: bool,
-    /// Since when there has been no evidence that it receives this node's datagrams. `None` if the
-    /// link is confirmed.
+    /// Since when there has been no evidence that the peer receives this node's datagrams. `None`
+    /// if the link is confirmed.
     pub(crate) unconfirmed_since: Option<Monotonic>,
-    /// Whether flow control waits for its acknowledgements: the link is confirmed, or too new to
-    /// judge.
+    /// Whether flow control waits for the peer's acknowledgements: the link is confirmed, or too
+    /// new to judge.
     pub(crate) awaited: bool,
     /// Whether the link is configured. If the peer is a contact, the link was dropped as surplus,
     /// and is the first to be restored when links are missing.
     pub(crate) configured: bool,
-    /// Its latest neighbour list, and the version of that list (0 if none was received).
+    /// The peer's latest neighbour list.
     pub(crate) neighbours: PeerList,
+    /// The version of `neighbours`; 0 if no list was received.
     pub(crate) neighbours_version: u32,
-    /// Whether it reported having a link to spare.
+    /// Whether the peer reported having a link to spare.
     pub(crate) spare: bool,
-    /// The version of this node's neighbour list that it has acknowledged.
+    /// The version of this node's neighbour list that the peer has acknowledged.
     pub(crate) seen_version: u32,
     pub(crate) history: LinkHistory,
 }
@@ -87,7 +89,7 @@ pub(crate) struct LinkHistory {
     pub(crate) unlinked_at: Option<Monotonic>,
     /// Whether the link request timed out.
     pub(crate) unanswered: bool,
-    /// This node picked the link to reach its target degree, so it may also shed it.
+    /// Whether this node picked the link to reach its target degree, and may therefore drop it.
     pub(crate) is_random: bool,
 }
 
@@ -118,7 +120,7 @@ impl Peer {
         }
     }
 
-    /// The address at which other nodes should contact it.
+    /// The address at which other nodes should contact the peer.
     pub(crate) fn public_addr(&self) -> PeerAddr {
         PeerAddr {
             addr: self.advertised.as_deref().copied().unwrap_or(self.addr.addr),
@@ -126,7 +128,7 @@ impl Peer {
         }
     }
 
-    /// Whether this node regards it as a neighbour.
+    /// Whether this node regards the peer as a neighbour.
     pub(crate) fn is_linked(&self) -> bool {
         matches!(
             self.status,
@@ -134,12 +136,12 @@ impl Peer {
         )
     }
 
-    /// Whether a datagram from it may change its status.
+    /// Whether a datagram from the peer may change its status.
     pub(crate) fn is_suspected_or_lost(&self) -> bool {
         matches!(self.status, PeerStatus::Suspected { .. }) || self.is_lost()
     }
 
-    /// Whether it is a former neighbour that is probed until it returns.
+    /// Whether the peer is a former neighbour that is probed until it returns.
     pub(crate) fn is_lost(&self) -> bool {
         matches!(self.status, PeerStatus::Lost { .. })
     }

@@ -1,13 +1,13 @@
 //! The peer sample: a few random nodes from the whole network, used to find new neighbours.
 //!
-//! Cyclon's shuffle (Voulgaris, Gavidia, van Steen 2005) keeps it fresh. Periodically a node
-//! removes one entry, sends that node some of its other entries, and receives as many in return.
-//! Dead nodes thus drop out, and the graph of samples stays random. The same datagram carries a
-//! summary, so messages also spread between components of a partitioned overlay.
+//! Cyclon's shuffle (Voulgaris, Gavidia, van Steen 2005) keeps the sample fresh. Periodically a
+//! node removes one entry, sends that node some of its other entries, and receives as many in
+//! return. Dead nodes thus drop out, and the graph of samples stays random. The same datagram
+//! carries a summary, so messages also spread between components of a partitioned overlay.
 //!
 //! Nodes on the other side of a long partition drop out too. Nodes that did not answer are
-//! therefore remembered and retried every few minutes, or with every shuffle if this node has no
-//! live neighbour.
+//! therefore remembered as *lost*, and retried every few minutes, or with every shuffle if this
+//! node has no live neighbour.
 
 use super::Membership;
 use super::peer_list::PeerList;
@@ -38,7 +38,7 @@ pub(crate) struct Sample {
     shuffled: Vec<NodeId>,
     pub(super) shuffle_at: Monotonic,
     /// The number of extra shuffles left, one per round of heartbeats.
-    early: u8,
+    extra_shuffles: u8,
     /// A neighbour chosen as shuffle partner. The shuffle waits for the next heartbeat to share its
     /// datagram: with few live nodes every partner is a neighbour, and shuffles would add to the
     /// links' idle traffic.
@@ -54,14 +54,14 @@ impl Sample {
             lost: PeerList::default(),
             shuffled: Vec::new(),
             shuffle_at,
-            early: 0,
+            extra_shuffles: 0,
             next_partner: None,
         }
     }
 
-    /// Schedules extra shuffles, because the last one led to a repair.
+    /// Schedules extra shuffles, because the last shuffle led to a repair.
     pub(crate) fn shuffle_early(&mut self) {
-        self.early = SHUFFLES_AFTER_REPAIR;
+        self.extra_shuffles = SHUFFLES_AFTER_REPAIR;
     }
 
     pub(super) fn remove(&mut self, node: NodeId) {
@@ -155,8 +155,8 @@ impl Membership {
 
     /// Sends the shuffles that accompany heartbeats: extra ones, and those with a neighbour.
     pub(super) fn shuffle_with_heartbeats(&mut self, fx: &mut Effects) {
-        if self.sample.early > 0 {
-            self.sample.early -= 1;
+        if self.sample.extra_shuffles > 0 {
+            self.sample.extra_shuffles -= 1;
             self.shuffle_with_one(fx);
         }
         if let Some(partner) = self.sample.next_partner.take() {
@@ -169,8 +169,8 @@ impl Membership {
     fn send_shuffle(&mut self, fx: &mut Effects, partner: PeerAddr, nodes: Vec<PeerAddr>) {
         self.make_room_for_contact(fx);
         let peer = self.peers.ensure(partner, fx.now);
-        // Measure its silence from now. If it has not answered when the contact expires, it is
-        // lost.
+        // Measure the partner's silence from now. If it has not answered by the time the contact
+        // expires, it is recorded as lost.
         if peer.status == PeerStatus::Contact {
             peer.silent_since = fx.now;
         }
@@ -192,7 +192,8 @@ impl Membership {
             entries.swap_remove(at);
         }
         self.sample.shuffled = entries.iter().map(|entry| entry.node).collect();
-        // The partner would otherwise pass on the source address of the datagram.
+        // Put this node's advertised address first, if it has one. The partner would otherwise pass
+        // on the source address of the datagram.
         entries.splice(..0, self.advertised(fx));
         entries
     }
@@ -206,6 +207,7 @@ impl Membership {
         answer: bool,
     ) {
         let Some(peer) = self.peers.get_mut(from) else { return };
+        // A first entry that names the sender is its advertised address.
         let nodes = match nodes {
             [own, others @ ..] if own.node == from => {
                 peer.advertised = Some(Box::new(own.addr));
@@ -307,6 +309,7 @@ mod tests {
         table.kill(7);
         let shuffles = table.node(1).fx.config.timing.shuffle_interval * 50;
         table.run(shuffles);
+        // For each node number, how many samples contain it.
         let mut known = vec![0; 31];
         for node in table.nodes.iter().flatten() {
             let status = node.status();
@@ -346,8 +349,8 @@ mod tests {
     fn contacts_are_bounded() {
         let mut table = Table::with(2, &[(1, 2)], |config| config.limits_mut().contacts_max = 5);
         table.run(Duration::from_secs(1));
-        for stranger in 100..200 {
-            table.feed(1, stranger, &[super::Frame::Probe { on_behalf_of: None }]);
+        for contact in 100..200 {
+            table.feed(1, contact, &[super::Frame::Probe { on_behalf_of: None }]);
         }
         assert!(table.node(1).membership.peers.iter().count() <= 6);
         assert_eq!(table.neighbours(1), vec![2]);

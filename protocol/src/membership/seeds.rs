@@ -26,15 +26,17 @@ const ISOLATED_PER_POLL: usize = 4;
 /// A node that has not joined reports a seed that has not answered for this long.
 const REPORT_AFTER: Duration = Duration::from_secs(5);
 
+/// The seed addresses and their polling schedule.
 #[derive(Debug, Default)]
 pub(super) struct Seeds {
-    /// The next to be polled comes first.
+    /// The seeds, in the order in which they will be polled.
     list: Vec<Seed>,
     /// Whether some seed name has no address yet.
     unresolved: bool,
     next_poll: Monotonic,
-    /// The polls since the node became isolated.
+    /// The number of polls since the node became isolated.
     isolated_polls: u8,
+    /// The number of nonces generated, from which the next nonce is derived.
     nonces: u64,
     /// Whether any seed has ever answered.
     has_answered: bool,
@@ -70,7 +72,7 @@ impl Seeds {
         self.list.splice(..0, added);
     }
 
-    /// Whether a seed may be another node.
+    /// Whether any seed may be a node other than this one.
     pub(super) fn has_others(&self) -> bool {
         self.unresolved || self.list.iter().any(|seed| !seed.is_self)
     }
@@ -111,16 +113,17 @@ impl Seeds {
         } else {
             (INTERVAL, 1)
         };
-        let (mut polled, mut passed, mut has_free_poll) = (0, 0, true);
+        let (mut polled, mut visited, mut has_free_poll) = (0, 0, true);
         for seed in &mut self.list {
             if polled == count {
                 break;
             }
-            passed += 1;
+            visited += 1;
             if seed.node.is_some_and(&is_neighbour) {
                 continue;
             }
-            // One unpromising address (our own, or an unanswered one) is exempt from the limit.
+            // The first unpromising address (this node's own, or one that has not answered) does
+            // not count towards `count`.
             let is_unpromising = seed.is_self || seed.pending.is_some();
             polled += usize::from(!(is_unpromising && std::mem::take(&mut has_free_poll)));
             // A nonce is reused until it is answered, so that a slow answer still counts.
@@ -130,7 +133,7 @@ impl Seeds {
             });
             fx.send_discovery(seed.addr, &Discovery::Discover(Discover { sender: fx.me(), nonce }));
         }
-        self.list.rotate_left(passed);
+        self.list.rotate_left(visited);
         self.next_poll = fx.now + timers::between(&mut fx.rng, interval * 3 / 4, interval * 5 / 4);
         Some(self.next_poll)
     }
@@ -157,7 +160,7 @@ impl Seeds {
     }
 }
 
-/// Identifies this start of the node.
+/// Returns an id for this run of the node, by which it recognises an answer from itself.
 pub(super) fn instance(fx: &Effects) -> [u8; 8] {
     derive(fx, "gossip-network 2026 instance v1", 0)
 }

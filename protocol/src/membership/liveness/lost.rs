@@ -14,7 +14,8 @@ const INDIRECT_PROBE_PERIOD_NANOS: u64 = 10_000_000_000;
 
 impl Membership {
     /// Probes a lost peer if it is due, and reclassifies it. A dead peer that has been heard or
-    /// vouched for becomes cut. A cut peer of which there is no more news eventually becomes dead.
+    /// vouched for becomes cut. A cut peer that is no longer heard or vouched for eventually
+    /// becomes dead.
     pub(super) fn check_lost(&mut self, fx: &mut Effects, node: NodeId) {
         let Some(peer) = self.peers.get(node) else { return };
         let PeerStatus::Lost { dead, since, probed } = peer.status else { return };
@@ -24,8 +25,8 @@ impl Membership {
         }
         let timing = &fx.config.timing;
         let last_seen = peer.last_heard.max(peer.last_vouched).unwrap_or_default();
-        // A cut peer without recent news may have died. Probe it indirectly, at the shortest
-        // interval.
+        // A cut peer that was not heard or vouched for recently may have died. Probe it indirectly,
+        // at the shortest interval.
         let may_have_died = !dead && fx.now.since(last_seen) >= timing.dead_probe_interval_max;
         let backoff_since = if may_have_died { probed } else { since };
         let next = probe_lost_at(timing, backoff_since, probed);
@@ -53,7 +54,7 @@ impl Membership {
     }
 
     /// Sends the indirect probes of dead peers that are due. Called with each round of heartbeats,
-    /// so that they share a datagram.
+    /// so that a probe shares a datagram with a heartbeat.
     pub(in crate::membership) fn probe_dead_indirectly(&mut self, fx: &mut Effects) {
         let is_due = |peer: &mut Peer| {
             (std::mem::take(&mut peer.indirect_probe_due) && peer.is_lost()).then_some(peer.addr)
@@ -64,8 +65,9 @@ impl Membership {
         }
     }
 
-    /// Whether another node has since been heard at this peer's address. That node used this number
-    /// by mistake for a while, and the number's real owner is elsewhere.
+    /// Whether another node has since been heard at this peer's address. If so, the entry came from
+    /// a node that was started with the wrong number for a while, and the number's real owner is
+    /// elsewhere.
     fn is_replaced(&self, peer: &Peer) -> bool {
         let has_same_address =
             |other: &Peer| other.addr.addr == peer.addr.addr && other.last_heard > peer.last_heard;

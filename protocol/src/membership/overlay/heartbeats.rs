@@ -27,7 +27,7 @@ use crate::time::Monotonic;
 const LIST_BYTES_PER_ROUND: usize = 64 << 10;
 
 impl Overlay {
-    /// Builds the heartbeat for a peer.
+    /// Builds the heartbeat frame for a peer.
     fn beat_to(&self, peer: &Peer, now: Monotonic) -> Frame<'static> {
         let heard = peer.last_heard.map(|at| now.since(at).as_millis());
         Frame::Beat(Beat {
@@ -44,7 +44,7 @@ impl Overlay {
         Neighbours { version: self.version, spare: self.list_spare, list }
     }
 
-    /// Whether a peer needs the neighbour list. It is resent until the peer acknowledges this
+    /// Whether a peer needs the neighbour list. The list is resent until the peer acknowledges this
     /// version.
     fn needs_list(&self, peer: &Peer) -> bool {
         peer.seen_version != self.version && peer.incarnation > 0
@@ -136,16 +136,16 @@ impl Membership {
         }
         let next = nodes.partition_point(|node| Some(*node) <= self.overlay.last_list_recipient);
         nodes.rotate_left(next);
-        let links = fx.outbox.encode(&Frame::Neighbours(self.overlay.neighbours()));
+        let list_frame = fx.outbox.encode(&Frame::Neighbours(self.overlay.neighbours()));
         for node in nodes {
-            if !self.overlay.reserve_list_bytes(links.len()) {
+            if !self.overlay.reserve_list_bytes(list_frame.len()) {
                 return;
             }
             self.overlay.last_list_recipient = Some(node);
             if self.is_fixed(node) {
                 fx.send(node, &Frame::Neighbours(self.neighbours_for(node)));
             } else {
-                fx.outbox.put(node, links);
+                fx.outbox.put(node, list_frame);
             }
             self.advertise_to(fx, node);
         }
@@ -168,10 +168,10 @@ impl Membership {
         self.send_beat_only(fx, node);
         let is_outdated = self.peers.get(node).is_some_and(|peer| self.overlay.needs_list(peer));
         if is_outdated && self.overlay.list_bytes_sent < LIST_BYTES_PER_ROUND {
-            let links = Frame::Neighbours(self.neighbours_for(node));
-            let bytes = fx.outbox.encode(&links).len();
+            let list_frame = Frame::Neighbours(self.neighbours_for(node));
+            let bytes = fx.outbox.encode(&list_frame).len();
             if self.overlay.reserve_list_bytes(bytes) {
-                fx.send(node, &links);
+                fx.send(node, &list_frame);
                 self.advertise_to(fx, node);
             }
         }
@@ -222,6 +222,7 @@ impl Membership {
         let Some(peer) = self.peers.get_mut(from) else { return };
         let heard = beat.heard.map(|millis| Duration::from_millis(millis.into()));
         let timing = &fx.config.timing;
+        // How long ago the peer heard this node, if that is within the suspicion timeout.
         let recent = heard.filter(|ago| *ago < timing.suspect_after + peer.delay.allowance(timing));
         // The link is confirmed only if the peer heard this node after it became unconfirmed.
         let confirms_link = recent
@@ -233,7 +234,7 @@ impl Membership {
                 self.retire_stand_ins(fx);
                 true
             }
-            // `hear` has probed it, and its answer will confirm the link.
+            // `hear` has probed the peer, and the answer will confirm the link.
             PeerStatus::Lost { .. } if !confirms_link => return,
             // This incarnation has left, so the heartbeat is a delayed one.
             PeerStatus::Removed => return,
@@ -334,6 +335,7 @@ mod tests {
             |event: &Event| matches!(event, Event::PeerDead { node } if *node == NodeId(700));
         assert_eq!(table.count_events(|node, event| node == 1 && dead(event)), 1);
         assert_eq!(table.count(|counters| counters.limit_control_dropped), 0);
+        // Only datagrams with the hub's neighbour list are this long.
         let links = table.sent.iter().filter(|(from, _, bytes)| *from == 1 && *bytes > 4_096);
         let bytes: usize = links.map(|(.., bytes)| bytes).sum();
         // Rounds are at least half a second apart, except for a few after the death.
@@ -342,6 +344,8 @@ mod tests {
 
     #[test]
     fn unacknowledged_lists_starve_no_neighbour() {
+        // Leaves 2 to 41 never receive the list, and leaf 401 dies. The other 359 must get the
+        // list.
         let mut table = star(400);
         table.passes = Box::new(|_, to, frames| {
             !(2..=41).contains(&to) || !frames.iter().any(|f| matches!(f, Frame::Neighbours(_)))

@@ -1,4 +1,4 @@
-//! A peer's RTT, as far as failure detection needs it.
+//! A coarse estimate of a peer's RTT, used to extend the failure detector's timeouts on long paths.
 
 use std::time::Duration;
 
@@ -7,18 +7,22 @@ use crate::time::Monotonic;
 
 /// Longer samples are ignored, because they come from a peer that was suspended.
 const RTT_MAX: Duration = Duration::from_secs(10);
-/// Heartbeats between samples of a long RTT, which may be due to temporary queueing.
+/// A long RTT may be due to temporary queueing, so it is measured again after this many heartbeats.
 const HEARTBEATS_PER_SAMPLE: u8 = 8;
 
+/// The latest RTT sample for one peer, and the schedule for the next measurement.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct PathDelay {
     latest_ms: Option<u16>,
+    /// The number of heartbeats until a long RTT is measured again.
     heartbeats_to_sample: u8,
     /// Until this time, the reply to the last measurement may still be in flight.
     awaited_until: Monotonic,
 }
 
 impl PathDelay {
+    /// Records an RTT sample. A first sample, or one over twice the last, is rechecked with the
+    /// next heartbeat if the RTT is long.
     pub(crate) fn on_sample(&mut self, rtt: Duration) {
         if rtt > RTT_MAX {
             return;
@@ -42,7 +46,8 @@ impl PathDelay {
         self.awaited_until = now + self.allowance(timing).max(timing.summary_interval_max / 2);
     }
 
-    /// The RTT if the configured timeouts are too short for it, and otherwise zero.
+    /// The time to add to timeouts for this peer: the RTT if it exceeds the probe interval, and
+    /// otherwise zero.
     pub(crate) fn allowance(self, timing: &Timing) -> Duration {
         let rtt = Duration::from_millis(self.latest_ms.unwrap_or(0).into());
         if rtt > timing.probe_interval { rtt } else { Duration::ZERO }
