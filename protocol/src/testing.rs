@@ -1,4 +1,4 @@
-//! Fuzz targets and test fixtures.
+//! Fuzz targets, test fixtures, and tests that run whole nodes on the in-memory network in `table`.
 
 #[cfg(test)]
 mod bad_paths;

@@ -21,7 +21,8 @@ mod rejoining;
 const SECOND: Duration = Duration::from_secs(1);
 const STEP: Duration = Duration::from_millis(5);
 
-/// Node 1 holds messages, and node 2 joins later. The datagram size limit for remote hosts applies.
+/// Returns a network in which node 1 holds `messages` messages of `bytes` bytes each, and node 2
+/// has just joined. The datagram size limit for remote hosts applies.
 fn with_late_joiner(messages: usize, bytes: usize) -> Table {
     let mut table =
         Table::with(2, &[], |config| config.limits_mut().packed_datagram_bytes_max = 1_200);
@@ -123,6 +124,7 @@ fn lossy_link_rarely_blocks_senders() {
         table.passes = Box::new(move |from, to, _| {
             !([(1, 2), (2, 1)].contains(&(from, to)) && rng.random_bool(loss))
         });
+        // How many of the 15,000 milliseconds nodes 1 and 2 were unable to send.
         let mut blocked = [0; 2];
         for _ in 0..15_000 {
             let now = table.now();
@@ -139,8 +141,8 @@ fn lossy_link_rarely_blocks_senders() {
     }
 }
 
-/// Node 2 does not support chunks, and its path drops long messages, as one that drops fragments
-/// does.
+/// Node 2 does not support chunks, and its path drops long messages, like a path that drops IP
+/// fragments.
 #[test]
 fn stuck_message_backs_off_without_blocking() {
     let mut table = Table::ring(3);
@@ -161,7 +163,7 @@ fn stuck_message_backs_off_without_blocking() {
     let (mut sent_per_minute, mut accepted) = (Vec::new(), 0);
     for _ in 0..4 {
         let before = seen.get();
-        // Few enough that the long message is retained.
+        // One minute of short messages, few enough that the long message is not evicted.
         for _ in 0..6_000 {
             let now = table.now();
             if table.node(1).send_window(now) > 0 {
@@ -173,7 +175,7 @@ fn stuck_message_backs_off_without_blocking() {
         sent_per_minute.push(seen.get() - before);
     }
     assert!(accepted > 23_500, "{accepted}: the stuck message blocks others");
-    // Both neighbours of node 2 have it.
+    // The counts cover both neighbours of node 2, since both have the stuck message.
     assert!(sent_per_minute[0] <= 32, "{sent_per_minute:?}");
     assert!(sent_per_minute[1..].iter().all(|sent| (2..=4).contains(sent)), "{sent_per_minute:?}");
     let is_stuck_event = |(node, event): &(u32, Event)| {
@@ -189,11 +191,11 @@ fn stuck_message_backs_off_without_blocking() {
 /// Node 2 lacks messages of 300 origins, and no datagram that needs fragments gets through.
 #[test]
 fn repair_works_without_fragments() {
-    let far = |addr: &mut SocketAddr| addr.set_ip([192, 0, 2, 1].into());
+    let make_remote = |addr: &mut SocketAddr| addr.set_ip([192, 0, 2, 1].into());
     let mut table = Table::with(2, &[(1, 2)], |config| {
-        config.neighbours.iter_mut().for_each(|peer| far(&mut peer.addr));
+        config.neighbours.iter_mut().for_each(|peer| make_remote(&mut peer.addr));
     });
-    table.homes.iter_mut().for_each(far);
+    table.homes.iter_mut().for_each(make_remote);
     table.passes = Box::new(|_, _, frames| encoded(frames).len() <= 1_200);
     table.run(SECOND);
     for start in 1..=300 {
@@ -215,7 +217,7 @@ fn deep_queue_causes_no_suspicion() {
     for links in [&[(1, 2), (1, 3)][..], &[(1, 2), (1, 3), (2, 3)]] {
         let mut table = Table::with(3, links, |config| config.limits_mut().messages_max = 1_000);
         for step in 0..2_000 {
-            // By then the window is wide open.
+            // Limit the bandwidth only after the send window has grown.
             if step == 10 {
                 let narrow = |from| ((from, 2), NarrowPath::new(20, SECOND * 10, 0.0));
                 table.narrow.extend([1, 3].map(narrow));
@@ -224,6 +226,7 @@ fn deep_queue_causes_no_suspicion() {
             let _ = (0..100).try_for_each(|_| table.node(1).send(now, &[b'x'; 1_000], 1).map(drop));
             table.run(STEP);
         }
+        // Back-pressure keeps the lag within a quarter of `messages_max`.
         let [accepted, arrived] = [1, 2].map(|node| table.node(node).counters().delivered);
         assert!(arrived > 200 && accepted <= arrived + 1_000 / 4 + 1, "{arrived} of {accepted}");
         assert_eq!(table.count(|it| it.limit_in_flight_evicted + it.peers_suspected), 0);
@@ -235,10 +238,11 @@ fn deep_queue_causes_no_suspicion() {
 fn probes_leave_room_on_policed_path() {
     let mut table = Table::with_links(2, &[(1, 2)]);
     table.latency = Duration::from_micros(50);
+    // A token bucket limits node 1 to 150 bytes per step (30 kB/s), with bursts of 30 kB.
     let tokens = Rc::new(Cell::new(30_000_usize));
     let left = Rc::clone(&tokens);
     table.passes = Box::new(move |from, _, frames| {
-        // Including all headers.
+        // The 54 bytes account for all headers.
         let bytes = encoded(frames).len() + 54;
         from == 2 || left.get().checked_sub(bytes).map(|rest| left.set(rest)).is_some()
     });

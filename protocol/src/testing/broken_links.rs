@@ -7,6 +7,7 @@ use crate::testing::table::{Table, addr};
 use crate::*;
 
 const SECOND: Duration = Duration::from_secs(1);
+/// The links of a complete graph of four nodes.
 const COMPLETE_4: [(u32, u32); 6] = [(1, 2), (1, 3), (1, 4), (2, 3), (2, 4), (3, 4)];
 /// The minimum number of messages that a node must accept out of 10,000, sent one per millisecond.
 /// It allows for being blocked no longer than the suspicion timeout.
@@ -30,11 +31,12 @@ fn count_accepted(table: &mut Table, node: u32, mut each_second: impl FnMut(&mut
     accepted
 }
 
+/// The state of peer `of`, as `node` sees it.
 fn state(table: &mut Table, node: u32, of: u32) -> PeerState {
     table.node(node).peers().iter().find(|peer| peer.node.0 == of).unwrap().state
 }
 
-fn dead(table: &Table) -> usize {
+fn deaths(table: &Table) -> usize {
     table.count_events(|_, event| matches!(event, Event::PeerDead { .. }))
 }
 
@@ -49,7 +51,7 @@ fn check_broken_link(mut table: Table, both_ways: bool, sender: u32) {
     table.run(SECOND * 5);
     assert_eq!([(1, 2), (2, 1)].map(|(a, b)| state(&mut table, a, b)), [PeerState::Cut; 2]);
     assert_eq!(table.neighbours(1), [3, 4]);
-    assert_eq!(dead(&table), 0);
+    assert_eq!(deaths(&table), 0);
     let held = table.held(1);
     assert_eq!([2, 3, 4].map(|node| table.held(node)), [held; 3], "by other links");
     table.passes = Box::new(|_, _, _| true);
@@ -73,8 +75,8 @@ fn one_way_failure_blocks_briefly() {
 fn broken_link_spares_distant_senders() {
     let links = [&COMPLETE_4[..], &[(3, 5), (4, 5)]].concat();
     for both_ways in [true, false] {
-        let few = |config: &mut Config| config.limits_mut().messages_max = 2_000;
-        check_broken_link(Table::with(5, &links, few), both_ways, 5);
+        let small_store = |config: &mut Config| config.limits_mut().messages_max = 2_000;
+        check_broken_link(Table::with(5, &links, small_store), both_ways, 5);
     }
 }
 
@@ -87,13 +89,14 @@ fn absent_neighbour_blocks_briefly() {
 }
 
 /// Node 4 receives nothing and restarts in a loop. Checks that it does not block node 1.
-fn restart_loop(end: impl Fn(&mut Table)) -> Table {
+/// `before_restart` is called before each restart.
+fn restart_loop(before_restart: impl Fn(&mut Table)) -> Table {
     let mut table = Table::with_links(4, &COMPLETE_4);
     table.run(SECOND * 5);
     table.passes = Box::new(|_, to, _| to != 4);
     let mut incarnation = 1;
     let accepted = count_accepted(&mut table, 1, |table| {
-        end(table);
+        before_restart(table);
         incarnation += 1;
         table.start(4, incarnation, &[1, 2, 3]);
     });
@@ -123,8 +126,8 @@ fn deaf_leave_loop_blocks_briefly() {
 
 #[test]
 fn absent_neighbour_backlog_is_bounded() {
-    let few = |config: &mut Config| config.limits_mut().messages_max = 100;
-    let mut table = Table::with(3, &[(1, 2), (2, 3), (3, 1)], few);
+    let small_store = |config: &mut Config| config.limits_mut().messages_max = 100;
+    let mut table = Table::with(3, &[(1, 2), (2, 3), (3, 1)], small_store);
     table.kill(2);
     for _ in 0..1_000 {
         for _ in 0..10 {
@@ -151,7 +154,7 @@ fn stand_ins_cover_broken_link() {
     let ring: Vec<(u32, u32)> = (1..=8).map(|node| (node, node % 8 + 1)).collect();
     let mut table = Table::with(8, &ring, sample);
     table.run(SECOND * 5);
-    table.passes = Box::new(|from, to, _| (from + to, from * to) != (3, 2));
+    table.passes = Box::new(|from, to, _| !matches!((from, to), (1, 2) | (2, 1)));
     table.run(SECOND * 20);
     for (node, lost) in [(1, 2), (2, 1)] {
         let neighbours = table.neighbours(node);
@@ -174,6 +177,7 @@ fn broken_link_costs_little_traffic() {
     let across = |(from, to, _): &&(u32, u32, usize)| [(1, 2), (2, 1)].contains(&(*from, *to));
     let across = table.sent.iter().filter(across).count();
     assert!((1..=20).contains(&across), "{across} datagrams in a minute");
+    // Each of the five working links may carry two datagrams a second.
     let all = table.sent.len();
     assert!(all <= 2 * 5 * 60 + across, "{all} datagrams over five links in a minute");
 }

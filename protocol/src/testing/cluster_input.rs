@@ -18,7 +18,7 @@ use crate::testing::input::{Input, ME, NODES, addr};
 use crate::time::{Monotonic, Wall};
 
 impl Input<'_> {
-    /// Valid options.
+    /// Valid cluster options.
     pub(super) fn cluster_options(&mut self) -> ClusterOptions {
         let name_bytes = usize::from(self.byte()).clamp(1, ClusterOptions::NAME_BYTES_MAX);
         ClusterOptions {
@@ -115,13 +115,13 @@ impl Input<'_> {
         items.get(usize::from(self.byte()) % items.len().max(1)).copied()
     }
 
-    /// An envelope whose route contains `hop`.
+    /// An envelope whose route contains the two nodes of `hop`, one after the other.
     fn envelope(&mut self, hop: [NodeId; 2], surveys: &[u64]) -> Envelope {
         let mut route = Vec::from(hop);
         match self.below(8) {
             0 => route.insert(0, self.peer().node),
             1..=3 => route.extend(self.several(2, |input| input.peer().node)),
-            // Around the limit.
+            // A route whose length is close to the limit.
             4 => {
                 route.extend((100..).map(NodeId).take(ROUTE_NODES_MAX - usize::from(self.below(4))))
             }

@@ -16,7 +16,7 @@ const SECOND: Duration = Duration::from_secs(1);
 const OFFER: SignalKind = SignalKind::custom(0);
 const ACCEPT: SignalKind = SignalKind::custom(1);
 
-/// A strategy made of functions.
+/// A strategy whose callbacks are function pointers, so that each test can define its own.
 #[derive(Clone, Copy, Debug)]
 struct Script {
     on_message: fn(&mut Context<'_>, MessageId),
@@ -26,6 +26,7 @@ struct Script {
     deadline: Option<Monotonic>,
 }
 
+/// Sends nothing.
 const SILENT: Script = Script {
     on_message: |_, _| (),
     on_signal: |_, _, _| (),
@@ -33,7 +34,7 @@ const SILENT: Script = Script {
     deadline: Some(Monotonic(0)),
 };
 
-/// Offers each message, and sends it to those who accept.
+/// Offers each message, and sends it to the neighbours that accept.
 const OFFERING: Script = Script {
     on_message: |cx, id| cx.links().for_each(|link| cx.signal(link, OFFER, id)),
     on_signal: |cx, from, signal| {
@@ -95,6 +96,7 @@ fn line(nodes: u32, strategy: StrategyChoice, repair: bool) -> Table {
     table
 }
 
+/// The total number of messages held. With one message, this is the number of nodes that have it.
 fn reached(table: &mut Table) -> u64 {
     (1..=table.nodes.len() as u32).map(|node| table.held(node)).sum()
 }
@@ -118,6 +120,7 @@ fn custom_signals_are_delivered_and_traced() {
     let id = table.send(1, "banana");
     table.run(SECOND);
     assert_eq!((reached(&mut table), table.count(|it| it.rumors_sent)), (3, 2));
+    // Four offers, one per link and direction, and two acceptances.
     assert_eq!(table.count(|it| it.signals_sent), 4 + 2);
     let Holding::Held(_, sent) = table.node(2).holding(id) else { panic!("it was delivered") };
     let (one, three) = (NodeId(1), NodeId(3));
@@ -176,6 +179,7 @@ fn signals_are_scoped_to_strategy() {
 fn unknown_strategy_is_reported_once() {
     let mut table = line(2, StrategyChoice::default(), true);
     for _ in 0..2 {
+        // A custom signal (kind 13) with a strategy tag, 1 2 3 4, that is not registered.
         table.feed(2, 1, &[Frame::Extension { kind: 13, body: &[1, 2, 3, 4, 0, 0, 0] }]);
     }
     assert_eq!(table.node(2).next_notice(), Some(Notice::UnknownStrategy { addr: addr(1).addr }));
@@ -285,6 +289,7 @@ fn timer_is_rate_limited() {
     let soon = Script { on_timer: |cx| Some(call(cx) + Duration::from_nanos(1)), ..SILENT };
     for (name, script) in [("stuck", past), ("hasty", soon)] {
         let mut table = line(2, registered(name, script), true);
+        // `line` has run for a second, and the timer fires about once per millisecond at most.
         let calls = table.node(1).status().counters.signals_sent;
         assert!((990..=1_101).contains(&calls), "{name}: {calls}");
         // Sending exercises the strategy's `max_delay`, which is `Duration::MAX`.

@@ -1,4 +1,4 @@
-//! Encryption, cluster labels and key rotation between whole nodes.
+//! Tests of encryption, cluster labels and key rotation between whole nodes.
 
 use std::time::Duration;
 
@@ -12,12 +12,13 @@ mod secrets;
 const SECOND: Duration = Duration::from_secs(1);
 const NEW_KEY: Key = Key([8; 32]);
 
+/// Sets a node's encryption mode and cluster label. The node rekeys every five seconds.
 fn secure(table: &mut Table, node: u32, encryption: Encryption, label: Option<&str>) {
     let security = Security { encryption, label: label.map(String::from), rekey_after: SECOND * 5 };
     table.node(node).secure(&security, [node as u8; 32]).unwrap();
 }
 
-fn set(table: &mut Table, node: u32, keys: &[Key]) {
+fn set_keys(table: &mut Table, node: u32, keys: &[Key]) {
     let now = table.now();
     table.node(node).set_keys(now, &Keys::new(keys.iter().copied()).unwrap());
 }
@@ -33,12 +34,13 @@ fn line(modes: &[Encryption]) -> Table {
     table
 }
 
+/// Whether `text` appears unencrypted in a recorded datagram from node `from`.
 fn is_readable(table: &Table, from: u32, text: &str) -> bool {
     let sent = table.recorded.iter().flatten().filter(|(sender, ..)| *sender == from);
     sent.flat_map(|(.., bytes)| bytes.windows(text.len())).any(|bytes| bytes == text.as_bytes())
 }
 
-/// Sends a message from each node every 20 ms, and returns how many.
+/// Sends a message from each node every 20 ms, for `time`, and returns the total number sent.
 fn stream(table: &mut Table, time: Duration) -> u64 {
     let (nodes, rounds) = (table.nodes.len() as u32, time.as_millis() as u64 / 20);
     for _ in 0..rounds {
@@ -102,7 +104,7 @@ fn required_encryption_never_falls_back() {
 
 #[test]
 fn labels_must_match() {
-    for (labels, link) in [
+    for (labels, should_link) in [
         ([Some("a"), Some("a")], true),
         ([Some("a"), Some("b")], false),
         ([Some("a"), None], false),
@@ -113,10 +115,10 @@ fn labels_must_match() {
             .for_each(|(node, label)| secure(&mut table, node, Encryption::Off, label));
         table.send(1, "banana");
         table.run(SECOND * 3);
-        assert_eq!(table.held(2) == 1, link, "{labels:?}");
+        assert_eq!(table.held(2) == 1, should_link, "{labels:?}");
         assert_eq!(
             table.count_events(|_, event| matches!(event, Event::OtherKey { .. })) == 0,
-            link
+            should_link
         );
     }
 }
@@ -128,7 +130,7 @@ fn rotation_is_lossless_and_revokes_key() {
         let mut sent = stream(&mut table, SECOND * 8);
         for keys in [&[KEY, NEW_KEY][..], &[NEW_KEY, KEY], &[NEW_KEY]] {
             for node in 1..=4 {
-                set(&mut table, node, keys);
+                set_keys(&mut table, node, keys);
                 sent += stream(&mut table, SECOND / 2);
             }
         }
@@ -136,7 +138,7 @@ fn rotation_is_lossless_and_revokes_key() {
         assert!((1..=4).all(|node| table.held(node) == sent), "{mode:?}");
         assert_eq!(suspicions(&table), 0, "{mode:?}");
 
-        set(&mut table, 4, &[KEY]);
+        set_keys(&mut table, 4, &[KEY]);
         table.send(4, "stale");
         table.run(SECOND * 5);
         assert_eq!(table.held(3), sent);

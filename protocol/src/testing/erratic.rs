@@ -8,7 +8,7 @@ use crate::strategy::{
 };
 
 pub(super) const NAME: &str = "erratic";
-/// How many links and message ids it remembers, whether they still exist or not.
+/// How many links and message ids the strategy remembers, whether they still exist or not.
 const REMEMBERED_MAX: usize = 16;
 
 /// Registers the strategy, if it is not already registered.

@@ -35,14 +35,14 @@ mod key_exchange;
 pub use key_exchange::key_exchange;
 
 const KEY: Key = Key([7; 32]);
-/// The flood is the default, so it is drawn most often.
+/// The strategies to choose from. `flood` is the default, so it is listed three times.
 const STRATEGIES: [&str; 9] =
     ["flood", "flood", "flood", "tree", "mesh", "push", "mongering", "push-pull", erratic::NAME];
 
 /// Checks that a datagram is either rejected or survives an encoding round trip.
 pub fn datagram(data: &[u8]) {
     let _ = inspect::parse(data);
-    let (sealed, mut again) = (sealed(data), Vec::new());
+    let (sealed, mut encoded) = (sealed(data), Vec::new());
     if let Some(discovery) = Discovery::parse(&sealed) {
         assert_eq!(Discovery::open(&discovery.seal(&KEY), [&KEY]), Ok(discovery));
     }
@@ -50,30 +50,30 @@ pub fn datagram(data: &[u8]) {
         extension(NodeId(ME), u32::from(kind % 14), body);
     }
     let Some((read, frames)) = inspect::parse(&sealed) else { return };
-    header::write(&read, &mut again);
+    header::write(&read, &mut encoded);
     for frame in &frames {
         if let Frame::Extension { kind, body } = frame {
             extension(read.sender(), *kind, body);
         }
-        codec::encode_into(frame, &mut again);
+        codec::encode_into(frame, &mut encoded);
     }
-    header::seal(&mut again, 0, &KEY.0);
-    assert!(again.len() <= sealed.len(), "re-encoding never grows");
-    let reread = inspect::parse(&again).expect("an encoded datagram parses");
+    header::seal(&mut encoded, 0, &KEY.0);
+    assert!(encoded.len() <= sealed.len(), "re-encoding never grows");
+    let reread = inspect::parse(&encoded).expect("an encoded datagram parses");
     assert_eq!(reread, (read, frames));
 }
 
 /// Checks that an extension is either skipped or survives an encoding round trip.
 fn extension(sender: NodeId, kind: u32, body: &[u8]) {
     if let Some(read) = Extension::decode(kind, body) {
-        let (kind, again) = read.encode();
-        assert_eq!(Extension::decode(kind, &again), Some(read));
+        let (kind, encoded) = read.encode();
+        assert_eq!(Extension::decode(kind, &encoded), Some(read));
     }
     if let Some(read) = TransferFrame::decode(sender, kind, body) {
-        let mut again = Vec::new();
-        assert_eq!(read.encode_into(&mut again), kind);
-        assert!(again.len() <= body.len(), "re-encoding never grows");
-        assert_eq!(TransferFrame::decode(sender, kind, &again), Some(read));
+        let mut encoded = Vec::new();
+        assert_eq!(read.encode_into(&mut encoded), kind);
+        assert!(encoded.len() <= body.len(), "re-encoding never grows");
+        assert_eq!(TransferFrame::decode(sender, kind, &encoded), Some(read));
     }
 }
 
@@ -177,10 +177,10 @@ struct Harness {
     recorded: Vec<Vec<u8>>,
     /// The nonces of the node's latest seed polls.
     polls: Vec<[u8; 16]>,
-    /// Its unfinished surveys by id, each with the time by which it must end.
+    /// The node's unfinished surveys by id, each with the time by which it must end.
     surveys: BTreeMap<u64, Monotonic>,
     transfers: TransferPeers,
-    /// The bytes received since the last check.
+    /// The number of bytes that the node received since the last check.
     fed: usize,
 }
 
@@ -193,6 +193,7 @@ impl Harness {
         config.neighbours = known(if input.below(4) == 3 { 0..0 } else { 2..5 });
         config.sample = known(5..9);
         let limits = config.limits_mut();
+        // Pairs of the longest payload and the retention limit, in bytes.
         // The last pair admits messages that are too long for a peer without chunks.
         let sizes =
             [(2_000, 32 << 10), (12_000, 32 << 10), (12_000, 256 << 10), (70_000, 1_120_000)];
@@ -277,6 +278,7 @@ impl Harness {
     fn receive(&mut self, from: SocketAddr, bytes: &[u8]) {
         self.fed += bytes.len();
         self.transfers.on_input(bytes);
+        // Exercise both entry points. The length decides, so that no input byte is used.
         if bytes.len().is_multiple_of(2) {
             self.node.receive(self.now, from, bytes);
         } else {
@@ -355,10 +357,12 @@ impl Harness {
         let sender = input.sender();
         let mut frames = Vec::new();
         put(input, sender.0, &mut frames);
+        // Shake hands if a trial datagram shows that there is no session, and occasionally anyway.
         if input.byte() < 8 || self.in_session(sender, &[9]).is_none() {
             self.handshake(sender);
         }
         let Some(bytes) = self.in_session(sender, &frames) else { return };
+        // Occasionally use the address of node 13, which belongs to no peer.
         let from = if input.byte() < 250 { u8::try_from(sender.0).unwrap_or(0) } else { 13 };
         self.receive(addr(from), &bytes);
         self.record(bytes);
@@ -417,6 +421,7 @@ impl Harness {
         }
     }
 
+    /// Seals frames in the sender's session with the node. Returns `None` if there is no session.
     fn in_session(&mut self, sender: (u32, Incarnation), frames: &[u8]) -> Option<Vec<u8>> {
         self.others.get_mut(&sender)?.seal(NodeId(ME), frames)
     }
@@ -455,6 +460,7 @@ impl Harness {
         }
     }
 
+    /// Calls one of the node's public methods with arbitrary arguments.
     fn command(&mut self, input: &mut Input<'_>) {
         let peers = |input: &mut Input<'_>| input.several(3, Input::peer);
         match input.byte() {
@@ -611,7 +617,8 @@ mod tests {
 
     use super::*;
 
-    /// A fuzzer that never gets past the first frame of a transfer would pass without testing it.
+    /// Guards the fuzzer's coverage: it would also pass if it never got past the first frame of a
+    /// transfer.
     #[test]
     fn input_reaches_every_transfer_stage() {
         let (mut totals, mut reassembled) = (BTreeMap::new(), 0);

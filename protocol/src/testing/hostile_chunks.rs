@@ -1,4 +1,5 @@
-//! A member sends thousands of incomplete, overlapping, oversized and contradictory frames.
+//! Tests of chunked transfers against a hostile member, which sends thousands of incomplete,
+//! overlapping, oversized and contradictory frames.
 //!
 //! Node 1 is that member and node 2 its target. Honest messages start at node 3 and must reach the
 //! target, and node 4 behind it.
@@ -27,14 +28,16 @@ const HONEST: u32 = 3;
 const BEHIND: u32 = 4;
 
 const HONEST_BYTES: usize = 100_000;
-/// A transfer is abandoned after 30 s without progress. A relayed one may take as long again.
+/// A transfer is abandoned after 30 s without progress. A relayed transfer may take another 30 s.
 const FORGOTTEN_AFTER: Duration = Duration::from_secs(65);
 
+/// The four nodes, with methods that send frames as the hostile member.
 struct Attack {
     table: Table,
     rng: Xoshiro256PlusPlus,
     /// The honest messages. Nothing else may be delivered.
     honest: BTreeMap<MessageId, Vec<u8>>,
+    /// The number of hostile frames sent, which also serves as the packet number.
     frames: u64,
 }
 
@@ -52,7 +55,7 @@ impl Attack {
         Self { table, rng, honest: BTreeMap::new(), frames: 0 }
     }
 
-    /// Sends a frame to the target. A millisecond passes after every tenth.
+    /// Sends a frame to the target. A millisecond passes after every tenth frame.
     fn send(&mut self, frame: &TransferFrame<'_>) {
         let mut body = Vec::new();
         let kind = frame.encode_into(&mut body);
@@ -175,14 +178,16 @@ impl Attack {
     }
 }
 
-/// A message of a node that does not exist. The gaps keep the ids from merging into one range.
+/// The id of a message from a node that does not exist. The gaps keep the ids from merging into one
+/// range.
 fn invented(number: u64) -> MessageId {
     MessageId::new(9, 1, 2 * number)
 }
 
 #[test]
 fn incomplete_messages_are_bounded_and_expire() {
-    // Small ones reach the limit on their number, and large ones the limit on memory.
+    // Small messages reach the limit on the number of downloads, and large ones the limit on
+    // memory.
     for length in [2 * CHUNK_BYTES, Limits::default().message_bytes_max()] {
         let mut attack = Attack::new();
         attack.flood_with_incomplete_messages(length);

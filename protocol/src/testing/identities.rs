@@ -9,7 +9,8 @@ use crate::*;
 const SECOND: Duration = Duration::from_secs(1);
 const MS: Duration = Duration::from_millis(1);
 
-/// Node 3 started with a clock that was ahead, ran, and was killed.
+/// A ring of three whose node 3 ran with a clock that was ahead, which gave it a high incarnation,
+/// and was then killed.
 fn after_fast_clock() -> Table {
     let mut table = Table::ring(3);
     table.run(SECOND * 5);
@@ -64,19 +65,20 @@ fn lower_incarnation_is_raised_at_once() {
 /// The restarted node's neighbours have forgotten its sessions, but not its incarnation.
 #[test]
 fn incarnation_is_raised_after_sessions_expire() {
-    for named in [&[1, 2][..], &[]] {
+    for neighbours in [&[1, 2][..], &[]] {
         let mut table = after_fast_clock();
         table.run(SECOND * 100);
-        table.start(3, 500, named);
+        table.start(3, 500, neighbours);
         let early = table.send(3, "early");
         table.run(SECOND * 35);
-        assert_eq!([1, 2].map(|node| deliveries(&table, node, early)), [1; 2], "{named:?}");
+        assert_eq!([1, 2].map(|node| deliveries(&table, node, early)), [1; 2], "{neighbours:?}");
         assert_eq!(raised(&table).len(), 1);
         assert_eq!(table.neighbours(3), vec![1, 2]);
     }
 }
 
-/// Starts another node 3 in a ring of three, at an address of its own.
+/// Starts another node 3 in a ring of three, at an address of its own. The test network refers to
+/// this newcomer as node 4.
 fn with_a_second_node_3(incarnation: u64) -> Table {
     let mut table = Table::ring(3);
     table.run(SECOND * 5);
@@ -136,11 +138,11 @@ fn later_duplicate_loses_even_if_linked() {
         let now = table.now();
         table.node(3).link(now, &[addr(2)]);
         table.run(MS * 50);
-        let ends = |node| {
+        let reports_taken = |node| {
             table.count_events(|at, event| at == node && matches!(event, Event::NumberTaken { .. }))
                 > 0
         };
-        assert_eq!([3, 4].map(ends), [false, true]);
+        assert_eq!([3, 4].map(reports_taken), [false, true]);
         table.kill(4);
         table.run(SECOND * 10);
         assert_eq!([1, 2, 3].map(|node| table.neighbours(node)), [vec![3], vec![3], vec![1, 2]]);
@@ -173,11 +175,15 @@ fn mistaken_number_leaves_no_trace() {
     table.start(6, 2, &[5, 7]);
     table.run(SECOND * 60);
     for node in 1..=12u32 {
-        let mut both = [(node + 10) % 12 + 1, node % 12 + 1];
-        both.sort_unstable();
+        let mut expected = [(node + 10) % 12 + 1, node % 12 + 1];
+        expected.sort_unstable();
         let peers = table.node(node).peers();
         let seen: Vec<_> = peers.iter().map(|peer| (peer.node.0, peer.state)).collect();
-        assert_eq!(seen, [(both[0], PeerState::Alive), (both[1], PeerState::Alive)], "node {node}");
+        assert_eq!(
+            seen,
+            [(expected[0], PeerState::Alive), (expected[1], PeerState::Alive)],
+            "node {node}"
+        );
     }
 }
 
@@ -186,7 +192,7 @@ fn mistaken_number_leaves_no_trace() {
 #[test]
 fn real_owner_of_number_is_found() {
     let mut table = after_a_number_was_taken();
-    // Suspected, dead, and probed a few times.
+    // Long enough for the killed node to be suspected, declared dead, and probed a few times.
     table.run(SECOND * 12);
     for node in [5, 7] {
         let peers = table.node(node).peers();

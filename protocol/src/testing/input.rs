@@ -33,6 +33,7 @@ impl<'a> Input<'a> {
         *first
     }
 
+    /// A number in `0..limit`, or 0 if `limit` is 0.
     pub(super) fn below(&mut self, limit: u8) -> u8 {
         self.byte() % limit.max(1)
     }
@@ -67,6 +68,7 @@ impl<'a> Input<'a> {
         u32::try_from(self.skewed_u64() & u64::from(u32::MAX)).unwrap_or(0)
     }
 
+    /// Up to `max` items, each made by `one`.
     pub(super) fn several<T>(&mut self, max: u8, mut one: impl FnMut(&mut Self) -> T) -> Vec<T> {
         (0..self.below(max + 1)).map(|_| one(self)).collect()
     }
@@ -79,7 +81,7 @@ impl<'a> Input<'a> {
         PeerAddr { node: NodeId(node), addr: addr(self.below(NODES + 1)) }
     }
 
-    /// One of the other nodes, and one of its first incarnations.
+    /// A node number in `1..=NODES`, and one of that node's first four incarnations.
     pub(super) fn sender(&mut self) -> (u32, Incarnation) {
         (1 + u32::from(self.below(NODES)), 1 + Incarnation::from(self.byte() / 85))
     }
@@ -105,7 +107,7 @@ impl<'a> Input<'a> {
         nodes: &'p mut Vec<u8>,
     ) -> Rumor<'p> {
         let between = match self.byte() {
-            // Around the limit for a copy frame.
+            // A path whose length is close to the limit for a copy frame.
             254.. => vec![NodeId(7); COPY_PATH_BYTES_MAX - usize::from(self.below(4))],
             _ => self.several(4, |input| NodeId(u32::from(input.below(NODES + 1)))),
         };
@@ -155,6 +157,7 @@ impl<'a> Input<'a> {
         }
     }
 
+    /// Usually a number from 0 to 1, and sometimes an invalid one.
     pub(super) fn probability(&mut self) -> f64 {
         match self.byte() {
             255 => f64::NAN,

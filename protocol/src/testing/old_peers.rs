@@ -1,4 +1,5 @@
-//! Large and annotated messages with a peer that has no extensions, like release 577b404.
+//! Tests of large and annotated messages with an *old* peer: one that has no extensions, like
+//! release 577b404.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -16,6 +17,7 @@ fn with_an_old_node() -> (Table, Rc<Cell<(u32, u32)>>) {
     with_node_2_old(Table::ring(3))
 }
 
+/// Like [`with_an_old_node`], for any network of three nodes.
 fn with_node_2_old(mut table: Table) -> (Table, Rc<Cell<(u32, u32)>>) {
     table.run(SECOND * 3);
     for (node, peer) in [(1, 2), (3, 2), (2, 1), (2, 3)] {
@@ -79,6 +81,7 @@ fn stamp_lead_survives_old_relay() {
     });
     let (mut table, counts) = with_node_2_old(line);
     let now = table.now();
+    // Node 3's clock is an hour ahead, so node 1's next timestamp must run ahead of its own clock.
     let ahead = Now { wall: Wall(now.wall.0 + 3_600_000_000_000), ..now };
     table.node(3).send(ahead, b"first", 1).unwrap();
     table.run(SECOND / 10);

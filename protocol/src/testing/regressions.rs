@@ -142,7 +142,7 @@ fn summary_replies_are_bounded() {
     table.run(SECOND / 1000);
     let bytes: usize = table.sent.iter().map(|s| s.2).sum();
     table.sent.clear();
-    // Each in a datagram of its own, all before the next flush.
+    // Send each heartbeat in a datagram of its own, all before the next flush.
     for _ in 0..12_000 {
         table.feed(1, 2, &[Frame::Beat(Beat { asking: true, version: 1, seen: 0, heard: None })]);
     }
@@ -175,6 +175,7 @@ fn truncated_path_stays_well_formed() {
     for n in 1..=1020u32 {
         path::push(&mut path, NodeId(n));
     }
+    // A zero marks the place where an earlier cut removed nodes.
     path.push(0);
     for n in 1..=5u32 {
         path::push(&mut path, NodeId(n));
@@ -210,6 +211,7 @@ fn missing_count_saturates() {
         (9..12).map(|node| IdRange { origin: origin(node), first: 1, more }).collect()
     };
     table.feed(1, 2, &[Frame::Have(offer(1, 4))]);
+    // Three origins with five messages each.
     assert_eq!(table.node(1).status().missing, 3 * 5);
     table.feed(1, 2, &[Frame::Have(offer(2, u64::MAX / 2))]);
     assert_eq!(table.node(1).status().missing, u64::MAX);
@@ -261,7 +263,8 @@ fn repeated_leaves_keep_peers_bounded() {
 
 #[test]
 fn ring_survives_add_and_remove() {
-    // What `add-node` does on a ring (`network::ring`), and `remove-node` right after.
+    // Performs the steps of `add-node` on a ring (`network::ring`), followed by those of
+    // `remove-node`.
     let links: Vec<(u32, u32)> = (1..=5).map(|n| (n, n % 5 + 1)).collect();
     let sample = |config: &mut Config| {
         config.sample = (1..=5).map(addr).filter(|p| p.node != config.node).collect();
@@ -284,8 +287,8 @@ fn ring_survives_add_and_remove() {
     assert_eq!(all, vec![vec![2, 5], vec![1, 3], vec![2, 4], vec![3, 5], vec![1, 4]]);
 }
 
-/// Regression: only the later copy's length was acknowledged, and the rest stayed in flight for
-/// ever.
+/// Regression: when two copies of a message differed in length, only the later copy's length was
+/// acknowledged, and the remaining bytes stayed in flight for ever.
 #[test]
 fn mismatched_copy_acknowledges_stored_length() {
     let mut table = Table::ring(3);
@@ -327,8 +330,8 @@ fn a_listing_fits_a_datagram() {
     assert!(largest <= UDP_PAYLOAD_BYTES_MAX, "{largest}");
 }
 
-/// Node 2 offers messages that no node has. Once node 1 abandons them, it is no longer catching up,
-/// so it relays a single fetched message to node 3.
+/// Node 2 offers messages that no node has. Once node 1 abandons them, it leaves catch-up mode, so
+/// it relays the next message that it fetches to node 3.
 #[test]
 fn relaying_resumes_after_abandoned_catch_up() {
     let mut table = Table::with_links(3, &[(1, 2), (1, 3)]);
@@ -370,9 +373,9 @@ fn a_lossy_ring_stays_a_ring() {
     table.passes = Box::new(|_, _, _| true);
     table.run(SECOND * 60);
     let all: Vec<Vec<u32>> = (1..=32).map(|n| table.neighbours(n)).collect();
-    let odd: Vec<(usize, &Vec<u32>)> =
+    let wrong_degree: Vec<(usize, &Vec<u32>)> =
         all.iter().enumerate().filter(|(_, n)| n.len() != 2).map(|(i, n)| (i + 1, n)).collect();
-    assert!(odd.is_empty(), "{dead} dead, {odd:?}");
+    assert!(wrong_degree.is_empty(), "{dead} dead, {wrong_degree:?}");
 }
 
 #[test]

@@ -51,6 +51,7 @@ fn replayed_first_datagram_diverts_nothing() {
         table.inject(2, EVE, &first);
         table.run(MS * 10);
         let to_eve: usize = table.sent.iter().filter(|sent| sent.1 == EVE).map(|sent| sent.2).sum();
+        // The replay may cause a reply, but of at most three times its size.
         assert!(to_eve <= 3 * first.len(), "{to_eve} bytes for {}", first.len());
         table.passes = Box::new(|_, _, _| true);
         table.run(SECOND);
@@ -70,6 +71,7 @@ fn replays_keep_no_node_alive() {
             for (turn, bytes) in recorded.iter().rev().cycle().take(120).enumerate() {
                 table.inject(2, from, bytes);
                 table.run(SECOND / 4);
+                // Node 3 must be declared dead within 20 turns, which is five seconds.
                 assert!(turn < 20 || state_of(&mut table, 2, 3) == PeerState::Dead);
             }
             let replayed = table.count(|c| c.dropped_replayed);
@@ -78,13 +80,14 @@ fn replays_keep_no_node_alive() {
     }
 }
 
-/// A datagram that never arrived is accepted once, as a late one, and for at most four seconds.
+/// The replay of a datagram that was lost is accepted once, as a late datagram, but only within
+/// four seconds.
 #[test]
 fn lost_datagrams_delay_death_briefly() {
     for mode in MODES {
-        let plain = dies_after(mode, false);
-        let later = dies_after(mode, true) - plain;
-        assert!(later <= 8, "{later} half seconds later");
+        let baseline = steps_until_dead(mode, false);
+        let delay = steps_until_dead(mode, true) - baseline;
+        assert!(delay <= 8, "{delay} half seconds later");
     }
 }
 
@@ -93,7 +96,7 @@ fn reordered_answer_clears_no_suspicion() {
     for mode in MODES {
         let mut table = recorded_ring(mode);
         // All gaps in the replay window expire together, on a two-second cycle that starts with the
-        // first gap. Opening one first keeps the answer's gap open for four seconds.
+        // first gap. Opening a gap beforehand keeps the answer's gap open for four seconds.
         let [_, first] = [0; 2].map(|_| table.sealed(2, 3, &[Frame::Have(vec![])]));
         table.inject(2, 3, &first);
         let [answer, later] = [Frame::Answer { on_behalf_of: None }, Frame::Have(vec![])]
@@ -110,7 +113,7 @@ fn reordered_answer_clears_no_suspicion() {
 
 /// The number of half seconds until node 2 declares the killed node 3 dead, with or without replays
 /// of the datagrams that it missed.
-fn dies_after(mode: Encryption, replays: bool) -> usize {
+fn steps_until_dead(mode: Encryption, replays: bool) -> usize {
     let mut table = Table::ring(3).secured(mode);
     table.recorded = Some(Vec::new());
     let mut turn = 0;
@@ -137,8 +140,8 @@ fn dies_after(mode: Encryption, replays: bool) -> usize {
     steps
 }
 
-/// Makes the eavesdropper a relay between nodes 1 and 2: each datagram sent to it is forwarded to
-/// the other node, from its own address. Returns the number of datagrams.
+/// Makes the eavesdropper a relay between nodes 1 and 2: each datagram sent to the eavesdropper is
+/// forwarded to the other node, from the eavesdropper's address. Returns the number of datagrams.
 fn forward(table: &mut Table) -> usize {
     table.run(MS * 20);
     let to_eve =
@@ -219,9 +222,9 @@ fn replays_do_not_suppress_hellos() {
             let to_node = recording(&table, 1, 2);
             to_node.iter().filter(|bytes| !has_frames(bytes)).count()
         };
-        let plain = hellos(false);
-        assert!(plain > 0);
-        assert_eq!(hellos(true), plain);
+        let baseline = hellos(false);
+        assert!(baseline > 0);
+        assert_eq!(hellos(true), baseline);
     }
 }
 
@@ -334,7 +337,7 @@ fn resumed_node_accepts_buffered_datagrams() {
         }
         table.run(SECOND * 28);
         table.nodes[2] = paused;
-        // An unknown peer comes first, and needs an entry in the session table.
+        // Before the buffer is read, a link to an unknown peer adds an entry to the session table.
         let now = table.now();
         table.node(3).link(now, &[addr(9)]);
         table.flush_all();

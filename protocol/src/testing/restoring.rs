@@ -1,4 +1,4 @@
-//! Nodes that are restored from saved bytes, intact or damaged.
+//! Tests of restoring a node from saved state that is intact or damaged.
 
 use std::time::Duration;
 
@@ -10,6 +10,7 @@ use crate::{Item, Now, RestoreError, StartAt, Wall};
 
 const SECOND: Duration = Duration::from_secs(1);
 
+/// The saved state of node 1: the arguments of `Node::restore`.
 #[derive(Clone)]
 struct Saved {
     evicted: Vec<u8>,
@@ -33,7 +34,7 @@ impl Saved {
 }
 
 /// Two nodes that have each evicted two messages and hold four. The four come from both nodes, and
-/// vary in topic and clock lead. One is large.
+/// vary in topic and in how far their timestamp is ahead of the sender's clock. One is large.
 fn pair_with_history() -> Table {
     let mut table = Table::with(2, &[(1, 2)], |config| config.limits_mut().messages_max = 4);
     table.run(SECOND);
@@ -77,6 +78,7 @@ fn restore_preserves_items_and_clock() {
 #[test]
 fn damaged_state_is_refused_or_harmless() {
     let intact = Saved::of(&mut pair_with_history());
+    // How many damaged states were refused, and how many were restored.
     let mut outcomes = [0, 0];
     for seed in 0..1_500 {
         let (mut rng, mut saved) = (Xoshiro256PlusPlus::seed_from_u64(seed), intact.clone());
@@ -86,12 +88,13 @@ fn damaged_state_is_refused_or_harmless() {
         for _ in 0..rng.random_range(1..4) {
             let bytes = saved.messages.get_mut(rng.random_range(0..6));
             let bytes = bytes.unwrap_or(&mut saved.evicted);
-            // The fields precede the payload.
+            // Damage the first 48 bytes, because the header fields precede the payload.
             let at = rng.random_range(0..=bytes.len().min(48));
             let end = (at + 1).min(bytes.len());
             match rng.random_range(0..8) {
                 0 => bytes.truncate(at),
                 1 => bytes.insert(at, rng.random()),
+                // The variable-length encoding of `u64::MAX`.
                 2 | 3 => drop(bytes.splice(at..end, [0xfd].into_iter().chain([0xff; 8]))),
                 4 => bytes[at..end].fill(0),
                 _ => bytes[at..end].fill(rng.random()),

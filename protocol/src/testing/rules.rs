@@ -2,6 +2,10 @@
 //!
 //! In a network, repair and heartbeats mask a broken rule, which then shows only as extra delay or
 //! traffic. `scripts/mutants` finds such rules.
+//!
+//! The node under test is node 1, and messages originate at node 9 unless the node sends them
+//! itself. Times are in milliseconds. The expected values follow from the default `Timing` and
+//! `Limits`, and from the constants of the module that implements the rule.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -12,7 +16,7 @@ use crate::ids::set::{Account, IdRange};
 use crate::inspect;
 use crate::{Config, Counters, Event, MessageId, Node, NodeId, PeerState, Wall};
 
-/// The receivers of the frames that match.
+/// The receivers of the frames in a [`Sent`] list that match a pattern.
 macro_rules! receivers {
     ($sent:expr, $frame:pat) => {
         $sent
@@ -39,7 +43,7 @@ const PROBE: Frame<'static> = Frame::Probe { on_behalf_of: None };
 /// Frames that the node sent, each with its receiver.
 type Sent = Vec<(u32, Frame<'static>)>;
 
-/// Node 1, which has sessions with nodes 2 to 9.
+/// The node under test, node 1. It has sessions with nodes 2 to 9, which do not run.
 struct Fixture {
     table: Table,
     /// The peers that send heartbeats while time passes.
@@ -94,7 +98,8 @@ impl Fixture {
         self.take_sent()
     }
 
-    /// Delivers a copy of a message of node 9, and returns what the node sends.
+    /// Delivers a copy of node 9's message `sequence`, and returns what the node sends. `repaired`
+    /// marks the copy as the reply to a request.
     fn copy(&mut self, from: u32, sequence: u64, repaired: bool, text: &str) -> Sent {
         let (id, path, payload) = (id(sequence), &[9, from as u8], text.as_bytes());
         let rumor = Rumor {
@@ -139,18 +144,23 @@ impl Fixture {
     }
 }
 
+/// The id of node 9's message with this sequence number.
 fn id(sequence: u64) -> MessageId {
     MessageId::new(9, 1, sequence)
 }
 
+/// The ids of a range of node 9's messages.
 fn ids(numbers: RangeInclusive<u64>) -> Vec<IdRange> {
     vec![IdRange { more: numbers.end() - numbers.start(), ..IdRange::one(id(*numbers.start())) }]
 }
 
+/// A heartbeat. `asking` requests a link, and `heard` is how many milliseconds ago the sender last
+/// heard the node under test.
 fn beat(asking: bool, heard: Option<u32>) -> Frame<'static> {
     Frame::Beat(Beat { asking, version: 0, seen: 0, heard })
 }
 
+/// A neighbour list. `spare` says that the sender has a link to spare.
 fn links(nodes: &[u32], spare: bool) -> Frame<'static> {
     let list = nodes.iter().copied().map(addr).collect();
     Frame::Neighbours(Neighbours { version: 1, spare, list })
@@ -161,10 +171,12 @@ fn knows(sequence: u64) -> Summary {
     Summary { account: Account::of(id(sequence)), recent: Vec::new() }
 }
 
+/// The page of a listing that covers every id.
 fn all_ids() -> Page {
     Page { first: MessageId::new(0, 0, 0), end: None }
 }
 
+/// An anti-entropy offer of the messages in `held`.
 fn offer(held: Vec<IdRange>) -> Frame<'static> {
     Frame::Offer(Box::new(Offer { summary: knows(1), page: all_ids(), wanting: false, held }))
 }
@@ -181,6 +193,7 @@ fn wanted(sent: Sent) -> Vec<(u32, u64)> {
     wanted
 }
 
+/// Returns a configuration change that selects this strategy.
 fn spread_by(strategy: &str) -> impl Fn(&mut Config) {
     |config| std::sync::Arc::make_mut(&mut config.spreading).strategy = strategy.parse().unwrap()
 }

@@ -1,4 +1,5 @@
-//! Where subscriptions begin, what they skip, and how long they wait for a missing message.
+//! Tests of where subscriptions begin, what they skip, and how long they wait for a missing
+//! message.
 
 use std::time::Duration;
 
@@ -87,7 +88,8 @@ fn skipped_positions_prevent_false_gaps() {
     assert_eq!(shown(&table.read(1, StartAt::Cursor(cursor))), ["d", "e", "f"]);
 }
 
-/// Feeds node 1 a listing that names message 9.1 as gone, and returns the gaps that follow.
+/// Feeds node 1 a listing that names node 9's first message as evicted, and returns the number of
+/// gaps that node 1 then reports.
 fn gaps_after_a_listing(account: Account) -> u64 {
     let mut table = pair(100);
     let page = Page { first: MessageId::new(0, 0, 0), end: None };

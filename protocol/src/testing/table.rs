@@ -1,4 +1,11 @@
 //! A small in-memory network for unit tests. Datagrams take 1 ms unless the test drops them.
+//!
+//! [`Table`] is the network. It runs on simulated time, and names nodes by plain numbers from 1. A
+//! test drops datagrams by setting `passes`, and pauses a node by taking it out of `nodes` and
+//! putting it back later.
+//!
+//! Callbacks and logs give the sender first, but `feed`, `sealed` and `inject` take the receiver
+//! first.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
@@ -50,38 +57,42 @@ pub(crate) fn encoded(frames: &[Frame<'_>]) -> Vec<u8> {
 /// Decides whether a datagram is delivered, given its sender, receiver and frames.
 type Filter = Box<dyn FnMut(u32, u32, &[Frame<'_>]) -> bool>;
 
-/// Nodes 1, 2, … and the datagrams in flight between them.
+/// The test network: nodes 1, 2, … and the datagrams in flight between them.
 pub(crate) struct Table {
+    /// Node `n` is at index `n - 1`, and is `None` while it is killed or paused.
     pub(crate) nodes: Vec<Option<Node>>,
     /// Killed nodes, kept so that tests can still seal datagrams with their sessions.
     killed: BTreeMap<u32, Node>,
-    /// Senders that are not full nodes.
-    strangers: BTreeMap<u32, SessionPeer>,
+    /// The senders that `feed` uses for numbers beyond `nodes`. They have only a session layer.
+    session_peers: BTreeMap<u32, SessionPeer>,
     pub(crate) now: Monotonic,
+    /// The arrival time, sender, receiver and bytes of each datagram, earliest first.
     in_flight: VecDeque<(Monotonic, u32, u32, Vec<u8>)>,
     /// The one-way delay of each datagram.
     pub(crate) latency: Duration,
-    /// Returns false for datagrams that are to be dropped.
+    /// The packet filter. It is called with the sender, the receiver and the frames of each
+    /// datagram, and returns false to drop the datagram.
     pub(crate) passes: Filter,
     /// Paths with limited bandwidth, by sender and receiver.
     pub(crate) narrow: BTreeMap<(u32, u32), NarrowPath>,
+    /// All events so far, each with the node that emitted it.
     pub(crate) events: Vec<(u32, Event)>,
-    /// The sender, receiver and length of each datagram sent.
+    /// The sender, receiver and length of each datagram sent, including dropped ones.
     pub(crate) sent: Vec<(u32, u32, usize)>,
-    /// Each node's current address.
+    /// Each node's current address, indexed like `nodes`. Change an entry to move a node.
     pub(crate) homes: Vec<SocketAddr>,
-    /// The bytes of each datagram sent, if recording is enabled.
+    /// The sender, receiver and bytes of each datagram sent. Set it to `Some` to start recording.
     pub(crate) recorded: Option<Vec<(u32, u32, Vec<u8>)>>,
     encryption: Encryption,
 }
 
 impl Table {
-    /// Nodes with these links.
+    /// Creates `nodes` nodes with these links and the default configuration.
     pub(crate) fn with_links(nodes: u32, links: &[(u32, u32)]) -> Self {
         Self::with(nodes, links, |_| {})
     }
 
-    /// Nodes with these links, each configured by `change`.
+    /// Creates `nodes` nodes with these links, and applies `change` to each node's configuration.
     pub(crate) fn with(nodes: u32, links: &[(u32, u32)], change: impl Fn(&mut Config)) -> Self {
         let now = Monotonic(1_000_000_000);
         let node = |number: u32| {
@@ -98,7 +109,7 @@ impl Table {
         Self {
             nodes: (1..=nodes).map(node).collect(),
             killed: BTreeMap::new(),
-            strangers: BTreeMap::new(),
+            session_peers: BTreeMap::new(),
             now,
             in_flight: VecDeque::new(),
             latency: LATENCY,
@@ -112,7 +123,7 @@ impl Table {
         }
     }
 
-    /// A ring.
+    /// Creates a ring of `nodes` nodes.
     pub(crate) fn ring(nodes: u32) -> Self {
         let links: Vec<(u32, u32)> = (1..=nodes).map(|n| (n, n % nodes + 1)).collect();
         Self::with_links(nodes, &links)
@@ -140,7 +151,7 @@ impl Table {
         at(self.now)
     }
 
-    /// Sends a message from a node.
+    /// Sends a message from a node, ignoring flow control.
     pub(crate) fn send(&mut self, node: u32, text: &str) -> MessageId {
         let now = self.now();
         self.node(node).send_anyway(now, text.as_bytes(), 1).unwrap()
@@ -164,7 +175,7 @@ impl Table {
         self.killed.extend([node]);
     }
 
-    /// Restarts a node.
+    /// Starts or restarts a node with the default configuration. It has no sessions yet.
     pub(crate) fn start(&mut self, node: u32, incarnation: u64, neighbours: &[u32]) {
         let mut config = Config::new(NodeId(node), start(incarnation), KEY, u64::from(node) + 1000);
         config.neighbours = neighbours.iter().map(|n| addr(*n)).collect();
@@ -180,10 +191,10 @@ impl Table {
         self.node(to).receive(now, addr(from).addr, &bytes);
     }
 
-    /// A datagram of these frames from one node to another.
+    /// Returns the datagram that `feed` would deliver, without delivering it.
     pub(crate) fn sealed(&mut self, to: u32, from: u32, frames: &[Frame<'_>]) -> Vec<u8> {
         if from as usize > self.nodes.len() {
-            return self.stranger(to, from).seal(NodeId(to), &encoded(frames)).unwrap();
+            return self.session_peer(to, from).seal(NodeId(to), &encoded(frames)).unwrap();
         }
         if self.effects(from).sessions.with(NodeId(to)).is_none() {
             let now = self.now;
@@ -197,13 +208,13 @@ impl Table {
     }
 
     /// A minimal peer with this number that has a session with node `to`.
-    fn stranger(&mut self, to: u32, number: u32) -> &mut SessionPeer {
+    fn session_peer(&mut self, to: u32, number: u32) -> &mut SessionPeer {
         let now = self.now;
-        if !self.strangers.contains_key(&number) {
+        if !self.session_peers.contains_key(&number) {
             let Effects { sessions, config, .. } = self.effects(to);
             sessions.know(config, &LAUNCH, addr(number), 1, now);
         }
-        self.strangers.entry(number).or_insert_with(|| {
+        self.session_peers.entry(number).or_insert_with(|| {
             let mut config = Config::new(NodeId(number), start(1), KEY, 1);
             config.launch = Some(LAUNCH);
             config.neighbours = vec![addr(to)];
@@ -222,7 +233,7 @@ impl Table {
         &mut running.or(self.killed.get_mut(&node)).unwrap().fx
     }
 
-    /// Runs for `time`.
+    /// Advances the simulated clock by `time`, delivering datagrams and running timers.
     pub(crate) fn run(&mut self, time: Duration) {
         let end = self.now + time;
         loop {
@@ -335,7 +346,7 @@ fn at(now: Monotonic) -> Now {
     Now { monotonic: now, wall: Wall(now.0) }
 }
 
-/// The node at an address.
+/// The number of the node whose initial address has this port.
 pub(crate) fn number_of(addr: SocketAddr) -> u32 {
     u32::from(addr.port()) - 7000
 }

@@ -81,7 +81,7 @@ impl Input<'_> {
         put_transfer(&TransferFrame::Copy { rumor, manifest }, to);
     }
 
-    /// An encoded annotation. It may be empty, have later fields, or break a limit.
+    /// An encoded annotation. It may be empty, have unknown trailing fields, or exceed a limit.
     fn annotation(&mut self) -> Vec<u8> {
         let topic = match self.below(8) {
             0..3 => String::new(),
@@ -97,7 +97,7 @@ impl Input<'_> {
         bytes
     }
 
-    /// Up to 128 bits, usually few.
+    /// A bitmap of missing packets, usually with few bits set.
     pub(super) fn bitmap(&mut self) -> u128 {
         match self.below(8) {
             0..4 => 0,

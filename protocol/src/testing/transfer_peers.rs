@@ -27,7 +27,7 @@ const RECENT_MAX: usize = 4;
 /// The largest datagram with a transfer frame that may go to another host.
 const REMOTE_BYTES_MAX: usize = 1_200;
 
-/// A frame of the node that a peer would answer.
+/// A frame from the node under test that a peer would answer.
 enum Prompt {
     CapabilityProbe(PeerAddr),
     Timestamp(u32),
@@ -36,6 +36,7 @@ enum Prompt {
     Packet(u64),
 }
 
+/// The state of all simulated peers.
 #[derive(Default)]
 pub(super) struct TransferPeers {
     prompts: VecDeque<(NodeId, Prompt)>,
@@ -50,7 +51,7 @@ pub(super) struct TransferPeers {
 }
 
 impl TransferPeers {
-    /// Notes a datagram for the node.
+    /// Records the payload hashes in a datagram that is sent to the node.
     pub(super) fn on_input(&mut self, datagram: &[u8]) {
         let Some((header, frames)) = inspect::parse(datagram) else { return };
         for frame in &frames {
@@ -70,7 +71,7 @@ impl TransferPeers {
         }
     }
 
-    /// Checks and notes a datagram from the node.
+    /// Checks a datagram from the node, and queues the frames that need an answer.
     pub(super) fn on_output(&mut self, node: &Node, to: SocketAddr, datagram: &[u8]) {
         let Some((_, frames)) = inspect::parse(datagram) else { return };
         let peer = (1..=NODES).find(|peer| addr(*peer) == to).map(|peer| NodeId(peer.into()));
@@ -82,6 +83,7 @@ impl TransferPeers {
                     on_behalf_of.map(Prompt::CapabilityProbe)
                 }
                 Frame::Timestamp(stamp) => Some(Prompt::Timestamp(*stamp)),
+                // These are the kinds of the transfer frames.
                 Frame::Extension { kind: kind @ 3..=10, body } => {
                     let fits = is_near(to) || datagram.len() <= REMOTE_BYTES_MAX;
                     assert!(fits, "{} bytes with extension {kind} for {to}", datagram.len());

@@ -25,10 +25,11 @@ fn random_links(nodes: u32, seed: u64) -> Vec<(u32, u32)> {
 
 /// The sorted times, in milliseconds, that messages took to reach all nodes. Datagrams take 1 ms,
 /// and a fraction `loss` of them is dropped.
-fn times_to_all(table: &mut Table, loss: f64, messages: u32) -> Vec<u128> {
+fn delivery_times(table: &mut Table, loss: f64, messages: u32) -> Vec<u128> {
     let nodes = u32::try_from(table.nodes.len()).unwrap();
     let mut rng = Xoshiro256PlusPlus::seed_from_u64(1);
     table.passes = Box::new(move |_, _, _| !rng.random_bool(loss));
+    // For each message: when it was sent, how many nodes have it, and when the last one got it.
     let mut spreads: BTreeMap<MessageId, (Monotonic, u32, Monotonic)> = BTreeMap::new();
     for count in 0..messages {
         let id = table.send(count * 7 % nodes + 1, "banana");
@@ -57,7 +58,7 @@ fn losses_cost_a_few_rtts() {
     // Without loss all nodes have a message after 8 ms.
     for (loss, median_max, time_max) in [(0.2, 20, 100), (0.4, 40, 400)] {
         let mut table = Table::with_links(100, &random_links(100, 1));
-        let times = times_to_all(&mut table, loss, 60);
+        let times = delivery_times(&mut table, loss, 60);
         assert!(times[30] <= median_max && times[59] <= time_max, "{loss} lost: {times:?} ms");
     }
 }
@@ -65,7 +66,7 @@ fn losses_cost_a_few_rtts() {
 #[test]
 fn lossless_path_needs_few_probes() {
     let mut table = Table::with_links(100, &random_links(100, 1));
-    times_to_all(&mut table, 0.0, 60);
+    delivery_times(&mut table, 0.0, 60);
     let [probes, copies] = [table.count(|c| c.haves_sent), table.count(|c| c.rumors_sent)];
     assert!(probes * 500 < copies, "{probes} probes for {copies} copies");
     assert_eq!(table.count(|c| c.repairs_sent + c.datagrams_lost), 0);
@@ -84,10 +85,10 @@ fn single_loss_causes_few_retransmissions() {
         }
     };
     stream(&mut table, 200);
-    let mut left = 1;
+    let mut drops_left = 1;
     table.passes = Box::new(move |from, to, _| {
-        let passes = (from, to) != (1, 2) || left == 0;
-        left -= u32::from(!passes);
+        let passes = (from, to) != (1, 2) || drops_left == 0;
+        drops_left -= u32::from(!passes);
         passes
     });
     stream(&mut table, 400);
@@ -120,7 +121,7 @@ fn probe_timeout_follows_rising_rtt() {
 fn probes_to_silent_peer_are_bounded() {
     let mut table = Table::ring(3);
     table.run(MS * 1_000);
-    times_to_all(&mut table, 0.2, 20);
+    delivery_times(&mut table, 0.2, 20);
     let before = table.sent.len();
     // Node 2 receives everything, but its own datagrams are dropped.
     table.passes = Box::new(|from, _, _| from != 2);
@@ -128,6 +129,7 @@ fn probes_to_silent_peer_are_bounded() {
         table.send(1, "banana");
         table.run(MS * 10);
     }
-    let to_it = table.sent[before..].iter().filter(|(from, to, _)| (*from, *to) == (1, 2)).count();
-    assert!(to_it < 600, "{to_it} datagrams about 100 messages");
+    let to_node_2 =
+        table.sent[before..].iter().filter(|(from, to, _)| (*from, *to) == (1, 2)).count();
+    assert!(to_node_2 < 600, "{to_node_2} datagrams about 100 messages");
 }

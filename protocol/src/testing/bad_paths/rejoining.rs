@@ -8,6 +8,7 @@ use crate::*;
 
 const SECOND: Duration = Duration::from_secs(1);
 
+/// The state of peer `of`, as `node` sees it.
 fn state(table: &mut Table, node: u32, of: u32) -> PeerState {
     table.node(node).peers().iter().find(|peer| peer.node.0 == of).unwrap().state
 }
@@ -28,7 +29,8 @@ fn empty_sample_still_heals_overlay() {
     }
 }
 
-/// Nodes 1 and 2 cannot hear each other; all others hear both.
+/// A complete graph in which nodes 1 and 2 cannot hear each other. Indirect probes are dropped too,
+/// unless `indirect_probes` is set.
 fn with_cut_link(nodes: u32, indirect_probes: bool) -> Table {
     let links: Vec<(u32, u32)> =
         (1..nodes).flat_map(|a| (a + 1..=nodes).map(move |b| (a, b))).collect();
@@ -36,7 +38,7 @@ fn with_cut_link(nodes: u32, indirect_probes: bool) -> Table {
     table.run(SECOND * 5);
     table.passes = Box::new(move |from, to, frames| {
         let is_indirect = frames.iter().any(|frame| matches!(frame, Frame::ProbeFor { .. }));
-        (from + to, from * to) != (3, 2) && (indirect_probes || !is_indirect)
+        !matches!((from, to), (1, 2) | (2, 1)) && (indirect_probes || !is_indirect)
     });
     table
 }
@@ -46,7 +48,7 @@ fn dead_becomes_cut_when_vouched_for() {
     let mut table = with_cut_link(4, false);
     table.run(SECOND * 10);
     assert_eq!([(1, 2), (2, 1)].map(|(a, b)| state(&mut table, a, b)), [PeerState::Dead; 2]);
-    table.passes = Box::new(|from, to, _| (from + to, from * to) != (3, 2));
+    table.passes = Box::new(|from, to, _| !matches!((from, to), (1, 2) | (2, 1)));
     table.run(SECOND * 15);
     assert_eq!([(1, 2), (2, 1)].map(|(a, b)| state(&mut table, a, b)), [PeerState::Cut; 2]);
     // The state is stable.
@@ -114,9 +116,9 @@ fn ring_is_restored_after_links_recover() {
         table.passes = Box::new(|_, _, _| true);
         table.run(SECOND * 60);
         for node in 1..=12u32 {
-            let mut both = vec![(node + 10) % 12 + 1, node % 12 + 1];
-            both.sort_unstable();
-            assert_eq!(table.neighbours(node), both, "node {node}, seed {seed}, {broken:?}");
+            let mut expected = vec![(node + 10) % 12 + 1, node % 12 + 1];
+            expected.sort_unstable();
+            assert_eq!(table.neighbours(node), expected, "node {node}, seed {seed}, {broken:?}");
         }
     }
 }

@@ -1,11 +1,11 @@
-//! The lifecycle of encryption keys: when they are agreed, replaced and forgotten.
+//! Tests of the lifecycle of encryption keys: when they are agreed, replaced and forgotten.
 
 use super::*;
 use crate::datagram::frame::Frame;
 use crate::datagram::header::{self, Header};
 use crate::datagram::sessions::exchange::Step;
 
-/// The key ids in what a node has sent.
+/// The ids of the keys with which a node has encrypted its datagrams, in order of use.
 fn key_ids(table: &Table, from: u32) -> Vec<[u8; 2]> {
     let sent = table.recorded.iter().flatten().filter(|(sender, ..)| *sender == from);
     let id = |(.., bytes): &(u32, u32, Vec<u8>)| match header::read(bytes).unwrap().header {
@@ -17,8 +17,8 @@ fn key_ids(table: &Table, from: u32) -> Vec<[u8; 2]> {
     ids
 }
 
-/// Simultaneous hellos create two sessions. Each end sends in one of them, and receives only key
-/// exchange messages in that one.
+/// Simultaneous hellos create two sessions. Each end sends in one of them, and in that session
+/// receives only key exchange messages.
 #[test]
 fn rekeys_after_simultaneous_hellos() {
     let mut table = line(&[Encryption::Required; 2]);
@@ -74,7 +74,7 @@ fn reply_arrives_after_long_silence() {
     assert_eq!(table.count(|c| c.dropped_session), 0);
 }
 
-/// A host with several addresses must respond from the one that received the request.
+/// A host with several addresses must respond from the address that received the request.
 #[test]
 fn key_exchange_validates_address() {
     let mut table = Table::with_links(2, &[(1, 2)]).secured(Encryption::Required);

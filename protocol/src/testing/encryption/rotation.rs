@@ -1,4 +1,4 @@
-//! Key lists that change at awkward times, and that differ between nodes.
+//! Tests of key rotation: key lists that differ between nodes, or change just after a handshake.
 
 use super::*;
 use crate::datagram::discovery::{Discover, Discovery};
@@ -11,8 +11,8 @@ fn key_removal_right_after_handshake() {
         let mut table = line(&[mode; 2]);
         let mut sent = stream(&mut table, SECOND / 10);
         assert_eq!(table.count(|c| c.sessions_made), 4);
-        set(&mut table, 2, &[NEW_KEY, KEY]);
-        set(&mut table, 1, &[NEW_KEY]);
+        set_keys(&mut table, 2, &[NEW_KEY, KEY]);
+        set_keys(&mut table, 1, &[NEW_KEY]);
         sent += stream(&mut table, SECOND);
         table.run(SECOND / 2);
         assert_eq!((table.held(1), table.held(2)), (sent, sent), "{mode:?}");
@@ -27,10 +27,10 @@ fn key_removal_right_after_handshake() {
 fn restored_key_revives_no_session() {
     for mode in MODES {
         let mut table = line(&[mode; 2]);
-        (1..=2).for_each(|node| set(&mut table, node, &[NEW_KEY, KEY]));
+        (1..=2).for_each(|node| set_keys(&mut table, node, &[NEW_KEY, KEY]));
         stream(&mut table, SECOND / 10);
-        set(&mut table, 2, &[KEY]);
-        set(&mut table, 2, &[NEW_KEY, KEY]);
+        set_keys(&mut table, 2, &[KEY]);
+        set_keys(&mut table, 2, &[NEW_KEY, KEY]);
         for (_, _, bytes) in table.recorded.take().unwrap().iter().filter(|sent| sent.0 == 1) {
             table.inject(2, 1, bytes);
             assert!(!table.node(2).last_datagram_was_in_session(), "{mode:?}");
@@ -42,7 +42,7 @@ fn restored_key_revives_no_session() {
 fn seed_answers_with_same_key() {
     let mut table = Table::with_links(1, &[]);
     table.recorded = Some(Vec::new());
-    set(&mut table, 1, &[KEY, NEW_KEY]);
+    set_keys(&mut table, 1, &[KEY, NEW_KEY]);
     for key in [KEY, NEW_KEY] {
         let sender = Origin { node: NodeId(9), incarnation: 1 };
         table.inject(1, 9, &Discovery::Discover(Discover { sender, nonce: [1; 16] }).seal(&key));

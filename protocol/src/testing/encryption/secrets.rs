@@ -1,4 +1,5 @@
-//! Outsiders cannot trigger public-key operations, and debug output contains no keys.
+//! Tests that nodes without the key cannot trigger public-key operations, and that debug output
+//! contains no keys.
 
 use super::*;
 use crate::datagram::header;
@@ -24,6 +25,7 @@ fn outsiders_cause_no_public_key_work() {
             header::write(&sealed.header, &mut forged);
             forged.extend(sealed.frames);
             header::seal(&mut forged, 0, &NEW_KEY.0);
+            // From the real sender's address, and from an address that belongs to no node.
             for source in [*from, 66] {
                 table.inject(*to, source, bytes);
                 table.inject(*to, source, &forged);
@@ -48,7 +50,7 @@ fn outsiders_cause_no_public_key_work() {
 #[test]
 fn debug_output_contains_no_key() {
     let mut table = line(&[Encryption::Required; 2]);
-    set(&mut table, 1, &[KEY, NEW_KEY]);
+    set_keys(&mut table, 1, &[KEY, NEW_KEY]);
     let keys = Keys::new([KEY, NEW_KEY]).unwrap();
     let mut shown = format!("{keys:?} {:?} {:?}", Security::default(), "07".parse::<Keys>());
     for _ in 0..200 {

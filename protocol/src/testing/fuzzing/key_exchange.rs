@@ -27,8 +27,8 @@ const KEPT_MAX: usize = 32;
 const RECOVERS_WITHIN: Duration = Duration::from_secs(120);
 
 /// Lets `data` decide what happens between two nodes. Neither may panic, repeat a nonce or deliver
-/// twice. One that requires encryption must neither send nor accept clear text. Afterwards they must
-/// exchange a message if their modes allow it. Returns the number of steps.
+/// twice. A node that requires encryption must neither send nor accept clear text. Afterwards they
+/// must exchange a message if their modes allow it. Returns the number of steps.
 pub fn key_exchange(data: &[u8]) -> u64 {
     run(data).0
 }
@@ -54,12 +54,15 @@ struct End {
 /// A datagram and the index of its receiver.
 type Datagram = (usize, Vec<u8>);
 
+/// The two nodes and the network between them.
 struct Pair {
     ends: [End; 2],
     now: Now,
+    /// The highest incarnation that either node has used.
     starts: u64,
     in_flight: Vec<Datagram>,
     recorded: Vec<Datagram>,
+    /// Every pair of key and nonce that was used for encryption.
     nonces: BTreeSet<([u8; 32], u64)>,
 }
 
@@ -68,7 +71,7 @@ fn peer(index: usize) -> PeerAddr {
 }
 
 impl End {
-    /// Every start has the same entropy, as with a faulty driver.
+    /// Starts a node. Every start gets the same entropy, as it would from a faulty driver.
     fn start(input: &mut Input<'_>, index: usize, incarnation: u64, now: Now) -> Self {
         let nonce = (u128::from(incarnation) << 8 | index as u128).to_le_bytes();
         let mut config = Config::new(peer(index).node, Start { incarnation, nonce }, KEYS[0], 1);
@@ -144,6 +147,7 @@ impl Pair {
         }
     }
 
+    /// Picks one of the recorded datagrams.
     fn recording(&self, input: &mut Input<'_>) -> Option<Datagram> {
         self.recorded.get(usize::from(input.byte()) % self.recorded.len().max(1)).cloned()
     }

@@ -1,20 +1,24 @@
-//! Anti-entropy: summaries, id listings, and agreements that a difference cannot be repaired.
+//! Tests of anti-entropy.
+//!
+//! A *summary* is a checksum of a node's known ids. A node that sees a different summary sends a
+//! *listing* of its id ranges. If that finds nothing to fetch, the node remembers the difference as
+//! an *agreement*, and does not list its ids for it again.
 
 use super::*;
 use crate::datagram::frame::Ranges;
 
 /// Whether a summary from node 2 makes the node list its ids.
-fn lists(fixture: &mut Fixture, summary: Summary) -> bool {
+fn sends_listing(fixture: &mut Fixture, summary: Summary) -> bool {
     receivers!(fixture.receive(2, Frame::Summary(summary)), Frame::Ranges(_)) == [2]
 }
 
 /// The listing of a node that has evicted its only message.
-fn evicted(page: Page) -> Frame<'static> {
+fn evicted_listing(page: Page) -> Frame<'static> {
     Frame::Ranges(Box::new(Ranges { summary: knows(1), page, held: vec![], gone: ids(1..=1) }))
 }
 
 /// How many ids the node's summary lists as recent.
-fn recent(fixture: &mut Fixture) -> u64 {
+fn recent_count(fixture: &mut Fixture) -> u64 {
     let listed =
         |(_, frame)| if let Frame::Summary(summary) = frame { summary.recent } else { vec![] };
     fixture
@@ -28,48 +32,49 @@ fn recent(fixture: &mut Fixture) -> u64 {
 #[test]
 fn no_listing_while_listing_or_fetching() {
     let mut fixture = Fixture::new(&[2]);
+    // Listings to one peer are at least 500 ms apart.
     for (after, expected) in [(0, true), (499, false), (1, true)] {
         fixture.wait(after);
-        assert_eq!(lists(&mut fixture, knows(1)), expected, "{after} ms later");
+        assert_eq!(sends_listing(&mut fixture, knows(1)), expected, "{after} ms later");
     }
     fixture.wait(500);
     fixture.receive(2, Frame::Have(ids(1..=1)));
-    assert!(!lists(&mut fixture, knows(1)));
+    assert!(!sends_listing(&mut fixture, knows(1)));
     assert_eq!(fixture.counters().summaries_differing, 4);
 }
 
 #[test]
 fn agreement_lasts_until_sets_match() {
     let mut fixture = Fixture::new(&[2]);
-    fixture.receive(2, evicted(all_ids()));
-    assert!(lists(&mut fixture, knows(2)));
+    fixture.receive(2, evicted_listing(all_ids()));
+    assert!(sends_listing(&mut fixture, knows(2)));
     fixture.wait(500);
-    assert!(!lists(&mut fixture, knows(1)));
-    assert!(!lists(&mut fixture, Summary { account: Account::default(), recent: vec![] }));
-    assert!(lists(&mut fixture, knows(1)));
+    assert!(!sends_listing(&mut fixture, knows(1)));
+    assert!(!sends_listing(&mut fixture, Summary { account: Account::default(), recent: vec![] }));
+    assert!(sends_listing(&mut fixture, knows(1)));
 }
 
 #[test]
 fn agreement_needs_complete_fruitless_listing() {
     let mut fixture = Fixture::new(&[2]);
-    fixture.receive(2, evicted(Page { end: Some(id(5)), ..all_ids() }));
-    assert!(lists(&mut fixture, knows(1)));
+    fixture.receive(2, evicted_listing(Page { end: Some(id(5)), ..all_ids() }));
+    assert!(sends_listing(&mut fixture, knows(1)));
     let mut fixture = Fixture::new(&[2]);
     fixture.table.hold(1, IdRange::one(id(7)));
-    fixture.receive(2, evicted(all_ids()));
-    assert!(lists(&mut fixture, knows(1)));
+    fixture.receive(2, evicted_listing(all_ids()));
+    assert!(sends_listing(&mut fixture, knows(1)));
 }
 
 #[test]
 fn answer_without_wants_makes_agreement() {
     for wanting in [false, true] {
         let mut fixture = Fixture::new(&[2]);
-        assert!(lists(&mut fixture, knows(1)));
+        assert!(sends_listing(&mut fixture, knows(1)));
         // A page that makes no progress is the last.
         let page = Page { first: id(1), end: Some(id(1)) };
         let answer = Offer { summary: knows(1), page, wanting, held: vec![] };
         assert_eq!(fixture.receive(2, Frame::Offer(Box::new(answer))), []);
-        assert_eq!(lists(&mut fixture, knows(1)), wanting);
+        assert_eq!(sends_listing(&mut fixture, knows(1)), wanting);
     }
 }
 
@@ -93,9 +98,9 @@ fn recent_period_follows_latency_and_loss() {
         fixture.node().broadcast.on_losses(now, lost);
         fixture.copy(2, 1, false, "banana");
         fixture.wait(500);
-        assert_eq!(recent(&mut fixture), 1);
+        assert_eq!(recent_count(&mut fixture), 1);
         fixture.wait(100);
-        assert_eq!(recent(&mut fixture), listed, "{strategy}, {rtt_ms} ms, {lost} lost");
+        assert_eq!(recent_count(&mut fixture), listed, "{strategy}, {rtt_ms} ms, {lost} lost");
     }
 }
 
@@ -105,7 +110,7 @@ fn recent_messages_are_bounded() {
     for _ in 0..33_000 {
         fixture.table.send(1, "banana");
     }
-    assert_eq!(recent(&mut fixture), 32_768);
+    assert_eq!(recent_count(&mut fixture), 32_768);
 }
 
 #[test]

@@ -1,7 +1,8 @@
-//! Asking for messages that are missing.
+//! Tests of requesting missing messages from peers.
 
 use super::*;
 
+/// The node's estimate of how long node 2 takes to answer a request.
 fn answer_time(fixture: &mut Fixture) -> Duration {
     fixture.node().broadcast.recovery.repair.sources[&NodeId(2)].answer_time
 }
@@ -65,6 +66,8 @@ fn answer_time_uses_unambiguous_samples() {
     let mut fixture = Fixture::new(&[2, 3]);
     // Without signs of loss, requests are repeated after 100 ms. A longer sample has a weight of
     // one eighth, and a shorter one replaces the estimate.
+    // Each row: the delay, the peer that sends the copy, whether the copy is a reply, and the
+    // expected estimate.
     let answers = [
         (160, 2, true, 20),
         (60, 2, true, 25),

@@ -1,10 +1,11 @@
-//! The send window in bytes, and back-pressure.
+//! Tests of flow control: the send window, back-pressure, and links that stop acknowledging.
 
 use super::*;
 use crate::Refused;
 use crate::datagram::frame::BackPressure;
 
-/// A link holds 128 KiB in flight. With `in_flight_max` at 256, the initial window is 4 KiB.
+/// A node that retains 2 MiB, so a link holds 1/16 of that, 128 KiB, in flight. With
+/// `in_flight_max` at 256, the initial window is 4 KiB.
 fn retaining_2_mib(in_flight_max: usize) -> Fixture {
     let mut fixture = Fixture::with(&[2], |config| {
         let limits = config.limits_mut();
@@ -14,7 +15,8 @@ fn retaining_2_mib(in_flight_max: usize) -> Fixture {
     fixture
 }
 
-/// What is left of the window, and its size.
+/// Polls the send window, which also updates it. Returns the room left and the window's size, both
+/// in messages.
 fn window(fixture: &mut Fixture) -> (usize, usize) {
     let now = fixture.table.now();
     (fixture.node().send_window(now), fixture.node().send_window_size())
@@ -73,11 +75,12 @@ fn largest_window_counts_only_bytes() {
 fn lagging_neighbour_triggers_back_pressure() {
     let mut fixture = retaining_2_mib(256);
     send(&mut fixture, 6);
-    let asks = |number: &u64| {
+    // Back-pressure starts at a lag of a quarter of the 2 MiB, which the eleventh message exceeds.
+    let sends_back_pressure = |number: &u64| {
         let sent = fixture.copy(2, *number, false, &"x".repeat(50_000));
         !receivers!(sent, Frame::BackPressure(_)).is_empty()
     };
-    assert_eq!((1..20).find(asks), Some(11));
+    assert_eq!((1..20).find(sends_back_pressure), Some(11));
 }
 
 #[test]
@@ -110,7 +113,8 @@ fn back_pressure_halves_window_and_propagates() {
 fn full_links_admit_one_message() {
     let mut fixture = Fixture::with(&[2, 3], |config| config.limits_mut().messages_max = 128);
     (1..=16).for_each(|number| drop(fixture.copy(2 + number as u32 % 2, number, false, "banana")));
-    let after = |fixture: &mut Fixture, tenths| {
+    // Waits for this many tenths of a second, and returns the room left in the window.
+    let room_after = |fixture: &mut Fixture, tenths| {
         for _ in 0..tenths {
             window(fixture);
             fixture.wait(100);
@@ -120,9 +124,9 @@ fn full_links_admit_one_message() {
         }
         window(fixture).0
     };
-    assert_eq!([after(&mut fixture, 10), after(&mut fixture, 1)], [0, 1]);
+    assert_eq!([room_after(&mut fixture, 10), room_after(&mut fixture, 1)], [0, 1]);
     let got = [send(&mut fixture, 6)];
-    assert_eq!(after(&mut fixture, 15), 0);
+    assert_eq!(room_after(&mut fixture, 15), 0);
     fixture.table.feed(1, 2, &got);
     fixture.table.feed(1, 3, &got);
     assert_eq!(window(&mut fixture).0, 1);
@@ -131,10 +135,11 @@ fn full_links_admit_one_message() {
 #[test]
 fn link_byte_limit_is_exact() {
     let overhead = crate::broadcast::store::in_flight_bytes(0) as usize;
-    for (less, left) in [(0, 0), (1, 4)] {
+    // Four messages fill the link's 128 KiB exactly, or leave one byte free.
+    for (shortfall, left) in [(0, 0), (1, 4)] {
         let mut fixture = retaining_2_mib(8);
-        for less in [0, 0, 0, less] {
-            send(&mut fixture, (32 << 10) - overhead - less);
+        for shortfall in [0, 0, 0, shortfall] {
+            send(&mut fixture, (32 << 10) - overhead - shortfall);
         }
         assert_eq!(window(&mut fixture).0, left);
     }
@@ -178,6 +183,8 @@ fn silent_link_is_pinged_then_skipped() {
 
 #[test]
 fn echo_counts_from_its_send_time() {
+    // Each row: the echo's RTT, the time until the next ping, and the time until the link times
+    // out.
     for (round_trip, pinged, left) in [(100, 900, 1_900), (900, 100, 1_500)] {
         let mut fixture = with_slow_probes();
         fixture.wait(1_000);

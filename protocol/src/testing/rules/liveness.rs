@@ -1,4 +1,4 @@
-//! Failure detection: suspicion, probes, dead peers and their return.
+//! Tests of failure detection: suspicion, probes, dead peers and their return.
 
 use PeerState::{Alive, Dead, Joining, Suspected};
 

@@ -1,9 +1,10 @@
-//! Requesting, accepting, refusing and dropping links.
+//! Tests of requesting, accepting, refusing and dropping links.
 
 use PeerState::{Alive, Joining};
 
 use super::*;
 
+/// The peers to which the node has a pending link request.
 fn joining(fixture: &mut Fixture) -> Vec<u32> {
     (2..=9).filter(|node| fixture.state(*node) == Some(Joining)).collect()
 }
@@ -134,6 +135,8 @@ fn needed_stand_in_is_kept() {
 
 #[test]
 fn triangle_drops_at_most_one_link() {
+    // The number of links that the node drops if peer `spare` has a link to spare and is linked to
+    // `third`, whose neighbours are `of_third`.
     let drops = |spare: u32, third: u32, of_third: &[u32]| {
         let mut fixture = Fixture::new(&[third]);
         fixture.receive(spare, beat(true, Some(0)));

@@ -1,4 +1,4 @@
-//! Receiving and relaying copies.
+//! Tests of receiving and relaying copies. A *bare* copy is one without its payload.
 
 use super::*;
 
@@ -73,16 +73,17 @@ fn only_unchunked_peers_get_whole_payload() {
     let mut fixture =
         Fixture::with(&[2, 3, 4], |config| config.limits_mut().short_text_bytes_max = 5);
     fixture.node().fx.sessions.set_features(NodeId(4), 0);
-    let texts = |sent: Sent| -> Vec<(u32, Option<usize>)> {
+    let payload_lengths = |sent: Sent| -> Vec<(u32, Option<usize>)> {
         let text = |frame| if let Frame::Rumor(it) = frame { Some(it.payload.len()) } else { None };
         sent.into_iter().map(|(to, frame)| (to, text(frame))).collect()
     };
     let sent = fixture.copy(2, 1, false, "banana");
+    // Kind 3 is a copy with a manifest in place of the payload.
     assert_eq!(receivers!(sent, Frame::Extension { kind: 3, .. }), [3]);
     assert_eq!(receivers!(sent, Frame::Got(_)), [2], "the sender does not wait for a transfer");
-    assert_eq!(texts(sent), [(3, None), (4, Some(6)), (2, None)]);
-    assert_eq!(texts(fixture.copy(3, 1, false, "banana")), [(2, Some(0))]);
-    assert_eq!(texts(fixture.copy(2, 2, false, "apple")), [(3, Some(5)), (4, Some(5))]);
+    assert_eq!(payload_lengths(sent), [(3, None), (4, Some(6)), (2, None)]);
+    assert_eq!(payload_lengths(fixture.copy(3, 1, false, "banana")), [(2, Some(0))]);
+    assert_eq!(payload_lengths(fixture.copy(2, 2, false, "apple")), [(3, Some(5)), (4, Some(5))]);
 }
 
 #[test]

@@ -1,7 +1,8 @@
-//! Sending messages that peers ask for.
+//! Tests of replying to peers' requests for messages.
 
 use super::*;
 
+/// Whether the node sends message 1 when peer `from` requests it.
 fn answers(fixture: &mut Fixture, from: u32) -> bool {
     receivers!(fixture.receive(from, Frame::Want(ids(1..=1))), Frame::Rumor(_)) == [from]
 }
@@ -23,6 +24,7 @@ fn copy_is_lost_after_two_rtts() {
 #[test]
 fn request_is_refused_during_spreading() {
     // Node 3 becomes a neighbour after the message arrives, and node 4 never does.
+    // A message counts as in transit for 32 RTTs to a non-neighbour, and 8 to a neighbour.
     for (strategy, peer, wait) in [("flood", 4, 640), ("tree", 3, 160), ("flood", 3, 0)] {
         let mut fixture = Fixture::with(&[2], spread_by(strategy));
         fixture.learn_round_trip(2, 20);
