@@ -5,7 +5,8 @@
 //!
 //! Each node starts with a *mass*: a value and a weight. Partners exchange mass in rounds until
 //! value / weight is the same everywhere; the initial weights select the function
-//! (`Aggregate::mass`). `part` implements the exchange and explains why mass is conserved.
+//! (`Aggregate::mass`). A node's state in one aggregation is a [`Part`], whose module implements
+//! the exchange and explains why mass is conserved.
 //!
 //! An aggregation starts at one node, and each node that joins notifies its neighbours. A node that
 //! misses the notification joins when a partner first contacts it.

@@ -3,7 +3,8 @@
 //! The surveying node crawls the overlay breadth-first (`crawl`). Each answer names the member's
 //! neighbours, which are asked next. A request carries its route and travels over existing links,
 //! and the response retraces it. So a survey opens no new sessions, reaches nodes behind NAT, and
-//! leaves no state on the way. A member is contacted directly only if its route fails.
+//! leaves no state in the nodes that forward it. A member is contacted directly only if its route
+//! fails.
 //!
 //! Answers are split into pages that fit any path (`responder`). Only the surveying node
 //! retransmits.
@@ -107,6 +108,7 @@ impl Surveys {
         None
     }
 
+    /// Forwards a request to the next node on its route. The error is the outcome to send back.
     fn forward(
         &mut self,
         fx: &mut Effects,
@@ -130,6 +132,7 @@ impl Surveys {
         self.responder.respond(fx, to, request, codec::encode(body));
     }
 
+    /// Passes a response to the previous node on its route, or to the crawl if this node asked.
     pub(crate) fn on_response(&mut self, fx: &mut Effects, from: NodeId, response: Response) {
         let route = &response.envelope.route;
         let Some(index) = route.windows(2).position(|hop| hop == [fx.config.node, from]) else {

@@ -1,9 +1,9 @@
 //! One node's state in one aggregation.
 //!
-//! A node sends half of its mass to a partner and retransmits until it gets a reply. The partner
-//! counts each half once and caches its reply, so lost or duplicated datagrams do not change the
-//! total. With push-pull the reply is half of the partner's mass, which leaves both with the mean;
-//! with push-sum it is empty.
+//! A node sends half of its mass to a partner and retransmits until it gets a reply. That portion
+//! is called a *half*. The partner counts each half once and caches its reply, so lost or
+//! duplicated datagrams do not change the total. With push-pull the reply is half of the partner's
+//! mass, which leaves both with the mean; with push-sum it is empty.
 //!
 //! - A half that arrives within four rounds is counted.
 //! - A half that arrives later, or finds the reply cache full, is returned in the reply.
@@ -41,8 +41,9 @@ pub(super) struct Part {
     mass: Mass,
     /// With push-sum, the halves received in this round. They are added when the next round begins.
     received: Mass,
-    /// The current round, and when it began. It equals `rounds` once the aggregation is over.
+    /// The current round. It equals `rounds` once the aggregation is over.
     round: u32,
+    /// When the current round began.
     began: Monotonic,
     /// The number of rounds that this node runs, which [`Part::end`] may reduce.
     rounds: u32,
@@ -71,7 +72,7 @@ struct SentHalf {
 
 /// Combines two masses.
 fn combine(aggregate: Aggregate, a: Mass, b: Mass) -> Mass {
-    let first = match aggregate {
+    let keeps_a = match aggregate {
         Aggregate::Average | Aggregate::Sum | Aggregate::Count => {
             return Mass { value: a.value + b.value, weight: a.weight + b.weight };
         }
@@ -79,7 +80,7 @@ fn combine(aggregate: Aggregate, a: Mass, b: Mass) -> Mass {
         Aggregate::Min => b.weight == 0.0 || a.weight > 0.0 && a.value <= b.value,
         Aggregate::Max => b.weight == 0.0 || a.weight > 0.0 && a.value >= b.value,
     };
-    if first { a } else { b }
+    if keeps_a { a } else { b }
 }
 
 impl Part {

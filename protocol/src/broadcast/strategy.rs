@@ -1,8 +1,8 @@
 //! Broadcast strategies, which decide who gets a copy of a message and when.
 //!
-//! To write one, implement [`Strategy`], describe it with a [`Factory`] and [`register`] that. Its
-//! name then parses as a [`StrategyChoice`], like those of the built-in strategies, which use the
-//! same API.
+//! To write one, implement [`Strategy`], describe it with a [`Factory`] and [`register`] the
+//! factory. The strategy's name then parses as a [`StrategyChoice`], like the names of the built-in
+//! strategies, which use the same API.
 //!
 //! ```
 //! use gossip_protocol::Spreading;
@@ -42,10 +42,12 @@
 //!
 //! # What the node does for a strategy
 //!
-//! A strategy sees message ids and links, and no frames, payloads or addresses. The node stores and
-//! delivers each message once, splits large ones, paces copies and omits the payload if the peer has
-//! it. With [repair](crate::Spreading::repair) on, it also delivers whatever the strategy misses or
-//! the network loses. With repair off, it sends only what the strategy decides.
+//! A strategy sees message ids and links, but no frames, payloads or addresses. It sends *copies*
+//! of messages, and *signals*, which are control messages for the strategy at the other end of a
+//! link. The node stores and delivers each message once, splits large messages, paces copies, and
+//! omits the payload if the peer already has it. With [repair](crate::Spreading::repair) on, it
+//! also delivers whatever the strategy misses or the network loses. With repair off, it sends only
+//! what the strategy decides.
 //!
 //! # What a strategy must do
 //!
@@ -187,13 +189,14 @@ pub trait Strategy: Debug + Send {
     /// over TCP. By default, a large payload is announced and each node fetches it once.
     ///
     /// This is for comparisons with such protocols. The datagrams exceed the MTU of real paths, so
-    /// one lost IP fragment loses the copy. Repair still uses chunks. It is read once, at the start.
+    /// one lost IP fragment loses the copy. Repair still uses chunks. The node reads this setting
+    /// once, when the strategy starts.
     fn pushes_payloads(&self) -> bool {
         false
     }
 
     /// Returns how traces show the [custom signal](SignalKind::custom) with this number: as an
-    /// announcement, request, graft or prune. By default they omit it.
+    /// announcement, request, graft or prune. By default, traces omit the signal.
     fn trace_as(&self, signal: u8) -> Option<What> {
         let _ = signal;
         None
@@ -203,7 +206,7 @@ pub trait Strategy: Debug + Send {
     /// [pending links](Message::pending_links), as a flood does.
     ///
     /// A copy then returns on each link and acknowledges the message, so the node sends no separate
-    /// acknowledgements. This is read once, at the start.
+    /// acknowledgements. The node reads this setting once, when the strategy starts.
     fn acknowledges_with_copies(&self) -> bool {
         false
     }
@@ -223,7 +226,7 @@ pub trait Strategy: Debug + Send {
     }
 }
 
-/// How an incoming copy relates to the earlier ones of its message.
+/// How an incoming copy relates to earlier copies of the same message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum CopyKind {

@@ -24,7 +24,9 @@ const BUDGET_FACTOR_WITHOUT_REPAIR: usize = 16;
 /// one message, so that neither a peer nor a faulty strategy can make this node send without bound.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Cause {
+    /// In response to a peer's signal.
     Response,
+    /// On the strategy's own initiative, for example from its timer.
     Initiative,
 }
 
@@ -66,7 +68,8 @@ impl Broadcast {
         self.pass_signal(fx, from, &Signal::new(SignalKind(Kind::Standard(signal)), about, &[]));
     }
 
-    /// Passes a peer's custom signal to the strategy, unless it belongs to another one.
+    /// Passes a peer's custom signal to the strategy, unless the signal belongs to another
+    /// strategy.
     pub(crate) fn on_custom_signal(&mut self, fx: &mut Effects, from: Sender, it: &CustomSignal) {
         if fx.config.spreading.strategy.tag() == Some(it.strategy) {
             let signal = Signal::new(SignalKind::custom(it.number), &it.about, &it.data);
@@ -82,7 +85,7 @@ impl Broadcast {
         }
     }
 
-    /// Takes a peer whose release does not support the custom signal that was meant for it.
+    /// Takes the next peer to report because its release does not support custom signals.
     pub(crate) fn take_peer_without_signals(&mut self) -> Option<NodeId> {
         self.signals.take_too_old()
     }
@@ -136,14 +139,14 @@ impl Broadcast {
         }
     }
 
-    /// Returns the bytes spent since the last flush, and the most that may be.
+    /// Returns the bytes spent since the last flush, and the budget for this cause.
     fn budget(&mut self, fx: &Effects, cause: Cause) -> (&mut u64, usize) {
         let (limits, signals) = (&fx.config.limits, &mut self.signals);
         // Without repair, a dropped copy is never recovered.
-        let more = if fx.config.spreading.repair { 1 } else { BUDGET_FACTOR_WITHOUT_REPAIR };
+        let factor = if fx.config.spreading.repair { 1 } else { BUDGET_FACTOR_WITHOUT_REPAIR };
         match cause {
             Cause::Response => {
-                (&mut signals.response_bytes, limits.repair_reply_bytes_max.saturating_mul(more))
+                (&mut signals.response_bytes, limits.repair_reply_bytes_max.saturating_mul(factor))
             }
             Cause::Initiative => {
                 (&mut signals.initiative_bytes, limits.retained_bytes_max.saturating_mul(2))
@@ -157,6 +160,7 @@ impl Broadcast {
         let copies = actions.iter().map(|(_, it)| *it).filter(|it| matches!(it, Action::Copy(_)));
         let Found::Held(slot) = self.store.find(*id) else { return };
         let Self { store, links, signals, transport, recovery, .. } = self;
+        // The links that get their first copy of this message.
         let mut first = Vec::new();
         store.update_at(slot, |record| {
             let (rumor, on_links) = record.first_copy_mut();

@@ -1,8 +1,10 @@
-//! What a copy carries beyond the fields of wire version 2: its topic and its clock lead.
+//! Annotations: what a copy of a message carries beyond the fields of wire version 2, namely its
+//! topic and its clock lead.
 //!
-//! On the wire, a copy's time field is its order stamp, so even nodes of release 577b404 pass the
-//! stamp on. It is normally the send time as well. If the origin had seen a later stamp, the *lead*
-//! says by how much the stamp is ahead of the send time.
+//! On the wire, a copy's time field holds its *order stamp*, the timestamp by which messages are
+//! ordered, so even nodes of release 577b404 pass the stamp on. The stamp normally equals the send
+//! time. If the origin had seen a later stamp, the *lead* says by how much the stamp is ahead of
+//! the send time.
 
 use crate::datagram::codec;
 use crate::ids::topic::Topic;
@@ -27,7 +29,7 @@ impl<'a> Annotation<'a> {
         }
     }
 
-    /// Decodes and validates bytes from outside.
+    /// Decodes and validates untrusted bytes.
     pub(crate) fn parse(bytes: &'a [u8]) -> Option<Self> {
         let is_valid =
             |it: &Self| bytes.len() <= ANNOTATION_BYTES_MAX && Topic::check(it.topic).is_ok();

@@ -46,6 +46,7 @@ impl Batches {
         }
         let new = outbox.take_items();
         for items in new.chunk_by(|a, b| a.receiver() == b.receiver()) {
+            // `named` is an explicit destination address. Such frames are never batched.
             let (to, named) = items[0].receiver();
             let bytes: usize = items.iter().map(|item| item.frame.len()).sum();
             let is_urgent = items.iter().any(|item| item.frame.batching() == Batching::Ends);

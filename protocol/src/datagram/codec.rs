@@ -7,9 +7,9 @@
 use serde::Serialize;
 use serde::de::{Deserialize, DeserializeOwned};
 
-/// The most memory one decoded value may claim: bincode counts elements × their size in
-/// memory, which exceeds the encoded size, so this is larger than any frame we accept. The longest
-/// is a control response with a payload of 16 MiB.
+/// The most memory one decoded value may claim: bincode counts elements × their size in memory,
+/// which exceeds the encoded size, so this is larger than any frame we accept. The largest value is
+/// a control response with a payload of 16 MiB.
 const DECODED_BYTES_MAX: usize = 24 << 20;
 
 const FORMAT: bincode::config::Configuration<
@@ -82,7 +82,8 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
     if used == bytes.len() { Ok(value) } else { Err(DecodeError::Trailing) }
 }
 
-/// Serializes a byte slice at once. The encoding is the same as serde's default, byte by byte.
+/// Serializes a byte slice in one call. The result is the same as with serde's default, which
+/// writes each byte separately.
 pub(crate) fn as_bytes<S: serde::Serializer>(bytes: &[u8], to: S) -> Result<S::Ok, S::Error> {
     to.serialize_bytes(bytes)
 }

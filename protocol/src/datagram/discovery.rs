@@ -1,9 +1,10 @@
 //! The two datagrams that find out which node is at a seed address.
 //!
-//! A hello must name its receiver, which a joining node does not know. So it sends a [`Discover`],
-//! and the seed answers with an [`Identity`]. Both are tagged with the network key and need no
-//! session, so a seed keeps no state for the nodes that poll it. An identity is only a hint: a
-//! link still takes a handshake, which proves each end's address.
+//! A hello, the first datagram of a handshake, must name its receiver's number, which a joining
+//! node does not know. So the node first sends a [`Discover`], and the seed answers with an
+//! [`Identity`]. Both are tagged with the network key and need no session, so a seed keeps no state
+//! for the nodes that poll it. An identity is only a hint: a link still takes a handshake, which
+//! proves each end's address.
 //!
 //! A discover is padded to at least the size of any identity, so replaying one from a forged
 //! address amplifies nothing. Bytes after the known fields are ignored.
@@ -19,7 +20,7 @@ use crate::ids::{NodeId, Origin, PeerAddr};
 /// The header form numbers, which continue after forms 0 to 3 of [`header::Header`].
 const DISCOVER: u8 = 4;
 const IDENTITY: u8 = 5;
-/// Magic, version and form.
+/// The length of the magic, the version and the form.
 const PREFIX_BYTES: usize = 4;
 /// The minimum length of a discover.
 const DISCOVER_BYTES: usize = 192;
@@ -39,7 +40,8 @@ pub(crate) struct Discover {
 pub(crate) struct Identity {
     pub(crate) sender: Origin,
     pub(crate) nonce: [u8; 16],
-    /// Differs between any two starts, so a node can tell itself from another with its number.
+    /// Differs between any two runs, so a node can distinguish itself from another node with the
+    /// same number.
     pub(crate) instance: [u8; 8],
     /// The sender's component of the overlay.
     pub(crate) component: Component,

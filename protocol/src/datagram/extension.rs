@@ -1,8 +1,9 @@
 //! Extension frames, which carry everything added since release 577b404.
 //!
-//! An extension is a kind and a length-prefixed body. Unknown kinds, invalid bodies and bytes
-//! after the known fields are skipped, so later releases can add to the protocol. Nodes of
-//! 577b404 drop a whole datagram that contains one: see `capabilities`.
+//! An extension is a kind and a length-prefixed body. Unknown kinds, invalid bodies and bytes after
+//! the known fields are skipped, so later releases can add to the protocol. Nodes of 577b404 drop a
+//! whole datagram that contains an extension, so extensions go only to peers that support them; see
+//! `capabilities`.
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -37,7 +38,7 @@ pub(crate) type StrategyTag = [u8; 4];
 /// The kind of [`Extension::Signal`].
 pub(crate) const CUSTOM_SIGNAL: u32 = 13;
 
-/// A decoded extension frame.
+/// A decoded extension frame. The numbers are extension kinds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Extension {
     /// 0: the features that the sender supports, one bit each.
@@ -50,6 +51,7 @@ pub(crate) enum Extension {
     Signal(CustomSignal),
 }
 
+/// A signal of a kind that only one strategy understands.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct CustomSignal {
     pub(crate) strategy: StrategyTag,
@@ -70,6 +72,7 @@ pub(crate) struct Envelope {
     pub(crate) sent_at: Monotonic,
 }
 
+/// A survey's request for a member's answer, from `offset` on.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Request {
     pub(crate) envelope: Envelope,
@@ -79,12 +82,14 @@ pub(crate) struct Request {
     pub(crate) query: Vec<u8>,
 }
 
+/// The reply to a [`Request`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Response {
     pub(crate) envelope: Envelope,
     pub(crate) outcome: Outcome,
 }
 
+/// The result of a request. The numbers are the variants' encodings.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Outcome {
     /// 0: part of the answer.
@@ -95,6 +100,7 @@ pub(crate) enum Outcome {
     Unreachable,
 }
 
+/// Up to [`PAGE_BYTES`] bytes of an encoded answer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Page {
     /// The answering node's wall clock when it sent the page.
@@ -118,7 +124,7 @@ impl Extension {
         }
     }
 
-    /// Returns `None` for a frame to skip.
+    /// Decodes an extension. Returns `None` if the kind is unknown or the body is invalid.
     pub(crate) fn decode(kind: u32, body: &[u8]) -> Option<Self> {
         fn prefix<T: DeserializeOwned>(body: &[u8]) -> Option<T> {
             codec::decode_prefix(body).ok().map(|(value, _)| value)

@@ -154,8 +154,10 @@ pub struct FaultCounts {
 pub struct Faults {
     node: NodeId,
     rules: Vec<FaultRule>,
+    /// The delayed datagrams, by due time and sequence number.
     held: BTreeMap<(Monotonic, u64), (PeerAddr, Vec<u8>)>,
     held_max: usize,
+    /// The queue of each rate-limited receiver.
     queues: BTreeMap<NodeId, LinkQueue>,
     /// A sequence number that preserves the order of datagrams that are due at the same time.
     count: u64,

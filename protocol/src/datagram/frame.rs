@@ -24,7 +24,8 @@ use crate::time::Wall;
 /// kind (1), id (23), time (9), relays and flag (2), hops (5) and lengths (10).
 pub(crate) const RUMOR_OVERHEAD_BYTES_MAX: usize = HEADER_BYTES_MAX + TAG_BYTES + 50;
 
-/// The same without header and tag, plus the relaying node's number in the path.
+/// The maximum size of a rumor frame's fields (50 bytes, as above), plus the relaying node's number
+/// in the path (5).
 pub(crate) const RUMOR_FIELDS_BYTES_MAX: usize = 55;
 /// The maximum number of frames to preallocate when decoding.
 const FRAMES_PREALLOCATED_MAX: usize = 256;
@@ -34,12 +35,13 @@ const RUMOR: u8 = 0;
 /// The kind of an extension frame.
 pub(super) const EXTENSION: u32 = 23;
 
-/// One copy of a message.
+/// One copy of a message, as it travels over a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Rumor<'a> {
     /// The message id.
     pub(crate) id: MessageId,
-    /// When its origin accepted it. On the wire, this field holds [`Rumor::stamp`] instead.
+    /// When the origin accepted the message. On the wire, this field holds [`Rumor::stamp`]
+    /// instead.
     pub(crate) sent_at: Wall,
     /// The maximum number of copies that a node may send on each link.
     pub(crate) relays: u8,
@@ -48,7 +50,8 @@ pub(crate) struct Rumor<'a> {
     pub(crate) repaired: bool,
     /// The hop count on arrival.
     pub(crate) hops: u32,
-    /// The nodes it passed, origin first, sender last: see [`crate::datagram::path`].
+    /// The nodes that the copy passed through, origin first, sender last: see
+    /// [`crate::datagram::path`].
     #[serde(serialize_with = "codec::as_bytes")]
     pub(crate) path: &'a [u8],
     /// The payload. It is omitted if the receiver has already sent this message to the sender.
@@ -73,7 +76,7 @@ pub(crate) struct Summary {
 pub(crate) struct Neighbours {
     /// Incremented on each change.
     pub(crate) version: u32,
-    /// Whether the node has more links than it started with, and can drop one.
+    /// Whether the node is above its target degree, and can drop a link.
     pub(crate) spare: bool,
     /// The neighbours, in the order in which they would form a chain.
     pub(crate) list: Vec<PeerAddr>,
@@ -177,7 +180,7 @@ pub(crate) struct Share {
 /// The maximum message ids in one strategy signal, chosen so that it always fits in one packet.
 pub const ABOUT_MAX: usize = 36;
 
-/// One unit inside a datagram.
+/// A frame: one protocol message inside a datagram. The numbers are the encoded kinds.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum Frame<'a> {
     /// 0: a copy of a message.
@@ -265,7 +268,8 @@ pub(crate) struct Page {
     pub(crate) end: Option<MessageId>,
 }
 
-/// The frames of one datagram. A copy and a timestamp need no allocation.
+/// The frames of one datagram. Two frames, typically a copy and a timestamp, fit without
+/// allocation.
 pub(crate) type Frames<'a> = SmallVec<[Frame<'a>; 2]>;
 
 /// Decodes and validates all frames of a datagram from `sender`. Returns `None` if any is invalid.
@@ -357,7 +361,7 @@ impl Share {
 }
 
 impl<'a> Rumor<'a> {
-    /// The time of its order stamp, in nanoseconds.
+    /// The timestamp by which the message is ordered, in nanoseconds; see [`super::annotation`].
     pub(crate) fn stamp(&self) -> u64 {
         self.sent_at.0.saturating_add(Annotation::of(self.annotation).lead_ns)
     }
@@ -565,6 +569,7 @@ mod tests {
             let mut bytes = encoded(&frames);
             // Truncate only the last frame.
             bytes.truncate(bytes.len() - by.min(last - 1).max(usize::from(last == 1)));
+            // A one-byte frame disappears entirely, which leaves the earlier frames valid.
             let whole = last == 1 && frames.len() > 1;
             prop_assert_eq!(parse(NodeId(9), &bytes).is_some(), whole);
         }

@@ -89,7 +89,7 @@ pub(crate) enum Header {
 }
 
 impl Header {
-    /// The number of the node that sent it.
+    /// The number of the node that sent the datagram.
     pub(crate) fn sender(&self) -> NodeId {
         match self {
             Self::Hello { sender, .. }
@@ -111,7 +111,7 @@ impl Header {
 /// Why a datagram was dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Dropped {
-    /// It is too short or has the wrong magic.
+    /// The datagram is too short or has the wrong magic.
     Magic,
     /// It has an unsupported version.
     Version,
@@ -129,11 +129,11 @@ pub(crate) enum Dropped {
     Replayed,
     /// Its tag is invalid.
     Tag,
-    /// A hello that is not tagged with the network's key.
+    /// It is a hello that is not tagged with the network's key.
     Key,
     /// It did not come from the address of its session.
     Elsewhere,
-    /// From an earlier incarnation of its sender.
+    /// It is from an earlier incarnation of its sender.
     Stale,
     /// There is no room for another session.
     Refused,
@@ -169,12 +169,14 @@ impl Dropped {
 pub(crate) struct Sealed<'a> {
     pub(crate) header: Header,
     pub(crate) frames: &'a [u8],
+    /// The bytes that the tag covers: the header and the frames.
     signed: &'a [u8],
     tag: &'a [u8; TAG_BYTES],
 }
 
 impl<'a> Sealed<'a> {
-    /// The frames and the tag of an encrypted datagram, if its header is in the shortest form.
+    /// The frames and the tag of an encrypted datagram, if the varints in its header use their
+    /// shortest encoding.
     ///
     /// A Noise transport message has no associated data, so the tag does not cover the header. As
     /// in WireGuard, each header field either selects the key or is the nonce, so changing its
@@ -186,7 +188,7 @@ impl<'a> Sealed<'a> {
         (self.signed.len() - self.frames.len() == shortest).then_some((self.frames, self.tag))
     }
 
-    /// Returns whether it belongs to a session rather than a handshake.
+    /// Returns whether the datagram belongs to a session rather than a handshake.
     pub(crate) fn is_in_session(&self) -> bool {
         self.header.receiver().is_none()
     }
@@ -237,6 +239,7 @@ pub(crate) fn read(bytes: &[u8]) -> Result<Sealed<'_>, Dropped> {
     let header = rest.header().ok_or(Dropped::Malformed)?;
     let frames = rest.0;
     let is_encrypted = matches!(header, Header::Encrypted { .. });
+    // A handshake datagram must have no frames, and a clear-text session datagram at least one.
     if !is_encrypted && header.receiver().is_none() == frames.is_empty() {
         return Err(Dropped::Malformed);
     }
@@ -301,7 +304,7 @@ impl Reader<'_> {
         Some(value)
     }
 
-    /// An incarnation is never 0 either.
+    /// A node's number and incarnation, neither of which is ever 0.
     fn origin(&mut self) -> Option<Origin> {
         let (node, incarnation): (NodeId, Incarnation) = (self.node()?, self.value()?);
         (incarnation != 0).then_some(Origin { node, incarnation })
@@ -425,6 +428,7 @@ mod tests {
         assert_eq!(reason(b""), Dropped::Magic);
         assert_eq!(reason(b"GET / HTTP/1.1\r\n"), Dropped::Magic);
         assert_eq!(reason(&good[..10]), Dropped::Magic);
+        // Bytes 2, 3 and 4 are the version, the form and the sender.
         for (at, value, why) in
             [(2, 1, Dropped::Version), (3, 4, Dropped::Malformed), (4, 0, Dropped::Malformed)]
         {
@@ -433,9 +437,9 @@ mod tests {
             assert_eq!(reason(&other), why, "{value} at {at}");
         }
         assert_eq!(reason(&sealed(&session, &[])), Dropped::Malformed, "no frames");
-        let most = DATAGRAM_BYTES_MAX - good.len() + 1;
-        assert!(read(&sealed(&session, &vec![9; most])).is_ok());
-        assert_eq!(reason(&sealed(&session, &vec![9; most + 1])), Dropped::Malformed);
+        let frame_bytes_max = DATAGRAM_BYTES_MAX - good.len() + 1;
+        assert!(read(&sealed(&session, &vec![9; frame_bytes_max])).is_ok());
+        assert_eq!(reason(&sealed(&session, &vec![9; frame_bytes_max + 1])), Dropped::Malformed);
         let hello = Header::Hello {
             sender: Origin { node: NodeId(9), incarnation: 1 },
             receiver: NodeId(8),

@@ -66,23 +66,25 @@ impl Outputs {
     }
 }
 
-/// What a frame does to the batch for its receiver, if batching is on.
+/// How a frame affects the batch for its receiver, if batching is on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Batching {
-    /// It waits in the batch, or starts one.
+    /// The frame waits in the batch, or starts one.
     Waits,
-    /// It joins a batch that leaves soon, and otherwise goes alone.
+    /// The frame joins a batch that leaves soon, and otherwise goes alone.
     Joins,
-    /// It leaves at once, and flushes the batch.
+    /// The frame leaves at once, and flushes the batch.
     Ends,
 }
 
-/// A frame, encoded, in the outbox's buffer.
+/// The position of an encoded frame in the outbox's buffer, and the properties needed to pack it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Encoded {
     start: usize,
     end: usize,
+    /// Whether the frame belongs to a message's data: a copy, or a transfer frame.
     pub(super) rumor: bool,
+    /// Whether the frame is a [`Frame::Summary`].
     pub(super) summary: bool,
     pub(super) purpose: Purpose,
     batching: Batching,
@@ -103,7 +105,7 @@ impl Encoded {
         Self { purpose, ..self }
     }
 
-    /// Its length.
+    /// The frame's length in bytes.
     pub(crate) fn len(&self) -> usize {
         self.end - self.start
     }
@@ -118,7 +120,8 @@ impl Encoded {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Item {
     to: NodeId,
-    /// An explicit destination address, taken from another frame.
+    /// An explicit destination address, such as one that a peer reported. With `None`, the frame
+    /// goes to the address of the receiver's session.
     named: Option<SocketAddr>,
     pub(super) frame: Encoded,
     /// Whether the frame is a message that the receiver is not known to have.
@@ -342,7 +345,7 @@ pub(crate) fn is_near(addr: SocketAddr) -> bool {
     addr.ip().to_canonical().is_loopback()
 }
 
-/// Counts one datagram.
+/// Adds one sent datagram to the counters.
 pub(crate) fn count(has_rumors: bool, bytes: usize, counters: &mut Recorded) {
     counters.datagrams_sent += 1;
     counters.bytes_sent += bytes as u64;

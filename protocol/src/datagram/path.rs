@@ -1,7 +1,7 @@
 //! Encoded hop paths: node numbers concatenated into one byte string.
 //!
-//! Paths stay encoded, so a duplicate's is never unpacked and relaying only appends one number. The
-//! number 0 marks where the middle of an overlong path was removed.
+//! Paths stay encoded, so the path of a duplicate is never unpacked, and relaying only appends one
+//! number. The number 0 marks where the middle of an overlong path was removed.
 
 use crate::datagram::codec;
 use crate::ids::{NodeId, Path};
@@ -12,13 +12,13 @@ const CUT: u32 = 0;
 /// The properties of a received path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Shape {
-    /// How many nodes it names.
+    /// The number of nodes in the path.
     pub(crate) nodes: u32,
-    /// Whether its middle was cut out.
+    /// Whether the path's middle was cut out.
     pub(crate) cut: bool,
-    /// Its first node: the origin.
+    /// The first node: the origin.
     pub(crate) first: NodeId,
-    /// Its last node: the sender of the copy.
+    /// The last node: the sender of the copy.
     pub(crate) last: NodeId,
 }
 
@@ -61,7 +61,7 @@ pub(crate) fn cut(path: &mut Vec<u8>, nodes_max: usize, bytes_max: usize) -> boo
     if nodes <= nodes_max && path.len() <= bytes_max {
         return false;
     }
-    // At most five bytes a number, and one for the marker.
+    // Each number takes at most five bytes, and the marker takes one.
     let keep = nodes_max.min(bytes_max.saturating_sub(1) / 5).max(2);
     // A path has at most one marker, so the head stops at an existing one and the tail omits it.
     let head = all.iter().take_while(|number| **number != CUT).count().min(keep / 2).max(1);

@@ -5,7 +5,8 @@ use crate::datagram::transfer::ANNOTATED;
 use crate::report::Counters;
 use crate::report::traffic::{TrafficCounters, Volume};
 
-/// Why a frame is sent. A datagram counts under the first variant that any of its frames has.
+/// Why a frame is sent. A datagram with frames of several purposes counts under the purpose that is
+/// declared first.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Purpose {
     Payload,
@@ -17,7 +18,8 @@ pub(crate) enum Purpose {
 
 impl Purpose {
     /// Returns the usual purpose of a frame. Only the sender knows whether a copy is a repair, what
-    /// an echo answers, and what an extension contains, so it overrides the result for those.
+    /// an echo answers, and what an extension contains, so the sender overrides the result for
+    /// those frames.
     pub(crate) fn of(frame: &Frame<'_>) -> Self {
         match frame {
             Frame::Rumor(rumor) if rumor.payload.is_empty() => Self::Signal,
@@ -50,8 +52,8 @@ impl Purpose {
         }
     }
 
-    /// Returns the purpose of the echo of a timestamp that arrived among `frames`. Unless they are
-    /// idle traffic, the echo acknowledges them.
+    /// Returns the purpose of the echo of a timestamp that arrived among `frames`. The echo counts
+    /// as an acknowledgement, and so as a signal, unless all these frames are idle traffic.
     pub(crate) fn of_echo(frames: &[Frame<'_>]) -> Self {
         let is_copy = |frame: &Frame<'_>| matches!(frame, Frame::Extension { kind: ANNOTATED, .. });
         let is_idle = frames.iter().all(|frame| Self::of(frame) == Self::Idle && !is_copy(frame));

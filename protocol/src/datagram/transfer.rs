@@ -59,7 +59,8 @@ pub(crate) struct ChunkRange {
 pub(crate) struct Chunk<'a> {
     /// Counts up with each chunk frame and ping to this peer. A retransmission has a new number.
     pub(crate) packet: u64,
-    /// Asks for an acknowledgement now. One is also sent when a packet number is skipped.
+    /// Asks for an acknowledgement now. An acknowledgement is also sent when a packet number is
+    /// skipped.
     pub(crate) ack_now: bool,
     pub(crate) id: MessageId,
     /// The index of the first chunk in `bytes`.
@@ -68,7 +69,7 @@ pub(crate) struct Chunk<'a> {
     pub(crate) bytes: &'a [u8],
 }
 
-/// The packets that have arrived.
+/// Reports which packets (chunk frames and pings) have arrived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct PacketAck {
     /// The highest packet number received.
@@ -84,7 +85,7 @@ pub(crate) enum TransferFrame<'a> {
     Copy { rumor: Rumor<'a>, manifest: Manifest },
     /// 4: the sender is receiving this message, and relays its chunks as they arrive.
     Announce { id: MessageId, manifest: Manifest },
-    /// 5: send me these chunks. An empty list cancels the request.
+    /// 5: requests these chunks. An empty list cancels the request.
     Fetch { id: MessageId, chunks: Vec<ChunkRange> },
     /// 6: whether the requested chunks will be sent.
     FetchReply { id: MessageId, accepted: bool },

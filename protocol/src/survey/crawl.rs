@@ -30,24 +30,30 @@ const ATTEMPTS: u32 = 16;
 const TIMEOUTS_MAX: u32 = 10;
 const TIMEOUT_MIN: Duration = Duration::from_millis(100);
 
+/// The state of one survey at the node that started it.
 #[derive(Debug)]
 pub(super) struct Crawl {
     pub(super) id: u64,
     me: NodeId,
+    /// The encoded query.
     query: Vec<u8>,
     timeout: Duration,
+    /// The deadline of the whole survey.
     ends: Monotonic,
     members: BTreeMap<NodeId, Member>,
     /// For each node, the latest incarnation that any member reported, and whether it has left.
     latest: BTreeMap<NodeId, (Incarnation, bool)>,
     queued: VecDeque<Transfer>,
     in_flight: Vec<Transfer>,
+    /// The number of members contacted directly so far.
     direct: usize,
+    /// The total size of the answers received so far.
     bytes: usize,
+    /// Whether a limit cut the survey short.
     truncated: bool,
 }
 
-/// Fetches one member's answer.
+/// The state of fetching one member's answer.
 #[derive(Debug)]
 struct Transfer {
     target: PeerAddr,
@@ -57,9 +63,11 @@ struct Transfer {
     /// When the transfer began or last made progress.
     progressed: Monotonic,
     send_at: Monotonic,
+    /// The number of the snapshot that `received` belongs to. A newer snapshot restarts the
+    /// transfer.
     snapshot: u64,
     received: Vec<u8>,
-    /// Where the requested burst of pages ends.
+    /// The byte offset at which the requested burst of pages ends.
     requested: usize,
     /// The lowest RTT so far, and the clock offset measured with it.
     timing: Option<(Duration, i64)>,
@@ -121,6 +129,8 @@ impl Crawl {
         }
     }
 
+    /// Sends the next request of a transfer. The error is the state with which to give up on the
+    /// member.
     fn send(
         &mut self,
         fx: &mut Effects,
@@ -210,6 +220,7 @@ impl Crawl {
         transfer.progressed = fx.now;
         self.bytes += page.bytes.len();
         let rtt = fx.now.since(envelope.sent_at);
+        // As in NTP, assume that the member read its clock halfway through the round trip.
         let midpoint = i128::from(fx.wall.0) - rtt.as_nanos() as i128 / 2;
         let offset = i64::try_from(i128::from(page.wall.0) - midpoint).unwrap_or(i64::MAX);
         let timing = transfer.timing.map_or((rtt, offset), |best| best.min((rtt, offset)));

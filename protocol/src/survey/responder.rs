@@ -1,4 +1,5 @@
-//! Sends answers page by page. A long answer is cached, so that its pages are consistent.
+//! Sends answers page by page. A long answer is cached, so that all its pages come from the same
+//! *snapshot*.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -16,11 +17,13 @@ const CACHED_FOR: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Default)]
 pub(super) struct Responder {
-    /// Least recently requested first.
+    /// The cached answers, least recently requested first.
     cache: VecDeque<Snapshot>,
+    /// The number of the latest snapshot.
     snapshots: u64,
 }
 
+/// An encoded answer to one survey.
 #[derive(Debug)]
 struct Snapshot {
     /// The surveying node and its survey id.

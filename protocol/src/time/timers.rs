@@ -46,13 +46,13 @@ impl Due {
         self.0
     }
 
-    /// Clears the deadline if it has been reached, and returns whether it had.
+    /// Clears the deadline if it has been reached, and returns whether it was cleared.
     pub(crate) fn take_if_due(&mut self, now: Monotonic) -> bool {
-        let over = self.0.is_some_and(|due| due <= now);
-        if over {
+        let is_due = self.0.is_some_and(|due| due <= now);
+        if is_due {
             self.0 = None;
         }
-        over
+        is_due
     }
 }
 
@@ -62,7 +62,7 @@ impl Due {
 #[derive(Debug)]
 pub(crate) struct Trickle {
     interval: Duration,
-    /// When it fires in this interval; `None` once it has.
+    /// When the timer fires in this interval; `None` once it has fired.
     fires: Option<Monotonic>,
     ends: Monotonic,
 }

@@ -14,7 +14,8 @@ use crate::ids::link::LinkId;
 /// The index that marks a strategy that this program lacks. The first parameter value then holds
 /// the index of its specification text.
 const UNAVAILABLE: u8 = u8::MAX;
-/// The maximum length of such a text, which exceeds that of any valid specification.
+/// The maximum length of an unavailable strategy's specification. Every valid specification is
+/// shorter.
 const TEXT_BYTES_MAX: usize = 1_024;
 
 /// The error returned when parsing an invalid [`StrategyChoice`].
@@ -80,7 +81,8 @@ impl StrategyChoice {
         self.entry().is_some()
     }
 
-    /// Returns whether every program has the strategy, without registering it.
+    /// Returns whether the strategy is built in, so that every program has it without registering
+    /// it.
     #[must_use]
     pub fn is_built_in(&self) -> bool {
         registry::is_built_in(self.strategy)
@@ -99,7 +101,8 @@ impl StrategyChoice {
         self.entry().map_or("", |entry| entry.factory.summary)
     }
 
-    /// Returns whether nodes contact a partner every round, even with no message to spread.
+    /// Returns whether the strategy polls when idle: nodes contact a partner every round, even with
+    /// no message to spread.
     #[must_use]
     pub fn calls_at_rest(&self) -> bool {
         self.make(RoundPhase::default()).polls_when_idle()
@@ -149,16 +152,17 @@ impl StrategyChoice {
         (entry.factory.build)(&mut Settings::reading(&entry.parameters, self.values, phase))
     }
 
-    /// Returns what identifies the strategy in its custom signals.
+    /// Returns the tag that identifies the strategy in its custom signals.
     pub(crate) fn tag(&self) -> Option<StrategyTag> {
         self.entry().map(|entry| entry.tag)
     }
 
+    /// Returns the strategy at this index of the registry, with its effective defaults.
     pub(super) fn by_default(strategy: u8) -> Self {
         Self::declared(strategy).reconciled()
     }
 
-    /// Returns the strategy with the defaults as they are declared.
+    /// Returns the strategy with its declared defaults, which may still contradict each other.
     fn declared(strategy: u8) -> Self {
         let mut choice = Self { strategy, values: Default::default() };
         for (index, (parameter, _)) in choice.settings().enumerate() {
@@ -228,7 +232,7 @@ impl FromStr for StrategyChoice {
 impl fmt::Display for StrategyChoice {
     /// Writes the specification in a form that parses back. It has every parameter except those
     /// that are `auto`, a value that nodes of release 577b404 would reject. The alternate form,
-    /// `{:#}`, has those too.
+    /// `{:#}`, includes the `auto` parameters.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if !self.is_available() {
             return f.write_str(registry::unavailable(self.values[0]));

@@ -30,7 +30,8 @@ pub struct Context<'a> {
     peers: &'a dyn Peers,
     messages: &'a dyn Messages,
     rng: Rng<'a>,
-    /// The message that the handler was called for. A new one is not stored yet.
+    /// The message that the handler was called for. If the message is new, it is not in the store
+    /// yet.
     subject: Option<MessageId>,
     output: &'a mut Output,
 }
@@ -77,7 +78,7 @@ impl<'a> Context<'a> {
         (count > 0).then(|| self.peers.at(self.rng.below(count)))
     }
 
-    /// Returns whether a link is up. One that has gone down never returns.
+    /// Returns whether a link is up. A link that has gone down never comes back under the same id.
     #[must_use]
     pub fn has_link(&self, link: LinkId) -> bool {
         self.peers.has(link)
@@ -192,13 +193,13 @@ impl<'a> Message<'a> {
         Self { id, payload_bytes, relays, hops, age, copies, peers, newest }
     }
 
-    /// Returns its id, which names its origin.
+    /// Returns the message's id, which includes its origin.
     #[must_use]
     pub fn id(&self) -> MessageId {
         self.id
     }
 
-    /// Returns the length of its payload in bytes.
+    /// Returns the length of the payload in bytes.
     #[must_use]
     pub fn payload_bytes(&self) -> usize {
         self.payload_bytes
@@ -216,7 +217,8 @@ impl<'a> Message<'a> {
         self.age
     }
 
-    /// Returns the most copies that its origin wants on each link. A strategy may ignore this.
+    /// Returns the relay limit: the maximum number of copies per link, as set by the message's
+    /// origin. A strategy may ignore it.
     #[must_use]
     pub fn relays(&self) -> u8 {
         self.relays
@@ -228,14 +230,15 @@ impl<'a> Message<'a> {
         self.copies.get(link).map_or(0, |copies| copies.sent)
     }
 
-    /// Returns the links on which fewer than [`relays`](Self::relays) copies were sent, in ascending
-    /// order. Those that came up after the message first arrived may be left out.
+    /// Returns the links on which fewer than [`relays`](Self::relays) copies were sent, in
+    /// ascending order. Links that came up after the message first arrived may be left out.
     pub fn pending_links(&self) -> impl Iterator<Item = LinkId> {
         let mut indices = 0..if self.newest == LinkId::NONE { 0 } else { self.peers.count() };
         std::iter::from_fn(move || {
             loop {
                 let link = self.peers.at(indices.next()?);
-                // Directory links exist from the start, so `newest` does not apply to them.
+                // Links to nodes of `Config::directory` (see `LinkId::unwatched_node`) exist from
+                // the start, so `newest` does not apply to them.
                 if link > self.newest && link.unwatched_node().is_none() {
                     return None;
                 }
@@ -258,7 +261,7 @@ impl fmt::Debug for Message<'_> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Action {
     Copy(LinkId),
-    /// With the value of its [`About`].
+    /// A signal, with the value of its [`About`].
     Signal(LinkId, SignalKind, u32),
 }
 
@@ -271,9 +274,10 @@ impl Action {
 /// The actions of one call.
 #[derive(Debug, Default)]
 pub(crate) struct Output {
-    /// About the message that the handler was called for. Heap-allocated only for very many links.
+    /// Actions on the message that the handler was called for. Heap-allocated only for very many
+    /// links.
     pub(crate) subject: SmallVec<[Action; 16]>,
-    /// About other messages.
+    /// Actions on other messages.
     pub(crate) stored: Vec<(MessageId, Action)>,
     /// Signals that get a frame of their own, each with its list and its data.
     pub(crate) frames: Vec<(LinkId, SignalKind, Vec<About>, Vec<u8>)>,
@@ -288,7 +292,7 @@ impl Output {
         self.stored.is_empty() && self.frames.is_empty() && self.dropped == 0
     }
 
-    /// Keeps the first copy of each message on each link.
+    /// Removes repeated copy actions, so that each message is sent at most once on each link.
     #[inline]
     pub(crate) fn remove_repeats(&mut self) {
         // Most strategies walk the links in order.
@@ -311,13 +315,13 @@ pub(crate) trait Partners {
     fn count(&self) -> usize;
 
     /// Returns the link with this index, which is below the count.
-    fn at(&self, place: usize) -> LinkId;
+    fn at(&self, index: usize) -> LinkId;
 
     fn has(&self, link: LinkId) -> bool;
 }
 
 impl<'a> dyn Partners + 'a {
-    /// Returns one of them at random.
+    /// Returns a random link, or `None` if there is none.
     pub(crate) fn draw(&self, rng: &mut Xoshiro256PlusPlus) -> Option<LinkId> {
         (self.count() > 0).then(|| self.at(below(rng, self.count())))
     }

@@ -66,7 +66,7 @@ mod tests {
 
     #[test]
     fn links_carry_exactly_relay_limit() {
-        // Two rings joined by one link: a bridge, and still every node has two neighbours.
+        // Two rings joined by one link. The graph has a bridge, but no node with a single link.
         let mut bridge = ring(4);
         bridge.extend(ring(4).iter().map(|n| n.iter().map(|other| other + 4).collect()));
         bridge[0].push(4);

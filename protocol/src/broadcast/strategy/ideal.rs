@@ -19,13 +19,14 @@ use crate::ids::link::LinkId;
 use crate::ids::{MessageId, NodeId};
 use crate::time::{Monotonic, Now, Wall};
 
+/// The one-way delay of every link, in nanoseconds.
 const LATENCY: u64 = 1_000_000;
 /// The default round length of all strategies, in nanoseconds.
 const ROUND: u64 = 100_000_000;
 /// A run fails if it takes more rounds than this.
 const ROUNDS_MAX: u64 = 1_000;
 
-/// One node. Each of its link ids is the index of the neighbour.
+/// One node. The id of each link is the index of the neighbour that it leads to.
 struct IdealNode {
     strategy: Box<dyn Strategy>,
     links: Neighbours,
@@ -41,8 +42,8 @@ impl Partners for Neighbours {
         self.0.len()
     }
 
-    fn at(&self, place: usize) -> LinkId {
-        self.0[place]
+    fn at(&self, index: usize) -> LinkId {
+        self.0[index]
     }
 
     fn has(&self, link: LinkId) -> bool {
@@ -78,10 +79,12 @@ enum Input {
     Deadline,
 }
 
+/// The network. Nodes are indexed from 0, and times are in nanoseconds.
 pub(super) struct Ideal {
     nodes: Vec<IdealNode>,
     rng: Xoshiro256PlusPlus,
     now: u64,
+    /// The number of events scheduled so far, which orders events that are due at the same time.
     scheduled: u64,
     /// The time, sequence number, node and input of each event, earliest first.
     events: BinaryHeap<Reverse<(u64, u64, u32, Input)>>,
@@ -148,6 +151,7 @@ impl Ideal {
         self.events.push(Reverse((at, self.scheduled, node, input)));
     }
 
+    /// Schedules an event for the strategy's deadline, if it has one.
     fn arm(&mut self, node: u32) {
         if let Some(deadline) = self.nodes[node as usize].strategy.deadline() {
             self.schedule(deadline.0.max(self.now), node, Input::Deadline);
@@ -242,8 +246,8 @@ impl Ideal {
         self.arm(at);
     }
 
-    fn execute(&mut self, from: u32, id: MessageId, act: Action) {
-        match act {
+    fn execute(&mut self, from: u32, id: MessageId, action: Action) {
+        match action {
             Action::Copy(LinkId(to)) => {
                 let held = &mut self.nodes[from as usize].held.0;
                 let Some((_, hops, copies)) = held.get_mut(&id) else { return };
@@ -292,6 +296,7 @@ pub(super) fn regular(nodes: u32, degree: u32, seed: u64) -> Vec<Vec<u32>> {
     for ring in 0..degree.div_ceil(2) {
         let mut order: Vec<u32> = (0..nodes).collect();
         order.shuffle(&mut rng);
+        // For an odd degree, the last cycle contributes only every second link: a matching.
         let every = if 2 * ring + 1 == degree { 2 } else { 1 };
         for at in (0..order.len()).step_by(every) {
             let (node, next) = (order[at], order[(at + 1) % order.len()]);

@@ -6,11 +6,12 @@ use super::Strategy;
 use crate::config::{RoundPhase, StrategyChoice};
 use crate::time::Monotonic;
 
-/// The timer runs at most once per interval on average. Up to `TIMER_CREDIT` of unused time can be
-/// spent in a burst.
+/// The strategy's timer runs at most once per interval of this length, on average.
 const TIMER_INTERVAL: Duration = Duration::from_millis(1);
+/// How much unused time may accumulate, to be spent on a burst of timer runs.
 const TIMER_CREDIT: Duration = Duration::from_millis(100);
-/// Above the longest delay of a built-in strategy, which is 20 minutes.
+/// The cap on [`Strategy::max_delay`]. It exceeds the longest delay of a built-in strategy, which
+/// is 20 minutes.
 const DELAY_MAX: Duration = Duration::from_secs(3_600);
 
 #[derive(Debug)]
@@ -43,7 +44,7 @@ impl Instance {
 }
 
 impl Default for Instance {
-    /// The flood.
+    /// Returns an instance of `flood`.
     fn default() -> Self {
         Self::new(StrategyChoice::default().make(RoundPhase::default()))
     }

@@ -23,6 +23,7 @@ use super::{
 
 mod idontwant;
 
+/// How large payloads travel; the values of the `large` parameter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Large {
     Fetch,
@@ -59,9 +60,10 @@ pub(super) fn factory() -> Factory {
     })
 }
 
-/// The heartbeats for which a message is announced (`mcache_gossip`), and those for which a pruned
-/// link is not grafted (the prune backoff of one minute).
+/// The number of heartbeats for which a message is announced (`mcache_gossip`).
 const ANNOUNCED_FOR: usize = 3;
+/// The number of heartbeats for which a pruned link is not grafted (the prune backoff of one
+/// minute).
 const PRUNED_FOR: u32 = 60;
 /// The maximum messages announced, and requested, per heartbeat (`max_ihave_length`).
 const ANNOUNCED_MAX: usize = 5_000;
@@ -88,7 +90,7 @@ struct Mesh {
 }
 
 impl Mesh {
-    /// Adds random links until the mesh has `degree`, and returns them.
+    /// Adds random links until the mesh has `degree` links, and returns the new ones.
     fn graft(&mut self, cx: &mut Context<'_>) -> Vec<LinkId> {
         let (missing, now) = (self.degree.saturating_sub(self.members.len()), cx.now().monotonic);
         let candidates = cx.links().filter(|link| {
@@ -245,7 +247,8 @@ mod tests {
         for origin in 0..20 {
             let outcome = network.spread(origin, 1);
             assert_eq!(outcome.reached, 200);
-            // Each node except the origin sends to its up to 12 mesh links, except the sender.
+            // A node has 4 to 12 mesh links, and sends on all but the one that the message came
+            // from.
             println!("{} copies", outcome.copies);
             assert!((200 * 3..=200 * 11 + 1).contains(&outcome.copies), "{}", outcome.copies);
         }

@@ -12,8 +12,8 @@
 //!
 //! With aligned rounds this follows the paper: a node acts on what it knew at the start of the
 //! round, and a useful round resets the count. Otherwise a partner answers from its current state
-//! and useful rounds leave the count unchanged. The fraction s of nodes never reached then solves s
-//! = e^(−(k+1)(1−s)).
+//! and useful rounds leave the count unchanged. The *residue* s, the fraction of nodes never
+//! reached, then solves `s = e^(−(k+1)(1−s))`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -76,10 +76,11 @@ struct RumorState {
     /// feedback, every contact is presumed redundant.
     useful: bool,
     redundant: bool,
-    /// Whether it arrived in the current aligned round. It is spread from the next one on.
+    /// Whether the message arrived in the current aligned round. If so, spreading starts in the
+    /// next round.
     is_fresh: bool,
     is_stopped: bool,
-    /// The rounds since it arrived.
+    /// The number of rounds since the message arrived.
     rounds: u32,
 }
 
@@ -234,13 +235,14 @@ mod tests {
     /// errors once in 15,000 trials, and the seeds are fixed.
     fn assert_near(what: &str, (mean, error): (f64, f64), expected: f64) {
         println!("{what}: {mean:.5} ± {error:.5}, expected {expected}");
-        let most = 4.0 * error + expected * 0.005;
-        assert!((mean - expected).abs() <= most, "{what}: {mean} ± {error}, not {expected}");
+        let tolerance = 4.0 * error + expected * 0.005;
+        assert!((mean - expected).abs() <= tolerance, "{what}: {mean} ± {error}, not {expected}");
     }
 
     /// Demers et al. 1987: tables 1 to 3, as reproduced by an independent simulation.
     #[test]
     fn aligned_rounds_match_demers() {
+        // Each row: the parameters, the residue, the copies per node, and the last round.
         for (parameters, s, m, last) in [
             ("k=1", 0.174, 1.75, 16.8),
             ("k=2", 0.0369, 3.30, 16.9),

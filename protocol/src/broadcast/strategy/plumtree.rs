@@ -55,7 +55,8 @@ pub(super) fn factory() -> Factory {
     })
 }
 
-/// The maximum number of per-sender trees. Beyond it one is dropped, and rebuilt when needed.
+/// The maximum number of per-sender trees. Beyond this limit a tree is dropped, and rebuilt when
+/// needed.
 const TREES_MAX: usize = 1_024;
 /// The maximum number of announced messages that are awaited. Further announcements are ignored,
 /// and their messages are left to repair.
@@ -139,7 +140,8 @@ impl PlumTree {
     fn optimise(&mut self, cx: &mut Context<'_>, message: &Message<'_>, from: LinkId) {
         let Some(announced) = self.announced.remove(&message.id()) else { return };
         let shortest = announced.by.iter().min_by_key(|(_, hops)| *hops);
-        // Do not optimise for a first message: the shared tree's next one has another origin.
+        // Do not optimise the shared tree for a sender's first message, because the next message on
+        // that tree has another origin.
         let may_optimise = self.optimisation > 0 && !self.is_first_of_sender(message.id());
         let Some(&(link, hops)) = shortest.filter(|_| may_optimise) else { return };
         // An announced hop count excludes the announcing link.
@@ -305,12 +307,12 @@ mod tests {
     /// Leitão et al. 2007, section 4: with one sender, there are almost no duplicates.
     #[test]
     fn stable_tree_has_low_redundancy() {
-        for (strategy, one_sender, most) in
+        for (strategy, one_sender, redundancy_max) in
             [("tree", true, 0.01), ("tree:roots=per-source", false, 0.1), ("tree", false, 0.5)]
         {
             let redundancy = redundancy(strategy, one_sender);
             println!("{strategy}, one sender: {one_sender}: {redundancy:.4}");
-            assert!((0.0..=most).contains(&redundancy), "{strategy}: {redundancy}");
+            assert!((0.0..=redundancy_max).contains(&redundancy), "{strategy}: {redundancy}");
         }
     }
 }

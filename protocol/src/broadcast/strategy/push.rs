@@ -1,9 +1,9 @@
 //! Infect-and-die push: a node sends each new message once, to `fanout` random partners.
 //!
-//! On a large complete graph with fanout f and loss p, the fraction z of nodes reached solves z = 1
-//! − e^(−f(1 − p)z), the final size of an epidemic (Kermack, McKendrick 1927). Fanout 3 reaches 94
-//! %. Reaching every node with probability e^(−e^(−c)) takes f(1 − p) = ln n + c (Kermarrec,
-//! Massoulié, Ganesh 2003).
+//! On a large complete graph with fanout f and loss p, the fraction z of nodes reached is the
+//! solution of `z = 1 − e^(−f(1 − p)z)`, the final size of an epidemic (Kermack, McKendrick 1927).
+//! Fanout 3 reaches 94%. Reaching every node with probability e^(−e^(−c)) takes f(1 − p) = ln n + c
+//! (Kermarrec, Massoulié, Ganesh 2003).
 
 use super::{Context, CopyKind, Factory, LinkId, Message, Strategy};
 
@@ -46,7 +46,7 @@ mod tests {
     use super::super::ideal::{mean, outcomes};
     use crate::config::RoundPhase;
 
-    /// The final size equation for fanout 3, solved by iteration: .9405.
+    /// The final size equation for fanout 3, solved by iteration: 0.9405.
     #[test]
     fn coverage_matches_final_size_equation() {
         let expected = (0..100).fold(1.0, |z: f64, _| 1.0 - (-3.0 * z).exp());

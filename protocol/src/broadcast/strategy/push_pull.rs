@@ -58,9 +58,10 @@ struct Count {
     ahead: i32,
     /// Whether a partner was in its final rounds.
     met_final: bool,
-    /// Whether it arrived in the current aligned round. It is spread from the next one on.
+    /// Whether the message arrived in the current aligned round. If so, spreading starts in the
+    /// next round.
     is_fresh: bool,
-    /// The rounds since it arrived.
+    /// The number of rounds since the message arrived.
     rounds: u32,
 }
 
@@ -101,7 +102,8 @@ impl PushPull {
         over.map(|id| About { id, value: self.count_max + 1 }).collect()
     }
 
-    /// Compares the counters with a partner's. A message that it does not list has count 0.
+    /// Compares the counters with a partner's. A message that the partner does not list has count
+    /// 0.
     fn compare(&mut self, theirs: &[About]) {
         for (id, count) in &mut self.spread {
             let their = theirs.iter().find(|their| their.id == *id).map_or(0, |their| their.value);

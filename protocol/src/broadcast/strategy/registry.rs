@@ -1,7 +1,8 @@
-//! The strategies that a program has, by name.
+//! The registry of all strategies in this process, built-in and custom.
 //!
-//! A [`StrategyChoice`] is `Copy` and parses without a context, so the table is global. Each slot is
-//! written once and never changes, so a choice means the same for as long as the program runs.
+//! A [`StrategyChoice`] is `Copy` and parses without a context, so the table is global. Each slot
+//! is written once and never changes, so a choice refers to the same strategy for as long as the
+//! program runs.
 
 use std::fmt;
 use std::sync::OnceLock;
@@ -31,10 +32,10 @@ pub const STRATEGIES_MAX: usize = 64;
 pub const NAME_BYTES_MAX: usize = 32;
 /// The longest summary.
 const SUMMARY_BYTES_MAX: usize = 200;
-/// The most texts of unavailable strategies that are kept.
+/// The maximum number of entries in [`UNAVAILABLE`].
 const UNAVAILABLE_MAX: usize = 1_024;
 
-/// The first is the default.
+/// The built-in strategies. The first is the default.
 const BUILT_IN: [fn() -> Factory; 6] = [
     flood::factory,
     push::factory,
@@ -46,7 +47,7 @@ const BUILT_IN: [fn() -> Factory; 6] = [
 
 static ENTRIES: [OnceLock<Entry>; BUILT_IN.len() + STRATEGIES_MAX] =
     [const { OnceLock::new() }; BUILT_IN.len() + STRATEGIES_MAX];
-/// See [`StrategyChoice::from_stored`].
+/// The specifications of strategies that this program lacks; see [`StrategyChoice::from_stored`].
 static UNAVAILABLE: [OnceLock<Box<str>>; UNAVAILABLE_MAX] =
     [const { OnceLock::new() }; UNAVAILABLE_MAX];
 
@@ -177,7 +178,7 @@ pub enum RegisterError {
     TooManyParameters {
         /// The strategy's name.
         strategy: &'static str,
-        /// How many it reads.
+        /// The number of parameters that the factory reads.
         count: usize,
     },
     /// [`STRATEGIES_MAX`] are registered already.

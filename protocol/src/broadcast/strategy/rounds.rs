@@ -8,9 +8,9 @@ use crate::time::Monotonic;
 
 /// A timer for a strategy that works in rounds, which follows the network's [`RoundPhase`].
 ///
-/// Rounds follow each other without a gap, but the timer fires only at the start of those that were
-/// scheduled. Return [`deadline`](Self::deadline) from the strategy's own, and start `on_timer` with
-/// [`begin`](Self::begin).
+/// Rounds follow each other without a gap, but the timer fires only at the start of a round that
+/// was scheduled. Return [`deadline`](Self::deadline) from the strategy's `deadline` method, and
+/// call [`begin`](Self::begin) at the start of its `on_timer`.
 #[derive(Debug)]
 pub struct Rounds {
     length: Duration,
@@ -68,7 +68,8 @@ impl Rounds {
     /// Schedules the round after the one that has just begun.
     pub fn repeat(&mut self, cx: &mut Context<'_>) {
         let elapsed = self.elapsed(cx);
-        // The wall clock may still show the very end of the last round.
+        // The timer may fire while the wall clock is still in the last sixteenth of the previous
+        // round. The imminent boundary then belongs to the current round, so skip it.
         let is_early = elapsed * 16 > self.length * 15;
         let left = self.length - elapsed + if is_early { self.length } else { Duration::ZERO };
         self.next = Some(cx.now().monotonic + left);

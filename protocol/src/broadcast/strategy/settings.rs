@@ -76,8 +76,9 @@ impl<'a> Settings<'a> {
         default: Duration,
         range: RangeInclusive<Duration>,
     ) -> Duration {
-        let values = || Some(Values::Durations(whole(*range.start())?, whole(*range.end())?));
-        millis(self.read(name, whole(default), values))
+        let values =
+            || Some(Values::Durations(whole_millis(*range.start())?, whole_millis(*range.end())?));
+        millis(self.read(name, whole_millis(default), values))
     }
 
     /// Reads a duration within `range`, which must not include zero, or `None` for the default,
@@ -88,8 +89,11 @@ impl<'a> Settings<'a> {
         range: RangeInclusive<Duration>,
     ) -> Option<Duration> {
         let values = || {
-            let min = whole(*range.start()).filter(|min| *min != AUTO)?;
-            Some(Values::DurationsOrAuto(min, whole(*range.end()).filter(|max| min <= *max)?))
+            let min = whole_millis(*range.start()).filter(|min| *min != AUTO)?;
+            Some(Values::DurationsOrAuto(
+                min,
+                whole_millis(*range.end()).filter(|max| min <= *max)?,
+            ))
         };
         Some(self.read(name, Some(AUTO), values)).filter(|value| *value != AUTO).map(millis)
     }
@@ -111,8 +115,8 @@ impl<'a> Settings<'a> {
     }
 
     /// Reads an integer within `range`, and then clamps it to `consistent`, which may depend on
-    /// other parameters. If that changes it, the user is warned, and results show the clamped
-    /// value.
+    /// other parameters. If clamping changes the value, the user is warned, and results show the
+    /// clamped value.
     pub fn integer_clamped(
         &mut self,
         name: &'static str,
@@ -134,7 +138,8 @@ impl<'a> Settings<'a> {
         self.phase
     }
 
-    /// `default` and `values` are `None` if they cannot be represented, which fails registration.
+    /// Declares a parameter or reads its stored value, depending on the mode. `default` and
+    /// `values` are `None` if they cannot be represented, which fails registration.
     fn read(
         &mut self,
         name: &'static str,
@@ -192,7 +197,7 @@ pub(super) enum Values {
     Fractions,
     /// A duration in this inclusive range of whole milliseconds.
     Durations(u32, u32),
-    /// The same, or `auto`, which is stored as [`AUTO`].
+    /// A duration as in `Durations`, or `auto`, which is stored as [`AUTO`].
     DurationsOrAuto(u32, u32),
     /// One of these names, stored as its index.
     Names(Vec<&'static str>),
@@ -215,7 +220,7 @@ impl Values {
             }
             Self::DurationsOrAuto(..) if text == "auto" => Some(AUTO),
             Self::Durations(min, max) | Self::DurationsOrAuto(min, max) => {
-                within(whole(parse_duration(text).ok()?)?, min, max)
+                within(whole_millis(parse_duration(text).ok()?)?, min, max)
             }
         }
     }
@@ -272,8 +277,9 @@ pub(super) fn millis(value: u32) -> Duration {
     Duration::from_millis(value.into())
 }
 
-/// The inverse of [`millis`].
-fn whole(duration: Duration) -> Option<u32> {
+/// The inverse of [`millis`]. Returns `None` unless the duration is a whole number of milliseconds
+/// that fits a `u32`.
+fn whole_millis(duration: Duration) -> Option<u32> {
     u32::try_from(duration.as_millis()).ok().filter(|value| millis(*value) == duration)
 }
 

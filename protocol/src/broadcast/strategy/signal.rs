@@ -37,7 +37,7 @@ impl SignalKind {
     /// Returns a kind that the strategy defines itself.
     ///
     /// Only a strategy of the same name receives it, so two strategies may use the same number. It
-    /// is not sent to peers of releases without custom signals; the node reports those with
+    /// is not sent to peers of releases without custom signals; the node reports such peers with
     /// [`Notice::SignalsUnsupported`](crate::Notice::SignalsUnsupported).
     #[must_use]
     pub const fn custom(number: u8) -> Self {
@@ -58,24 +58,26 @@ impl<'a> Signal<'a> {
         Self { kind, about, data }
     }
 
-    /// Returns its kind.
+    /// Returns the signal's kind.
     #[must_use]
     pub fn kind(&self) -> SignalKind {
         self.kind
     }
 
-    /// Returns the messages that it names, each with its value. This node may not know them.
+    /// Returns the messages that the signal names, each with its value. This node may not know
+    /// them.
     #[must_use]
     pub fn about(&self) -> &'a [About] {
         self.about
     }
 
-    /// Returns the ids of the messages that it names.
+    /// Returns the ids of the messages that the signal names.
     pub fn ids(&self) -> impl Iterator<Item = MessageId> + use<'a> {
         self.about.iter().map(|about| about.id)
     }
 
-    /// Returns the bytes of [`Context::signal_data`](super::Context::signal_data), or none.
+    /// Returns the bytes that were sent with [`Context::signal_data`](super::Context::signal_data).
+    /// They are empty for other signals.
     #[must_use]
     pub fn data(&self) -> &'a [u8] {
         self.data

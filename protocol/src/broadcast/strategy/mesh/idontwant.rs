@@ -1,5 +1,5 @@
 //! IDONTWANT (gossipsub 1.2): a node that receives a large message notifies its mesh neighbours at
-//! once, so that they can skip their copies.
+//! once, so that they can skip their copies. Such a notification *declines* the message.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -18,13 +18,13 @@ const DECLINES_MAX: usize = 65_536;
 pub(super) struct Declines {
     /// The declines received since the last heartbeat, and in the interval before it.
     declined: [BTreeSet<(MessageId, LinkId)>; 2],
-    /// The copies that are sent when `due` has come.
+    /// The delayed copies, which are sent at `due`.
     waiting: Vec<(MessageId, LinkId)>,
     due: Option<Monotonic>,
 }
 
 impl Declines {
-    /// Declines a message on `links`, and schedules its copies for them.
+    /// Declines a message on `links`, and schedules a delayed copy for each of these links.
     pub(super) fn relay(
         &mut self,
         cx: &mut Context<'_>,

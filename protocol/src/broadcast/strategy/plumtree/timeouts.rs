@@ -13,19 +13,22 @@ use crate::ids::link::LinkId;
 use crate::time::Monotonic;
 use crate::time::round_trip::RoundTrip;
 
-/// An announcement can precede its copy by the diameter of the tree. This allows for eight hops;
-/// more would slow down concurrent senders, which break a shared tree and then rely on grafts.
+/// The wait before the first graft, in RTTs. An announcement can precede its copy by the diameter
+/// of the tree. This allows for eight hops; more would slow down concurrent senders, which break a
+/// shared tree and then rely on grafts.
 const FIRST_RTTS: u32 = 4;
-/// A graft is answered in one RTT; the second one is a margin for jitter.
+/// The wait between grafts, in RTTs. A graft is answered in one RTT; the second is a margin for
+/// jitter.
 const RETRY_RTTS: u32 = 2;
-/// On fast links, scheduling delays matter more than the RTT.
+/// The lower bounds of both waits. On fast links, scheduling delays matter more than the RTT.
 const FIRST_MIN: Duration = Duration::from_millis(100);
 const RETRY_MIN: Duration = Duration::from_millis(50);
-/// Bounds the recovery time after a misleading sample.
+/// The longest wait before the first graft. It bounds the recovery time after a misleading sample.
 const FIRST_MAX: Duration = Duration::from_secs(10);
 /// Longer samples are ignored, because they come from a peer that was suspended.
 const SAMPLE_MAX: Duration = Duration::from_secs(4);
-/// The minimum time between two timed messages, which bounds their number in a stream.
+/// The minimum time between two timed messages, which bounds how many are tracked during a stream
+/// of messages.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
 /// A broken branch needs several grafts in sequence. Repair waits for `FIXED_GRAFTS` fixed
 /// timeouts, or for `SCALED_GRAFTS` RTT-based ones up to [`RECOVERY_MAX`].
@@ -176,6 +179,7 @@ mod tests {
     fn stream_uses_bounded_memory() {
         let mut timeouts = GraftTimeouts::new(AUTO, AUTO);
         (0..60_000).for_each(|ms| timeouts.on_relayed(id(ms), at(ms)));
+        // One entry per `SAMPLE_INTERVAL`, over `SAMPLE_MAX`.
         assert!(timeouts.relayed.len() <= 41);
         timeouts.on_prune(id(57_000), at(60_000));
         assert_eq!([timeouts.first(), timeouts.retry()], [FIRST_MAX, MS * 6_000]);
